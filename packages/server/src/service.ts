@@ -2,14 +2,14 @@
 // and lets calls in flight finish before it stops.
 
 import { createLimiter, type Limiter, type Store, type Warning } from "tidegate";
-import { messageOf } from "tidegate/validation";
+import { messageOf, redactRedisUrl } from "tidegate/validation";
 import { type AdminServer, startAdminServer } from "./admin/admin-server.ts";
 import { withCallQueue } from "./call-queue.ts";
 import type { Configuration } from "./configuration.ts";
 import { type GrpcServer, startGrpcServer } from "./grpc/grpc-server.ts";
 import type { RateLimiterServiceOptions } from "./grpc/rate-limiter-service.ts";
 import { type HttpServer, startHttpServer } from "./http/http-server.ts";
-import { openGossip, type ServiceGossip } from "./peers/service-gossip.ts";
+import type { ServiceGossip } from "./peers/service-gossip.ts";
 import { createReadiness, type Readiness } from "./readiness.ts";
 import { systemTimers, type Timers, within } from "./runtime/timers.ts";
 import { type CircuitLog, createCircuitLog } from "./telemetry/circuit-log.ts";
@@ -21,6 +21,9 @@ import { createOverloadLog } from "./telemetry/overload-log.ts";
 import { type PolicyFacts, ServiceTelemetry } from "./telemetry/service-telemetry.ts";
 import { StoreCircuits } from "./telemetry/store-circuits.ts";
 import { type StoreState, type StoreWatch, watchStore } from "./telemetry/store-watch.ts";
+
+/** Loaded on demand, so that a service without gossip starts sooner. */
+const loadGossip = () => import("./peers/service-gossip.ts");
 
 /** The address that a port listens on. */
 export interface Address {
@@ -77,7 +80,7 @@ export async function startService(
       ? await openStore(configuration)
       : { store: ports.store, name: "the store" };
   const { gossip: wanted } = configuration;
-  const gossip = wanted === undefined ? undefined : await openGossip(wanted, timers, logger);
+  const gossip = wanted && (await (await loadGossip()).openGossip(wanted, timers, logger));
   const circuitLog = createCircuitLog(logger, timers, name);
   const circuits = new StoreCircuits(timers, (change) => {
     circuitLog.changed(change);
@@ -270,7 +273,7 @@ async function openStore({
   redisTls: tls,
 }: Configuration): Promise<{ store: Store | undefined; name: string }> {
   if (url === "memory") return { store: undefined, name: url };
-  const { redactRedisUrl, redisStore } = await import("tidegate/redis");
+  const { redisStore } = await import("tidegate/redis");
   const options = {
     ...(prefix === undefined ? {} : { prefix }),
     ...(replicas === undefined ? {} : { replicas }),

@@ -3,7 +3,7 @@
 
 import { createServer, connect as openSocket, type Server, type Socket } from "node:net";
 import { TidegateError } from "tidegate";
-import { parseRedisUrl, redactRedisUrl } from "tidegate/redis";
+import { parseRedisUrl, redactRedisUrl } from "tidegate/validation";
 import { validateRedis } from "./demo-nodes.ts";
 import type { FailingRedis } from "./failing-redis.ts";
 

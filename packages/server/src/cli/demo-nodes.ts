@@ -9,8 +9,7 @@ import {
   type Telemetry,
   TidegateError,
 } from "tidegate";
-import { redactRedisUrl } from "tidegate/redis";
-import { optionError } from "tidegate/validation";
+import { optionError, redactRedisUrl } from "tidegate/validation";
 import { redactText } from "../config/redact.ts";
 import { validateRedisUrl } from "../config/validators.ts";
 import { type Timers, within } from "../runtime/timers.ts";

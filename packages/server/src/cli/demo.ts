@@ -3,7 +3,7 @@
 
 import { randomUUID } from "node:crypto";
 import { type Decision, type Limit, type Limiter, TidegateError, tokenBucket } from "tidegate";
-import { redactRedisUrl } from "tidegate/redis";
+import { redactRedisUrl } from "tidegate/validation";
 import { systemTimers, type Timers } from "../runtime/timers.ts";
 import { type Context, EXIT } from "./context.ts";
 import { closeNodes, openNodes } from "./demo-nodes.ts";

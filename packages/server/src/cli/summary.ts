@@ -1,9 +1,7 @@
 // Describes a configuration, for the banner and for `tidegate config check`.
 
 import type { PolicyOptions } from "tidegate";
-import { formatPeerAddress } from "tidegate/gossip";
-import { redactRedisUrl } from "tidegate/redis";
-import { parseDuration } from "tidegate/validation";
+import { formatPeerAddress, parseDuration, redactRedisUrl } from "tidegate/validation";
 import type { Configuration } from "../configuration.ts";
 import { sayDuration, sayLimit, sayNumber, sayPercent } from "./words.ts";
 

@@ -1,7 +1,6 @@
 // The settings of the service, except its policies. Each has a path in the file, an environment variable and a check.
 
-import { validateKeyPrefix } from "tidegate/redis";
-import { COORDINATIONS } from "tidegate/validation";
+import { COORDINATIONS, validateKeyPrefix } from "tidegate/validation";
 import type { LogLevel } from "../configuration.ts";
 import type { Place, Problem } from "./problem.ts";
 import {

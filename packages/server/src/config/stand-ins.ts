@@ -1,7 +1,6 @@
 // Parts of a limiter that do nothing, to check options with the code of the library.
 
 import { fixedWindow, type LimiterOptions, memoryStore, type Store } from "tidegate";
-import { gossip } from "tidegate/gossip";
 
 /** Valid limits, for checks of other options. */
 export const SOME_LIMITS = [fixedWindow({ limit: 1, window: "1s" })];
@@ -13,7 +12,6 @@ export function createSharedStandIn(): Store {
 }
 
 /** Creates the options for gossip that has no peers and never starts. */
-export function createGossipStandIn(): Pick<LimiterOptions, "gossip" | "timer"> {
-  const transport = { address: "checked", open() {}, send() {}, members: () => [], close() {} };
-  return { gossip: gossip({ transport }), timer: { after: () => () => undefined } };
+export function createGossipStandIn(): Pick<LimiterOptions, "gossip"> {
+  return { gossip: { open: () => memoryStore() } };
 }

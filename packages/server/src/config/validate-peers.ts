@@ -1,7 +1,7 @@
 // Checks the settings of gossip, from file and environment together, and creates its configuration.
 
-import { parsePeerAddress } from "tidegate/gossip";
 import type { RedisTls } from "tidegate/redis";
+import { parsePeerAddress } from "tidegate/validation";
 import type { GossipConfiguration } from "../configuration.ts";
 import type { Place, Problem } from "./problem.ts";
 import {

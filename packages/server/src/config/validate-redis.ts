@@ -1,6 +1,6 @@
 // Checks the settings of the section `redis`, which belong to the Redis of `store`.
 
-import { parseRedisUrl } from "tidegate/redis";
+import { parseRedisUrl } from "tidegate/validation";
 import type { Problem } from "./problem.ts";
 import { from, SETTING_NAMES, SETTINGS, type SettingName, type Settings } from "./settings.ts";
 

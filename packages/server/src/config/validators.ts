@@ -3,12 +3,13 @@
 
 import { isIP } from "node:net";
 import { TidegateError } from "tidegate";
-import { formatPeerAddress, parsePeerAddress } from "tidegate/gossip";
-import { parseRedisUrl } from "tidegate/redis";
 import {
   type DurationBounds,
   didYouMean,
+  formatPeerAddress,
   optionError,
+  parsePeerAddress,
+  parseRedisUrl,
   validateDuration,
   validateNumber,
   validateWord,

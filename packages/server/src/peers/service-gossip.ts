@@ -1,13 +1,8 @@
 // The gossip of a service: its transport, its counters and log lines, and its state for /readyz.
 
 import type { GossipStatus, PeerChange, PeerState, TidegateError } from "tidegate";
-import {
-  formatPeerAddress,
-  type Gossip,
-  gossip,
-  type HttpTransport,
-  httpTransport,
-} from "tidegate/gossip";
+import { type Gossip, gossip, type HttpTransport, httpTransport } from "tidegate/gossip";
+import { formatPeerAddress } from "tidegate/validation";
 import type { GossipConfiguration, PeersConfiguration } from "../configuration.ts";
 import { listenError } from "../listen-error.ts";
 import type { Timers } from "../runtime/timers.ts";

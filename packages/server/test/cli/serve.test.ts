@@ -39,6 +39,16 @@ async function serve(t: TestContext, environment: Record<string, string> = {}): 
   return { ...running, url, banner };
 }
 
+test("a service in memory loads neither the Redis store nor gossip", async (t) => {
+  const hook = `process.getBuiltinModule("module").registerHooks({
+    load: (url, context, next) => (console.error(url), next(url, context)),
+  })`;
+  const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(hook)}`;
+  const { stderr } = await serve(t, { NODE_OPTIONS });
+  await eventually(() => assert.match(stderr(), /stores\/memory\.ts.*"started"/s));
+  assert.doesNotMatch(stderr(), /src\/(stores\/redis|leases|resilience|gossip)\//);
+});
+
 test("with the example policies, five logins are allowed and the sixth is denied", async (t) => {
   const { url, banner } = await serve(t);
   assert.match(banner, /Tidegate \d+\.\d+\.\d+ is listening\./);

@@ -16,7 +16,6 @@ export {
   type HttpTransportTelemetry,
   httpTransport,
 } from "./http/http-transport.ts";
-export { formatPeerAddress, type PeerAddress, parsePeerAddress } from "./http/peer-address.ts";
 export type { PeerTls } from "./http/peer-server.ts";
 
 /** Size of an average key in the store, in bytes. */

@@ -18,5 +18,8 @@ export {
   validateWord,
 } from "./options.ts";
 export { createOverrides } from "./overrides.ts";
+export { formatPeerAddress, type PeerAddress, parsePeerAddress } from "./peer-address.ts";
 export { COORDINATIONS, createPolicy } from "./policy.ts";
+export { redactRedisUrl } from "./redact-redis-url.ts";
+export { parseRedisUrl, type RedisAddress, validateKeyPrefix } from "./redis-url.ts";
 export { MAX_UNITS, requestError } from "./request.ts";

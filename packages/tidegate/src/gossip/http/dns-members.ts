@@ -1,8 +1,8 @@
 // The members of a cluster by DNS: all addresses of one name, looked up again every few seconds.
 
 import { lookup } from "node:dns/promises";
+import { formatPeerAddress, type PeerAddress } from "../../policy/peer-address.ts";
 import type { Timer } from "../../ports/timer.ts";
-import { formatPeerAddress, type PeerAddress } from "./peer-address.ts";
 
 /** Time between two lookups. */
 export const LOOKUP_INTERVAL_MS = 5_000;

@@ -3,18 +3,17 @@
 import { Agent, request } from "node:http";
 import { request as requestSecurely, Agent as SecureAgent } from "node:https";
 import { optionError, validateOptions, validatePort } from "../../policy/options.ts";
+import {
+  formatPeerAddress,
+  type PeerAddress,
+  parseListenAddress,
+  parsePeerAddress,
+} from "../../policy/peer-address.ts";
 import type { Timer } from "../../ports/timer.ts";
 import type { Transport } from "../../ports/transport.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import { watchDns } from "./dns-members.ts";
-import {
-  findOwnHost,
-  formatPeerAddress,
-  isAnyHost,
-  type PeerAddress,
-  parseListenAddress,
-  parsePeerAddress,
-} from "./peer-address.ts";
+import { findOwnHost, isAnyHost } from "./own-host.ts";
 import { type LossReason, PeerLink } from "./peer-link.ts";
 import {
   PATH,

@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createSecureServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { TidegateError } from "../../errors.ts";
-import type { PeerAddress } from "./peer-address.ts";
+import type { PeerAddress } from "../../policy/peer-address.ts";
 
 /** The path of all requests. */
 export const PATH = "/gossip";

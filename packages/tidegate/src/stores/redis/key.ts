@@ -20,12 +20,6 @@ export function redisKey(prefix: string, policy: string, key: string): string {
   return `${prefix}:${KEY_VERSION}:{${policy}:${nameOf(key)}}`;
 }
 
-/** Returns `value` if it is a valid prefix of Redis keys; otherwise throws INVALID_OPTION naming `field`. */
-export function validateKeyPrefix(field: string, value: unknown): string {
-  if (typeof value === "string" && /^[\w.:-]{1,64}$/.test(value)) return value;
-  throw optionError(field, '1 to 64 letters, digits, ".", ":", "_" or "-"', value);
-}
-
 /** Returns the Redis key of a policy key. */
 export type KeyNames = (policy: string, key: string) => string;
 

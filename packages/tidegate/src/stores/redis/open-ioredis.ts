@@ -4,8 +4,8 @@
 import { createRequire as createRequireHere } from "node:module";
 import type { ConnectionOptions } from "node:tls";
 import { TidegateError } from "../../errors.ts";
+import type { RedisAddress } from "../../policy/redis-url.ts";
 import type { Random } from "../../ports/random.ts";
-import type { RedisAddress } from "./redis-url.ts";
 
 /** Time limit of one call, from request to reply, in milliseconds. */
 export const CALL_TIMEOUT_MS = 1_000;

@@ -1,6 +1,7 @@
 // A connection that Tidegate opens with ioredis for a URL. Every call settles within a deadline, and is never sent
 // after it. A call that Redis may have executed is never sent again.
 
+import { parseRedisUrl, type RedisAddress } from "../../policy/redis-url.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timer } from "../../ports/timer.ts";
 import type { RedisCommands } from "./client.ts";
@@ -10,7 +11,6 @@ import { CALL_TIMEOUT_MS, type IoredisPackage, loadIoredis, openIoredis } from "
 import { createOwnCallClass, type IoredisCommandClass, type OwnCall } from "./own-call.ts";
 import { type OwnLink, watchSetUp } from "./own-set-up.ts";
 import { type RedisTls, readTls } from "./redis-tls.ts";
-import { parseRedisUrl, type RedisAddress } from "./redis-url.ts";
 
 export interface OwnConnectionOptions {
   readonly tls: RedisTls | undefined;

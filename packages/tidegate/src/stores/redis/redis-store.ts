@@ -2,6 +2,7 @@
 
 import { TidegateError } from "../../errors.ts";
 import { optionError, positiveInteger, validateOptions } from "../../policy/options.ts";
+import { validateKeyPrefix } from "../../policy/redis-url.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import type { Store } from "../../ports/store.ts";
@@ -10,7 +11,7 @@ import { createSystemClock } from "../../runtime/system-clock.ts";
 import { shareStore } from "../share-store.ts";
 import { adaptClient, type RedisClient, type RedisCommands } from "./client.ts";
 import { InRedis } from "./in-redis.ts";
-import { createKeyNames, type HashTag, validateKeyPrefix } from "./key.ts";
+import { createKeyNames, type HashTag } from "./key.ts";
 import { openUrl } from "./own-connection.ts";
 import type { RedisTls } from "./redis-tls.ts";
 import { ReplicatedCommands } from "./replicas.ts";

@@ -4,7 +4,7 @@ import { X509Certificate } from "node:crypto";
 import { type ConnectionOptions, createSecureContext } from "node:tls";
 import { TidegateError } from "../../errors.ts";
 import { optionError, validateOptions } from "../../policy/options.ts";
-import type { RedisAddress } from "./redis-url.ts";
+import type { RedisAddress } from "../../policy/redis-url.ts";
 
 /** Certificates for a `rediss://` address; texts in PEM. */
 export interface RedisTls {

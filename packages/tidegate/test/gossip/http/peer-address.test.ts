@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { hostname } from "node:os";
 import { test } from "node:test";
-import { parsePeerAddress } from "tidegate/gossip";
-import { findOwnHost, isAnyHost } from "../../../src/gossip/http/peer-address.ts";
+import { parsePeerAddress } from "tidegate/validation";
+import { findOwnHost, isAnyHost } from "../../../src/gossip/http/own-host.ts";
 
 test("addresses are parsed as people write them", () => {
   const valid: [string, string][] = [

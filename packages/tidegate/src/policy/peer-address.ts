@@ -1,7 +1,6 @@
-// Addresses of peers, "host:port", and the address under which other peers reach this machine.
+// Addresses of peers, "host:port".
 
-import { isIP } from "node:net";
-import { hostname, type NetworkInterfaceInfo, networkInterfaces } from "node:os";
+import { parseAddress } from "./ip-address.ts";
 
 const DEFAULT_PORT = 8083;
 
@@ -30,31 +29,20 @@ export function parseListenAddress(
   defaultPort = DEFAULT_PORT,
 ): PeerAddress | undefined {
   const match = /^(?:\[([^\]]+)\]|([^:[\]]+))(?::(\d{1,5}))?$/.exec(text);
-  const host = match?.[1] ?? match?.[2] ?? (isIP(text) === 6 ? text : undefined);
+  const host = match?.[1] ?? match?.[2] ?? (isIpv6(text) ? text : undefined);
   if (host === undefined) return undefined;
   const port = match?.[3] === undefined ? defaultPort : Number(match[3]);
-  if (port > 65_535 || (match?.[1] !== undefined && isIP(host) !== 6)) return undefined;
+  if (port > 65_535 || (match?.[1] !== undefined && !isIpv6(host))) return undefined;
   const isName = HOST_NAME.test(host) && !/^[\d.]+$/.test(host);
-  return isIP(host) !== 0 || isName ? { host, port } : undefined;
+  return isName || isIpv6(host) || parseAddress(host) !== undefined ? { host, port } : undefined;
+}
+
+/** Accepts a zone id, as in "fe80::1%eth0". */
+function isIpv6(host: string): boolean {
+  return parseAddress(host.replace(/%[\da-z.:-]+$/i, ""))?.length === 8;
 }
 
 /** Writes an address as "host:port", with brackets around IPv6. */
 export function formatPeerAddress({ host, port }: PeerAddress): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
-}
-
-/** Whether a server on this host listens on all addresses of the machine, as on 0.0.0.0 or "::". */
-export function isAnyHost(host: string): boolean {
-  return /^[0.:]+$/.test(host);
-}
-
-/** Returns the first address of this machine that is not a loopback address, IPv4 before IPv6; else its host name. */
-export function findOwnHost(
-  interfaces: NodeJS.Dict<NetworkInterfaceInfo[]> = networkInterfaces(),
-): string {
-  const outward = Object.values(interfaces)
-    .flatMap((addresses) => addresses ?? [])
-    .filter(({ internal, scopeid }) => !internal && !scopeid);
-  const found = outward.find(({ family }) => family === "IPv4") ?? outward[0];
-  return found?.address ?? hostname();
 }

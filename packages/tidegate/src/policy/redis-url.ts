@@ -1,7 +1,8 @@
-// Parses Redis addresses: one server, a Unix socket, a Cluster, or Sentinels.
+// Parses Redis addresses: one server, a Unix socket, a Cluster, or Sentinels. Also checks the prefix of keys.
 
-import { TidegateError } from "../../errors.ts";
-import { redactRedisUrl } from "../../policy/redact-redis-url.ts";
+import { TidegateError } from "../errors.ts";
+import { optionError } from "./options.ts";
+import { redactRedisUrl } from "./redact-redis-url.ts";
 
 /** A parsed Redis address. */
 export interface RedisAddress {
@@ -139,4 +140,10 @@ function urlError(expected: string, url: unknown): TidegateError {
   return new TidegateError("INVALID_OPTION", `url must be ${expected}, got ${got}`, {
     field: "url",
   });
+}
+
+/** Returns `value` if it is a valid prefix of Redis keys; otherwise throws INVALID_OPTION naming `field`. */
+export function validateKeyPrefix(field: string, value: unknown): string {
+  if (typeof value === "string" && /^[\w.:-]{1,64}$/.test(value)) return value;
+  throw optionError(field, '1 to 64 letters, digits, ".", ":", "_" or "-"', value);
 }

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { parseRedisUrl, redactRedisUrl } from "tidegate/redis";
+import { parseRedisUrl, redactRedisUrl } from "tidegate/validation";
 
 const plain = {
   kind: "single",
