@@ -1,4 +1,4 @@
-// Bounds the load on the limiter. Some calls are in flight, some batches wait for them, and the rest is refused at once.
+// Bounds the load on the limiter. Some calls are in flight, some batches wait for them, the rest is refused at once.
 // Without this bound, a node that gets more calls than it can do would answer all of them too late. The store would
 // then seem to be away, and its limits would be off.
 
