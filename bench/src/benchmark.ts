@@ -15,7 +15,7 @@ export interface Effort {
 /** A benchmark and its name on the command line. */
 export interface Benchmark {
   readonly name: string;
-  /** File in docs/ with a place for the tables. Default: docs/benchmarks.md, which contains nothing else. */
+  /** File in docs/ with a place for the tables. Default: docs/benchmarks.md. */
   readonly page?: string;
   /** Runs the benchmark. A long one yields its tables one by one, so that a failure does not lose the earlier ones. */
   run(effort: Effort): Promise<readonly Section[]> | AsyncIterable<Section>;

@@ -1,7 +1,6 @@
 // `npm run bench`: runs the benchmarks and prints their tables.
-// A full run writes docs/benchmarks.md. A quick run, or a run of some benchmarks by name, only prints. A benchmark with
-// its own page writes that page on every run that is not quick. `against PATH` compares with another checkout: alone it
-// only prints, after `all` it is part of the full run.
+// Each benchmark also writes its tables to its place in docs/, unless the run is quick. `against PATH` compares with
+// another checkout: alone it only prints, after `all` it writes too.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
@@ -32,7 +31,6 @@ const BENCHMARKS: readonly Benchmark[] = [
   exactnessBenchmark,
 ];
 const DOCS = new URL("../../docs/", import.meta.url);
-const REPORT = new URL("benchmarks.md", DOCS);
 const FULL: Effort = { rounds: 9, sliceMs: 300, quick: false };
 const QUICK: Effort = { rounds: 3, sliceMs: 150, quick: true };
 
@@ -40,40 +38,20 @@ const { benchmarks: chosen, quick, whole } = readArguments(process.argv.slice(2)
 
 const machine = describeMachine();
 console.log(`${machine}\n`);
-const written: string[] = [];
 let missed = 0;
 for (const benchmark of chosen) {
   const own: string[] = [];
-  const { page } = benchmark;
   for await (const section of await benchmark.run(quick ? QUICK : FULL)) {
-    const markdown = sectionToMarkdown(section, page === undefined ? "##" : "###");
+    const markdown = sectionToMarkdown(section, "###");
     console.log(`${markdown}\n`);
     own.push(markdown);
     missed += judge(section).filter(({ met }) => !met).length;
   }
-  if (page === undefined) written.push(...own);
-  else if (!quick) writePage(page, benchmark.name, own);
+  if (!quick && (whole || BENCHMARKS.includes(benchmark))) {
+    writePage(benchmark.page ?? "benchmarks.md", benchmark.name, own);
+  }
 }
 console.log(missed === 0 ? "All goals are met." : `${missed} goals are missed.`);
-if (!quick && whole) {
-  const opening = [
-    "# Benchmarks",
-    "Written by `npm run bench`; no figure is typed by hand. Compare the ratios: all " +
-      "contenders of a table ran in turn in one run, each in a process of its own, over several rounds. A ratio is " +
-      "the median of the ratios within the rounds, and need not equal the ratio of the medians beside it.",
-    "`npm run bench -- NAME` runs one of " +
-      `${BENCHMARKS.map(({ name }) => name).join(", ")}. \`npm run bench -- against PATH\` ` +
-      "compares token bucket and fixed window, in memory and in Redis, with another checkout of " +
-      "this repository, in turn within one run; `npm run bench -- all against PATH` has that " +
-      "comparison in this report.",
-    ...BENCHMARKS.filter(({ page }) => page !== undefined).map(
-      ({ name, page }) => `The tables of ${name} are in [${page}](${page}).`,
-    ),
-    `${machine}.`,
-  ];
-  writeFileSync(REPORT, `${wrapProse([...opening, ...written].join("\n\n"))}\n`);
-  console.log("docs/benchmarks.md is written.");
-}
 
 /** Writes a benchmark's tables to their place in a page of docs/. */
 function writePage(page: string, name: string, tables: readonly string[]): void {
@@ -86,7 +64,7 @@ function writePage(page: string, name: string, tables: readonly string[]): void 
 interface Arguments {
   readonly benchmarks: readonly Benchmark[];
   readonly quick: boolean;
-  /** Whether all benchmarks run, so that the report is written. */
+  /** Whether all benchmarks run. */
   readonly whole: boolean;
 }
 

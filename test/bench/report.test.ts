@@ -1,6 +1,7 @@
 // The report of the benchmarks: ratios within rounds, extra columns, and the entry points of another checkout.
 
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { doorOf } from "../../bench/src/against/checkout.ts";
@@ -68,6 +69,14 @@ test("a page keeps its handwritten text and gets the tables of the last run", ()
   assert.equal(once, place("Table 1.\n\n"));
   assert.equal(replaceTables(once, "some", "Table 2."), place("Table 2.\n\n"));
   assert.throws(() => replaceTables(once, "other", "Table."), /has no place/);
+});
+
+test("docs/benchmarks.md has a place for each benchmark, and no process warning", () => {
+  const page = readFileSync(`${ROOT}docs/benchmarks.md`, "utf8");
+  const names = ["memory", "algorithms", "central", "service", "start", "exactness", "against"];
+  const rest = names.reduce((text, name) => replaceTables(text, name, ""), page);
+  assert.doesNotMatch(rest, /^\|/m);
+  assert.doesNotMatch(page, /\(node:\d+\)/);
 });
 
 test("wraps prose between words, and nothing else", () => {

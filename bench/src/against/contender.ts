@@ -2,6 +2,7 @@
 // of keys, and for Redis its port. Everything else, including the Redis client, comes from this checkout.
 
 import { Redis } from "ioredis";
+import { patient } from "../../../test/support/patient.ts";
 import { answerMeasurements } from "../process/answer.ts";
 import { closedLoop } from "../process/load.ts";
 import { doorOf } from "./checkout.ts";
@@ -27,7 +28,10 @@ const limit =
   algorithm === "token-bucket"
     ? tokenBucket({ capacity: 1_000_000_000, refill: "100/s" })
     : fixedWindow({ limit: 1_000_000_000, window: "1d" });
-const limiter = createLimiter({ ...(await storeOption()), policies: { api: { limits: [limit] } } });
+const limiter = createLimiter({
+  ...(await storeOption()),
+  policies: patient({ api: { limits: [limit] } }),
+});
 
 async function storeOption(): Promise<{ store?: ReturnType<RedisDoor["redisStore"]> }> {
   if (client === undefined) return {};

@@ -5,13 +5,14 @@
 import { Redis } from "ioredis";
 import { createLimiter } from "tidegate";
 import { redisStore } from "tidegate/redis";
+import { patient } from "../../../test/support/patient.ts";
 import { answerMeasurements } from "../process/answer.ts";
 import { bytesOf } from "./in-redis.ts";
 import { subjectOf } from "./subjects.ts";
 
 const [name, keyCountText, timesText, portText] = process.argv.slice(2);
 const subject = subjectOf(name);
-const { policies } = subject;
+const policies = patient(subject.policies);
 const keyCount = Number(keyCountText);
 const times = Number(timesText);
 // Created before the measurement and kept alive, so they do not count.

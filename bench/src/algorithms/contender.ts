@@ -4,6 +4,7 @@
 import { Redis } from "ioredis";
 import { createLimiter } from "tidegate";
 import { redisStore } from "tidegate/redis";
+import { patient } from "../../../test/support/patient.ts";
 import { answerMeasurements } from "../process/answer.ts";
 import { closedLoop } from "../process/load.ts";
 import { commandCalls } from "./in-redis.ts";
@@ -21,10 +22,7 @@ const client =
     ? undefined
     : new Redis({ port: Number(portText), autoResendUnfulfilledCommands: false });
 const limiter = createLimiter({
-  policies: Object.fromEntries(
-    // Hundreds of calls wait for each other here.
-    Object.entries(subject.policies).map(([name, one]) => [name, { ...one, deadline: "1s" }]),
-  ),
+  policies: patient(subject.policies),
   ...(client === undefined
     ? {}
     : { store: redisStore({ client, prefix: subject.name.replaceAll(/\W/g, "-") }) }),

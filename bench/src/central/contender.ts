@@ -4,6 +4,7 @@ import { Redis } from "ioredis";
 import { RateLimiterRedis } from "rate-limiter-flexible";
 import { createLimiter, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
+import { patient } from "../../../test/support/patient.ts";
 import { answerMeasurements } from "../process/answer.ts";
 import { closedLoop, openLoop, type Send } from "../process/load.ts";
 
@@ -18,9 +19,9 @@ const client = new Redis({
 });
 /** Large enough that nothing is denied. */
 const CAPACITY = 1_000_000_000;
-const POLICIES = {
+const POLICIES = patient({
   api: { limits: [tokenBucket({ capacity: CAPACITY, refill: "100/s" })] },
-};
+});
 
 const send = await createSend();
 
@@ -75,7 +76,12 @@ async function learnCall(): Promise<string[]> {
     throw new Error("learned");
   };
   const listener = { call, evalsha: () => Promise.reject(new Error("not called")) };
-  const limiter = createLimiter({ store: redisStore({ client: listener }), policies: POLICIES });
+  // The fake client fails on purpose. A telemetry replaces the process warning about that.
+  const limiter = createLimiter({
+    store: redisStore({ client: listener }),
+    policies: POLICIES,
+    telemetry: {},
+  });
   await limiter.check({ policy: "api", key: "any" }).catch(() => undefined);
   if (learned.length < 4) throw new Error(`the call has ${learned.length} arguments`);
   return learned;
