@@ -196,10 +196,9 @@ test("an answer without an end counts as an answer, and frees its place after th
     answers[index]!.writeHead(200, "OK", { "content-length": 9 }).write("a");
   }
   link.send(bytes("next"));
-  await eventually(() => {
-    fire(DEADLINE_MS);
-    assert.equal(answers.length, MAX_IN_FLIGHT + 1);
-  });
+  // Only once: a second time would end the next request too.
+  fire(DEADLINE_MS);
+  await eventually(() => assert.equal(answers.length, MAX_IN_FLIGHT + 1));
   assert.deepEqual(new Set(lost), new Set(["refused"]), "200 is not 204");
   answers.at(-1)!.writeHead(204).end();
   await link.idle();
