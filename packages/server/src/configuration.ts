@@ -4,6 +4,7 @@
 import type { CoordinationName, PolicyOptions } from "tidegate";
 import type { PeerTls } from "tidegate/gossip";
 import type { RedisTls } from "tidegate/redis";
+import type { Grant } from "./access/caller.ts";
 
 /** The least severe level to log; "silent" logs nothing. */
 export type LogLevel = "debug" | "info" | "warn" | "error" | "silent";
@@ -38,6 +39,19 @@ export interface GossipConfiguration {
   readonly peers: PeersConfiguration;
 }
 
+/** The credentials of a caller, and its rights. Each credential alone identifies it. */
+export interface CallerConfiguration extends Grant {
+  /** "sha256:" and the hash of a token in lower-case hexadecimal digits. */
+  readonly tokenHashes?: readonly string[];
+}
+
+/** The callers of a service. */
+export interface AccessConfiguration {
+  /** The rights of every caller, with or without credentials. Default: none. */
+  readonly anonymous?: Grant;
+  readonly callers: Readonly<Record<string, CallerConfiguration>>;
+}
+
 /** The configuration of a service, with every default filled in. */
 export interface Configuration {
   /** Address that the HTTP, gRPC and admin ports listen on. Default: "127.0.0.1". */
@@ -46,6 +60,8 @@ export interface Configuration {
   readonly httpPort: number;
   readonly grpcPort: number;
   readonly adminPort: number;
+  /** Default: every caller may check and hold, and callers on the loopback are admins. */
+  readonly access?: AccessConfiguration;
   /** "memory", or the URL of a Redis, such as redis://host:6379. */
   readonly store: string;
   /** Prefix of all keys in Redis. Services with the same prefix and policies share counts. Default: "tidegate". */

@@ -3,6 +3,7 @@
 
 import { createLimiter, type Limiter, type Store, type Warning } from "tidegate";
 import { messageOf } from "tidegate/validation";
+import { createAccess } from "./access/access.ts";
 import { type AdminServer, startAdminServer } from "./admin/admin-server.ts";
 import { withCallQueue } from "./call-queue.ts";
 import type { Configuration } from "./configuration.ts";
@@ -110,9 +111,10 @@ export async function startService(
   const stopRotating = startRotating(logger, telemetry, timers);
   const parts: Parts = { limiter, watch, readiness, circuitLog, gossip, stopRotating };
   const shared = { host: configuration.host, limiter, telemetry, timers, readiness, unexpected };
+  const access = createAccess(configuration, limiter, logger);
   let addresses: Service["addresses"];
   try {
-    addresses = await openDoors(parts, shared, configuration);
+    addresses = await openDoors(parts, { ...shared, access }, configuration);
   } catch (error) {
     await closeAll(parts, timers);
     throw error;

@@ -2,6 +2,7 @@
 
 import type { TestContext } from "node:test";
 import type { Decision, Limiter, PolicyDescription } from "tidegate";
+import { createAccess } from "../src/access/access.ts";
 import { startGrpcServer } from "../src/grpc/grpc-server.ts";
 import { startHttpServer } from "../src/http/http-server.ts";
 import { systemTimers } from "../src/runtime/timers.ts";
@@ -9,6 +10,7 @@ import { ServiceTelemetry } from "../src/telemetry/service-telemetry.ts";
 import {
   createGrpcClient,
   createHttpClient,
+  createLogLines,
   decisionWith,
   type GrpcClient,
   type HttpClient,
@@ -121,6 +123,7 @@ export async function startDoors(context: Pick<TestContext, "after">): Promise<D
     host: "127.0.0.1",
     port: 0,
     limiter,
+    access: createAccess({ host: "127.0.0.1" }, limiter, createLogLines()),
     telemetry,
     timers: systemTimers,
     readiness: {

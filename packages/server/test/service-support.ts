@@ -5,7 +5,7 @@ import { type ClientRequestArgs, request as httpRequest } from "node:http";
 import { createRequire } from "node:module";
 import type { TestContext } from "node:test";
 import { fileURLToPath } from "node:url";
-import { Client, credentials, type ServiceError } from "@grpc/grpc-js";
+import { Client, credentials, Metadata, type ServiceError } from "@grpc/grpc-js";
 import { type Decision, fixedWindow, type Policy, type Store, tokenBucket } from "tidegate";
 import { shareStore } from "tidegate/redis";
 import type { Configuration } from "../src/configuration.ts";
@@ -128,35 +128,50 @@ export function createHttpClient(port: number): HttpClient {
 /** A client that is made from the proto file alone. */
 export interface GrpcClient {
   /** Calls a method of tidegate.v1.RateLimiter; answers a plain object, absent fields left out. */
-  call(method: string, request: object): Promise<Record<string, unknown>>;
+  call(
+    method: string,
+    request: object,
+    headers?: Record<string, string>,
+  ): Promise<Record<string, unknown>>;
   /** Calls a method with bytes as they are. */
   callBytes(method: string, bytes: Buffer): Promise<Buffer>;
   readonly channel: Client;
   close(): void;
 }
 
-export function createGrpcClient(port: number): GrpcClient {
-  const channel = new Client(`127.0.0.1:${port}`, credentials.createInsecure());
+export function createGrpcClient(
+  port: number,
+  security = credentials.createInsecure(),
+): GrpcClient {
+  const channel = new Client(`127.0.0.1:${port}`, security);
   const root = new protobuf.Root().loadSync(PROTO_FILE, { keepCase: true });
   const service = root.lookupService("tidegate.v1.RateLimiter");
-  const callBytes = (method: string, bytes: Buffer) => {
+  const callBytes = (method: string, bytes: Buffer, headers = {}) => {
+    const metadata = Metadata.fromHttp2Headers(headers);
     const same = (value: Buffer) => value;
     return new Promise<Buffer>((resolve, reject) => {
       const path = `/tidegate.v1.RateLimiter/${method}`;
-      channel.makeUnaryRequest(path, same, same, bytes, (error: ServiceError | null, value) => {
-        if (error !== null) reject(error);
-        else resolve(value!);
-      });
+      channel.makeUnaryRequest(
+        path,
+        same,
+        same,
+        bytes,
+        metadata,
+        (error: ServiceError | null, value) => {
+          if (error !== null) reject(error);
+          else resolve(value!);
+        },
+      );
     });
   };
   return {
     channel,
     callBytes,
-    async call(method, request) {
+    async call(method, request, headers) {
       const { requestType, responseType } = service.methods[method]!;
       const bytes = root.lookupType(`tidegate.v1.${requestType}`).encode(request).finish();
       const type = root.lookupType(`tidegate.v1.${responseType}`);
-      const answer = type.decode(await callBytes(method, Buffer.from(bytes)));
+      const answer = type.decode(await callBytes(method, Buffer.from(bytes), headers));
       return type.toObject(answer, { longs: Number });
     },
     close: () => channel.close(),

@@ -3,6 +3,7 @@
 import { createServer, type IncomingHttpHeaders, type ServerResponse } from "node:http";
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
+import type { Access } from "../access/access.ts";
 import { HTTP_ARRIVAL, limitHttpConnections } from "../connection-limits.ts";
 import { listenError } from "../listen-error.ts";
 import type { Readiness } from "../readiness.ts";
@@ -19,6 +20,7 @@ export interface AdminServer {
 export interface AdminOptions {
   readonly host: string;
   readonly port: number;
+  readonly access: Access;
   readonly telemetry: ServiceTelemetry;
   readonly readiness: Readiness;
   readonly timers: Timers;

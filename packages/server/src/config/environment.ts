@@ -14,9 +14,13 @@ const PREFIX = "TIDEGATE_";
 /** The variable that names the configuration file. */
 export const CONFIG_VARIABLE = "TIDEGATE_CONFIG";
 
+/** The variable with a token that has all rights. */
+export const ADMIN_TOKEN_VARIABLE = "TIDEGATE_ADMIN_TOKEN";
+
 /** All variables. */
 export const VARIABLES: readonly string[] = [
   CONFIG_VARIABLE,
+  ADMIN_TOKEN_VARIABLE,
   ...SETTING_NAMES.map((name) => SETTINGS[name].variable),
 ];
 

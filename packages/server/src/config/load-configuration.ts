@@ -18,6 +18,7 @@ import {
   type SettingName,
   type Settings,
 } from "./settings.ts";
+import { addAdminToken } from "./token-variables.ts";
 import { DEFAULT_PEERS_PORT, findUnreachable, gossipOf, isOfPeers } from "./validate-peers.ts";
 import { findUnusedRedis } from "./validate-redis.ts";
 import { findGossip, findUnusedVariables, validateTogether } from "./validate-together.ts";
@@ -60,7 +61,7 @@ export async function loadHttpAddress(
   options: LoadOptions,
 ): Promise<{ readonly host: string; readonly port: number }> {
   const found = findFile(options);
-  const file = "problem" in found ? undefined : await readFound(found);
+  const file = "problem" in found ? undefined : await readFound(found, options);
   const settings = overlay(file, readEnvironment(options.environment));
   const { host, httpPort: port } = { ...DEFAULT_SETTINGS, ...valuesOf(settings) };
   return { host, port };
@@ -74,7 +75,7 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
   if ("problem" in found) {
     return { problems: [found.problem, ...environment.problems], warnings: slips };
   }
-  const file = await readFound(found);
+  const file = await readFound(found, options);
   const given = overlay(file, environment);
   const policies = file?.policies ?? new Map(Object.entries(EXAMPLE_POLICIES));
   const placeOf = file?.placeOf ?? (() => undefined);
@@ -88,8 +89,8 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
   const none = { tls: undefined, problems: [] };
   const peers = isGossiping ? readTls("peers", settings, options.directory) : none;
   const redis = values.store === "memory" ? none : readTls("redis", settings, options.directory);
-  const wrongFiles = [...peers.problems, ...redis.problems];
-  const problems = [...(file?.problems ?? []), ...environment.problems, ...wrongFiles];
+  const tokens = addAdminToken(file?.access, options.environment);
+  const problems = [file, environment, peers, redis, tokens].flatMap((one) => one?.problems ?? []);
   const wrong = SETTING_NAMES.filter((name) => {
     return environment.wrong.has(name) || (!environment.settings[name] && file?.wrong.has(name));
   });
@@ -113,6 +114,7 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
     configuration: {
       ...values,
       policies: Object.fromEntries(policies),
+      ...(tokens.access === undefined ? {} : { access: tokens.access }),
       ...(redis.tls === undefined ? {} : { redisTls: redis.tls }),
       ...(gossip === undefined ? {} : { gossip }),
     },
@@ -164,9 +166,12 @@ function findFile(options: LoadOptions): Found | { readonly problem: Problem } {
 }
 
 /** Loads the YAML parser only if there is a file: without it, the service starts 10 % faster. */
-async function readFound({ name, bytes }: Found): Promise<FileSettings | undefined> {
+async function readFound(
+  { name, bytes }: Found,
+  { environment }: LoadOptions,
+): Promise<FileSettings | undefined> {
   if (bytes === undefined) return undefined;
-  return (await import("./read-file.ts")).readFileSettings(name, bytes);
+  return (await import("./read-file.ts")).readFileSettings(name, bytes, environment);
 }
 
 function reasonOf(error: unknown): string {

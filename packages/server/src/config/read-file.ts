@@ -1,7 +1,10 @@
 // Reads a configuration file. Each setting is checked on its own, and keeps its place in the file for later errors.
 
 import type { PolicyOptions } from "tidegate";
+import type { AccessConfiguration } from "../configuration.ts";
+import type { Environment } from "./environment.ts";
 import type { Place } from "./problem.ts";
+import { readAccess } from "./read-access.ts";
 import { LIMIT_EXAMPLE } from "./read-limits.ts";
 import { type ReadPolicies, readPolicies } from "./read-policies.ts";
 import {
@@ -15,6 +18,7 @@ import { type Field, YamlFile } from "./yaml-file.ts";
 
 /** The settings of a file. Invalid policies are missing. */
 export interface FileSettings extends ReadSettings, ReadPolicies {
+  readonly access: AccessConfiguration | undefined;
   /** Returns the place of a path such as "policies.api.limits", or of its nearest parent. */
   readonly placeOf: (path: string) => Place;
 }
@@ -35,10 +39,14 @@ const SECTIONS: Readonly<Record<string, string>> = {
 };
 /** Settings that may look like numbers. */
 const TEXTS = new Set<SettingName>(["defaultPolicy", "region", "redisPrefix", "peersSecret"]);
-const PATHS = ["policies", ...SETTING_NAMES.map((name) => SETTINGS[name].path)];
+const PATHS = ["policies", ...SETTING_NAMES.map((name) => SETTINGS[name].path), "access"];
 
 /** Reads the settings from the bytes of a file. Error messages contain its `name`. */
-export function readFileSettings(name: string, bytes: Uint8Array): FileSettings {
+export function readFileSettings(
+  name: string,
+  bytes: Uint8Array,
+  environment: Environment = {},
+): FileSettings {
   const file = new YamlFile(name, bytes);
   const { root, problems } = file;
   const wrong = new Set<SettingName>();
@@ -67,8 +75,10 @@ export function readFileSettings(name: string, bytes: Uint8Array): FileSettings 
     policiesField === undefined
       ? { policies: new Map<string, PolicyOptions>(), names: [] }
       : readPolicies(file, policiesField);
+  const accessField = found.get("access");
+  const access = accessField && readAccess(file, accessField, environment);
   const placeOf = (path: string) => file.placeOf(path);
-  return { settings: Object.fromEntries(settings), wrong, problems, placeOf, ...policies };
+  return { settings: Object.fromEntries(settings), wrong, problems, placeOf, access, ...policies };
 }
 
 /** Finds the fields of all settings below a section. Returns false if the section is not a map. */

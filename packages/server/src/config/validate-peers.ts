@@ -2,6 +2,7 @@
 
 import { parsePeerAddress } from "tidegate/gossip";
 import type { RedisTls } from "tidegate/redis";
+import { isLoopback } from "../access/request-origin.ts";
 import type { GossipConfiguration } from "../configuration.ts";
 import type { Place, Problem } from "./problem.ts";
 import {
@@ -148,10 +149,6 @@ export function findUnreachable({ peers }: GossipConfiguration): string[] {
     `peers.host is ${host}, so ${other} on another machine cannot reach this node; ` +
       "set host or peers.host (TIDEGATE_HOST, TIDEGATE_PEERS_HOST) to 0.0.0.0, or to this machine's address",
   ];
-}
-
-function isLoopback(host: string): boolean {
-  return host === "localhost" || host === "::1" || /^127\./.test(host);
 }
 
 /** Returns the address of the pod if this node listens on all addresses. */

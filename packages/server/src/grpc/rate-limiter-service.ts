@@ -1,6 +1,7 @@
 // tidegate.v1.RateLimiter: decodes a request, calls the limiter, and encodes the response.
 
 import type { Limiter } from "tidegate";
+import type { Access, Requests } from "../access/access.ts";
 import type { Method, ServerCall } from "../rpc/method.ts";
 import type { CallStatus } from "../rpc/status.ts";
 import type { Timers } from "../runtime/timers.ts";
@@ -32,11 +33,15 @@ export const RATE_LIMITER_SERVICE = "tidegate.v1.RateLimiter";
 
 export interface RateLimiterServiceOptions {
   readonly limiter: Limiter;
+  readonly access: Access;
   readonly telemetry: ServiceTelemetry;
   readonly timers: Timers;
   /** Receives errors that no request caused. */
   readonly unexpected: (error: unknown) => void;
 }
+
+/** The methods that need the right `check`. All others need `hold`. */
+const CHECKS = ["CheckLimit", "GetStatus", "CheckLimits", "CheckEvery"];
 
 const METHODS = [
   method("CheckLimit", decodeCheckRequest, encodeDecision, (limiter, request) => {
@@ -72,13 +77,15 @@ export function createRateLimiterMethods(options: RateLimiterServiceOptions): [s
   return METHODS.map(({ name, create }) => [`/${RATE_LIMITER_SERVICE}/${name}`, create(options)]);
 }
 
-function method<Request, Response>(
+function method<Request extends Requests, Response>(
   name: string,
   decode: (bytes: Buffer) => Decoded<Request>,
   encode: (response: Response) => Buffer,
   ask: (limiter: Limiter, request: Request) => Promise<Response>,
 ) {
+  const right = CHECKS.includes(name) ? "check" : "hold";
   const create = ({
+    access,
     limiter,
     telemetry,
     timers,
@@ -93,7 +100,15 @@ function method<Request, Response>(
           observe(timers.now() - startedMs);
           call.end(status);
         };
-        const request = decode(message);
+        let request: Decoded<Request>;
+        try {
+          const caller = access.identify(call.socket, call.head.authorization);
+          request = decode(message);
+          if ("value" in request) access.require(caller, right, request.value);
+        } catch (error) {
+          fail(statusOf(error, unexpected));
+          return;
+        }
         if ("wrong" in request) {
           fail(invalidArgument(request.wrong));
           return;

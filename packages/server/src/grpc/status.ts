@@ -2,12 +2,20 @@
 
 import { TidegateError } from "tidegate";
 import { OverloadError } from "../call-queue.ts";
+import { ProblemError } from "../http/problem.ts";
 import { describeRequestError, isCallersError } from "../request-error.ts";
 import { type CallStatus, STATUS } from "../rpc/status.ts";
 
 const OVERLOADED: CallStatus = {
   code: STATUS.unavailable,
   details: "the service is overloaded; nothing was taken; try again in 1 s, or another node",
+};
+
+/** Codes for the errors of access, by HTTP status. */
+const CODES: Readonly<Record<number, number>> = {
+  401: STATUS.unauthenticated,
+  403: STATUS.permissionDenied,
+  404: STATUS.notFound,
 };
 
 /** Returns the status for an invalid request. */
@@ -31,6 +39,9 @@ export function statusOf(error: unknown, unexpected: (error: unknown) => void): 
     }
   }
   if (error instanceof OverloadError) return OVERLOADED;
+  if (error instanceof ProblemError) {
+    return { code: CODES[error.problem.status] ?? STATUS.internal, details: error.message };
+  }
   unexpected(error);
   return { code: STATUS.internal, details: "internal error" };
 }

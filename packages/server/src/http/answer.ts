@@ -6,6 +6,7 @@ import { PROBLEM_TYPE, type Problem } from "./problem.ts";
 
 /** Media type of all responses except problems. */
 const JSON_TYPE = "application/json; charset=utf-8";
+const CHALLENGE = { "WWW-Authenticate": 'Bearer realm="tidegate"' };
 
 /** Sends JSON. While the service drains, it also closes the connection, so that the client can use another node. */
 export function sendJson(
@@ -33,6 +34,7 @@ export function sendProblem(
   headers?: Readonly<Record<string, string>>,
 ): void {
   const retry = problem.status === 503 ? { "Retry-After": "1" } : undefined;
-  const all = { ...headers, ...retry, "Content-Type": PROBLEM_TYPE };
+  const challenge = problem.status === 401 ? CHALLENGE : undefined;
+  const all = { ...headers, ...retry, ...challenge, "Content-Type": PROBLEM_TYPE };
   sendJson(response, readiness, problem.status, JSON.stringify(problem), all);
 }

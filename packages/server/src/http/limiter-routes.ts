@@ -1,6 +1,8 @@
 // The routes under /v1. Each one reads its input, calls the limiter and writes the response.
 
 import { type CheckRequest, type Decision, type Limiter, rateLimitHeaders } from "tidegate";
+import type { Requests } from "../access/access.ts";
+import type { Right } from "../access/caller.ts";
 import {
   decisionJson,
   decisionsJson,
@@ -24,12 +26,18 @@ export interface LimiterRoute {
   readonly method: "GET" | "POST";
   readonly path: string;
   readonly name: string;
+  readonly right: Right;
   /**
    * Handles a request.
    * @param input the parsed body, or the query string of a GET request.
+   * @param authorize throws if the caller lacks the right.
    * @throws ProblemError if the input is invalid, or the TidegateError of the limiter.
    */
-  answer(input: unknown, limiter: Limiter): Promise<WrittenAnswer>;
+  answer(
+    input: unknown,
+    limiter: Limiter,
+    authorize: (requests: Requests) => void,
+  ): Promise<WrittenAnswer>;
 }
 
 /** A JSON body, and the rate-limit headers if the response has a single decision. */
@@ -40,15 +48,18 @@ export interface WrittenAnswer {
 
 export const LIMITER_ROUTES: readonly LimiterRoute[] = [
   post("check", readCheckBody, {
+    right: "check",
     ask: (limiter, request) => limiter.check(request),
     write: decisionJson,
     headers: headersOf,
   }),
   post("check-all", readBatchBody, {
+    right: "check",
     ask: (limiter, requests) => limiter.checkAll(requests),
     write: decisionsJson,
   }),
   post("check-every", readEveryBody, {
+    right: "check",
     ask: (limiter, { requests, id }) => {
       return limiter.checkEvery(requests, id === undefined ? {} : { id });
     },
@@ -56,41 +67,49 @@ export const LIMITER_ROUTES: readonly LimiterRoute[] = [
     headers: (decision, limiter) => headersOf(decision, limiter, decision),
   }),
   route("GET", "status", (query) => readStatusQuery(query as string), {
+    right: "check",
     ask: (limiter, request) => limiter.peek(request),
     write: statusJson,
     headers: headersOf,
   }),
   post("reserve", readReserveBody, {
+    right: "hold",
     ask: (limiter, request) => limiter.reserve(request),
     write: reservationJson,
     headers: headersOf,
   }),
   post("settle", readSettleBody, {
+    right: "hold",
     ask: (limiter, { actual, ...held }) => limiter.settle(held, actual),
     write: settlementJson,
     headers: headersOf,
   }),
   post("refund", readCheckBody, {
+    right: "hold",
     ask: (limiter, request) => limiter.refund(request),
     write: decisionJson,
     headers: headersOf,
   }),
   post("acquire", readCheckBody, {
+    right: "hold",
     ask: (limiter, request) => limiter.acquire(request),
     write: permitJson,
     headers: headersOf,
   }),
   post("release", readHeldBody, {
+    right: "hold",
     ask: (limiter, permit) => limiter.release(permit),
     write: (released) => `{"released":${released}}`,
   }),
   post("extend", readHeldBody, {
+    right: "hold",
     ask: (limiter, permit) => limiter.extend(permit),
     write: (extended) => `{"extended":${extended}}`,
   }),
 ];
 
 interface Steps<Read, Answer> {
+  readonly right: Right;
   readonly ask: (limiter: Limiter, read: Read) => Promise<Answer>;
   readonly write: (answer: Answer) => string;
   readonly headers?: (
@@ -100,7 +119,7 @@ interface Steps<Read, Answer> {
   ) => Readonly<Record<string, string>>;
 }
 
-function post<Read, Answer>(
+function post<Read extends Requests, Answer>(
   name: string,
   read: (body: unknown) => Read,
   steps: Steps<Read, Answer>,
@@ -108,18 +127,20 @@ function post<Read, Answer>(
   return route("POST", name, read, steps);
 }
 
-function route<Read, Answer>(
+function route<Read extends Requests, Answer>(
   method: LimiterRoute["method"],
   name: string,
   read: (input: unknown) => Read,
-  { ask, write, headers }: Steps<Read, Answer>,
+  { right, ask, write, headers }: Steps<Read, Answer>,
 ): LimiterRoute {
   return {
     method,
     path: `/v1/${name}`,
     name,
-    async answer(input, limiter) {
+    right,
+    async answer(input, limiter, authorize) {
       const request = read(input);
+      authorize(request);
       const answer = await ask(limiter, request);
       return { json: write(answer), headers: headers?.(answer, limiter, request) };
     },

@@ -9,6 +9,8 @@ export const PROBLEM_TYPE = "application/problem+json";
 /** All kinds of problems. The name is the last part of `Problem.type`. */
 export type ProblemName =
   | "invalid-request"
+  | "unauthenticated"
+  | "forbidden"
   | "unknown-policy"
   | "not-found"
   | "method-not-allowed"
@@ -23,6 +25,8 @@ export type ProblemName =
 
 const STATUS: Readonly<Record<ProblemName, readonly [number, string]>> = {
   "invalid-request": [400, "The request is not valid"],
+  unauthenticated: [401, "The caller is not identified"],
+  forbidden: [403, "The caller lacks the right"],
   "unknown-policy": [404, "There is no such policy"],
   "not-found": [404, "Unknown path"],
   "method-not-allowed": [405, "The path does not support this method"],

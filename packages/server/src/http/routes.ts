@@ -3,6 +3,7 @@
 import { readFile } from "node:fs/promises";
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import type { Limiter } from "tidegate";
+import type { Access } from "../access/access.ts";
 import type { Readiness } from "../readiness.ts";
 import type { Timers } from "../runtime/timers.ts";
 import type { ServiceTelemetry } from "../telemetry/service-telemetry.ts";
@@ -14,6 +15,7 @@ import { receiveJson } from "./receive-json.ts";
 /** The parts of the service that HTTP uses. */
 export interface HttpOptions {
   readonly limiter: Limiter;
+  readonly access: Access;
   readonly telemetry: ServiceTelemetry;
   readonly timers: Timers;
   readonly readiness: Readiness;
@@ -84,17 +86,20 @@ export function createListener(options: HttpOptions): RequestListener {
 }
 
 function createLimiterRoute(
-  { limiter, timers, readiness, telemetry }: HttpOptions,
-  { name, method, answer }: LimiterRoute,
+  { limiter, access, timers, readiness, telemetry }: HttpOptions,
+  { name, method, right, answer }: LimiterRoute,
 ): Route {
   const observe = telemetry.timer("http", name);
   return {
     methods: method === "GET" ? GET : [method],
     async answer(request, response) {
+      const caller = access.identify(request.socket, request.headers.authorization);
       const input = method === "GET" ? queryOf(request.url!) : await receiveJson(request);
       const startedMs = timers.now();
       try {
-        const { json, headers } = await answer(input, limiter);
+        const { json, headers } = await answer(input, limiter, (requests) => {
+          return access.require(caller, right, requests);
+        });
         sendJson(response, readiness, 200, json, headers);
       } finally {
         observe(timers.now() - startedMs);

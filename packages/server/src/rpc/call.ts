@@ -1,5 +1,6 @@
 // One call of gRPC on one stream: joins frames to messages, passes them to the handler, and sends its answers.
 
+import type { Socket } from "node:net";
 import { gunzipSync } from "node:zlib";
 import { ERROR, readUint32 } from "./frames.ts";
 import type { Field } from "./hpack.ts";
@@ -12,6 +13,7 @@ import { type CallStatus, encodeTrailers, OK, RESPONSE_HEADERS, STATUS } from ".
 
 /** The connection of a call. */
 export interface CallOwner {
+  readonly socket: Socket;
   readonly sender: Sender;
   /** Handlers that still work for calls that are over. */
   abandoned: number;
@@ -76,6 +78,10 @@ export class Call implements ServerCall, Outgoing {
 
   get metadata(): readonly Field[] {
     return this.head.fields;
+  }
+
+  get socket(): Socket {
+    return this.#owner.socket;
   }
 
   get isStreaming(): boolean {

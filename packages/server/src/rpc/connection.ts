@@ -51,7 +51,7 @@ export class Connection implements CallOwner, Account {
   readonly sender: Sender;
   abandoned = 0;
   heldBytes = 0;
-  readonly #socket: Socket;
+  readonly socket: Socket;
   readonly #memory: Memory;
   readonly #unexpected: (error: unknown) => void;
   readonly #output: Output;
@@ -75,7 +75,7 @@ export class Connection implements CallOwner, Account {
   #state: "open" | "announced" | "leaving" | "ended" = "open";
 
   constructor(socket: Socket, { methods, memory, timers, unexpected }: Shared) {
-    this.#socket = socket;
+    this.socket = socket;
     this.#memory = memory;
     this.#unexpected = unexpected;
     this.#nowMs = timers.now();
@@ -107,7 +107,7 @@ export class Connection implements CallOwner, Account {
 
   evict(): void {
     this.#state = "ended";
-    this.#socket.destroy();
+    this.socket.destroy();
   }
 
   reset(id: number, code: number): void {
@@ -145,11 +145,11 @@ export class Connection implements CallOwner, Account {
   tick(nowMs: number): void {
     this.#nowMs = nowMs;
     this.#controlFrames = 0;
-    if (this.#state === "ended") this.#socket.destroy();
+    if (this.#state === "ended") this.socket.destroy();
     if (this.#state === "announced") this.#leave();
-    if (!this.#reader.hasPreface && nowMs - this.#bornMs > ARRIVAL_MS) this.#socket.destroy();
+    if (!this.#reader.hasPreface && nowMs - this.#bornMs > ARRIVAL_MS) this.socket.destroy();
     this.#fullSinceMs = this.#output.isFull ? (this.#fullSinceMs ?? nowMs) : undefined;
-    if (nowMs - (this.#fullSinceMs ?? nowMs) > ARRIVAL_MS) this.#socket.destroy();
+    if (nowMs - (this.#fullSinceMs ?? nowMs) > ARRIVAL_MS) this.socket.destroy();
     for (const call of this.#calls.values()) this.#checkTime(call, nowMs - call.startedMs);
     if (this.#calls.size > 0) this.#activeMs = nowMs;
     else this.#output.release();
@@ -368,7 +368,7 @@ export class Connection implements CallOwner, Account {
   #end(): void {
     this.#state = "ended";
     this.#output.flush();
-    this.#socket.end();
+    this.socket.end();
   }
 
   #closed(): void {

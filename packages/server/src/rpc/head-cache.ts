@@ -20,6 +20,7 @@ export const MAX_HEADER_BYTES = 16_384;
 const TOO_LARGE: RequestHead = {
   fields: [],
   method: undefined,
+  authorization: undefined,
   timeoutMs: Number.POSITIVE_INFINITY,
   gzip: false,
   bodyBytes: undefined,
@@ -65,11 +66,15 @@ export class HeadCache {
   }
 }
 
-/** Faster than Buffer.compare for blocks of some ten bytes, which are the usual ones. */
+/**
+ * Faster than Buffer.compare for blocks of some ten bytes, which are the usual ones. It takes constant time: a block
+ * may contain a token, and the callers behind a proxy share a connection.
+ */
 function isEqual(block: Buffer, buffer: Buffer, from: number, end: number): boolean {
   if (block.length !== end - from) return false;
+  let difference = 0;
   for (let index = 0; index < block.length; index += 1) {
-    if (block[index] !== buffer[from + index]) return false;
+    difference |= block[index]! ^ buffer[from + index]!;
   }
-  return true;
+  return difference === 0;
 }

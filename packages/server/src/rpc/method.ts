@@ -1,5 +1,6 @@
 // The interface between the server and its services.
 
+import type { Socket } from "node:net";
 import type { Field } from "./hpack.ts";
 import type { CallStatus } from "./status.ts";
 
@@ -7,6 +8,10 @@ import type { CallStatus } from "./status.ts";
 export interface ServerCall {
   /** The headers of the request, in order. Values are Latin-1. */
   readonly metadata: readonly Field[];
+  /** Single headers, found once for all requests with equal headers. */
+  readonly head: { readonly authorization: string | undefined };
+  /** The connection, to identify the client. Do not read or write it. */
+  readonly socket: Socket;
   /** Sends one message. A unary handler calls `reply` instead. */
   send(message: Buffer): void;
   /** Calls `received` when the client has received all messages sent before: when it has answered an HTTP/2 PING. */

@@ -8,6 +8,7 @@ import { type CallStatus, STATUS } from "./status.ts";
 export interface RequestHead {
   readonly fields: readonly Field[];
   readonly method: Method | undefined;
+  readonly authorization: string | undefined;
   /** Set if the call ends at once, with this status. */
   readonly refusal?: CallStatus;
   /** Set if the request is not gRPC. */
@@ -47,6 +48,7 @@ export function readHead(
   const head = {
     fields,
     method,
+    authorization: values.get("authorization"),
     timeoutMs: readTimeout(values.get("grpc-timeout")),
     gzip: encoding === "gzip",
     bodyBytes: length === undefined ? undefined : Number(length),

@@ -1,0 +1,190 @@
+// Identifies callers, and rejects calls without the right. It never logs a token or puts one into an error.
+
+import type { IncomingMessage } from "node:http";
+import type { Socket } from "node:net";
+import type { CheckRequest, Held, Limiter } from "tidegate";
+import { show } from "tidegate/validation";
+import type { AccessConfiguration, Configuration } from "../configuration.ts";
+import { ProblemError } from "../http/problem.ts";
+import type { Logger } from "../telemetry/logger.ts";
+import { ANONYMOUS, type Caller, createCaller, LOCAL, RIGHTS, type Right } from "./caller.ts";
+import { isCrossOrigin, isLoopback, whyNotLocal } from "./request-origin.ts";
+import { hashToken, isSameSecret } from "./token.ts";
+
+export type { Caller } from "./caller.ts";
+
+/** The input of a call: one request, or several. */
+export type Requests =
+  | CheckRequest
+  | readonly CheckRequest[]
+  | { readonly requests: readonly CheckRequest[] }
+  | { readonly held: Held };
+
+type AccessSettings = Pick<Configuration, "host" | "access">;
+
+/** The methods throw a ProblemError, "unauthenticated" or "forbidden", to reject a call. */
+export interface Access {
+  /** Returns the caller of a request with this Authorization header. */
+  identify(socket: Socket, authorization: string | undefined): Caller;
+  /** Requires the right for the policy that would decide each request, which may be the default policy. */
+  require(caller: Caller, right: Right, requests: Requests): void;
+  /** Returns the caller if it has the right `admin` for at least one policy. */
+  admin(request: IncomingMessage): Caller;
+  /** Replaces all callers. It applies to the next call, also on open connections. */
+  update(configuration: AccessSettings): void;
+  /** Numbers of rejected calls. */
+  readonly rejected: Readonly<Record<Rejection, number>>;
+}
+
+type Rejection = "unauthenticated" | "forbidden";
+
+const OPEN: AccessConfiguration = { anonymous: { rights: ["check", "hold"] }, callers: {} };
+const LOCAL_ADMIN = createCaller(LOCAL, [{ rights: RIGHTS }]);
+const SEND_TOKEN = 'Send a token as "Authorization: Bearer TOKEN".';
+
+export function createAccess(
+  configuration: AccessSettings,
+  limiter: Pick<Limiter, "describe">,
+  logger: Logger,
+): Access {
+  return new ServiceAccess(configuration, limiter, logger);
+}
+
+class ServiceAccess implements Access {
+  readonly rejected = { unauthenticated: 0, forbidden: 0 };
+  readonly #limiter: Pick<Limiter, "describe">;
+  readonly #logger: Logger;
+  readonly #host: string;
+  #callers: ReturnType<typeof indexCallers>;
+
+  constructor(settings: AccessSettings, limiter: Pick<Limiter, "describe">, logger: Logger) {
+    this.#limiter = limiter;
+    this.#logger = logger;
+    this.#host = settings.host;
+    this.#callers = indexCallers(settings.access);
+    this.#warnIfOpen();
+  }
+
+  update({ access }: AccessSettings): void {
+    const wasOpen = this.#callers.isOpen;
+    this.#callers = indexCallers(access);
+    if (!wasOpen) this.#warnIfOpen();
+  }
+
+  identify(socket: Socket, authorization = ""): Caller {
+    const { isOpen, anonymous, lastOf } = this.#callers;
+    if (isOpen) return anonymous;
+    const last = lastOf.get(socket);
+    if (last !== undefined && isSameSecret(last.authorization, authorization)) return last.caller;
+    const caller = this.#find(tokenIn(authorization));
+    lastOf.set(socket, { authorization, caller });
+    return caller;
+  }
+
+  require(caller: Caller, right: Right, requests: Requests): void {
+    if (caller.may(right)) return;
+    for (const { policy: named } of listOf(requests)) {
+      const deciding = this.#resolve(named);
+      if (!caller.may(right, deciding ?? named)) {
+        const isDefault = named === undefined || caller.may(right, named);
+        const policy = isDefault
+          ? "the default policy, which decides requests without a known policy"
+          : `the policy ${show(named)}`;
+        throw this.#lacks(caller, `"${right}" for ${policy}`);
+      }
+      // The error of the limiter would list the policies of other callers.
+      if (deciding === undefined) {
+        throw new ProblemError("unknown-policy", `unknown policy ${show(named)}`, "policy");
+      }
+    }
+  }
+
+  admin(request: IncomingMessage): Caller {
+    const { isOpen, admins } = this.#callers;
+    const { authorization = "" } = request.headers;
+    const caller = this.identify(request.socket, authorization);
+    // A page of another origin does not have the token, but the browser lends it its address.
+    if ((isOpen || tokenIn(authorization) === undefined) && isCrossOrigin(request)) {
+      throw this.#reject("forbidden", "A page of another origin may not call the admin API.");
+    }
+    if (admins.has(caller)) return caller;
+    if (!isOpen) throw this.#lacks(caller, '"admin"');
+    const reason = whyNotLocal(request);
+    if (reason === undefined) return LOCAL_ADMIN;
+    throw this.#reject(
+      "forbidden",
+      `Without access configuration, admin calls must come from the machine of the service, but this one ${reason}. ` +
+        "Start the service with a token in TIDEGATE_ADMIN_TOKEN, and send that token.",
+    );
+  }
+
+  #find(token: string | undefined): Caller {
+    const { anonymous, allowsAnonymous, tokens } = this.#callers;
+    if (token === undefined) {
+      if (allowsAnonymous) return anonymous;
+      throw this.#reject("unauthenticated", `The request has no token. ${SEND_TOKEN}`);
+    }
+    const sent = hashToken(token);
+    const [found] = tokens.filter(({ hash }) => isSameSecret(hash, sent));
+    if (found !== undefined) return found.caller;
+    throw this.#reject("unauthenticated", "The token is unknown; it may have been revoked.");
+  }
+
+  /** Returns the name of the policy that decides a request; undefined if there is none. */
+  #resolve(named: string | undefined): string | undefined {
+    try {
+      // With a key, describe() falls back to the default policy as a check does.
+      return this.#limiter.describe(named ?? "", "").name;
+    } catch {
+      return undefined;
+    }
+  }
+
+  #lacks(caller: Caller, right: string): ProblemError {
+    return caller.name === ANONYMOUS
+      ? this.#reject("unauthenticated", `This call needs the right ${right}. ${SEND_TOKEN}`)
+      : this.#reject("forbidden", `The caller "${caller.name}" lacks the right ${right}.`);
+  }
+
+  #reject(rejection: Rejection, detail: string): ProblemError {
+    this.rejected[rejection] += 1;
+    return new ProblemError(rejection, detail);
+  }
+
+  #warnIfOpen(): void {
+    if (!this.#callers.isOpen || isLoopback(this.#host)) return;
+    this.#logger.warn(
+      { host: this.#host },
+      "access is not configured: every caller may check and refund every key; see docs/access.md",
+    );
+  }
+}
+
+function indexCallers(access = OPEN) {
+  const common = access.anonymous === undefined ? [] : [access.anonymous];
+  const all = Object.entries(access.callers).map(([name, own]) => {
+    return { ...own, caller: createCaller(name, [own, ...common]) };
+  });
+  return {
+    isOpen: access === OPEN,
+    allowsAnonymous: common.length > 0,
+    anonymous: createCaller(ANONYMOUS, common),
+    admins: new Set(all.flatMap(({ rights, caller }) => (rights.includes("admin") ? caller : []))),
+    tokens: all.flatMap(({ tokenHashes = [], caller }) => {
+      return tokenHashes.map((hash) => ({ hash, caller }));
+    }),
+    /** The last caller of each connection. It saves a hash for each call. */
+    lastOf: new WeakMap<Socket, { readonly authorization: string; readonly caller: Caller }>(),
+  };
+}
+
+/** Other schemes are ignored: a proxy may pass on its own. */
+function tokenIn(authorization: string): string | undefined {
+  return /^bearer /i.test(authorization) ? authorization.slice("bearer ".length).trim() : undefined;
+}
+
+function listOf(input: Requests): readonly CheckRequest[] {
+  if ("key" in input) return [input];
+  if ("held" in input) return [input.held];
+  return "requests" in input ? input.requests : input;
+}

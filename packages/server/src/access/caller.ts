@@ -1,0 +1,44 @@
+// A caller and its rights. No right includes another.
+
+/** `check`: check and peek. `hold`: reserve, settle, refund and permits. `admin`: the admin API. */
+export const RIGHTS = ["check", "hold", "admin"] as const;
+
+export type Right = (typeof RIGHTS)[number];
+
+/** Rights, and the policies that they are for. */
+export interface Grant {
+  readonly rights: readonly Right[];
+  /** Names, or prefixes that end with "*". Default: all policies. */
+  readonly policies?: readonly string[];
+}
+
+export interface Caller {
+  readonly name: string;
+  /** Returns whether the caller has the right for this policy; without a policy, for all policies. */
+  may(right: Right, policy?: string): boolean;
+}
+
+/** The name of callers without credentials. */
+export const ANONYMOUS = "anonymous";
+/** The name of an admin on the loopback, if access is not configured. */
+export const LOCAL = "local";
+
+/** Creates a caller with the rights of all grants together. */
+export function createCaller(name: string, grants: readonly Grant[]): Caller {
+  const scopeOf = (right: Right) => {
+    const patterns = grants.flatMap(({ rights, policies = ["*"] }) => {
+      return rights.includes(right) ? policies : [];
+    });
+    const prefixes = patterns.filter((one) => one.endsWith("*")).map((one) => one.slice(0, -1));
+    return { isAll: patterns.includes("*"), names: new Set(patterns), prefixes };
+  };
+  const scopes = { check: scopeOf("check"), hold: scopeOf("hold"), admin: scopeOf("admin") };
+  return {
+    name,
+    may(right, policy) {
+      const { isAll, names, prefixes } = scopes[right];
+      if (isAll || policy === undefined) return isAll;
+      return names.has(policy) || prefixes.some((prefix) => policy.startsWith(prefix));
+    },
+  };
+}
