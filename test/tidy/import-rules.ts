@@ -80,6 +80,7 @@ export const LAYERS: readonly Layer[] = [
       "create-limiter.ts",
       "runtime/manual-clock.ts",
       "stores/memory.ts",
+      "middleware/problem-details.ts",
       "middleware/rate-limit-headers.ts",
     ],
     packages: [],

@@ -87,6 +87,8 @@ export interface Configuration {
   readonly gossip?: GossipConfiguration;
   /** Maximum size of the counts in memory, 1 MiB to 512 MiB. Default: 128 MiB. */
   readonly maxMemoryBytes?: number;
+  /** The file in which this node keeps the changes made at run time. Without it, only Redis or the peers keep them. */
+  readonly changesFile?: string;
   readonly logLevel: LogLevel;
   /** How long a drain waits for calls in flight. Default: 10,000. */
   readonly drainTimeoutMs: number;

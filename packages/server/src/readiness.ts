@@ -26,7 +26,7 @@ export interface ReadinessAnswer {
 export interface Readiness {
   readonly draining: boolean;
   check(): ReadinessAnswer;
-  /** Call this once all ports are open. */
+  /** Call this once all ports are open, and the node has asked for the changes made at run time. */
   opened(): void;
   startDraining(): void;
 }

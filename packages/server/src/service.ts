@@ -6,10 +6,12 @@ import { messageOf, redactRedisUrl } from "tidegate/validation";
 import { createAccess } from "./access/access.ts";
 import { type AdminServer, startAdminServer } from "./admin/admin-server.ts";
 import { withCallQueue } from "./call-queue.ts";
+import { type AdminNode, createAdminNode } from "./cluster/admin-node.ts";
 import type { Configuration } from "./configuration.ts";
+import { openControl, type Reloaded } from "./control/control.ts";
 import { type GrpcServer, startGrpcServer } from "./grpc/grpc-server.ts";
-import type { RateLimiterServiceOptions } from "./grpc/rate-limiter-service.ts";
 import { type HttpServer, startHttpServer } from "./http/http-server.ts";
+import type { HttpOptions } from "./http/routes.ts";
 import type { ServiceGossip } from "./peers/service-gossip.ts";
 import { createReadiness, type Readiness } from "./readiness.ts";
 import { systemTimers, type Timers, within } from "./runtime/timers.ts";
@@ -19,7 +21,7 @@ import { createFaultLog } from "./telemetry/fault-log.ts";
 import { createLogger, type Logger } from "./telemetry/logger.ts";
 import { createMemoryLog } from "./telemetry/memory-log.ts";
 import { createOverloadLog } from "./telemetry/overload-log.ts";
-import { type PolicyFacts, ServiceTelemetry } from "./telemetry/service-telemetry.ts";
+import { factsOf, ServiceTelemetry } from "./telemetry/service-telemetry.ts";
 import { StoreCircuits } from "./telemetry/store-circuits.ts";
 import { type StoreState, type StoreWatch, watchStore } from "./telemetry/store-watch.ts";
 
@@ -49,6 +51,11 @@ export interface Service {
   /** Pings the store; resolves to whether it answers in time. */
   storeAnswers(): Promise<boolean>;
   /**
+   * Applies the policies and the access of another configuration; counts are kept. Other settings need a restart.
+   * Problems change nothing: they are logged, and shown on the dashboard.
+   */
+  reload(loaded: Reloaded): void;
+  /**
    * Stops the service: readiness becomes false, the ports accept no new connections, and calls in flight have
    * `drainTimeoutMs` to finish. Then everything is closed. Repeated calls return the same promise.
    */
@@ -76,6 +83,58 @@ export async function startService(
 ): Promise<Service> {
   const logger = ports.logger ?? createLogger(configuration.logLevel);
   const timers = ports.timers ?? systemTimers;
+  const parts = await openParts(configuration, { ...ports, logger, timers });
+  const { limiter, telemetry, watch, readiness, joined, showHealth } = parts;
+  const access = createAccess(configuration, limiter, logger);
+  const unexpected = createFaultLog(logger, timers);
+  let addresses: Service["addresses"];
+  try {
+    const control = await openControl({ ...parts, configuration, timers, logger });
+    const node = createAdminNode({ ...parts, configuration, timers, control });
+    parts.node = node;
+    const shared = { host: configuration.host, limiter, telemetry, timers, readiness, unexpected };
+    addresses = await openDoors(
+      parts,
+      { ...shared, access, node, denialId: node.denialId },
+      configuration,
+    );
+    await node.join(addresses.http.port);
+  } catch (error) {
+    await closeAll(parts, timers);
+    throw error;
+  }
+  const { control } = parts.node;
+  // A node gets no requests before it has the blocks and overrides of the others.
+  const opened = joined.then(async () => {
+    await control.changes.catchUp();
+    readiness.opened();
+    showHealth();
+  });
+  logger.info({ addresses, policies: Object.keys(configuration.policies) }, "started");
+  let drained: Promise<void> | undefined;
+  return {
+    addresses,
+    async ready() {
+      if (watch.state === "unknown") await watch.check();
+      await opened;
+      return readiness.check().ready;
+    },
+    storeAnswers: () => watch.check(),
+    reload(loaded) {
+      if (control.reload(loaded) && "configuration" in loaded) access.update(loaded.configuration);
+    },
+    drain() {
+      drained ??= drain(parts, configuration.drainTimeoutMs, timers, logger);
+      return drained;
+    },
+  };
+}
+
+/** Opens the limiter, with its store, its peers and everything that watches them. */
+async function openParts(
+  configuration: Configuration,
+  { logger, timers, ...ports }: ServicePorts & Required<Pick<ServicePorts, "logger" | "timers">>,
+): Promise<Parts> {
   const { store, name } =
     ports.store === undefined
       ? await openStore(configuration)
@@ -91,12 +150,15 @@ export async function startService(
   // A single server has one circuit, shown as closed from the start. The nodes of a Cluster are unknown before the
   // first call.
   if (store?.open !== undefined && store.nodeOf === undefined) circuits.expect("");
-  const facts = factsOf(configuration, store);
+  const isShared = store?.open !== undefined;
+  const standard = configuration.coordination ?? (isShared ? "central" : "local");
+  const facts = Object.entries(configuration.policies).map(([policy, options]) => {
+    return [policy, factsOf(options, options.coordination ?? standard)] as const;
+  });
   const warned = ({ code, message }: Warning) => logger.warn({ code }, message);
-  const telemetry = new ServiceTelemetry(facts, circuits, gossip, warned);
+  const telemetry = new ServiceTelemetry(Object.fromEntries(facts), circuits, gossip, warned);
   const limiter = await openLimiter(configuration, store, telemetry, gossip);
   const joined = gossip?.whenJoined(() => limiter.ping()) ?? Promise.resolve();
-  const unexpected = createFaultLog(logger, timers);
   const showHealth = () => parts.grpc?.setServing(readiness.check().ready);
   const watch = watchStore({
     ping: () => pingStore(limiter, store, gossip),
@@ -109,41 +171,18 @@ export async function startService(
   const readiness = createReadiness(watch, circuits, gossip);
   joined.then(() => {
     if (gossip?.hasJoined === true) logJoined(logger, gossip);
-    showHealth();
   });
   const stopRotating = startRotating(logger, telemetry, timers);
-  const parts: Parts = { limiter, watch, readiness, circuitLog, gossip, stopRotating };
-  const shared = { host: configuration.host, limiter, telemetry, timers, readiness, unexpected };
-  const access = createAccess(configuration, limiter, logger);
-  let addresses: Service["addresses"];
-  try {
-    addresses = await openDoors(parts, { ...shared, access }, configuration);
-  } catch (error) {
-    await closeAll(parts, timers);
-    throw error;
-  }
-  readiness.opened();
-  showHealth();
-  logger.info({ addresses, policies: Object.keys(configuration.policies) }, "started");
-  let drained: Promise<void> | undefined;
-  return {
-    addresses,
-    async ready() {
-      if (watch.state === "unknown") await watch.check();
-      await joined;
-      return readiness.check().ready;
-    },
-    storeAnswers: () => watch.check(),
-    drain() {
-      drained ??= drain(parts, configuration.drainTimeoutMs, timers, logger);
-      return drained;
-    },
+  const parts: Parts = {
+    ...{ limiter, telemetry, watch, readiness, circuitLog, gossip },
+    ...{ storeName: name, isShared, joined, showHealth, stopRotating },
   };
+  return parts;
 }
 
 async function openDoors(
   parts: Parts,
-  shared: RateLimiterServiceOptions & { readonly host: string; readonly readiness: Readiness },
+  shared: HttpOptions & { readonly host: string; readonly node: AdminNode },
   configuration: Configuration,
 ): Promise<Service["addresses"]> {
   const { host } = shared;
@@ -183,33 +222,6 @@ function logJoined(logger: Logger, gossip: ServiceGossip): void {
   else logger.warn(fields, "found no peers: counting alone until one connects");
 }
 
-/** Returns the properties of each policy that its metrics depend on. */
-function factsOf(
-  configuration: Configuration,
-  store: Store | undefined,
-): Record<string, PolicyFacts> {
-  const shared = store?.open !== undefined;
-  const standard = configuration.coordination ?? (shared ? "central" : "local");
-  return Object.fromEntries(
-    Object.entries(configuration.policies).map(([name, policy]) => {
-      const { coordination = standard, limits, overrides = [], shadow = false } = policy;
-      const { onStoreFailure = "allow", maxOvershoot = 0 } = policy;
-      const all = [...limits, ...overrides.flatMap((override) => override.limits ?? [])];
-      const facts: PolicyFacts = {
-        source: SOURCES[coordination],
-        soft: all.some((limit) => limit.soft),
-        shadow,
-        onStoreFailure,
-        lends: maxOvershoot > 0,
-      };
-      return [name, facts];
-    }),
-  );
-}
-
-/** The usual source of decisions, by coordination. */
-const SOURCES = { local: "local", central: "store", hybrid: "lease", gossip: "local" } as const;
-
 /**
  * The open parts of a service. The servers start one after the other, so some are missing if a port is not available.
  */
@@ -220,17 +232,26 @@ interface Parts {
   readonly circuitLog: CircuitLog;
   readonly gossip: ServiceGossip | undefined;
   readonly stopRotating: () => void;
+  readonly telemetry: ServiceTelemetry;
+  /** Without its password. */
+  readonly storeName: string;
+  readonly isShared: boolean;
+  /** Resolves when gossip, if it is used, has the counts of the peers. */
+  readonly joined: Promise<void>;
+  /** Updates gRPC health. */
+  readonly showHealth: () => void;
+  node?: AdminNode;
   grpc?: GrpcServer;
   http?: HttpServer;
   admin?: AdminServer;
 }
 
-/** Starts the work of every ten seconds: the count of distinct keys, and warnings about overload and full memory. */
+/** Starts the work of every ten seconds: the intervals of traffic, and warnings about overload and full memory. */
 function startRotating(logger: Logger, telemetry: ServiceTelemetry, timers: Timers): () => void {
   const logOverload = createOverloadLog(logger, telemetry.refused);
   const logMemory = createMemoryLog(logger, telemetry);
   return timers.every(ROTATE_EVERY_MS, () => {
-    telemetry.keys.rotate();
+    telemetry.rotate();
     logOverload();
     logMemory();
   });
@@ -310,7 +331,7 @@ async function closeAll(parts: Parts, timers: Timers): Promise<void> {
   parts.circuitLog.stop();
   parts.gossip?.stop();
   parts.stopRotating();
-  await Promise.all([parts.http?.close(), parts.grpc?.drain(0)]);
+  await Promise.all([parts.http?.close(), parts.grpc?.drain(0), parts.node?.close()]);
   // A store that hangs must not keep the process alive.
   await within(
     CLOSE_TIMEOUT_MS,

@@ -80,6 +80,8 @@ export function createFakeLimiter(): FakeLimiter {
     extend: method("extend"),
     withPermit: unused,
     reset: unused,
+    explain: unused,
+    deletePolicy: unused,
     describe: (name) => ({ ...DESCRIPTION, name }),
     setPolicy: () => {
       throw new Error("no door calls it");
@@ -125,6 +127,7 @@ export async function startDoors(context: Pick<TestContext, "after">): Promise<D
     limiter,
     access: createAccess({ host: "127.0.0.1" }, limiter, createLogLines()),
     telemetry,
+    denialId: () => "urn:tidegate:denial:tgd_1",
     timers: systemTimers,
     readiness: {
       draining: false,

@@ -1,6 +1,7 @@
 // createLimiter(): checks the options, opens the stores that the policies need, and attaches the calls.
 
-import type { CallContext } from "./calls/call-context.ts";
+import { type CallContext, validateCheck } from "./calls/call-context.ts";
+import { type Calls, withCandidates, withPolicyName } from "./calls/candidates.ts";
 import { createCheckEvery } from "./calls/check-every.ts";
 import { createChecks } from "./calls/checks.ts";
 import { createPermits } from "./calls/permits.ts";
@@ -108,8 +109,50 @@ export function createLimiter(options: LimiterOptions): Limiter {
       return entries.find(policy);
     },
     decided: telemetry?.decided?.bind(telemetry),
+    alsoCharged: telemetry?.alsoCharged?.bind(telemetry),
     timer,
   };
+  const enforced = createCalls(context);
+  const candidate = createCalls({
+    entries,
+    entryOf: (policy) => entries.candidateOf(context.entryOf(policy))!,
+    decided: (decision) => telemetry?.candidateDecided?.(withPolicyName(decision)),
+    timer,
+  });
+  return {
+    ...withCandidates(enforced, candidate, entries),
+    async explain(request) {
+      const override = entries.overrideOf(validateCheck(context, request), request.key);
+      const [decision, tried] = await Promise.all([
+        enforced.peek(request),
+        entries.hasCandidate(request) ? candidate.peek(request).then(withPolicyName) : undefined,
+      ]);
+      return { decision, override, candidate: tried };
+    },
+    describe: (policy, key) => entries.describe(policy, key),
+    setPolicy(name, policyOptions) {
+      requireOpen();
+      entries.set(name, policyOptions);
+    },
+    deletePolicy(name) {
+      requireOpen();
+      entries.delete(name);
+    },
+    async ping() {
+      requireOpen();
+      await Promise.all([...stores.values()].map((store) => store.ping()));
+    },
+    close() {
+      // Makes callers that keep a policy look it up again, which now throws.
+      entries.generation += 1;
+      closing ??= detachAll(stores, telemetry);
+      return closing;
+    },
+  };
+}
+
+function createCalls(context: CallContext): Calls {
+  const { entries } = context;
   return {
     ...createChecks(context),
     ...createCheckEvery(context),
@@ -124,21 +167,6 @@ export function createLimiter(options: LimiterOptions): Limiter {
       const target = entries.target(entry, key);
       const policy = target.fixed === undefined ? target.policy : entry.policy;
       await entry.store.run({ kind: "reset", part: { policy, key: countedKey(key), cost: 0 } });
-    },
-    describe: (policy, key) => entries.describe(policy, key),
-    setPolicy(name, policyOptions) {
-      requireOpen();
-      entries.set(name, policyOptions);
-    },
-    async ping() {
-      requireOpen();
-      await Promise.all([...stores.values()].map((store) => store.ping()));
-    },
-    close() {
-      // Makes callers that keep a policy look it up again, which now throws.
-      entries.generation += 1;
-      closing ??= detachAll(stores, telemetry);
-      return closing;
     },
   };
 }

@@ -9,6 +9,7 @@ export type {
   CallOptions,
   CheckRequest,
   Held,
+  KeyExplanation,
   LimitDescription,
   Limiter,
   Permit,
@@ -18,6 +19,7 @@ export type {
   ReserveRequest,
   Settlement,
 } from "./limiter.ts";
+export { denialProblem } from "./middleware/problem-details.ts";
 export {
   type HeaderVersion,
   type RateLimitHeaders,

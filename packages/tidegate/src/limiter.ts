@@ -58,6 +58,16 @@ export interface PolicyDescription {
   readonly shadow: boolean;
 }
 
+/** Result of `explain`. */
+export interface KeyExplanation {
+  /** The result of `peek`. */
+  readonly decision: Required<Decision>;
+  /** The `key` of the override that applies, as it was written. */
+  readonly override: string | undefined;
+  /** The decision of the policy's candidate. A key with an override has none. */
+  readonly candidate: Required<Decision> | undefined;
+}
+
 export interface CallOptions {
   /** Rejects the call with the signal's reason. A request that was already sent to a store may still be counted. */
   readonly signal?: AbortSignal;
@@ -152,6 +162,8 @@ export interface Limiter {
    * the one in `limitName` if an override blocks the key or makes it unlimited, or if the store does not answer.
    */
   peek(request: CheckRequest, options?: CallOptions): Promise<Required<Decision>>;
+  /** Like `peek`, with the override that applies and the decision of the candidate. */
+  explain(request: CheckRequest): Promise<KeyExplanation>;
   /**
    * Like `check`, but an admitted request resolves after its `delayMs`. Requests of this limiter for the same policy
    * and key go first come, first served. If the signal aborts the wait, the units stay taken.
@@ -195,12 +207,17 @@ export interface Limiter {
    */
   describe(policy: string, key?: string): PolicyDescription;
   /**
-   * Adds or replaces a policy, for all later calls. Counts carry over, limit by limit in order. If a limit is raised,
+   * Adds or replaces a policy, for all later calls. Each limit keeps its count. If a limit is raised,
    * the difference is available at once. If it is lowered below the units in use, requests are denied until enough are
    * back.
    * @throws TidegateError INVALID_OPTION; the old policy then stays in force.
    */
   setPolicy(name: string, options: PolicyOptions): void;
+  /**
+   * Removes a policy. Its counts expire by themselves.
+   * @throws TidegateError UNKNOWN_POLICY, or INVALID_OPTION for the `defaultPolicy`.
+   */
+  deletePolicy(name: string): void;
   /** Resolves if the store can decide; otherwise rejects with STORE_UNAVAILABLE within a second. */
   ping(): Promise<void>;
   /**

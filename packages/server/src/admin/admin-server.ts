@@ -1,10 +1,18 @@
-// The admin port: metrics and health probes for operators. It is separate, so that callers need no access to it.
+// The admin port: metrics, health probes and the admin API. It is separate, so that callers need no access to it.
 
-import { createServer, type IncomingHttpHeaders, type ServerResponse } from "node:http";
+import {
+  createServer,
+  type IncomingHttpHeaders,
+  type RequestListener,
+  type ServerResponse,
+} from "node:http";
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 import type { Access } from "../access/access.ts";
+import type { AdminNode } from "../cluster/admin-node.ts";
 import { HTTP_ARRIVAL, limitHttpConnections } from "../connection-limits.ts";
+import { sendProblem } from "../http/answer.ts";
+import { problemOf } from "../http/problem.ts";
 import { listenError } from "../listen-error.ts";
 import type { Readiness } from "../readiness.ts";
 import type { Timers } from "../runtime/timers.ts";
@@ -21,6 +29,7 @@ export interface AdminOptions {
   readonly host: string;
   readonly port: number;
   readonly access: Access;
+  readonly node: AdminNode;
   readonly telemetry: ServiceTelemetry;
   readonly readiness: Readiness;
   readonly timers: Timers;
@@ -48,7 +57,9 @@ const TEXT_TYPE = "text/plain; charset=utf-8";
 export async function startAdminServer(options: AdminOptions): Promise<AdminServer> {
   const { host, port, unexpected } = options;
   const pages = createPages(options);
+  const api = loadApi(options);
   const server = createServer(HTTP_ARRIVAL, (request, response) => {
+    if (request.url!.startsWith("/admin/")) return api(request, response);
     request.resume();
     const page = pages.get((request.url ?? "/").split("?", 1)[0]!);
     if (page === undefined) {
@@ -85,6 +96,21 @@ export async function startAdminServer(options: AdminOptions): Promise<AdminServ
   };
 }
 
+/** Loads the admin API with its first request, so that the service starts faster. */
+function loadApi(options: AdminOptions): RequestListener {
+  let api: RequestListener | undefined;
+  return (request, response) => {
+    import("./admin-api.ts").then(
+      ({ createAdminApi }) => {
+        api ??= createAdminApi(options);
+        api(request, response);
+      },
+      (error: unknown) =>
+        sendProblem(response, options.readiness, problemOf(error, options.unexpected)),
+    );
+  };
+}
+
 async function answer(
   page: Page,
   { accept = "", "accept-encoding": encodings = "" }: IncomingHttpHeaders,
@@ -108,7 +134,11 @@ function createPages({ readiness, ...sources }: AdminOptions): Map<string, Page>
       import("../telemetry/metrics.ts"),
       import("../telemetry/process-metrics.ts"),
     ]);
-    const options = { ...sources, readProcess: watchProcess(readVersion()) };
+    const options = {
+      ...sources,
+      control: sources.node.control,
+      readProcess: watchProcess(readVersion()),
+    };
     return (format: keyof typeof MEDIA_TYPES) => writeMetrics(options, format);
   };
   /** Texts that are being written. Requests at the same time share one, so many of them cost no more. */

@@ -1,7 +1,7 @@
 // Sends one HTTP request to a running service, for `tidegate check` and `tidegate ready`.
 
 import { redactText } from "../config/redact.ts";
-import { sayDuration } from "./words.ts";
+import { sayDuration } from "../words.ts";
 
 const DEADLINE_MS = 10_000;
 

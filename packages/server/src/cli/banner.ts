@@ -48,7 +48,7 @@ export function writeBanner(facts: BannerFacts): string {
   ];
   const hint =
     file === undefined
-      ? `\n  To serve your own limits, write them to tidegate.yaml and start again:\n${MINIMAL_FILE}`
+      ? `\n  To serve your own limits, write them to tidegate.yaml. They apply at once:\n${MINIMAL_FILE}`
       : "";
   const invitation =
     file === undefined ? "Send a request. The sixth in a row is denied:" : "Send a request:";

@@ -1,9 +1,9 @@
 // The lines of `tidegate demo --chaos`: one for each second, and at the end one for each phase of the show.
 
 import type { CircuitState } from "tidegate";
+import { sayDuration } from "../words.ts";
 import { MODES, type Tally } from "./chaos-traffic.ts";
 import type { Paint } from "./paint.ts";
-import { sayDuration } from "./words.ts";
 
 /** The state of a Redis that works. */
 export const UP = "up";

@@ -4,6 +4,7 @@
 import { randomUUID } from "node:crypto";
 import { type CircuitState, type Limiter, TidegateError } from "tidegate";
 import { systemTimers, type Timers } from "../runtime/timers.ts";
+import { sayDuration } from "../words.ts";
 import { LINE_WIDTH, type Period, sayCircuits, sayHeader, sayPeriod, UP } from "./chaos-report.ts";
 import { CHECKS_PER_SECOND, policiesFor, startTraffic, Tally } from "./chaos-traffic.ts";
 import { type Context, EXIT, type Output } from "./context.ts";
@@ -12,7 +13,6 @@ import { closeNodes, openNodes } from "./demo-nodes.ts";
 import { type FailingRedis, startOwnRedis } from "./failing-redis.ts";
 import { createPaint, type Paint } from "./paint.ts";
 import { stopSignal } from "./stop-signal.ts";
-import { sayDuration } from "./words.ts";
 
 export interface ChaosOptions {
   /** An address. If left out, the demo starts a redis-server. */

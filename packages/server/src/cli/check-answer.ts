@@ -1,10 +1,10 @@
 // Converts the response of the service into the output and exit code of `tidegate check`.
 
 import { MAX_UNITS } from "tidegate/validation";
+import { sayDuration, sayNumber } from "../words.ts";
 import type { Question } from "./check-question.ts";
 import { EXIT } from "./context.ts";
 import type { Paint } from "./paint.ts";
-import { sayDuration, sayNumber } from "./words.ts";
 
 /** A decision as the service sends it. The optional fields depend on the request and the policy. */
 export interface Answer {

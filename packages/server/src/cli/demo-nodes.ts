@@ -13,7 +13,7 @@ import { optionError, redactRedisUrl } from "tidegate/validation";
 import { redactText } from "../config/redact.ts";
 import { validateRedisUrl } from "../config/validators.ts";
 import { type Timers, within } from "../runtime/timers.ts";
-import { sayDuration } from "./words.ts";
+import { sayDuration } from "../words.ts";
 
 const CONNECT_DEADLINE_MS = 3_000;
 

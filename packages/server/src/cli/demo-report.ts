@@ -1,8 +1,8 @@
 // Describes the result of the demo, and compares it with the limit.
 
 import type { Decision, Limit } from "tidegate";
+import { sayDuration, sayNumber } from "../words.ts";
 import type { Paint } from "./paint.ts";
-import { sayDuration, sayNumber } from "./words.ts";
 
 /** Requests sent at once, and their decisions in the order of arrival. */
 export interface Round {

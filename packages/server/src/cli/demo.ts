@@ -5,11 +5,11 @@ import { randomUUID } from "node:crypto";
 import { type Decision, type Limit, type Limiter, TidegateError, tokenBucket } from "tidegate";
 import { redactRedisUrl } from "tidegate/validation";
 import { systemTimers, type Timers } from "../runtime/timers.ts";
+import { sayDuration, sayLimit, sayNumber } from "../words.ts";
 import { type Context, EXIT } from "./context.ts";
 import { closeNodes, openNodes } from "./demo-nodes.ts";
 import { type Round, sayAnswer, sayResult, wasKept } from "./demo-report.ts";
 import { createPaint, type Paint } from "./paint.ts";
-import { sayDuration, sayLimit, sayNumber } from "./words.ts";
 
 export interface DemoOptions {
   /** The address of a Redis. Default: the nodes share this process' memory. */

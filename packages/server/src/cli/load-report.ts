@@ -4,10 +4,10 @@ import { type Goal, isMet } from "../load/goals.ts";
 import type { Load } from "../load/load.ts";
 import type { Latency, Tally } from "../load/tally.ts";
 import type { TrafficPlan } from "../load/traffic.ts";
+import { sayDuration, sayNumber, sayPercent } from "../words.ts";
 import type { LoadOptions } from "./load-options.ts";
 import type { Paint } from "./paint.ts";
 import { writeTable } from "./summary.ts";
-import { sayDuration, sayNumber, sayPercent } from "./words.ts";
 
 /** The result of a test, as --json prints it. */
 export interface LoadReport {

@@ -1,9 +1,11 @@
 // The commands and their options. The code of a command is loaded when the command runs, so that all commands start
 // fast.
 
-import { Command, InvalidArgumentError, Option } from "commander";
+import { Command, Option } from "commander";
 import { readVersion } from "../version.ts";
+import { addAdminCommands } from "./admin-commands.ts";
 import type { Context } from "./context.ts";
+import { collect, MAX_UNITS, wholeNumber } from "./option-values.ts";
 
 const EXAMPLES = `
 Examples:
@@ -15,6 +17,9 @@ Examples:
   tidegate check jobs user:42 --acquire           take a permit; then --extend ID or --release ID
   tidegate check --every api=user:42 --every org=org:7
                                                   take from both keys, or from neither
+  tidegate explain login user:42                  show why a key is denied, and until when
+  tidegate override set api user:42 --limit "token-bucket capacity=500 refill=50/s" --for 2h --reason "ticket 4711"
+                                                  raise the limit of one key, on all nodes
   tidegate ready                                  check whether the local service is ready; exit 0 ready, 1 not
   tidegate config check tidegate.yaml             check a file, for example in CI; exit 0 valid, 2 invalid
   tidegate demo                                   watch three nodes share one limit
@@ -42,9 +47,6 @@ Examples:
                                                   a check in CI
 `;
 
-/** As in the library, which loads only if a command needs it. */
-const MAX_UNITS = 999_999_999_999_999;
-
 /**
  * Creates the program.
  * @param done receives the exit code.
@@ -66,6 +68,7 @@ export function createProgram(context: Context, done: (code: number) => void): C
     .addHelpText("after", EXAMPLES);
   addServe(program, context, done);
   addCheck(program, context, done);
+  addAdminCommands(program, context, done);
   addReady(program, context, done);
   addConfig(program, context, done);
   addDemo(program, context, done);
@@ -262,17 +265,4 @@ function addSimulate(program: Command, context: Context, done: (code: number) =>
       const { simulate } = await import("./simulate.ts");
       done(await simulate({ ...options, scenario }, context));
     });
-}
-
-/** Collects the values of an option that may be repeated. */
-function collect(value: string, before: readonly string[] = []): readonly string[] {
-  return [...before, value];
-}
-
-function wholeNumber(least: number, most: number): (text: string) => number {
-  return (text) => {
-    const number = /^\d{1,15}$/.test(text) ? Number(text) : Number.NaN;
-    if (number >= least && number <= most) return number;
-    throw new InvalidArgumentError(`It must be a whole number from ${least} to ${most}.`);
-  };
 }

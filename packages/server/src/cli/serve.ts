@@ -1,8 +1,10 @@
 // `tidegate serve`: starts the service, prints the banner, and stops the service on a signal.
 
 import { TidegateError } from "tidegate";
+import { followFile, withChangesFile } from "../config/follow-file.ts";
 import { type LoadedConfiguration, loadConfiguration } from "../config/load-configuration.ts";
 import type { Configuration } from "../configuration.ts";
+import { systemTimers } from "../runtime/timers.ts";
 import type { Service } from "../service.ts";
 import { readVersion } from "../version.ts";
 import { writeBanner } from "./banner.ts";
@@ -19,7 +21,8 @@ type Accepted = Extract<LoadedConfiguration, { configuration: Configuration }>;
  */
 export async function serve(file: string | undefined, context: Context): Promise<number> {
   const { environment, directory, stdout, stderr } = context;
-  const stopped = stopSignal();
+  let follower: ReturnType<typeof followFile> | undefined;
+  const stopped = stopSignal(() => follower?.reload());
   const [loaded, { startService }] = await Promise.all([
     loadConfiguration({ file, environment, directory }),
     import("../service.ts"),
@@ -29,7 +32,8 @@ export async function serve(file: string | undefined, context: Context): Promise
     return EXIT.unusable;
   }
   reportWarnings(loaded.warnings, stderr);
-  const { configuration } = loaded;
+  const source = { file: loaded.file, environment, directory };
+  const configuration = withChangesFile(loaded.configuration, source);
   let service: Service;
   try {
     service = await startService(configuration);
@@ -37,8 +41,10 @@ export async function serve(file: string | undefined, context: Context): Promise
     stderr.write(`tidegate: ${describeStartError(error, configuration)}\n`);
     return EXIT.failed;
   }
+  follower = followFile(source, systemTimers, service.reload);
   await showBanner(service, loaded, context);
   await stopped;
+  follower.stop();
   if (stdout.isTTY === true) {
     stdout.write("\n  Stopping: calls in flight finish first. Ctrl-C again stops at once.\n");
   }

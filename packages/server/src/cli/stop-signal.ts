@@ -1,6 +1,7 @@
-// Handles SIGINT, SIGTERM and SIGHUP (the terminal was closed). The first signal stops the service gracefully, the
-// second at once.
+// Handles signals. The first SIGINT or SIGTERM stops the service gracefully, the second at once. SIGHUP reloads the
+// configuration, unless the terminal of the service was closed.
 
+import { isatty } from "node:tty";
 import { systemTimers, type Timers } from "../runtime/timers.ts";
 import { EXIT } from "./context.ts";
 
@@ -13,17 +14,23 @@ const SAME_KEYPRESS_MS = 250;
 export interface SignalPorts {
   readonly on: (signal: "SIGINT" | "SIGTERM" | "SIGHUP", handler: () => void) => void;
   readonly exit: (code: number) => void;
+  readonly hasTerminal: () => boolean;
   readonly timers: Pick<Timers, "now">;
 }
 
 const PROCESS: SignalPorts = {
   on: (signal, handler) => process.on(signal, handler),
   exit: (code) => process.exit(code),
+  hasTerminal: () => [0, 1, 2].some(isatty),
   timers: systemTimers,
 };
 
 /** Resolves on the first signal. A second one ends the process with code 1. */
-export function stopSignal({ on, exit, timers }: SignalPorts = PROCESS): Promise<void> {
+export function stopSignal(
+  reload?: () => void,
+  { on, exit, hasTerminal, timers }: SignalPorts = PROCESS,
+): Promise<void> {
+  const hadTerminal = hasTerminal();
   return new Promise((resolve) => {
     let first: { readonly signal: string; readonly atMs: number } | undefined;
     const handle = (signal: string) => {
@@ -37,6 +44,8 @@ export function stopSignal({ on, exit, timers }: SignalPorts = PROCESS): Promise
     };
     on("SIGINT", () => handle("SIGINT"));
     on("SIGTERM", () => handle("SIGTERM"));
-    on("SIGHUP", () => handle("SIGHUP"));
+    on("SIGHUP", () =>
+      reload === undefined || (hadTerminal && !hasTerminal()) ? handle("SIGHUP") : reload(),
+    );
   });
 }

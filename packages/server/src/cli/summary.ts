@@ -3,7 +3,7 @@
 import type { PolicyOptions } from "tidegate";
 import { formatPeerAddress, parseDuration, redactRedisUrl } from "tidegate/validation";
 import type { Configuration } from "../configuration.ts";
-import { sayDuration, sayLimit, sayNumber, sayPercent } from "./words.ts";
+import { sayDuration, sayLimit, sayNumber, sayPercent } from "../words.ts";
 
 const MAX_POLICIES = 12;
 const MAX_MEMBERS = 5;
@@ -59,6 +59,7 @@ function sayOwn(policy: PolicyOptions, isDefault: boolean): string {
     ...(isDefault ? ["default"] : []),
     ...(coordination === undefined ? [] : [coordination]),
     ...(maxOvershoot > 0 ? [`up to ${sayPercent(maxOvershoot)} over`] : []),
+    ...(policy.candidate === undefined ? [] : ["with a candidate"]),
     ...(shadow ? ["shadow: never denies"] : []),
     ...(blockFor === undefined
       ? []

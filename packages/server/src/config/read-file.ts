@@ -31,6 +31,7 @@ const SECTIONS: Readonly<Record<string, string>> = {
   ports: "{ http: 8080, grpc: 8081, admin: 8082 }",
   log: "{ level: info }",
   drain: "{ timeout: 10s }",
+  changes: "{ file: changes.json }",
   redis: "{ prefix: shop }",
   "redis.tls": "{ ca: ca.pem }",
   peers: "{ members: [tidegate-1:8083, tidegate-2:8083] }",

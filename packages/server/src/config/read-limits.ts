@@ -46,6 +46,15 @@ const VALID: Readonly<Record<string, unknown>> = {
   ...{ refill: "1/s", rate: "1/36500d", upTo: "1000000/s" },
 };
 
+/** Creates the limits of a definition that was read before. */
+export function createLimits({
+  algorithm,
+  ...options
+}: Readonly<Record<string, unknown>>): Limit[] {
+  const [create] = ALGORITHMS[oneOf(NAMES)("algorithm", algorithm)]!;
+  return [create(options as never)].flat();
+}
+
 /** Reads a list of limits. Reports all problems, and returns undefined if there are any. */
 export function readLimits(file: YamlFile, field: Field): readonly Limit[] | undefined {
   const items = file.readList(field, LIMITS_EXPECTED);

@@ -11,7 +11,7 @@ import type { Field, YamlFile } from "./yaml-file.ts";
 const KEYS = [
   ...["limits", "coordination", "nearLimit", "shadow", "blockFor", "idTtl", "overrides"],
   ...["deadline", "onStoreFailure", "syncInterval", "leaseFraction", "maxOvershoot"],
-  ...["partition", "regions"],
+  ...["partition", "regions", "candidate"],
 ];
 
 /** The policies of a file. */
@@ -71,6 +71,8 @@ function readOption(file: YamlFile, field: Field, limits: PolicyOptions["limits"
   switch (field.name) {
     case "coordination":
       return file.readValue(field, oneOf(COORDINATIONS));
+    case "candidate":
+      return readLimits(file, field);
     case "overrides":
       return readOverrides(file, field, limits);
     case "regions": {

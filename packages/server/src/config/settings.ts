@@ -67,6 +67,7 @@ export const SETTINGS = {
   adminPort: rule("ports.admin", "TIDEGATE_ADMIN_PORT", validatePort, toNumber),
   logLevel: rule("log.level", "TIDEGATE_LOG_LEVEL", oneOf(LOG_LEVELS)),
   drainTimeoutMs: rule("drain.timeout", "TIDEGATE_DRAIN_TIMEOUT", drain),
+  changesFile: rule("changes.file", "TIDEGATE_CHANGES_FILE", validateFileName),
   peersHost: rule("peers.host", "TIDEGATE_PEERS_HOST", validateHost),
   peersPort: rule("peers.port", "TIDEGATE_PEERS_PORT", validatePort, toNumber),
   peersAdvertise: rule("peers.advertise", "TIDEGATE_PEERS_ADVERTISE", validateAdvertise),

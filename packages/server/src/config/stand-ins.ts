@@ -1,17 +1,30 @@
 // Parts of a limiter that do nothing, to check options with the code of the library.
 
-import { fixedWindow, type LimiterOptions, memoryStore, type Store } from "tidegate";
+import {
+  type CoordinationName,
+  createLimiter,
+  fixedWindow,
+  memoryStore,
+  type PolicyOptions,
+} from "tidegate";
 
 /** Valid limits, for checks of other options. */
 export const SOME_LIMITS = [fixedWindow({ limit: 1, window: "1s" })];
 
-/** Creates a store that counts as shared, connects to nothing and is never called. */
-export function createSharedStandIn(): Store {
+/**
+ * Checks a policy in a limiter that connects to nothing and is never called.
+ * @throws TidegateError INVALID_OPTION
+ */
+export function tryPolicy(
+  name: string,
+  options: PolicyOptions,
+  { coordination, region }: { readonly coordination: CoordinationName; readonly region: string },
+): void {
   const memory = memoryStore();
-  return Object.assign(memory, { open: () => () => memory });
-}
-
-/** Creates the options for gossip that has no peers and never starts. */
-export function createGossipStandIn(): Pick<LimiterOptions, "gossip"> {
-  return { gossip: { open: () => memoryStore() } };
+  const isStored = coordination === "central" || coordination === "hybrid";
+  createLimiter({
+    ...{ policies: { [name]: options }, coordination, region },
+    ...(isStored && { store: Object.assign(memory, { open: () => () => memory }) }),
+    ...(coordination === "gossip" && { gossip: { open: () => memory } }),
+  });
 }

@@ -1,11 +1,11 @@
 // Checks the settings of file and environment together: ports that clash, or options that the coordination does not
 // accept.
 
-import { type CoordinationName, createLimiter, type PolicyOptions } from "tidegate";
+import type { CoordinationName, PolicyOptions } from "tidegate";
 import { didYouMean, OptionReader, show } from "tidegate/validation";
 import type { Place, Problem } from "./problem.ts";
 import { from, SETTING_NAMES, SETTINGS, type SettingName, type Settings } from "./settings.ts";
-import { createGossipStandIn, createSharedStandIn } from "./stand-ins.ts";
+import { tryPolicy } from "./stand-ins.ts";
 import { isOfPeers, validatePeers } from "./validate-peers.ts";
 import { validateRedis } from "./validate-redis.ts";
 
@@ -116,23 +116,14 @@ function validateMemory({ settings, policies, placeOf }: Together): Problem[] {
 /** Checks each policy with the code of a limiter: some options and limits are only for some coordinations. */
 function validatePolicies({ settings, policies, wrong, placeOf }: Together): Problem[] {
   if (wrong.has("store") || wrong.has("coordination") || wrong.has("region")) return [];
-  const store = isShared(settings) ? createSharedStandIn() : undefined;
   const region = settings.region?.value ?? "";
   const reader = new OptionReader();
   for (const [name, options] of policies) {
     const coordination = coordinationOf(settings, options);
     const needsStore = coordination === "central" || coordination === "hybrid";
     // validateMemory() has reported this already.
-    if (needsStore && store === undefined) continue;
-    const create = (one: object) => {
-      return createLimiter({
-        policies: { [name]: one as PolicyOptions },
-        coordination,
-        region,
-        ...(needsStore ? { store: store! } : {}),
-        ...(coordination === "gossip" ? createGossipStandIn() : {}),
-      });
-    };
+    if (needsStore && !isShared(settings)) continue;
+    const create = (one: object) => tryPolicy(name, one as PolicyOptions, { coordination, region });
     const path = `policies.${name}`;
     reader.create(create, { ...options }, { inner: path, outer: path });
   }

@@ -1,9 +1,20 @@
 // Writes decisions as JSON, field by field. This is faster than JSON.stringify, and keeps the order of the fields.
 
-import type { Decision, Permit, Reservation, Settlement } from "tidegate";
+import {
+  type Decision,
+  denialProblem,
+  type Permit,
+  type Reservation,
+  type Settlement,
+} from "tidegate";
 
 export function decisionJson(decision: Decision): string {
   return `{${fieldsOf(decision)}}`;
+}
+
+/** Adds problem details to the JSON of a denial. The caller can pass them on to its own client. */
+export function withProblem(json: string, denial: Decision, instance: string): string {
+  return `${json.slice(0, -1)},"problem":${JSON.stringify({ ...denialProblem(denial), instance })}}`;
 }
 
 /** Writes the response to GET /v1/status. Names of limits have no characters that JSON must escape. */

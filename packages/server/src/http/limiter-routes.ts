@@ -44,12 +44,15 @@ export interface LimiterRoute {
 export interface WrittenAnswer {
   readonly json: string;
   readonly headers: Readonly<Record<string, string>> | undefined;
+  /** Set if the request was denied. */
+  readonly denied: { readonly decision: Decision; readonly cost: number } | undefined;
 }
 
 export const LIMITER_ROUTES: readonly LimiterRoute[] = [
   post("check", readCheckBody, {
     right: "check",
     ask: (limiter, request) => limiter.check(request),
+    denied: deniedOf,
     write: decisionJson,
     headers: headersOf,
   }),
@@ -65,6 +68,12 @@ export const LIMITER_ROUTES: readonly LimiterRoute[] = [
     },
     write: decisionJson,
     headers: (decision, limiter) => headersOf(decision, limiter, decision),
+    denied(decision, { requests }) {
+      const own = requests.find(
+        ({ policy = decision.policy, key }) => policy === decision.policy && key === decision.key,
+      );
+      return deniedOf(decision, own ?? {});
+    },
   }),
   route("GET", "status", (query) => readStatusQuery(query as string), {
     right: "check",
@@ -75,6 +84,7 @@ export const LIMITER_ROUTES: readonly LimiterRoute[] = [
   post("reserve", readReserveBody, {
     right: "hold",
     ask: (limiter, request) => limiter.reserve(request),
+    denied: deniedOf,
     write: reservationJson,
     headers: headersOf,
   }),
@@ -93,6 +103,7 @@ export const LIMITER_ROUTES: readonly LimiterRoute[] = [
   post("acquire", readCheckBody, {
     right: "hold",
     ask: (limiter, request) => limiter.acquire(request),
+    denied: deniedOf,
     write: permitJson,
     headers: headersOf,
   }),
@@ -112,6 +123,7 @@ interface Steps<Read, Answer> {
   readonly right: Right;
   readonly ask: (limiter: Limiter, read: Read) => Promise<Answer>;
   readonly write: (answer: Answer) => string;
+  readonly denied?: (answer: Answer, read: Read) => WrittenAnswer["denied"];
   readonly headers?: (
     answer: Answer,
     limiter: Limiter,
@@ -131,7 +143,7 @@ function route<Read extends Requests, Answer>(
   method: LimiterRoute["method"],
   name: string,
   read: (input: unknown) => Read,
-  { right, ask, write, headers }: Steps<Read, Answer>,
+  { right, ask, write, headers, denied }: Steps<Read, Answer>,
 ): LimiterRoute {
   return {
     method,
@@ -142,9 +154,20 @@ function route<Read extends Requests, Answer>(
       const request = read(input);
       authorize(request);
       const answer = await ask(limiter, request);
-      return { json: write(answer), headers: headers?.(answer, limiter, request) };
+      return {
+        json: write(answer),
+        headers: headers?.(answer, limiter, request),
+        denied: denied?.(answer, request),
+      };
     },
   };
+}
+
+function deniedOf(
+  decision: Decision,
+  { cost = 1 }: Pick<CheckRequest, "cost">,
+): WrittenAnswer["denied"] {
+  return decision.allowed ? undefined : { decision, cost };
 }
 
 /** The decision has the hash of a long key, and only the key itself finds an override. */

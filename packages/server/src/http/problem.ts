@@ -14,6 +14,8 @@ export type ProblemName =
   | "unknown-policy"
   | "not-found"
   | "method-not-allowed"
+  | "conflict"
+  | "not-stored"
   | "body-too-large"
   | "unsupported-media-type"
   | "header-too-large"
@@ -31,6 +33,8 @@ const STATUS: Readonly<Record<ProblemName, readonly [number, string]>> = {
   "not-found": [404, "Unknown path"],
   "method-not-allowed": [405, "The path does not support this method"],
   "request-timeout": [408, "The request took too long to arrive"],
+  conflict: [409, "The change conflicts with the current state"],
+  "not-stored": [503, "The change could not be stored"],
   "body-too-large": [413, "The body is too large"],
   "unsupported-media-type": [415, "The body's type is not supported"],
   "header-too-large": [431, "The request's header is too large"],

@@ -17,13 +17,13 @@ export interface SettleRequest extends Held {
 }
 
 interface Field {
-  readonly type: "string" | "number" | "list";
+  readonly type: "string" | "number" | "boolean" | "object" | "list";
   /** Description of a valid value, for error messages. */
   readonly expected: string;
   readonly needed?: true;
 }
 
-type Shape = Readonly<Record<string, Field>>;
+export type Shape = Readonly<Record<string, Field>>;
 
 const POLICY: Field = { type: "string", expected: "a policy's name" };
 const KEY: Field = { type: "string", expected: "a string", needed: true };
@@ -116,7 +116,7 @@ function readRequests(
 }
 
 /** Returns `value` unchanged if it is an object that matches `shape` and has no other fields. */
-function readFields<Read>(value: unknown, path: string, shape: Shape): Read {
+export function readFields<Read>(value: unknown, path: string, shape: Shape): Read {
   const known = Object.keys(shape);
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
     const error = requestError(path || "The body", `an object with ${known.join(", ")}`, value);

@@ -2,12 +2,13 @@
 
 import { readFile } from "node:fs/promises";
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
-import type { Limiter } from "tidegate";
+import type { Decision, Limiter } from "tidegate";
 import type { Access } from "../access/access.ts";
 import type { Readiness } from "../readiness.ts";
 import type { Timers } from "../runtime/timers.ts";
 import type { ServiceTelemetry } from "../telemetry/service-telemetry.ts";
 import { sendJson, sendProblem } from "./answer.ts";
+import { withProblem } from "./decision-json.ts";
 import { LIMITER_ROUTES, type LimiterRoute } from "./limiter-routes.ts";
 import { createProblem, problemOf } from "./problem.ts";
 import { receiveJson } from "./receive-json.ts";
@@ -16,6 +17,8 @@ import { receiveJson } from "./receive-json.ts";
 export interface HttpOptions {
   readonly limiter: Limiter;
   readonly access: Access;
+  /** Returns the id by which `explain` finds a denial. */
+  readonly denialId: (decision: Decision, cost: number) => string;
   readonly telemetry: ServiceTelemetry;
   readonly timers: Timers;
   readonly readiness: Readiness;
@@ -70,7 +73,9 @@ export function createListener(options: HttpOptions): RequestListener {
     const path = request.url!.split("?", 1)[0]!;
     const route = routes.get(path);
     if (route === undefined) {
-      const detail = "Unknown path; /openapi.json lists all paths.";
+      const detail = path.startsWith("/admin/")
+        ? "The admin API is on the admin port, by default 8082."
+        : "Unknown path; /openapi.json lists all paths.";
       sendProblem(response, readiness, createProblem("not-found", detail));
     } else if (!route.methods.includes(request.method!)) {
       const allow = route.methods.join(", ");
@@ -86,7 +91,7 @@ export function createListener(options: HttpOptions): RequestListener {
 }
 
 function createLimiterRoute(
-  { limiter, access, timers, readiness, telemetry }: HttpOptions,
+  { limiter, access, timers, readiness, telemetry, denialId }: HttpOptions,
   { name, method, right, answer }: LimiterRoute,
 ): Route {
   const observe = telemetry.timer("http", name);
@@ -97,10 +102,13 @@ function createLimiterRoute(
       const input = method === "GET" ? queryOf(request.url!) : await receiveJson(request);
       const startedMs = timers.now();
       try {
-        const { json, headers } = await answer(input, limiter, (requests) => {
+        const { json, headers, denied } = await answer(input, limiter, (requests) => {
           return access.require(caller, right, requests);
         });
-        sendJson(response, readiness, 200, json, headers);
+        const body = denied
+          ? withProblem(json, denied.decision, denialId(denied.decision, denied.cost))
+          : json;
+        sendJson(response, readiness, 200, body, headers);
       } finally {
         observe(timers.now() - startedMs);
       }

@@ -41,3 +41,20 @@ export function within(
     work.then(() => resolve(true), reject).finally(cancel);
   });
 }
+
+export function nextTurn(timers: Pick<Timers, "afterTurn">): Promise<void> {
+  return new Promise((resolve) => timers.afterTurn(resolve));
+}
+
+/** Runs a calculation step by step, with a pause after each, and returns its result. */
+export async function lastOf<T>(
+  steps: Iterable<T>,
+  timers: Pick<Timers, "afterTurn">,
+): Promise<T | undefined> {
+  let last: T | undefined;
+  for (const step of steps) {
+    last = step;
+    await nextTurn(timers);
+  }
+  return last;
+}

@@ -5,7 +5,7 @@ const INDEX_BITS = 12;
 const REGISTERS = 1 << INDEX_BITS;
 const RANK_BITS = 32 - INDEX_BITS;
 const ALPHA = 0.7213 / (1 + 1.079 / REGISTERS);
-const GENERATIONS = 7;
+export const GENERATIONS = 7;
 /** Interval between calls of `rotate`. The estimate then covers the last 60 to 70 seconds. */
 export const ROTATE_EVERY_MS = 10_000;
 const ENDS = 32;
@@ -22,7 +22,10 @@ export class DistinctKeys {
 
   /** Counts a key. */
   add(key: string): void {
-    const hash = hashOf(key);
+    this.addHash(hashOf(key));
+  }
+
+  addHash(hash: number): void {
     const index = hash >>> RANK_BITS;
     const rank = Math.clz32((hash << INDEX_BITS) | (1 << (INDEX_BITS - 1))) + 1;
     if (rank > this.#registers[index]!) this.#registers[index] = rank;
@@ -35,13 +38,23 @@ export class DistinctKeys {
     this.#registers.fill(0);
   }
 
+  /** Returns the registers of the last minute. */
+  sketch(): Uint8Array {
+    const sketch = new Uint8Array(REGISTERS);
+    for (const registers of this.#generations) raise(sketch, registers);
+    return sketch;
+  }
+
+  /** Counts the keys of another node's sketch. */
+  addSketch(sketch: Uint8Array): void {
+    raise(this.#registers, sketch);
+  }
+
   /** Returns the estimate as a whole number. */
   estimate(): number {
     let sum = 0;
     let zeros = 0;
-    for (let index = 0; index < REGISTERS; index += 1) {
-      let rank = 0;
-      for (const registers of this.#generations) rank = Math.max(rank, registers[index]!);
+    for (const rank of this.sketch()) {
       if (rank === 0) zeros += 1;
       sum += 2 ** -rank;
     }
@@ -53,8 +66,14 @@ export class DistinctKeys {
   }
 }
 
+function raise(registers: Uint8Array, others: Uint8Array): void {
+  for (let index = 0; index < REGISTERS; index += 1) {
+    if (others[index]! > registers[index]!) registers[index] = others[index]!;
+  }
+}
+
 /** FNV-1a over pairs of UTF-16 code units. The finalizer of MurmurHash3 makes all bits depend on all units. */
-function hashOf(key: string): number {
+export function hashOf(key: string): number {
   const length = key.length;
   let hash =
     length <= 2 * ENDS

@@ -1,7 +1,9 @@
 // The metrics of the service, read from its counters when they are scraped. Their names are public: they do not change.
 
 import { X509Certificate } from "node:crypto";
-import type { Timers } from "../runtime/timers.ts";
+import type { Control } from "../control/control.ts";
+import { TOPICS } from "../control/problems.ts";
+import { lastOf, nextTurn, type Timers } from "../runtime/timers.ts";
 import { END, type Format, type Metric, type Sample, writeMetric } from "./exposition.ts";
 import { gossipMetrics } from "./gossip-metrics.ts";
 import type { PlainHistogram } from "./plain-histogram.ts";
@@ -20,6 +22,7 @@ export interface MetricsOptions {
   readonly telemetry: ServiceTelemetry;
   /** Certificates in PEM, by the name of the port that uses them. */
   readonly certificates: Readonly<Record<string, string>>;
+  readonly control?: Control;
   /** Reads the metrics of the process. */
   readonly readProcess: () => Promise<Iterable<Metric>>;
   readonly timers: Pick<Timers, "afterTurn">;
@@ -30,7 +33,7 @@ export async function writeMetrics(options: MetricsOptions, format: Format): Pro
   let text = "";
   for await (const metric of allMetrics(options)) {
     text += writeMetric(metric, format);
-    await nextTurn(options);
+    await nextTurn(options.timers);
   }
   return text + END[format];
 }
@@ -39,11 +42,12 @@ async function* allMetrics(options: MetricsOptions): AsyncGenerator<Metric> {
   const { telemetry, certificates, readProcess } = options;
   yield* callMetrics(telemetry);
   yield* requestMetrics(telemetry);
+  yield* controlMetrics(options);
   yield* failureMetrics(telemetry);
-  yield* leaseMetrics(telemetry, await lastOf(telemetry.heldUnits(), options));
+  yield* leaseMetrics(telemetry, await lastOf(telemetry.heldUnits(), options.timers));
   const status = telemetry.gossip?.counts.status();
   if (telemetry.gossip !== undefined && status !== undefined) {
-    const debts = await lastOf(status.debts(), options);
+    const debts = await lastOf(status.debts(), options.timers);
     yield* gossipMetrics(telemetry.gossip.counts, status, debts!);
   }
   yield {
@@ -57,18 +61,29 @@ async function* allMetrics(options: MetricsOptions): AsyncGenerator<Metric> {
   yield* await readProcess();
 }
 
-function nextTurn({ timers }: MetricsOptions): Promise<void> {
-  return new Promise((resolve) => timers.afterTurn(resolve));
-}
-
-/** Runs a calculation step by step, with a pause after each, and returns its result. */
-async function lastOf<T>(steps: Iterable<T>, options: MetricsOptions): Promise<T | undefined> {
-  let last: T | undefined;
-  for (const step of steps) {
-    last = step;
-    await nextTurn(options);
-  }
-  return last;
+function* controlMetrics({ telemetry, control }: MetricsOptions): Generator<Metric> {
+  yield ofPolicies(
+    telemetry.policies,
+    "rate_limiter_candidate_denied_total",
+    "Requests that the candidate of the policy would have denied.",
+    ({ candidateDenied, facts }) => ifAny(candidateDenied, facts.hasCandidate === true),
+  );
+  if (control === undefined) return;
+  yield {
+    name: "rate_limiter_config_revision",
+    help: "Revision of the last change made at run time that this node has applied.",
+    type: "gauge",
+    samples: [{ value: control.policies.revision }],
+  };
+  yield {
+    name: "rate_limiter_config_problems",
+    help: "Current problems with the configuration of this node, such as a wrong file. The log describes them.",
+    type: "gauge",
+    samples: TOPICS.map((topic) => ({
+      labels: { topic },
+      value: control.problems.of(topic).length,
+    })),
+  };
 }
 
 function* callMetrics(telemetry: ServiceTelemetry): Generator<Metric> {

@@ -3,17 +3,20 @@
 
 import type {
   CircuitChange,
+  CoordinationName,
   Decision,
   GossipMessage,
   GossipStatus,
   LeaseEvent,
   OnStoreFailure,
   PeerChange,
+  PolicyOptions,
   Source,
   Telemetry,
   Warning,
 } from "tidegate";
-import { DistinctKeys } from "./distinct-keys.ts";
+import { Traffic } from "../insight/traffic.ts";
+import { DistinctKeys, hashOf } from "./distinct-keys.ts";
 import type { GossipCounts } from "./gossip-counts.ts";
 import type { RefusedCounts } from "./overload-log.ts";
 import { PlainHistogram } from "./plain-histogram.ts";
@@ -46,6 +49,8 @@ export const DEGRADED_MODES: readonly (readonly [source: number, mode: OnStoreFa
   [SOURCE_INDEX.fallback, "local"],
 ];
 
+const IS_DEGRADED = SOURCES.map((_, index) => DEGRADED_MODES.some(([source]) => source === index));
+
 /** Histogram bounds for the units that remain after a check. */
 export const REMAINING_BOUNDS: readonly number[] = [
   0, 1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 100_000, 1_000_000,
@@ -72,6 +77,34 @@ export interface PolicyFacts {
   readonly onStoreFailure: OnStoreFailure;
   /** Whether `maxOvershoot` lets the policy admit requests without a lease. */
   readonly lends: boolean;
+  readonly hasCandidate?: boolean;
+}
+
+/** The usual source of decisions, by coordination. */
+const USUAL_SOURCES = {
+  local: "local",
+  central: "store",
+  hybrid: "lease",
+  gossip: "local",
+} as const;
+
+export function factsOf(policy: PolicyOptions, coordination: CoordinationName): PolicyFacts {
+  const {
+    limits,
+    overrides = [],
+    shadow = false,
+    onStoreFailure = "allow",
+    maxOvershoot = 0,
+  } = policy;
+  const all = [...limits, ...overrides.flatMap((override) => override.limits ?? [])];
+  return {
+    source: USUAL_SOURCES[coordination],
+    soft: all.some((limit) => limit.soft),
+    shadow,
+    onStoreFailure,
+    lends: maxOvershoot > 0,
+    hasCandidate: policy.candidate !== undefined,
+  };
 }
 
 /** All kinds of lease events, in the order of the counters. */
@@ -89,7 +122,10 @@ export interface GossipListener {
 }
 
 export interface PolicyCounts {
-  readonly facts: PolicyFacts;
+  facts: PolicyFacts;
+  /** Undefined before the first request. */
+  traffic: Traffic | undefined;
+  candidateDenied: number;
   /** One counter per source, in the order of SOURCES; so is `denied`. */
   readonly allowed: Float64Array;
   readonly denied: Float64Array;
@@ -159,12 +195,25 @@ export class ServiceTelemetry implements Telemetry {
     for (const operation of announces ? [...STORE_OPERATIONS, ANNOUNCE] : STORE_OPERATIONS) {
       if (stored.length > 0) this.storeCalls.set(operation, { ok: 0, error: 0 });
     }
-    for (const [name, facts] of Object.entries(policies)) {
-      this.policies.set(name, createPolicyCounts(facts));
-    }
+    for (const [name, facts] of Object.entries(policies)) this.setPolicy(name, facts);
   }
 
-  decided(decision: Decision): void {
+  /** Adds or changes a policy; without facts, removes it. */
+  setPolicy(name: string, facts: PolicyFacts | undefined): void {
+    const counts = this.policies.get(name);
+    if (facts === undefined) this.policies.delete(name);
+    else if (counts === undefined) this.policies.set(name, createPolicyCounts(facts));
+    else counts.facts = facts;
+    this.#lastName = "";
+  }
+
+  /** Call this every ten seconds. */
+  rotate(): void {
+    this.keys.rotate();
+    for (const { traffic } of this.policies.values()) traffic?.rotate();
+  }
+
+  decided(decision: Decision, cost = 1): void {
     const counts = this.#countsOf(decision.policy);
     const bySource = decision.allowed ? counts.allowed : counts.denied;
     const index = SOURCE_INDEX[decision.source];
@@ -173,7 +222,35 @@ export class ServiceTelemetry implements Telemetry {
     if (decision.nearLimit) counts.nearLimit += 1;
     if (decision.shadow) counts.shadowDenied += 1;
     counts.remaining.observe(decision.remaining);
-    this.keys.add(decision.key);
+    const { key } = decision;
+    const hash = hashOf(key);
+    const { keys, outcomes, top } = trafficOf(counts);
+    this.keys.addHash(hash);
+    keys.addHash(hash);
+    if (IS_DEGRADED[index]) outcomes.degraded += 1;
+    if (decision.allowed) {
+      outcomes.allowed += 1;
+      top.mostUsed.add(key, hash, cost);
+    } else {
+      outcomes.denied += 1;
+      top.mostDenied.add(key, hash, 1);
+    }
+  }
+
+  alsoCharged(policy: string, key: string, cost: number): void {
+    const { keys, outcomes, top } = trafficOf(this.#countsOf(policy));
+    keys.add(key);
+    outcomes.allowed += 1;
+    top.mostUsed.add(key, hashOf(key), cost);
+  }
+
+  candidateDecided({ policy, key, allowed, source }: Decision): void {
+    if (allowed || source === "fail-closed") return;
+    const counts = this.#countsOf(policy);
+    const { outcomes, top } = trafficOf(counts);
+    counts.candidateDenied += 1;
+    outcomes.candidateDenied += 1;
+    top.mostCandidateDenied.add(key, hashOf(key), 1);
   }
 
   storeCalled(operation: string, status: "ok" | "error"): void {
@@ -249,9 +326,16 @@ export class ServiceTelemetry implements Telemetry {
   }
 }
 
+function trafficOf(counts: PolicyCounts): Traffic {
+  counts.traffic ??= new Traffic();
+  return counts.traffic;
+}
+
 function createPolicyCounts(facts: PolicyFacts): PolicyCounts {
   return {
     facts,
+    traffic: undefined,
+    candidateDenied: 0,
     allowed: new Float64Array(SOURCES.length),
     denied: new Float64Array(SOURCES.length),
     remaining: new PlainHistogram(REMAINING_BOUNDS),

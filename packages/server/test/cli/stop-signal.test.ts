@@ -4,20 +4,28 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { stopSignal } from "../../src/cli/stop-signal.ts";
 
-function listen() {
+function listen(hasTerminal = true) {
   const handlers = new Map<string, () => void>();
   const exits: number[] = [];
   let nowMs = 1_000;
   let stopped = false;
-  stopSignal({
-    on: (signal, handler) => handlers.set(signal, handler),
-    exit: (code) => exits.push(code),
-    timers: { now: () => nowMs },
-  }).then(() => {
+  const state = { reloads: 0, hasTerminal };
+  stopSignal(
+    () => {
+      state.reloads += 1;
+    },
+    {
+      hasTerminal: () => state.hasTerminal,
+      on: (signal, handler) => handlers.set(signal, handler),
+      exit: (code) => exits.push(code),
+      timers: { now: () => nowMs },
+    },
+  ).then(() => {
     stopped = true;
   });
   return {
     exits,
+    state,
     isStopped: () => stopped,
     /** Sends a signal this many milliseconds after the previous one. */
     async send(signal: string, afterMs = 0) {
@@ -28,7 +36,7 @@ function listen() {
   };
 }
 
-for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
+for (const signal of ["SIGINT", "SIGTERM"]) {
   test(`the first ${signal} stops, the second exits with 1 at once`, async () => {
     const process = listen();
     assert.equal(process.isStopped(), false);
@@ -51,4 +59,15 @@ test("a different signal always counts as a second one", async () => {
   await process.send("SIGTERM");
   await process.send("SIGINT");
   assert.deepEqual(process.exits, [1]);
+});
+
+test("SIGHUP reloads, but stops if the terminal was closed", async () => {
+  for (const hasTerminal of [true, false]) {
+    const process = listen(hasTerminal);
+    await process.send("SIGHUP");
+    assert.deepEqual([process.isStopped(), process.state.reloads], [false, 1]);
+    process.state.hasTerminal = false;
+    await process.send("SIGHUP");
+    assert.equal(process.isStopped(), hasTerminal);
+  }
 });

@@ -14,7 +14,7 @@ import {
 } from "tidegate";
 import { writeBanner } from "../../src/cli/banner.ts";
 import { sayPolicies } from "../../src/cli/summary.ts";
-import { sayDuration, sayLimit } from "../../src/cli/words.ts";
+import { sayDuration, sayLimit } from "../../src/words.ts";
 import { accepted, load, POLICIES } from "../config/support.ts";
 
 const durations: readonly (readonly [number, string])[] = [

@@ -11,6 +11,7 @@ import {
   validateKey,
   validateRequest,
 } from "../policy/request.ts";
+import type { Telemetry } from "../ports/telemetry.ts";
 import type { Timer } from "../ports/timer.ts";
 import type { Entry, LimitedTarget, PolicyEntries, Target } from "./policy-entries.ts";
 import { untilAborted } from "./until-aborted.ts";
@@ -23,7 +24,8 @@ export interface CallContext {
    */
   readonly entryOf: (policy: string | undefined) => Entry;
   /** Reports a decision to the telemetry, except for `peek`. Undefined if there is no telemetry. */
-  readonly decided: ((decision: Decision) => void) | undefined;
+  readonly decided: Telemetry["decided"] | undefined;
+  readonly alsoCharged?: Telemetry["alsoCharged"] | undefined;
   readonly timer: Timer;
 }
 
@@ -58,8 +60,8 @@ export function validateHeld(
 }
 
 /** Reports a decision, and returns it. */
-export function reported(context: CallContext, decision: Decision): Decision {
-  context.decided?.(decision);
+export function reported(context: CallContext, decision: Decision, cost = 1): Decision {
+  context.decided?.(decision, cost);
   return decision;
 }
 

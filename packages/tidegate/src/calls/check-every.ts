@@ -35,6 +35,9 @@ interface StorePart extends Part {
   readonly laterMs: number | undefined;
 }
 
+/** A request with the policy and key that its decision would have. */
+type NamedRequest = Required<Omit<CheckRequest, "id">>;
+
 export function createCheckEvery(context: CallContext): Pick<Limiter, "checkEvery"> {
   async function checkEvery(requests: readonly CheckRequest[], id: string | undefined) {
     validateId(id);
@@ -47,14 +50,14 @@ export function createCheckEvery(context: CallContext): Pick<Limiter, "checkEver
       if (request.id === undefined) return;
       throw requestError("id", "left out: pass one id for all requests, as an option", request.id);
     });
-    const { parts, fixedDecisions } = targetsOf(context, requests);
+    const { parts, fixedDecisions, named } = targetsOf(context, requests);
     if (fixedDecisions.some(({ allowed }) => !allowed))
-      return reported(context, combineDecisions(fixedDecisions));
+      return reportedEvery(context, named, combineDecisions(fixedDecisions));
     // An id is stored with the first part. Sorting makes this the same part if a repeated call has another order.
     if (id !== undefined) parts.sort(inOrder);
     const record = id === undefined ? undefined : { id, ttlUs: longestIdTtl(parts) };
     const taken = parts.length === 0 ? [] : [orLaterAll(parts, await takeEvery(parts, record))];
-    return reported(context, combineDecisions([...taken, ...fixedDecisions]));
+    return reportedEvery(context, named, combineDecisions([...taken, ...fixedDecisions]));
   }
 
   return {
@@ -64,11 +67,25 @@ export function createCheckEvery(context: CallContext): Pick<Limiter, "checkEver
   };
 }
 
+/** Reports the decision with the cost of its own key, and the units that the other keys were charged. */
+function reportedEvery(
+  context: CallContext,
+  named: readonly NamedRequest[],
+  decision: Decision,
+): Decision {
+  let ownCost = 0;
+  for (const { policy, key, cost } of named) {
+    if (policy === decision.policy && key === decision.key) ownCost = cost;
+    else if (decision.allowed) context.alsoCharged?.(policy, key, cost);
+  }
+  return reported(context, decision, ownCost);
+}
+
 /** Returns the parts to decide, and fixed decisions for blocked and unlimited keys. Adds up costs of the same key. */
 function targetsOf(
   { entries, entryOf }: CallContext,
   requests: readonly CheckRequest[],
-): { parts: StorePart[]; fixedDecisions: Decision[] } {
+): { parts: StorePart[]; fixedDecisions: Decision[]; named: NamedRequest[] } {
   const sums = new Map<string, { entry: Entry; key: string; cost: number }>();
   for (const { policy: name, key, cost = 1 } of requests) {
     const entry = entryOf(name);
@@ -78,7 +95,9 @@ function targetsOf(
   }
   const parts: StorePart[] = [];
   const fixedDecisions: Decision[] = [];
+  const named: NamedRequest[] = [];
   for (const { entry, key, cost } of sums.values()) {
+    named.push({ policy: entry.policy.name, key: countedKey(key), cost });
     const target = entries.target(entry, key, cost);
     if (target.fixed !== undefined) {
       fixedDecisions.push(target.fixed);
@@ -88,7 +107,7 @@ function targetsOf(
     const { policy, store, laterMs } = target;
     parts.push({ policy, store, key: countedKey(key), cost, laterMs });
   }
-  return { parts, fixedDecisions };
+  return { parts, fixedDecisions, named };
 }
 
 /** Like `orLater`, for the time when the limits of all parts could admit their costs. */

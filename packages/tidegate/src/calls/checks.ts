@@ -52,12 +52,12 @@ export function createChecks(context: CallContext): Checks {
         const answer = decide(request, true);
         // Not isPromise(): this is the path of most checks.
         if (!("then" in answer)) {
-          if (decided !== undefined) decided(answer);
+          if (decided !== undefined) decided(answer, request.cost ?? 1);
           return Promise.resolve(answer);
         }
         const later = Promise.resolve(answer);
         const decision =
-          decided === undefined ? later : later.then((one) => reported(context, one));
+          decided === undefined ? later : later.then((one) => reported(context, one, request.cost));
         const signal = options?.signal;
         return signal === undefined ? decision : untilAborted(decision, signal);
       } catch (error) {
@@ -69,19 +69,18 @@ export function createChecks(context: CallContext): Checks {
       // Without decideNow(), the store always decides at once.
       const isMemory = find(request.policy).store.decideNow === undefined;
       const decision = isMemory ? (decide(request, true) as Decision) : decideNow(context, request);
-      if (decision !== undefined && decided !== undefined) decided(decision);
+      if (decision !== undefined && decided !== undefined) decided(decision, request.cost ?? 1);
       return decision;
     },
     async checkAll(requests, options) {
       options?.signal?.throwIfAborted();
       validateRequests(requests, (request) => refusePermits(validateCheck(context, request)));
       const answers = requests.map((request) => orRejected(() => decide(request, true)));
-      if (areDecisions(answers)) {
-        if (decided !== undefined) for (const decision of answers) decided(decision);
-        return answers;
-      }
+      const report = (one: Decision, index: number) =>
+        reported(context, one, requests[index]!.cost);
+      if (areDecisions(answers)) return answers.map(report);
       // Report each decision when it arrives, even if another one fails or the caller aborts.
-      const decisions = answers.map(async (answer) => reported(context, await answer));
+      const decisions = answers.map(async (answer, index) => report(await answer, index));
       return untilAborted(Promise.all(decisions), options?.signal);
     },
     peek: (request, options) =>

@@ -32,7 +32,7 @@ export function createPermits(context: CallContext): PermitCalls {
     const target = context.entries.target(entry, key, cost);
     if (target.fixed !== undefined) {
       const answer = { key, id, cost, leaseMs: 0 };
-      return { permit: { ...reported(context, target.fixed), ...answer }, leaseMs: 0 };
+      return { permit: { ...reported(context, target.fixed, cost), ...answer }, leaseMs: 0 };
     }
     const { policy, store } = target;
     const parts = [{ policy, key: countedKey(key), cost }];
@@ -51,7 +51,10 @@ export function createPermits(context: CallContext): PermitCalls {
       held === undefined
         ? { id, cost, leaseMs }
         : { id, cost: held.units, leaseMs: Math.max(Math.floor(held.leftUs / 1_000), 1) };
-    return { permit: { ...reported(context, orLater(target, decision)), key, ...own }, leaseMs };
+    return {
+      permit: { ...reported(context, orLater(target, decision), cost), key, ...own },
+      leaseMs,
+    };
   }
 
   async function change(kind: "release" | "extend", permit: Held): Promise<boolean> {

@@ -2,13 +2,15 @@
 
 import { createBlocked, createUnlimited, type Decision } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
-import type { LimitDescription, PolicyDescription } from "../limiter.ts";
+import type { CheckRequest, LimitDescription, PolicyDescription } from "../limiter.ts";
 import { countedKey } from "../policy/counted-key.ts";
 import { optionError, unknownName, validateWord } from "../policy/options.ts";
 import { couldAdmit, createOverrides, type Overrides } from "../policy/overrides.ts";
 import {
+  CANDIDATE,
   COORDINATIONS,
   type CoordinationName,
+  createCandidate,
   createPolicy,
   type Policy,
   type PolicyOptions,
@@ -51,10 +53,13 @@ export interface PolicyEntriesOptions {
 
 export class PolicyEntries {
   readonly #entries = new Map<string, Entry>();
+  /** By the name under which they are counted. */
+  readonly #candidates = new Map<string, Entry>();
   readonly #options: PolicyEntriesOptions;
   readonly #descriptions = new WeakMap<Policy, PolicyDescription>();
   /** Increases whenever the result of `find` may have changed. */
   generation = 0;
+  hasCandidates = false;
   #default: string | undefined;
 
   constructor(options: PolicyEntriesOptions) {
@@ -73,15 +78,51 @@ export class PolicyEntries {
       options.overrides === undefined
         ? undefined
         : createOverrides(policy, options.overrides, options, region);
+    const candidate = createCandidate(policy, options, region);
     refuseUnused(name, options);
     refuseOthers(name, options, coordination);
     const store = storeOf(coordination);
     if (coordination === "hybrid" || coordination === "gossip") {
-      requireLeasable(policy, coordination);
+      requireLeasable(policy, coordination, `policies.${name}.limits`);
+      if (candidate) requireLeasable(candidate, coordination, `policies.${name}.candidate`);
     }
     store.use?.(policy);
     this.#entries.set(name, { fixed: undefined, policy, overrides, store });
+    if (candidate !== undefined) store.use?.(candidate);
+    this.#changed(
+      name,
+      candidate && { fixed: undefined, policy: candidate, overrides: undefined, store },
+    );
+  }
+
+  /** See Limiter.deletePolicy(). */
+  delete(name: string): void {
+    if (name === this.#default)
+      throw optionError("name", "another policy than the defaultPolicy", name);
+    if (!this.#entries.delete(name)) throw this.#unknown(name);
+    this.#changed(name, undefined);
+  }
+
+  #changed(name: string, candidate: Entry | undefined): void {
+    if (candidate === undefined) this.#candidates.delete(name + CANDIDATE);
+    else this.#candidates.set(name + CANDIDATE, candidate);
+    this.hasCandidates = this.#candidates.size > 0;
     this.generation += 1;
+  }
+
+  candidateOf({ policy }: Entry): Entry | undefined {
+    return this.#candidates.get(policy.name + CANDIDATE);
+  }
+
+  /** Whether a candidate counts this request. */
+  hasCandidate({ policy, key }: CheckRequest): boolean {
+    const entry = this.find(policy);
+    return this.candidateOf(entry) !== undefined && this.overrideOf(entry, key) === undefined;
+  }
+
+  /** Returns the key or pattern of the override that applies to a key now. */
+  overrideOf(entry: Entry, key: string): string | undefined {
+    return entry.overrides?.find(key, this.#options.clock.now())?.key;
   }
 
   /**
@@ -124,7 +165,7 @@ export class PolicyEntries {
 
   /** Returns the limits of a key that `store` counts; undefined for other keys. */
   limitsIn(store: Store, name: string, key: string): Policy | undefined {
-    const entry = this.findEntry(name);
+    const entry = this.findEntry(name) ?? this.#candidates.get(name);
     if (entry?.store !== store) return undefined;
     const target = this.target(entry, key);
     return target.fixed === undefined ? target.policy : undefined;

@@ -27,12 +27,12 @@ export function createReservations(
     const { key, id = createSystemId(), cost = 1 } = request;
     const target = context.entries.target(entry, key, cost);
     const answer = { key, id, cost, ttlMs: ttlUs / 1_000 };
-    if (target.fixed !== undefined) return { ...reported(context, target.fixed), ...answer };
+    if (target.fixed !== undefined) return { ...reported(context, target.fixed, cost), ...answer };
     const { policy, store } = target;
     const parts = [{ policy, key: countedKey(key), cost }];
     const record = { id, ttlUs, fresh: request.id === undefined };
     const { decision } = await store.run({ kind: "take", parts, record, receiptUs: ttlUs });
-    return { ...reported(context, orLater(target, decision)), ...answer };
+    return { ...reported(context, orLater(target, decision), cost), ...answer };
   }
 
   return {

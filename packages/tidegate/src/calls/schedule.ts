@@ -13,7 +13,7 @@ export function createSchedule(context: CallContext): Pick<Limiter, "schedule"> 
     async schedule(request, options) {
       const decision = await abortable(options?.signal, async () => {
         const entry = validateCheck(context, request);
-        return reported(context, await decideWhole(context, entry, request, true));
+        return reported(context, await decideWhole(context, entry, request, true), request.cost);
       });
       return turns.wait(decision, options?.signal);
     },

@@ -2,6 +2,7 @@
 // size before memory is allocated for it.
 
 import { MAX_COUNTED } from "../policy/counted-key.ts";
+import { CANDIDATE } from "../policy/policy.ts";
 import { ByteReader, MalformedMessage } from "./bytes.ts";
 import {
   type Header,
@@ -22,7 +23,7 @@ import {
 /** No cluster has more nodes than this. */
 const MAX_NODES = 10_000;
 const MAX_LIMITS = 8;
-const MAX_POLICY = 64;
+const MAX_POLICY = 64 + CANDIDATE.length;
 
 /**
  * Reads a message.

@@ -2,6 +2,7 @@
 // number of pattern shapes, not on the number of entries.
 
 import { AddressRanges, isAddressRange } from "./address-ranges.ts";
+import { countedKey, MAX_COUNTED } from "./counted-key.ts";
 import { optionError } from "./options.ts";
 
 /** Maximum length of a pattern, in UTF-16 code units. Keys may be longer. */
@@ -66,7 +67,9 @@ export class KeyPatterns<Entry> {
    * ones, the one with more characters before the `*`.
    */
   find(key: string, accepts?: (entry: Entry) => boolean): Entry | undefined {
-    const exact = this.#exact.get(key);
+    // Decisions show a long key as its hash, so an entry may have either.
+    const isLong = key.length > MAX_COUNTED && this.#exact.size > 0;
+    const exact = this.#exact.get(key) ?? (isLong ? this.#exact.get(countedKey(key)) : undefined);
     if (exact !== undefined && (accepts === undefined || accepts(exact))) return exact;
     const ranged = this.#ranges.find(key, accepts);
     if (ranged !== undefined) return ranged;

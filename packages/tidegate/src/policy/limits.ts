@@ -129,7 +129,7 @@ export function tokenBucket(options: TokenBucketOptions): LimitOption {
   const rate = parseRate("refill", options.refill);
   const limit = createTokenBucketLimit({ capacity, ...rate, ...readSoft(options) });
   validateBucket(limit, "refill", options.refill, `the capacity of ${capacity}`);
-  return made(limit);
+  return made(limit, options);
 }
 
 /**
@@ -139,7 +139,7 @@ export function tokenBucket(options: TokenBucketOptions): LimitOption {
  * @throws TidegateError INVALID_OPTION naming the option.
  */
 export function fixedWindow(options: FixedWindowOptions): LimitOption {
-  return made(createFixedWindowLimit(readWindow("fixedWindow", options)));
+  return made(createFixedWindowLimit(readWindow("fixedWindow", options)), options);
 }
 
 /**
@@ -149,7 +149,7 @@ export function fixedWindow(options: FixedWindowOptions): LimitOption {
  * @throws TidegateError INVALID_OPTION naming the option.
  */
 export function slidingWindow(options: SlidingWindowOptions): LimitOption {
-  return made(createSlidingWindowLimit(readWindow("slidingWindow", options)));
+  return made(createSlidingWindowLimit(readWindow("slidingWindow", options)), options);
 }
 
 /**
@@ -163,7 +163,7 @@ export function slidingLog(options: SlidingLogOptions): LimitOption {
     const expected = `at most ${MAX_LOG_LIMIT}, as each unit can need its own memory (slidingWindow() allows more)`;
     throw optionError("limit", expected, rule.limit);
   }
-  return made(createSlidingLogLimit(rule));
+  return made(createSlidingLogLimit(rule), options);
 }
 
 /** Limits the memory of a key: a log may need 16 bytes per unit. */
@@ -184,7 +184,7 @@ export function leakyBucket(options: LeakyBucketOptions): LimitOption {
   const rate = parseRate("rate", options.rate);
   const limit = createLeakyBucketLimit({ queue, ...rate, name: readName(options) });
   validateBucket(limit, "rate", options.rate, `a queue of ${queue}`);
-  return made(limit);
+  return made(limit, options);
 }
 
 /**
@@ -211,7 +211,7 @@ export function calendarWindow(options: CalendarWindowOptions): LimitOption {
   }
   const calendar = createCalendar(period, timeZone, startsOn);
   const rule = { limit, period, startsOn, timeZone, calendar, ...readSoft(options) };
-  return made(createCalendarWindowLimit(rule));
+  return made(createCalendarWindowLimit(rule), options);
 }
 
 /** Checks the first day of calendar windows. Returns undefined for the usual one. */
@@ -243,7 +243,7 @@ export function concurrency(options: ConcurrencyOptions): LimitOption {
   validateOptions("concurrency", options, ["limit", "lease", "name"]);
   const limit = validateUnits("limit", options.limit, MAX_LOG_LIMIT, "each permit needs memory");
   const leaseUs = parseDuration("lease", options.lease) * 1_000;
-  return made(createConcurrencyLimit({ limit, leaseUs, name: readName(options) }));
+  return made(createConcurrencyLimit({ limit, leaseUs, name: readName(options) }), options);
 }
 
 /**
@@ -321,15 +321,21 @@ export const LIMIT_FACTORIES =
   "tokenBucket(), fixedWindow(), slidingWindow(), slidingLog(), leakyBucket(), calendarWindow(), concurrency() " +
   "or burst()";
 
-/** All limits that the factories made. A copy with changed numbers is unchecked, so it is not among them. */
-const limitsMade = new WeakSet<object>();
+/** All limits that the factories made, with their options. A copy is unchecked, so it is not among them. */
+const limitsMade = new WeakMap<object, object>();
 
-function made(limit: LimitOption): LimitOption {
-  limitsMade.add(limit);
+function made(limit: LimitOption, options: object): LimitOption {
+  limitsMade.set(limit, { ...options });
   return Object.freeze(limit);
 }
 
 /** Whether `value` was made by one of the factories. */
 export function isLimit(value: unknown): value is LimitOption {
   return typeof value === "object" && value !== null && limitsMade.has(value);
+}
+
+/** Returns the algorithm of a limit and its options, as they were written. */
+export function definitionOfLimit(limit: LimitOption): Record<string, string | number | boolean> {
+  const given = Object.entries(limitsMade.get(limit)!).filter(([, value]) => value !== undefined);
+  return { algorithm: limit.algorithm, ...Object.fromEntries(given) };
 }

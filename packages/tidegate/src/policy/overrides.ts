@@ -4,12 +4,13 @@
 import { daysFromCivil } from "../algorithms/calendar.ts";
 import { KeyPatterns } from "./key-patterns.ts";
 import { optionError, validateFlag, validateOptions } from "./options.ts";
-import { type OverrideOptions, type Policy, type PolicySettings, policyOf } from "./policy.ts";
+import { type OverrideOptions, type Policy, type PolicySettings, withLimits } from "./policy.ts";
 
 /** The effect of an override on a key: other limits, or a fixed decision. */
-export type Override =
-  | { readonly kind: "limits"; readonly policy: Policy; readonly untilUs: number }
-  | { readonly kind: "unlimited" | "blocked"; readonly untilUs: number };
+export type Override = { readonly key: string; readonly untilUs: number } & (
+  | { readonly kind: "limits"; readonly policy: Policy }
+  | { readonly kind: "unlimited" | "blocked" }
+);
 
 export interface Overrides {
   /** Returns the override that applies to a key at `nowUs`; undefined if the policy's own limits apply. */
@@ -85,16 +86,10 @@ function readRuling(
     throw optionError(field, expected, override);
   }
   if (override.limits !== undefined) {
-    const own = policyOf(policy.name, field, override.limits, settings, region);
-    if (own.hasPermits !== policy.hasPermits) {
-      const expected = policy.hasPermits
-        ? "limits that include concurrency(), like the policy's"
-        : "limits without concurrency(), like the policy's";
-      throw optionError(`${field}.limits`, expected, override.limits);
-    }
-    return { kind: "limits", policy: own, untilUs };
+    const own = withLimits(policy, `${field}.limits`, override.limits, settings, region);
+    return { kind: "limits", policy: own, key: override.key, untilUs };
   }
-  return { kind: unlimited ? "unlimited" : "blocked", untilUs };
+  return { kind: unlimited ? "unlimited" : "blocked", key: override.key, untilUs };
 }
 
 const INSTANT =

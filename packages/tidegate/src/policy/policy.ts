@@ -48,6 +48,11 @@ const FAILURE_ANSWERS: readonly OnStoreFailure[] = ["allow", "deny", "local"];
 export interface PolicyOptions {
   /** One to eight limits. A request is admitted if all of them admit it. */
   readonly limits: readonly LimitOption[];
+  /**
+   * Limits to try beside `limits`. They count the same requests, except those of keys with an override, and deny none.
+   * `telemetry.candidateDecided` and `explain` have their decisions.
+   */
+  readonly candidate?: readonly LimitOption[];
   /** Default: the limiter's `coordination`. */
   readonly coordination?: CoordinationName;
   /** Other limits for some keys. The most specific override that matches a key and has not ended applies. */
@@ -155,11 +160,14 @@ export const MAX_RECORD_MS = 86_400_000;
 const OPTIONS: readonly string[] = [
   ...["limits", "coordination", "overrides", "nearLimit", "shadow", "blockFor", "idTtl"],
   ...["deadline", "onStoreFailure", "syncInterval", "leaseFraction", "maxOvershoot"],
-  ...["partition", "regions"],
+  ...["partition", "regions", "candidate"],
 ];
 
 /** Settings that apply to all keys of a policy, with or without an override. */
-export type PolicySettings = Omit<PolicyOptions, "limits" | "coordination" | "overrides">;
+export type PolicySettings = Omit<
+  PolicyOptions,
+  "limits" | "candidate" | "coordination" | "overrides"
+>;
 
 /**
  * Checks a policy and reduces its limits to the part of `region`, if it has `regions`.
@@ -169,20 +177,52 @@ export function createPolicy(name: string, options: PolicyOptions, region = ""):
   validateName(`policies[${show(name)}]`, name, "the name of a policy");
   const path = `policies.${name}`;
   validateOptions(path, options, OPTIONS);
-  return policyOf(name, path, options.limits, options, region);
+  return policyOf(name, `${path}.limits`, options.limits, options, region);
 }
 
+/** End of the name under which a candidate is counted. No name of a policy has this character. */
+export const CANDIDATE = "~candidate";
+
 /**
- * Checks the limits of a policy or of one of its overrides; `path` is their place in the options, for error messages.
+ * Checks the candidate of a policy, and returns it as a policy with counts of its own.
+ * @throws TidegateError INVALID_OPTION
  */
-export function policyOf(
+export function createCandidate(
+  policy: Policy,
+  options: PolicyOptions,
+  region = "",
+): Policy | undefined {
+  if (options.candidate === undefined) return undefined;
+  const field = `policies.${policy.name}.candidate`;
+  const own = withLimits(policy, field, options.candidate, { ...options, shadow: false }, region);
+  return Object.freeze({ ...own, name: own.name + CANDIDATE, identity: own.identity + CANDIDATE });
+}
+
+/** Returns a policy with other limits, which answer the same calls. */
+export function withLimits(
+  policy: Policy,
+  field: string,
+  limits: readonly LimitOption[],
+  settings: PolicySettings,
+  region: string,
+): Policy {
+  const own = policyOf(policy.name, field, limits, settings, region);
+  if (own.hasPermits === policy.hasPermits) return own;
+  const expected = policy.hasPermits
+    ? "limits that include concurrency(), like the policy's"
+    : "limits without concurrency(), like the policy's";
+  throw optionError(field, expected, limits);
+}
+
+/** Checks limits; `field` is their place in the options, for error messages. */
+function policyOf(
   name: string,
-  path: string,
+  field: string,
   wholeLimits: readonly LimitOption[],
   settings: PolicySettings,
   region: string,
 ): Policy {
-  validateLimits(`${path}.limits`, wholeLimits);
+  validateLimits(field, wholeLimits);
   const part = validateRegions(`policies.${name}.regions`, settings.regions, region);
   const limits: Limit[] = wholeLimits.map((limit) => {
     return part === undefined ? limit : partOfLimit(limit, part.weight, part.whole);
@@ -190,7 +230,7 @@ export function policyOf(
   const limitNames = limits.map((limit, index) => {
     return limit.name ?? (limits.length === 1 ? name : `${name}-${index + 1}`);
   });
-  validateNamesDiffer(`${path}.limits`, limitNames);
+  validateNamesDiffer(field, limitNames);
   if (settings.blockFor !== undefined) {
     const blockMs = parseDuration(`policies.${name}.blockFor`, settings.blockFor);
     limits.push(createBlockLimit(1_000 * blockMs));

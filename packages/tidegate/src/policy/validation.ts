@@ -4,8 +4,9 @@
 export { messageOf } from "../errors.ts";
 export { canonicalKey } from "./address-ranges.ts";
 export { addressKey, DEFAULT_IPV6_PREFIX } from "./client-address.ts";
+export { countedKey } from "./counted-key.ts";
 export { type DurationBounds, parseDuration, validateDuration } from "./duration.ts";
-export { validateName } from "./limits.ts";
+export { definitionOfLimit, validateName } from "./limits.ts";
 export { type OptionProblem, OptionReader } from "./option-reader.ts";
 export {
   didYouMean,

@@ -2,8 +2,12 @@ import type { Decision } from "../decision.ts";
 
 /** Receives events. All methods are optional, are called synchronously and must not throw. */
 export interface Telemetry {
-  /** A check was decided. Not called for peeks. */
-  decided?(decision: Decision): void;
+  /** A request for `cost` units was decided. Not called for peeks. */
+  decided?(decision: Decision, cost: number): void;
+  /** `checkEvery` took units of this key too, besides the key of its decision. */
+  alsoCharged?(policy: string, key: string, cost: number): void;
+  /** The candidate of a policy decided a request. The caller got the decision of the enforced limits. */
+  candidateDecided?(decision: Decision): void;
   /** The store was called: "evalsha", "eval" or "ping". */
   storeCalled?(operation: string, status: "ok" | "error"): void;
   /** The memory store evicted a key that was not being limited, to stay within `maxBytes`. */

@@ -1,6 +1,6 @@
 // Carries gossip from node to node over HTTP: a server for incoming messages, and a link to each peer.
 
-import { Agent, request } from "node:http";
+import { Agent, type IncomingMessage, request } from "node:http";
 import { request as requestSecurely, Agent as SecureAgent } from "node:https";
 import { optionError, validateOptions, validatePort } from "../../policy/options.ts";
 import {
@@ -14,12 +14,15 @@ import type { Transport } from "../../ports/transport.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import { watchDns } from "./dns-members.ts";
 import { findOwnHost, isAnyHost } from "./own-host.ts";
-import { type LossReason, PeerLink } from "./peer-link.ts";
+import { DEADLINE_MS, type LossReason, PeerLink } from "./peer-link.ts";
 import {
+  MAX_REQUEST_BYTES,
   PATH,
   type PeerTls,
+  REQUEST_PATH,
   type Receiver,
   type RefusalReason,
+  type RequestHandler,
   startPeerServer,
 } from "./peer-server.ts";
 
@@ -72,6 +75,13 @@ export interface HttpTransport extends Transport {
   readonly port: number;
   /** Returns why nothing comes from a peer that is away; undefined if nothing was sent to it yet. */
   whyAway(address: string): string | undefined;
+  /**
+   * Sends a request of the application to the `serve` handler of a peer, and returns the response; 16 MiB each at most.
+   * Rejects after 2 s. The secret of gossip does not sign these requests: without TLS, sign them yourself.
+   */
+  request(address: string, body: Uint8Array): Promise<Uint8Array>;
+  /** Sets the handler for the requests of peers. */
+  serve(handler: RequestHandler): void;
 }
 
 const OPTIONS = ["listen", "members", "advertise", "tls", "telemetry", "timer"];
@@ -88,8 +98,9 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
   const members = validateMembers(options.members);
   if (advertise !== undefined) validateAddress("advertise", advertise);
   let receiver: Receiver | undefined;
+  let handler: RequestHandler | undefined;
   const server = await startPeerServer({
-    ...{ listen, tls, receiver: () => receiver },
+    ...{ listen, tls, receiver: () => receiver, handler: () => handler },
     refused: (reason, bytes) => telemetry?.refused?.(reason, bytes),
   });
   const { port } = server;
@@ -121,6 +132,10 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
       else links.send(to, message);
     },
     members: () => known.members(),
+    request: (peer, body) => links.request(peer, body),
+    serve(given) {
+      handler = given;
+    },
     whyAway: (peer) => links.whyAway(peer),
     close() {
       closing ??= close();
@@ -170,6 +185,24 @@ class PeerLinks {
     const link = this.#isClosed ? undefined : this.#linkTo(address);
     if (link === undefined) this.#lost("unreachable");
     else link.send(message);
+  }
+
+  async request(address: string, body: Uint8Array): Promise<Uint8Array> {
+    const target = validateAddress("address", address);
+    if (this.#isClosed) throw new Error("the transport is closed");
+    const { agent, request } = this.#client;
+    const sent = request({ ...target, agent, method: "POST", path: REQUEST_PATH }).end(body);
+    const cancel = this.#timer.after(DEADLINE_MS, () => {
+      sent.destroy(new Error(`no answer within ${DEADLINE_MS} ms`));
+    });
+    sent.on("close", cancel);
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      sent.on("response", resolve).on("error", reject);
+    });
+    const fits = Number(response.headers["content-length"]) <= MAX_REQUEST_BYTES;
+    if (response.statusCode === 200 && fits) return Buffer.concat(await response.toArray());
+    sent.destroy();
+    throw new Error(`the peer refused the request with HTTP status ${response.statusCode}`);
   }
 
   whyAway(address: string): string | undefined {

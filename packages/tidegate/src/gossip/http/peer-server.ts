@@ -6,8 +6,14 @@ import type { AddressInfo } from "node:net";
 import { TidegateError } from "../../errors.ts";
 import type { PeerAddress } from "../../policy/peer-address.ts";
 
-/** The path of all requests. */
+/** The paths of gossip, and of the application's own requests. */
 export const PATH = "/gossip";
+export const REQUEST_PATH = "/request";
+/** Size of the largest request of the application, and of the largest response. */
+export const MAX_REQUEST_BYTES = 16_777_216;
+
+/** Answers a request of the application on another node. If it rejects, the request is refused. */
+export type RequestHandler = (request: Uint8Array) => Promise<Uint8Array>;
 
 const MAX_CONNECTIONS = 4_096;
 /** Bytes of all messages that have not arrived as a whole. */
@@ -47,6 +53,7 @@ export interface PeerServerOptions {
   readonly tls: PeerTls | undefined;
   /** Returns undefined while the node starts or stops. */
   readonly receiver: () => Receiver | undefined;
+  readonly handler: () => RequestHandler | undefined;
   /** Called for each request that is refused. `bytes` is 0 if its size is not known. */
   readonly refused: (reason: RefusalReason, bytes: number) => void;
 }
@@ -103,7 +110,7 @@ function wrongOption(field: string, expected: string, cause: unknown): TidegateE
   return new TidegateError("INVALID_OPTION", `${field} must be ${expected}`, { field, cause });
 }
 
-function createListener({ receiver, refused }: PeerServerOptions) {
+function createListener({ receiver, handler, refused }: PeerServerOptions) {
   let unfinishedBytes = 0;
   /** Returns undefined if the message did not arrive as a whole. */
   const read = async (request: IncomingMessage): Promise<Buffer | undefined> => {
@@ -130,7 +137,12 @@ function createListener({ receiver, refused }: PeerServerOptions) {
     const { method, url, headers } = request;
     const bytes = Number(headers["content-length"]);
     const target = receiver();
-    if (method !== "POST" || url !== PATH || Number.isNaN(bytes)) {
+    if (method === "POST" && url === REQUEST_PATH && bytes <= MAX_REQUEST_BYTES) {
+      const body = await read(request);
+      const result = body && (await handler()?.(body).catch(() => undefined));
+      if (result === undefined) answer(503, "the node is starting, or refuses the request");
+      else response.end(result);
+    } else if (method !== "POST" || url !== PATH || Number.isNaN(bytes)) {
       refused("malformed", 0);
       answer(400, `only POST ${PATH} with a length`);
     } else if (target === undefined) {

@@ -7,7 +7,8 @@ export type {
   NodeRedisLike,
   NodeRedisSentinelLike,
   RedisClient,
+  RedisCommands,
 } from "./client.ts";
 export type { HashTag } from "./key.ts";
-export { type RedisStoreOptions, redisStore } from "./redis-store.ts";
+export { connectRedis, type RedisStoreOptions, redisStore } from "./redis-store.ts";
 export type { RedisTls } from "./redis-tls.ts";

@@ -130,3 +130,11 @@ function waitForReplicas(commands: RedisCommands, replicas: number): ReplicatedC
     "pass a url instead";
   throw new TidegateError("INVALID_OPTION", message, { field: "replicas" });
 }
+
+/**
+ * Opens a connection for other data beside the counts, with the addresses, deadlines and reconnects of redisStore().
+ * @throws TidegateError INVALID_OPTION if the URL or a certificate is malformed.
+ */
+export function connectRedis(url: string, tls?: RedisTls): RedisCommands {
+  return openUrl(url, { tls, random: systemRandom, timer: systemTimer });
+}

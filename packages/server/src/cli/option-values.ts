@@ -1,0 +1,19 @@
+// Reads the values of options on the command line.
+
+import { InvalidArgumentError } from "commander";
+
+/** As in the library, which loads only if a command needs it. */
+export const MAX_UNITS = 999_999_999_999_999;
+
+/** Collects the values of an option that may be repeated. */
+export function collect(value: string, before: readonly string[] = []): readonly string[] {
+  return [...before, value];
+}
+
+export function wholeNumber(least: number, most: number): (text: string) => number {
+  return (text) => {
+    const number = /^\d{1,15}$/.test(text) ? Number(text) : Number.NaN;
+    if (number >= least && number <= most) return number;
+    throw new InvalidArgumentError(`It must be a whole number from ${least} to ${most}.`);
+  };
+}

@@ -1,0 +1,117 @@
+// Nodes that share a Redis. It has the primary copy of the log, and the names of the nodes. Nodes store their reports
+// only while somebody watches them. All keys are in one slot.
+
+import type { RedisCommands } from "tidegate/redis";
+import { type Timers, within } from "../runtime/timers.ts";
+import { type Cluster, type OwnNode, POLL_MS, type Replica } from "./cluster.ts";
+
+/** The longest wait for a connection. */
+const WAIT_MS = 1_000;
+const LEAVE_MS = 200;
+const HEARTBEAT_MS = 10_000;
+const REPORT_MS = 1_000;
+const REPORT_TTL_MS = 5_000;
+const WATCH_TTL_MS = 30_000;
+/** A node without a heartbeat stays on the list for this long. */
+const NODE_TTL_MS = 60_000;
+
+const SWAP = `
+if (redis.call('MGET', KEYS[1])[1] or '') ~= ARGV[1] then return 0 end
+redis.call('SET', KEYS[2], ARGV[3])
+redis.call('SET', KEYS[1], ARGV[2])
+return 1`;
+
+const HEARTBEAT = `
+local now = redis.call('TIME')[1] * 1000
+redis.call('ZADD', KEYS[1], now, ARGV[1])
+redis.call('ZREMRANGEBYSCORE', KEYS[1], 0, now - ARGV[2])
+redis.call('PEXPIRE', KEYS[1], ARGV[2])`;
+
+type Texts = (string | null)[];
+
+export class ThroughRedis implements Cluster, Replica {
+  readonly #redis: RedisCommands;
+  readonly #prefix: string;
+  readonly #node: OwnNode;
+  readonly #timers: Timers;
+  #heartbeatAtMs = Number.NEGATIVE_INFINITY;
+  #reportAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(redis: RedisCommands, prefix: string, node: OwnNode, timers: Timers) {
+    this.#redis = redis;
+    this.#prefix = prefix;
+    this.#node = node;
+    this.#timers = timers;
+  }
+
+  primary(): Replica {
+    return this;
+  }
+
+  next(): undefined {}
+
+  async read(known: string): ReturnType<Replica["read"]> {
+    const [current, watched] = await this.#get("digest", "watched");
+    // If this fails, the other nodes show this one as silent.
+    this.#announce(watched !== null).catch(() => undefined);
+    if (current === known) return { digest: known };
+    const [digest, text] = await this.#get("digest", "changes");
+    return { digest: digest ?? "", text: text ?? undefined };
+  }
+
+  async swap(...[expected, { digest, text }]: Parameters<Replica["swap"]>): Promise<boolean> {
+    const keys = [this.#key("digest"), this.#key("changes")];
+    return (await this.#send("EVAL", SWAP, 2, ...keys, expected, digest, text)) === 1;
+  }
+
+  async reports(): ReturnType<Cluster["reports"]> {
+    const [[watched], all] = await Promise.all([
+      this.#get("watched"),
+      this.#send<string[]>("ZRANGE", this.#key("nodes"), 0, -1),
+      this.#send("SET", this.#key("watched"), 1, "PX", WATCH_TTL_MS),
+    ]);
+    const names = all.filter((name) => name !== this.#node.name);
+    if (names.length === 0) return new Map();
+    // If the watch has just begun, the other nodes need a moment for their first report.
+    for (let retries = watched === null ? 4 : 0; ; retries -= 1) {
+      const texts = await this.#get(...names.map((name) => `report:${name}`));
+      if (retries === 0 || !texts.includes(null)) {
+        return new Map(names.map((name, index) => [name, texts[index] ?? undefined]));
+      }
+      await new Promise<void>((resolve) => this.#timers.after(POLL_MS, resolve));
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#heartbeatAtMs = Number.POSITIVE_INFINITY;
+    const key = this.#key("nodes");
+    const left = this.#redis.send(key, ["ZREM", key, this.#node.name], 0).catch(() => undefined);
+    await within(LEAVE_MS, this.#timers, left);
+    this.#redis.close?.();
+  }
+
+  async #announce(isWatched: boolean): Promise<void> {
+    const { name, report } = this.#node;
+    const nowMs = this.#timers.now();
+    if (isWatched && nowMs - this.#reportAtMs >= REPORT_MS) {
+      this.#reportAtMs = nowMs;
+      await this.#send("SET", this.#key(`report:${name}`), await report(), "PX", REPORT_TTL_MS);
+    }
+    if (nowMs - this.#heartbeatAtMs >= (isWatched ? REPORT_MS : HEARTBEAT_MS)) {
+      this.#heartbeatAtMs = nowMs;
+      await this.#send("EVAL", HEARTBEAT, 1, this.#key("nodes"), name, NODE_TTL_MS);
+    }
+  }
+
+  #key(name: string): string {
+    return `${this.#prefix}:{admin}:${name}`;
+  }
+
+  #get(...names: string[]): Promise<Texts> {
+    return this.#send("MGET", ...names.map((name) => this.#key(name)));
+  }
+
+  #send<Reply>(...args: (string | number)[]): Promise<Reply> {
+    return this.#redis.send(this.#key(""), args.map(String), WAIT_MS) as Promise<Reply>;
+  }
+}

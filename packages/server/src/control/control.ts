@@ -1,0 +1,129 @@
+// Changes a running service: by a new configuration file, or by the log of changes that all nodes share.
+
+import { isDeepStrictEqual } from "node:util";
+import { messageOf } from "tidegate/validation";
+import { POLL_MS } from "../cluster/cluster.ts";
+import { formatProblem, type Problem } from "../config/problem.ts";
+import { SETTINGS, type SettingName } from "../config/settings.ts";
+import type { Configuration } from "../configuration.ts";
+import type { Logger } from "../telemetry/logger.ts";
+import { readChangeFile } from "./change-file.ts";
+import type { ChangeLog } from "./change-log.ts";
+import { LivePolicies, type LivePoliciesOptions } from "./live-policies.ts";
+import { Problems } from "./problems.ts";
+import { SharedLog } from "./shared-log.ts";
+
+/** The configuration file after a change: valid, or with its problems. */
+export type Reloaded =
+  | { readonly configuration: Configuration }
+  | { readonly problems: readonly Problem[] };
+
+export interface Control {
+  readonly policies: LivePolicies;
+  readonly changes: SharedLog;
+  readonly problems: Problems;
+  /** Applies the policies of a file. Returns false, and changes nothing, if the file is wrong. */
+  reload(loaded: Reloaded): boolean;
+  stop(): Promise<void>;
+}
+
+type ControlOptions = Omit<LivePoliciesOptions, "problems"> & { readonly logger: Logger };
+
+/** More lines at once would hide the rest of the log. */
+const MAX_LINES = 20;
+
+/** @throws TidegateError INVALID_OPTION if the file of changes cannot be read. */
+export async function openControl(options: ControlOptions): Promise<Control> {
+  const { configuration, timers, logger } = options;
+  const { changesFile: file } = configuration;
+  const problems = new Problems(logger);
+  const policies = new LivePolicies({ ...options, problems });
+  let isStopped = false;
+  const changed = (log: ChangeLog, before: ChangeLog) => {
+    if (!isStopped) applyLog(options, policies, log, before);
+  };
+  const saved = file === undefined ? undefined : await readChangeFile(file);
+  const changes = new SharedLog({ file, timers, problems, changed }, saved);
+  policies.setLog(changes.log);
+  if (saved)
+    logger.info({ file, revision: policies.revision }, "applied the saved changes of limits");
+  const stopExpiry = timers.every(POLL_MS, () => policies.expire());
+  const refuse = (messages: readonly string[]) => {
+    problems.set(
+      "file",
+      messages.slice(0, MAX_LINES).map((one) => `the file is not applied: ${one}`),
+    );
+    return false;
+  };
+  return {
+    ...{ policies, changes, problems },
+    reload(loaded) {
+      if (isStopped) return false;
+      if ("problems" in loaded) return refuse(loaded.problems.map(formatProblem));
+      try {
+        const names = policies.setFile(loaded.configuration.policies);
+        if (names.length > 0)
+          logger.info({ policies: names, fileHash: policies.fileHash }, "reloaded the policies");
+      } catch (error) {
+        return refuse([messageOf(error)]);
+      }
+      problems.set("file", []);
+      problems.set("restart", findRestarts(configuration, loaded.configuration));
+      return true;
+    },
+    stop() {
+      isStopped = true;
+      stopExpiry();
+      return changes.stop();
+    },
+  };
+}
+
+function applyLog(
+  { logger, limiter }: ControlOptions,
+  policies: LivePolicies,
+  log: ChangeLog,
+  before: ChangeLog,
+): void {
+  policies.setLog(log);
+  const known = new Set(before.changes.map(({ id }) => id));
+  const added = log.changes.filter(({ id }) => !known.has(id));
+  for (const { kind, policy, key } of added) {
+    const options = policies.byName.get(policy)?.options;
+    // Shared counts are reset once, by the node that received the request.
+    if (kind !== "reset" || options === undefined || policies.coordinationOf(options) !== "local")
+      continue;
+    limiter.reset({ policy, key: key! }).catch(() => undefined);
+  }
+  // Without the key, which may be secret or personal.
+  for (const { id, revision, kind, policy, summary, author, caller, reason } of added.slice(
+    -MAX_LINES,
+  )) {
+    logger.info(
+      { id, revision, kind, policy, summary, author, caller, reason },
+      "applied a change",
+    );
+  }
+}
+
+/** Returns a sentence for each changed setting that only a restart applies. */
+function findRestarts(running: Configuration, wanted: Configuration): string[] {
+  const [before, after] = [fixedSettings(running), fixedSettings(wanted)];
+  return Object.keys({ ...before, ...after })
+    .filter((name) => !isDeepStrictEqual(before[name], after[name]))
+    .map(
+      (name) =>
+        `${SETTINGS[name as SettingName]?.path ?? name} was changed in the file; restart to apply it`,
+    );
+}
+
+function fixedSettings({
+  policies,
+  access,
+  gossip,
+  redisTls,
+  ...plain
+}: Configuration): Record<string, unknown> {
+  const { peers, ...timing } = gossip ?? {};
+  return { ...plain, "redis.tls": redisTls, gossip: timing, peers };
+}

@@ -1,0 +1,55 @@
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { startNode, temporaryDirectory } from "../admin/support.ts";
+import { runHere } from "./support.ts";
+
+test("each admin command does its work, or exits with 2 and the remedy", async (context) => {
+  const node = await startNode(context);
+  const directory = temporaryDirectory(context);
+  writeFileSync(
+    join(directory, "new.yaml"),
+    "limits: [{ algorithm: fixed-window, limit: 3, window: 1m }]",
+  );
+  const url = ["--url", `http://127.0.0.1:${node.service.addresses.admin.port}`];
+  const { instance } = (await node.check("a\u009b", 101)).problem;
+  const { id } = await node.override({ key: "z", blocked: true });
+  const steps: [line: string, output: RegExp, code?: number][] = [
+    [`explain ${instance}`, /"a\\u\{9b\}" in api.*api had 100 of 100 left/s],
+    [
+      "override set api a --limit token-bucket,capacity=500,refill=5/s --for 2h --reason r",
+      /500 at once.* until 2/,
+    ],
+    ["explain api a", /^Admitted: .* 500 of 500 left.*by ada \(as local\)/s],
+    ["block api a --reason r", /repeat the command with --revision 2/, 2],
+    ["block api a --reason r --revision 2", /^Revision 3: override of "a" in api: blocked/],
+    ["override list api", /"a": blocked/],
+    ["override remove api a --reason r", /removed/],
+    [`undo ${id} --reason r`, /"z" in api: removed/],
+    ["override list", /^No overrides/],
+    ["reset api a --reason r --json", /"kind":"reset"/],
+    [
+      "policy set api --candidate fixed-window,limit=9,window=1s --reason r",
+      /100 at once.*candidate: 9 per 1s/,
+    ],
+    ["policy set api --no-candidate --reason r --revision 7", /1\/365d\n/],
+    ["policy set new --file new.yaml --reason r", /policy new: 3 per 1m/],
+    ["policy list", /new +3 per 1m \(local\)/],
+    ["policy export", /- \{ algorithm: fixed-window, limit: 3, window: 1m \}/],
+    ["policy revert api --reason r", /as in the file/],
+    ["changes", /revision 10,.*revision 1,/s],
+    ["block api a", /--reason/, 2],
+    ["override set api a --limit 500 --reason r", /such as "token-bucket capacity/, 2],
+    ["explain api", /pass a policy and a key/, 2],
+  ];
+  for (const [line, output, expected = 0] of steps) {
+    const { code, stdout, stderr } = await runHere(
+      [...line.split(" "), ...url],
+      { USER: "ada" },
+      directory,
+    );
+    assert.equal(code, expected, `${line}: ${stderr}`);
+    assert.match(code === 0 ? stdout : stderr, output);
+  }
+});
