@@ -66,7 +66,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     "unsupported option",
     policy(`{ priority: 1, limits: [${LIMIT}] }`),
     "1:20: unknown key policies.api.priority; known are limits, coordination, nearLimit, shadow, blockFor, idTtl, " +
-      "overrides, deadline, onStoreFailure, syncInterval, leaseFraction, maxOvershoot, partition, regions",
+      "overrides, deadline, onStoreFailure, syncInterval, leaseFraction, maxOvershoot, partition, regions, candidate",
   ],
   [
     "limits misspelt",

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { TidegateError } from "tidegate";
+import { denialProblem, TidegateError } from "tidegate";
 import { type Asked, startDoors } from "../door-support.ts";
 import { decisionWith } from "../service-support.ts";
 
@@ -100,7 +100,8 @@ test("a denial is a 200 with Retry-After, without the id of a reservation or per
   for (const [path, body] of Object.entries(bodies)) {
     const answer = await http("POST", `/v1/${path}`, body);
     assert.equal(answer.status, 200);
-    assert.deepEqual(answer.json, denied, path);
+    const problem = { ...denialProblem(denied), instance: "urn:tidegate:denial:tgd_1" };
+    assert.deepEqual(answer.json, { ...denied, problem }, path);
     assert.equal(answer.headers["retry-after"], "2", path);
   }
 });

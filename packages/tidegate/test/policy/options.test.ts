@@ -186,7 +186,7 @@ const table: Rejected[] = [
     () => createLimiter({ policies: { api: { ...api, onFailure: "deny" } as never } }),
     'unknown option "onFailure" of policies.api; known are limits, coordination, ' +
       "overrides, nearLimit, shadow, blockFor, idTtl, deadline, onStoreFailure, syncInterval, leaseFraction, " +
-      "maxOvershoot, partition, regions",
+      "maxOvershoot, partition, regions, candidate",
   ],
   [
     "limiter option unknown",
