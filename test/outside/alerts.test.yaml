@@ -279,6 +279,6 @@ tests:
             exp_annotations:
               summary: A certificate of tidegate expires soon
               description: >-
-                The certificate of the peers port expires at 1970-01-08 01:00:00 +0000 UTC. Nodes read it when they
-                start: renew it, then restart them one by one.
+                The certificate of the peers port expires at 1970-01-08 01:00:00 +0000 UTC. Renew it: nodes load the
+                new files by themselves.
               runbook_url: docs/operations.md#tidegatecertificateexpiressoon

@@ -124,6 +124,6 @@ groups:
         annotations:
           summary: A certificate of {{ $labels.job }} expires soon
           description: >-
-            The certificate of the {{ $labels.port }} port expires at {{ $value | humanizeTimestamp }}. Nodes read it
-            when they start: renew it, then restart them one by one.
+            The certificate of the {{ $labels.port }} port expires at {{ $value | humanizeTimestamp }}. Renew it: nodes
+            load the new files by themselves.
           runbook_url: docs/operations.md#tidegatecertificateexpiressoon

@@ -9,6 +9,21 @@ import type { Grant } from "./access/caller.ts";
 /** The least severe level to log; "silent" logs nothing. */
 export type LogLevel = "debug" | "info" | "warn" | "error" | "silent";
 
+/** A certificate with its chain, its key, and the authority that signs the certificates of clients. */
+export interface TlsFiles {
+  readonly cert: string;
+  readonly key: string;
+  readonly ca?: string;
+}
+
+/** TLS of the HTTP, gRPC and admin ports, as texts in PEM. */
+export interface TlsConfiguration extends TlsFiles {
+  /** The files of the texts. If they are set, the service follows their changes. */
+  readonly paths?: TlsFiles;
+  /** With `ca`: whether each call needs a client certificate. Default: "required". */
+  readonly clientCertificate?: "required" | "optional";
+}
+
 /** How the nodes of a service with gossip find and reach each other. */
 export interface PeersConfiguration {
   /** The address to listen on. */
@@ -23,7 +38,7 @@ export interface PeersConfiguration {
   /** Shared by all nodes, at least 16 characters. Optional only with `tls`. */
   readonly secret?: string;
   /** Mutual TLS between nodes. */
-  readonly tls?: PeerTls;
+  readonly tls?: PeerTls & Pick<TlsConfiguration, "paths">;
 }
 
 /** Settings of gossip, with every default filled in. */
@@ -43,6 +58,8 @@ export interface GossipConfiguration {
 export interface CallerConfiguration extends Grant {
   /** "sha256:" and the hash of a token in lower-case hexadecimal digits. */
   readonly tokenHashes?: readonly string[];
+  /** Names in client certificates. */
+  readonly certificateNames?: readonly string[];
 }
 
 /** The callers of a service. */
@@ -62,6 +79,8 @@ export interface Configuration {
   readonly adminPort: number;
   /** Default: every caller may check and hold, and callers on the loopback are admins. */
   readonly access?: AccessConfiguration;
+  /** Default: clear text. */
+  readonly tls?: TlsConfiguration;
   /** "memory", or the URL of a Redis, such as redis://host:6379. */
   readonly store: string;
   /** Prefix of all keys in Redis. Services with the same prefix and policies share counts. Default: "tidegate". */

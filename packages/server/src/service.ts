@@ -4,6 +4,7 @@
 import { createLimiter, type Limiter, type Store, type Warning } from "tidegate";
 import { messageOf, redactRedisUrl } from "tidegate/validation";
 import { createAccess } from "./access/access.ts";
+import { type Certificates, watchCertificates } from "./access/certificates.ts";
 import { type AdminServer, startAdminServer } from "./admin/admin-server.ts";
 import { withCallQueue } from "./call-queue.ts";
 import type { Configuration } from "./configuration.ts";
@@ -117,7 +118,7 @@ export async function startService(
   const access = createAccess(configuration, limiter, logger);
   let addresses: Service["addresses"];
   try {
-    addresses = await openDoors(parts, { ...shared, access }, configuration);
+    addresses = await openDoors(parts, { ...shared, access }, configuration, logger);
   } catch (error) {
     await closeAll(parts, timers);
     throw error;
@@ -145,13 +146,20 @@ async function openDoors(
   parts: Parts,
   shared: RateLimiterServiceOptions & { readonly host: string; readonly readiness: Readiness },
   configuration: Configuration,
+  logger: Logger,
 ): Promise<Service["addresses"]> {
-  const { host } = shared;
-  parts.grpc = await startGrpcServer({ ...shared, port: configuration.grpcPort });
-  parts.http = await startHttpServer({ ...shared, port: configuration.httpPort });
-  const peersTls = configuration.gossip?.peers.tls;
-  const certificates = peersTls === undefined ? {} : { peers: peersTls.cert };
-  parts.admin = await startAdminServer({ ...shared, certificates, port: configuration.adminPort });
+  const { host, timers } = shared;
+  const transport = parts.gossip?.transport;
+  parts.certificates = watchCertificates(configuration, { transport, timers, logger });
+  const { secure, byPort: certificates } = parts.certificates;
+  parts.grpc = await startGrpcServer({ ...shared, secure, port: configuration.grpcPort });
+  parts.http = await startHttpServer({ ...shared, secure, port: configuration.httpPort });
+  parts.admin = await startAdminServer({
+    ...shared,
+    secure,
+    certificates,
+    port: configuration.adminPort,
+  });
   return {
     http: { host, port: parts.http.port },
     grpc: { host, port: parts.grpc.port },
@@ -220,6 +228,7 @@ interface Parts {
   readonly circuitLog: CircuitLog;
   readonly gossip: ServiceGossip | undefined;
   readonly stopRotating: () => void;
+  certificates?: Certificates;
   grpc?: GrpcServer;
   http?: HttpServer;
   admin?: AdminServer;
@@ -307,6 +316,7 @@ async function drain(
 
 async function closeAll(parts: Parts, timers: Timers): Promise<void> {
   parts.watch.stop();
+  parts.certificates?.stop();
   parts.circuitLog.stop();
   parts.gossip?.stop();
   parts.stopRotating();

@@ -2,7 +2,7 @@
 
 import type { TestContext } from "node:test";
 import type { Decision, Limiter, PolicyDescription } from "tidegate";
-import { createAccess } from "../src/access/access.ts";
+import { type Access, createAccess } from "../src/access/access.ts";
 import { startGrpcServer } from "../src/grpc/grpc-server.ts";
 import { startHttpServer } from "../src/http/http-server.ts";
 import { systemTimers } from "../src/runtime/timers.ts";
@@ -97,6 +97,7 @@ const DESCRIPTION: PolicyDescription = {
 
 /** Doors that listen on free ports. */
 export interface Doors {
+  readonly access: Access;
   readonly limiter: FakeLimiter;
   readonly telemetry: ServiceTelemetry;
   readonly http: HttpClient;
@@ -148,5 +149,13 @@ export async function startDoors(context: Pick<TestContext, "after">): Promise<D
   });
   const { port } = httpServer;
   const url = `http://127.0.0.1:${port}`;
-  return { limiter, telemetry, grpc, unexpected, url, http: createHttpClient(port) };
+  return {
+    access: options.access,
+    limiter,
+    telemetry,
+    grpc,
+    unexpected,
+    url,
+    http: createHttpClient(port),
+  };
 }

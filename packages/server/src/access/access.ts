@@ -8,6 +8,7 @@ import type { AccessConfiguration, Configuration } from "../configuration.ts";
 import { ProblemError } from "../http/problem.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import { ANONYMOUS, type Caller, createCaller, LOCAL, RIGHTS, type Right } from "./caller.ts";
+import { certificateNames } from "./certificate-names.ts";
 import { isCrossOrigin, isLoopback, whyNotLocal } from "./request-origin.ts";
 import { hashToken, isSameSecret } from "./token.ts";
 
@@ -20,7 +21,7 @@ export type Requests =
   | { readonly requests: readonly CheckRequest[] }
   | { readonly held: Held };
 
-type AccessSettings = Pick<Configuration, "host" | "access">;
+type AccessSettings = Pick<Configuration, "host" | "access" | "tls">;
 
 /** The methods throw a ProblemError, "unauthenticated" or "forbidden", to reject a call. */
 export interface Access {
@@ -55,12 +56,15 @@ class ServiceAccess implements Access {
   readonly #limiter: Pick<Limiter, "describe">;
   readonly #logger: Logger;
   readonly #host: string;
+  readonly #needsCertificate: boolean;
   #callers: ReturnType<typeof indexCallers>;
 
   constructor(settings: AccessSettings, limiter: Pick<Limiter, "describe">, logger: Logger) {
     this.#limiter = limiter;
     this.#logger = logger;
     this.#host = settings.host;
+    const { ca, clientCertificate } = settings.tls ?? {};
+    this.#needsCertificate = ca !== undefined && clientCertificate !== "optional";
     this.#callers = indexCallers(settings.access);
     this.#warnIfOpen();
   }
@@ -73,10 +77,13 @@ class ServiceAccess implements Access {
 
   identify(socket: Socket, authorization = ""): Caller {
     const { isOpen, anonymous, lastOf } = this.#callers;
-    if (isOpen) return anonymous;
+    if (isOpen && !this.#needsCertificate) return anonymous;
     const last = lastOf.get(socket);
     if (last !== undefined && isSameSecret(last.authorization, authorization)) return last.caller;
-    const caller = this.#find(tokenIn(authorization));
+    const caller = this.#find(
+      isOpen ? undefined : tokenIn(authorization),
+      certificateNames(socket),
+    );
     lastOf.set(socket, { authorization, caller });
     return caller;
   }
@@ -103,7 +110,7 @@ class ServiceAccess implements Access {
     const { isOpen, admins } = this.#callers;
     const { authorization = "" } = request.headers;
     const caller = this.identify(request.socket, authorization);
-    // A page of another origin does not have the token, but the browser lends it its address.
+    // A page of another origin does not have the token, but the browser lends it its address and its certificate.
     if ((isOpen || tokenIn(authorization) === undefined) && isCrossOrigin(request)) {
       throw this.#reject("forbidden", "A page of another origin may not call the admin API.");
     }
@@ -118,11 +125,20 @@ class ServiceAccess implements Access {
     );
   }
 
-  #find(token: string | undefined): Caller {
-    const { anonymous, allowsAnonymous, tokens } = this.#callers;
+  /** A token decides before a certificate: the certificate may be that of a proxy. */
+  #find(token: string | undefined, names: readonly string[] | undefined): Caller {
+    const { anonymous, allowsAnonymous, tokens, certificates } = this.#callers;
+    if (names === undefined && this.#needsCertificate) {
+      const detail =
+        "The connection needs a valid client certificate of the authority in tls.clientCa.";
+      throw this.#reject("unauthenticated", detail);
+    }
     if (token === undefined) {
+      const known = certificates.find(({ name }) => names?.includes(name));
+      if (known !== undefined) return known.caller;
       if (allowsAnonymous) return anonymous;
-      throw this.#reject("unauthenticated", `The request has no token. ${SEND_TOKEN}`);
+      const unknown = names ? `, and no caller has the certificate ${show(names.join(", "))}` : "";
+      throw this.#reject("unauthenticated", `The request has no token${unknown}. ${SEND_TOKEN}`);
     }
     const sent = hashToken(token);
     const [found] = tokens.filter(({ hash }) => isSameSecret(hash, sent));
@@ -152,7 +168,7 @@ class ServiceAccess implements Access {
   }
 
   #warnIfOpen(): void {
-    if (!this.#callers.isOpen || isLoopback(this.#host)) return;
+    if (!this.#callers.isOpen || this.#needsCertificate || isLoopback(this.#host)) return;
     this.#logger.warn(
       { host: this.#host },
       "access is not configured: every caller may check and refund every key; see docs/access.md",
@@ -172,6 +188,9 @@ function indexCallers(access = OPEN) {
     admins: new Set(all.flatMap(({ rights, caller }) => (rights.includes("admin") ? caller : []))),
     tokens: all.flatMap(({ tokenHashes = [], caller }) => {
       return tokenHashes.map((hash) => ({ hash, caller }));
+    }),
+    certificates: all.flatMap(({ certificateNames: names = [], caller }) => {
+      return names.map((name) => ({ name, caller }));
     }),
     /** The last caller of each connection. It saves a hash for each call. */
     lastOf: new WeakMap<Socket, { readonly authorization: string; readonly caller: Caller }>(),

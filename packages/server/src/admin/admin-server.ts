@@ -1,9 +1,11 @@
 // The admin port: metrics and health probes for operators. It is separate, so that callers need no access to it.
 
-import { createServer, type IncomingHttpHeaders, type ServerResponse } from "node:http";
+import type { IncomingHttpHeaders, ServerResponse } from "node:http";
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 import type { Access } from "../access/access.ts";
+import type { Secure } from "../access/certificates.ts";
+import { createWebServer } from "../access/web-server.ts";
 import { HTTP_ARRIVAL, limitHttpConnections } from "../connection-limits.ts";
 import { listenError } from "../listen-error.ts";
 import type { Readiness } from "../readiness.ts";
@@ -20,6 +22,7 @@ export interface AdminServer {
 export interface AdminOptions {
   readonly host: string;
   readonly port: number;
+  readonly secure?: Secure | undefined;
   readonly access: Access;
   readonly telemetry: ServiceTelemetry;
   readonly readiness: Readiness;
@@ -48,7 +51,7 @@ const TEXT_TYPE = "text/plain; charset=utf-8";
 export async function startAdminServer(options: AdminOptions): Promise<AdminServer> {
   const { host, port, unexpected } = options;
   const pages = createPages(options);
-  const server = createServer(HTTP_ARRIVAL, (request, response) => {
+  const server = createWebServer(options.secure, HTTP_ARRIVAL, (request, response) => {
     request.resume();
     const page = pages.get((request.url ?? "/").split("?", 1)[0]!);
     if (page === undefined) {

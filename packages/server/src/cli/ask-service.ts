@@ -1,9 +1,23 @@
-// Sends one HTTP request to a running service, for `tidegate check` and `tidegate ready`.
+// Sends one HTTP request to a running service, with the credentials of the environment.
 
+import { type IncomingMessage, request as requestPlainly } from "node:http";
+import { request as requestSecurely } from "node:https";
+import { text as readText } from "node:stream/consumers";
 import { redactText } from "../config/redact.ts";
+import type { Context } from "./context.ts";
+import { describeDistrust, readCredentials } from "./credentials.ts";
 import { sayDuration } from "./words.ts";
 
 const DEADLINE_MS = 10_000;
+const PROBE = { headers: {}, tls: { rejectUnauthorized: false } };
+
+export interface ServiceRequest {
+  readonly method?: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: string;
+  /** Sends no credentials, and accepts any certificate, as the probes of Kubernetes do. */
+  readonly isProbe?: boolean;
+}
 
 /** A response of a server, which may be another program's. */
 export interface ServiceResponse {
@@ -17,29 +31,44 @@ export interface ServiceResponse {
 
 /** Sends the request; returns the response, or the reason why there is none. */
 export async function askService(
+  context: Context,
   url: string,
   path: string,
-  request: RequestInit = {},
+  { method, body, ...request }: ServiceRequest = {},
 ): Promise<ServiceResponse | { readonly problem: string }> {
   const base = readUrl(url);
   if (base === undefined) {
     const right = "an address without user or password, such as http://127.0.0.1:8080";
     return { problem: `--url must be ${right}, got "${redactText(url)}"` };
   }
+  const credentials = request.isProbe ? PROBE : readCredentials(context);
+  if ("problem" in credentials) return credentials;
+  const signal = AbortSignal.timeout(DEADLINE_MS);
+  // Without a length, Node sends the body of a DELETE request unframed.
+  const length = body === undefined ? {} : { "content-length": Buffer.byteLength(body) };
+  const headers = { ...request.headers, ...length, ...credentials.headers };
+  const options = { ...credentials.tls, method, headers, signal, agent: false };
+  const send = base.startsWith("https:") ? requestSecurely : requestPlainly;
   try {
-    const signal = AbortSignal.timeout(DEADLINE_MS);
-    const response = await fetch(`${base}${path}`, { ...request, signal });
-    const text = await response.text();
-    return { url: base, status: response.status, ok: response.ok, text, body: parse(text) };
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      send(`${base}${path}`, options, resolve).on("error", reject).end(body);
+    });
+    const [status, text] = [response.statusCode!, await readText(response)];
+    return { url: base, status, ok: status < 300, text, body: parse(text) };
   } catch (error) {
-    return { problem: describeFailure(base, error) };
+    if (signal.aborted)
+      return { problem: `${base} did not answer within ${sayDuration(DEADLINE_MS)}` };
+    return {
+      problem: describeDistrust(base, error as Error) ?? describeFailure(base, error as Error),
+    };
   }
 }
 
 /** Describes a response that is not the expected one. */
 export function describeRefusal({ url, status, body }: ServiceResponse): string {
   const problem = body as { detail?: unknown } | null | undefined;
-  if (typeof problem?.detail === "string") return problem.detail;
+  const hint = status === 401 ? "\nSet TIDEGATE_TOKEN, or TIDEGATE_CERT and TIDEGATE_KEY." : "";
+  if (typeof problem?.detail === "string") return problem.detail + hint;
   return `${url} returned ${status}, but no answer of Tidegate. Is this the address of another service?`;
 }
 
@@ -51,15 +80,15 @@ function readUrl(text: string): string | undefined {
     : undefined;
 }
 
-function describeFailure(base: string, error: unknown): string {
-  const { name, message, cause } = error as Error & { cause?: { code?: string; message?: string } };
-  if (name === "TimeoutError") return `${base} did not answer within ${sayDuration(DEADLINE_MS)}`;
-  if (cause?.message === "bad port") {
-    const why = "web clients block its port (fetch.spec.whatwg.org, port blocking)";
-    return `cannot send a request to ${base}: ${why}.\nChoose another port for the service.`;
+function describeFailure(base: string, error: NodeJS.ErrnoException): string {
+  const { code = "", message } = error;
+  if (code === "ECONNRESET" && base.startsWith("http:")) {
+    return `${base} closed the connection.\nIf the service has TLS, pass its address with https:// in --url.`;
   }
-  const detail = cause?.code?.startsWith("ERR_SSL_") ? cause.code : (cause?.message ?? message);
-  const reason = cause?.code === "ECONNREFUSED" ? "" : ` (${detail})`;
+  if (code === "EPROTO") {
+    return `the TLS handshake with ${base} failed.\nIf the service has no TLS, write http:// in --url.`;
+  }
+  const reason = code === "ECONNREFUSED" ? "" : ` (${message})`;
   return (
     `nothing answers at ${base}${reason}.\n` +
     "Start the service with `tidegate serve`, or pass its address with --url."

@@ -1,9 +1,10 @@
 // The banner of `tidegate serve`: the addresses, the policies, and commands to paste that send a first request.
 
+import { ANONYMOUS, createCaller, type Right } from "../access/caller.ts";
 import type { Configuration } from "../configuration.ts";
 import type { Service } from "../service.ts";
 import type { Paint } from "./paint.ts";
-import { sayPeers, sayPolicies, sayStore, writeTable } from "./summary.ts";
+import { sayAccess, sayPeers, sayPolicies, sayStore, writeTable } from "./summary.ts";
 
 /** The contents of a banner. */
 export interface BannerFacts {
@@ -29,22 +30,26 @@ export function writeBanner(facts: BannerFacts): string {
   const { http, grpc, admin } = addresses;
   const { policy, path, method } = whatToAsk(configuration);
   const body = `{"policy":"${policy}","key":"user:42"}`;
-  const url = `http://${authority(http)}`;
+  const scheme = configuration.tls === undefined ? "http" : "https";
+  const flags = flagsOf(configuration, method === "Acquire" ? "hold" : "check", policy);
+  const url = `${scheme}://${authority(http)}`;
   const away = facts.storeAnswers
     ? ""
     : paint("yellow", ", not reachable yet (see the log): until then, onStoreFailure answers");
   const table = writeTable([
     ["HTTP", [paint("cyan", url)]],
     ["gRPC", [authority(grpc)]],
-    ["Metrics", [`http://${authority(admin)}/metrics`]],
+    ["Metrics", [`${scheme}://${authority(admin)}/metrics`]],
     ["Store", [`${sayStore(configuration)}${away}`]],
+    ...sayAccess(configuration),
     ...sayPeers(configuration, addresses.peers?.port),
     ["Policies", sayPolicies(configuration)],
     ["From", [file ?? "no file: example policies"]],
   ]);
+  const plain = configuration.tls ? "" : " -plaintext";
   const ask = [
-    `curl -sw '\\n' ${quoteHost(url)}${path} -H 'content-type: application/json' -d '${body}'`,
-    `grpcurl -plaintext -d '${body}' ${quoteHost(authority(grpc))} tidegate.v1.RateLimiter/${method}`,
+    `curl -sw '\\n'${flags} ${quoteHost(url)}${path} -H 'content-type: application/json' -d '${body}'`,
+    `grpcurl${plain}${flags} -d '${body}' ${quoteHost(authority(grpc))} tidegate.v1.RateLimiter/${method}`,
   ];
   const hint =
     file === undefined
@@ -56,6 +61,18 @@ export function writeBanner(facts: BannerFacts): string {
     `\n  ${paint("bold", `Tidegate ${facts.version}`)} is listening.\n\n${table}\n` +
     `  ${invitation}\n\n${ask.map((line) => `    ${line}\n`).join("")}${hint}\n  Ctrl-C stops it.\n\n`
   );
+}
+
+/** Returns the options of curl and grpcurl for credentials, with the variables that the commands of Tidegate read. */
+function flagsOf({ access, tls }: Configuration, right: Right, policy: string): string {
+  const anonymous = createCaller(ANONYMOUS, access?.anonymous ? [access.anonymous] : []);
+  const hasTokens = Object.values(access?.callers ?? {}).some((one) => one.tokenHashes?.length);
+  const needsCertificate = tls?.ca && (tls.clientCertificate !== "optional" || !hasTokens);
+  return [
+    tls ? ' --cacert "$TIDEGATE_CA"' : "",
+    needsCertificate ? ' --cert "$TIDEGATE_CERT" --key "$TIDEGATE_KEY"' : "",
+    hasTokens && !anonymous.may(right, policy) ? ' -H "authorization: Bearer $TIDEGATE_TOKEN"' : "",
+  ].join("");
 }
 
 /** Returns a request that works: a policy with a concurrency limit needs `acquire` instead of `check`. */

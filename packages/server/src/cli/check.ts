@@ -24,7 +24,7 @@ export async function check(
   };
   const question = questionOf(options);
   if ("wrong" in question) return misused(question.wrong);
-  const response = await send(options.url, question);
+  const response = await send(context, options.url, question);
   if ("problem" in response) return fail(response.problem);
   const { ok, body, text } = response;
   const said = ok ? sayBody(question, body, createPaint(stdout, environment)) : undefined;
@@ -33,13 +33,13 @@ export async function check(
   return said.code;
 }
 
-function send(url: string, { kind, path, fields }: Question) {
+function send(context: Context, url: string, { kind, path, fields }: Question) {
   if (kind === "peek") {
     const pairs = Object.entries(fields).map(
       ([name, value]) => `${name}=${encodeURIComponent(String(value))}`,
     );
-    return askService(url, `${path}?${pairs.join("&")}`);
+    return askService(context, url, `${path}?${pairs.join("&")}`);
   }
   const headers = { "content-type": "application/json" };
-  return askService(url, path, { method: "POST", headers, body: JSON.stringify(fields) });
+  return askService(context, url, path, { method: "POST", headers, body: JSON.stringify(fields) });
 }

@@ -48,12 +48,15 @@ export function planOf(options: LoadOptions, misused: Misused): TrafficPlan {
 export function urlsOf(options: LoadOptions, misused: Misused): readonly URL[] {
   const urls = (options.url ?? [DEFAULT_URL]).map((text) => {
     const url = URL.canParse(text) ? new URL(text) : undefined;
-    const isRight = url !== undefined && /^(grpc|http):$/.test(url.protocol) && url.host !== "";
+    const isRight = url !== undefined && /^(grpc|http)s?:$/.test(url.protocol) && url.host !== "";
     if (isRight && url.username === "" && url.password === "") return url;
     const right = `an address such as ${DEFAULT_URL} or http://127.0.0.1:8080, without user or password`;
     return misused(`--url must be ${right}, got "${redactText(text)}"`);
   });
-  if (options.connections !== undefined && urls.some(({ protocol }) => protocol === "http:")) {
+  if (
+    options.connections !== undefined &&
+    urls.some(({ protocol }) => protocol.startsWith("http"))
+  ) {
     misused(
       "--connections is for gRPC: over HTTP each request in flight has a connection of its own",
     );

@@ -4,9 +4,10 @@ import type { CheckRequest } from "tidegate";
 import { createGrpcClient } from "../load/grpc-client.ts";
 import { createHttpClient } from "../load/http-client.ts";
 import { type Load, startLoad } from "../load/load.ts";
-import type { LoadClient } from "../load/load-client.ts";
+import type { Credentials, LoadClient } from "../load/load-client.ts";
 import { systemTimers } from "../runtime/timers.ts";
 import { type Context, EXIT, type Output } from "./context.ts";
+import { describeDistrust, readCredentials } from "./credentials.ts";
 import {
   createRequests,
   goalsOf,
@@ -31,7 +32,10 @@ export async function load(
   const goals = goalsOf(options, misused);
   const urls = urlsOf(options, misused);
   const nextRequest = createRequests(options);
-  const clients = Array.from({ length: options.connections ?? 1 }, () => urls.map(connect)).flat();
+  const credentials = readCredentials(context);
+  if ("problem" in credentials) return misused(credentials.problem);
+  const connectAll = () => urls.map((url) => connect(url, credentials));
+  const clients = Array.from({ length: options.connections ?? 1 }, connectAll).flat();
   try {
     const problem = await findProblem(urls, clients, nextRequest());
     if (problem !== undefined) {
@@ -59,10 +63,10 @@ export async function load(
   }
 }
 
-function connect(url: URL): LoadClient {
-  return url.protocol === "grpc:"
-    ? createGrpcClient(url.host, systemTimers)
-    : createHttpClient(url.href.replace(/\/+$/, ""), systemTimers);
+function connect(url: URL, credentials: Credentials): LoadClient {
+  return url.protocol.startsWith("grpc")
+    ? createGrpcClient(url.href, systemTimers, credentials)
+    : createHttpClient(url.href.replace(/\/+$/, ""), systemTimers, credentials);
 }
 
 /** Opens each connection with a check that costs nothing. Returns the first reason not to test the services. */
@@ -75,17 +79,19 @@ async function findProblem(
     try {
       await client.check({ ...request, cost: 0 });
     } catch (error) {
-      return describeFailure(urls[index % urls.length]!.href, error as NodeJS.ErrnoException);
+      const { href } = urls[index % urls.length]!;
+      return describeDistrust(href, error as Error) ?? describeFailure(href, error as Error);
     }
   }
   return undefined;
 }
 
 function describeFailure(url: string, { code = "", message }: NodeJS.ErrnoException): string {
-  if (/^(ERR_HTTP2_ERROR|HPE_)/.test(code)) {
+  if (/^(ERR_HTTP2_ERROR|HPE_|ERR_SSL_|EPROTO)/.test(code)) {
     return (
       `${url} speaks another protocol (${message}).\n` +
-      "Write grpc:// before the address of the gRPC port, and http:// before that of the HTTP port."
+      "Write grpc:// before the address of the gRPC port, and http:// before that of the HTTP port.\n" +
+      "With TLS, write grpcs:// and https://."
     );
   }
   if (!/^E[A-Z]/.test(code)) return `${url} gave no decision: ${message}`;

@@ -17,6 +17,7 @@ Examples:
                                                   take from both keys, or from neither
   tidegate ready                                  check whether the local service is ready; exit 0 ready, 1 not
   tidegate config check tidegate.yaml             check a file, for example in CI; exit 0 valid, 2 invalid
+  tidegate token new                              make a token for a caller
   tidegate demo                                   watch three nodes share one limit
   tidegate demo --redis redis://127.0.0.1:6379    the same, with the counts in Redis
   tidegate demo --chaos                           watch them while their Redis is killed and frozen
@@ -27,6 +28,9 @@ Examples:
 Environment variables override the file: TIDEGATE_STORE, TIDEGATE_COORDINATION, TIDEGATE_DEFAULT_POLICY,
 TIDEGATE_EXPECTED_NODES, TIDEGATE_HOST, TIDEGATE_HTTP_PORT, TIDEGATE_GRPC_PORT, TIDEGATE_ADMIN_PORT, TIDEGATE_LOG_LEVEL,
 TIDEGATE_DRAIN_TIMEOUT. TIDEGATE_CONFIG is the path of the file.
+
+Commands that call a service send the token in TIDEGATE_TOKEN. With https:// or grpcs:// in --url, they trust the
+authority in the file TIDEGATE_CA, and present the client certificate in the files TIDEGATE_CERT and TIDEGATE_KEY.
 `;
 
 const LOAD_NOTES = `
@@ -68,6 +72,7 @@ export function createProgram(context: Context, done: (code: number) => void): C
   addCheck(program, context, done);
   addReady(program, context, done);
   addConfig(program, context, done);
+  addToken(program, context, done);
   addDemo(program, context, done);
   addLoad(program, context, done);
   addSimulate(program, context, done);
@@ -153,6 +158,18 @@ function addConfig(program: Command, context: Context, done: (code: number) => v
     .action(async (file: string) => {
       const { checkConfig } = await import("./config-check.ts");
       done(await checkConfig(file, context));
+    });
+}
+
+function addToken(program: Command, context: Context, done: (code: number) => void): void {
+  program
+    .command("token")
+    .description("Work with the tokens of callers.")
+    .command("new")
+    .description("Print a new token, and on standard error the lines that configure it.")
+    .action(async () => {
+      const { newToken } = await import("./token-new.ts");
+      done(newToken(context));
     });
 }
 

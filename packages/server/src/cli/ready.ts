@@ -8,7 +8,9 @@ import { type Context, EXIT } from "./context.ts";
 
 /** Prints one line; returns 0 if the service is ready, else 1. Without a URL it asks where `serve` would listen. */
 export async function ready(url: string | undefined, context: Context): Promise<number> {
-  const response = await askService(url ?? (await findUrl(context)), "/readyz");
+  // The certificate of the local service rarely has the name 127.0.0.1.
+  const request = { isProbe: url === undefined };
+  const response = await askService(context, url ?? (await findUrl(context)), "/readyz", request);
   const answer = "problem" in response ? undefined : (response.body as ReadinessAnswer | null);
   if (answer?.ready === true) {
     const { store, reason } = answer;
@@ -28,7 +30,8 @@ export async function ready(url: string | undefined, context: Context): Promise<
 }
 
 async function findUrl({ environment, directory }: Context): Promise<string> {
-  return `http://${authority(await loadHttpAddress({ environment, directory }))}`;
+  const address = await loadHttpAddress({ environment, directory });
+  return `${address.hasTls ? "https" : "http"}://${authority(address)}`;
 }
 
 function reasonIn({ draining, gossip }: ReadinessAnswer): string {

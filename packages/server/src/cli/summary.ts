@@ -33,6 +33,27 @@ export function sayPeers(
   return [["Peers", [`${own}, ${trust.join(" and ")}`, others]], ...stands];
 }
 
+/** Returns table rows about TLS and the callers; none if they are not configured. */
+export function sayAccess({
+  access,
+  tls,
+}: Configuration): (readonly [string, readonly string[]])[] {
+  const clients = tls?.ca && `, client certificates are ${tls.clientCertificate ?? "required"}`;
+  const callers = Object.entries({
+    ...(access?.anonymous && { anonymous: access.anonymous }),
+    ...access?.callers,
+  });
+  const lines = callers.slice(0, MAX_MEMBERS).map(([name, { rights, policies }]) => {
+    return `${name}: ${rights.join(", ")} for ${policies ? sayMembers(policies) : "all policies"}`;
+  });
+  if (callers.length > lines.length) lines.push(`and ${callers.length - lines.length} more`);
+  if (access !== undefined && callers.length === 0) lines.push("none: every call is rejected");
+  return [
+    ["TLS", tls ? [`on${clients ?? ""}`] : []],
+    ["Callers", lines],
+  ];
+}
+
 function sayMembers(members: readonly string[]): string {
   const shown = members.slice(0, MAX_MEMBERS).join(", ");
   return members.length > MAX_MEMBERS ? `${shown} and ${members.length - MAX_MEMBERS} more` : shown;

@@ -10,6 +10,7 @@ import { CONFIG_VARIABLE, type Environment, findSlips, readEnvironment } from ".
 import { findOddWindows } from "./odd-windows.ts";
 import { type Problem, sortProblems } from "./problem.ts";
 import type { FileSettings } from "./read-file.ts";
+import { readSecurity } from "./read-security.ts";
 import { readTls } from "./read-tls.ts";
 import {
   type ReadSettings,
@@ -18,7 +19,6 @@ import {
   type SettingName,
   type Settings,
 } from "./settings.ts";
-import { addAdminToken } from "./token-variables.ts";
 import { DEFAULT_PEERS_PORT, findUnreachable, gossipOf, isOfPeers } from "./validate-peers.ts";
 import { findUnusedRedis } from "./validate-redis.ts";
 import { findGossip, findUnusedVariables, validateTogether } from "./validate-together.ts";
@@ -59,12 +59,12 @@ export type LoadedConfiguration = {
  */
 export async function loadHttpAddress(
   options: LoadOptions,
-): Promise<{ readonly host: string; readonly port: number }> {
+): Promise<{ readonly host: string; readonly port: number; readonly hasTls: boolean }> {
   const found = findFile(options);
   const file = "problem" in found ? undefined : await readFound(found, options);
   const settings = overlay(file, readEnvironment(options.environment));
   const { host, httpPort: port } = { ...DEFAULT_SETTINGS, ...valuesOf(settings) };
-  return { host, port };
+  return { host, port, hasTls: settings.ownTlsCert !== undefined };
 }
 
 /** Loads and validates a configuration. */
@@ -89,8 +89,10 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
   const none = { tls: undefined, problems: [] };
   const peers = isGossiping ? readTls("peers", settings, options.directory) : none;
   const redis = values.store === "memory" ? none : readTls("redis", settings, options.directory);
-  const tokens = addAdminToken(file?.access, options.environment);
-  const problems = [file, environment, peers, redis, tokens].flatMap((one) => one?.problems ?? []);
+  const security = readSecurity(file, settings, options);
+  const problems = [file, environment, peers, redis, security].flatMap(
+    (one) => one?.problems ?? [],
+  );
   const wrong = SETTING_NAMES.filter((name) => {
     return environment.wrong.has(name) || (!environment.settings[name] && file?.wrong.has(name));
   });
@@ -114,7 +116,7 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
     configuration: {
       ...values,
       policies: Object.fromEntries(policies),
-      ...(tokens.access === undefined ? {} : { access: tokens.access }),
+      ...security.values,
       ...(redis.tls === undefined ? {} : { redisTls: redis.tls }),
       ...(gossip === undefined ? {} : { gossip }),
     },
@@ -138,7 +140,9 @@ function overlay(file: ReadSettings | undefined, environment: ReadSettings): Set
 
 /** Returns the values that the configuration contains unchanged. Others are file names, or converted by gossipOf(). */
 function valuesOf(settings: Settings): Partial<Configuration> {
-  const plain = Object.entries(settings).filter(([name]) => !/^(peers|gossip|redisTls)/.test(name));
+  const plain = Object.entries(settings).filter(
+    ([name]) => !/^(peers|gossip|redisTls|ownTls)/.test(name),
+  );
   return Object.fromEntries(plain.map(([name, setting]) => [name, setting?.value]));
 }
 

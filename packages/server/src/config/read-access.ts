@@ -10,7 +10,7 @@ import { type Check, oneOf } from "./validators.ts";
 import type { Field, YamlFile } from "./yaml-file.ts";
 
 const GRANT_KEYS = ["rights", "policies"];
-const CREDENTIAL_KEYS = ["tokenHash", "tokenVariable"];
+const CREDENTIAL_KEYS = ["tokenHash", "tokenVariable", "certificate"];
 const CALLER = "{ tokenVariable: SHOP_TOKEN, rights: [check] }";
 const EXAMPLE = `{ callers: { shop: ${CALLER} } }`;
 
@@ -61,7 +61,8 @@ function readCaller(
     ...read("tokenHash", validateHash),
     ...read("tokenVariable", (field, value) => readVariable(field, value, environment)),
   ];
-  return { tokenHashes, ...readGrant(file, caller, fields, RIGHTS) };
+  const certificateNames = read("certificate", validateCertificateName);
+  return { tokenHashes, certificateNames, ...readGrant(file, caller, fields, RIGHTS) };
 }
 
 function readGrant(
@@ -87,15 +88,20 @@ function readAll<T>(file: YamlFile, field: Field | undefined, check: Check<T>): 
   return items.flatMap((item) => file.readValue(item, check, file.readText(item)) ?? []);
 }
 
-export const CALLER_NAME = `1 to 64 letters, digits or "_.@-", and be neither "${ANONYMOUS}" nor "${LOCAL}"`;
+const CALLER_NAME = `1 to 64 letters, digits or "_.@-", and be neither "${ANONYMOUS}" nor "${LOCAL}"`;
 
-export function isCallerName(name: string): boolean {
+function isCallerName(name: string): boolean {
   return /^[\w.@-]{1,64}$/.test(name) && name !== ANONYMOUS && name !== LOCAL;
 }
 
-export function validatePolicyPattern(field: string, value: unknown): string {
+function validatePolicyPattern(field: string, value: unknown): string {
   if (typeof value === "string" && /^(?!$)[\w.-]*\*?$/.test(value)) return value;
   throw optionError(field, 'the name of a policy, or a prefix such as "shop-*"', value);
+}
+
+function validateCertificateName(field: string, value: unknown): string {
+  if (typeof value === "string" && /^[^,="*]+$/.test(value)) return value;
+  throw optionError(field, "one whole name in a certificate, such as shop.example.org", value);
 }
 
 function validateHash(field: string, value: unknown): string {

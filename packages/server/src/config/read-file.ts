@@ -29,6 +29,7 @@ const EXAMPLE = `{ policies: { api: { limits: [${LIMIT_EXAMPLE}] } } }`;
 const SECTIONS: Readonly<Record<string, string>> = {
   "": EXAMPLE,
   ports: "{ http: 8080, grpc: 8081, admin: 8082 }",
+  tls: "{ cert: server.pem, key: server-key.pem }",
   log: "{ level: info }",
   drain: "{ timeout: 10s }",
   redis: "{ prefix: shop }",

@@ -1,4 +1,4 @@
-// Reads and validates the PEM files of peers.tls and redis.tls, before the service listens.
+// Reads and validates the PEM files of tls, peers.tls and redis.tls, before the service listens.
 
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
@@ -12,11 +12,12 @@ import { from, SETTINGS, type Settings } from "./settings.ts";
  * @param directory the directory for relative file names.
  */
 export function readTls(
-  section: "peers" | "redis",
+  section: "own" | "peers" | "redis",
   settings: Settings,
   directory: string,
 ): { readonly tls: RedisTls | undefined; readonly problems: readonly Problem[] } {
   const problems: Problem[] = [];
+  const paths: Record<string, string> = {};
   const report = (file: "Cert" | "Key" | "Ca", words: string) => {
     const set = settings[`${section}Tls${file}`];
     const message = `${SETTINGS[`${section}Tls${file}`].path} ${words}${from(set)}`;
@@ -26,6 +27,7 @@ export function readTls(
     const name = settings[`${section}Tls${file}`]?.value;
     if (name === undefined) return undefined;
     const path = resolve(directory, name);
+    paths[file.toLowerCase()] = path;
     const got = `got ${JSON.stringify(path)}`;
     let pem: string;
     try {
@@ -50,10 +52,12 @@ export function readTls(
     const path = SETTINGS[`${section}TlsCert`].path;
     report("Key", `must be the key of the certificate of ${path}, got another one`);
   }
-  const name = settings[`${section}TlsName`]?.value;
+  const name = section === "own" ? undefined : settings[`${section}TlsName`]?.value;
   const found = Object.entries({ cert: cert?.pem, key: key?.pem, ca: ca?.pem, name });
   const tls = Object.fromEntries(found.filter(([, value]) => value !== undefined));
-  return { tls: Object.keys(tls).length === 0 ? undefined : tls, problems };
+  if (Object.keys(tls).length === 0) return { tls: undefined, problems };
+  // The ports follow changes of their files.
+  return { tls: section === "redis" ? tls : Object.assign(tls, { paths }), problems };
 }
 
 function isPair(certificate: X509Certificate, key: KeyObject): boolean {

@@ -1,5 +1,6 @@
 // The gRPC port: the rate limiter, health and reflection.
 
+import type { Secure } from "../access/certificates.ts";
 import { limitConnections } from "../connection-limits.ts";
 import { listenError } from "../listen-error.ts";
 import { startRpcServer } from "../rpc/rpc-server.ts";
@@ -23,9 +24,13 @@ export interface GrpcServer {
  * @throws TidegateError INVALID_OPTION, field "grpcPort", if the port is not available.
  */
 export async function startGrpcServer(
-  options: RateLimiterServiceOptions & { readonly host: string; readonly port: number },
+  options: RateLimiterServiceOptions & {
+    readonly host: string;
+    readonly port: number;
+    readonly secure?: Secure | undefined;
+  },
 ): Promise<GrpcServer> {
-  const { host, port, timers, telemetry, unexpected } = options;
+  const { host, port, secure, timers, telemetry, unexpected } = options;
   const health = createHealthService();
   const methods = new Map([
     ...createRateLimiterMethods(options),
@@ -34,7 +39,7 @@ export async function startGrpcServer(
   ]);
   try {
     const server = await startRpcServer({
-      ...{ host, port, methods, timers, unexpected },
+      ...{ host, port, secure, methods, timers, unexpected },
       limitConnections: (listener) => limitConnections(listener, telemetry.refused),
     });
     return { ...server, setServing: health.set };

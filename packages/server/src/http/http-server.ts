@@ -1,7 +1,9 @@
 // The HTTP port: the routes under /v1, their OpenAPI document, and the health probes.
 
-import { createServer, type Server as HttpListener, type ServerResponse } from "node:http";
+import type { Server as HttpListener, ServerResponse } from "node:http";
 import { Server, type Socket } from "node:net";
+import type { Secure } from "../access/certificates.ts";
+import { createWebServer } from "../access/web-server.ts";
 import { HTTP_ARRIVAL, limitHttpConnections } from "../connection-limits.ts";
 import { listenError } from "../listen-error.ts";
 import type { Timers } from "../runtime/timers.ts";
@@ -28,14 +30,18 @@ export interface HttpServer {
  * @throws TidegateError INVALID_OPTION, field "httpPort", if the port is not available.
  */
 export async function startHttpServer(
-  options: HttpOptions & { readonly host: string; readonly port: number },
+  options: HttpOptions & {
+    readonly host: string;
+    readonly port: number;
+    readonly secure?: Secure | undefined;
+  },
 ): Promise<HttpServer> {
-  const { host, port, timers } = options;
+  const { host, port, secure, timers } = options;
   const settings = { ...HTTP_ARRIVAL, keepAliveTimeout: KEEP_ALIVE_TIMEOUT_MS };
-  const server = createServer(settings, createListener(options));
+  const server = createWebServer(secure, settings, createListener(options));
   server.on("clientError", answerClientError);
   limitHttpConnections(server, options.telemetry.refused);
-  const responses = watchResponses(server);
+  const responses = watchResponses(server, secure ? "secureConnection" : "connection");
   await new Promise<void>((resolve, reject) => {
     server.once("error", (error) => reject(listenError("httpPort", host, port, error)));
     server.listen(port, host, resolve);
@@ -65,9 +71,12 @@ export async function startHttpServer(
 }
 
 /** Returns the open connections, each with its last response. */
-function watchResponses(server: HttpListener): ReadonlyMap<Socket, ServerResponse | undefined> {
+function watchResponses(
+  server: HttpListener,
+  connected: string,
+): ReadonlyMap<Socket, ServerResponse | undefined> {
   const responses = new Map<Socket, ServerResponse | undefined>();
-  server.on("connection", (socket: Socket) => {
+  server.on(connected, (socket: Socket) => {
     responses.set(socket, undefined);
     socket.on("close", () => responses.delete(socket));
   });

@@ -6,7 +6,7 @@ import { tag, WIRE, WireReader } from "../grpc/wire-reader.ts";
 import { WireWriter } from "../grpc/wire-writer.ts";
 import { PREFIX_BYTES, prefixed } from "../rpc/message-prefix.ts";
 import type { Timers } from "../runtime/timers.ts";
-import { type LoadClient, limitTime } from "./load-client.ts";
+import { type Credentials, type LoadClient, limitTime } from "./load-client.ts";
 
 const HEADERS = {
   ":method": "POST",
@@ -21,14 +21,16 @@ const ALLOWED = tag(1, WIRE.varint);
 
 const writer = new WireWriter();
 
-/** Creates a client of the service at `host`, such as "127.0.0.1:8081". It connects with the first request. */
+/** Creates a client of the service at `url`, such as "grpc://127.0.0.1:8081". It connects with the first request. */
 export function createGrpcClient(
-  host: string,
+  url: string,
   timers: Pick<Timers, "after" | "afterTurn">,
+  credentials?: Credentials,
 ): LoadClient {
+  const sent = { ...HEADERS, ...credentials?.headers };
   let session: ClientHttp2Session | undefined;
   const open = () => {
-    const opened = connect(`http://${host}`);
+    const opened = connect(url.replace(/^grpc/, "http"), credentials?.tls);
     // The requests in flight report the error.
     opened.on("error", () => undefined);
     return opened;
@@ -36,7 +38,7 @@ export function createGrpcClient(
   return {
     async check(request) {
       if (session === undefined || session.closed || session.destroyed) session = open();
-      const call = session.request(HEADERS);
+      const call = session.request(sent);
       limitTime(call, timers);
       const chunks: Buffer[] = [];
       let headers: IncomingHttpHeaders = {};

@@ -1,17 +1,24 @@
 // Sends checks over HTTP/1.1, on connections that are kept open. Each carries one request at a time.
 
-import { Agent, request as sendRequest } from "node:http";
+import http from "node:http";
+import https from "node:https";
 import { text } from "node:stream/consumers";
 import type { Timers } from "../runtime/timers.ts";
-import { type LoadClient, limitTime } from "./load-client.ts";
+import { type Credentials, type LoadClient, limitTime } from "./load-client.ts";
 
 /** Creates a client of the service at `base`, such as "http://127.0.0.1:8080". */
 export function createHttpClient(
   base: string,
   timers: Pick<Timers, "after" | "afterTurn">,
+  credentials?: Credentials,
 ): LoadClient {
-  const agent = new Agent({ keepAlive: true });
-  const options = { agent, method: "POST", headers: { "content-type": "application/json" } };
+  const { Agent, request: sendRequest } = base.startsWith("https:") ? https : http;
+  const agent = new Agent({ keepAlive: true, ...credentials?.tls });
+  const options = {
+    agent,
+    method: "POST",
+    headers: { "content-type": "application/json", ...credentials?.headers },
+  };
   return {
     check: (request) =>
       new Promise((resolve, reject) => {

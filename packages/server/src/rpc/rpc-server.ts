@@ -1,7 +1,8 @@
 // Listens for gRPC, in clear text or with TLS.
 
 import { createServer, type Server, type Socket } from "node:net";
-import { createServer as createTlsServer, type TlsOptions } from "node:tls";
+import { createServer as createTlsServer } from "node:tls";
+import type { Secure } from "../access/certificates.ts";
 import type { Timers } from "../runtime/timers.ts";
 import { Connection } from "./connection.ts";
 import { Memory } from "./memory.ts";
@@ -14,8 +15,8 @@ export interface RpcServerOptions {
   readonly timers: Timers;
   /** Receives errors that handlers throw. The caller gets INTERNAL. */
   readonly unexpected: (error: unknown) => void;
-  /** The certificate and its key. Without them, the server speaks clear text. */
-  readonly tls?: TlsOptions;
+  /** Provides the certificate. Without it, the server speaks clear text. */
+  readonly secure?: Secure | undefined;
   /** Limits the number of connections. */
   readonly limitConnections?: (server: Server) => void;
 }
@@ -34,7 +35,7 @@ const HANDSHAKE_MS = 10_000;
 
 /** Starts the server. Rejects with the system's error if the port is not available. */
 export async function startRpcServer(options: RpcServerOptions): Promise<RpcServer> {
-  const { host, port, methods, timers, unexpected, tls } = options;
+  const { host, port, methods, timers, unexpected, secure } = options;
   const sockets = new Set<Socket>();
   const connections = new Set<Connection>();
   const shared = { methods, timers, unexpected, memory: new Memory() };
@@ -45,9 +46,16 @@ export async function startRpcServer(options: RpcServerOptions): Promise<RpcServ
     socket.on("close", () => connections.delete(connection));
   };
   const server =
-    tls === undefined
+    secure === undefined
       ? createServer(accept)
-      : createTlsServer({ ...tls, ALPNProtocols: ["h2"], handshakeTimeout: HANDSHAKE_MS }, accept);
+      : secure((tls) =>
+          createTlsServer(
+            { ...tls, ALPNProtocols: ["h2"], handshakeTimeout: HANDSHAKE_MS },
+            accept,
+          ),
+        );
+  // After the timeout of a handshake, node:tls only reports it.
+  server.on("tlsClientError", (_, socket: Socket) => socket.destroy());
   // With TLS, a socket is open before its connection is.
   server.on("connection", (socket: Socket) => {
     socket.setNoDelay(true);

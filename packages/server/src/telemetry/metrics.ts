@@ -1,6 +1,7 @@
 // The metrics of the service, read from its counters when they are scraped. Their names are public: they do not change.
 
 import { X509Certificate } from "node:crypto";
+import type { Access } from "../access/access.ts";
 import type { Timers } from "../runtime/timers.ts";
 import { END, type Format, type Metric, type Sample, writeMetric } from "./exposition.ts";
 import { gossipMetrics } from "./gossip-metrics.ts";
@@ -18,6 +19,7 @@ import { CIRCUIT_LEVELS } from "./store-circuits.ts";
 /** Sources of the metrics. */
 export interface MetricsOptions {
   readonly telemetry: ServiceTelemetry;
+  readonly access: Pick<Access, "rejected">;
   /** Certificates in PEM, by the name of the port that uses them. */
   readonly certificates: Readonly<Record<string, string>>;
   /** Reads the metrics of the process. */
@@ -52,6 +54,14 @@ async function* allMetrics(options: MetricsOptions): AsyncGenerator<Metric> {
     type: "gauge",
     samples: Object.entries(certificates).map(([port, pem]) => {
       return { labels: { port }, value: new X509Certificate(pem).validToDate.getTime() / 1_000 };
+    }),
+  };
+  yield {
+    name: "rate_limiter_access_rejected_total",
+    help: "Calls without valid credentials, or without the right. They took nothing from any limit.",
+    type: "counter",
+    samples: Object.entries(options.access.rejected).map(([reason, value]) => {
+      return { labels: { reason }, value };
     }),
   };
   yield* await readProcess();

@@ -34,16 +34,7 @@ test("without a running service, check prints how to start one", async (t) => {
   assert.equal(tls.code, 2);
   assert.match(
     tls.stderr,
-    /^tidegate: nothing answers at https:\/\/127\.0\.0\.1:\d+ \(ERR_SSL_\w+\)\.\n/,
-  );
-});
-
-test("an error explains that web clients block the port", async () => {
-  const { code, stderr } = await runHere(["check", "api", "a", "--url", "http://127.0.0.1:10080"]);
-  assert.equal(code, 2);
-  assert.match(
-    stderr,
-    /^tidegate: cannot send a request to http:\/\/127\.0\.0\.1:10080: web clients block its port/,
+    /^tidegate: the TLS handshake with https:\S+ failed\.\nIf the service has no TLS/,
   );
 });
 

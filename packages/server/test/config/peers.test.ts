@@ -340,7 +340,7 @@ test("mutual TLS works without a secret", async () => {
     });
   };
   const { "c.pem": cert, "k.pem": key, "a.pem": ca } = files;
-  assert.deepEqual(await read(), { cert, key, ca, name: "n" });
+  assert.partialDeepStrictEqual(await read(), { cert, key, ca, name: "n" });
   assert.deepEqual(await read({ "k.pem": pem("key.pem") }), [
     "tidegate.yaml:5:28: peers.tls.key must be the key of the certificate of peers.tls.cert, got another one",
   ]);

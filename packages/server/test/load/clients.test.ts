@@ -12,7 +12,7 @@ import { systemTimers, type Timers } from "../../src/runtime/timers.ts";
 import { createManualTimers, startTestService } from "../service-support.ts";
 
 const PROTOCOLS = {
-  grpc: (port: number, timers: Timers) => createGrpcClient(`127.0.0.1:${port}`, timers),
+  grpc: (port: number, timers: Timers) => createGrpcClient(`grpc://127.0.0.1:${port}`, timers),
   http: (port: number, timers: Timers) => createHttpClient(`http://127.0.0.1:${port}`, timers),
 } as const;
 

@@ -118,7 +118,7 @@ const mistakes: readonly (readonly [readonly string[], RegExp])[] = [
   [["--rate", "0"], /It must be a whole number from 1 to/],
   [["--duration", "10"], /--duration must be a duration such as/],
   [["--url", "127.0.0.1:8081"], /--url must be an address such as grpc:/],
-  [["--url", "https://127.0.0.1:8080"], /--url must be an address such as grpc:/],
+  [["--url", "ftp://127.0.0.1:8080"], /--url must be an address such as grpc:/],
   [["--url", "grpc://me:hunter2@127.0.0.1"], /got "grpc:\/\/\*\*\*@127\.0\.0\.1"/],
   [["--url", "http://127.0.0.1", "--connections", "2"], /--connections is for gRPC/],
   [["--goal", "p99=5"], /--goal must be average, .* got "p99=5"/],

@@ -16,7 +16,7 @@ const same = (bytes: Buffer) => bytes;
 test("grpc-js calls the server over TLS", async (context) => {
   const cert = readFileSync(new URL("certificate.pem", TLS));
   const tls = { cert, key: readFileSync(new URL("key.pem", TLS)) };
-  const { port } = await startTestServer(context, { tls });
+  const { port } = await startTestServer(context, { secure: (create) => create(tls) });
   const trusted = credentials.createSsl(cert);
   const client = new Client(`127.0.0.1:${port}`, trusted, {
     "grpc.ssl_target_name_override": "localhost",

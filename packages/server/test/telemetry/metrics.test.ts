@@ -20,6 +20,7 @@ const CERTIFICATE = new URL("../../../../test/fixtures/tls/certificate.pem", imp
 const SOURCES = {
   timers: { afterTurn: (work: () => void) => work() },
   certificates: {},
+  access: { rejected: { unauthenticated: 0, forbidden: 0 } },
   readProcess: async () => [],
 };
 

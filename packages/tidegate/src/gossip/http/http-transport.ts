@@ -69,6 +69,11 @@ export interface HttpTransportOptions {
 
 /** A transport that listens. Until gossip opens it, it answers that the node is starting. */
 export interface HttpTransport extends Transport {
+  /**
+   * Replaces the certificate, key and authority of `tls` for new connections. Requests in flight finish.
+   * @throws TidegateError INVALID_OPTION; the old ones then stay in use.
+   */
+  setTls(tls: Omit<PeerTls, "name">): void;
   readonly port: number;
   /** Returns why nothing comes from a peer that is away; undefined if nothing was sent to it yet. */
   whyAway(address: string): string | undefined;
@@ -112,6 +117,10 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
   return {
     port,
     address,
+    setTls(renewed) {
+      server.setTls(renewed);
+      links.setTls(renewed);
+    },
     open(receive, maxBytes) {
       receiver = { receive, maxBytes };
     },
@@ -164,6 +173,11 @@ class PeerLinks {
     this.#client = createClient(tls);
     this.#timer = timer;
     this.#lost = lost;
+  }
+
+  /** The agent pools connections by these options, so the old ones become idle and close. */
+  setTls({ cert, key, ca }: PeerTls): void {
+    Object.assign((this.#client.agent as SecureAgent).options, { cert, key, ca });
   }
 
   send(address: string, message: Uint8Array): void {

@@ -1,7 +1,7 @@
 // Receives messages: one HTTP request each. Strangers can connect, so time, size and connections are limited.
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
-import { createServer as createSecureServer } from "node:https";
+import { createServer as createSecureServer, Server as SecureServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { TidegateError } from "../../errors.ts";
 import type { PeerAddress } from "../../policy/peer-address.ts";
@@ -54,6 +54,8 @@ export interface PeerServerOptions {
 /** A server that listens. */
 export interface PeerServer {
   readonly port: number;
+  /** @throws TidegateError INVALID_OPTION, field "tls". */
+  setTls(tls: PeerTls): void;
   /** Closes the port and all connections. */
   close(): void;
 }
@@ -75,6 +77,12 @@ export async function startPeerServer(options: PeerServerOptions): Promise<PeerS
   });
   return {
     port: (server.address() as AddressInfo).port,
+    setTls(tls) {
+      useTls(tls, (identity) => {
+        if (!(server instanceof SecureServer)) throw new Error("the transport has no TLS to renew");
+        server.setSecureContext(identity);
+      });
+    },
     close() {
       server.close();
       server.closeAllConnections();
@@ -87,12 +95,15 @@ function openServer(options: PeerServerOptions): Server {
   const settings = { ...ARRIVAL, keepAliveTimeout: KEEP_ALIVE_MS };
   const listener = createListener(options);
   if (tls === undefined) return createServer(settings, listener);
-  const { cert, key, ca } = tls;
+  return useTls(tls, (identity) => createSecureServer({ ...settings, ...identity }, listener));
+}
+
+function useTls<T>({ cert, key, ca }: PeerTls, use: (identity: PeerTls) => T): T {
   try {
     // Without `ca`, a certificate of any public authority would do.
     if (!ca?.includes("-----BEGIN")) throw new Error("there is no certificate in ca");
     const identity = { cert, key, ca, requestCert: true, rejectUnauthorized: true };
-    return createSecureServer({ ...settings, ...identity }, listener);
+    return use(identity);
   } catch (error) {
     // The message does not show the texts: one is the key.
     throw wrongOption("tls", `cert, key and ca in PEM: ${(error as Error).message}`, error);

@@ -1,0 +1,104 @@
+// The certificates of the ports, renewed when their files change. Open connections stay. Wrong files change nothing.
+
+import { constants, createPrivateKey, X509Certificate } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { createSecureContext, type Server, type TlsOptions } from "node:tls";
+import type { HttpTransport } from "tidegate/gossip";
+import { messageOf } from "tidegate/validation";
+import { watchFiles } from "../config/watch-files.ts";
+import type { Configuration, TlsFiles } from "../configuration.ts";
+import type { Timers } from "../runtime/timers.ts";
+import type { Logger } from "../telemetry/logger.ts";
+
+/** Creates a server with the current certificate, and gives it each renewed one. */
+export type Secure = <S extends Server>(create: (options: TlsOptions) => S) => S;
+
+export interface Certificates {
+  /** Undefined if HTTP, gRPC and the admin port use clear text. */
+  readonly secure: Secure | undefined;
+  /** The current certificates in PEM, by the name of the port. */
+  readonly byPort: Readonly<Record<string, string>>;
+  stop(): void;
+}
+
+interface Surroundings {
+  readonly transport: Pick<HttpTransport, "setTls"> | undefined;
+  readonly timers: Timers;
+  readonly logger: Logger;
+}
+
+export function watchCertificates(
+  { tls, gossip }: Configuration,
+  around: Surroundings,
+): Certificates {
+  const byPort: Record<string, string> = {};
+  const servers: Server[] = [];
+  let options: TlsOptions;
+  const stopOwn = follow("tls", tls, around, ({ cert, key, ca }) => {
+    options = {
+      ...{ cert, key, ca },
+      // Probes have no certificate, so the handshake accepts all clients. Access rejects their calls.
+      ...{ requestCert: ca !== undefined, rejectUnauthorized: false },
+      // A connection keeps the identity of its first handshake.
+      secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
+    };
+    for (const server of servers) server.setSecureContext(options);
+    Object.assign(byPort, { http: cert, grpc: cert, admin: cert });
+  });
+  const stopPeers = follow("peers.tls", gossip?.peers.tls, around, (renewed) => {
+    around.transport?.setTls(renewed);
+    byPort.peers = renewed.cert;
+  });
+  const secure: Secure = (create) => {
+    const server = create(options);
+    servers.push(server);
+    return server;
+  };
+  return {
+    secure: tls && secure,
+    byPort,
+    stop() {
+      stopOwn?.();
+      stopPeers?.();
+    },
+  };
+}
+
+/** Calls `use` now, and after each valid change of the files. Returns a function that ends this. */
+function follow<Tls extends TlsFiles & { readonly paths?: TlsFiles }>(
+  setting: string,
+  tls: Tls | undefined,
+  { timers, logger }: Surroundings,
+  use: (tls: Tls) => void,
+): (() => void) | undefined {
+  if (tls === undefined) return undefined;
+  use(tls);
+  const { paths } = tls;
+  if (paths === undefined) return undefined;
+  let used = tls;
+  return watchFiles(Object.values(paths), timers, () => {
+    try {
+      const texts = Object.entries(paths).map(([name, path]) => [name, readFileSync(path, "utf8")]);
+      const read: Tls = { ...tls, ...Object.fromEntries(texts) };
+      if (read.cert === used.cert && read.key === used.key && read.ca === used.ca) return;
+      const validTo = validate(read).validToDate.toISOString();
+      use(read);
+      used = read;
+      logger.info({ setting, validTo }, "loaded the changed certificate files");
+    } catch (error) {
+      const fields = { setting, paths, reason: messageOf(error) };
+      logger.error(fields, "the changed certificate files are not valid; keeping the old ones");
+    }
+  });
+}
+
+function validate({ cert, key, ca }: TlsFiles): X509Certificate {
+  const certificate = new X509Certificate(cert);
+  if (!certificate.checkPrivateKey(createPrivateKey(key))) {
+    throw new Error("the key does not belong to the certificate");
+  }
+  // With an empty file, Node would trust all public authorities.
+  if (ca !== undefined) new X509Certificate(ca);
+  createSecureContext({ cert, key, ca });
+  return certificate;
+}

@@ -1,0 +1,51 @@
+// The token and the certificates with which commands call a service. They come from the environment, because other
+// users of a machine can read a command line.
+
+import { readFileSync } from "node:fs";
+import { resolve } from "node:path";
+import { createSecureContext } from "node:tls";
+import { messageOf } from "tidegate/validation";
+import type { Credentials } from "../load/load-client.ts";
+import type { Context } from "./context.ts";
+
+const FILES = { ca: "TIDEGATE_CA", cert: "TIDEGATE_CERT", key: "TIDEGATE_KEY" };
+
+/** Returns the credentials, or the reason why they cannot be used. */
+export function readCredentials({
+  environment,
+  directory,
+}: Context): Credentials | { readonly problem: string } {
+  const token = environment.TIDEGATE_TOKEN?.trim() ?? "";
+  if (!/^[!-~]*$/.test(token)) {
+    return { problem: "TIDEGATE_TOKEN must hold one token, of ASCII characters without spaces" };
+  }
+  const tls: Record<string, string> = {};
+  for (const [option, variable] of Object.entries(FILES)) {
+    const name = environment[variable]?.trim();
+    if (!name) continue;
+    try {
+      tls[option] = readFileSync(resolve(directory, name), "utf8");
+      createSecureContext(tls);
+    } catch (error) {
+      return {
+        problem: `${variable} must name a valid PEM file, got "${name}": ${messageOf(error)}`,
+      };
+    }
+  }
+  if ("cert" in tls !== "key" in tls) {
+    return { problem: "TIDEGATE_CERT and TIDEGATE_KEY must be set together, got only one of them" };
+  }
+  return { headers: token === "" ? {} : { authorization: `Bearer ${token}` }, tls };
+}
+
+/** Describes a failure to verify the certificate of a service; undefined for other errors. */
+export function describeDistrust(
+  url: string,
+  { code = "", message }: NodeJS.ErrnoException,
+): string | undefined {
+  if (!/CERT|UNABLE_TO_VERIFY/.test(code)) return undefined;
+  return (
+    `the certificate of ${url} is not trusted: ${message.split(";", 1)[0]}.\n` +
+    "Set TIDEGATE_CA to the file of its authority, and use a name of the certificate in --url."
+  );
+}

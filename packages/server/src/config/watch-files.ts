@@ -1,0 +1,40 @@
+// Watches files by polling. Events of the file system miss a swapped link, as in a ConfigMap of Kubernetes, and changes
+// on network mounts.
+
+import { stat } from "node:fs/promises";
+import type { Timers } from "../runtime/timers.ts";
+
+export const POLL_FILES_MS = 250;
+
+/**
+ * Calls `changed` when the files have changed and then stayed the same for one poll, so that a writer can finish. Also
+ * calls it once at the start: the files may have changed since the caller read them.
+ * @returns a function that ends the watch.
+ */
+export function watchFiles(
+  paths: readonly string[],
+  timers: Pick<Timers, "every">,
+  changed: () => void,
+): () => void {
+  let seen: string | undefined;
+  let reported: string | undefined;
+  let isPolling = false;
+  return timers.every(POLL_FILES_MS, async () => {
+    if (isPolling) return;
+    isPolling = true;
+    const version = (await Promise.all(paths.map(versionOf))).join();
+    isPolling = false;
+    if (version === seen && version !== reported) {
+      reported = version;
+      changed();
+    }
+    seen = version;
+  });
+}
+
+function versionOf(path: string): Promise<string> {
+  return stat(path, { bigint: true }).then(
+    ({ ino, size, ctimeNs }) => `${ino} ${size} ${ctimeNs}`,
+    () => "missing",
+  );
+}

@@ -1,0 +1,93 @@
+// Admin callers, and changes of the callers while connections are open.
+
+import assert from "node:assert/strict";
+import type { IncomingMessage } from "node:http";
+import { test } from "node:test";
+import { createAccess } from "../../src/access/access.ts";
+import { hashToken } from "../../src/access/token.ts";
+import type { AccessConfiguration } from "../../src/configuration.ts";
+import type { ProblemError } from "../../src/http/problem.ts";
+import { createFakeLimiter, startDoors } from "../door-support.ts";
+import { createHttpClient, createLogLines, startTestService } from "../service-support.ts";
+
+const ACCESS: AccessConfiguration = {
+  callers: {
+    ops: { tokenHashes: [hashToken("ops")], rights: ["admin"], policies: ["api"] },
+    shop: { tokenHashes: [hashToken("shop")], rights: ["check", "hold"] },
+  },
+};
+const OPEN = { host: "0.0.0.0" };
+const CLOSED = { ...OPEN, access: ACCESS };
+const CHECK = { policy: "api", key: "k" };
+
+const ADMINS = [
+  [OPEN, "127.0.0.1", {}, "local"],
+  [OPEN, "::1", { host: "[::1]:8082" }, "local"],
+  [OPEN, "::ffff:127.0.0.1", { host: "127.0.0.1" }, "local"],
+  [
+    OPEN,
+    "127.0.0.1",
+    { origin: "http://localhost:8082", "sec-fetch-site": "same-origin" },
+    "local",
+  ],
+  [OPEN, "10.0.0.1", {}, 403],
+  [OPEN, "10.0.0.1", { authorization: "Bearer ops" }, 403],
+  [OPEN, "127.0.0.1", { host: "127.0.0.1.example.org:8082" }, 403],
+  [OPEN, "127.0.0.1", { origin: "http://localhost:3000" }, 403],
+  [OPEN, "127.0.0.1", { origin: "null", authorization: "Bearer any" }, 403],
+  [OPEN, "127.0.0.1", { "sec-fetch-site": "cross-site" }, 403],
+  [OPEN, "127.0.0.1", { forwarded: "for=10.0.0.1" }, 403],
+  [OPEN, "127.0.0.1", { "x-forwarded-for": "127.0.0.1" }, 403],
+  [CLOSED, "127.0.0.1", {}, 401],
+  [CLOSED, "127.0.0.1", { authorization: "Basic ops" }, 401],
+  [CLOSED, "127.0.0.1", { authorization: "Bearer shop" }, 403],
+  [
+    CLOSED,
+    "10.0.0.1",
+    { authorization: "bearer ops", via: "1.1 proxy", origin: "https://example.org" },
+    "ops",
+  ],
+] as const;
+
+for (const [settings, remoteAddress, headers, expected] of ADMINS) {
+  const kind = settings === OPEN ? "without" : "with";
+  test(`admin ${kind} access, from ${remoteAddress} with ${JSON.stringify(headers)}: ${expected}`, () => {
+    const access = createAccess(settings, createFakeLimiter(), createLogLines());
+    const request = { socket: { remoteAddress }, headers: { host: "localhost:8082", ...headers } };
+    const admin = () => access.admin(request as IncomingMessage);
+    if (typeof expected === "number")
+      assert.throws(admin, ({ problem }: ProblemError) => problem.status === expected);
+    else assert.deepEqual([admin().name, admin().may("admin")], [expected, expected === "local"]);
+  });
+}
+
+test("the log warns once whenever other machines get open access", () => {
+  const log = createLogLines();
+  createAccess({ host: "127.0.0.1" }, createFakeLimiter(), log);
+  const access = createAccess(OPEN, createFakeLimiter(), log);
+  const counts = [OPEN, CLOSED, OPEN].map((settings) => {
+    access.update(settings);
+    return log.lines.length;
+  });
+  assert.deepEqual(counts, [1, 1, 2]);
+});
+
+test("a revoked token fails at once on an open gRPC connection", async (context) => {
+  const { access, grpc } = await startDoors(context);
+  const check = () => grpc.call("CheckLimit", CHECK, { authorization: "Bearer shop" });
+  access.update(CLOSED);
+  for (let count = 0; count < 3; count += 1) await check();
+  access.update({ ...OPEN, access: { callers: {} } });
+  await assert.rejects(check(), { code: 16 });
+});
+
+test("a rejected call is counted, and its token appears nowhere", async (context) => {
+  const { http, service, log } = await startTestService(context, { access: ACCESS });
+  const answer = await http("POST", "/v1/check", CHECK, {
+    headers: { authorization: "Bearer hunter2" },
+  });
+  assert.equal(answer.headers["www-authenticate"], 'Bearer realm="tidegate"');
+  const { text } = await createHttpClient(service.addresses.admin.port)("GET", "/metrics");
+  assert.match(text, /^rate_limiter_access_rejected_total\{reason="unauthenticated"\} 1$/m);
+  assert.doesNotMatch(JSON.stringify([answer, text, log.lines]), /hunter2/);
+});

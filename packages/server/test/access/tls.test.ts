@@ -1,0 +1,233 @@
+// TLS on all ports: client certificates, renewal, the stop, and the commands.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { Agent, type RequestOptions, request } from "node:https";
+import { connect } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { type TestContext, test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { credentials } from "@grpc/grpc-js";
+import { httpTransport } from "tidegate/gossip";
+import { eventually } from "../../../../test/support/eventually.ts";
+import { hashToken } from "../../src/access/token.ts";
+import { loadConfiguration } from "../../src/config/load-configuration.ts";
+import { execute, runHere } from "../cli/support.ts";
+import { accepted, POLICIES } from "../config/support.ts";
+import {
+  createGrpcClient,
+  createManualStore,
+  PATIENT_POLICIES,
+  startTestService,
+  until,
+} from "../service-support.ts";
+
+const FIXTURES = fileURLToPath(new URL("../../../../test/fixtures/tls/", import.meta.url));
+const pem = (name: string) => readFileSync(join(FIXTURES, `${name}.pem`), "utf8");
+const OLD = { cert: pem("nodes/certificate"), key: pem("nodes/key"), ca: pem("nodes/ca") };
+const NEW = { cert: pem("callers/shop"), key: pem("callers/key"), ca: pem("callers/ca") };
+const CHECK = { policy: "api", key: "k" };
+const ACCESS = `
+access:
+  callers:
+    ops: { certificate: ops, rights: [admin] }
+    shop: { certificate: "spiffe://example.org/shop", tokenHash: "${hashToken("shop")}", rights: [check] }`;
+const mutual = (mode = "") => `tls: { cert: cert, key: key, clientCa: ca, ${mode} }`;
+
+/** Starts a service from files. It has the old certificate, and trusts the clients of `ca`. */
+async function start(context: TestContext, yaml: string, ca = NEW.ca) {
+  const directory = mkdtempSync(join(tmpdir(), "tidegate-tls-"));
+  const write = (files: Record<string, string>) => {
+    for (const [name, content] of Object.entries(files))
+      writeFileSync(join(directory, name), content);
+  };
+  write({
+    ...OLD,
+    ca,
+    "tidegate.yaml": `ports: { http: 0, grpc: 0, admin: 0 }\n${POLICIES}${yaml}`,
+  });
+  const configuration = accepted(await loadConfiguration({ environment: {}, directory }));
+  const { service, log } = await startTestService(context, configuration);
+  context.after(() => rmSync(directory, { recursive: true }));
+  await service.ready();
+  const logged = (words: RegExp, count = 1) => {
+    return eventually(async () =>
+      assert.ok(log.lines.filter(({ message }) => words.test(message)).length >= count),
+    );
+  };
+  return { ...service.addresses, directory, write, logged };
+}
+
+async function send(port: number, path: string, options: RequestOptions = {}) {
+  const call = request({ host: "127.0.0.1", port, path, ca: OLD.ca, agent: false, ...options });
+  const [response] = await once(call.end(), "response");
+  return { status: response.statusCode, text: await text(response) };
+}
+
+async function peek(port: number, options?: RequestOptions): Promise<number> {
+  return (await send(port, "/v1/status?policy=api&key=k", options)).status;
+}
+
+function connectGrpc(
+  context: TestContext,
+  port: number,
+  { ca = OLD.ca, key, cert }: Partial<typeof OLD>,
+) {
+  const [root, ...own] = [ca, key, cert].map((one) => (one ? Buffer.from(one) : null));
+  const security = credentials.createSsl(root, own[0], own[1], {
+    checkServerIdentity: () => undefined,
+  });
+  const client = createGrpcClient(port, security);
+  context.after(client.close);
+  return client;
+}
+
+const SETTINGS = {
+  "required certificates": mutual() + ACCESS,
+  "optional certificates": mutual("clientCertificate: optional") + ACCESS,
+  "no access section": mutual(),
+};
+/** The certificate, the token, and the status for each of the settings. shop.pem also has the common name "ops". */
+const CLIENTS = [
+  ["shop", "", [200, 200, 200]],
+  ["ops", "", [403, 403, 200]],
+  ["ops", "shop", [200, 200, 200]],
+  ["shop", "wrong", [401, 401, 200]],
+  ["self-signed", "", [401, 401, 401]],
+  ["", "", [401, 401, 401]],
+  ["", "shop", [401, 200, 401]],
+] as const;
+
+for (const [index, [name, yaml]] of Object.entries(SETTINGS).entries()) {
+  test(`certificates and tokens over HTTP and gRPC, with ${name}`, async (context) => {
+    const { http, grpc } = await start(context, yaml);
+    for (const [certificate, token, statuses] of CLIENTS) {
+      const own = certificate ? { cert: pem(`callers/${certificate}`), key: NEW.key } : {};
+      const headers = token ? { authorization: `Bearer ${token}` } : {};
+      const status = statuses[index]!;
+      // The second connection of an agent resumes the TLS session of the first.
+      const options = { ...own, headers, agent: new Agent() };
+      const call = connectGrpc(context, grpc.port, own).call("CheckLimit", CHECK, headers);
+      const code = await call.then(
+        () => 0,
+        (error) => error.code,
+      );
+      assert.deepEqual(
+        [code, await peek(http.port, options), await peek(http.port, options)],
+        [{ 200: 0, 401: 16, 403: 7 }[status], status, status],
+        `certificate "${certificate}", token "${token}"`,
+      );
+    }
+  });
+}
+
+test("probes and metrics need neither a token nor a certificate", async (context) => {
+  const { http, grpc, admin } = await start(context, mutual() + ACCESS);
+  for (const path of ["/healthz", "/readyz"]) {
+    for (const { port } of [http, admin]) assert.equal((await send(port, path)).status, 200);
+  }
+  assert.equal((await send(admin.port, "/metrics")).status, 200);
+  const { channel } = connectGrpc(context, grpc.port, {});
+  const same = (bytes: Buffer) => bytes;
+  const error = await new Promise((resolve) => {
+    channel.makeUnaryRequest("/grpc.health.v1.Health/Check", same, same, Buffer.alloc(0), resolve);
+  });
+  assert.equal(error, null);
+});
+
+test("renewed files apply to new connections and the metric; open connections stay", async (context) => {
+  const { http, grpc, admin, write, logged } = await start(context, mutual(), OLD.ca);
+  const expiry = async (ca: string) => {
+    return /expiry_timestamp_seconds\{port="grpc"\} (\d+)/.exec(
+      (await send(admin.port, "/metrics", { ca })).text,
+    )![1];
+  };
+  const before = await expiry(OLD.ca);
+  const agent = new Agent({ keepAlive: true });
+  const open = connectGrpc(context, grpc.port, OLD);
+  await open.call("CheckLimit", CHECK);
+  await peek(http.port, { ...OLD, agent });
+  write(NEW);
+  await logged(/^loaded the changed/);
+  // These clients do not trust the new certificate, so they cannot have connected again.
+  await open.call("CheckLimit", CHECK);
+  assert.equal(await peek(http.port, { ...OLD, agent }), 200);
+  await connectGrpc(context, grpc.port, NEW).call("CheckLimit", CHECK);
+  assert.equal(await peek(http.port, NEW), 200);
+  assert.equal(await peek(http.port, { ...OLD, ca: NEW.ca }), 401);
+  assert.notEqual(await expiry(NEW.ca), before);
+});
+
+for (const wrong of [{ key: NEW.key }, { ca: "" }, { cert: "half" }]) {
+  test(`a wrong ${Object.keys(wrong)} file is logged and changes nothing`, async (context) => {
+    const { http, write, logged } = await start(context, mutual(), OLD.ca);
+    write(wrong as Record<string, string>);
+    await logged(/keeping the old ones/);
+    assert.equal(await peek(http.port, OLD), 200);
+  });
+}
+
+test("a node sends and receives gossip with its renewed certificate", async (context) => {
+  const other = await httpTransport({ listen: "127.0.0.1:0", members: [], tls: NEW });
+  context.after(() => other.close());
+  let received = 0;
+  other.open(() => {
+    received += 1;
+  }, 1_000_000);
+  const section = `{ port: 0, members: ["${other.address}"], tls: { cert: cert, key: key, ca: ca } }`;
+  const { peers, write } = await start(context, `coordination: gossip\npeers: ${section}`, OLD.ca);
+  await assert.rejects(send(peers!.port, "/", NEW));
+  assert.equal(received, 0);
+  write(NEW);
+  await eventually(async () => assert.ok(received > 0));
+  assert.equal((await send(peers!.port, "/", NEW)).status, 400);
+});
+
+test("a stop closes connections without a handshake, and answers calls in flight", async (context) => {
+  const store = createManualStore();
+  const settings = { tls: OLD, policies: PATIENT_POLICIES };
+  const { service } = await startTestService(context, settings, { store });
+  const { port } = service.addresses.http;
+  const silent = connect(port, "127.0.0.1").resume();
+  const status = peek(port, OLD);
+  await until(() => store.waiting.length === 1);
+  const drained = service.drain();
+  await once(silent, "close");
+  store.waiting[0]!.admit();
+  assert.equal(await status, 200);
+  await drained;
+});
+
+test("check, load and ready work with a token and mutual TLS, and name what is missing", async (context) => {
+  const { http, grpc, directory } = await start(context, mutual() + ACCESS);
+  const https = `https://127.0.0.1:${http.port}`;
+  const environment = {
+    TIDEGATE_TOKEN: "shop",
+    TIDEGATE_CA: "nodes/ca.pem",
+    TIDEGATE_CERT: "callers/ops.pem",
+    TIDEGATE_KEY: "callers/key.pem",
+  };
+  const check = (changed: object, url = https) => {
+    return runHere(["check", "api", "k", "--url", url], { ...environment, ...changed }, FIXTURES);
+  };
+  assert.match((await check({})).stdout, /^allowed/);
+  assert.match((await check({ TIDEGATE_TOKEN: "old" })).stderr, /unknown.*\nSet TIDEGATE_TOKEN/);
+  assert.match((await check({ TIDEGATE_CA: "" })).stderr, /not trusted.*\nSet TIDEGATE_CA/);
+  assert.match((await check({ TIDEGATE_KEY: "" })).stderr, /must be set together/);
+  assert.match(
+    (await check({ TIDEGATE_KEY: "none" })).stderr,
+    /TIDEGATE_KEY must name a valid PEM/,
+  );
+  assert.match((await check({}, https.replace("s", ""))).stderr, /with https:\/\/ in --url/);
+  const urls = ["--url", https, "--url", `grpcs://127.0.0.1:${grpc.port}`];
+  const load = await execute(["load", "--requests", "4", ...urls], {
+    environment,
+    directory: FIXTURES,
+  });
+  assert.deepEqual([load.code, load.stderr], [0, ""]);
+  const ready = await runHere(["ready"], { TIDEGATE_HTTP_PORT: String(http.port) }, directory);
+  assert.equal(ready.stdout, "ready\n");
+});
