@@ -8,6 +8,7 @@ import { WORKLOADS } from "../hybrid/workloads.ts";
 import { type Contender, startContender } from "../process/contender.ts";
 import type { Measurement, Section } from "../report/section.ts";
 import { describeCheckout, doorOf, HERE } from "./checkout.ts";
+import { type GrpcSubject, measureGrpc } from "./grpc.ts";
 
 const CONTENDER_FILE = new URL("./contender.ts", import.meta.url);
 const CONCURRENCY = 1_024;
@@ -34,6 +35,7 @@ export function createAgainstBenchmark(path: string): Benchmark {
       for (const algorithm of ALGORITHMS) {
         sections.push(await runPlace({ ...algorithm, path, names, keys: 100_000 }, effort));
       }
+      sections.push(await runGrpc(path, names, effort));
       const redis = await startRedis();
       try {
         for (const algorithm of ALGORITHMS) {
@@ -96,6 +98,35 @@ async function runPlace(scenario: Scenario, effort: Effort): Promise<Section> {
     }),
     comparator: names.there,
     goals: [{ contender: names.here, against: names.there, atLeast: NO_SLOWER }],
+  };
+}
+
+async function runGrpc(path: string, names: Names, effort: Effort): Promise<Section> {
+  const withToken = `${names.here}, with a token for one policy`;
+  const subjects: GrpcSubject[] = [
+    { contender: names.there, checkout: path, values: [] },
+    { contender: names.here, checkout: HERE, values: [] },
+    { contender: withToken, checkout: HERE, hasToken: true, values: [] },
+    { contender: names.again, checkout: path, values: [] },
+  ];
+  for (let start = 0; start < (effort.quick ? 1 : STARTS); start += 1)
+    await measureGrpc(subjects, effort);
+  return {
+    title: "Against another checkout: unary gRPC, in memory",
+    how:
+      "128 calls in flight on 4 connections, over 10,000 keys. The figures are decisions per second of the service's " +
+      "processor time, so that a slow load generator hides no difference.",
+    measurements: subjects.map(({ contender, values }) => ({
+      contender,
+      unit: "per second",
+      values,
+    })),
+    comparator: names.there,
+    goals: [names.here, withToken].map((contender) => ({
+      contender,
+      against: names.there,
+      atLeast: NO_SLOWER,
+    })),
   };
 }
 

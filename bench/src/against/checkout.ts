@@ -37,7 +37,7 @@ export function describeCheckout(checkout: string): string {
     return execFileSync("git", ["-C", checkout, ...args], { encoding: "utf8" }).trim();
   };
   const commit = git("rev-parse", "--short", "HEAD");
-  return git("status", "--porcelain", "--", "packages/tidegate/src") === ""
+  return git("status", "--porcelain", "--", "packages/*/src/*") === ""
     ? commit
     : `${commit}, changed`;
 }

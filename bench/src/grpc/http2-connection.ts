@@ -22,7 +22,7 @@ interface Pending {
 }
 
 /** Encodes the header block of a unary call. Uses the static table and literals, and indexes nothing. */
-export function encodeHeaders(path: string): Buffer {
+export function encodeHeaders(path: string, token?: string): Buffer {
   const text = (value: string) => Buffer.concat([Buffer.from([value.length]), Buffer.from(value)]);
   return Buffer.concat([
     Buffer.from([0x83, 0x86, 0x04]), // :method POST, :scheme http, :path
@@ -34,6 +34,8 @@ export function encodeHeaders(path: string): Buffer {
     Buffer.from([0x00]),
     text("te"),
     text("trailers"),
+    // authorization, never indexed
+    ...(token === undefined ? [] : [Buffer.from([0x1f, 0x08]), text(`Bearer ${token}`)]),
   ]);
 }
 

@@ -1,4 +1,4 @@
-// The load generator, in a process of its own. Arguments: "unary", "batch" or "http", and the port.
+// The load generator, in a process of its own. Arguments: "unary", "batch" or "http", the port, and a token for gRPC.
 
 import { encodeHeaders, Http2Connection } from "../grpc/http2-connection.ts";
 import { encodeBatch, encodeCheck, framed } from "../grpc/messages.ts";
@@ -6,7 +6,7 @@ import { answerMeasurements } from "../process/answer.ts";
 import { closedLoop, openLoop, type Send } from "../process/load.ts";
 import { encodePost, Http1Connections } from "./http1-connections.ts";
 
-const [kind, portText] = process.argv.slice(2);
+const [kind, portText, token] = process.argv.slice(2);
 const port = Number(portText);
 const KEYS = 10_000;
 const HTTP_SOCKETS = 64;
@@ -34,6 +34,7 @@ async function createLoad(): Promise<{ send: Send; concurrency: number; decision
   const batched = kind === "batch";
   const headers = encodeHeaders(
     `/tidegate.v1.RateLimiter/${batched ? "CheckLimits" : "CheckLimit"}`,
+    token,
   );
   const size = batched ? 100 : 1;
   const messages = Array.from({ length: KEYS / size }, (_, index) => {

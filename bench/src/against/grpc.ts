@@ -1,0 +1,74 @@
+// Compares unary gRPC of two checkouts, and this one with and without a token.
+
+import { hash } from "node:crypto";
+import { fileURLToPath } from "node:url";
+import { startTidegate, type TidegateProcess } from "../../../test/support/tidegate-process.ts";
+import type { Effort } from "../benchmark.ts";
+import { type Contender, startContender } from "../process/contender.ts";
+
+const COMMAND = fileURLToPath(new URL("./service.ts", import.meta.url));
+const LOAD_FILE = new URL("../service/load.ts", import.meta.url);
+const TOKEN = `tg_${"x".repeat(32)}`;
+const POLICIES =
+  "policies: { api: { limits: [{ algorithm: token-bucket, capacity: 1000000000, refill: 1/s }] } }\n";
+const CALLER = `{ tokenHash: "sha256:${hash("sha256", TOKEN)}", rights: check, policies: api }`;
+const ACCESS = `access: { callers: { bench: ${CALLER} } }\n`;
+const WARM_UP_MS = 3_000;
+
+/** A service to measure. */
+export interface GrpcSubject {
+  readonly contender: string;
+  readonly checkout: string;
+  readonly hasToken?: boolean;
+  /** Receives the decisions per second of the service's processor time. */
+  readonly values: number[];
+}
+
+/** Starts all services, and measures them in turn. */
+export async function measureGrpc(
+  subjects: readonly GrpcSubject[],
+  { rounds, sliceMs }: Effort,
+): Promise<void> {
+  const open: (Contender | TidegateProcess)[] = [];
+  const turns: (() => Promise<void>)[] = [];
+  try {
+    for (const { contender, checkout, hasToken, values } of subjects) {
+      process.env.BENCH_CHECKOUT = checkout;
+      const service = await startTidegate(POLICIES + (hasToken ? ACCESS : ""), 20, COMMAND);
+      open.push(service);
+      const load = await startContender(contender, LOAD_FILE, [
+        "unary",
+        String(service.grpcPort),
+        ...(hasToken ? [TOKEN] : []),
+      ]);
+      open.push(load);
+      await readTotals(service);
+      await load.measure({ sliceMs: WARM_UP_MS });
+      turns.push(async () => {
+        const before = await readTotals(service);
+        await load.measure({ sliceMs: 3 * sliceMs });
+        const { decisions, seconds } = await readTotals(service);
+        if (decisions === before.decisions) throw new Error(`${contender} decided nothing`);
+        values.push((decisions - before.decisions) / (seconds - before.seconds));
+      });
+    }
+    for (let round = 0; round < rounds; round += 1) {
+      for (const turn of round % 2 === 0 ? turns : turns.toReversed()) await turn();
+    }
+  } finally {
+    for (const one of open.toReversed()) await one.stop();
+  }
+}
+
+async function readTotals({ adminPort }: TidegateProcess) {
+  const lines = (await (await fetch(`http://127.0.0.1:${adminPort}/metrics`)).text()).split("\n");
+  const sum = (name: string) => {
+    return lines
+      .filter((line) => line.startsWith(name))
+      .reduce((total, line) => total + Number(line.split(" ").at(-1)), 0);
+  };
+  return {
+    decisions: sum("rate_limiter_request_total"),
+    seconds: sum("process_cpu_seconds_total"),
+  };
+}
