@@ -106,6 +106,8 @@ export interface Configuration {
   readonly gossip?: GossipConfiguration;
   /** Maximum size of the counts in memory, 1 MiB to 512 MiB. Default: 128 MiB. */
   readonly maxMemoryBytes?: number;
+  /** The full URL to which spans are sent by OTLP/HTTP. Default: no tracing. */
+  readonly tracingUrl?: string;
   readonly logLevel: LogLevel;
   /** How long a drain waits for calls in flight. Default: 10,000. */
   readonly drainTimeoutMs: number;

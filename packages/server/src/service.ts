@@ -23,6 +23,7 @@ import { createOverloadLog } from "./telemetry/overload-log.ts";
 import { type PolicyFacts, ServiceTelemetry } from "./telemetry/service-telemetry.ts";
 import { StoreCircuits } from "./telemetry/store-circuits.ts";
 import { type StoreState, type StoreWatch, watchStore } from "./telemetry/store-watch.ts";
+import type { Tracing } from "./telemetry/tracing.ts";
 
 /** Loaded on demand, so that a service without gossip starts sooner. */
 const loadGossip = () => import("./peers/service-gossip.ts");
@@ -152,8 +153,12 @@ async function openDoors(
   const transport = parts.gossip?.transport;
   parts.certificates = watchCertificates(configuration, { transport, timers, logger });
   const { secure, byPort: certificates } = parts.certificates;
-  parts.grpc = await startGrpcServer({ ...shared, secure, port: configuration.grpcPort });
-  parts.http = await startHttpServer({ ...shared, secure, port: configuration.httpPort });
+  const { tracingUrl: url } = configuration;
+  if (url !== undefined)
+    parts.tracing = (await import("./telemetry/tracing.ts")).openTracing(url, timers, logger);
+  const doors = { ...shared, secure, tracing: parts.tracing };
+  parts.grpc = await startGrpcServer({ ...doors, port: configuration.grpcPort });
+  parts.http = await startHttpServer({ ...doors, port: configuration.httpPort });
   parts.admin = await startAdminServer({
     ...shared,
     secure,
@@ -229,6 +234,7 @@ interface Parts {
   readonly gossip: ServiceGossip | undefined;
   readonly stopRotating: () => void;
   certificates?: Certificates;
+  tracing?: Tracing;
   grpc?: GrpcServer;
   http?: HttpServer;
   admin?: AdminServer;
@@ -327,7 +333,7 @@ async function closeAll(parts: Parts, timers: Timers): Promise<void> {
     timers,
     parts.limiter.close().catch(() => undefined),
   );
-  await parts.admin?.close();
+  await Promise.all([parts.admin?.close(), parts.tracing?.close()]);
 }
 
 function logStoreState(logger: Logger, state: StoreState, cause: unknown): void {

@@ -30,6 +30,7 @@ const SECTIONS: Readonly<Record<string, string>> = {
   "": EXAMPLE,
   ports: "{ http: 8080, grpc: 8081, admin: 8082 }",
   tls: "{ cert: server.pem, key: server-key.pem }",
+  tracing: "{ url: http://collector:4318 }",
   log: "{ level: info }",
   drain: "{ timeout: 10s }",
   redis: "{ prefix: shop }",

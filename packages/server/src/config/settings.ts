@@ -19,6 +19,7 @@ import {
   validateRegion,
   validateSecret,
   validateStore,
+  validateTracingUrl,
 } from "./validators.ts";
 
 const LOG_LEVELS: readonly LogLevel[] = ["debug", "info", "warn", "error", "silent"];
@@ -73,6 +74,7 @@ export const SETTINGS = {
     "TIDEGATE_TLS_CLIENT_CERTIFICATE",
     oneOf(["required", "optional"]),
   ),
+  tracingUrl: rule("tracing.url", "TIDEGATE_TRACING_URL", validateTracingUrl),
   logLevel: rule("log.level", "TIDEGATE_LOG_LEVEL", oneOf(LOG_LEVELS)),
   drainTimeoutMs: rule("drain.timeout", "TIDEGATE_DRAIN_TIMEOUT", drain),
   peersHost: rule("peers.host", "TIDEGATE_PEERS_HOST", validateHost),

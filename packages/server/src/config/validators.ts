@@ -155,6 +155,18 @@ export function validateFileName(field: string, value: unknown): string {
   throw optionError(field, "the name of a file in PEM", value);
 }
 
+/** Checks the address of a collector. Without a path, it gets the default path of OTLP. */
+export function validateTracingUrl(field: string, value: unknown): string {
+  const url = URL.parse(String(value));
+  if (url === null || !/^https?:$/.test(url.protocol) || url.username + url.password !== "") {
+    const expected =
+      "the address of an OTLP/HTTP collector without user or password, such as http://collector:4318";
+    throw optionError(field, expected, value);
+  }
+  if (url.pathname === "/") url.pathname = "/v1/traces";
+  return url.href;
+}
+
 const SIZE_UNITS: Readonly<Record<string, number>> = { "": 1, B: 1, KiB: 1_024, MiB: 1_048_576 };
 
 /** Accepts a size in a range, such as "256KiB", and converts it to bytes. */

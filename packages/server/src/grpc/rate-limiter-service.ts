@@ -3,9 +3,10 @@
 import type { Limiter } from "tidegate";
 import type { Access, Requests } from "../access/access.ts";
 import type { Method, ServerCall } from "../rpc/method.ts";
-import type { CallStatus } from "../rpc/status.ts";
+import { type CallStatus, STATUS } from "../rpc/status.ts";
 import type { Timers } from "../runtime/timers.ts";
 import type { ServiceTelemetry } from "../telemetry/service-telemetry.ts";
+import type { EndSpan, Tracing } from "../telemetry/tracing.ts";
 import {
   type Decoded,
   decodeBatchRequest,
@@ -35,6 +36,7 @@ export interface RateLimiterServiceOptions {
   readonly limiter: Limiter;
   readonly access: Access;
   readonly telemetry: ServiceTelemetry;
+  readonly tracing?: Tracing | undefined;
   readonly timers: Timers;
   /** Receives errors that no request caused. */
   readonly unexpected: (error: unknown) => void;
@@ -88,6 +90,7 @@ function method<Request extends Requests, Response>(
     access,
     limiter,
     telemetry,
+    tracing,
     timers,
     unexpected,
   }: RateLimiterServiceOptions): Method => {
@@ -96,13 +99,16 @@ function method<Request extends Requests, Response>(
       kind: "unary",
       handle(message: Buffer, call: ServerCall): void {
         const startedMs = timers.now();
+        let endSpan: EndSpan | undefined;
         const fail = (status: CallStatus) => {
           observe(timers.now() - startedMs);
+          endSpan?.(status.code);
           call.end(status);
         };
         let request: Decoded<Request>;
         try {
           const caller = access.identify(call.socket, call.head.authorization);
+          endSpan = tracing?.grpc(`${RATE_LIMITER_SERVICE}/${name}`, call.metadata);
           request = decode(message);
           if ("value" in request) access.require(caller, right, request.value);
         } catch (error) {
@@ -116,6 +122,7 @@ function method<Request extends Requests, Response>(
         ask(limiter, request.value).then(
           (response) => {
             observe(timers.now() - startedMs);
+            endSpan?.(STATUS.ok, response);
             call.reply(encode(response));
           },
           (error: unknown) => fail(statusOf(error, unexpected)),

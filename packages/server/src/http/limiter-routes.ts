@@ -42,6 +42,8 @@ export interface LimiterRoute {
 
 /** A JSON body, and the rate-limit headers if the response has a single decision. */
 export interface WrittenAnswer {
+  /** The result of the limiter. */
+  readonly result: unknown;
   readonly json: string;
   readonly headers: Readonly<Record<string, string>> | undefined;
 }
@@ -142,7 +144,7 @@ function route<Read extends Requests, Answer>(
       const request = read(input);
       authorize(request);
       const answer = await ask(limiter, request);
-      return { json: write(answer), headers: headers?.(answer, limiter, request) };
+      return { result: answer, json: write(answer), headers: headers?.(answer, limiter, request) };
     },
   };
 }

@@ -7,6 +7,7 @@ import type { Access } from "../access/access.ts";
 import type { Readiness } from "../readiness.ts";
 import type { Timers } from "../runtime/timers.ts";
 import type { ServiceTelemetry } from "../telemetry/service-telemetry.ts";
+import type { Tracing } from "../telemetry/tracing.ts";
 import { sendJson, sendProblem } from "./answer.ts";
 import { LIMITER_ROUTES, type LimiterRoute } from "./limiter-routes.ts";
 import { createProblem, problemOf } from "./problem.ts";
@@ -17,6 +18,7 @@ export interface HttpOptions {
   readonly limiter: Limiter;
   readonly access: Access;
   readonly telemetry: ServiceTelemetry;
+  readonly tracing?: Tracing | undefined;
   readonly timers: Timers;
   readonly readiness: Readiness;
   /** Receives errors that no request caused. */
@@ -24,6 +26,8 @@ export interface HttpOptions {
 }
 
 const GET = ["GET", "HEAD"];
+/** The status of a span whose client did not wait for the response, as in nginx. */
+const CLIENT_LEFT = 499;
 
 interface Route {
   /** The accepted methods. */
@@ -86,20 +90,28 @@ export function createListener(options: HttpOptions): RequestListener {
 }
 
 function createLimiterRoute(
-  { limiter, access, timers, readiness, telemetry }: HttpOptions,
-  { name, method, right, answer }: LimiterRoute,
+  { limiter, access, tracing, timers, readiness, telemetry }: HttpOptions,
+  { name, method, path, right, answer }: LimiterRoute,
 ): Route {
   const observe = telemetry.timer("http", name);
   return {
     methods: method === "GET" ? GET : [method],
     async answer(request, response) {
       const caller = access.identify(request.socket, request.headers.authorization);
+      const endSpan = tracing?.http(request.method!, path, request.headers);
+      let result: unknown;
+      if (endSpan !== undefined)
+        response.on("close", () =>
+          endSpan(response.headersSent ? response.statusCode : CLIENT_LEFT, result),
+        );
       const input = method === "GET" ? queryOf(request.url!) : await receiveJson(request);
       const startedMs = timers.now();
       try {
-        const { json, headers } = await answer(input, limiter, (requests) => {
+        const written = await answer(input, limiter, (requests) => {
           return access.require(caller, right, requests);
         });
+        const { json, headers } = written;
+        result = written.result;
         sendJson(response, readiness, 200, json, headers);
       } finally {
         observe(timers.now() - startedMs);

@@ -1,0 +1,120 @@
+// A trace continues through the service to a collector.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { text } from "node:stream/consumers";
+import { type TestContext, test } from "node:test";
+import { eventually } from "../../../../test/support/eventually.ts";
+import type { Configuration } from "../../src/configuration.ts";
+import { accepted, load, refused } from "../config/support.ts";
+import { createManualStore, createManualTimers, startTestService } from "../service-support.ts";
+
+const TRACE = "0af7651916cd43dd8448eb211c80319c";
+const PARENT = "b7ad6b7169203331";
+const headers = { traceparent: `00-${TRACE}-${PARENT}-01`, tracestate: "shop=1" };
+const CHECK = { policy: "api", key: "hunter2" };
+
+interface Span {
+  readonly attributes: readonly { readonly key: string; readonly value: object }[];
+}
+
+async function start(context: TestContext, settings: Partial<Configuration> = {}, ports = {}) {
+  const collector = { status: 200, bodies: [] as string[] };
+  const server = createServer(async (request, response) => {
+    collector.bodies.push(await text(request));
+    response.writeHead(collector.status, { connection: "close" }).end("{}");
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const tracingUrl = `http://127.0.0.1:${(server.address() as AddressInfo).port}/v1/traces`;
+  const timers = createManualTimers();
+  const started = await startTestService(
+    context,
+    { tracingUrl, ...settings },
+    { timers, ...ports },
+  );
+  context.after(() => server.close());
+  /** Stops the service, and returns its spans with their attributes as fields. */
+  const spans = async () => {
+    started.grpc.close();
+    await started.service.drain();
+    return collector.bodies
+      .flatMap((body): Span[] => JSON.parse(body).resourceSpans[0].scopeSpans[0].spans)
+      .map((span) => {
+        const pairs = span.attributes.map(({ key, value }) => [key, Object.values(value)[0]]);
+        return { ...span, ...Object.fromEntries(pairs) };
+      });
+  };
+  return { ...started, collector, spans };
+}
+
+test("each call is a child of the caller's span, with the decision and without the key", async (context) => {
+  const { http, grpc, spans, collector } = await start(context);
+  await http("GET", "/v1/status?policy=api&key=hunter2", undefined, { headers });
+  await grpc.call("CheckLimit", { ...CHECK, id: "hunter2", cost: 101 }, headers);
+  await grpc.call("CheckLimits", { requests: [CHECK, { ...CHECK, cost: 101 }] }, headers);
+  await http("POST", "/v1/check", { ...CHECK, policy: "hunter2" }, { headers });
+  await assert.rejects(grpc.call("CheckLimit", { ...CHECK, policy: "hunter2" }, headers));
+  const child = {
+    traceId: TRACE,
+    parentSpanId: PARENT,
+    traceState: "shop=1",
+    kind: 2,
+    status: { code: 0 },
+  };
+  assert.partialDeepStrictEqual(await spans(), [
+    { ...child, name: "GET /v1/status", "tidegate.policy": "api", "tidegate.source": "local" },
+    { ...child, name: "tidegate.v1.RateLimiter/CheckLimit", "tidegate.allowed": false },
+    { ...child, "tidegate.batch.size": 2, "tidegate.batch.denied": 1 },
+    { ...child, "http.response.status_code": 404 },
+    { ...child, "rpc.response.status_code": "NOT_FOUND" },
+  ]);
+  assert.doesNotMatch(collector.bodies.join(), /hunter2/);
+});
+
+test("a fault of the service marks the span as an error", async (context) => {
+  const { http, grpc, spans } = await start(context, {}, { store: createManualStore() });
+  await http("POST", "/v1/refund", CHECK, { headers });
+  await assert.rejects(grpc.call("Refund", CHECK, headers));
+  assert.deepEqual(
+    (await spans()).map(({ status }) => status.code),
+    [2, 2],
+  );
+});
+
+test("there is no span without a valid, sampled trace of an accepted caller", async (context) => {
+  const { http, grpc, spans } = await start(context, {
+    access: { anonymous: { rights: ["check"] }, callers: {} },
+  });
+  for (const sent of [{}, { traceparent: "wrong" }, { traceparent: `00-${TRACE}-${PARENT}-00` }]) {
+    assert.equal((await http("POST", "/v1/check", CHECK, { headers: sent })).status, 200);
+    await grpc.call("CheckLimit", CHECK, sent);
+  }
+  await assert.rejects(
+    grpc.call("CheckLimit", CHECK, { ...headers, authorization: "Bearer wrong" }),
+  );
+  assert.deepEqual(await spans(), []);
+});
+
+test("a failing collector is logged once, and checks go on", async (context) => {
+  const { grpc, collector, log, spans } = await start(context);
+  for (const [index, status] of [404, 404, 200].entries()) {
+    collector.status = status;
+    await grpc.call("CheckLimit", CHECK, headers);
+    await eventually(async () => assert.equal(collector.bodies.length, index + 1));
+  }
+  await spans();
+  const lines = log.lines.filter(({ message }) => message.includes("tracing.url"));
+  assert.deepEqual(
+    lines.map(({ level }) => level),
+    ["warn", "info"],
+  );
+});
+
+test("an address without a path gets that of OTLP, and a wrong one is rejected", async () => {
+  const read = (url: string) => load(undefined, { TIDEGATE_TRACING_URL: url });
+  assert.equal(accepted(await read("http://c:4318")).tracingUrl, "http://c:4318/v1/traces");
+  assert.equal(accepted(await read("https://c/own")).tracingUrl, "https://c/own");
+  assert.match(refused(await read("c:4317"))[0]!, /must be the address of an OTLP\/HTTP collector/);
+});
