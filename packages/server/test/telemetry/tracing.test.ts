@@ -61,7 +61,6 @@ test("each call is a child of the caller's span, with the decision and without t
     parentSpanId: PARENT,
     traceState: "shop=1",
     kind: 2,
-    status: { code: 0 },
   };
   assert.partialDeepStrictEqual(await spans(), [
     { ...child, name: "GET /v1/status", "tidegate.policy": "api", "tidegate.source": "local" },
@@ -70,7 +69,7 @@ test("each call is a child of the caller's span, with the decision and without t
     { ...child, "http.response.status_code": 404 },
     { ...child, "rpc.response.status_code": "NOT_FOUND" },
   ]);
-  assert.doesNotMatch(collector.bodies.join(), /hunter2/);
+  assert.doesNotMatch(collector.bodies.join(), /hunter2|error\.type/);
 });
 
 test("a fault of the service marks the span as an error", async (context) => {
