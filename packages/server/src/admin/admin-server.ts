@@ -1,12 +1,15 @@
-// The admin port: metrics and health probes for operators. It is separate, so that callers need no access to it.
+// The admin port: metrics, health probes and the admin API. It is separate, so that callers need no access to it.
 
-import type { IncomingHttpHeaders, ServerResponse } from "node:http";
+import type { IncomingHttpHeaders, RequestListener, ServerResponse } from "node:http";
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 import type { Access } from "../access/access.ts";
 import type { Secure } from "../access/certificates.ts";
 import { createWebServer } from "../access/web-server.ts";
+import type { AdminNode } from "../cluster/admin-node.ts";
 import { HTTP_ARRIVAL, limitHttpConnections } from "../connection-limits.ts";
+import { sendProblem } from "../http/answer.ts";
+import { problemOf } from "../http/problem.ts";
 import { listenError } from "../listen-error.ts";
 import type { Readiness } from "../readiness.ts";
 import type { Timers } from "../runtime/timers.ts";
@@ -24,6 +27,7 @@ export interface AdminOptions {
   readonly port: number;
   readonly secure?: Secure | undefined;
   readonly access: Access;
+  readonly node: AdminNode;
   readonly telemetry: ServiceTelemetry;
   readonly readiness: Readiness;
   readonly timers: Timers;
@@ -51,7 +55,9 @@ const TEXT_TYPE = "text/plain; charset=utf-8";
 export async function startAdminServer(options: AdminOptions): Promise<AdminServer> {
   const { host, port, unexpected } = options;
   const pages = createPages(options);
+  const api = loadApi(options);
   const server = createWebServer(options.secure, HTTP_ARRIVAL, (request, response) => {
+    if (request.url!.startsWith("/admin/")) return api(request, response);
     request.resume();
     const page = pages.get((request.url ?? "/").split("?", 1)[0]!);
     if (page === undefined) {
@@ -88,6 +94,21 @@ export async function startAdminServer(options: AdminOptions): Promise<AdminServ
   };
 }
 
+/** Loads the admin API with its first request, so that the service starts faster. */
+function loadApi(options: AdminOptions): RequestListener {
+  let api: RequestListener | undefined;
+  return (request, response) => {
+    import("./admin-api.ts").then(
+      ({ createAdminApi }) => {
+        api ??= createAdminApi(options);
+        api(request, response);
+      },
+      (error: unknown) =>
+        sendProblem(response, options.readiness, problemOf(error, options.unexpected)),
+    );
+  };
+}
+
 async function answer(
   page: Page,
   { accept = "", "accept-encoding": encodings = "" }: IncomingHttpHeaders,
@@ -111,7 +132,11 @@ function createPages({ readiness, ...sources }: AdminOptions): Map<string, Page>
       import("../telemetry/metrics.ts"),
       import("../telemetry/process-metrics.ts"),
     ]);
-    const options = { ...sources, readProcess: watchProcess(readVersion()) };
+    const options = {
+      ...sources,
+      control: sources.node.control,
+      readProcess: watchProcess(readVersion()),
+    };
     return (format: keyof typeof MEDIA_TYPES) => writeMetrics(options, format);
   };
   /** Texts that are being written. Requests at the same time share one, so many of them cost no more. */

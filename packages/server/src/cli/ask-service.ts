@@ -4,9 +4,9 @@ import { type IncomingMessage, request as requestPlainly } from "node:http";
 import { request as requestSecurely } from "node:https";
 import { text as readText } from "node:stream/consumers";
 import { redactText } from "../config/redact.ts";
+import { sayDuration } from "../words.ts";
 import type { Context } from "./context.ts";
 import { describeDistrust, readCredentials } from "./credentials.ts";
-import { sayDuration } from "./words.ts";
 
 const DEADLINE_MS = 10_000;
 const PROBE = { headers: {}, tls: { rejectUnauthorized: false } };

@@ -33,6 +33,7 @@ const SECTIONS: Readonly<Record<string, string>> = {
   tracing: "{ url: http://collector:4318 }",
   log: "{ level: info }",
   drain: "{ timeout: 10s }",
+  changes: "{ file: changes.json }",
   redis: "{ prefix: shop }",
   "redis.tls": "{ ca: ca.pem }",
   peers: "{ members: [tidegate-1:8083, tidegate-2:8083] }",

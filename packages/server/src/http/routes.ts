@@ -2,13 +2,14 @@
 
 import { readFile } from "node:fs/promises";
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
-import type { Limiter } from "tidegate";
+import type { Decision, Limiter } from "tidegate";
 import type { Access } from "../access/access.ts";
 import type { Readiness } from "../readiness.ts";
 import type { Timers } from "../runtime/timers.ts";
 import type { ServiceTelemetry } from "../telemetry/service-telemetry.ts";
 import type { Tracing } from "../telemetry/tracing.ts";
 import { sendJson, sendProblem } from "./answer.ts";
+import { withProblem } from "./decision-json.ts";
 import { LIMITER_ROUTES, type LimiterRoute } from "./limiter-routes.ts";
 import { createProblem, problemOf } from "./problem.ts";
 import { receiveJson } from "./receive-json.ts";
@@ -17,6 +18,8 @@ import { receiveJson } from "./receive-json.ts";
 export interface HttpOptions {
   readonly limiter: Limiter;
   readonly access: Access;
+  /** Returns the id by which `explain` finds a denial. */
+  readonly denialId: (decision: Decision, cost: number) => string;
   readonly telemetry: ServiceTelemetry;
   readonly tracing?: Tracing | undefined;
   readonly timers: Timers;
@@ -74,7 +77,9 @@ export function createListener(options: HttpOptions): RequestListener {
     const path = request.url!.split("?", 1)[0]!;
     const route = routes.get(path);
     if (route === undefined) {
-      const detail = "Unknown path; /openapi.json lists all paths.";
+      const detail = path.startsWith("/admin/")
+        ? "The admin API is on the admin port, by default 8082."
+        : "Unknown path; /openapi.json lists all paths.";
       sendProblem(response, readiness, createProblem("not-found", detail));
     } else if (!route.methods.includes(request.method!)) {
       const allow = route.methods.join(", ");
@@ -90,7 +95,7 @@ export function createListener(options: HttpOptions): RequestListener {
 }
 
 function createLimiterRoute(
-  { limiter, access, tracing, timers, readiness, telemetry }: HttpOptions,
+  { limiter, access, tracing, timers, readiness, telemetry, denialId }: HttpOptions,
   { name, method, path, right, answer }: LimiterRoute,
 ): Route {
   const observe = telemetry.timer("http", name);
@@ -110,9 +115,12 @@ function createLimiterRoute(
         const written = await answer(input, limiter, (requests) => {
           return access.require(caller, right, requests);
         });
-        const { json, headers } = written;
+        const { json, headers, denied } = written;
         result = written.result;
-        sendJson(response, readiness, 200, json, headers);
+        const body = denied
+          ? withProblem(json, denied.decision, denialId(denied.decision, denied.cost))
+          : json;
+        sendJson(response, readiness, 200, body, headers);
       } finally {
         observe(timers.now() - startedMs);
       }
