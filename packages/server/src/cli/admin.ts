@@ -173,7 +173,7 @@ export class AdminActions {
     return response.body as Body;
   }
 
-  async #ask(path: string, request = {}): Promise<ServiceResponse> {
+  async #ask(path: string, request: ServiceRequest = {}): Promise<ServiceResponse> {
     const response = await askService(
       this.#context,
       this.#options.url,
