@@ -4,6 +4,7 @@
 import { createLimiter, type Limiter, type Store, type Warning } from "tidegate";
 import { messageOf, redactRedisUrl } from "tidegate/validation";
 import { createAccess } from "./access/access.ts";
+import { type Certificates, watchCertificates } from "./access/certificates.ts";
 import { type AdminServer, startAdminServer } from "./admin/admin-server.ts";
 import { withCallQueue } from "./call-queue.ts";
 import { type AdminNode, createAdminNode } from "./cluster/admin-node.ts";
@@ -24,6 +25,7 @@ import { createOverloadLog } from "./telemetry/overload-log.ts";
 import { factsOf, ServiceTelemetry } from "./telemetry/service-telemetry.ts";
 import { StoreCircuits } from "./telemetry/store-circuits.ts";
 import { type StoreState, type StoreWatch, watchStore } from "./telemetry/store-watch.ts";
+import type { Tracing } from "./telemetry/tracing.ts";
 
 /** Loaded on demand, so that a service without gossip starts sooner. */
 const loadGossip = () => import("./peers/service-gossip.ts");
@@ -97,6 +99,7 @@ export async function startService(
       parts,
       { ...shared, access, node, denialId: node.denialId },
       configuration,
+      logger,
     );
     await node.join(addresses.http.port);
   } catch (error) {
@@ -184,13 +187,19 @@ async function openDoors(
   parts: Parts,
   shared: HttpOptions & { readonly host: string; readonly node: AdminNode },
   configuration: Configuration,
+  logger: Logger,
 ): Promise<Service["addresses"]> {
-  const { host } = shared;
-  parts.grpc = await startGrpcServer({ ...shared, port: configuration.grpcPort });
-  parts.http = await startHttpServer({ ...shared, port: configuration.httpPort });
-  const peersTls = configuration.gossip?.peers.tls;
-  const certificates = peersTls === undefined ? {} : { peers: peersTls.cert };
-  parts.admin = await startAdminServer({ ...shared, certificates, port: configuration.adminPort });
+  const { host, timers } = shared;
+  const transport = parts.gossip?.transport;
+  parts.certificates = watchCertificates(configuration, { transport, timers, logger });
+  const { secure, byPort: certificates } = parts.certificates;
+  const { tracingUrl: url } = configuration;
+  if (url !== undefined)
+    parts.tracing = (await import("./telemetry/tracing.ts")).openTracing(url, timers, logger);
+  const doors = { ...shared, secure, tracing: parts.tracing };
+  parts.grpc = await startGrpcServer({ ...doors, port: configuration.grpcPort });
+  parts.http = await startHttpServer({ ...doors, port: configuration.httpPort });
+  parts.admin = await startAdminServer({ ...doors, certificates, port: configuration.adminPort });
   return {
     http: { host, port: parts.http.port },
     grpc: { host, port: parts.grpc.port },
@@ -241,6 +250,8 @@ interface Parts {
   /** Updates gRPC health. */
   readonly showHealth: () => void;
   node?: AdminNode;
+  certificates?: Certificates;
+  tracing?: Tracing;
   grpc?: GrpcServer;
   http?: HttpServer;
   admin?: AdminServer;
@@ -328,6 +339,7 @@ async function drain(
 
 async function closeAll(parts: Parts, timers: Timers): Promise<void> {
   parts.watch.stop();
+  parts.certificates?.stop();
   parts.circuitLog.stop();
   parts.gossip?.stop();
   parts.stopRotating();
@@ -338,7 +350,7 @@ async function closeAll(parts: Parts, timers: Timers): Promise<void> {
     timers,
     parts.limiter.close().catch(() => undefined),
   );
-  await parts.admin?.close();
+  await Promise.all([parts.admin?.close(), parts.tracing?.close()]);
 }
 
 function logStoreState(logger: Logger, state: StoreState, cause: unknown): void {

@@ -18,7 +18,12 @@ import {
   writeOverrides,
   writePolicies,
 } from "./admin-report.ts";
-import { askService, describeRefusal, type ServiceResponse } from "./ask-service.ts";
+import {
+  askService,
+  describeRefusal,
+  type ServiceRequest,
+  type ServiceResponse,
+} from "./ask-service.ts";
 import { type Context, EXIT } from "./context.ts";
 
 interface AdminOptions {
@@ -168,8 +173,13 @@ export class AdminActions {
     return response.body as Body;
   }
 
-  async #ask(path: string, request = {}): Promise<ServiceResponse> {
-    const response = await askService(this.#options.url, `/admin/v1${path}`, request);
+  async #ask(path: string, request: ServiceRequest = {}): Promise<ServiceResponse> {
+    const response = await askService(
+      this.#context,
+      this.#options.url,
+      `/admin/v1${path}`,
+      request,
+    );
     if ("problem" in response) throw new Error(response.problem);
     if (!response.ok) throw new Error(describeRefusal(response));
     return response;

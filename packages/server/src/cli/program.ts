@@ -22,6 +22,7 @@ Examples:
                                                   raise the limit of one key, on all nodes
   tidegate ready                                  check whether the local service is ready; exit 0 ready, 1 not
   tidegate config check tidegate.yaml             check a file, for example in CI; exit 0 valid, 2 invalid
+  tidegate token new                              make a token for a caller
   tidegate demo                                   watch three nodes share one limit
   tidegate demo --redis redis://127.0.0.1:6379    the same, with the counts in Redis
   tidegate demo --chaos                           watch them while their Redis is killed and frozen
@@ -32,6 +33,9 @@ Examples:
 Environment variables override the file: TIDEGATE_STORE, TIDEGATE_COORDINATION, TIDEGATE_DEFAULT_POLICY,
 TIDEGATE_EXPECTED_NODES, TIDEGATE_HOST, TIDEGATE_HTTP_PORT, TIDEGATE_GRPC_PORT, TIDEGATE_ADMIN_PORT, TIDEGATE_LOG_LEVEL,
 TIDEGATE_DRAIN_TIMEOUT. TIDEGATE_CONFIG is the path of the file.
+
+Commands that call a service send the token in TIDEGATE_TOKEN. With https:// or grpcs:// in --url, they trust the
+authority in the file TIDEGATE_CA, and present the client certificate in the files TIDEGATE_CERT and TIDEGATE_KEY.
 `;
 
 const LOAD_NOTES = `
@@ -71,6 +75,7 @@ export function createProgram(context: Context, done: (code: number) => void): C
   addAdminCommands(program, context, done);
   addReady(program, context, done);
   addConfig(program, context, done);
+  addToken(program, context, done);
   addDemo(program, context, done);
   addLoad(program, context, done);
   addSimulate(program, context, done);
@@ -156,6 +161,18 @@ function addConfig(program: Command, context: Context, done: (code: number) => v
     .action(async (file: string) => {
       const { checkConfig } = await import("./config-check.ts");
       done(await checkConfig(file, context));
+    });
+}
+
+function addToken(program: Command, context: Context, done: (code: number) => void): void {
+  program
+    .command("token")
+    .description("Work with the tokens of callers.")
+    .command("new")
+    .description("Print a new token, and on standard error the lines that configure it.")
+    .action(async () => {
+      const { newToken } = await import("./token-new.ts");
+      done(newToken(context));
     });
 }
 

@@ -19,6 +19,7 @@ import {
   validateRegion,
   validateSecret,
   validateStore,
+  validateTracingUrl,
 } from "./validators.ts";
 
 const LOG_LEVELS: readonly LogLevel[] = ["debug", "info", "warn", "error", "silent"];
@@ -65,6 +66,15 @@ export const SETTINGS = {
   httpPort: rule("ports.http", "TIDEGATE_HTTP_PORT", validatePort, toNumber),
   grpcPort: rule("ports.grpc", "TIDEGATE_GRPC_PORT", validatePort, toNumber),
   adminPort: rule("ports.admin", "TIDEGATE_ADMIN_PORT", validatePort, toNumber),
+  ownTlsCert: rule("tls.cert", "TIDEGATE_TLS_CERT", validateFileName),
+  ownTlsKey: rule("tls.key", "TIDEGATE_TLS_KEY", validateFileName),
+  ownTlsCa: rule("tls.clientCa", "TIDEGATE_TLS_CLIENT_CA", validateFileName),
+  ownTlsClientCertificate: rule(
+    "tls.clientCertificate",
+    "TIDEGATE_TLS_CLIENT_CERTIFICATE",
+    oneOf(["required", "optional"]),
+  ),
+  tracingUrl: rule("tracing.url", "TIDEGATE_TRACING_URL", validateTracingUrl),
   logLevel: rule("log.level", "TIDEGATE_LOG_LEVEL", oneOf(LOG_LEVELS)),
   drainTimeoutMs: rule("drain.timeout", "TIDEGATE_DRAIN_TIMEOUT", drain),
   changesFile: rule("changes.file", "TIDEGATE_CHANGES_FILE", validateFileName),
