@@ -53,7 +53,13 @@ export function withCandidates(enforced: Calls, candidate: Calls, entries: Polic
       after(enforced.reserve(request, options), ({ id }) => {
         repeat({ ...request, id }, candidate.reserve);
       }),
-    ...{ settle: both("settle"), refund: both("refund"), reset: both("reset") },
+    ...{ settle: both("settle"), refund: both("refund") },
+    reset: (request) =>
+      after(enforced.reset(request), () => {
+        // Also during an override: the candidate still has counts from before.
+        if (entries.candidateOf(entries.find(request.policy)))
+          candidate.reset(request).catch(ignore);
+      }),
     ...{ release: both("release"), extend: both("extend") },
     acquire: (request, options) =>
       after(enforced.acquire(request, options), ({ id, allowed }) => {
@@ -78,7 +84,7 @@ function createRepeater(enforced: Calls, candidate: Calls, entries: PolicyEntrie
     if (entries.hasCandidates) answer.then(work).catch(ignore);
     return answer;
   };
-  const both = <Name extends "settle" | "refund" | "release" | "extend" | "reset">(name: Name) => {
+  const both = <Name extends "settle" | "refund" | "release" | "extend">(name: Name) => {
     const call = (calls: Calls, given: unknown[]) => Reflect.apply(calls[name], undefined, given);
     return ((...given: [CheckRequest]) =>
       after(call(enforced, given), () => {

@@ -86,6 +86,13 @@ export class PolicyEntries {
       requireLeasable(policy, coordination, `policies.${name}.limits`);
       if (candidate) requireLeasable(candidate, coordination, `policies.${name}.candidate`);
     }
+    // With "hybrid", the store decides the keys of such an override. Gossip has no store.
+    if (coordination === "gossip") {
+      for (const [index, one] of (overrides?.all ?? []).entries()) {
+        if (one.kind !== "limits") continue;
+        requireLeasable(one.policy, coordination, `policies.${name}.overrides[${index}].limits`);
+      }
+    }
     store.use?.(policy);
     this.#entries.set(name, { fixed: undefined, policy, overrides, store });
     if (candidate !== undefined) store.use?.(candidate);
@@ -163,11 +170,11 @@ export class PolicyEntries {
     return entry;
   }
 
-  /** Returns the limits of a key that `store` counts; undefined for other keys. */
-  limitsIn(store: Store, name: string, key: string): Policy | undefined {
+  /** Returns the limits of a key that `store` counts; undefined for other keys. Without a key, ignores overrides. */
+  limitsIn(store: Store, name: string, key?: string): Policy | undefined {
     const entry = this.findEntry(name) ?? this.#candidates.get(name);
     if (entry?.store !== store) return undefined;
-    const target = this.target(entry, key);
+    const target = key === undefined ? entry : this.target(entry, key);
     return target.fixed === undefined ? target.policy : undefined;
   }
 

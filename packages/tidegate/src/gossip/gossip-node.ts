@@ -68,6 +68,7 @@ export class GossipNode {
     this.#context = {
       ...{ store, random, region, cluster, intervalUs },
       policyOf: (key) => this.#policyOf(key),
+      basePolicyOf: (key) => options.policyOf(key.policyName),
       wall: () => clock.now(),
       steady: () => clock.steady(),
       horizonUs: Math.max(4 * intervalUs, 500_000),

@@ -12,6 +12,8 @@ export interface NodeContext {
   readonly cluster: ClusterView;
   /** Returns the policy of a key; undefined if gossip does not decide the key on this node. */
   readonly policyOf: (key: CountedKey) => Policy | undefined;
+  /** Like `policyOf`, but ignores overrides. */
+  readonly basePolicyOf: (key: CountedKey) => Policy | undefined;
   /** The store's clock, in microseconds. */
   readonly wall: () => number;
   /** The steady clock, in microseconds. */

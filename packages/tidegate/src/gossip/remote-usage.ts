@@ -30,7 +30,10 @@ export class RemoteUsage {
 
   /** Counts the units by which a register has changed. */
   add(register: Register, previous: PreviousCount): void {
-    const policy = this.#context.policyOf(register.key);
+    const { policyOf, basePolicyOf } = this.#context;
+    const isReset = !previous.isInitial && register.resets > previous.resets;
+    // A blocked or unlimited key has no limits, but a reset must clear its earlier counts.
+    const policy = policyOf(register.key) ?? (isReset ? basePolicyOf(register.key) : undefined);
     if (policy === undefined) return;
     if (!this.#isShared(register, policy)) return;
     if (previous.isInitial) this.#addLevels(register, policy);

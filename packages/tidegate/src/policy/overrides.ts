@@ -13,6 +13,8 @@ export type Override = { readonly key: string; readonly untilUs: number } & (
 );
 
 export interface Overrides {
+  /** In the order of the options. */
+  readonly all: readonly Override[];
   /** Returns the override that applies to a key at `nowUs`; undefined if the policy's own limits apply. */
   find(key: string, nowUs: number): Override | undefined;
   /**
@@ -36,18 +38,17 @@ export function createOverrides(
   if (!Array.isArray(options)) throw optionError(path, "a list of overrides", options);
   if (options.length === 0) return undefined;
   const patterns = new KeyPatterns<Override>();
-  for (const [index, override] of options.entries()) {
+  const all = Array.from(options, (override, index) => {
     const field = `${path}[${index}]`;
     validateOptions(field, override, ["key", "limits", "unlimited", "blocked", "until"]);
-    patterns.add(
-      `${field}.key`,
-      override.key,
-      readRuling(policy, field, override, settings, region),
-    );
-  }
+    const ruling = readRuling(policy, field, override, settings, region);
+    patterns.add(`${field}.key`, override.key, ruling);
+    return ruling;
+  });
   let now = 0;
   const holds = ({ untilUs }: Override) => now < untilUs;
   return {
+    all,
     find(key, nowUs) {
       now = nowUs;
       return patterns.find(key, holds);

@@ -14,8 +14,11 @@ export interface GossipContext {
   readonly random: Random;
   /** Maximum size of the node's counts, in bytes; undefined for the default. */
   readonly maxBytes?: number | undefined;
-  /** Returns the limits of a key; undefined if gossip does not decide it, or no limit does. */
-  readonly policyOf: (policy: string, key: string) => Policy | undefined;
+  /**
+   * Returns the limits of a key; undefined if gossip does not decide it, or no limit does. Without a key, returns the
+   * policy's own limits.
+   */
+  readonly policyOf: (policy: string, key?: string) => Policy | undefined;
   /** A number that changes with the answers of `policyOf`, except for overrides that end. */
   readonly generation: () => number;
   readonly hasOverrides: (policy: string) => boolean;

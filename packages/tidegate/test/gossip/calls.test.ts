@@ -3,7 +3,13 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { calendarWindow, fixedWindow, slidingWindow, tokenBucket } from "../../src/index.ts";
+import {
+  calendarWindow,
+  fixedWindow,
+  slidingLog,
+  slidingWindow,
+  tokenBucket,
+} from "../../src/index.ts";
 import type { PolicyOptions } from "../../src/policy/policy.ts";
 import { createSeededRandom } from "../../src/simulation/seeded-random.ts";
 import { Cluster, type ClusterOptions } from "./cluster.ts";
@@ -322,3 +328,44 @@ test("a cost above the limit is always denied, and never counted", async () => {
   assert.deepEqual([allowed, retryAfterMs], [false, null]);
   assert.deepEqual(await remaining(cluster, "api"), [10, 10, 10]);
 });
+
+test("a reset of a blocked key applies to all nodes, and to the candidate", async () => {
+  const api = { limits: day(10), candidate: day(20) };
+  const cluster = await createCluster({ api });
+  const request = { policy: "api", key: "k" };
+  await take(cluster, 0, 6);
+  await setOnAll(cluster, { ...api, overrides: [{ key: "k", blocked: true }] });
+  await cluster.nodes[2]!.limiter.reset(request);
+  await setOnAll(cluster, api);
+  assert.deepEqual(await remaining(cluster, "api"), [10, 10, 10]);
+  assert.equal((await cluster.nodes[0]!.limiter.explain(request)).candidate?.remaining, 20);
+});
+
+test("a block keeps the counts of the override that it interrupts, until a reset", async () => {
+  const limits = [tokenBucket({ capacity: 10, refill: "10/s" })];
+  const api = { limits, overrides: [{ key: "k", limits: day(100) }] };
+  const cluster = await createCluster({ api });
+  await take(cluster, 0, 60);
+  await setOnAll(cluster, { limits, overrides: [{ key: "k", blocked: true }] });
+  await cluster.pass(20_000);
+  await setOnAll(cluster, api);
+  assert.deepEqual(await remaining(cluster, "api"), [40, 40, 40]);
+  await setOnAll(cluster, { limits, overrides: [{ key: "k", blocked: true }] });
+  await cluster.nodes[0]!.limiter.reset({ policy: "api", key: "k" });
+  await setOnAll(cluster, api);
+  assert.deepEqual(await remaining(cluster, "api"), [100, 100, 100]);
+});
+
+test("an override with a limit that needs a store is rejected", async () => {
+  const cluster = await createCluster({ api: { limits: day(10) } });
+  const overrides = [{ key: "k", limits: [slidingLog({ limit: 5, window: "1m" })] }];
+  await assert.rejects(setOnAll(cluster, { limits: day(10), overrides }), {
+    field: "policies.api.overrides[0].limits",
+  });
+});
+
+/** Changes the policy "api", after all nodes have exchanged their counts. */
+async function setOnAll(cluster: Cluster, options: PolicyOptions): Promise<void> {
+  await cluster.pass(600);
+  for (const { limiter } of cluster.nodes) limiter.setPolicy("api", options);
+}

@@ -28,6 +28,7 @@ export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions,
   const context: NodeContext = {
     ...{ store, random, cluster, steady, region: "", wall: () => clock.now() },
     policyOf: (counted) => counted.policy,
+    basePolicyOf: (counted) => counted.policy,
     ...{ intervalUs: 100_000, horizonUs: 500_000, retentionUs: 30_000_000 },
   };
   let others = 0;
