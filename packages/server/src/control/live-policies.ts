@@ -120,14 +120,13 @@ export class LivePolicies {
     const options = this.file.get(policy);
     if (options === undefined) return null;
     if (key === undefined) return definePolicy(options);
-    const same = canonicalKey(key);
-    const override = options.overrides?.find((one) => canonicalKey(one.key) === same);
+    const override = overridesOf(options).get(canonicalKey(key));
     return override === undefined ? null : defineOverride(override);
   }
 
   /** @throws TidegateError INVALID_OPTION if the policy does not work with these changes. */
-  validate(name: string, changes: readonly Change[]): void {
-    const options = combine(this.file.get(name), changes);
+  validate(name: string, changes: readonly Change[], base = this.file.get(name)): void {
+    const options = combine(base, changes);
     if (options !== undefined) this.#validateOptions(name, options);
   }
 
@@ -174,9 +173,12 @@ export class LivePolicies {
     try {
       this.#set(name, changes);
     } catch {
+      const base = this.file.get(name);
+      // Overrides do not depend on each other, so each is tried without those of the file.
+      const bare = base && { ...base, overrides: [] };
       const fits = (change: Change, others: readonly Change[]) => {
         try {
-          this.validate(name, [...others, change]);
+          this.validate(name, [...others, change], change.kind === "policy" ? base : bare);
           return true;
         } catch (error) {
           problems.push(`change ${change.id} is not in force; undo it: ${messageOf(error)}`);
@@ -223,6 +225,16 @@ export function digestOf(definition: Change["after"]): string | undefined {
   return definition === null ? undefined : hash("sha256", JSON.stringify(definition)).slice(0, 8);
 }
 
+const indexes = new WeakMap<PolicyOptions, ReadonlyMap<string, OverrideOptions>>();
+
+/** Returns the overrides of a policy by their canonical keys. Cached, because each change in force looks one up. */
+function overridesOf(options: PolicyOptions): ReadonlyMap<string, OverrideOptions> {
+  const index =
+    indexes.get(options) ?? new Map(options.overrides?.map((one) => [canonicalKey(one.key), one]));
+  indexes.set(options, index);
+  return index;
+}
+
 /** Returns a policy with its changes; undefined if neither the file nor a change defines it. */
 function combine(
   base: PolicyOptions | undefined,
@@ -233,8 +245,7 @@ function combine(
   const added = changes.flatMap(({ kind, key, after }): OverrideOptions | [] => {
     return kind === "override" ? toOverrideOptions(key!, after as OverrideDefinition) : [];
   });
-  const byKey = new Map(
-    [...(base?.overrides ?? []), ...added].map((one) => [canonicalKey(one.key), one]),
-  );
+  const byKey = new Map(base && overridesOf(base));
+  for (const one of added) byKey.set(canonicalKey(one.key), one);
   return options && { ...options, overrides: [...byKey.values()] };
 }

@@ -216,3 +216,24 @@ test("trap 20: each admin call needs the right admin for its policy", async (con
   }
   assert.doesNotMatch(await as("other").call<string>("GET", "/policies?format=yaml"), /api/);
 });
+
+test("the overrides of the file are not searched again for each change in force", async (context) => {
+  let reads = 0;
+  const written = {
+    blocked: true,
+    get key() {
+      reads += 1;
+      return "written";
+    },
+  };
+  const node = await startNode(context, {
+    policies: { api: { ...POLICIES.api!, overrides: [written] } },
+  });
+  const counts: number[] = [];
+  for (const key of "abcd") {
+    reads = 0;
+    await node.override({ key, blocked: true });
+    counts.push(reads);
+  }
+  assert.equal(counts[3], counts[1]);
+});
