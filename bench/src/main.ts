@@ -8,6 +8,7 @@ import { createAgainstBenchmark } from "./against/benchmark.ts";
 import { algorithmsBenchmark } from "./algorithms/benchmark.ts";
 import type { Benchmark, Effort } from "./benchmark.ts";
 import { centralBenchmark } from "./central/benchmark.ts";
+import { changesBenchmark } from "./changes/benchmark.ts";
 import { exactnessBenchmark } from "./exactness/benchmark.ts";
 import { gossipBenchmark } from "./gossip/benchmark.ts";
 import { hybridBenchmark } from "./hybrid/benchmark.ts";
@@ -27,6 +28,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   hybridBenchmark,
   gossipBenchmark,
   serviceBenchmark,
+  changesBenchmark,
   startBenchmark,
   exactnessBenchmark,
 ];

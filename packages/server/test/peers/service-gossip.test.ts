@@ -51,7 +51,9 @@ test("a service is ready after it has joined or found no peers, over HTTP and gR
   context.after(() => proxy.stop());
   await proxy.turn({ kind: "mute" });
   const settings = { ...GOSSIP, ...gossipWith({ members: [`127.0.0.1:${proxy.port}`] }) };
-  const { http, service, log } = await startTestService(context, settings);
+  // A node waits ten intervals for its peers: long enough for the requests below on a busy machine.
+  const gossip = { ...settings.gossip, intervalMs: 1_000 };
+  const { http, service, log } = await startTestService(context, { ...settings, gossip });
   const { grpc, peers } = service.addresses;
   const starting = await ready(http);
   assert.deepEqual([starting.status, starting.gossip.joined], [503, false]);

@@ -1,0 +1,100 @@
+// Measures the time from a request to block a key until all three nodes deny it. Then kills all nodes, starts them
+// again, and counts the blocks that are still in force.
+
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { eventually } from "../../../test/support/eventually.ts";
+import { freePort } from "../../../test/support/free-port.ts";
+import { startRedis } from "../../../test/support/redis-server.ts";
+import { startTidegate, type TidegateProcess } from "../../../test/support/tidegate-process.ts";
+import type { Benchmark } from "../benchmark.ts";
+import type { Measurement } from "../report/section.ts";
+
+const POLICIES =
+  "policies: { api: { limits: [{ algorithm: token-bucket, capacity: 1000, refill: 1000/s }] } }";
+const LOST = "lost by killing all nodes";
+
+export const changesBenchmark: Benchmark = {
+  name: "changes",
+  async run(effort) {
+    const count = effort.quick ? 20 : 200;
+    const directory = mkdtempSync(join(tmpdir(), "tidegate-changes-"));
+    const redis = await startRedis();
+    const ports = [await freePort(), await freePort(), await freePort()];
+    const members = ports.map((port) => `127.0.0.1:${port}`).join(", ");
+    const asPeer = (port: number) =>
+      `coordination: gossip\nchanges: { file: ${join(directory, String(port))} }\n` +
+      `peers: { port: ${port}, members: [${members}], secret: the secret of this benchmark }`;
+    const measurements: Measurement[] = [];
+    try {
+      measurements.push(
+        await measure(
+          "Redis",
+          ports.map(() => `store: ${redis.url}`),
+          count,
+        ),
+      );
+      measurements.push(await measure("gossip", ports.map(asPeer), count));
+    } finally {
+      await redis.stop();
+      rmSync(directory, { recursive: true });
+    }
+    const goals = measurements.flatMap(({ contender }) => [
+      { contender, column: "p99", atMost: 1_000 },
+      { contender, column: LOST, atMost: 0 },
+    ]);
+    const how = `${count} blocks, through each node in turn. From the request until all three deny the key.`;
+    return [{ title: "From a change to its effect on three nodes", how, measurements, goals }];
+  },
+};
+
+async function measure(
+  contender: string,
+  settings: readonly string[],
+  count: number,
+): Promise<Measurement> {
+  const start = () => Promise.all(settings.map((one) => startTidegate(`${one}\n${POLICIES}`)));
+  const keys = Array.from({ length: count }, (_, index) => `user:${index}`);
+  const values: number[] = [];
+  let nodes = await start();
+  for (const [index, key] of keys.entries()) {
+    // Otherwise each change would begin just after a poll.
+    await sleep(Math.random() * 250);
+    const startMs = performance.now();
+    const block = { key, blocked: true, reason: "benchmark" };
+    await send("PUT", nodes[index % 3]!.adminPort, "/admin/v1/policies/api/overrides", block);
+    await eventually(() => requireDenied(nodes, key), undefined, 10);
+    values.push(performance.now() - startMs);
+  }
+  await Promise.all(nodes.map((node) => node.stop()));
+  nodes = await start();
+  const kept = await Promise.allSettled(keys.map((key) => requireDenied(nodes, key)));
+  await Promise.all(nodes.map((node) => node.stop()));
+  const p99 = values.toSorted((a, b) => a - b)[Math.ceil(0.99 * count) - 1]!;
+  const lost = kept.filter(({ status }) => status === "rejected").length;
+  const columns = [
+    { title: "p99", unit: "ms", value: p99 },
+    { title: LOST, unit: "units", value: lost },
+  ] as const;
+  return { contender, unit: "ms", values, columns };
+}
+
+async function requireDenied(nodes: readonly TidegateProcess[], key: string): Promise<void> {
+  for (const { httpPort } of nodes) {
+    const { limitName } = await send("POST", httpPort, "/v1/check", { policy: "api", key });
+    if (limitName !== "blocked") throw new Error(`${key} is not blocked`);
+  }
+}
+
+async function send(method: string, port: number, path: string, body: object) {
+  const request = {
+    method,
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify(body),
+  };
+  const response = await fetch(`http://127.0.0.1:${port}${path}`, request);
+  if (!response.ok) throw new Error(await response.text());
+  return (await response.json()) as Record<string, unknown>;
+}
