@@ -16,6 +16,7 @@ const DEBIAN = {
   "redis-cli": "redis-tools",
   prometheus: "prometheus",
   promtool: "prometheus",
+  chromium: "chromium",
   umoci: "umoci",
   bwrap: "bubblewrap",
   "systemd-nspawn": "systemd-container",

@@ -29,7 +29,9 @@ if (isFast && given.length > 1) {
 }
 let failed = false;
 if (given.length === 0 || isFast) {
-  failed = !(await step("Types (tsc)", "typescript/bin/tsc", ["-p", "tsconfig.json"])) || failed;
+  for (const project of ["tsconfig.json", "tsconfig.dashboard.json"]) {
+    failed = !(await step(`Types (${project})`, "typescript/bin/tsc", ["-p", project])) || failed;
+  }
   failed =
     !(await step("Lint and format (biome)", "@biomejs/biome/bin/biome", ["check", "."])) || failed;
   if (failed) console.log("The checks above failed, so this run will fail. The tests run anyway.");

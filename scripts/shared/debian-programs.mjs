@@ -6,6 +6,7 @@ import {
   accessSync,
   chmodSync,
   constants,
+  existsSync,
   mkdirSync,
   readdirSync,
   readFileSync,
@@ -93,7 +94,8 @@ function unpackAll(archives, directory) {
  */
 function writeWrapper(program, cache) {
   const unpacked = join(cache, "root");
-  const found = ["usr/bin", "usr/sbin", "bin", "sbin"].find((directory) =>
+  // Chromium is in usr/lib/chromium. Its script in usr/bin works only if the package is installed.
+  const found = [`usr/lib/${program}`, "usr/bin", "usr/sbin", "bin", "sbin"].find((directory) =>
     isExecutable(join(unpacked, directory, program)),
   );
   if (found === undefined) return `the packages have no program ${program}`;
@@ -101,6 +103,9 @@ function writeWrapper(program, cache) {
     directory,
     ...subdirectories(join(unpacked, directory)).map((name) => `${directory}/${name}`),
   ]);
+  // Chromium needs PulseAudio, which has a library in a directory of its own.
+  const withPulseAudio = libraries.filter((path) => existsSync(join(unpacked, path, "pulseaudio")));
+  libraries.push(...withPulseAudio.map((path) => `${path}/pulseaudio`));
   const wrapper = [
     "#!/bin/sh",
     `root="$(dirname "$(readlink -f "$0")")/../root"`,

@@ -56,7 +56,9 @@ test("a large batch waits for the one before it, and single calls pass it", asyn
 
 test("while too many calls are in flight, the store gets no more, and memory still decides", async () => {
   const { limiter, started, refused } = createSlowLimiter();
-  const calls = Array.from({ length: SINGLES.maxInFlight }, (_, index) => limiter.check({ key: `${index}` }));
+  const calls = Array.from({ length: SINGLES.maxInFlight }, (_, index) =>
+    limiter.check({ key: `${index}` }),
+  );
   await assert.rejects(limiter.check({ key: "refused" }), OverloadError);
   assert.equal(refused.calls, 1);
   assert.equal((await limiter.check({ key: "known" })).allowed, true);

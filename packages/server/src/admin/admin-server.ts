@@ -32,6 +32,7 @@ type Page = (accept: string) => Promise<{
   readonly status: number;
   readonly type: string;
   readonly body: string;
+  readonly headers?: Readonly<Record<string, string>>;
 }>;
 
 const compress = promisify(gzip);
@@ -48,7 +49,8 @@ export async function startAdminServer(options: AdminOptions): Promise<AdminServ
   const pages = createPages(options);
   const server = createServer(HTTP_ARRIVAL, (request, response) => {
     request.resume();
-    const page = pages.get((request.url ?? "/").split("?", 1)[0]!);
+    const path = (request.url ?? "/").split("?", 1)[0]!;
+    const page = pages.get(path) ?? dashboardPage(path);
     if (page === undefined) {
       send(
         response,
@@ -88,7 +90,8 @@ async function answer(
   { accept = "", "accept-encoding": encodings = "" }: IncomingHttpHeaders,
   response: ServerResponse,
 ): Promise<void> {
-  const { status, type, body } = await page(accept);
+  const { status, type, body, headers = {} } = await page(accept);
+  response.setHeaders(new Map(Object.entries(headers)));
   response.setHeader("Vary", "Accept, Accept-Encoding");
   if (!/\bgzip\b(?!\s*;\s*q=0(\.0*)?(?![.\d]))/i.test(String(encodings))) {
     send(response, status, type, body);
@@ -139,6 +142,12 @@ function createPages({ readiness, ...sources }: AdminOptions): Map<string, Page>
       },
     ],
   ]);
+}
+
+/** The first visit loads the dashboard, so that the service starts faster. */
+function dashboardPage(path: string): Page | undefined {
+  if (path !== "/" && !path.startsWith("/dashboard/")) return undefined;
+  return async () => (await import("../dashboard/dashboard-files.ts")).readDashboardFile(path);
 }
 
 function send(response: ServerResponse, status: number, type: string, body: string | Buffer): void {

@@ -1,0 +1,81 @@
+// Calls of the admin API, with the token of this browser tab.
+
+import { useEffect, useState } from "preact/hooks";
+
+const TOKEN = "tidegate-token";
+const TIMEOUT_MS = 15_000;
+
+/** @typedef {{ status: number, detail: string }} Problem The status is 0 if no answer arrived. */
+
+export const hasToken = () => sessionStorage.getItem(TOKEN) !== null;
+
+/** Stores or deletes the token. The reload removes all data of the previous caller. @param {string} [token] */
+export function setToken(token) {
+  if (token === undefined) sessionStorage.removeItem(TOKEN);
+  else sessionStorage.setItem(TOKEN, token);
+  location.reload();
+}
+
+/**
+ * Never rejects.
+ * @template T
+ * @param {string} path below /admin/v1/
+ * @param {{ method?: string, body?: object, read?: "json" | "blob" }} options
+ * @returns {Promise<{ data?: T, problem?: Problem }>}
+ */
+export async function call(path, { method = "GET", body, read = "json" } = {}) {
+  try {
+    const response = await fetch(`admin/v1/${path}`, {
+      method,
+      headers: {
+        ...(hasToken() && { Authorization: `Bearer ${sessionStorage.getItem(TOKEN)}` }),
+        ...(body && { "Content-Type": "application/json" }),
+      },
+      body: body ? JSON.stringify(body) : null,
+      signal: AbortSignal.timeout(TIMEOUT_MS),
+    });
+    if (response.ok) return { data: await response[read]() };
+    const { status } = response;
+    // The error page of a proxy is not JSON.
+    const { detail } = await response.json().catch(() => ({}));
+    return { problem: { status, detail: detail ?? `The request failed with status ${status}.` } };
+  } catch {
+    const doubt = body ? " The change may have been made: see Changes before you retry." : "";
+    return { problem: { status: 0, detail: `The service does not answer.${doubt}` } };
+  }
+}
+
+/** @param {Problem | undefined} problem */
+export const isAccessProblem = (problem) => problem?.status === 401 || problem?.status === 403;
+
+/**
+ * Polls a resource while the tab is visible, until access is refused. Keeps the last data if a request fails.
+ * @template T
+ * @param {string} path
+ * @param {unknown} version a new value causes a request at once
+ * @returns {{ data?: T, problem?: Problem }}
+ */
+export function useResource(path, version, everyMs = 2_000) {
+  const [state, setState] = useState(/** @type {{ data?: T, problem?: Problem }} */ ({}));
+  useEffect(() => {
+    let isActive = true;
+    let timer = 0;
+    const poll = async () => {
+      const answer = await call(path);
+      if (!isActive) return;
+      setState((last) => (answer.problem ? { ...last, ...answer } : answer));
+      if (!isAccessProblem(answer.problem)) timer = window.setTimeout(pollIfVisible, everyMs);
+    };
+    const pollIfVisible = () => {
+      if (document.hidden) document.addEventListener("visibilitychange", poll, { once: true });
+      else poll();
+    };
+    poll();
+    return () => {
+      isActive = false;
+      clearTimeout(timer);
+      document.removeEventListener("visibilitychange", poll);
+    };
+  }, [path, version, everyMs]);
+  return state;
+}
