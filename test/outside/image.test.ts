@@ -9,6 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { createGrpcClient } from "../../packages/server/test/service-support.ts";
+import { assertServesDashboard } from "../support/dashboard-files.ts";
 import { eventually } from "../support/eventually.ts";
 import { startRedis } from "../support/redis-server.ts";
 import { buildImage, REPOSITORY } from "./image-build.ts";
@@ -120,6 +121,7 @@ test("a container serves examples over HTTP and gRPC, and SIGTERM ends it with 0
   assert.ok((await ask(8080, "/openapi.json")).paths);
   const metrics = await fetch("http://127.0.0.1:8082/metrics");
   assert.match(await metrics.text(), /^rate_limiter_/m);
+  await assertServesDashboard(8082);
 
   const same = (bytes: Buffer) => bytes;
   const health = await new Promise<Buffer | undefined>((resolve, reject) => {

@@ -8,8 +8,10 @@ import { basename, join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import { assertServesDashboard } from "../support/dashboard-files.ts";
 import { userEnvironment as env, PACKAGE_NAMES, packPackages } from "../support/packed.ts";
 import { startRedis, withoutRedis } from "../support/redis-server.ts";
+import { startTidegate } from "../support/tidegate-process.ts";
 import { upgradeAndRollBack } from "./upgrade.ts";
 
 const run = promisify(execFile);
@@ -148,6 +150,14 @@ test("the tidegate command runs from an installed package", async () => {
     assert.match(String(error), new RegExp(basename(wrong)));
     return true;
   });
+});
+
+test("an installed package serves the dashboard", async (t) => {
+  const yaml = "policies: { api: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] } }";
+  const command = join(elsewhere, "node_modules/tidegate-server/bin/tidegate.js");
+  const service = await startTidegate(yaml, undefined, command);
+  t.after(() => service.stop());
+  await assertServesDashboard(service.adminPort);
 });
 
 test("the tidegate command runs from an unpacked package beside its dependencies", async () => {

@@ -18,7 +18,7 @@ import { html } from "./html.js";
 
 /** @type {Line[]} */
 export const OUTCOMES = [
-  { label: "Allowed", tone: "accent", value: "allowed" },
+  { label: "Admitted", tone: "accent", value: "allowed" },
   { label: "Denied", tone: "bad", value: "denied" },
 ];
 

@@ -29,7 +29,7 @@ export function KeyPage({ query }) {
   const { policy, key, revision, override, candidate, denial } = data;
   const draft = { policy, key, revision, limits: data.definitions };
   const existing = override?.key === key ? override : undefined;
-  const candidateBadge = html`<span class="badge candidate">would ${candidate?.allowed ? "allow" : "deny"}</span>`;
+  const candidateBadge = html`<span class="badge candidate">would ${candidate?.allowed ? "admit" : "deny"}</span>`;
   return html`<${PageHead} title="Key" heading=${html`<${Key} value=${key} />`}
       note=${html`Key of the policy <${PolicyLink} name=${policy} />`}>
       <button class="primary" onClick=${() => open(overrideForm({ ...draft, existing }))}>Override limits</button>
@@ -51,13 +51,12 @@ export function KeyPage({ query }) {
 
 /** @param {{ explanation: Explanation }} props */
 function Answer({ explanation: { policy, key, allowed, summary, admittedAt } }) {
-  // A busy key alternates between allowed and denied, so a single decision can mislead.
+  // A busy key alternates between admitted and denied, so a single decision can mislead.
   const denials = useTraffic(policy)?.mostDenied.find((entry) => entry.key === key)?.count;
   return html`<section class="notice verdict ${allowed ? "good" : "bad"}">
-    <h2>${allowed ? "Allowed now" : "Denied now"}</h2>
-    <p class="lead">${withLocalTimes(summary)}</p>
+    <h2>${summary}</h2>
     <p>
-      ${!allowed && admittedAt && `Allowed again on ${localTime(admittedAt)}. `}
+      ${!allowed && admittedAt && `The wait ends on ${localTime(admittedAt)}. `}
       ${denials && `At least ${plural(denials, "denial")} in the last minute.`}
     </p>
   </section>`;

@@ -71,7 +71,7 @@ function Limit({ limit, index }) {
     const name = `${index}.${option}`;
     if (option === "soft") {
       return html`<label class="choice" key=${option}>
-        <input type="checkbox" name=${name} defaultChecked=${limit.soft} />Soft: flag, but allow
+        <input type="checkbox" name=${name} defaultChecked=${limit.soft} />Soft: flag, but admit
       </label>`;
     }
     const { label, example } = OPTIONS[option] ?? {};

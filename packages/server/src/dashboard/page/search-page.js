@@ -53,7 +53,7 @@ function Result({ target }) {
   /** @type {ReturnType<typeof useResource<Explanation>>} */
   const { data, problem } = useResource(`explain?${new URLSearchParams(target)}`, version, 5_000);
   const isKnown = data && !problem;
-  const [tone, word] = data?.allowed ? ["good", "Allowed"] : ["bad", "Denied"];
+  const [tone, word] = data?.allowed ? ["good", "Admitted"] : ["bad", "Denied"];
   return html`<li>
     <div class="line">
       <a href=${linkTo("key", target)}>${target.policy}</a>
