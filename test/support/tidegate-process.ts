@@ -18,6 +18,8 @@ export interface TidegateProcess {
   readonly httpPort: number;
   readonly grpcPort: number;
   readonly adminPort: number;
+  /** Path of its configuration file. */
+  readonly file: string;
   /** Milliseconds from the start of the process to the first 200 of /readyz. */
   readonly readyMs: number;
   /** Kills it. */
@@ -92,7 +94,8 @@ async function startOnce(yaml: string, pollMs: number, command: string): Promise
     throw error;
   });
   if (!ready) throw new Error(`tidegate ended: ${log}`);
-  return { httpPort, grpcPort, adminPort, readyMs: performance.now() - startedMs, stop, drain };
+  const readyMs = performance.now() - startedMs;
+  return { httpPort, grpcPort, adminPort, file, readyMs, stop, drain };
 }
 
 /** Returns three different ports. A port that was just closed may be returned again. */
