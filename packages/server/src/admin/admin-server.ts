@@ -1,14 +1,11 @@
 // The admin port: metrics, health probes and the admin API. It is separate, so that callers need no access to it.
 
-import {
-  createServer,
-  type IncomingHttpHeaders,
-  type RequestListener,
-  type ServerResponse,
-} from "node:http";
+import type { IncomingHttpHeaders, RequestListener, ServerResponse } from "node:http";
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 import type { Access } from "../access/access.ts";
+import type { Secure } from "../access/certificates.ts";
+import { createWebServer } from "../access/web-server.ts";
 import type { AdminNode } from "../cluster/admin-node.ts";
 import { HTTP_ARRIVAL, limitHttpConnections } from "../connection-limits.ts";
 import { sendProblem } from "../http/answer.ts";
@@ -28,6 +25,7 @@ export interface AdminServer {
 export interface AdminOptions {
   readonly host: string;
   readonly port: number;
+  readonly secure?: Secure | undefined;
   readonly access: Access;
   readonly node: AdminNode;
   readonly telemetry: ServiceTelemetry;
@@ -59,7 +57,7 @@ export async function startAdminServer(options: AdminOptions): Promise<AdminServ
   const { host, port, unexpected } = options;
   const pages = createPages(options);
   const api = loadApi(options);
-  const server = createServer(HTTP_ARRIVAL, (request, response) => {
+  const server = createWebServer(options.secure, HTTP_ARRIVAL, (request, response) => {
     if (request.url!.startsWith("/admin/")) return api(request, response);
     request.resume();
     const path = (request.url ?? "/").split("?", 1)[0]!;

@@ -122,8 +122,20 @@ function fixedSettings({
   access,
   gossip,
   redisTls,
+  tls,
   ...plain
 }: Configuration): Record<string, unknown> {
   const { peers, ...timing } = gossip ?? {};
-  return { ...plain, "redis.tls": redisTls, gossip: timing, peers };
+  return {
+    ...plain,
+    tls: withoutTexts(tls),
+    "redis.tls": redisTls,
+    gossip: timing,
+    peers: { ...peers, tls: withoutTexts(peers?.tls) },
+  };
+}
+
+/** Renewed certificates need no restart; other paths do. */
+function withoutTexts(tls: Configuration["tls"]) {
+  return tls?.paths === undefined ? tls : { ...tls, cert: "", key: "", ca: "" };
 }

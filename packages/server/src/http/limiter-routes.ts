@@ -42,6 +42,8 @@ export interface LimiterRoute {
 
 /** A JSON body, and the rate-limit headers if the response has a single decision. */
 export interface WrittenAnswer {
+  /** The result of the limiter. */
+  readonly result: unknown;
   readonly json: string;
   readonly headers: Readonly<Record<string, string>> | undefined;
   /** Set if the request was denied. */
@@ -155,6 +157,7 @@ function route<Read extends Requests, Answer>(
       authorize(request);
       const answer = await ask(limiter, request);
       return {
+        result: answer,
         json: write(answer),
         headers: headers?.(answer, limiter, request),
         denied: denied?.(answer, request),

@@ -7,6 +7,7 @@ import type { Access } from "../access/access.ts";
 import type { Readiness } from "../readiness.ts";
 import type { Timers } from "../runtime/timers.ts";
 import type { ServiceTelemetry } from "../telemetry/service-telemetry.ts";
+import type { Tracing } from "../telemetry/tracing.ts";
 import { sendJson, sendProblem } from "./answer.ts";
 import { withProblem } from "./decision-json.ts";
 import { LIMITER_ROUTES, type LimiterRoute } from "./limiter-routes.ts";
@@ -20,6 +21,7 @@ export interface HttpOptions {
   /** Returns the id by which `explain` finds a denial. */
   readonly denialId: (decision: Decision, cost: number) => string;
   readonly telemetry: ServiceTelemetry;
+  readonly tracing?: Tracing | undefined;
   readonly timers: Timers;
   readonly readiness: Readiness;
   /** Receives errors that no request caused. */
@@ -27,6 +29,8 @@ export interface HttpOptions {
 }
 
 const GET = ["GET", "HEAD"];
+/** The status of a span whose client did not wait for the response, as in nginx. */
+const CLIENT_LEFT = 499;
 
 interface Route {
   /** The accepted methods. */
@@ -91,20 +95,28 @@ export function createListener(options: HttpOptions): RequestListener {
 }
 
 function createLimiterRoute(
-  { limiter, access, timers, readiness, telemetry, denialId }: HttpOptions,
-  { name, method, right, answer }: LimiterRoute,
+  { limiter, access, tracing, timers, readiness, telemetry, denialId }: HttpOptions,
+  { name, method, path, right, answer }: LimiterRoute,
 ): Route {
   const observe = telemetry.timer("http", name);
   return {
     methods: method === "GET" ? GET : [method],
     async answer(request, response) {
       const caller = access.identify(request.socket, request.headers.authorization);
+      const endSpan = tracing?.http(request.method!, path, request.headers);
+      let result: unknown;
+      if (endSpan !== undefined)
+        response.on("close", () =>
+          endSpan(response.headersSent ? response.statusCode : CLIENT_LEFT, result),
+        );
       const input = method === "GET" ? queryOf(request.url!) : await receiveJson(request);
       const startedMs = timers.now();
       try {
-        const { json, headers, denied } = await answer(input, limiter, (requests) => {
+        const written = await answer(input, limiter, (requests) => {
           return access.require(caller, right, requests);
         });
+        const { json, headers, denied } = written;
+        result = written.result;
         const body = denied
           ? withProblem(json, denied.decision, denialId(denied.decision, denied.cost))
           : json;
