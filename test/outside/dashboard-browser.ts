@@ -95,14 +95,18 @@ export async function assertUsable(page: Page): Promise<void> {
   }
 }
 
-/** Checks a key of the policy "api". Returns the decision, or the problem details of a denial. */
+/** Checks a key of the policy "api". Only a denial has a `problem`. */
 export async function check(node: TidegateProcess, key: string, cost = 1) {
   const response = await fetch(`http://127.0.0.1:${node.httpPort}/v1/check`, {
     method: "POST",
     headers: { "content-type": "application/json" },
     body: JSON.stringify({ policy: "api", key, cost }),
   });
-  return (await response.json()) as { allowed: boolean; limit: number; instance: string };
+  return (await response.json()) as {
+    allowed: boolean;
+    limit: number;
+    problem: { instance: string };
+  };
 }
 
 /** Calls the admin API: PUT with a body, else GET. */

@@ -6,6 +6,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import type { Locator } from "playwright-core";
 import type { PolicyList } from "../../packages/server/src/admin/resources.ts";
+import { eventually } from "../support/eventually.ts";
 import type { TidegateProcess } from "../support/tidegate-process.ts";
 import {
   admin,
@@ -59,6 +60,7 @@ test("a denied customer is found and gets a higher limit, by keyboard alone", as
   await see(page, /^Denied/);
   const button = page.getByRole("button", { name: "Override limits" });
   await enter(button, "\n");
+  await see(page.getByRole("dialog"), "exceeded");
   await enter(page.getByLabel("Capacity"), "1,000");
   await enter(page.getByLabel("Reason"), "ticket 7");
   await enter(page.getByLabel("Author"), "Ada\n");
@@ -67,6 +69,8 @@ test("a denied customer is found and gets a higher limit, by keyboard alone", as
   assert.ok(await hasFocus(button));
   assert.equal((await check(node, KEY)).allowed, true);
   assert.ok((await policyOf(node)).overrides[0]!.until, "an override ends by default");
+  await enter(page.getByRole("button", { name: "Block" }), "\n");
+  await see(page, "replaces the override “1,000 at once");
 });
 
 test("every page is accessible, fits a phone, and shows an odd key as text", async (t) => {
@@ -89,7 +93,7 @@ test("every page is accessible, fits a phone, and shows an odd key as text", asy
   ] as const) {
     await check(node, key);
     await visit(page, path);
-    await page.waitForFunction(`document.title === "${title} · Tidegate"`);
+    await eventually(async () => assert.equal(await page.title(), `${title} · Tidegate`));
     await see(page, text);
     await assertUsable(page);
   }
@@ -106,7 +110,7 @@ test("every page is accessible, fits a phone, and shows an odd key as text", asy
 
 test("the id of a denial finds its key, with and without its prefix", async (t) => {
   const node = await startNode(t);
-  const { instance } = await exhaust(node);
+  const { instance } = (await exhaust(node)).problem;
   const page = await openDashboard(t, node);
   for (const id of [instance, instance.replace("urn:tidegate:denial:", "")]) {
     await page.getByLabel("Key or denial id").fill(` ${id} `);
@@ -116,6 +120,19 @@ test("the id of a denial finds its key, with and without its prefix", async (t) 
     await page.goBack();
     await see(page, "Limited now");
   }
+});
+
+test("a key that is counted by its hash is explained and overridden from a ranking", async (t) => {
+  const node = await startNode(t);
+  const page = await openDashboard(t, node);
+  const key = "long".repeat(100);
+  await exhaust(node, key);
+  await page.locator(".ranking a").click();
+  await see(page, "3 of 3 used");
+  await press(page, "Override limits");
+  await page.getByLabel("Capacity").fill("9");
+  await save(page);
+  assert.equal((await check(node, key)).limit, 9);
 });
 
 test("a key is reset, blocked and unblocked", async (t) => {

@@ -83,6 +83,8 @@ function freshnessOf(node: AdminNode, decision: Decision, coordination: Coordina
   if (!isCounted(decision)) return "The counts are unknown, because the store does not answer.";
   if (decision.source === "fallback")
     return "Counted by this node alone, with its share of the limits, because the store does not answer.";
+  if (decision.source === "cache")
+    return "From an earlier denial that this node has cached, because the store does not answer.";
   if (coordination === "local")
     return "Current, from the memory of this node. Each node counts alone.";
   if (coordination === "central") return "Read from the store just now.";

@@ -63,7 +63,7 @@ export function ChangeDialog({ form, saved, closed }) {
       </div>
       <${ProblemNotice} problem=${problem} />
       ${problem?.status === 409 && html`<p>Nothing was saved. Cancel to see the current state.</p>`}
-      <div class="actions end">
+      <div class="actions submit">
         <button type="button" disabled=${isSending} onClick=${close}>Cancel</button>
         <button class="primary ${form.isDangerous ? "bad" : ""}" aria-disabled=${isSending}>${form.action}</button>
       </div>

@@ -2,9 +2,10 @@
 
 import { useState } from "preact/hooks";
 import { Facts, Key, withValue } from "./components.js";
-import { localTime, otherMatches } from "./format.js";
+import { localTime, otherMatches, withLocalTimes } from "./format.js";
 import { html } from "./html.js";
 import { LimitFields, readLimits } from "./limit-fields.js";
+import { useService } from "./service.js";
 
 /** @import { LimitDefinition, OverrideEntry } from "../../admin/resources.ts" */
 /** @import { Form } from "./service.js" */
@@ -17,6 +18,7 @@ import { LimitFields, readLimits } from "./limit-fields.js";
  * @property {string} [key] without it, the form has a field for the key
  * @property {readonly LimitDefinition[]} limits
  * @property {OverrideEntry | undefined} [existing] the override to edit
+ * @property {number} [exceeded] index of the limit that denies
  * @property {boolean} [isBlock]
  */
 
@@ -70,8 +72,9 @@ function OverrideFields({ draft }) {
   return html`${describe(draft)}
     ${draft.key === undefined && keyField}
     ${others && warning}
+    ${!existing && html`<${Replaced} policy=${draft.policy} value=${key} />`}
     ${!isBlock && html`<div class="choices" role="radiogroup" aria-label="Effect">${effects}</div>`}
-    ${effect === "limits" && html`<${LimitFields} initial=${existing?.limits ?? draft.limits} />`}
+    ${effect === "limits" && html`<${LimitFields} initial=${draft.limits} exceeded=${draft.exceeded} />`}
     <label>Ends
       <select name="end" value=${end} onChange=${withValue(setEnd)}>
         ${existing?.until && html`<option value=${existing.until}>${localTime(existing.until)}</option>`}
@@ -79,6 +82,16 @@ function OverrideFields({ draft }) {
         <option>never</option>
       </select>
     </label>`;
+}
+
+/** A key has one override, so a block for an hour ends a raise. @param {{ policy: string, value: string }} props */
+function Replaced({ policy, value }) {
+  const { overrides = [] } = useService().policies.find(({ name }) => name === policy) ?? {};
+  const replaced = overrides.find(({ key, origin }) => origin && key === value);
+  if (replaced === undefined) return undefined;
+  return html`<p class="notice warn">
+    This replaces the override “${withLocalTimes(replaced.summary)}”. Only an undo brings it back.
+  </p>`;
 }
 
 /** @param {Target} target @returns {Form} */

@@ -27,7 +27,8 @@ export function KeyPage({ query }) {
   const { data, problem } = useResource(`explain?${query}`, version);
   if (data === undefined) return html`<${PageHead} title="Key" /><${Loading} problem=${problem} />`;
   const { policy, key, revision, override, candidate, denial } = data;
-  const draft = { policy, key, revision, limits: data.definitions };
+  const exceeded = data.limits.findIndex(({ name }) => !data.allowed && name === data.limitName);
+  const draft = { policy, key, revision, exceeded, limits: data.definitions };
   const existing = override?.key === key ? override : undefined;
   const candidateBadge = html`<span class="badge candidate">would ${candidate?.allowed ? "admit" : "deny"}</span>`;
   return html`<${PageHead} title="Key" heading=${html`<${Key} value=${key} />`}

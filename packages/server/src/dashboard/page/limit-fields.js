@@ -7,6 +7,7 @@ import { html } from "./html.js";
 /** @import { LimitDefinition } from "../../admin/resources.ts" */
 
 const MAX_LIMITS = 8;
+const EXCEEDED = html`<span class="badge bad">exceeded</span>`;
 const WINDOW = ["limit", "window", "name", "soft"];
 
 /** The options of each algorithm, as in config/read-limits.ts. @type {Record<string, string[]>} */
@@ -38,8 +39,8 @@ const OPTIONS = {
   name: { label: "Name" },
 };
 
-/** @param {{ initial: readonly LimitDefinition[] }} props */
-export function LimitFields({ initial }) {
+/** @param {{ initial: readonly LimitDefinition[], exceeded?: number }} props */
+export function LimitFields({ initial, exceeded }) {
   const [rows, setRows] = useState(initial.map((limit, id) => ({ limit, id })));
   const addButton = useRef(/** @type {HTMLElement | null} */ (null));
   const isFull = rows.length >= MAX_LIMITS;
@@ -55,7 +56,7 @@ export function LimitFields({ initial }) {
   const limits = rows.map(({ limit, id }, index) => {
     const button = html`<button type="button" onClick=${() => remove(id)}>Remove</button>`;
     return html`<fieldset class="limit" key=${id}>
-      <legend>Limit ${index + 1}</legend>
+      <legend>Limit ${index + 1} ${limit === initial[exceeded ?? -1] && EXCEEDED}</legend>
       <${Limit} limit=${limit} index=${index} />
       ${rows.length > 1 && button}
     </fieldset>`;

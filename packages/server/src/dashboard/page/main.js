@@ -101,15 +101,21 @@ function Warnings({ status, problem }) {
     const nodes = status.nodes.filter((node) => node.problems.includes(sentence));
     return `${nodes.map(({ name }) => name).join(", ")}: ${sentence}`;
   });
-  /** @param {string} title @param {readonly string[]} sentences */
-  const warning = (title, sentences, tone = "warn") =>
-    sentences.length > 0 &&
-    html`<div class="notice ${tone}" role="alert">
-      <strong>${title}</strong>${sentences.map((sentence) => html`<p>${withLocalTimes(sentence)}</p>`)}
-    </div>`;
   return html`${problem && warning("These figures are out of date", [`${problem.detail} Retrying…`], "bad")}
     ${warning("Degraded", status.degraded)}
     ${warning("Needs attention", withNodes)}`;
+}
+
+/** Many nodes can fail at once, so later sentences are folded. @param {string} title @param {readonly string[]} all */
+function warning(title, all, tone = "warn") {
+  const [first, ...others] = all.map((sentence) => html`<p>${withLocalTimes(sentence)}</p>`);
+  const more = html`<details><summary>${others.length} more</summary>${others}</details>`;
+  return (
+    first &&
+    html`<div class="notice ${tone}" role="alert">
+      <strong>${title}</strong>${first}${others.length > 0 && more}
+    </div>`
+  );
 }
 
 /** @param {{ change: ChangeEntry, open: (form: Form) => void, dismiss: () => void }} props */

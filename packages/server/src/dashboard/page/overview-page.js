@@ -36,12 +36,12 @@ export function OverviewPage() {
     <//>
     <${ProblemNotice} problem=${problem} />
     <${Facts} kind="figures tiles" of=${trafficFacts(status.traffic)} />
-    <div class="split">
+    <div class="split mirrored">
+      <${TopKeys} title="Limited now" unit="denials" tone="bad" keys=${mostDenied} />
       <div class="cards">
         <${Rows} items=${policies.filter(({ name }) => filter.matches(name))} row=${row} size=${24}
           empty="No policies found." />
       </div>
-      <${TopKeys} title="Limited now" unit="denials" tone="bad" keys=${mostDenied} />
     </div>`;
 }
 

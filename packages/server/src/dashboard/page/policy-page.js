@@ -105,7 +105,7 @@ function Overrides({ policy: { name, definition, overrides } }) {
   const draft = { policy: name, revision, limits: definition.limits };
   /** @param {OverrideEntry} existing */
   const row = (existing) => {
-    const { key, origin, summary } = existing;
+    const { key, origin, summary, limits = definition.limits } = existing;
     const remove = () => open(removeOverrideForm({ ...draft, key }));
     return html`<li key=${key} class="entry">
       <div>
@@ -113,7 +113,7 @@ function Overrides({ policy: { name, definition, overrides } }) {
       </div>
       <div class="actions">
         ${origin && html`<button onClick=${remove}>Remove</button>`}
-        <button onClick=${() => open(overrideForm({ ...draft, key, existing }))}>Edit</button>
+        <button onClick=${() => open(overrideForm({ ...draft, key, limits, existing }))}>Edit</button>
       </div>
     </li>`;
   };

@@ -36,15 +36,13 @@ export function SearchPage({ query }) {
   /** @param {PolicyEntry} policy */
   const row = ({ name }) => html`<${Result} key=${name} target=${{ policy: name, key }} />`;
   return html`<${PageHead} title="Search" heading=${html`<${Key} value=${key} />`} note="Search in all policies" />
-    <div class="split">
-      <${Card} title="This exact key">
-        <${Rows} items=${policies} row=${row} size=${10} empty="No policies found." />
-      <//>
-      <div class="stack">
-        <${TopKeys} title="Matches among most denied" unit="denials" tone="bad" keys=${matches("mostDenied")} />
-        <${TopKeys} title="Matches among most used" unit="units" tone="accent" keys=${matches("mostUsed")} />
-      </div>
-    </div>`;
+    <div class="columns">
+      <${TopKeys} title="Matches among most denied" unit="denials" tone="bad" keys=${matches("mostDenied")} />
+      <${TopKeys} title="Matches among most used" unit="units" tone="accent" keys=${matches("mostUsed")} />
+    </div>
+    <${Card} title="This exact key">
+      <${Rows} items=${policies} row=${row} size=${10} empty="No policies found." />
+    <//>`;
 }
 
 /** @param {{ target: { policy: string, key: string } }} props */
