@@ -12,7 +12,9 @@ export function isLoopback(host: string): boolean {
 
 /** Returns why the request may be from another machine; undefined if it is from this one. */
 export function whyNotLocal({ socket, headers }: IncomingMessage): string | undefined {
-  if (!isLoopback(socket.remoteAddress ?? "")) return "comes from another address";
+  // Not all of 127.0.0.0/8: the sidecar of a service mesh forwards connections from an address such as 127.0.0.6.
+  if (!/^(::1|(::ffff:)?127\.0\.0\.1)$/.test(socket.remoteAddress ?? ""))
+    return "comes from another address";
   const proxied = Object.keys(headers).find((name) => PROXY_HEADERS.test(name));
   if (proxied !== undefined) return `has the header ${proxied} of a proxy`;
   // The owner of any other name can point it to 127.0.0.1 (DNS rebinding).

@@ -30,6 +30,7 @@ const ADMINS = [
     { origin: "http://localhost:8082", "sec-fetch-site": "same-origin" },
     "local",
   ],
+  [OPEN, "127.0.0.6", {}, 403],
   [OPEN, "10.0.0.1", {}, 403],
   [OPEN, "10.0.0.1", { authorization: "Bearer ops" }, 403],
   [OPEN, "127.0.0.1", { host: "127.0.0.1.example.org:8082" }, 403],

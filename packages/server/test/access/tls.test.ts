@@ -58,7 +58,7 @@ async function start(context: TestContext, yaml: string, ca = NEW.ca) {
       assert.ok(log.lines.filter(({ message }) => words.test(message)).length >= count),
     );
   };
-  return { ...service.addresses, directory, write, logged };
+  return { ...service.addresses, service, log, directory, write, logged };
 }
 
 async function send(port: number, path: string, options: RequestOptions = {}) {
@@ -230,4 +230,41 @@ test("check, load and ready work with a token and mutual TLS, and name what is m
   assert.deepEqual([load.code, load.stderr], [0, ""]);
   const ready = await runHere(["ready"], { TIDEGATE_HTTP_PORT: String(http.port) }, directory);
   assert.equal(ready.stdout, "ready\n");
+});
+
+test("an admin certificate works for commands, but not for a page of another origin", async (context) => {
+  const { admin } = await start(context, mutual() + ACCESS);
+  const environment = {
+    TIDEGATE_CA: "nodes/ca.pem",
+    TIDEGATE_CERT: "callers/ops.pem",
+    TIDEGATE_KEY: "callers/key.pem",
+  };
+  const args = [
+    "block",
+    "api",
+    "k",
+    "--reason",
+    "test",
+    "--json",
+    "--url",
+    `https://127.0.0.1:${admin.port}`,
+  ];
+  assert.match((await runHere(args, environment, FIXTURES)).stdout, /"caller":"ops"/);
+  const options = {
+    cert: pem("callers/ops"),
+    key: NEW.key,
+    headers: { origin: "https://example.org" },
+  };
+  assert.equal((await send(admin.port, "/admin/v1/policies", options)).status, 403);
+});
+
+test("a reload asks for a restart after a changed setting of TLS, but not after a renewal", async (context) => {
+  const { service, log, directory, write } = await start(context, mutual());
+  const restartsWith = async (environment: Record<string, string>) => {
+    service.reload(await loadConfiguration({ environment, directory }));
+    return JSON.stringify(log.lines).includes("restart to apply");
+  };
+  write(NEW);
+  assert.equal(await restartsWith({}), false);
+  assert.equal(await restartsWith({ TIDEGATE_TLS_CLIENT_CERTIFICATE: "optional" }), true);
 });
