@@ -5,6 +5,9 @@
 #
 # It serves /etc/tidegate/tidegate.yaml if that is mounted, else example policies. Other commands work too:
 # docker run --rm tidegate:0.1.0 --help
+#
+# For the dashboard, add -p 127.0.0.1:8082:8082 -e TIDEGATE_ADMIN_TOKEN, with a token in that variable. To keep its
+# changes without a Redis, add -v tidegate:/var/lib/tidegate.
 
 FROM node:24-bookworm-slim AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends binutils
@@ -19,9 +22,11 @@ LABEL org.opencontainers.image.description="A distributed rate limiter"
 LABEL org.opencontainers.image.licenses="Apache-2.0"
 ENV PATH=/usr/bin
 ENV TIDEGATE_HOST=0.0.0.0
+ENV TIDEGATE_CHANGES_FILE=/var/lib/tidegate/changes.json
+VOLUME /var/lib/tidegate
 WORKDIR /etc/tidegate
 USER 65532:65532
-# HTTP, gRPC, metrics, peers
+# HTTP, gRPC, admin, peers
 EXPOSE 8080 8081 8082 8083
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["tidegate", "ready"]

@@ -5,8 +5,8 @@
 #   docker compose stop valkey       watch the services do without it; `docker compose start valkey` ends that
 #   docker compose down --volumes    stop all and delete the data
 #
-# Only this machine reaches the ports. The limits are in deploy/compose/tidegate.yaml; restart the services to apply a
-# change: docker compose restart tidegate-1 tidegate-2
+# Only this machine reaches the ports. The limits are in deploy/compose/tidegate.yaml; the services reload it.
+# To see and change limits, open http://127.0.0.1:8082 and enter the token tidegate-trial-token.
 
 name: tidegate
 
@@ -29,8 +29,16 @@ x-tidegate: &tidegate
   mem_limit: 512m
   # Longer than drain.timeout, so that calls in flight can finish.
   stop_grace_period: 15s
+  environment:
+    # The default is public. For more than a trial: export TIDEGATE_ADMIN_TOKEN=$(tidegate token new)
+    TIDEGATE_ADMIN_TOKEN: &token ${TIDEGATE_ADMIN_TOKEN:-tidegate-trial-token}
+    # For commands: docker compose exec tidegate-1 tidegate explain api load:1
+    TIDEGATE_TOKEN: *token
+    # Valkey keeps the changes.
+    TIDEGATE_CHANGES_FILE: ""
   volumes:
-    - ./deploy/compose/tidegate.yaml:/etc/tidegate/tidegate.yaml:ro
+    # The directory: if an editor replaces a file, a mount of that file keeps the old one.
+    - ./deploy/compose:/etc/tidegate:ro
   depends_on:
     valkey: { condition: service_healthy }
 

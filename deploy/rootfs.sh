@@ -12,8 +12,8 @@ mkdir -p "$1"
 root=$(realpath "$1")
 cd "$(dirname "$(realpath "$0")")/.."
 service="$root/opt/tidegate"
-mkdir -p "$service" "$root"/{tmp,usr/bin,etc/tidegate}
-chmod 1777 "$root/tmp"
+mkdir -p "$service" "$root"/{tmp,usr/bin,etc/tidegate,var/lib/tidegate}
+chmod 1777 "$root"/{tmp,var/lib/tidegate}
 
 # The packages as npm publishes them. The build installs node_modules if it is missing.
 node scripts/build.mjs

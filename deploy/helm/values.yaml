@@ -18,7 +18,8 @@ counts:
   trialValkey: false
 
 # The tidegate.yaml that the pods serve. To use your file as it is: --set-file config=tidegate.yaml
-# Leave out store, expectedNodes, peers, host, ports and drain: the chart takes care of them.
+# Leave out store, expectedNodes, peers, host, ports, drain and changes: the chart takes care of them.
+# Running pods reload changes of policies and access. Other changes start new pods.
 config: |
   policies:
     api:
@@ -27,6 +28,19 @@ config: |
     login:
       limits:
         - { algorithm: token-bucket, capacity: 5, refill: 5/m }
+
+access:
+  # Name of a Secret whose keys become variables: TIDEGATE_ADMIN_TOKEN, and those that config names as tokenVariable.
+  tokenSecret: ""
+  # Name of a Secret with the keys tls.crt and tls.key, as cert-manager writes it. HTTP, gRPC and metrics then use TLS.
+  tlsSecret: ""
+  # Name of a Secret whose key ca.crt is the authority of client certificates. Needs tlsSecret.
+  clientCaSecret: ""
+
+changes:
+  # Without a Redis, overrides and blocks are lost if all pods are deleted at once. To keep them, name a
+  # PersistentVolumeClaim that all pods can write to (ReadWriteMany).
+  volumeClaim: ""
 
 # Number of pods. With autoscaling it is the smallest number.
 replicas: 3

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { statSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { test } from "node:test";
 import { parse } from "yaml";
 import { TIDEGATE_COMMAND } from "../support/tidegate-process.ts";
@@ -24,9 +24,11 @@ const { status, stdout, stderr } = spawnSync("cmd", ["-format", "json", "compose
 });
 assert.equal(status, 0, `Compose refuses the file: ${stderr}`);
 const services: Record<string, Service> = JSON.parse(stdout).services;
-const files = Object.values(services).flatMap(({ volumes = [] }) =>
-  volumes.filter(({ type }) => type === "bind"),
-);
+const files = Object.values(services)
+  .flatMap(({ volumes = [] }) => volumes.filter(({ type }) => type === "bind"))
+  .map(({ source, target }) => {
+    return { source: target === "/etc/tidegate" ? `${source}/tidegate.yaml` : source, target };
+  });
 
 /** The ports that the images listen on. */
 const dockerfile = read("Dockerfile");
@@ -59,7 +61,7 @@ test("each service is limited in rights and memory, and watched", () => {
 });
 
 test("each mounted file exists, and settings name mounted files only", () => {
-  for (const { source } of files) assert.ok(statSync(source).isFile(), source);
+  for (const { source } of files) assert.ok(existsSync(source), source);
   const targets = files.map(({ target }) => target);
   const { rule_files: rules } = parse(read("deploy/compose/prometheus.yaml"));
   const { providers } = parse(read("deploy/compose/grafana-dashboards.yaml"));
@@ -95,11 +97,13 @@ test("the page that Grafana opens is the dashboard", () => {
   assert.equal(services.grafana!.environment!.GF_USERS_HOME_PAGE, `/d/${uid}`);
 });
 
-test("the limits are right", () => {
+test("the services accept their settings: checks are open, and there is an admin", () => {
   const file = "deploy/compose/tidegate.yaml";
   const check = spawnSync(process.execPath, [TIDEGATE_COMMAND, "config", "check", file], {
+    env: services["tidegate-1"]!.environment,
     cwd: ROOT,
     encoding: "utf8",
   });
   assert.equal(check.status, 0, check.stderr);
+  assert.match(check.stdout, /anonymous: check, hold for all.*\n +admin: check, hold, admin/);
 });

@@ -33,6 +33,7 @@ const SETTINGS: Readonly<Record<string, readonly [string, (text: string) => stri
   LABEL: ["label", one],
   ENV: ["env", one],
   WORKDIR: ["workingdir", one],
+  VOLUME: ["volume", one],
   USER: ["user", one],
   EXPOSE: ["exposedports", words],
   STOPSIGNAL: ["stopsignal", one],

@@ -30,6 +30,8 @@ export function enterOwnNetwork(): void {
 export interface ContainerOptions {
   /** Directories or files of this machine by their place in the container. */
   readonly mounts?: Readonly<Record<string, string>>;
+  /** The directory of this machine for the volume of the image. Default: an empty one. */
+  readonly volume?: string;
   readonly environment?: Readonly<Record<string, string>>;
 }
 
@@ -50,7 +52,7 @@ export interface Container {
 export async function startContainer(
   image: Image,
   command: readonly string[] = image.process.args,
-  { mounts = {}, environment = {} }: ContainerOptions = {},
+  { mounts = {}, environment = {}, volume }: ContainerOptions = {},
 ): Promise<Container> {
   const { user, env, cwd } = image.process;
   // Runtimes make the places of mounted files.
@@ -65,6 +67,8 @@ export async function startContainer(
       ...[...isolation, "--die-with-parent", "--info-fd", "3"],
       ...["--uid", String(user.uid), "--gid", String(user.gid)],
       ...["--ro-bind", image.root, "/", "--proc", "/proc", "--dev", "/dev"],
+      ...(volume === undefined ? ["--tmpfs"] : ["--bind", volume]),
+      "/var/lib/tidegate",
       ...Object.entries(mounts).flatMap(([place, file]) => ["--ro-bind", file, place]),
       ...["--clearenv", ...variables.flatMap(([name, value]) => ["--setenv", name!, value!])],
       ...["--chdir", cwd, ...command],

@@ -142,6 +142,22 @@ test("a container serves examples over HTTP and gRPC, and SIGTERM ends it with 0
   assert.equal((await run(image.healthCheck)).code, 1);
 });
 
+test("the volume keeps a block for the next container, also with a token and tracing", async (t) => {
+  const token = (await run(["tidegate", "token", "new"])).output.split("\n", 1)[0]!;
+  const environment = {
+    TIDEGATE_ADMIN_TOKEN: token,
+    TIDEGATE_TRACING_URL: "http://127.0.0.1:4318",
+  };
+  const options = { environment, volume: mkdtempSync(join(directory, "volume-")) };
+  const first = await serve(t, options);
+  const block = ["tidegate", "block", "api", "user:7", "--reason", "test"];
+  assert.equal((await run(block)).code, 2);
+  assert.equal((await run(block, { environment: { TIDEGATE_TOKEN: token } })).code, 0);
+  await first.stop();
+  await serve(t, options);
+  assert.equal((await ask(8080, "/v1/check", { policy: "api", key: "user:7" })).allowed, false);
+});
+
 test("every command works", async (t) => {
   await serve(t);
   const example = "/opt/tidegate/packages/server/tidegate.example.yaml";

@@ -36,6 +36,14 @@ export function brokenReferences(
     serviceAccountName: (name) => has("ServiceAccount", name),
     configMap: ({ name }) => has("ConfigMap", name),
     secretKeyRef: ({ name }) => has("Secret", name) || secrets.includes(name),
+    secretRef: ({ name }) => secrets.includes(name),
+    secretName: (name) => secrets.includes(name),
+    volumeMounts: (mounts) => {
+      const names = valuesOf("volumes")
+        .flat()
+        .map(({ name }) => name);
+      return mounts.every(({ name }: Value) => names.includes(name));
+    },
     selector: isSelector,
     matchLabels: isSelector,
     port: hasPort,

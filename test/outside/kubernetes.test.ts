@@ -12,6 +12,20 @@ import { brokenReferences, type KubernetesObject } from "./kubernetes-references
 
 const SCHEMAS = "test/outside/schemas/kubernetes.json";
 const REDIS = ["--set", "counts.redisSecret=my-redis"];
+const POLICIES =
+  "policies: { api: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] } }\n";
+const CALLERS = "access: { callers: { shop: { tokenVariable: SHOP_TOKEN, rights: check } } }";
+const config = (text: string) => ["--set-json", `config=${JSON.stringify(POLICIES + text)}`];
+const SECURE = [
+  ...[
+    "--set",
+    "counts.gossipSecret=my-peers,changes.volumeClaim=my-claim,monitoring.serviceMonitor=true",
+  ],
+  ...["--set", "access.tokenSecret=my-tokens,access.tlsSecret=my-tls,access.clientCaSecret=my-tls"],
+  ...config(`${CALLERS}\ntls: { clientCertificate: optional }`),
+];
+/** Files for the keys of the Secret my-tls. */
+const TLS_FILES = { "tls.crt": "certificate.pem", "tls.key": "key.pem", "ca.crt": "ca.pem" };
 
 /** Ways to install the chart. */
 const OPTIONS: Readonly<Record<string, readonly string[]>> = {
@@ -19,6 +33,7 @@ const OPTIONS: Readonly<Record<string, readonly string[]>> = {
   "the address of a Redis": ["--set", "counts.redisUrl=redis://:hunter2@redis:6379"],
   gossip: ["--set", "counts.gossipSecret=my-peers"],
   "a trial Valkey": ["--set", "counts.trialValkey=true"],
+  "tokens, mutual TLS and a volume for changes": SECURE,
   "no autoscaling": [...REDIS, "--set", "autoscaling.enabled=false"],
   "all monitoring": [
     ...REDIS,
@@ -66,14 +81,20 @@ interface Variable {
 /** The variables that a pod gets: those of the image and of the Deployment, with values for the user's Secrets. */
 function environmentOf(objects: readonly KubernetesObject[]): Record<string, string> {
   const secrets: Record<string, string> = { url: "redis://redis:6379", secret: "0123456789abcdef" };
-  const { env } = find(objects, "Deployment").spec.template.spec.containers[0]!;
+  const { env, envFrom, volumeMounts } = find(objects, "Deployment").spec.template.spec
+    .containers[0]!;
+  const mounted = new Map<string | undefined, string>();
+  for (const [key, file] of Object.entries(TLS_FILES)) {
+    for (const { mountPath } of volumeMounts)
+      mounted.set(`${mountPath}/${key}`, `test/fixtures/tls/nodes/${file}`);
+  }
   const own = Object.fromEntries(
     env.map(({ name, value, valueFrom }: Variable) => [
       name,
-      value ?? secrets[valueFrom?.secretKeyRef?.key ?? ""] ?? "10.0.0.1",
+      mounted.get(value) ?? value ?? secrets[valueFrom?.secretKeyRef?.key ?? ""] ?? "10.0.0.1",
     ]),
   );
-  return { TIDEGATE_HOST: "0.0.0.0", ...own };
+  return { TIDEGATE_HOST: "0.0.0.0", ...(envFrom && { SHOP_TOKEN: secrets.secret }), ...own };
 }
 
 test("helm lint has no complaint", () => {
@@ -88,7 +109,10 @@ for (const [name, args] of Object.entries(OPTIONS)) {
     const check = ["-strict", "-schema-location", SCHEMAS];
     const { status, stdout } = run("kubeconform", check, yaml);
     assert.equal(status, 0, stdout);
-    assert.deepEqual(brokenReferences(objectsOf(yaml), ["my-redis", "my-peers"]), []);
+    assert.deepEqual(
+      brokenReferences(objectsOf(yaml), ["my-redis", "my-peers", "my-tokens", "my-tls"]),
+      [],
+    );
   });
 
   test(`with ${name}: pods accept their settings`, async () => {
@@ -168,19 +192,30 @@ test("the address of a Redis stands in its Secret only", () => {
   );
 });
 
-test("new limits and a new address of the Redis start new pods", () => {
+test("new limits and callers keep the pods; other settings and variables start new ones", () => {
   const pods = (...args: string[]) => {
-    const { template } = find(objectsOf(render(args)), "Deployment").spec;
-    return JSON.stringify(template);
+    const all = ["--set", "counts.redisUrl=redis://a,access.tokenSecret=my-tokens", ...args];
+    return JSON.stringify(find(objectsOf(render(all)), "Deployment").spec.template);
   };
-  const limits = "policies: { api: { limits: [{ algorithm: fixed-window }] } }";
-  const before = pods("--set", "counts.redisUrl=redis://a");
-  assert.equal(pods("--set", "counts.redisUrl=redis://a"), before);
+  const before = pods();
+  assert.equal(pods(...config(CALLERS.replace("tokenVariable", "tokenHash"))), before);
+  assert.notEqual(pods(...config(CALLERS)), before);
+  assert.notEqual(pods(...config("defaultPolicy: api")), before);
   assert.notEqual(pods("--set", "counts.redisUrl=redis://b"), before);
-  assert.notEqual(
-    pods("--set", "counts.redisUrl=redis://a", "--set-json", `config=${JSON.stringify(limits)}`),
-    before,
-  );
+});
+
+test("with TLS, probes and scrapes use HTTPS", () => {
+  const objects = objectsOf(render(SECURE));
+  const [container] = find(objects, "Deployment").spec.template.spec.containers;
+  for (const probe of ["startup", "liveness", "readiness"])
+    assert.equal(container[`${probe}Probe`].httpGet.scheme, "HTTPS");
+  assert.equal(find(objects, "ServiceMonitor").spec.endpoints[0].scheme, "https");
+});
+
+test("pods can write the file of changes that the image names", () => {
+  const mountPath = /^ENV TIDEGATE_CHANGES_FILE=(.*)\//m.exec(read("Dockerfile"))![1];
+  const { containers } = find(objectsOf(render(OPTIONS.gossip!)), "Deployment").spec.template.spec;
+  assert.deepEqual(containers[0].volumeMounts[1], { name: "changes", mountPath });
 });
 
 test("a service answers the probes, and has time to stop", async () => {
@@ -217,6 +252,13 @@ const REFUSED: readonly (readonly [string, readonly string[], RegExp])[] = [
     /3 pods admit 3 times each limit(.*\n)+.*counts\.redisSecret(.*\n)+.*trialValkey/,
   ],
   ["two stores", [...REDIS, "--set", "counts.trialValkey=true"], /set only one of them/],
+  ["a token without its Secret", [...REDIS, ...config(CALLERS)], /set access.tokenSecret/],
+  [
+    "client certificates without TLS",
+    [...REDIS, "--set", "access.clientCaSecret=a"],
+    /set access.tlsSecret/,
+  ],
+  ["files of TLS in the limits", [...SECURE, ...config("tls: { cert: a }")], /must not name files/],
   ["a misspelt value", [...REDIS, "--set", "replica=5"], /'replica' not allowed/],
   ["a wrong type", [...REDIS, "--set", "replicas=many"], /'\/replicas': got string, want integer/],
   ["a store in the limits", [...REDIS, "--set", "config=store: redis://x"], /with policies/],

@@ -69,9 +69,20 @@ tidegate check login user:42
 fails tidegate check login user:42
 fails test "$(ps -o uid= -p "$(systemctl show -P MainPID tidegate)")" -eq 0
 
+: A reload applies the file in the same process, and reports a wrong one
+pid=$(systemctl show -P MainPID tidegate)
+sed -i 's/capacity: 1,/capacity: many,/' /etc/tidegate/tidegate.yaml
+fails systemctl reload tidegate
+sed -i 's/capacity: many,/capacity: 7,/' /etc/tidegate/tidegate.yaml
+systemctl reload tidegate
+until tidegate check login user:1 --peek | grep 'of 7'; do :; done
+test "$(systemctl show -P MainPID tidegate)" = "$pid"
+tidegate block login user:7 --reason test
+
 : A service that was killed is started again
 systemctl kill --signal=KILL tidegate
 until tidegate ready; do :; done
+tidegate override list | grep user:7
 
 : A service that is stopped ends by itself
 systemctl stop tidegate

@@ -35,5 +35,11 @@ capabilities: { drop: [ALL] }
 runAsNonRoot: true
 runAsUser: 65532
 runAsGroup: 65532
+fsGroup: 65532
 seccompProfile: { type: RuntimeDefault }
+{{- end }}
+
+{{/* The variables with tokens that config names; empty if there are none. */}}
+{{- define "tidegate.tokenVariables" -}}
+{{- range ((fromYaml .Values.config).access).callers }}{{ with (.).tokenVariable }}{{ toJson . }}{{ end }}{{ end -}}
 {{- end }}

@@ -1,6 +1,9 @@
 {{- $name := include "tidegate.name" . }}
 {{- $counts := .Values.counts }}
 {{- $hasRedis := or $counts.redisSecret $counts.redisUrl $counts.trialValkey }}
+{{- $access := .Values.access }}
+{{- $scheme := empty $access.tlsSecret | ternary "HTTP" "HTTPS" }}
+{{- $fixed := omit (fromYaml .Values.config) "policies" "access" }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -19,11 +22,14 @@ spec:
     metadata:
       labels: {{- include "tidegate.labels" . | nindent 8 }}
       annotations:
-        # Pods read their settings once. A change of this value starts new ones.
-        checksum/settings: {{ print .Values.config $counts.redisUrl | sha256sum }}
+        # Pods reload policies and access. Other settings change this value, which starts new pods.
+        checksum/settings: {{ list $fixed $counts.redisUrl (include "tidegate.tokenVariables" .) | toJson | sha256sum }}
+        # A new pod gets the changes from Redis or from its peers, so this volume need not keep a machine running.
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: changes
         {{- if not .Values.monitoring.serviceMonitor }}
         prometheus.io/scrape: "true"
         prometheus.io/port: "8082"
+        prometheus.io/scheme: {{ lower $scheme }}
         {{- end }}
     spec:
       serviceAccountName: {{ $name }}
@@ -75,6 +81,17 @@ spec:
               valueFrom:
                 fieldRef: { fieldPath: status.podIP }
             {{- end }}
+            {{- if $access.tlsSecret }}
+            - { name: TIDEGATE_TLS_CERT, value: /etc/tls/tls.crt }
+            - { name: TIDEGATE_TLS_KEY, value: /etc/tls/tls.key }
+            {{- end }}
+            {{- if $access.clientCaSecret }}
+            - { name: TIDEGATE_TLS_CLIENT_CA, value: /etc/client-ca/ca.crt }
+            {{- end }}
+          {{- with $access.tokenSecret }}
+          envFrom:
+            - secretRef: { name: {{ . }} }
+          {{- end }}
           ports:
             - { name: http, containerPort: 8080 }
             - { name: grpc, containerPort: 8081 }
@@ -83,14 +100,14 @@ spec:
             - { name: peers, containerPort: 8083 }
             {{- end }}
           startupProbe:
-            httpGet: { path: /healthz, port: http }
+            httpGet: { path: /healthz, port: http, scheme: {{ $scheme }} }
             periodSeconds: 1
             failureThreshold: 60
           livenessProbe:
-            httpGet: { path: /healthz, port: http }
+            httpGet: { path: /healthz, port: http, scheme: {{ $scheme }} }
             timeoutSeconds: 5
           readinessProbe:
-            httpGet: { path: /readyz, port: http }
+            httpGet: { path: /readyz, port: http, scheme: {{ $scheme }} }
             periodSeconds: 5
             timeoutSeconds: 2
           lifecycle:
@@ -100,6 +117,27 @@ spec:
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - { name: config, mountPath: /etc/tidegate, readOnly: true }
+            - { name: changes, mountPath: /var/lib/tidegate }
+            {{- if $access.tlsSecret }}
+            - { name: tls, mountPath: /etc/tls, readOnly: true }
+            {{- end }}
+            {{- if $access.clientCaSecret }}
+            - { name: client-ca, mountPath: /etc/client-ca, readOnly: true }
+            {{- end }}
       volumes:
         - name: config
           configMap: { name: {{ $name }} }
+        - name: changes
+          {{- with .Values.changes.volumeClaim }}
+          persistentVolumeClaim: { claimName: {{ . }} }
+          {{- else }}
+          emptyDir: { sizeLimit: 64Mi }
+          {{- end }}
+        {{- with $access.tlsSecret }}
+        - name: tls
+          secret: { secretName: {{ . }} }
+        {{- end }}
+        {{- with $access.clientCaSecret }}
+        - name: client-ca
+          secret: { secretName: {{ . }}, items: [{ key: ca.crt, path: ca.crt }] }
+        {{- end }}

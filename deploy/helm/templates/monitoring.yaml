@@ -12,6 +12,11 @@ spec:
     matchLabels: {{- include "tidegate.selector" $ | nindent 6 }}
   endpoints:
     - port: metrics
+      {{- if $.Values.access.tlsSecret }}
+      scheme: https
+      # The certificate does not have the addresses of the pods, and a scrape sends no credentials.
+      tlsConfig: { insecureSkipVerify: true }
+      {{- end }}
 {{- end }}
 {{- if .alerts }}
 ---

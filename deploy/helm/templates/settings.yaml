@@ -14,7 +14,16 @@
 {{- if not $config.policies }}
 {{- fail (printf "config must be the text of a tidegate.yaml, with policies. %s" (default "" $config.Error)) }}
 {{- end }}
-{{- range list "store" "expectedNodes" "peers" "host" "ports" "drain" }}
+{{- if and (or .Values.access.clientCaSecret $config.tls) (not .Values.access.tlsSecret) }}
+{{- fail "TLS needs the certificate of the service: set access.tlsSecret" }}
+{{- end }}
+{{- if omit (default (dict) $config.tls) "clientCertificate" }}
+{{- fail "config must not name files in tls: set access.tlsSecret and access.clientCaSecret" }}
+{{- end }}
+{{- if and (include "tidegate.tokenVariables" .) (not .Values.access.tokenSecret) }}
+{{- fail "config has a tokenVariable: set access.tokenSecret to a Secret with a key of that name" }}
+{{- end }}
+{{- range list "store" "expectedNodes" "peers" "host" "ports" "drain" "changes" }}
 {{- if hasKey $config . }}
 {{- fail (printf "config must not have %s: the chart takes care of it%s" . (eq . "store" | ternary ", see counts" "")) }}
 {{- end }}
