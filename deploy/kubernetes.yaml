@@ -135,8 +135,11 @@ spec:
         app.kubernetes.io/instance: tidegate
         app.kubernetes.io/version: "0.1.0"
       annotations:
+        # A new pod gets the changes from Redis or from its peers, so this volume need not keep a machine running.
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: changes
         prometheus.io/scrape: "true"
         prometheus.io/port: "8082"
+        prometheus.io/scheme: http
     spec:
       serviceAccountName: tidegate
       automountServiceAccountToken: false
@@ -146,6 +149,7 @@ spec:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
+        fsGroup: 65532
         seccompProfile: { type: RuntimeDefault }
       # 5 s of preStop, 10 s for calls in flight, and a reserve.
       terminationGracePeriodSeconds: 30
@@ -184,14 +188,14 @@ spec:
             - { name: grpc, containerPort: 8081 }
             - { name: metrics, containerPort: 8082 }
           startupProbe:
-            httpGet: { path: /healthz, port: http }
+            httpGet: { path: /healthz, port: http, scheme: HTTP }
             periodSeconds: 1
             failureThreshold: 60
           livenessProbe:
-            httpGet: { path: /healthz, port: http }
+            httpGet: { path: /healthz, port: http, scheme: HTTP }
             timeoutSeconds: 5
           readinessProbe:
-            httpGet: { path: /readyz, port: http }
+            httpGet: { path: /readyz, port: http, scheme: HTTP }
             periodSeconds: 5
             timeoutSeconds: 2
           lifecycle:
@@ -206,9 +210,12 @@ spec:
               memory: 512Mi
           volumeMounts:
             - { name: config, mountPath: /etc/tidegate, readOnly: true }
+            - { name: changes, mountPath: /var/lib/tidegate }
       volumes:
         - name: config
           configMap: { name: tidegate }
+        - name: changes
+          emptyDir: { sizeLimit: 64Mi }
 ---
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler

@@ -37,7 +37,7 @@ const EXPECTED = [
   /^opt\/tidegate\/packages\/(tidegate|server)\/(package\.json|LICENSE)$/,
   /^opt\/tidegate\/packages\/(tidegate|server)\/dist\/.*\.(js|lua)$/,
   /^opt\/tidegate\/packages\/server\/(bin|proto|scenarios)\/.*\.(js|proto|yaml)$/,
-  /^opt\/tidegate\/packages\/server\/(tidegate\.example\.yaml|openapi\.json)$/,
+  /^opt\/tidegate\/packages\/server\/(tidegate\.example\.yaml|(admin-)?openapi\.json)$/,
   /^opt\/tidegate\/node_modules\/(tidegate|tidegate-server)$/,
   /^opt\/tidegate\/.*node_modules\/.*(\.([cm]?js|json|proto)|\/licen[cs]e[^/]*)$/i,
 ];

@@ -62,6 +62,13 @@ trap 'journalctl --unit=tidegate --no-pager' EXIT
 fails() { if "$@"; then exit 1; fi; }
 PATH=$PATH:/opt/tidegate/current/node_modules/.bin
 
+: The service reads a file through a group, as it would read a key
+echo tidegate-keys:x:4242: >> /etc/group
+chgrp 4242 /etc/tidegate/tidegate.yaml
+chmod 640 /etc/tidegate/tidegate.yaml
+echo SupplementaryGroups=tidegate-keys >> /etc/systemd/system/tidegate.service.d/node.conf
+systemctl daemon-reload
+
 systemd-analyze verify tidegate.service
 systemctl start tidegate
 tidegate ready

@@ -21,12 +21,13 @@ export type Requests =
   | { readonly requests: readonly CheckRequest[] }
   | { readonly held: Held };
 
+type Headers = { readonly authorization?: string | undefined };
 type AccessSettings = Pick<Configuration, "host" | "access" | "tls">;
 
 /** The methods throw a ProblemError, "unauthenticated" or "forbidden", to reject a call. */
 export interface Access {
-  /** Returns the caller of a request with this Authorization header. */
-  identify(socket: Socket, authorization: string | undefined): Caller;
+  /** Returns the caller of a request with these headers, which must not change afterwards. */
+  identify(socket: Socket, headers: Headers): Caller;
   /** Requires the right for the policy that would decide each request, which may be the default policy. */
   require(caller: Caller, right: Right, requests: Requests): void;
   /** Returns the caller if it has the right `admin` for at least one policy. */
@@ -75,16 +76,22 @@ class ServiceAccess implements Access {
     if (!wasOpen) this.#warnIfOpen();
   }
 
-  identify(socket: Socket, authorization = ""): Caller {
+  identify(socket: Socket, headers: Headers): Caller {
     const { isOpen, anonymous, lastOf } = this.#callers;
     if (isOpen && !this.#needsCertificate) return anonymous;
     const last = lastOf.get(socket);
-    if (last !== undefined && isSameSecret(last.authorization, authorization)) return last.caller;
+    // gRPC calls with equal headers share one object. That saves the comparison, which takes 150 ns.
+    if (last?.headers === headers) return last.caller;
+    const { authorization = "" } = headers;
+    if (last !== undefined && isSameSecret(last.headers.authorization ?? "", authorization)) {
+      last.headers = headers;
+      return last.caller;
+    }
     const caller = this.#find(
       isOpen ? undefined : tokenIn(authorization),
       certificateNames(socket),
     );
-    lastOf.set(socket, { authorization, caller });
+    lastOf.set(socket, { headers, caller });
     return caller;
   }
 
@@ -109,7 +116,7 @@ class ServiceAccess implements Access {
   admin(request: IncomingMessage): Caller {
     const { isOpen, admins } = this.#callers;
     const { authorization = "" } = request.headers;
-    const caller = this.identify(request.socket, authorization);
+    const caller = this.identify(request.socket, request.headers);
     // A page of another origin does not have the token, but the browser lends it its address and its certificate.
     if ((isOpen || tokenIn(authorization) === undefined) && isCrossOrigin(request)) {
       throw this.#reject("forbidden", "A page of another origin may not call the admin API.");
@@ -193,7 +200,7 @@ function indexCallers(access = OPEN) {
       return names.map((name) => ({ name, caller }));
     }),
     /** The last caller of each connection. It saves a hash for each call. */
-    lastOf: new WeakMap<Socket, { readonly authorization: string; readonly caller: Caller }>(),
+    lastOf: new WeakMap<Socket, { headers: Headers; readonly caller: Caller }>(),
   };
 }
 

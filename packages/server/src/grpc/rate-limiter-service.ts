@@ -107,7 +107,7 @@ function method<Request extends Requests, Response>(
         };
         let request: Decoded<Request>;
         try {
-          const caller = access.identify(call.socket, call.head.authorization);
+          const caller = access.identify(call.socket, call.head);
           endSpan = tracing?.grpc(`${RATE_LIMITER_SERVICE}/${name}`, call.metadata);
           request = decode(message);
           if ("value" in request) access.require(caller, right, request.value);

@@ -102,7 +102,7 @@ function createLimiterRoute(
   return {
     methods: method === "GET" ? GET : [method],
     async answer(request, response) {
-      const caller = access.identify(request.socket, request.headers.authorization);
+      const caller = access.identify(request.socket, request.headers);
       const endSpan = tracing?.http(request.method!, path, request.headers);
       let result: unknown;
       if (endSpan !== undefined)
