@@ -17,8 +17,9 @@ export const PACKAGE_NAMES = ["tidegate", "server"] as const;
 export const userEnvironment = Object.fromEntries(
   Object.entries(process.env).filter(
     ([name]) =>
-      !/^(npm_(package|lifecycle)_|npm_config_(local_prefix|prefix)$|INIT_CWD$|NODE_(?!EXTRA_CA))/.test(name) &&
-      !name.startsWith("TIDEGATE_"),
+      !/^(npm_(package|lifecycle)_|npm_config_(local_prefix|prefix)$|INIT_CWD$|NODE_(?!EXTRA_CA))/.test(
+        name,
+      ) && !name.startsWith("TIDEGATE_"),
   ),
 );
 

@@ -228,6 +228,8 @@ test("check, load and ready work with a token and mutual TLS, and name what is m
     directory: FIXTURES,
   });
   assert.deepEqual([load.code, load.stderr], [0, ""]);
+  const plain = await runHere(["load", "--url", `grpc://127.0.0.1:${grpc.port}`]);
+  assert.match(plain.stderr, /TLS, write grpcs:/);
   const ready = await runHere(["ready"], { TIDEGATE_HTTP_PORT: String(http.port) }, directory);
   assert.equal(ready.stdout, "ready\n");
 });
