@@ -38,8 +38,8 @@ const EXPECTED = [
   /^opt\/tidegate\/packages\/(tidegate|server)\/(package\.json|LICENSE)$/,
   /^opt\/tidegate\/packages\/(tidegate|server)\/dist\/.*\.(js|lua)$/,
   /^opt\/tidegate\/packages\/server\/(bin|proto|scenarios)\/.*\.(js|proto|yaml)$/,
-  /^opt\/tidegate\/packages\/server\/(tidegate\.example\.yaml|openapi\.json)$/,
   /^opt\/tidegate\/(packages\/server\/dist\/dashboard|node_modules\/uplot)\/.*\.css$/,
+  /^opt\/tidegate\/packages\/server\/(tidegate\.example\.yaml|(admin-)?openapi\.json)$/,
   /^opt\/tidegate\/node_modules\/(tidegate|tidegate-server)$/,
   /^opt\/tidegate\/.*node_modules\/.*(\.([cm]?js|json|proto)|\/licen[cs]e[^/]*)$/i,
 ];
@@ -143,6 +143,22 @@ test("a container serves examples over HTTP and gRPC, and SIGTERM ends it with 0
 
   assert.equal((await service.stop()).code, 0);
   assert.equal((await run(image.healthCheck)).code, 1);
+});
+
+test("the volume keeps a block for the next container, also with a token and tracing", async (t) => {
+  const token = (await run(["tidegate", "token", "new"])).output.split("\n", 1)[0]!;
+  const environment = {
+    TIDEGATE_ADMIN_TOKEN: token,
+    TIDEGATE_TRACING_URL: "http://127.0.0.1:4318",
+  };
+  const options = { environment, volume: mkdtempSync(join(directory, "volume-")) };
+  const first = await serve(t, options);
+  const block = ["tidegate", "block", "api", "user:7", "--reason", "test"];
+  assert.equal((await run(block)).code, 2);
+  assert.equal((await run(block, { environment: { TIDEGATE_TOKEN: token } })).code, 0);
+  await first.stop();
+  await serve(t, options);
+  assert.equal((await ask(8080, "/v1/check", { policy: "api", key: "user:7" })).allowed, false);
 });
 
 test("every command works", async (t) => {

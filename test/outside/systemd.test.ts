@@ -62,6 +62,13 @@ trap 'journalctl --unit=tidegate --no-pager' EXIT
 fails() { if "$@"; then exit 1; fi; }
 PATH=$PATH:/opt/tidegate/current/node_modules/.bin
 
+: The service reads a file through a group, as it would read a key
+echo tidegate-keys:x:4242: >> /etc/group
+chgrp 4242 /etc/tidegate/tidegate.yaml
+chmod 640 /etc/tidegate/tidegate.yaml
+echo SupplementaryGroups=tidegate-keys >> /etc/systemd/system/tidegate.service.d/node.conf
+systemctl daemon-reload
+
 systemd-analyze verify tidegate.service
 systemctl start tidegate
 tidegate ready
@@ -69,9 +76,20 @@ tidegate check login user:42
 fails tidegate check login user:42
 fails test "$(ps -o uid= -p "$(systemctl show -P MainPID tidegate)")" -eq 0
 
+: A reload applies the file in the same process, and reports a wrong one
+pid=$(systemctl show -P MainPID tidegate)
+sed -i 's/capacity: 1,/capacity: many,/' /etc/tidegate/tidegate.yaml
+fails systemctl reload tidegate
+sed -i 's/capacity: many,/capacity: 7,/' /etc/tidegate/tidegate.yaml
+systemctl reload tidegate
+until tidegate check login user:1 --peek | grep 'of 7'; do :; done
+test "$(systemctl show -P MainPID tidegate)" = "$pid"
+tidegate block login user:7 --reason test
+
 : A service that was killed is started again
 systemctl kill --signal=KILL tidegate
 until tidegate ready; do :; done
+tidegate override list | grep user:7
 
 : A service that is stopped ends by itself
 systemctl stop tidegate
