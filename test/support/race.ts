@@ -36,7 +36,9 @@ export async function runRounds(
     try {
       await race({ seed, calls: size, kills: KILLS });
     } catch (error) {
-      console.error(`The race that failed: npm run races -- --seed ${seed} --calls ${size}`);
+      // A test's own size may be below the minimum of --calls.
+      const option = TIDEGATE_RACES_CALLS === undefined ? "" : ` --calls ${size}`;
+      console.error(`The race that failed: npm run races -- --seed ${seed}${option}`);
       throw error;
     }
     seed += 1;
