@@ -13,7 +13,7 @@ import { gossipBenchmark } from "./gossip/benchmark.ts";
 import { hybridBenchmark } from "./hybrid/benchmark.ts";
 import { memoryBenchmark } from "./memory/benchmark.ts";
 import { describeMachine } from "./report/machine.ts";
-import { sectionToMarkdown } from "./report/markdown.ts";
+import { measurementsTable, sectionToMarkdown } from "./report/markdown.ts";
 import { replaceTables } from "./report/page.ts";
 import { judge } from "./report/section.ts";
 import { wrapProse } from "./report/wrap.ts";
@@ -30,7 +30,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   startBenchmark,
   exactnessBenchmark,
 ];
-const DOCS = new URL("../../docs/", import.meta.url);
+const ROOT = new URL("../../", import.meta.url);
 const FULL: Effort = { rounds: 9, sliceMs: 300, quick: false };
 const QUICK: Effort = { rounds: 3, sliceMs: 150, quick: true };
 
@@ -42,23 +42,25 @@ let missed = 0;
 for (const benchmark of chosen) {
   const own: string[] = [];
   for await (const section of await benchmark.run(quick ? QUICK : FULL)) {
-    const markdown = sectionToMarkdown(section, "###");
+    const markdown = sectionToMarkdown(section);
     console.log(`${markdown}\n`);
     own.push(markdown);
+    if (!quick && section.isInReadme)
+      writePage("README.md", benchmark.name, [measurementsTable(section)]);
     missed += judge(section).filter(({ met }) => !met).length;
   }
   if (!quick && (whole || BENCHMARKS.includes(benchmark))) {
-    writePage(benchmark.page ?? "benchmarks.md", benchmark.name, own);
+    writePage(`docs/${benchmark.page ?? "benchmarks.md"}`, benchmark.name, [`${machine}.`, ...own]);
   }
 }
 console.log(missed === 0 ? "All goals are met." : `${missed} goals are missed.`);
 
-/** Writes a benchmark's tables to their place in a page of docs/. */
+/** Writes a benchmark's tables to their place in a page. */
 function writePage(page: string, name: string, tables: readonly string[]): void {
-  const file = new URL(page, DOCS);
-  const text = wrapProse([`${machine}.`, ...tables].join("\n\n"));
+  const file = new URL(page, ROOT);
+  const text = wrapProse(tables.join("\n\n"));
   writeFileSync(file, replaceTables(readFileSync(file, "utf8"), name, text));
-  console.log(`docs/${page} is written.`);
+  console.log(`${page} is written.`);
 }
 
 interface Arguments {

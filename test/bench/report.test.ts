@@ -53,7 +53,7 @@ test("a goal can apply to a column, absolute or relative to another contender", 
     [2.5, "ratio", false],
     [50, "per second", true],
   ]);
-  const markdown = sectionToMarkdown(section, "###");
+  const markdown = sectionToMarkdown(section);
   assert.match(markdown, /^### Some\n/);
   assert.match(markdown, /\| contender \| each /);
   assert.match(markdown, /\| other, commands ≤ 2.00 × one +\| 2.50 +\| \*\*missed\*\* +\|/);

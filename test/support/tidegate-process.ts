@@ -34,15 +34,17 @@ process.on("exit", () => {
 /**
  * Starts a service with the configuration `yaml`. Resolves when it is ready, which is polled every `pollMs`.
  * @param command the `tidegate` command to run; by default that of this repository.
+ * @param nodeOptions options of Node, such as `--cpu-prof`.
  */
 export async function startTidegate(
   yaml: string,
   pollMs = 20,
   command = TIDEGATE_COMMAND,
+  nodeOptions: readonly string[] = [],
 ): Promise<TidegateProcess> {
   for (let tried = 1; ; tried += 1) {
     try {
-      return await startOnce(yaml, pollMs, command);
+      return await startOnce(yaml, pollMs, [...nodeOptions, command]);
     } catch (error) {
       // Another test may have taken the free port by now.
       if (tried === 3 || !String(error).includes("something else listens there")) throw error;
@@ -50,13 +52,17 @@ export async function startTidegate(
   }
 }
 
-async function startOnce(yaml: string, pollMs: number, command: string): Promise<TidegateProcess> {
+async function startOnce(
+  yaml: string,
+  pollMs: number,
+  command: readonly string[],
+): Promise<TidegateProcess> {
   const directory = mkdtempSync(join(tmpdir(), "tidegate-service-"));
   const file = join(directory, "tidegate.yaml");
   writeFileSync(file, yaml);
   const [httpPort, grpcPort, adminPort] = await freePorts();
   const startedMs = performance.now();
-  const child = spawn(process.execPath, [command, "serve", "--config", file], {
+  const child = spawn(process.execPath, [...command, "serve", "--config", file], {
     stdio: ["ignore", "ignore", "pipe"],
     env: {
       ...process.env,

@@ -2,7 +2,7 @@
 // measures the cost of a lease in its own process.
 
 import type { Benchmark, Effort } from "../benchmark.ts";
-import type { Measurement, Section } from "../report/section.ts";
+import type { Goal, Measurement, Section } from "../report/section.ts";
 import { throughputSection } from "./in-process.ts";
 import { type RunOptions, type RunResult, runWorkload } from "./run-workload.ts";
 import {
@@ -30,6 +30,8 @@ const NAMES: Readonly<Record<ContenderName, string>> = {
 };
 const OVER = "units over the limit";
 const COMMANDS = "Redis commands per request";
+const REDIS_CPU = "Redis CPU per request";
+const NODE_CPU = "node CPU per request";
 /**
  * The ideal limiter decides when a request is sent. Redis decides later by the travel time, which admits slightly more.
  */
@@ -64,9 +66,20 @@ async function runContenders(workload: Workload, effort: Effort): Promise<Sectio
       { contender: hybrid, column: OVER, atMost: 0 },
       // The goal is relative to one call per request.
       { contender: hybrid, column: COMMANDS, atMost: workload.commandsAtMost },
+      ...costGoals(results.get("central")!),
     ],
     remarks: [`${savingsOf(results)}\n\n${deciders.join("\n")}`],
   };
+}
+
+/** Leases may take as much processor time as central, and 5 ms more at p99: lease requests wait that long. */
+function costGoals({ latency }: RunResult): Goal[] {
+  const { hybrid: contender, central: against } = NAMES;
+  return [
+    { contender, against, column: REDIS_CPU, atMost: 1 },
+    { contender, against, column: NODE_CPU, atMost: 1 },
+    { contender, column: "p99", atMost: 1_000 * (latency.percentile(0.99) + 5) },
+  ];
 }
 
 /** Describes how many commands leases save, compared with one per request and with central. */
@@ -119,8 +132,8 @@ function row(contender: string, result: RunResult): Measurement {
       { title: OVER, unit: "units", value: result.over },
       each(COMMANDS, redis.calls),
       each("key updates per request", redis.updates),
-      us("Redis CPU per request", redis.cpuUs / requests),
-      us("node CPU per request", nodeCpuUs / requests),
+      us(REDIS_CPU, redis.cpuUs / requests),
+      us(NODE_CPU, nodeCpuUs / requests),
       us("p50", 1_000 * latency.percentile(0.5)),
       us("p99", 1_000 * latency.percentile(0.99)),
       us("p99.9", 1_000 * latency.percentile(0.999)),

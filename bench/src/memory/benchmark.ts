@@ -48,6 +48,14 @@ const WHY = [
     "and a hash table of our own (V8's is seeded against chosen keys, and hashes a string once).",
 ];
 
+const WHY_NOW = [
+  "`checkNow` is `check` without the promise, so the attempts for `check` apply here too. Unlike the " +
+    "bare GCRA, it validates the request, finds the policy, sweeps expired keys and returns a whole " +
+    "decision.",
+  "Tried and dropped: a path of its own that validates the request and finds the policy only once. On a" +
+    " busy machine, the gain was smaller than the difference between two runs.",
+];
+
 const SCENARIOS: readonly Scenario[] = [
   {
     title: "In memory, 1 key",
@@ -61,8 +69,8 @@ const SCENARIOS: readonly Scenario[] = [
     args: ["100000", "robin", "admit"],
     goals: [
       { contender: TIDEGATE, against: FLEXIBLE, atLeast: 3, whenMissed: WHY, profile: TIDEGATE },
-      { contender: TIDEGATE, against: BARE_AWAITED, atLeast: 0.8 },
-      { contender: NOW, against: BARE, atLeast: 0.7 },
+      { contender: TIDEGATE, against: BARE_AWAITED, atLeast: 0.8, profile: TIDEGATE },
+      { contender: NOW, against: BARE, atLeast: 0.7, whenMissed: WHY_NOW, profile: NOW },
     ],
   },
   {
@@ -101,7 +109,10 @@ async function runScenario(scenario: Scenario, effort: Effort): Promise<Section>
     await interleave(contenders, 2, request); // warm-up
     const results = await interleave(contenders, effort.rounds, request);
     const profiles: Profile[] = [];
-    if (scenario.goals.length > 0) profiles.push(await contenders[0]!.profile({ sliceMs: 1_500 }));
+    for (const contender of contenders) {
+      const isNeeded = scenario.goals.some(({ profile }) => profile === contender.name);
+      if (isNeeded) profiles.push(await contender.profile({ sliceMs: 1_500 }));
+    }
     return {
       title: scenario.title,
       how: scenario.how,

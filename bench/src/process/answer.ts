@@ -1,8 +1,8 @@
 // The child's side of a contender: measures when the parent asks for it, and profiles itself on demand.
 
-import { type Profiler, Session } from "node:inspector/promises";
-import { basename } from "node:path";
+import { Session } from "node:inspector/promises";
 import type { Answer } from "./contender.ts";
+import { topLines } from "./top-lines.ts";
 
 /** Parameters of a measurement. */
 export type Request = Readonly<Record<string, unknown>>;
@@ -33,8 +33,6 @@ async function measured(
   return { kind: "result", result: await measure(request) };
 }
 
-const LINES = 12;
-
 async function profiled(
   measure: (request: Request) => Promise<Record<string, number>>,
   request: Request,
@@ -48,27 +46,6 @@ async function profiled(
   const { profile } = await session.post("Profiler.stop");
   session.disconnect();
   return { kind: "profile", lines: topLines(profile) };
-}
-
-function topLines(profile: Profiler.Profile) {
-  const own = new Map<number, number>();
-  let total = 0;
-  profile.samples?.forEach((id, index) => {
-    const microseconds = profile.timeDeltas?.[index] ?? 0;
-    own.set(id, (own.get(id) ?? 0) + microseconds);
-    total += microseconds;
-  });
-  const byFunction = new Map<string, number>();
-  for (const node of profile.nodes) {
-    const { functionName, url, lineNumber } = node.callFrame;
-    const name = functionName === "" ? "(anonymous)" : functionName;
-    const where = url === "" ? name : `${name} ${basename(url)}:${lineNumber + 1}`;
-    byFunction.set(where, (byFunction.get(where) ?? 0) + (own.get(node.id) ?? 0));
-  }
-  return [...byFunction]
-    .map(([where, microseconds]) => ({ where, share: (100 * microseconds) / total }))
-    .sort((a, b) => b.share - a.share)
-    .slice(0, LINES);
 }
 
 function send(answer: Answer): void {

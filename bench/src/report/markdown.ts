@@ -12,20 +12,8 @@ import {
 import { median } from "./statistics.ts";
 
 /** Writes one section under a heading: its table, its goals, and the reasons for missed goals. */
-export function sectionToMarkdown(section: Section, heading: "##" | "###" = "##"): string {
-  const { comparator } = section;
-  const rows = section.measurements.map((measurement) => {
-    return [
-      measurement.contender,
-      spread(measurement),
-      ...(comparator === undefined ? [] : [ratioCell(section, measurement, comparator)]),
-      ...(measurement.columns ?? []).map((column) => columnCell(section, column, comparator)),
-    ];
-  });
-  const head = ["contender", section.valuesTitle ?? "median [min – max]"];
-  if (comparator !== undefined) head.push(`ratio to ${comparator}`);
-  head.push(...(section.measurements[0]?.columns ?? []).map(({ title }) => title));
-  const blocks = [`${heading} ${section.title}`, section.how, table(head, rows)];
+export function sectionToMarkdown(section: Section): string {
+  const blocks = [`### ${section.title}`, section.how, measurementsTable(section)];
   if (section.remarks !== undefined) blocks.push(...section.remarks);
   const verdicts = judge(section);
   if (verdicts.length > 0) {
@@ -48,6 +36,23 @@ export function sectionToMarkdown(section: Section, heading: "##" | "###" = "##"
     blocks.push(table(["own time", "function"], lines));
   }
   return blocks.join("\n\n");
+}
+
+/** Writes the table of a section alone. */
+export function measurementsTable(section: Section): string {
+  const { comparator } = section;
+  const rows = section.measurements.map((measurement) => {
+    return [
+      measurement.contender,
+      spread(measurement),
+      ...(comparator === undefined ? [] : [ratioCell(section, measurement, comparator)]),
+      ...(measurement.columns ?? []).map((column) => columnCell(section, column, comparator)),
+    ];
+  });
+  const head = ["contender", section.valuesTitle ?? "median [min – max]"];
+  if (comparator !== undefined) head.push(`ratio to ${comparator}`);
+  head.push(...(section.measurements[0]?.columns ?? []).map(({ title }) => title));
+  return table(head, rows);
 }
 
 function spread({ values, unit }: Measurement): string {

@@ -64,6 +64,8 @@ export interface Section {
   readonly comparator?: string;
   readonly goals: readonly Goal[];
   readonly profiles?: readonly Profile[];
+  /** Whether README.md shows the table too. At most one section of a benchmark. */
+  readonly isInReadme?: boolean;
   /** Sentences with figures of the run. */
   readonly remarks?: readonly string[];
 }

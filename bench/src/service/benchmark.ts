@@ -4,6 +4,7 @@ import { startTidegate, type TidegateProcess } from "../../../test/support/tideg
 import type { Benchmark, Effort } from "../benchmark.ts";
 import { encodeFields } from "../grpc/messages.ts";
 import { type Contender, interleave, startContender } from "../process/contender.ts";
+import { profileService } from "../process/profile-service.ts";
 import type { Measurement, Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
 import { callsPerSecond, checkAnswer, type Shape } from "./h2load.ts";
@@ -65,6 +66,12 @@ const THROTTLECRAB = "throttlecrab (Rust)";
 const GUBERNATOR = "gubernator (Go)";
 const MANY: Shape = { connections: 8, streams: 32 };
 const ONE: Shape = { connections: 1, streams: 1 };
+const ATTEMPTS = [
+  "Tried and kept: frames read in place, a cache of header blocks, constant response headers, one write" +
+    " per turn of the event loop, and no place in the call queue for a decision from memory.",
+  "Tried and dropped: an answer to CheckLimit without a promise. On a busy machine, it saved processor " +
+    "time in only one of two processes.",
+];
 
 async function runUnary(
   service: TidegateProcess,
@@ -104,7 +111,18 @@ async function runUnary(
           "memory and admit. The echo is what a gRPC server of Node can do at most without deciding anything.",
         measurements: await measureCalls(h2load.path, contenders, MANY, effort),
         comparator: OURS,
-        goals: goals.map(([against, atLeast]) => ({ contender: OURS, against, atLeast })),
+        goals: goals.map(([against, atLeast]) => ({
+          contender: OURS,
+          against,
+          atLeast,
+          whenMissed: ATTEMPTS,
+          profile: OURS,
+        })),
+        profiles: [
+          await profileService({ contender: OURS, yaml: CONFIGURATION }, ({ grpcPort }) => {
+            return callsPerSecond(h2load.path, { port: grpcPort, ...call }, MANY, WARM_UP_MS);
+          }),
+        ],
         remarks,
       },
       {
@@ -160,6 +178,14 @@ async function runHttp(service: TidegateProcess, start: Start, effort: Effort) {
   const echo = await start("echo", ECHO_FILE, ["http", String(ours.info.answerBytes)]);
   const theirs = await start(echoName, LOAD_FILE, ["http", String(echo.info.port)]);
   const throughput = await measure([ours, theirs], effort);
+  let client: Contender | undefined;
+  const profile = await profileService(
+    { contender: name, yaml: CONFIGURATION },
+    async ({ httpPort }) => {
+      client ??= await start(name, LOAD_FILE, ["http", String(httpPort)]);
+      await client.measure({ sliceMs: WARM_UP_MS });
+    },
+  );
   const section: Section = {
     title: "Service, HTTP: throughput",
     how:
@@ -168,15 +194,19 @@ async function runHttp(service: TidegateProcess, start: Start, effort: Effort) {
       `bytes, without Tidegate's headers. ${CLIENT}`,
     measurements: throughput,
     comparator: echoName,
+    profiles: [profile],
     goals: [
       {
         contender: name,
         against: echoName,
         atLeast: 0.85,
+        profile: name,
         whenMissed: [
           "Half of the time of both servers is the kernel's, for the write to the socket.",
           "Of the rest, Tidegate's headers take 7 µs, and the promises between the steps 5 µs. Fewer promises and " +
             "listeners, Latin-1 instead of UTF-8 and no socket timeout were tried: 4 % in all.",
+          "Tried and dropped: headers as a flat list, without copies of objects. On a busy machine, the gain " +
+            "was smaller than the difference between two processes.",
         ],
       },
     ],

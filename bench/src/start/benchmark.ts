@@ -5,6 +5,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { startTidegate } from "../../../test/support/tidegate-process.ts";
 import type { Benchmark } from "../benchmark.ts";
+import { profileService } from "../process/profile-service.ts";
 
 const NAME = "tidegate serve, until /readyz answers 200";
 const BARE = "node -e 0, until it has ended";
@@ -26,7 +27,8 @@ export const startBenchmark: Benchmark = {
     for (let run = 0; run < runs; run += 1) {
       const service = await startTidegate(CONFIGURATION, 2);
       ours.push(service.readyMs);
-      await service.stop();
+      // Not stop(): a killed process writes no compile cache.
+      await service.drain();
       bare.push(await startBare());
     }
     return [
@@ -40,15 +42,17 @@ export const startBenchmark: Benchmark = {
           { contender: BARE, unit: "ms", values: bare },
         ],
         comparator: BARE,
+        profiles: [await profileService({ contender: NAME, yaml: CONFIGURATION })],
         goals: [
           {
             contender: NAME,
             atMost: 400,
+            profile: NAME,
             whenMissed: [
               "Starting is loading and compiling modules on one processor, beside the bare Node " +
                 "of the last row; on a " +
                 "machine whose processors are shared both rows grow together.",
-              "Tried and kept: the compile cache; gRPC reflection, Redis and YAML loaded only where they are used.",
+              "Tried and kept: the compile cache; gRPC reflection, Redis, gossip and YAML are loaded on demand.",
             ],
           },
         ],
