@@ -50,6 +50,24 @@ tests:
       - { alertname: TidegateDegraded, eval_time: 13m }
       - { alertname: TidegateDegraded, eval_time: 25m }
 
+  - name: TidegateWrongConfiguration fires if a file stays wrong, and not for other problems
+    interval: 1m
+    input_series:
+      - series: 'rate_limiter_config_problems{job="tidegate", instance="one", topic="file"}'
+        values: 0x5 2x20
+      - series: 'rate_limiter_config_problems{job="other", instance="one", topic="restart"}'
+        values: 1x25
+    alert_rule_test:
+      - { alertname: TidegateWrongConfiguration, eval_time: 8m }
+      - alertname: TidegateWrongConfiguration
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: tidegate }
+            exp_annotations:
+              summary: tidegate has a wrong configuration file
+              description: The old limits stay in force, but a node that restarts may not come back.
+              runbook_url: docs/operations.md#tidegatewrongconfiguration
+
   - name: TidegateOverloaded fires if requests are refused for minutes, and not for a moment
     interval: 1m
     input_series:

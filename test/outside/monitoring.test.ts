@@ -63,7 +63,7 @@ test("the alert rules fire when they should, and only then", () => {
 });
 
 test("each alert links to its runbook", () => {
-  assert.equal(alerts.length, 7);
+  assert.equal(alerts.length, 8);
   for (const { alert, annotations } of alerts) {
     const [file, anchor] = annotations!.runbook_url.split("#");
     assert.equal(anchor, alert!.toLowerCase());

@@ -62,6 +62,16 @@ groups:
             calls and connections a second. Limits stay in force.
           runbook_url: docs/operations.md#tidegateoverloaded
 
+      - alert: TidegateWrongConfiguration
+        expr: max by (namespace, job) (rate_limiter_config_problems{topic="file"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} has a wrong configuration file"
+          description: The old limits stay in force, but a node that restarts may not come back.
+          runbook_url: docs/operations.md#tidegatewrongconfiguration
+
       # Unusual is 10 percentage points more than in 95 % of the last day. So a new policy has some hours without
       # alerts, and a lasting change ends its alert after about an hour. Fewer than 60 denials in 10 minutes never fire.
       - alert: TidegateUnusualDenials

@@ -39,6 +39,7 @@ export function writeBanner(facts: BannerFacts): string {
   const table = writeTable([
     ["HTTP", [paint("cyan", url)]],
     ["gRPC", [authority(grpc)]],
+    ["Admin", [`${scheme}://${authority(admin)} (dashboard)`]],
     ["Metrics", [`${scheme}://${authority(admin)}/metrics`]],
     ["Store", [`${sayStore(configuration)}${away}`]],
     ...sayAccess(configuration),
