@@ -94,7 +94,10 @@ function describeFailure(url: string, { code = "", message }: NodeJS.ErrnoExcept
       "With TLS, write grpcs:// and https://."
     );
   }
-  if (/^(grpc|http):/.test(url) && (code === "ECONNRESET" || message === "the connection was closed")) {
+  if (
+    /^(grpc|http):/.test(url) &&
+    (code === "ECONNRESET" || message === "the connection was closed")
+  ) {
     return `${url} closed the connection.\nIf the service has TLS, write grpcs:// or https:// in --url.`;
   }
   if (!/^E[A-Z]/.test(code)) return `${url} gave no decision: ${message}`;
