@@ -14,6 +14,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { redisStore } from "tidegate/redis";
+import { startNode } from "../../packages/server/test/admin/support.ts";
 import { eventually } from "../support/eventually.ts";
 import { startRedis, startRedisCluster, withoutRedis } from "../support/redis-server.ts";
 
@@ -139,4 +140,23 @@ test("SECURITY.md lists exactly the commands of the scripts", () => {
     rules.map((rule) => rule.slice(1)).sort(),
     [...new Set([...called, ...OUTSIDE])].sort(),
   );
+});
+
+test("services with these permissions exchange changes and reports", {
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis();
+  context.after(() => redis.stop());
+  await redis.client.call("ACL", "SETUSER", "tidegate", "on", ">secret", ...documentedRules());
+  const store = redis.url.replace("redis://", "redis://tidegate:secret@");
+  const [one, other] = [await startNode(context, { store }), await startNode(context, { store })];
+  await eventually(() => one.override({ key: "a", blocked: true }));
+  await eventually(async () => {
+    assert.deepEqual(
+      (await one.status()).nodes.map(({ revision }) => revision),
+      [1, 1],
+    );
+  });
+  await other.service.drain();
+  assert.deepEqual(await redis.client.call("ACL", "LOG"), []);
 });

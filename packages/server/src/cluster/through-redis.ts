@@ -2,6 +2,7 @@
 // only while somebody watches them. All keys are in one slot.
 
 import type { RedisCommands } from "tidegate/redis";
+import { messageOf } from "tidegate/validation";
 import { type Timers, within } from "../runtime/timers.ts";
 import { type Cluster, type OwnNode, POLL_MS, type Replica } from "./cluster.ts";
 
@@ -111,7 +112,11 @@ export class ThroughRedis implements Cluster, Replica {
     return this.#send("MGET", ...names.map((name) => this.#key(name)));
   }
 
-  #send<Reply>(...args: (string | number)[]): Promise<Reply> {
-    return this.#redis.send(this.#key(""), args.map(String), WAIT_MS) as Promise<Reply>;
+  async #send<Reply>(...args: (string | number)[]): Promise<Reply> {
+    try {
+      return (await this.#redis.send(this.#key(""), args.map(String), WAIT_MS)) as Reply;
+    } catch (cause) {
+      throw new Error(`a call to Redis failed: ${messageOf(cause)}`, { cause });
+    }
   }
 }

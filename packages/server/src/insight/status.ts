@@ -15,9 +15,7 @@ export async function collectStatus(node: AdminNode): Promise<Omit<Status, "call
       else reports.push(JSON.parse(text));
     }
   } catch (error) {
-    degraded.push(
-      `Only the traffic of this node is shown, because Redis fails: ${messageOf(error)}.`,
-    );
+    degraded.push(`Only the traffic of this node is shown, because ${messageOf(error)}.`);
   }
   reports.push(await node.report());
   const nodes = reports.map(({ status }) => status).sort((a, b) => (a.name < b.name ? -1 : 1));

@@ -157,7 +157,7 @@ test("the banner replaces 0.0.0.0 and :: with an address to call", async () => {
 
 test("without a file, the banner shows a valid example file", async () => {
   const banner = await bannerOf(undefined);
-  const shown = /start again:\n\n(.*?)\n\n/s.exec(banner)?.[1];
+  const shown = /apply at once:\n\n(.*?)\n\n/s.exec(banner)?.[1];
   assert.deepEqual(Object.keys(accepted(await load(shown)).policies), ["api"]);
 });
 
