@@ -3,20 +3,23 @@
 
 import type { PolicyOptions } from "tidegate";
 import type { Timer } from "../../packages/tidegate/src/ports/timer.ts";
+import { STEPS } from "../../packages/tidegate/src/resilience/deadline.ts";
 import { systemTimer } from "../../packages/tidegate/src/runtime/system.ts";
 
 /** The longest deadline, and the time limit of a Redis call. */
 const LONGEST_MS = 1_000;
-const EXTENDED_MS = 30_000;
+/** A deadline passes in steps, each with its own timer. */
+const DELAYS_MS = [LONGEST_MS, LONGEST_MS / STEPS];
+const FACTOR = 30;
 
 /**
  * Makes deadlines of 1 s last 30 s in this process. For tests in which no deadline should pass, and that use no other
- * delay of exactly 1 s. Returns a function that undoes it.
+ * delay of exactly 1 s or 200 ms. Returns a function that undoes it.
  */
 export function extendDeadlines(): () => void {
   const { after } = systemTimer;
   const patientTimer: Timer = {
-    after: (delayMs, work) => after(delayMs === LONGEST_MS ? EXTENDED_MS : delayMs, work),
+    after: (delayMs, work) => after(DELAYS_MS.includes(delayMs) ? FACTOR * delayMs : delayMs, work),
   };
   Object.assign(systemTimer, patientTimer);
   return () => void Object.assign(systemTimer, { after });

@@ -45,7 +45,7 @@ export interface DeadlineOptions extends Timing {
  * A deadline passes in steps. A process that is busy for longer than a step can send and read before the next one, so
  * it does not take its own delay for one of the store.
  */
-const STEPS = 5;
+export const STEPS = 5;
 
 /** Calls that began in the same turn. */
 interface Turn {
