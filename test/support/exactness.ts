@@ -14,8 +14,8 @@ const PROTO = fileURLToPath(
 );
 const LIMIT = 1_000;
 const WINDOW_US = 60_000_000;
-/** The bucket holds 1,000 units and refills at 100/s, so slowly that it is never full, even on a busy machine. */
-const PERIOD_US = 10_000;
+/** The bucket refills at 10/s: so slowly that checks one after another empty it, even on a busy machine. */
+const PERIOD_US = 100_000;
 const OPENING = 900;
 const CONFIGURATION = `
 coordination: central
@@ -29,7 +29,7 @@ policies:
     deadline: 1s
     onStoreFailure: deny
     limits:
-      - { algorithm: token-bucket, capacity: ${LIMIT}, refill: 100/s }
+      - { algorithm: token-bucket, capacity: ${LIMIT}, refill: 10/s }
 `;
 
 /** Size of a run. */
