@@ -73,7 +73,16 @@ test("a page keeps its handwritten text and gets the tables of the last run", ()
 
 test("docs/benchmarks.md has a place for each benchmark, and no process warning", () => {
   const page = readFileSync(`${ROOT}docs/benchmarks.md`, "utf8");
-  const names = ["memory", "algorithms", "central", "service", "start", "exactness", "against"];
+  const names = [
+    "memory",
+    "algorithms",
+    "central",
+    "service",
+    "changes",
+    "start",
+    "exactness",
+    "against",
+  ];
   const rest = names.reduce((text, name) => replaceTables(text, name, ""), page);
   assert.doesNotMatch(rest, /^\|/m);
   assert.doesNotMatch(page, /\(node:\d+\)/);
