@@ -82,7 +82,7 @@ test("keys with an override have no candidate, and a policy takes its candidate 
   for (const key of ["a", "vip1"]) await limiter.check({ policy: "api", key });
   assert.deepEqual(keys, ["a"]);
   assert.equal((await limiter.explain({ policy: "api", key: "vip1" })).override, "vip*");
-  await assert.rejects(limiter.check({ policy: "api~candidate", key: "a" }), {
+  await assert.rejects(limiter.check({ policy: "api~candidate" as string, key: "a" }), {
     code: "UNKNOWN_POLICY",
   });
   limiter.deletePolicy("api");

@@ -113,7 +113,8 @@ export function callProblems(path: string, text: string): string[] {
       "process.env, argv or exit",
       "packages/server/src/cli",
     );
-    forbid(/\bconsole\b/, "console", "packages/server/src/cli");
+    const mayWarn = path.endsWith("/runtime/warnings.ts");
+    forbid(mayWarn ? /\bconsole\b(?!\.warn)/ : /\bconsole\b/, "console", "packages/server/src/cli");
     for (const { specifier } of importsOf(text)) {
       if (/^(node:)?process$/.test(specifier)) problems.push(`imports ${specifier}; only cli may`);
     }

@@ -25,7 +25,7 @@ export const LAYERS: readonly Layer[] = [
   { files: ["algorithms/"], may: [], packages: [] },
   { files: ["decision.ts"], may: ["algorithms/", "policy/policy.ts"], packages: [] },
   { files: ["limiter.ts"], may: ["decision.ts", "policy/policy.ts"], packages: [] },
-  { files: ["policy/"], may: ["algorithms/", "errors.ts"], packages: [] },
+  { files: ["policy/"], may: ["algorithms/", "errors.ts", "runtime/sha256.ts"], packages: [] },
   { files: ["ports/"], may: ["algorithms/", "policy/", "decision.ts"], packages: [] },
   { files: ["runtime/"], may: ["ports/", "policy/options.ts"], packages: ["node:"] },
   {

@@ -28,10 +28,11 @@ import { createWarningTelemetry } from "./runtime/warnings.ts";
 import { memoryStore } from "./stores/memory.ts";
 
 /** Options of createLimiter(). */
-export interface LimiterOptions {
-  readonly policies: Readonly<Record<string, PolicyOptions>>;
+export interface LimiterOptions<Name extends string = string> {
+  /** The policies by name. */
+  readonly policies: Readonly<Record<Name, PolicyOptions>>;
   /** Decides requests that name no policy or an unknown one. By default, such requests are rejected. */
-  readonly defaultPolicy?: string;
+  readonly defaultPolicy?: NoInfer<Name>;
   /** Default: the memory of this process. */
   readonly store?: Store;
   /** Default: "central" if the store is shared, otherwise "local". A policy can set its own. */
@@ -87,10 +88,11 @@ const OPTIONS = [
 const MAX_NODES = 10_000;
 
 /**
- * Creates a limiter.
+ * Creates a limiter. The compiler rejects a literal policy name that is not in `policies`. To add policies later, write
+ * `createLimiter<string>(…)`.
  * @throws TidegateError INVALID_OPTION naming the option, its value and the expected value.
  */
-export function createLimiter(options: LimiterOptions): Limiter {
+export function createLimiter<Name extends string>(options: LimiterOptions<Name>): Limiter<Name> {
   validateLimiter(options);
   const { timer = systemTimer } = options;
   // All parts use one clock, because they compare its readings.

@@ -15,6 +15,7 @@ export type {
   Permit,
   PermitResult,
   PolicyDescription,
+  PolicyName,
   Reservation,
   ReserveRequest,
   Settlement,

@@ -3,10 +3,18 @@
 import type { Decision } from "./decision.ts";
 import type { PolicyOptions } from "./policy/policy.ts";
 
+/**
+ * One of the policies in `Name`, or a value of the type `string`, which is checked at run time. Any other literal, such
+ * as "apo" for "api", does not compile. `Given` is the inferred type of the argument.
+ */
+export type PolicyName<Name extends string, Given extends string> =
+  | Name
+  | (string extends Given ? Given : never);
+
 /** A request for units of a policy, counted for one key. */
-export interface CheckRequest {
+export interface CheckRequest<Name extends string = string> {
   /** Default: the limiter's `defaultPolicy`, which also decides requests that name an unknown policy. */
-  readonly policy?: string;
+  readonly policy?: Name;
   /**
    * The caller that is counted, such as a user, an API key or an address: 1 to 65,536 characters. A key of more than
    * 200 characters is counted by its hash.
@@ -74,7 +82,7 @@ export interface CallOptions {
 }
 
 /** A request that takes an estimate of `cost` units until `settle` sets the true cost. */
-export interface ReserveRequest extends CheckRequest {
+export interface ReserveRequest<Name extends string = string> extends CheckRequest<Name> {
   /**
    * How long the reservation can be settled, e.g. "30s" or milliseconds, at most a day; default "1m". After that, the
    * estimate stays charged.
@@ -127,22 +135,32 @@ export type PermitResult<Value> =
 /**
  * Decides requests. A denial is a return value. Calls reject with a TidegateError if the request is invalid, the
  * limiter is closed, or the store is needed and does not answer.
+ *
+ * `Name` is the union of the policy names, so the compiler rejects a misspelt one. A plain `Limiter` accepts any name.
  */
-export interface Limiter {
+export interface Limiter<Name extends string = string> {
   /** Decides one request and takes its cost if admitted. If `delayMs` is above 0, wait that long before you proceed. */
-  check(request: CheckRequest, options?: CallOptions): Promise<Decision>;
+  check<Given extends string>(
+    request: CheckRequest<PolicyName<Name, Given>>,
+    options?: CallOptions,
+  ): Promise<Decision>;
   /**
    * Like `check`, but without a promise: decides if this node's memory can, as with `local`, `gossip` or a lease of
    * `hybrid`. Returns undefined, and takes nothing, if a shared store must be asked: call `check` then. Throws where
    * `check` rejects.
    */
-  checkNow(request: CheckRequest): Decision | undefined;
+  checkNow<Given extends string>(
+    request: CheckRequest<PolicyName<Name, Given>>,
+  ): Decision | undefined;
   /**
    * Decides several independent requests in order, in one round trip. If one is invalid, the call rejects and nothing
    * is taken. If an id was used for a different request before, the call rejects too, but the other requests are
    * decided.
    */
-  checkAll(requests: readonly CheckRequest[], options?: CallOptions): Promise<Decision[]>;
+  checkAll<Given extends string>(
+    requests: readonly CheckRequest<PolicyName<Name, Given>>[],
+    options?: CallOptions,
+  ): Promise<Decision[]>;
   /**
    * Decides 1 to 64 requests, for several policies and keys, as one: if one is denied, nothing is taken from any. The
    * decision has the numbers of the most restrictive request.
@@ -153,24 +171,35 @@ export interface Limiter {
    * is stored with the first request by policy and key, for the longest `idTtl` among them. If it was used for other
    * requests before, the call rejects and nothing is taken.
    */
-  checkEvery(
-    requests: readonly CheckRequest[],
+  checkEvery<Given extends string>(
+    requests: readonly CheckRequest<PolicyName<Name, Given>>[],
     options?: CallOptions & { readonly id?: string },
   ): Promise<Decision>;
   /**
    * Returns the decision that `check` would return, and takes nothing. Its `limits` has every limit of the policy; only
    * the one in `limitName` if an override blocks the key or makes it unlimited, or if the store does not answer.
    */
-  peek(request: CheckRequest, options?: CallOptions): Promise<Required<Decision>>;
+  peek<Given extends string>(
+    request: CheckRequest<PolicyName<Name, Given>>,
+    options?: CallOptions,
+  ): Promise<Required<Decision>>;
   /** Like `peek`, with the override that applies and the decision of the candidate. */
-  explain(request: CheckRequest): Promise<KeyExplanation>;
+  explain<Given extends string>(
+    request: CheckRequest<PolicyName<Name, Given>>,
+  ): Promise<KeyExplanation>;
   /**
    * Like `check`, but an admitted request resolves after its `delayMs`. Requests of this limiter for the same policy
    * and key go first come, first served. If the signal aborts the wait, the units stay taken.
    */
-  schedule(request: CheckRequest, options?: CallOptions): Promise<Decision>;
+  schedule<Given extends string>(
+    request: CheckRequest<PolicyName<Name, Given>>,
+    options?: CallOptions,
+  ): Promise<Decision>;
   /** Takes an estimate now. Call `settle` when you have the true cost. */
-  reserve(request: ReserveRequest, options?: CallOptions): Promise<Reservation>;
+  reserve<Given extends string>(
+    request: ReserveRequest<PolicyName<Name, Given>>,
+    options?: CallOptions,
+  ): Promise<Reservation>;
   /**
    * Replaces a reservation's estimate by `actual` units. It gives back the difference, except for units that the limit
    * has restored by itself since; or it charges the excess, which can put the key in debt, by at most its limit.
@@ -178,12 +207,18 @@ export interface Limiter {
    */
   settle(reservation: Held, actual: number, options?: CallOptions): Promise<Settlement>;
   /** Gives back the last `cost` units taken, never more than are in use. The decision describes the key afterwards. */
-  refund(request: CheckRequest, options?: CallOptions): Promise<Decision>;
+  refund<Given extends string>(
+    request: CheckRequest<PolicyName<Name, Given>>,
+    options?: CallOptions,
+  ): Promise<Decision>;
   /**
    * Acquires a permit of a policy with a concurrency limit; its other limits are charged as by `check`. If a permit is
    * already held under the request's id, nothing is taken and that permit is returned.
    */
-  acquire(request: CheckRequest, options?: CallOptions): Promise<Permit>;
+  acquire<Given extends string>(
+    request: CheckRequest<PolicyName<Name, Given>>,
+    options?: CallOptions,
+  ): Promise<Permit>;
   /** Releases a permit. Returns false if it was no longer held. */
   release(permit: Held, options?: CallOptions): Promise<boolean>;
   /** Restarts the lease of a permit. Returns false if it was no longer held. */
@@ -193,31 +228,34 @@ export interface Limiter {
    * throws. If the permit is denied, `work` does not run. Its signal aborts if the permit is lost or `options.signal`
    * aborts.
    */
-  withPermit<Value>(
-    request: CheckRequest,
+  withPermit<Value, Given extends string = string>(
+    request: CheckRequest<PolicyName<Name, Given>>,
     work: (permit: Permit, signal: AbortSignal) => Promise<Value>,
     options?: CallOptions,
   ): Promise<PermitResult<Value>>;
   /** Clears the counts of a key and releases its permits. */
-  reset(request: { readonly policy?: string; readonly key: string }): Promise<void>;
+  reset<Given extends string>(request: {
+    readonly policy?: PolicyName<Name, Given>;
+    readonly key: string;
+  }): Promise<void>;
   /**
    * Describes a policy; with a key, the limits of its requests: those of an override, or of the `defaultPolicy` if
    * there is no policy of this name.
    * @throws TidegateError UNKNOWN_POLICY
    */
-  describe(policy: string, key?: string): PolicyDescription;
+  describe<Given extends string>(policy: PolicyName<Name, Given>, key?: string): PolicyDescription;
   /**
    * Adds or replaces a policy, for all later calls. Each limit keeps its count. If a limit is raised,
    * the difference is available at once. If it is lowered below the units in use, requests are denied until enough are
    * back.
    * @throws TidegateError INVALID_OPTION; the old policy then stays in force.
    */
-  setPolicy(name: string, options: PolicyOptions): void;
+  setPolicy<Given extends string>(name: PolicyName<Name, Given>, options: PolicyOptions): void;
   /**
    * Removes a policy. Its counts expire by themselves.
    * @throws TidegateError UNKNOWN_POLICY, or INVALID_OPTION for the `defaultPolicy`.
    */
-  deletePolicy(name: string): void;
+  deletePolicy<Given extends string>(name: PolicyName<Name, Given>): void;
   /** Resolves if the store can decide; otherwise rejects with STORE_UNAVAILABLE within a second. */
   ping(): Promise<void>;
   /**

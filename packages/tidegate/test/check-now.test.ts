@@ -31,7 +31,9 @@ test("checkNow repeats the answer to an id", () => {
 test("checkNow throws where check rejects", async () => {
   const jobs = { limits: [concurrency({ limit: 1, lease: "1s" })] };
   const limiter = createLimiter({ policies: { api: { limits: LIMITS }, jobs } });
-  assert.throws(() => limiter.checkNow({ policy: "x", key: "k" }), { code: "UNKNOWN_POLICY" });
+  assert.throws(() => limiter.checkNow({ policy: "x" as string, key: "k" }), {
+    code: "UNKNOWN_POLICY",
+  });
   assert.throws(() => limiter.checkNow({ policy: "api", key: "" }), { field: "key" });
   assert.throws(() => limiter.checkNow({ policy: "jobs", key: "k" }), /acquire a permit/);
   await limiter.close();

@@ -192,7 +192,9 @@ test("peek and reset", async () => {
   assert.equal((await limiter.check(request)).allowed, true);
   assert.equal(told.length, 2, "peeks are not told");
   await assert.rejects(limiter.reset({ policy: "login", key: "" }), { field: "key" });
-  await assert.rejects(limiter.reset({ policy: "x", key: "a" }), { code: "UNKNOWN_POLICY" });
+  await assert.rejects(limiter.reset({ policy: "x" as string, key: "a" }), {
+    code: "UNKNOWN_POLICY",
+  });
 });
 
 test("describe() returns the policies", () => {
@@ -202,7 +204,7 @@ test("describe() returns the policies", () => {
     limits: [{ name: "api", algorithm: "token-bucket", limit: 100, windowMs: 10_000, soft: false }],
     shadow: false,
   });
-  assert.throws(() => limiter.describe("x"), { code: "UNKNOWN_POLICY" });
+  assert.throws(() => limiter.describe("x" as string), { code: "UNKNOWN_POLICY" });
 });
 
 test("limits are named after their policy by default", async () => {

@@ -1,6 +1,8 @@
 // Long keys are counted by their hash, so that a caller with a long token is limited like any other, and no key takes
 // much room in memory, in Redis or in a message.
 
+import { sha256 } from "../runtime/sha256.ts";
+
 /** Start of all hashes. */
 const HASH = "sha256:";
 
@@ -12,18 +14,12 @@ export const MAX_COUNTED = 200;
  * second call changes nothing.
  */
 export function countedKey(key: string): string {
-  return key.length <= MAX_COUNTED ? key : hashOf(key);
+  return key.length <= MAX_COUNTED ? key : HASH + sha256(key);
 }
 
 /** Whether a counted key is the hash of a longer one. */
 export function isHash(counted: string): boolean {
   return counted.startsWith(HASH);
-}
-
-function hashOf(key: string): string {
-  const { createHash } = process.getBuiltinModule("node:crypto");
-  // UTF-8 would encode all lone surrogates alike.
-  return `${HASH}${createHash("sha256").update(key, "utf16le").digest("base64url")}`;
 }
 
 /** V8 stores shorter parts of a text as texts of their own. */

@@ -2,6 +2,7 @@
 // nor empties a bucket.
 
 import type { SteadyClock } from "../ports/clock.ts";
+import { nodeModule } from "./node-module.ts";
 
 const REANCHOR_AFTER_MS = 1_000;
 /** Smaller differences between two clocks are drift. */
@@ -50,6 +51,6 @@ export function createSystemClock(): SteadyClock {
 
 /** Returns the time since the machine started, or 0 on a platform without it. Then time asleep does not count. */
 function uptimeMs(): number {
-  const os = globalThis.process?.getBuiltinModule?.("node:os");
+  const os = nodeModule("os");
   return os === undefined ? 0 : 1_000 * os.uptime();
 }

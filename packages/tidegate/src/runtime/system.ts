@@ -4,6 +4,7 @@
 import type { Random } from "../ports/random.ts";
 import type { Scheduler } from "../ports/scheduler.ts";
 import type { Timer } from "../ports/timer.ts";
+import { nodeModule } from "./node-module.ts";
 
 /** The longest delay of setTimeout. It runs longer ones at once. */
 const LONGEST_MS = 2 ** 31 - 1;
@@ -34,8 +35,7 @@ export const systemRandom: Random = { next: () => Math.random() };
 
 /** Returns the maximum size of V8's heap, in bytes; Infinity on a platform that does not report it. */
 export function maxHeapBytes(): number {
-  const v8 = globalThis.process?.getBuiltinModule?.("node:v8");
-  return v8?.getHeapStatistics().heap_size_limit ?? Number.POSITIVE_INFINITY;
+  return nodeModule("v8")?.getHeapStatistics().heap_size_limit ?? Number.POSITIVE_INFINITY;
 }
 
 /** Creates a unique id: a UUID with 122 random bits from the platform's cryptographic source. */

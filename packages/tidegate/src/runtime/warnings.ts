@@ -3,15 +3,18 @@
 
 import type { SteadyClock } from "../ports/clock.ts";
 import type { Telemetry, Warning } from "../ports/telemetry.ts";
+import { IS_NODE } from "./node-module.ts";
 
 export type { Warning };
 
 /** Shortest time between two reports of an unavailable store, for a store that fails again and again. */
 const QUIET_US = 10_000_000;
 
-/** Emits a process warning of type "TidegateWarning". Does nothing on a platform without process warnings. */
+/** Emits a process warning of type "TidegateWarning". Outside Node, writes it to the console. */
 export function emitWarning({ code, message }: Warning): void {
-  globalThis.process?.emitWarning?.(message, { type: "TidegateWarning", code });
+  const node = IS_NODE ? globalThis.process : undefined;
+  if (node !== undefined) node.emitWarning(message, { type: "TidegateWarning", code });
+  else console.warn(`[${code}] TidegateWarning: ${message}`);
 }
 
 /**

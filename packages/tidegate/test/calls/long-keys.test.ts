@@ -38,7 +38,7 @@ test("every call counts a long key, alone and in every coordination", async () =
       coordination: "central",
     } as const;
     const policies = { api: { limits }, ...(options.store === undefined ? {} : { job }) };
-    const limiter = createLimiter({ ...options, clock, policies });
+    const limiter = createLimiter<string>({ ...options, clock, policies });
     const api = { policy: "api", key: token("a") };
     const remaining = async (key = api.key) =>
       (await limiter.peek({ policy: "api", key })).remaining;

@@ -48,12 +48,14 @@ test("a store that fails again and again is reported every ten seconds", () => {
   assert.deepEqual(codes.slice(4), [AWAY], "a later probe reports the outage");
 });
 
-test("a platform without process warnings gets none", () => {
+test("a platform without process warnings gets them on its console", (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
   const { process } = globalThis;
   try {
     Reflect.deleteProperty(globalThis, "process");
-    emitWarning({ code: "TIDEGATE_TEST", message: "none" });
+    emitWarning({ code: "TIDEGATE_TEST", message: "slow" });
   } finally {
     globalThis.process = process;
   }
+  assert.deepEqual(warn.mock.calls[0]?.arguments, ["[TIDEGATE_TEST] TidegateWarning: slow"]);
 });

@@ -1,0 +1,20 @@
+// Optional modules of Node. They are not imported, so that the library also loads in other runtimes and in bundles.
+
+interface NodeModules {
+  readonly crypto: typeof import("node:crypto");
+  readonly os: typeof import("node:os");
+  readonly v8: typeof import("node:v8");
+}
+
+/**
+ * Whether this is Node itself. Other runtimes imitate its `process`, but their modules may throw, return placeholders
+ * or ask the user for a permission.
+ */
+export const IS_NODE = globalThis.navigator?.userAgent?.startsWith("Node.js") === true;
+
+/** Returns a module of Node, or undefined in another runtime. */
+export function nodeModule<Name extends keyof NodeModules>(
+  name: Name,
+): NodeModules[Name] | undefined {
+  return IS_NODE ? (globalThis.process?.getBuiltinModule?.(name) as NodeModules[Name]) : undefined;
+}
