@@ -1,6 +1,6 @@
 // `npm run faults`: runs every fault of test/faults under every failure policy, and writes the table of
-// docs/failure-modes.md. `-- --only NAME` runs one fault and can be repeated; `-- --coordination hybrid` runs them with
-// leases; `-- --outage 3m` runs one long outage under load and prints the nodes' memory.
+// docs/measurements/faults.md. `-- --only NAME` runs one fault and can be repeated; `-- --coordination hybrid`
+// runs them with leases; `-- --outage 3m` runs one long outage under load and prints the nodes' memory.
 
 import { spawn } from "node:child_process";
 import { join } from "node:path";

@@ -1,5 +1,5 @@
 // `npm run faults`: runs every fault under every coordination and failure policy on real servers, and writes the tables
-// of docs/failure-modes.md.
+// of docs/measurements/faults.md.
 // `--only NAME` or `--coordination hybrid` runs some of them and writes nothing. `--outage 3m` runs one long outage and
 // prints the heap use.
 
@@ -15,7 +15,7 @@ import { lineOf, type Row, rowsOf, tableOf } from "./rows.ts";
 import { type RunOptions, runFault } from "./run-fault.ts";
 
 const NODES = 3;
-const PAGE = fileURLToPath(new URL("../../docs/failure-modes.md", import.meta.url));
+const PAGE = fileURLToPath(new URL("../../docs/measurements/faults.md", import.meta.url));
 const BEGIN = "<!-- table: npm run faults -->";
 const END = "<!-- end of the table -->";
 

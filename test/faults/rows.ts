@@ -1,4 +1,4 @@
-// Rows of the table in docs/failure-modes.md: the measurements of a fault for each failure policy.
+// Rows of the table in docs/measurements/faults.md: the measurements of a fault for each failure policy.
 
 import type { OnStoreFailure } from "../../packages/tidegate/src/policy/policy.ts";
 import { monotonicMs } from "./orders.ts";

@@ -165,7 +165,7 @@ test("a long release name makes no name that Kubernetes refuses", () => {
 });
 
 test("the settings in docs/kubernetes.md are accepted", async () => {
-  const blocks = read("docs/kubernetes.md").matchAll(/^```yaml\n(.*?)^```/gms);
+  const blocks = read("docs/kubernetes.md").matchAll(/^```yaml [^\n]*\n(.*?)^```/gms);
   const files = Object.fromEntries([...blocks].map(([, text], index) => [`${index}.yaml`, text!]));
   await inDirectory(files, async (directory) => {
     const objects = objectsOf(

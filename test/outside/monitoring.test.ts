@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { parse, stringify } from "yaml";
+import { codeBlocks } from "../support/code-blocks.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePort } from "../support/free-port.ts";
 import { type RedisServer, startRedis } from "../support/redis-server.ts";
@@ -99,11 +100,14 @@ describe("with a Prometheus", () => {
     return answer.data;
   }
 
-  test("each query of each panel returns data", async () => {
+  test("each query of the panels and the docs returns data", async () => {
     const queries = panels.flatMap(({ title, targets = [] }) =>
       targets.map(({ expr }) => ({ title, query: fillIn(expr) })),
     );
     assert.ok(queries.length >= 20);
+    for (const { language, code, line } of codeBlocks("docs/api.md")) {
+      if (language === "promql") queries.push({ title: `docs/api.md:${line}`, query: code });
+    }
     await eventually(
       async () => {
         await sendChecks(services);

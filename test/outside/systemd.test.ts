@@ -18,6 +18,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { codeBlocks } from "../support/code-blocks.ts";
 import { userEnvironment as env, packPackages } from "../support/packed.ts";
 
 const UNIT = fileURLToPath(new URL("../../deploy/tidegate.service", import.meta.url));
@@ -66,7 +67,8 @@ PATH=$PATH:/opt/tidegate/current/node_modules/.bin
 echo tidegate-keys:x:4242: >> /etc/group
 chgrp 4242 /etc/tidegate/tidegate.yaml
 chmod 640 /etc/tidegate/tidegate.yaml
-echo SupplementaryGroups=tidegate-keys >> /etc/systemd/system/tidegate.service.d/node.conf
+echo '${codeBlocks("docs/operations.md").find(({ language }) => language === "ini")!.code}' \
+  >> /etc/systemd/system/tidegate.service.d/node.conf
 systemctl daemon-reload
 
 systemd-analyze verify tidegate.service

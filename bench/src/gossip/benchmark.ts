@@ -14,7 +14,7 @@ const SEED = 1;
 
 export const gossipBenchmark: Benchmark = {
   name: "gossip",
-  page: "coordination.md",
+  page: "measurements/gossip.md",
   async *run(effort) {
     const { quick } = effort;
     const phases = phasesOf(quick);

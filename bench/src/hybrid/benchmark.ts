@@ -39,7 +39,7 @@ const EQUAL = 1.0005;
 
 export const hybridBenchmark: Benchmark = {
   name: "hybrid",
-  page: "coordination.md",
+  page: "measurements/hybrid.md",
   async *run(effort) {
     for (const workload of WORKLOADS) yield await runContenders(workload, effort);
     yield await runWarm(effort);

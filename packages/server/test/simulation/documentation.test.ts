@@ -13,7 +13,7 @@ const documentation = readFileSync(
   "utf8",
 );
 const blockOf = (kind: string) => {
-  return new RegExp(`^\`\`\`${kind}\n(.*?)^\`\`\`$`, "ms").exec(documentation)![1]!;
+  return new RegExp(`^\`\`\`${kind}[^\n]*\n(.*?)^\`\`\`$`, "ms").exec(documentation)![1]!;
 };
 
 test("the example of the docs prints the table below it", async () => {

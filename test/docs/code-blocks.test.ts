@@ -1,0 +1,58 @@
+// Runs, compiles or parses every code block of every Markdown file. CONTRIBUTING.md has the rules.
+
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { type CodeBlock, codeBlocks, parseCodeBlocks } from "../support/code-blocks.ts";
+import { allFiles } from "../tidy/repository-files.ts";
+import { checkBlock } from "./check-block.ts";
+import { compile, programsOf } from "./programs.ts";
+import { runExamples } from "./run-examples.ts";
+
+const fence = (info: string, code: string) => `~~~${info}\n${code}\n~~~\n`;
+/** Pages with one mistake each, to show that this test can fail. */
+const MISTAKES = (
+  [
+    ["no language", fence("", "a"), /no test for ""/],
+    ["an unknown flag", fence("sh rnu", "true"), /unknown flag/],
+    ["a wrong import", fence("ts", 'import { nope } from "tidegate";'), /\(2,10\).*nope/],
+    ["a wrong output", fence("js", "console.log(1);") + fence("text output", "2"), /equal/],
+    ["a wrong setting", fence("yaml", "stor: memory"), /stor/],
+    ["a wrong option", fence("sh", "tidegate serve --nope"), /--nope/],
+    ["a wrong path", fence("sh run", "curl localhost:8080/nope"), /404/],
+    ["an outdated copy", fence("go from=LICENSE", "nope()"), /not in LICENSE/],
+  ] as const
+).map(([name, markdown, message], index) => {
+  return { name, message, page: `mistake-${index}.md`, blocks: parseCodeBlocks(markdown) };
+});
+
+const pages = allFiles()
+  .filter((path) => path.endsWith(".md") && path !== "docs/express.md")
+  .map((page) => ({ page, blocks: codeBlocks(page) }))
+  .filter(({ blocks }) => blocks.length > 0);
+const programs = [...pages, ...MISTAKES].flatMap(({ page, blocks }) => programsOf(page, blocks));
+const directory = mkdtempSync(join(tmpdir(), "tidegate-docs-"));
+after(() => rmSync(directory, { recursive: true }));
+const typeErrors = compile(directory, programs);
+
+async function checkPage(page: string, blocks: readonly CodeBlock[]): Promise<void> {
+  const problems = typeErrors.filter((error) => error.startsWith(`${page}/`));
+  for (const block of blocks) {
+    await checkBlock(page, block).catch(({ message }) => {
+      problems.push(`${page}:${block.line}: ${message}`);
+    });
+  }
+  if (problems.length > 0) throw new Error(problems.join("\n"));
+  await runExamples(directory, page, blocks);
+}
+
+for (const { page, blocks } of pages) {
+  test(`the code of ${page} works`, () => checkPage(page, blocks));
+}
+
+// A syntax error on any page also fails "a wrong import": the compiler then checks no types.
+for (const { name, page, blocks, message } of MISTAKES) {
+  test(`a page with ${name} fails`, () => assert.rejects(checkPage(page, blocks), message));
+}

@@ -1,0 +1,30 @@
+// Reads the code blocks of Markdown pages. CONTRIBUTING.md explains their flags.
+
+import { read } from "../tidy/repository-files.ts";
+
+export interface CodeBlock {
+  readonly language: string;
+  /** The words after the language: `run` is `{ run: "" }`, and `file=a.ts` is `{ file: "a.ts" }`. */
+  readonly flags: Readonly<Record<string, string>>;
+  readonly code: string;
+  /** Line of the opening fence, counted from 1. */
+  readonly line: number;
+}
+
+/** Returns the code blocks of a page, such as "docs/testing.md". */
+export function codeBlocks(page: string): CodeBlock[] {
+  return parseCodeBlocks(read(page));
+}
+
+export function parseCodeBlocks(markdown: string): CodeBlock[] {
+  return [...markdown.matchAll(/^( *)(`{3,}|~{3,})([^\n]*)\n(.*?)^\1\2$/gms)].map((match) => {
+    const [, indent, , info, code] = match;
+    const [language = "", ...words] = info!.trim().split(/ +/);
+    return {
+      language,
+      flags: Object.fromEntries(words.map((word) => [...word.split("="), ""])),
+      code: code!.replace(new RegExp(`^${indent}`, "gm"), ""),
+      line: markdown.slice(0, match.index).split("\n").length,
+    };
+  });
+}
