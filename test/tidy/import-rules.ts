@@ -42,12 +42,12 @@ export const LAYERS: readonly Layer[] = [
   { files: ["resilience/"], may: DOWN, packages: [] },
   { files: ["leases/"], may: [...DOWN, "resilience/"], packages: [] },
   {
-    files: ["gossip/index.ts"],
-    may: [...DOWN, "gossip/", "runtime/", "stores/memory.ts"],
+    files: ["gossip/index.ts", "gossip/counting-store.ts"],
+    may: [...DOWN, "gossip/", "runtime/", "stores/memory.ts", "stores/key-table.ts"],
     packages: [],
   },
   { files: ["gossip/http/"], may: [...DOWN, "runtime/"], packages: ["node:"] },
-  { files: ["gossip/"], may: DOWN, packages: [] },
+  { files: ["gossip/"], may: [...DOWN, "gossip/counting-store.ts"], packages: [] },
   { files: ["calls/"], may: [...DOWN, "limiter.ts", "runtime/"], packages: [] },
   {
     files: ["create-limiter.ts"],

@@ -3,6 +3,7 @@
 import { consumed, remainingOf, resetAfterUs, waitFor } from "./algorithms/dispatch.ts";
 import { delayLeakyBucket } from "./algorithms/leaky-bucket.ts";
 import { MAX_UNITS } from "./algorithms/limit-base.ts";
+import { createState, mapLimits, type State, stateOfLimit } from "./algorithms/state.ts";
 import { consumedTokenBucket, resetAfterTokenBucket } from "./algorithms/token-bucket.ts";
 import { BLOCKED, isNever, type Policy } from "./policy/policy.ts";
 
@@ -72,49 +73,34 @@ export interface LimitStatus {
   readonly resetAfterMs: number;
 }
 
-/**
- * Creates the decision from the key's state after `decide`, `peek` or `takeFrom`.
- * @param wait microseconds until the hard limits admit: 0 if admitted, Infinity for never.
- * @param taken whether the state includes the cost. False for peeks and for a cost of 0.
- * @param waits by limit, the wait before anything was taken, in microseconds. Left out if all limits are plain.
- */
+/** How the limits of a key decided a request. */
+export interface Verdict {
+  readonly cost: number;
+  /** Microseconds until the hard limits admit: 0 if admitted, Infinity for never. */
+  readonly wait: number;
+  /** Whether the state includes the cost. Default: false, as for a peek. */
+  readonly taken?: boolean;
+  /** By limit, the wait before anything was taken. Optional if all limits are plain. */
+  readonly waits?: Float64Array | undefined;
+  readonly source: Source;
+}
+
+/** Creates the decision from the key's state after `decide`, `peek` or `takeFrom`. */
 export function createDecision(
   policy: Policy,
   key: string,
-  cost: number,
-  wait: number,
-  taken: boolean,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  source: Source,
-  waits?: Float64Array,
+  state: State,
+  verdict: Verdict,
 ): Decision {
-  const isSimple = policy.leasable && policy.limits.length === 1 && !policy.shadow;
-  return isSimple
-    ? createSimple(policy, key, wait, numbers, at, now, source)
-    : createWhole(policy, key, cost, wait, taken, numbers, at, now, source, waits);
-}
-
-/** The fast path for a single limit, which is the most common policy. A check takes 6 % less time. */
-function createSimple(
-  policy: Policy,
-  key: string,
-  wait: number,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  source: Source,
-): Decision {
+  if (!policy.leasable || policy.limits.length > 1 || policy.shadow)
+    return createWhole(policy, key, state, verdict);
+  // The fast path for a single limit, which is the most common policy. A check takes 6 % less time.
+  const { wait, source } = verdict;
   const limit = policy.limits[0]!;
   // Most limits are token buckets. Testing for them here avoids the switch over all algorithms.
   const isBucket = limit.algorithm === "token-bucket";
-  const used = isBucket
-    ? consumedTokenBucket(limit, numbers, at, now)
-    : consumed(limit, numbers, at, now);
-  const resetUs = isBucket
-    ? resetAfterTokenBucket(limit, numbers, at, now)
-    : resetAfterUs(limit, numbers, at, now);
+  const used = isBucket ? consumedTokenBucket(limit, state) : consumed(limit, state);
+  const resetUs = isBucket ? resetAfterTokenBucket(limit, state) : resetAfterUs(limit, state);
   const remaining = Math.max(limit.limit - used, 0);
   return {
     allowed: wait === 0,
@@ -134,36 +120,23 @@ function createSimple(
   };
 }
 
-function createWhole(
-  policy: Policy,
-  key: string,
-  cost: number,
-  wait: number,
-  taken: boolean,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  source: Source,
-  waits: Float64Array | undefined,
-): Decision {
-  const limits = policy.limits;
-  const nearRemaining = policy.nearRemaining;
+function createWhole(policy: Policy, key: string, state: State, verdict: Verdict): Decision {
+  const { limits, nearRemaining } = policy;
+  const { cost, wait, taken, waits, source } = verdict;
   let bound = 0;
-  let offset = at;
-  let remaining = remainingOf(limits[0]!, numbers, at, now);
-  let nearLimit = remaining <= nearRemaining[0]!;
-  if (limits.length > 1) {
-    for (let index = 1; index < limits.length; index += 1) {
-      const left = remainingOf(limits[index]!, numbers, at + policy.offsets[index]!, now);
-      if (left <= nearRemaining[index]!) nearLimit = true;
-      if (left < remaining) {
-        remaining = left;
-        bound = index;
-      }
+  let remaining = Number.POSITIVE_INFINITY;
+  let nearLimit = false;
+  for (let index = 0; index < limits.length; index += 1) {
+    const left = remainingOf(limits[index]!, stateOfLimit(limits, state, index));
+    if (left <= nearRemaining[index]!) nearLimit = true;
+    if (left < remaining) {
+      remaining = left;
+      bound = index;
     }
-    if (wait > 0) bound = boundIndex(policy, cost, wait, numbers, at, now, waits);
-    offset = at + policy.offsets[bound]!;
-    if (wait > 0) remaining = remainingOf(limits[bound]!, numbers, offset, now);
+  }
+  if (wait > 0 && limits.length > 1) {
+    bound = boundIndex(policy, state, verdict);
+    remaining = remainingOf(limits[bound]!, stateOfLimit(limits, state, bound));
   }
   const limit = limits[bound]!;
   const allowed = wait === 0 || policy.shadow;
@@ -176,8 +149,8 @@ function createWhole(
     limit: limit.algorithm === "block" ? 0 : limit.limit,
     remaining,
     retryAfterMs: allowed ? 0 : wait === Number.POSITIVE_INFINITY ? null : Math.ceil(wait / 1_000),
-    resetAfterMs: Math.ceil(resetAfterUs(limit, numbers, offset, now) / 1_000),
-    delayMs: wait > 0 || policy.leasable ? 0 : delayOf(policy, taken ? cost : 0, numbers, at, now),
+    resetAfterMs: Math.ceil(resetAfterUs(limit, stateOfLimit(limits, state, bound)) / 1_000),
+    delayMs: wait > 0 || policy.leasable ? 0 : delayOf(policy, taken ? cost : 0, state),
     soft: waits !== undefined && wait === 0 && isBeyondSoft(policy, waits),
     nearLimit,
     shadow: wait > 0 && policy.shadow,
@@ -185,22 +158,15 @@ function createWhole(
   };
 }
 
-/** Adds the numbers of every limit to the decision of a peek. The parameters are those of createDecision(). */
-export function withLimits(
-  decision: Decision,
-  policy: Policy,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-): Decision {
-  const limits = policy.limits.flatMap((limit, index): LimitStatus[] => {
+/** Adds the numbers of every limit to the decision of a peek. */
+export function withLimits(decision: Decision, policy: Policy, key: State): Decision {
+  const limits = mapLimits(policy.limits, key, (limit, state): LimitStatus[] => {
     if (limit.algorithm === "block") return [];
-    const offset = at + policy.offsets[index]!;
-    const remaining = remainingOf(limit, numbers, offset, now);
-    const resetAfterMs = Math.ceil(resetAfterUs(limit, numbers, offset, now) / 1_000);
-    return [{ name: policy.limitNames[index]!, limit: limit.limit, remaining, resetAfterMs }];
+    const remaining = remainingOf(limit, state);
+    const resetAfterMs = Math.ceil(resetAfterUs(limit, state) / 1_000);
+    return [{ name: policy.limitNames[state.index]!, limit: limit.limit, remaining, resetAfterMs }];
   });
-  return { ...decision, limits };
+  return { ...decision, limits: limits.flat() };
 }
 
 /** Returns a decision with `limits`. If it has none, they are the one limit that the decision describes. */
@@ -261,8 +227,8 @@ export function createBlocked(
 export function createFailOpen(policy: Policy, key: string, cost: number, now: number): Decision {
   // A cost above the limit is denied in any case.
   const wait = isNever(policy, cost) ? Number.POSITIVE_INFINITY : 0;
-  const unused = new Float64Array(policy.width);
-  return createDecision(policy, key, cost, wait, false, unused, 0, now, "fail-open");
+  const unused = createState(new Float64Array(policy.width), now);
+  return createDecision(policy, key, unused, { cost, wait, source: "fail-open" });
 }
 
 /**
@@ -303,24 +269,10 @@ export function denialTtlUs(retryAfterMs: number | null): number {
 }
 
 /** Returns the index of the hard limit with the longest wait; the first one if several are equal. */
-function boundIndex(
-  policy: Policy,
-  cost: number,
-  wait: number,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  waits: Float64Array | undefined,
-): number {
-  const { limits, offsets } = policy;
-  for (let index = 0; index < limits.length; index += 1) {
-    const limit = limits[index]!;
-    if (limit.soft) continue;
-    const own =
-      waits?.[index] ?? waitFor(limit, numbers, at + offsets[index]!, now, cost, undefined);
-    if (own === wait) return index;
-  }
-  return 0;
+function boundIndex({ limits }: Policy, key: State, { cost, wait, waits }: Verdict): number {
+  const own = waits ?? mapLimits(limits, key, (limit, state) => waitFor(limit, state, cost));
+  const bound = limits.findIndex(({ soft }, index) => !soft && own[index] === wait);
+  return Math.max(bound, 0);
 }
 
 function isBeyondSoft(policy: Policy, waits: Float64Array): boolean {
@@ -328,18 +280,11 @@ function isBeyondSoft(policy: Policy, waits: Float64Array): boolean {
 }
 
 /** Returns the longest wait for a turn, in milliseconds, of a request with `taken` units in the state. */
-function delayOf(
-  policy: Policy,
-  taken: number,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-): number {
+function delayOf({ limits }: Policy, taken: number, key: State): number {
   let longest = 0;
-  policy.limits.forEach((limit, index) => {
+  limits.forEach((limit, index) => {
     if (limit.algorithm !== "leaky-bucket") return;
-    const delay = delayLeakyBucket(limit, numbers, at + policy.offsets[index]!, now, taken);
-    longest = Math.max(longest, delay);
+    longest = Math.max(longest, delayLeakyBucket(limit, stateOfLimit(limits, key, index), taken));
   });
   return Math.ceil(longest / 1_000);
 }

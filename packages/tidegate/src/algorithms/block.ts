@@ -3,6 +3,7 @@
 // 0. Units that are taken or given back do not change it. Lua twin: block.lua.
 
 import type { LimitBase } from "./limit-base.ts";
+import type { State } from "./state.ts";
 
 /** Denies a key for `windowUs` microseconds after a denial. */
 export interface BlockLimit extends LimitBase {
@@ -25,11 +26,11 @@ export function createBlockLimit(blockUs: number): BlockLimit {
 // State: numbers[at] = end of the block. 0: the key was never blocked.
 
 /** Shortens a block that would last longer than one from now on: `blockFor` or the clock has changed. */
-export function advanceBlock(limit: BlockLimit, numbers: Float64Array, at: number, now: number) {
+export function advanceBlock(limit: BlockLimit, { numbers, at, now }: State) {
   numbers[at] = Math.min(numbers[at]!, now + limit.windowUs);
 }
 
 /** Returns the microseconds until the block ends; 0 if the key is not blocked. */
-export function leftOfBlock(numbers: Float64Array, at: number, now: number): number {
+export function leftOfBlock({ numbers, at, now }: State): number {
   return Math.max(numbers[at]! - now, 0);
 }

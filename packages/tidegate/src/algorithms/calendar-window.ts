@@ -5,6 +5,7 @@
 
 import type { Calendar, CalendarPeriod, CalendarStart } from "./calendar.ts";
 import type { LimitBase } from "./limit-base.ts";
+import type { State } from "./state.ts";
 
 /** At most `limit` units per `period` of the calendar. */
 export interface CalendarWindowLimit extends LimitBase {
@@ -25,30 +26,13 @@ const WINDOW_US = {
 } as const;
 
 /** Creates the limit; the policy layer has checked the numbers. */
-export function createCalendarWindowLimit(rule: {
-  limit: number;
-  period: CalendarPeriod;
-  timeZone: string;
-  startsOn: CalendarStart | undefined;
-  calendar: Calendar;
-  name?: string | undefined;
-  soft?: boolean;
-}): CalendarWindowLimit {
-  const { limit, period, timeZone, startsOn, calendar, name, soft = false } = rule;
+export function createCalendarWindowLimit(
+  given: Omit<CalendarWindowLimit, "algorithm" | "windowUs" | "rule" | "width">,
+): CalendarWindowLimit {
+  const { period, timeZone, startsOn } = given;
   const start = startsOn === undefined ? "" : `/${startsOn}`;
-  return {
-    algorithm: "calendar-window",
-    name,
-    soft,
-    rule: `cw,${period},${timeZone.replace(":", "")}${start}`,
-    width: 3,
-    limit,
-    windowUs: WINDOW_US[period],
-    period,
-    timeZone,
-    startsOn,
-    calendar,
-  };
+  const rule = `cw,${period},${timeZone.replace(":", "")}${start}`;
+  return { algorithm: "calendar-window", ...given, windowUs: WINDOW_US[period], rule, width: 3 };
 }
 
 // State: numbers[at] = start of the window, numbers[at + 1] = units taken in it, numbers[at + 2] = its end.
@@ -60,27 +44,22 @@ export function createCalendarWindowLimit(rule: {
  */
 export function advanceCalendarWindow(
   limit: CalendarWindowLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
+  { numbers, at, now }: State,
 ): void {
   const boundaries = limit.calendar.boundariesAround(now);
   const start = boundaries[1]!;
-  if (numbers[at] === start) return;
+  // An unused state has no end. Its start is right by chance on the first day of 1970.
+  if (numbers[at] === start && numbers[at + 2] !== 0) return;
   if (numbers[at] === boundaries[2] && numbers[at + 1]! > 0) return;
   if (numbers[at]! < start) numbers[at + 1] = 0;
   numbers[at] = start;
   numbers[at + 2] = boundaries[2]!;
 }
 
-/**
- * Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. The state must be at `now`.
- */
+/** Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. */
 export function waitCalendarWindow(
   limit: CalendarWindowLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
+  { numbers, at, now }: State,
   cost: number,
 ): number {
   if (cost > limit.limit) return Number.POSITIVE_INFINITY;
@@ -89,25 +68,11 @@ export function waitCalendarWindow(
 }
 
 /** Returns the microseconds until the count is 0 again: the end of the window, or 0 if nothing was taken. */
-export function resetAfterCalendarWindow(numbers: Float64Array, at: number, now: number): number {
+export function resetAfterCalendarWindow({ numbers, at, now }: State): number {
   return numbers[at + 1]! > 0 ? numbers[at + 2]! - now : 0;
 }
 
 /** Returns the units taken in the window, for a state at any time; 0 if the window has ended. */
-export function lastingCalendarWindow(numbers: Float64Array, at: number, now: number): number {
+export function lastingCalendarWindow({ numbers, at, now }: State): number {
   return now < numbers[at + 2]! ? numbers[at + 1]! : 0;
-}
-
-/** Sets the state to `consumed` units taken in the window of `now`. */
-export function assumeCalendarWindow(
-  limit: CalendarWindowLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  consumed: number,
-): void {
-  const boundaries = limit.calendar.boundariesAround(now);
-  numbers[at] = boundaries[1]!;
-  numbers[at + 1] = consumed;
-  numbers[at + 2] = boundaries[2]!;
 }

@@ -2,8 +2,9 @@
 // its units. If the clock is stepped back, no lease ends early, and none lasts longer than one full lease from then on.
 // If it is stepped forward, leases end early, while their holders may still be working. Lua twin: entries.lua.
 
-import type { LimitBase } from "./limit-base.ts";
+import type { LimitBase, WindowRule } from "./limit-base.ts";
 import type { Permits } from "./permits.ts";
+import type { State } from "./state.ts";
 
 /** At most `limit` units held at once. A permit expires after `windowUs` microseconds unless it is extended. */
 export interface ConcurrencyLimit extends LimitBase {
@@ -11,20 +12,8 @@ export interface ConcurrencyLimit extends LimitBase {
 }
 
 /** Creates the limit; the policy layer has checked the numbers. */
-export function createConcurrencyLimit(rule: {
-  limit: number;
-  leaseUs: number;
-  name?: string | undefined;
-}): ConcurrencyLimit {
-  return {
-    algorithm: "concurrency",
-    name: rule.name,
-    soft: false,
-    rule: "cc",
-    width: 4,
-    limit: rule.limit,
-    windowUs: rule.leaseUs,
-  };
+export function createConcurrencyLimit(rule: WindowRule): ConcurrencyLimit {
+  return { algorithm: "concurrency", ...rule, rule: "cc", width: 4 };
 }
 
 // State: the permits, and numbers[at] = units held, numbers[at + 1] = end of the first lease to end, numbers[at + 2] =
@@ -34,50 +23,38 @@ export function createConcurrencyLimit(rule: {
  * Removes expired permits. If a lease ends later than the longest lease from now, the clock was stepped back; the lease
  * is shortened to that.
  */
-export function advanceConcurrency(
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  permits: Permits,
-): void {
+export function advanceConcurrency(state: State): void {
+  const { numbers, at, now } = state;
+  const permits = permitsOf(state);
   if (numbers[at] === 0) return;
   if (numbers[at + 2]! - now > numbers[at + 3]!) {
     permits.endBy(now + numbers[at + 3]!);
-    settleEnds(numbers, at, permits);
+    settleEnds(state);
   }
   if (now < numbers[at + 1]!) return;
   numbers[at]! -= permits.expire(now);
-  settleEnds(numbers, at, permits);
+  settleEnds(state);
 }
 
 /** Keeps the rest of all leases after the date was changed by `us`. */
-export function followDateConcurrency(
-  numbers: Float64Array,
-  at: number,
-  us: number,
-  permits: Permits,
-): void {
+export function followDateConcurrency(state: State, us: number): void {
+  const permits = permitsOf(state);
   permits.followDate(us);
-  settleEnds(numbers, at, permits);
+  settleEnds(state);
 }
 
-function settleEnds(numbers: Float64Array, at: number, permits: Permits): void {
+function settleEnds(state: State): void {
+  const { numbers, at } = state;
+  const permits = permitsOf(state);
   numbers[at + 1] = permits.earliest();
   numbers[at + 2] = permits.latest();
   if (numbers[at] === 0) numbers[at + 3] = 0;
 }
 
-/**
- * Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. The state must be at `now`.
- */
-export function waitConcurrency(
-  limit: ConcurrencyLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  cost: number,
-  permits: Permits,
-): number {
+/** Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. */
+export function waitConcurrency(limit: ConcurrencyLimit, state: State, cost: number): number {
+  const { numbers, at, now } = state;
+  const permits = permitsOf(state);
   if (cost > limit.limit) return Number.POSITIVE_INFINITY;
   const missing = cost === 0 ? 0 : numbers[at]! + cost - limit.limit;
   if (missing <= 0) return 0;
@@ -87,13 +64,12 @@ export function waitConcurrency(
 /** Grants a permit for `cost` units. Call it only if waitConcurrency() returned 0. */
 export function takeConcurrency(
   limit: ConcurrencyLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
+  state: State,
   cost: number,
-  permits: Permits,
   id: string,
 ): void {
+  const { numbers, at, now } = state;
+  const permits = permitsOf(state);
   const expiresAt = now + limit.windowUs;
   permits.add(id, cost, expiresAt);
   numbers[at + 1] = numbers[at] === 0 ? expiresAt : Math.min(numbers[at + 1]!, expiresAt);
@@ -102,36 +78,32 @@ export function takeConcurrency(
   numbers[at + 3] = Math.max(numbers[at + 3]!, limit.windowUs);
 }
 
-/** Releases a permit. Returns false if it is not held. The state must be at `now`. */
-export function releaseConcurrency(
-  numbers: Float64Array,
-  at: number,
-  permits: Permits,
-  id: string,
-): boolean {
+/** Releases a permit. Returns false if it is not held. */
+export function releaseConcurrency(state: State, id: string): boolean {
+  const { numbers, at } = state;
+  const permits = permitsOf(state);
   const units = permits.remove(id);
   if (units === 0) return false;
   numbers[at]! -= units;
-  settleEnds(numbers, at, permits);
+  settleEnds(state);
   return true;
 }
 
-/** Restarts the lease of a permit. Returns false if it is not held. The state must be at `now`. */
-export function extendConcurrency(
-  limit: ConcurrencyLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  permits: Permits,
-  id: string,
-): boolean {
+/** Restarts the lease of a permit. Returns false if it is not held. */
+export function extendConcurrency(limit: ConcurrencyLimit, state: State, id: string): boolean {
+  const { numbers, at, now } = state;
+  const permits = permitsOf(state);
   if (!permits.extend(id, now + limit.windowUs)) return false;
   numbers[at + 3] = Math.max(numbers[at + 3]!, limit.windowUs);
-  settleEnds(numbers, at, permits);
+  settleEnds(state);
   return true;
 }
 
-/** Returns the microseconds until all permits have expired, if none is extended. The state must be at `now`. */
-export function resetAfterConcurrency(numbers: Float64Array, at: number, now: number): number {
+/** Returns the microseconds until all permits have expired, if none is extended. */
+export function resetAfterConcurrency({ numbers, at, now }: State): number {
   return numbers[at]! > 0 ? numbers[at + 2]! - now : 0;
+}
+
+export function permitsOf({ entries, index }: State): Permits {
+  return entries![index] as Permits;
 }

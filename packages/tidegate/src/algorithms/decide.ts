@@ -1,8 +1,9 @@
 // Decides several limits as one, all or nothing. The caller owns the states. Most decisions in memory take this path:
-// it works on numbers only, without a clock, I/O, promises or allocation. Lua twin: check() in lua/plain-checks.lua.
+// it works on numbers only, without a clock, I/O or promises. Lua twin: check() in lua/plain-checks.lua.
 
 import { advance, type Limit, resetAfterUs, take, waitFor } from "./dispatch.ts";
 import { decideFixedWindow } from "./fixed-window.ts";
+import { type State, stateOfLimit } from "./state.ts";
 import { decideWholeTokenBucket } from "./token-bucket.ts";
 
 /** Whether `decide` supports a limit: it must be hard and have plain numbers as its state. */
@@ -13,83 +14,72 @@ export function isPlain({ soft, algorithm }: Limit): boolean {
 }
 
 /**
- * Decides `cost` units of plain limits at `now` (integer microseconds). Their states are in `numbers`, from `at` on.
- * Takes the cost if every limit admits and `consume` is true. A denied request takes nothing from any limit.
+ * Decides `cost` units of plain limits. Takes the cost if every limit admits and `consume` is true. A denied
+ * request takes nothing from any limit.
  * @returns microseconds until all of them admit: 0 if admitted, Infinity for never.
  */
 export function decide(
   limits: readonly Limit[],
-  numbers: Float64Array,
-  at: number,
-  now: number,
+  state: State,
   cost: number,
   consume: boolean,
 ): number {
   const limit = limits[0]!;
-  // Most policies have one bucket whose units return after whole microseconds. Without the loops, they take a third of
-  // the time.
-  return limits.length === 1 && limit.algorithm === "token-bucket" && limit.partUs === 0
-    ? decideWholeTokenBucket(limit, numbers, at, now, cost, consume)
-    : decideOthers(limits, numbers, at, now, cost, consume);
+  if (limits.length === 1) {
+    // Most policies have one bucket whose units return after whole microseconds. Without the loops, it takes a third of
+    // the time, and a check of a fixed window 13 % less.
+    if (limit.algorithm === "token-bucket" && limit.partUs === 0)
+      return decideWholeTokenBucket(limit, state, cost, consume);
+    if (limit.algorithm === "fixed-window") return decideFixedWindow(limit, state, cost, consume);
+  }
+  return decideEvery(limits, state, cost, consume);
 }
 
-function decideOthers(
-  limits: readonly Limit[],
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  cost: number,
-  consume: boolean,
-): number {
-  const limit = limits[0]!;
-  // A check of a single fixed window takes 13 % less time without the loops.
-  return limits.length === 1 && limit.algorithm === "fixed-window"
-    ? decideFixedWindow(limit, numbers, at, now, cost, consume)
-    : decideEvery(limits, numbers, at, now, cost, consume);
+function decideEvery(limits: readonly Limit[], key: State, cost: number, consume: boolean): number {
+  const wait = peek(limits, key, cost);
+  if (wait > 0 || !consume || cost === 0) return wait;
+  for (let index = 0; index < limits.length; index += 1) {
+    take(limits[index]!, stateOfLimit(limits, key, index), cost);
+  }
+  return 0;
 }
 
-function decideEvery(
+/**
+ * Advances the states of any limits, and returns the longest wait of the hard ones for `cost` units.
+ * @param waits receives, by limit, the microseconds until it admits: 0 for now, Infinity for never.
+ */
+export function peek(
   limits: readonly Limit[],
-  numbers: Float64Array,
-  at: number,
-  now: number,
+  key: State,
   cost: number,
-  consume: boolean,
+  waits?: Float64Array,
 ): number {
   let longest = 0;
-  let offset = at;
   for (let index = 0; index < limits.length; index += 1) {
     const limit = limits[index]!;
-    advance(limit, numbers, offset, now, undefined);
-    const wait = waitFor(limit, numbers, offset, now, cost, undefined);
-    if (wait > longest) longest = wait;
-    offset += limit.width;
-  }
-  if (longest === 0 && consume && cost > 0) {
-    offset = at;
-    for (let index = 0; index < limits.length; index += 1) {
-      const limit = limits[index]!;
-      take(limit, numbers, offset, now, cost, undefined, "");
-      offset += limit.width;
-    }
+    const state = stateOfLimit(limits, key, index);
+    advance(limit, state);
+    const wait = waitFor(limit, state, cost);
+    if (waits !== undefined) waits[index] = wait;
+    if (wait > longest && !limit.soft) longest = wait;
   }
   return longest;
 }
 
-/** Returns the microseconds until all limits are unused. The states must be at `now`. */
-export function longestReset(
-  limits: readonly Limit[],
-  numbers: Float64Array,
-  at: number,
-  now: number,
-): number {
+/** Like peek(), for plain limits whose states a store has advanced already. */
+export function longestWait(limits: readonly Limit[], key: State, cost: number): number {
   let longest = 0;
-  let offset = at;
   for (let index = 0; index < limits.length; index += 1) {
-    const limit = limits[index]!;
-    const reset = resetAfterUs(limit, numbers, offset, now);
-    if (reset > longest) longest = reset;
-    offset += limit.width;
+    longest = Math.max(longest, waitFor(limits[index]!, stateOfLimit(limits, key, index), cost));
+  }
+  return longest;
+}
+
+/** Returns the microseconds until all limits are unused. */
+export function longestReset(limits: readonly Limit[], key: State): number {
+  let longest = 0;
+  for (let index = 0; index < limits.length; index += 1) {
+    longest = Math.max(longest, resetAfterUs(limits[index]!, stateOfLimit(limits, key, index)));
   }
   return longest;
 }

@@ -3,7 +3,6 @@
 import { advanceBlock, type BlockLimit, leftOfBlock } from "./block.ts";
 import {
   advanceCalendarWindow,
-  assumeCalendarWindow,
   type CalendarWindowLimit,
   lastingCalendarWindow,
   resetAfterCalendarWindow,
@@ -20,7 +19,6 @@ import {
 import { EntryLog } from "./entry-log.ts";
 import {
   advanceFixedWindow,
-  assumeFixedWindow,
   type FixedWindowLimit,
   resetAfterFixedWindow,
   waitFixedWindow,
@@ -29,7 +27,6 @@ import type { LeakyBucketLimit } from "./leaky-bucket.ts";
 import { Permits } from "./permits.ts";
 import {
   advanceSlidingLog,
-  assumeSlidingLog,
   chargeSlidingLog,
   giveSlidingLog,
   lastingSlidingLog,
@@ -40,7 +37,6 @@ import {
 } from "./sliding-log.ts";
 import {
   advanceSlidingWindow,
-  assumeSlidingWindow,
   chargeSlidingWindow,
   consumedSlidingWindow,
   giveSlidingWindow,
@@ -48,6 +44,7 @@ import {
   type SlidingWindowLimit,
   waitSlidingWindow,
 } from "./sliding-window.ts";
+import type { State } from "./state.ts";
 import {
   advanceTokenBucket,
   assumeTokenBucket,
@@ -72,77 +69,58 @@ export type Limit =
   | ConcurrencyLimit
   | BlockLimit;
 
-/** State of a limit that is not plain numbers: the entries of a log, or the permits held. */
-export type Entries = EntryLog | Permits;
-
 /** Creates the entries of a new key; undefined if the algorithm has none. */
-export function createEntries(limit: Limit): Entries | undefined {
+export function createEntries(limit: Limit): EntryLog | Permits | undefined {
   if (limit.algorithm === "sliding-log") return new EntryLog();
   return limit.algorithm === "concurrency" ? new Permits() : undefined;
 }
 
 /** Brings the state to `now`. */
-export function advance(
-  limit: Limit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  entries: Entries | undefined,
-): void {
+export function advance(limit: Limit, state: State): void {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
-      advanceTokenBucket(limit, numbers, at, now);
+      advanceTokenBucket(limit, state);
       break;
     case "fixed-window":
-      advanceFixedWindow(limit, numbers, at, now);
+      advanceFixedWindow(limit, state);
       break;
     case "sliding-window":
-      advanceSlidingWindow(limit, numbers, at, now);
+      advanceSlidingWindow(limit, state);
       break;
     case "calendar-window":
-      advanceCalendarWindow(limit, numbers, at, now);
+      advanceCalendarWindow(limit, state);
       break;
     case "sliding-log":
-      advanceSlidingLog(limit, numbers, at, now, entries as EntryLog);
+      advanceSlidingLog(limit, state);
       break;
     case "concurrency":
-      advanceConcurrency(numbers, at, now, entries as Permits);
+      advanceConcurrency(state);
       break;
     case "block":
-      advanceBlock(limit, numbers, at, now);
+      advanceBlock(limit, state);
       break;
   }
 }
 
-/**
- * Returns the microseconds until `limit` alone admits `cost`: 0 for now, Infinity for never. The state must be at
- * `now`.
- */
-export function waitFor(
-  limit: Limit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  cost: number,
-  entries: Entries | undefined,
-): number {
+/** Returns the microseconds until `limit` alone admits `cost`: 0 for now, Infinity for never. */
+export function waitFor(limit: Limit, state: State, cost: number): number {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
-      return waitTokenBucket(limit, numbers, at, now, cost);
+      return waitTokenBucket(limit, state, cost);
     case "fixed-window":
-      return waitFixedWindow(limit, numbers, at, now, cost);
+      return waitFixedWindow(limit, state, cost);
     case "sliding-window":
-      return waitSlidingWindow(limit, numbers, at, now, cost);
+      return waitSlidingWindow(limit, state, cost);
     case "calendar-window":
-      return waitCalendarWindow(limit, numbers, at, now, cost);
+      return waitCalendarWindow(limit, state, cost);
     case "sliding-log":
-      return waitSlidingLog(limit, numbers, at, now, cost, entries as EntryLog);
+      return waitSlidingLog(limit, state, cost);
     case "concurrency":
-      return waitConcurrency(limit, numbers, at, now, cost, entries as Permits);
+      return waitConcurrency(limit, state, cost);
     case "block":
-      return leftOfBlock(numbers, at, now);
+      return leftOfBlock(state);
   }
 }
 
@@ -150,30 +128,22 @@ export function waitFor(
  * Takes `cost` units, which must be available.
  * @param permit id of the permit for a concurrency limit; other limits ignore it.
  */
-export function take(
-  limit: Limit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  cost: number,
-  entries: Entries | undefined,
-  permit: string,
-): void {
+export function take(limit: Limit, state: State, cost: number, permit = ""): void {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
-      takeTokenBucket(limit, numbers, at, now, cost);
+      takeTokenBucket(limit, state, cost);
       break;
     case "fixed-window":
     case "sliding-window":
     case "calendar-window":
-      takeCount(numbers, at, cost);
+      takeCount(state, cost);
       break;
     case "sliding-log":
-      takeSlidingLog(numbers, at, now, cost, entries as EntryLog);
+      takeSlidingLog(state, cost);
       break;
     case "concurrency":
-      takeConcurrency(limit, numbers, at, now, cost, entries as Permits, permit);
+      takeConcurrency(limit, state, cost, permit);
       break;
     case "block":
       break;
@@ -182,30 +152,22 @@ export function take(
 
 /**
  * Takes `units` even if they are not available, until twice the limit is in use. Concurrency limits are not charged.
- * The state must be at `now`.
  */
-export function charge(
-  limit: Limit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  units: number,
-  entries: Entries | undefined,
-): void {
+export function charge(limit: Limit, state: State, units: number): void {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
-      chargeTokenBucket(limit, numbers, at, now, units);
+      chargeTokenBucket(limit, state, units);
       break;
     case "fixed-window":
     case "calendar-window":
-      chargeCount(limit, numbers, at, units);
+      chargeCount(limit, state, units);
       break;
     case "sliding-window":
-      chargeSlidingWindow(limit, numbers, at, now, units);
+      chargeSlidingWindow(limit, state, units);
       break;
     case "sliding-log":
-      chargeSlidingLog(limit, numbers, at, now, units, entries as EntryLog);
+      chargeSlidingLog(limit, state, units);
       break;
     case "concurrency":
     case "block":
@@ -214,7 +176,7 @@ export function charge(
 }
 
 /** Returns a mark that identifies the units just taken, for `give`. */
-export function markOf(limit: Limit, numbers: Float64Array, at: number): number {
+export function markOf(limit: Limit, { numbers, at }: State): number {
   // The time of a log's newest entry, the start of a window, or the time at which a bucket is full again.
   return numbers[limit.algorithm === "sliding-log" ? at + 1 : at]!;
 }
@@ -222,30 +184,22 @@ export function markOf(limit: Limit, numbers: Float64Array, at: number): number 
 /**
  * Gives back `units` with this `mark`, except for those that have returned by themselves; Infinity stands for the units
  * taken last. A leaky bucket takes nothing back, because later requests have already received their delays. Permits are
- * released instead. The state must be at `now`.
+ * released instead.
  * @returns for a token bucket, by how many microseconds units taken later return earlier.
  */
-export function give(
-  limit: Limit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  units: number,
-  mark: number,
-  entries: Entries | undefined,
-): number {
+export function give(limit: Limit, state: State, units: number, mark: number): number {
   switch (limit.algorithm) {
     case "token-bucket":
-      return giveTokenBucket(limit, numbers, at, now, units, mark);
+      return giveTokenBucket(limit, state, units, mark);
     case "fixed-window":
     case "calendar-window":
-      giveCount(numbers, at, units, mark);
+      giveCount(state, units, mark);
       break;
     case "sliding-window":
-      giveSlidingWindow(limit, numbers, at, units, mark);
+      giveSlidingWindow(limit, state, units, mark);
       break;
     case "sliding-log":
-      giveSlidingLog(numbers, at, units, mark, entries as EntryLog);
+      giveSlidingLog(state, units, mark);
       break;
     case "leaky-bucket":
     case "concurrency":
@@ -255,48 +209,49 @@ export function give(
   return 0;
 }
 
-/** Returns the units in use. The state must be at `now`. */
-export function consumed(limit: Limit, numbers: Float64Array, at: number, now: number): number {
+/** Returns the units in use. */
+export function consumed(limit: Limit, state: State): number {
+  const { numbers, at } = state;
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
-      return consumedTokenBucket(limit, numbers, at, now);
+      return consumedTokenBucket(limit, state);
     case "sliding-window":
-      return consumedSlidingWindow(limit, numbers, at, now);
+      return consumedSlidingWindow(limit, state);
     case "fixed-window":
     case "calendar-window":
-      return countOf(numbers, at);
+      return countOf(state);
     case "sliding-log":
     case "concurrency":
       return numbers[at]!;
     case "block":
-      return leftOfBlock(numbers, at, now) > 0 ? limit.limit : 0;
+      return leftOfBlock(state) > 0 ? limit.limit : 0;
   }
 }
 
-/** Returns the units available at `now`. The state must be at `now`. */
-export function remainingOf(limit: Limit, numbers: Float64Array, at: number, now: number): number {
-  return Math.max(limit.limit - consumed(limit, numbers, at, now), 0);
+/** Returns the units available at `now`. */
+export function remainingOf(limit: Limit, state: State): number {
+  return Math.max(limit.limit - consumed(limit, state), 0);
 }
 
-/** Returns the microseconds until `limit` is unused. The state must be at `now`. */
-export function resetAfterUs(limit: Limit, numbers: Float64Array, at: number, now: number): number {
+/** Returns the microseconds until `limit` is unused. */
+export function resetAfterUs(limit: Limit, state: State): number {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
-      return resetAfterTokenBucket(limit, numbers, at, now);
+      return resetAfterTokenBucket(limit, state);
     case "fixed-window":
-      return resetAfterFixedWindow(limit, numbers, at, now);
+      return resetAfterFixedWindow(limit, state);
     case "sliding-window":
-      return resetAfterSlidingWindow(limit, numbers, at, now);
+      return resetAfterSlidingWindow(limit, state);
     case "calendar-window":
-      return resetAfterCalendarWindow(numbers, at, now);
+      return resetAfterCalendarWindow(state);
     case "sliding-log":
-      return resetAfterSlidingLog(limit, numbers, at, now);
+      return resetAfterSlidingLog(limit, state);
     case "concurrency":
-      return resetAfterConcurrency(numbers, at, now);
+      return resetAfterConcurrency(state);
     case "block":
-      return leftOfBlock(numbers, at, now);
+      return leftOfBlock(state);
   }
 }
 
@@ -304,18 +259,18 @@ export function resetAfterUs(limit: Limit, numbers: Float64Array, at: number, no
  * Returns the units in use at `now`, to carry them over to another algorithm. The state can be at any time, and its
  * entries are not needed. Held permits and blocks do not count.
  */
-export function lasting(limit: Limit, numbers: Float64Array, at: number, now: number): number {
+export function lasting(limit: Limit, state: State): number {
   switch (limit.algorithm) {
     case "concurrency":
     case "block":
       return 0;
     case "calendar-window":
-      return lastingCalendarWindow(numbers, at, now);
+      return lastingCalendarWindow(state);
     case "sliding-log":
-      return lastingSlidingLog(limit, numbers, at, now);
+      return lastingSlidingLog(limit, state);
     default:
-      advance(limit, numbers, at, now, undefined);
-      return consumed(limit, numbers, at, now);
+      advance(limit, state);
+      return consumed(limit, state);
   }
 }
 
@@ -323,13 +278,8 @@ export function lasting(limit: Limit, numbers: Float64Array, at: number, now: nu
  * Adapts the state after the date was changed by `us`: buckets, permits and blocks go by the time that passes.
  * Windows and logs keep to the date.
  */
-export function followDate(
-  limit: Limit,
-  numbers: Float64Array,
-  at: number,
-  us: number,
-  entries: Entries | undefined,
-): void {
+export function followDate(limit: Limit, state: State, us: number): void {
+  const { numbers, at } = state;
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
@@ -337,39 +287,23 @@ export function followDate(
       if (numbers[at] !== 0) numbers[at]! += us;
       break;
     case "concurrency":
-      followDateConcurrency(numbers, at, us, entries as Permits);
+      followDateConcurrency(state, us);
       break;
   }
 }
 
-/** Sets the state to `units` taken at `now`. */
-export function assume(
-  limit: Limit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  units: number,
-  entries: Entries | undefined,
-): void {
-  switch (limit.algorithm) {
-    case "token-bucket":
-    case "leaky-bucket":
-      assumeTokenBucket(limit, numbers, at, now, units);
-      break;
-    case "fixed-window":
-      assumeFixedWindow(limit, numbers, at, now, units);
-      break;
-    case "sliding-window":
-      assumeSlidingWindow(limit, numbers, at, now, units);
-      break;
-    case "calendar-window":
-      assumeCalendarWindow(limit, numbers, at, now, units);
-      break;
-    case "sliding-log":
-      assumeSlidingLog(numbers, at, now, units, entries as EntryLog);
-      break;
-    case "concurrency":
-    case "block":
-      numbers.fill(0, at, at + limit.width);
-  }
+/** Sets the state to `units` taken at `now`, which may exceed the limit. Its entries must be empty. */
+export function assume(limit: Limit, state: State, units: number): void {
+  state.numbers.fill(0, state.at, state.at + limit.width);
+  if (units === 0 || limit.algorithm === "concurrency") return;
+  advance(limit, state);
+  if ("unitsMax" in limit) assumeTokenBucket(limit, state, units);
+  else take(limit, state, units);
+}
+
+/** Returns the instant at which the window of a limit ends; Infinity if it has no windows. */
+export function windowEnd({ algorithm, windowUs }: Limit, { numbers, at }: State): number {
+  if (algorithm === "calendar-window") return numbers[at + 2]!;
+  const isAligned = algorithm === "fixed-window" || algorithm === "sliding-window";
+  return isAligned ? numbers[at]! + windowUs : Number.POSITIVE_INFINITY;
 }

@@ -3,7 +3,8 @@
 // boundary. If the clock is stepped back, no units become free, and no key is locked out for more than one extra
 // window. Lua twin: algorithms.lua.
 
-import type { LimitBase } from "./limit-base.ts";
+import type { LimitBase, WindowRule } from "./limit-base.ts";
+import type { State } from "./state.ts";
 
 /** At most `limit` units in each clock-aligned window of `windowUs` microseconds. */
 export interface FixedWindowLimit extends LimitBase {
@@ -11,21 +12,8 @@ export interface FixedWindowLimit extends LimitBase {
 }
 
 /** Creates the limit; the policy layer has checked the numbers. */
-export function createFixedWindowLimit(rule: {
-  limit: number;
-  windowUs: number;
-  name?: string | undefined;
-  soft?: boolean;
-}): FixedWindowLimit {
-  return {
-    algorithm: "fixed-window",
-    name: rule.name,
-    limit: rule.limit,
-    windowUs: rule.windowUs,
-    soft: rule.soft ?? false,
-    rule: `fw,${rule.windowUs}`,
-    width: 2,
-  };
+export function createFixedWindowLimit(rule: WindowRule): FixedWindowLimit {
+  return { algorithm: "fixed-window", ...rule, rule: `fw,${rule.windowUs}`, width: 2 };
 }
 
 // State: numbers[at] = start of the window in microseconds, numbers[at + 1] = units taken in it.
@@ -36,12 +24,7 @@ export function createFixedWindowLimit(rule: {
  * length ahead, it stays with its count, so that jitter at a boundary admits nothing twice. If it is farther ahead, its
  * count moves to the current window, so that no key is locked out for more than one extra window.
  */
-export function advanceFixedWindow(
-  limit: FixedWindowLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-): void {
+export function advanceFixedWindow(limit: FixedWindowLimit, { numbers, at, now }: State): void {
   const start = numbers[at]!;
   if (now >= start) {
     if (now - start < limit.windowUs) return;
@@ -57,26 +40,21 @@ export function advanceFixedWindow(
  */
 export function decideFixedWindow(
   limit: FixedWindowLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
+  state: State,
   cost: number,
   consume: boolean,
 ): number {
-  advanceFixedWindow(limit, numbers, at, now);
-  const wait = waitFixedWindow(limit, numbers, at, now, cost);
+  const { numbers, at } = state;
+  advanceFixedWindow(limit, state);
+  const wait = waitFixedWindow(limit, state, cost);
   if (wait === 0 && consume) numbers[at + 1]! += cost;
   return wait;
 }
 
-/**
- * Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. The state must be at `now`.
- */
+/** Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. */
 export function waitFixedWindow(
   limit: FixedWindowLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
+  { numbers, at, now }: State,
   cost: number,
 ): number {
   if (cost > limit.limit) return Number.POSITIVE_INFINITY;
@@ -87,21 +65,7 @@ export function waitFixedWindow(
 /** Returns the microseconds until the count is 0 again: the end of the window, or 0 if nothing was taken. */
 export function resetAfterFixedWindow(
   limit: FixedWindowLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
+  { numbers, at, now }: State,
 ): number {
   return numbers[at + 1]! > 0 ? numbers[at]! + limit.windowUs - now : 0;
-}
-
-/** Sets the state to `consumed` units taken in the window of `now`. */
-export function assumeFixedWindow(
-  limit: FixedWindowLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  consumed: number,
-): void {
-  numbers[at] = now - (now % limit.windowUs);
-  numbers[at + 1] = consumed;
 }

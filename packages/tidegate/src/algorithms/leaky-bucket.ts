@@ -9,6 +9,7 @@
 //
 // Source: ITU-T I.371 annex A; Turner, "New directions in communications" (1986), as a queue.
 
+import type { State } from "./state.ts";
 import { type BucketLimit, type BucketRule, bucketOf } from "./token-bucket.ts";
 
 /** Lets one unit pass every periodUs / units microseconds, while up to `limit` - 1 units wait. */
@@ -31,9 +32,7 @@ export function createLeakyBucketLimit(
  */
 export function delayLeakyBucket(
   limit: LeakyBucketLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
+  { numbers, at, now }: State,
   taken: number,
 ): number {
   const product = taken * limit.partUs;

@@ -1,8 +1,8 @@
 // Computes how many units a node is leased: a share of the available units, in proportion to the demand of all nodes.
 // Lua twin: stores/redis/lua/leases.lua.
 
-import { consumed, type Limit } from "./dispatch.ts";
-import type { KeyState } from "./key-state.ts";
+import { consumed, type Limit, windowEnd } from "./dispatch.ts";
+import { mapLimits, type State } from "./state.ts";
 
 /** How long the demand of a node counts, in microseconds. */
 export const DEMAND_US = 1_000_000;
@@ -37,50 +37,34 @@ export function noteDemand(
   return { demand, demands };
 }
 
-/** Returns the units that all limits of a leasable policy have left; below 0 in debt. The states must be at `now`. */
-export function leftOf(limits: readonly Limit[], state: KeyState, now: number): number {
-  let units = Number.POSITIVE_INFINITY;
-  let offset = state.at;
-  for (const limit of limits) {
-    units = Math.min(units, limit.limit - consumed(limit, state.numbers, offset, now));
-    offset += limit.width;
-  }
-  return units;
+/** Returns the units that all limits of a leasable policy have left; below 0 in debt. */
+export function leftOf(limits: readonly Limit[], key: State): number {
+  return Math.min(...mapLimits(limits, key, (one, state) => one.limit - consumed(one, state)));
 }
 
 /** Returns the microseconds until the first window of a limit ends; Infinity if none does. */
-export function windowLeft(limits: readonly Limit[], state: KeyState, now: number): number {
-  let left = Number.POSITIVE_INFINITY;
-  let offset = state.at;
-  for (const limit of limits) {
-    const start = state.numbers[offset]!;
-    if (limit.algorithm === "fixed-window" || limit.algorithm === "sliding-window") {
-      left = Math.min(left, start + limit.windowUs - now);
-    } else if (limit.algorithm === "calendar-window") {
-      left = Math.min(left, state.numbers[offset + 2]! - now);
-    }
-    offset += limit.width;
-  }
-  return left;
+export function windowLeft(limits: readonly Limit[], key: State): number {
+  return Math.min(...mapLimits(limits, key, windowEnd)) - key.now;
+}
+
+/** The size of the lease that a node asks for. */
+export interface LeaseSize {
+  /** Units that the node can use soon; 0 if it only returns units. */
+  readonly want: number;
+  /** Fraction of the unclaimed units to add to the lease, 0 to 1. */
+  readonly spare: number;
+  /** The most units that the node can use while the lease lasts, added ones included. Default: no maximum. */
+  readonly most?: number;
 }
 
 /**
- * Returns the number of units to lease to a node.
+ * Returns the number of units to lease to a node that wants some.
  * @param room units available.
- * @param want units that the node can use soon, at least 1.
  * @param least the smallest useful lease.
  * @param demand units that all nodes want, this one included.
- * @param spare fraction of the unclaimed units to add, 0 to 1.
- * @param most the most units that the node can use, added ones included.
  */
-export function grantOf(
-  room: number,
-  want: number,
-  least: number,
-  demand: number,
-  spare: number,
-  most = Number.POSITIVE_INFINITY,
-): number {
+export function grantOf(room: number, size: LeaseSize, least: number, demand: number): number {
+  const { want, spare, most = Number.POSITIVE_INFINITY } = size;
   const granted =
     room > demand
       ? Math.min(want + Math.floor(spare * (room - demand)), Math.max(want, most))

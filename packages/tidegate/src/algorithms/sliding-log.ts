@@ -6,7 +6,8 @@
 // no key is locked out for more than one extra window.
 
 import type { EntryLog } from "./entry-log.ts";
-import type { LimitBase } from "./limit-base.ts";
+import type { LimitBase, WindowRule } from "./limit-base.ts";
+import type { State } from "./state.ts";
 
 /** At most `limit` units in any span of `windowUs` microseconds. */
 export interface SlidingLogLimit extends LimitBase {
@@ -14,21 +15,8 @@ export interface SlidingLogLimit extends LimitBase {
 }
 
 /** Creates the limit; the policy layer has checked the numbers. */
-export function createSlidingLogLimit(rule: {
-  limit: number;
-  windowUs: number;
-  name?: string | undefined;
-  soft?: boolean;
-}): SlidingLogLimit {
-  return {
-    algorithm: "sliding-log",
-    name: rule.name,
-    limit: rule.limit,
-    windowUs: rule.windowUs,
-    soft: rule.soft ?? false,
-    rule: `sl,${rule.windowUs}`,
-    width: 3,
-  };
+export function createSlidingLogLimit(rule: WindowRule): SlidingLogLimit {
+  return { algorithm: "sliding-log", ...rule, rule: `sl,${rule.windowUs}`, width: 3 };
 }
 
 // State: the log, and numbers[at] = units in it, numbers[at + 1] = time of its newest entry, numbers[at + 2] = time of
@@ -38,13 +26,9 @@ export function createSlidingLogLimit(rule: {
  * Drops entries older than a window. If the newest entry is more than a window ahead, the clock was stepped back. All
  * entries then become one at `now`, so that no key is locked out for more than one extra window.
  */
-export function advanceSlidingLog(
-  limit: SlidingLogLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  log: EntryLog,
-): void {
+export function advanceSlidingLog(limit: SlidingLogLimit, state: State): void {
+  const { numbers, at, now } = state;
+  const log = logOf(state);
   if (numbers[at] === 0) return;
   if (numbers[at + 1]! - now > limit.windowUs) {
     log.clear();
@@ -56,26 +40,21 @@ export function advanceSlidingLog(
     numbers[at]! -= log.unitsAt(0);
     log.dropOldest();
   }
-  settleEnds(numbers, at, log);
+  settleEnds(state);
 }
 
 /** Copies the times of the newest and the oldest entry to the state. */
-function settleEnds(numbers: Float64Array, at: number, log: EntryLog): void {
+function settleEnds(state: State): void {
+  const { numbers, at } = state;
+  const log = logOf(state);
   numbers[at + 1] = log.size > 0 ? log.timeAt(log.size - 1) : 0;
   numbers[at + 2] = log.size > 0 ? log.timeAt(0) : 0;
 }
 
-/**
- * Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. The state must be at `now`.
- */
-export function waitSlidingLog(
-  limit: SlidingLogLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  cost: number,
-  log: EntryLog,
-): number {
+/** Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. */
+export function waitSlidingLog(limit: SlidingLogLimit, state: State, cost: number): number {
+  const { numbers, at, now } = state;
+  const log = logOf(state);
   if (cost > limit.limit) return Number.POSITIVE_INFINITY;
   let missing = cost === 0 ? 0 : numbers[at]! + cost - limit.limit;
   if (missing <= 0) return 0;
@@ -85,20 +64,16 @@ export function waitSlidingLog(
 }
 
 /** Takes `cost` units. Call it only if waitSlidingLog() returned 0. */
-export function takeSlidingLog(
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  cost: number,
-  log: EntryLog,
-): void {
+export function takeSlidingLog(state: State, cost: number): void {
+  const { numbers, at, now } = state;
+  const log = logOf(state);
   // After a small step back of the clock, new units join the newest entry until the clock has caught up.
   const time = Math.max(now, numbers[at + 1]!);
   const newest = log.size - 1;
   if (newest >= 0 && log.timeAt(newest) === time) log.setUnits(newest, log.unitsAt(newest) + cost);
   else log.push(time, cost);
   numbers[at]! += cost;
-  settleEnds(numbers, at, log);
+  settleEnds(state);
 }
 
 /**
@@ -106,29 +81,20 @@ export function takeSlidingLog(
  * extra entry, whose time moves on with every charge. The entries of admitted requests stay, because refunds find them
  * by time.
  */
-export function chargeSlidingLog(
-  limit: SlidingLogLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  units: number,
-  log: EntryLog,
-): void {
+export function chargeSlidingLog(limit: SlidingLogLimit, state: State, units: number): void {
+  const { numbers, at, now } = state;
+  const log = logOf(state);
   const charged = Math.min(units, 2 * limit.limit - numbers[at]!);
   if (charged <= 0) return;
   if (log.size > limit.limit) log.setTime(log.size - 1, Math.max(now, numbers[at + 1]!));
   numbers[at + 1] = log.size > 0 ? log.timeAt(log.size - 1) : 0;
-  takeSlidingLog(numbers, at, now, charged, log);
+  takeSlidingLog(state, charged);
 }
 
 /** Gives back `units` of the entry at `takenAt`, if it still exists; for Infinity, the units taken last. */
-export function giveSlidingLog(
-  numbers: Float64Array,
-  at: number,
-  units: number,
-  takenAt: number,
-  log: EntryLog,
-): void {
+export function giveSlidingLog(state: State, units: number, takenAt: number): void {
+  const { numbers, at } = state;
+  const log = logOf(state);
   let left = units;
   for (let index = log.size - 1; index >= 0 && left > 0; index -= 1) {
     const time = log.timeAt(index);
@@ -143,39 +109,19 @@ export function giveSlidingLog(
     if (given < there) log.setUnits(index, there - given);
     else log.drop(index);
   }
-  settleEnds(numbers, at, log);
+  settleEnds(state);
 }
 
-/** Returns the microseconds until the log is empty. The state must be at `now`. */
-export function resetAfterSlidingLog(
-  limit: SlidingLogLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-): number {
+/** Returns the microseconds until the log is empty. */
+export function resetAfterSlidingLog(limit: SlidingLogLimit, { numbers, at, now }: State): number {
   return numbers[at]! > 0 ? numbers[at + 1]! + limit.windowUs - now : 0;
 }
 
 /** Returns the units in the log, for a state at any time; 0 if all entries have expired. */
-export function lastingSlidingLog(
-  limit: SlidingLogLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-): number {
+export function lastingSlidingLog(limit: SlidingLogLimit, { numbers, at, now }: State): number {
   return now - numbers[at + 1]! < limit.windowUs ? numbers[at]! : 0;
 }
 
-/** Sets the state to `consumed` units taken at `now`. */
-export function assumeSlidingLog(
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  consumed: number,
-  log: EntryLog,
-): void {
-  log.clear();
-  if (consumed > 0) log.push(now, consumed);
-  numbers[at] = consumed;
-  settleEnds(numbers, at, log);
+function logOf({ entries, index }: State): EntryLog {
+  return entries![index] as EntryLog;
 }

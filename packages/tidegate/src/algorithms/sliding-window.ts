@@ -16,7 +16,8 @@
 //
 // Source: Cloudflare, "How we built rate limiting capable of scaling to millions of domains" (2017).
 
-import type { LimitBase } from "./limit-base.ts";
+import type { LimitBase, WindowRule } from "./limit-base.ts";
+import type { State } from "./state.ts";
 
 /** At most `limit` units in `windowUs` microseconds. The previous window counts in proportion to its overlap. */
 export interface SlidingWindowLimit extends LimitBase {
@@ -24,21 +25,8 @@ export interface SlidingWindowLimit extends LimitBase {
 }
 
 /** Creates the limit; the policy layer has checked the numbers. */
-export function createSlidingWindowLimit(rule: {
-  limit: number;
-  windowUs: number;
-  name?: string | undefined;
-  soft?: boolean;
-}): SlidingWindowLimit {
-  return {
-    algorithm: "sliding-window",
-    name: rule.name,
-    limit: rule.limit,
-    windowUs: rule.windowUs,
-    soft: rule.soft ?? false,
-    rule: `sw,${rule.windowUs}`,
-    width: 3,
-  };
+export function createSlidingWindowLimit(rule: WindowRule): SlidingWindowLimit {
+  return { algorithm: "sliding-window", ...rule, rule: `sw,${rule.windowUs}`, width: 3 };
 }
 
 // State: numbers[at] = start of the window, numbers[at + 1] = units taken in it, numbers[at + 2] = in the previous one.
@@ -47,12 +35,7 @@ export function createSlidingWindowLimit(rule: {
  * Brings the state to `now`. As for a fixed window, a window that is at most one length ahead stays, after a small step
  * back of the clock. One that is farther ahead becomes the current window and keeps its counts.
  */
-export function advanceSlidingWindow(
-  limit: SlidingWindowLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-): void {
+export function advanceSlidingWindow(limit: SlidingWindowLimit, { numbers, at, now }: State): void {
   const passed = now - numbers[at]!;
   const windowUs = limit.windowUs;
   if (passed >= windowUs) {
@@ -83,24 +66,18 @@ function leftFor(limit: SlidingWindowLimit, before: number, spare: number): numb
   return leftUs;
 }
 
-/** Returns the units that count at `now`, rounded up. The state must be at `now`. */
+/** Returns the units that count at `now`, rounded up. */
 export function consumedSlidingWindow(
   limit: SlidingWindowLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
+  { numbers, at, now }: State,
 ): number {
   return numbers[at + 1]! + weigh(limit, numbers[at + 2]!, numbers[at]! + limit.windowUs - now);
 }
 
-/**
- * Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. The state must be at `now`.
- */
+/** Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. */
 export function waitSlidingWindow(
   limit: SlidingWindowLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
+  { numbers, at, now }: State,
   cost: number,
 ): number {
   if (cost > limit.limit) return Number.POSITIVE_INFINITY;
@@ -114,15 +91,10 @@ export function waitSlidingWindow(
   return end - leftFor(limit, before, spare) - now;
 }
 
-/** Takes `units` even if they are not available, until twice the limit is in use. The state must be at `now`. */
-export function chargeSlidingWindow(
-  limit: SlidingWindowLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  units: number,
-): void {
-  const most = 2 * limit.limit - consumedSlidingWindow(limit, numbers, at, now);
+/** Takes `units` even if they are not available, until twice the limit is in use. */
+export function chargeSlidingWindow(limit: SlidingWindowLimit, state: State, units: number): void {
+  const { numbers, at } = state;
+  const most = 2 * limit.limit - consumedSlidingWindow(limit, state);
   numbers[at + 1]! += Math.max(Math.min(units, most), 0);
 }
 
@@ -131,8 +103,7 @@ export function chargeSlidingWindow(
  */
 export function giveSlidingWindow(
   limit: SlidingWindowLimit,
-  numbers: Float64Array,
-  at: number,
+  { numbers, at }: State,
   units: number,
   takenAt: number,
 ): void {
@@ -147,26 +118,11 @@ export function giveSlidingWindow(
   numbers[at + 2] = Math.max(numbers[at + 2]! - left, 0);
 }
 
-/** Returns the microseconds until no units count. The state must be at `now`. */
+/** Returns the microseconds until no units count. */
 export function resetAfterSlidingWindow(
   limit: SlidingWindowLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
+  { numbers, at, now }: State,
 ): number {
   if (numbers[at + 1]! > 0) return numbers[at]! + 2 * limit.windowUs - now;
   return numbers[at + 2]! > 0 ? numbers[at]! + limit.windowUs - now : 0;
-}
-
-/** Sets the state to `consumed` units taken at `now`. */
-export function assumeSlidingWindow(
-  limit: SlidingWindowLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  consumed: number,
-): void {
-  numbers[at] = now - (now % limit.windowUs);
-  numbers[at + 1] = consumed;
-  numbers[at + 2] = 0;
 }

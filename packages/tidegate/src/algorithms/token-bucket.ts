@@ -12,6 +12,7 @@
 // Source: ITU-T I.371 annex A (Generic Cell Rate Algorithm, virtual scheduling).
 
 import type { LimitBase } from "./limit-base.ts";
+import type { State } from "./state.ts";
 
 /** A bucket of `limit` units that regains `units` every `periodUs` microseconds (in lowest terms). */
 export interface TokenBucketLimit extends BucketLimit {
@@ -98,12 +99,7 @@ export const MAX_FILL_US = 36_500 * 86_400_000_000;
  * Brings the state to `now`. After a step back of the clock, it reduces the units in use to the ceiling, so that no key
  * is locked out for longer than one refill.
  */
-export function advanceTokenBucket(
-  limit: BucketLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-): void {
+export function advanceTokenBucket(limit: BucketLimit, { numbers, at, now }: State): void {
   const untilFullUs = numbers[at]! - now;
   if (untilFullUs < 0) return;
   const rest = numbers[at + 1]! % limit.units;
@@ -117,14 +113,10 @@ export function advanceTokenBucket(
   }
 }
 
-/**
- * Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. The state must be at `now`.
- */
+/** Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. */
 export function waitTokenBucket(
   limit: BucketLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
+  { numbers, at, now }: State,
   cost: number,
 ): number {
   if (cost > limit.limit) return Number.POSITIVE_INFINITY;
@@ -145,22 +137,14 @@ export function waitTokenBucket(
 }
 
 /** Takes `cost` units. Call it only if waitTokenBucket() returned 0. */
-export function takeTokenBucket(
-  limit: BucketLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  cost: number,
-): void {
-  push(limit, numbers, at, now, cost, limit.limit);
+export function takeTokenBucket(limit: BucketLimit, state: State, cost: number): void {
+  push(limit, state, cost, limit.limit);
 }
 
 /** Moves the TAT later by `units`, and writes `ceiling` as the most units in use. */
 function push(
   limit: BucketLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
+  { numbers, at, now }: State,
   units: number,
   ceiling: number,
 ): void {
@@ -174,17 +158,11 @@ function push(
   numbers[at + 1] = ceiling * limit.units + part;
 }
 
-/** Takes `units` even if they are not available, down to a debt of the capacity. The state must be at `now`. */
-export function chargeTokenBucket(
-  limit: BucketLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  units: number,
-): void {
-  const used = consumedTokenBucket(limit, numbers, at, now);
+/** Takes `units` even if they are not available, down to a debt of the capacity. */
+export function chargeTokenBucket(limit: BucketLimit, state: State, units: number): void {
+  const used = consumedTokenBucket(limit, state);
   const charged = Math.min(units, Math.min(2 * limit.limit, limit.unitsMax) - used);
-  if (charged > 0) push(limit, numbers, at, now, charged, Math.max(limit.limit, used + charged));
+  if (charged > 0) push(limit, state, charged, Math.max(limit.limit, used + charged));
 }
 
 /**
@@ -194,9 +172,7 @@ export function chargeTokenBucket(
  */
 export function giveTokenBucket(
   limit: BucketLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
+  { numbers, at, now }: State,
   units: number,
   mark: number,
 ): number {
@@ -229,9 +205,7 @@ export function giveTokenBucket(
  */
 export function decideWholeTokenBucket(
   limit: BucketLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
+  { numbers, at, now }: State,
   cost: number,
   consume: boolean,
 ): number {
@@ -256,14 +230,9 @@ export function decideWholeTokenBucket(
 
 /**
  * Returns the units in use at `now`; a partly refilled unit counts. The result exceeds the capacity if the key is in
- * debt or the capacity was lowered. The state must be at `now`.
+ * debt or the capacity was lowered.
  */
-export function consumedTokenBucket(
-  limit: BucketLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-): number {
+export function consumedTokenBucket(limit: BucketLimit, { numbers, at, now }: State): number {
   const untilFullUs = numbers[at]! - now;
   if (limit.partUs === 0) return Math.ceil(Math.max(untilFullUs, 0) / limit.wholeUs);
   if (untilFullUs < 0) return 0;
@@ -287,29 +256,15 @@ function covers(limit: BucketLimit, used: number, untilFullUs: number, part: num
 }
 
 /** Returns the microseconds until the bucket is full, rounded up. */
-export function resetAfterTokenBucket(
-  limit: BucketLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-): number {
+export function resetAfterTokenBucket(limit: BucketLimit, { numbers, at, now }: State): number {
   const untilFullUs = numbers[at]! - now;
   if (limit.partUs === 0) return Math.max(untilFullUs, 0);
   if (untilFullUs < 0) return 0;
   return numbers[at + 1]! % limit.units > 0 ? untilFullUs + 1 : untilFullUs;
 }
 
-/** Sets the state to `consumed` units in use at `now`, which may exceed the capacity. */
-export function assumeTokenBucket(
-  limit: BucketLimit,
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  consumed: number,
-): void {
-  const used = Math.min(consumed, limit.unitsMax);
-  const product = used * limit.partUs;
-  const part = product % limit.units;
-  numbers[at] = now + used * limit.wholeUs + (product - part) / limit.units;
-  numbers[at + 1] = Math.max(limit.limit, used) * limit.units + part;
+/** Takes `units` from an unused bucket, even if they exceed its capacity. */
+export function assumeTokenBucket(limit: BucketLimit, state: State, units: number): void {
+  const used = Math.min(units, limit.unitsMax);
+  push(limit, state, used, Math.max(limit.limit, used));
 }

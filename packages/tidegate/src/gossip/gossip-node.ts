@@ -1,20 +1,20 @@
 // One node of a gossip cluster: connects its keys, the counts of the other nodes, and the rounds in which nodes
 // exchange them.
 
-import { createAvailability } from "../algorithms/remote-units.ts";
 import { isHash } from "../policy/counted-key.ts";
 import { type Policy, shareOfPolicy } from "../policy/policy.ts";
-import type { CountingStore } from "../ports/counting-store.ts";
 import type { GossipContext } from "../ports/gossip-context.ts";
 import type { Signer } from "../ports/signer.ts";
 import type { GossipDebts, GossipStatus } from "../ports/telemetry.ts";
 import { CountedKeys } from "./counted-keys.ts";
+import type { CountingStore } from "./counting-store.ts";
 import type { CheckedGossip } from "./gossip-options.ts";
 import { Gossiper } from "./gossiper.ts";
 import { createClusterView, type NodeContext } from "./node-context.ts";
 import { Peers } from "./peers.ts";
 import { Publisher } from "./publisher.ts";
 import { type CountedKey, NodeState } from "./register.ts";
+import { createAvailability } from "./remote-units.ts";
 import { RemoteUsage } from "./remote-usage.ts";
 import { Replica } from "./replica.ts";
 import { addRefill, estimateWaitUs, Shares } from "./shares.ts";

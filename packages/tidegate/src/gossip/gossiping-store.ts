@@ -3,9 +3,9 @@
 
 import type { Decision } from "../decision.ts";
 import { isNever, type Policy } from "../policy/policy.ts";
-import type { CountingStore } from "../ports/counting-store.ts";
 import type { Command, Outcome, Part, Store } from "../ports/store.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
+import type { CountingStore } from "./counting-store.ts";
 import { GossipNode, type GossipNodeOptions } from "./gossip-node.ts";
 import type { CountedKey } from "./register.ts";
 
@@ -16,7 +16,8 @@ export class GossipingStore implements Store {
   constructor(options: GossipNodeOptions) {
     this.#store = options.store;
     this.#node = new GossipNode(options);
-    this.#store.onCharge = (policy, key, units) => this.#node.addCharge(policy, key, units);
+    this.#store.commands.onCharge = (policy, key, units) =>
+      this.#node.addCharge(policy, key, units);
   }
 
   decide(policy: Policy, key: string, cost: number, consume: boolean): Decision {

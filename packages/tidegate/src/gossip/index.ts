@@ -3,7 +3,8 @@
 import type { Gossip } from "../ports/gossip-context.ts";
 import type { Random } from "../ports/random.ts";
 import { createHmacSigner } from "../runtime/hmac-signer.ts";
-import { countingStore, defaultMaxBytes } from "../stores/memory.ts";
+import { defaultMaxBytes } from "../stores/memory.ts";
+import { countingStore } from "./counting-store.ts";
 import { type GossipOptions, validateGossip } from "./gossip-options.ts";
 import { GossipingStore } from "./gossiping-store.ts";
 

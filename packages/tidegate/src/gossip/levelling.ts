@@ -7,10 +7,11 @@
 // publications, and a step towards their mean would make correct counts wrong until the bucket is full.
 
 import { consumed, type Limit } from "../algorithms/dispatch.ts";
-import { createRemoteUnits, isWindow } from "../algorithms/remote-units.ts";
+import { stateOfLimit } from "../algorithms/state.ts";
 import { MAX_LIMITS, type Policy } from "../policy/policy.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { CountedKey, Register } from "./register.ts";
+import { createRemoteUnits, isWindow } from "./remote-units.ts";
 
 /** Part of the distance to the mean that each round covers. */
 const STEP = 0.1;
@@ -72,8 +73,7 @@ export class Levelling {
       this.#units.present[index] = 0;
       if (isWindow(limit) || now - key.inDebtSince <= Math.max(limit.windowUs, 10 * lagUs))
         continue;
-      const at = state.at + policy.offsets[index]!;
-      const debt = consumed(limit, state.numbers, at, state.now) - limit.limit;
+      const debt = consumed(limit, stateOfLimit(policy.limits, state, index)) - limit.limit;
       if (debt <= 0) continue;
       this.#units.present[index] = -debt;
       key.expectedRemaining += debt;

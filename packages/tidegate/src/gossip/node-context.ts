@@ -1,8 +1,8 @@
 // The values that all parts of a node use: its store and clocks, its intervals, and the state of the cluster.
 
 import type { Policy } from "../policy/policy.ts";
-import type { CountingStore } from "../ports/counting-store.ts";
 import type { Random } from "../ports/random.ts";
+import type { CountingStore } from "./counting-store.ts";
 import type { CountedKey } from "./register.ts";
 
 export interface NodeContext {

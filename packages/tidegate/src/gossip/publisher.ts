@@ -2,12 +2,13 @@
 // active keys. If more keys changed than one round may publish, those that changed most go first.
 
 import { consumed } from "../algorithms/dispatch.ts";
-import { isWindow, windowStart } from "../algorithms/remote-units.ts";
+import { stateOfLimit } from "../algorithms/state.ts";
 import type { Policy } from "../policy/policy.ts";
 import { decodeDemand, encodeDemand, IDLE_HORIZONS, MAX_DEMAND } from "./demand.ts";
 import { MAX_UNITS } from "./message.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { CountedKey, NodeState, Register, WindowCount } from "./register.ts";
+import { isWindow, windowStart } from "./remote-units.ts";
 
 /** A change of demand alone is published only if it is larger than this factor. */
 const DEMAND_FACTOR = 1.5;
@@ -194,9 +195,7 @@ export class Publisher {
     for (let index = 0; index < policy.limits.length; index += 1) {
       const limit = policy.limits[index]!;
       const used =
-        state === undefined
-          ? 0
-          : consumed(limit, state.numbers, state.at + policy.offsets[index]!, state.now);
+        state === undefined ? 0 : consumed(limit, stateOfLimit(policy.limits, state, index));
       register.setLevel(index, Math.min(Math.ceil((100 * used) / limit.limit), 255));
       if (!isWindow(limit)) continue;
       const own = key.windows[windows.length];

@@ -1,10 +1,10 @@
 // Counts the units that other nodes admitted: the difference between the new and the old total of a register.
 
 import type { Limit } from "../algorithms/dispatch.ts";
-import { createRemoteUnits, isWindow, windowStart } from "../algorithms/remote-units.ts";
 import { MAX_LIMITS, type Policy } from "../policy/policy.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { CountedKey, Register, WindowCount } from "./register.ts";
+import { createRemoteUnits, isWindow, windowStart } from "./remote-units.ts";
 import type { PreviousCount } from "./replica.ts";
 
 /** Adds the units of other nodes to the store of this one. */
@@ -71,7 +71,7 @@ export class RemoteUsage {
       }
       this.#used[index] = used;
     });
-    this.#context.store.raiseUsage(policy, register.key, this.#used, ageUs, most);
+    this.#context.store.raiseUsage(policy, register.key, { used: this.#used, ageUs, most });
   }
 
   #addDifference(register: Register, policy: Policy, previous: PreviousCount): void {

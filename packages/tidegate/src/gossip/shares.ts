@@ -13,12 +13,12 @@
 // - Fractions of a unit are granted at random, so a hundred nodes with a share of 0.05 units each admit five units in
 //   total, not none.
 
-import { createAvailability, createRemoteUnits, isWindow } from "../algorithms/remote-units.ts";
 import { MAX_LIMITS, type Policy } from "../policy/policy.ts";
 import { decodeDemand } from "./demand.ts";
 import { Levelling } from "./levelling.ts";
 import type { ClusterView, GroupView, NodeContext } from "./node-context.ts";
 import type { CountedKey } from "./register.ts";
+import { createAvailability, createRemoteUnits, isWindow } from "./remote-units.ts";
 
 /** A key refills soon if that takes less than this many times the age of the other nodes' counts. */
 const SOON = 10;

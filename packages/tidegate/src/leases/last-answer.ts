@@ -1,6 +1,8 @@
 // The store's last answer about a key, and the decisions that a node derives from it until the next answer.
 
-import { resetAfterUs, waitFor } from "../algorithms/dispatch.ts";
+import { longestReset } from "../algorithms/decide.ts";
+import { waitFor } from "../algorithms/dispatch.ts";
+import { createState, type State, stateOfLimit } from "../algorithms/state.ts";
 import { createDecision, type Decision } from "../decision.ts";
 import type { Policy } from "../policy/policy.ts";
 import type { Outcome } from "../ports/store.ts";
@@ -26,8 +28,7 @@ export class LastAnswer {
   /** Microseconds until all limits are as if never used. */
   readonly resetUs: number;
   readonly #policy: Policy;
-  readonly #storeAt: number;
-  readonly #numbers: Float64Array;
+  readonly #state: State;
   readonly #key: string;
   // The key's numbers after the grant, copied here so that an admission needs no look-up.
   readonly #limitName: string;
@@ -49,10 +50,9 @@ export class LastAnswer {
     this.#remaining = decision.remaining;
     this.#resetAfterMs = decision.resetAfterMs;
     this.receivedAt = now;
-    this.#storeAt = at;
-    this.#numbers = lease!.numbers;
+    this.#state = createState(lease!.numbers, at);
     this.#nearRemaining = policy.nearRemaining[policy.limitNames.indexOf(decision.limitName)]!;
-    this.resetUs = resetUsOf(policy, this.#numbers, at);
+    this.resetUs = longestReset(policy.limits, this.#state);
     if (backOff === 0) return;
     const leastUs = policy.syncIntervalMs * 1_000;
     const { waitUs } = this.#costStateFor(1, 1);
@@ -131,37 +131,17 @@ export class LastAnswer {
   }
 
   #costStateOf(cost: number, missing: number): CostState {
-    const { limits, offsets } = this.#policy;
-    const [policy, numbers] = [this.#policy, this.#numbers];
-    const at = this.#storeAt;
+    const { limits } = this.#policy;
     const waits = Float64Array.from(limits, (limit, index) => {
-      const waitUs = waitFor(limit, numbers, offsets[index]!, at, missing, undefined);
+      const state = stateOfLimit(limits, this.#state, index);
+      const waitUs = waitFor(limit, state, missing);
       if (waitUs === 0 || limit.algorithm !== "sliding-window") return waitUs;
       // The held units may be returned by then. In the previous window they weigh less, so they free less room.
-      return waitFor(limit, numbers, offsets[index]!, at, cost, undefined);
+      return waitFor(limit, state, cost);
     });
     const waitUs = Math.max(...waits);
-    const decision = createDecision(
-      policy,
-      this.#key,
-      missing,
-      waitUs,
-      false,
-      numbers,
-      0,
-      at,
-      "lease",
-      waits,
-    );
+    const verdict = { cost: missing, wait: waitUs, waits, source: "lease" } as const;
+    const decision = createDecision(this.#policy, this.#key, this.#state, verdict);
     return { cost, missing, waitUs, decision };
   }
-}
-
-/** Returns microseconds until all limits are as if never used. */
-function resetUsOf({ limits, offsets }: Policy, numbers: Float64Array, at: number): number {
-  let longest = 0;
-  for (let index = 0; index < limits.length; index += 1) {
-    longest = Math.max(longest, resetAfterUs(limits[index]!, numbers, offsets[index]!, at));
-  }
-  return longest;
 }

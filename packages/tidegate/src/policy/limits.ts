@@ -242,8 +242,8 @@ const DAY_OF_YEAR =
 export function concurrency(options: ConcurrencyOptions): LimitOption {
   validateOptions("concurrency", options, ["limit", "lease", "name"]);
   const limit = validateUnits("limit", options.limit, MAX_LOG_LIMIT, "each permit needs memory");
-  const leaseUs = parseDuration("lease", options.lease) * 1_000;
-  return made(createConcurrencyLimit({ limit, leaseUs, name: readName(options) }), options);
+  const windowUs = parseDuration("lease", options.lease) * 1_000;
+  return made(createConcurrencyLimit({ limit, windowUs, ...readSoft(options) }), options);
 }
 
 /**

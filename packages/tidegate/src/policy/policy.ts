@@ -16,7 +16,7 @@ import {
   validateWord,
 } from "./options.ts";
 import { validateRegions } from "./regions.ts";
-import { partOfLimit, shareOfLimit } from "./share.ts";
+import { partOfLimit } from "./share.ts";
 
 /**
  * How nodes share a count.
@@ -122,8 +122,7 @@ export interface Policy {
   readonly identity: string;
   /** Format of the stored states. States written under the same `rules` need no conversion. */
   readonly rules: string;
-  /** Index of each limit's first number in a key's state, and the length of that state. */
-  readonly offsets: readonly number[];
+  /** Length of a key's state, in numbers. */
   readonly width: number;
   /** Whether decide() can decide it: all limits are hard and have plain numbers as their state. */
   readonly plain: boolean;
@@ -240,11 +239,6 @@ function policyOf(
   const shadow = validateFlag(`policies.${name}.shadow`, settings.shadow);
   const idTtlUs = recordUs(`policies.${name}.idTtl`, settings.idTtl, DEFAULT_ID_TTL_MS);
   const rules = rulesOf(limits);
-  let width = 0;
-  const offsets = limits.map((limit) => {
-    width += limit.width;
-    return width - limit.width;
-  });
   const plain = limits.every(isPlain);
   return Object.freeze({
     name,
@@ -252,8 +246,7 @@ function policyOf(
     limitNames,
     rules,
     identity: JSON.stringify([name, rules, limitNames, limits.map(variantOf), near, shadow]),
-    offsets,
-    width,
+    width: limits.reduce((sum, { width }) => sum + width, 0),
     plain,
     // A leaky bucket returns the delay of each request, and a single node cannot compute it.
     leasable: plain && limits.every(({ algorithm }) => algorithm !== "leaky-bucket"),
@@ -270,7 +263,7 @@ function policyOf(
 export function shareOfPolicy(policy: Policy, nodes: number): Policy {
   if (nodes === 1) return policy;
   const limits = policy.limits.map((limit) => {
-    return limit.algorithm === "block" ? limit : shareOfLimit(limit, nodes);
+    return limit.algorithm === "block" ? limit : partOfLimit(limit, 1, nodes);
   });
   const rules = rulesOf(limits);
   return Object.freeze({

@@ -4,30 +4,14 @@ import { type BucketLimit, bucketOf, MAX_FILL_US } from "../algorithms/token-buc
 import type { LimitOption } from "./limits.ts";
 
 /**
- * Returns the limit for one of `nodes`: the same rule with an equal part of the units, rounded down, but at least one.
- * All nodes together admit no more than the limit, or than one unit per node if that is more.
+ * Returns `weight` parts out of `whole` of a limit: the same rule with fewer units, rounded down, but at least one. All
+ * parts together admit no more than the limit, or than one unit each if that is more.
  */
-export function shareOfLimit(limit: LimitOption, nodes: number): LimitOption {
-  return partOfLimit(limit, 1, nodes);
-}
-
-/** Like shareOfLimit(), for `weight` parts out of `whole`. */
 export function partOfLimit(limit: LimitOption, weight: number, whole: number): LimitOption {
   const units = Math.max(Math.floor((limit.limit * weight) / whole), 1);
-  switch (limit.algorithm) {
-    case "token-bucket":
-      return Object.freeze({
-        algorithm: limit.algorithm,
-        ...partOfBucket(limit, units, weight, whole),
-      });
-    case "leaky-bucket":
-      return Object.freeze({
-        algorithm: limit.algorithm,
-        ...partOfBucket(limit, units, weight, whole),
-      });
-    default:
-      return Object.freeze({ ...limit, limit: units });
-  }
+  if (!("periodUs" in limit)) return Object.freeze({ ...limit, limit: units });
+  const bucket = partOfBucket(limit, units, weight, whole);
+  return Object.freeze({ algorithm: limit.algorithm, ...bucket });
 }
 
 /**

@@ -1,6 +1,7 @@
 // The Store interface. A store holds the counts and decides on them, in memory or on a server that nodes share.
 
 import type { Receipt } from "../algorithms/key-state.ts";
+import type { LeaseSize } from "../algorithms/lease.ts";
 import type { Decision } from "../decision.ts";
 import type { Policy } from "../policy/policy.ts";
 import type { SteadyClock } from "./clock.ts";
@@ -169,15 +170,9 @@ export interface LeaseCommand {
 }
 
 /** A node's request for a lease, with the units that it returns. */
-export interface LeaseRequest {
+export interface LeaseRequest extends LeaseSize {
   /** Id of the node: letters, digits and dashes. */
   readonly node: string;
-  /** Units that the node can use soon; 0 if it only returns units. */
-  readonly want: number;
-  /** Fraction of the unclaimed units to add to the lease, 0 to 1. */
-  readonly spare: number;
-  /** The most units that the node can use while the lease lasts, added ones included. Default: no maximum. */
-  readonly most?: number;
   /** How long the leased units can be given back, in microseconds. */
   readonly keepUs: number;
   /** Units that the node admitted without a lease. They are charged, even if that puts the key in debt. */

@@ -1,12 +1,8 @@
 // All keys of a memory store, by policy. Finds a key's state or makes room for it, even if it was written under other
 // limits. A key is in one table at most: the table for the width of its state.
 
-import {
-  carryOver,
-  createKeyEntries,
-  type KeyEntries,
-  type KeyState,
-} from "../algorithms/key-state.ts";
+import { carryOver, freshState } from "../algorithms/key-state.ts";
+import type { State } from "../algorithms/state.ts";
 import type { Policy } from "../policy/policy.ts";
 import type { Random } from "../ports/random.ts";
 import { type CountName, KeyTable, type MemoryUsage } from "./key-table.ts";
@@ -41,8 +37,8 @@ export interface Place {
   readonly slot: number;
 }
 
-export function stateAt({ table, slot }: Place): KeyState {
-  return table.stateOf(slot);
+export function stateAt({ table, slot }: Place, now: number): State {
+  return table.stateOf(slot, now);
 }
 
 /** Whether keys that found no room share this place. */
@@ -59,18 +55,6 @@ export function permitName(place: Place, key: string, permit: string): string {
 export function keep(kept: Map<KeyTable, Set<number>>, { table, slot }: Place): void {
   const slots = kept.get(table) ?? new Set();
   kept.set(table, slots.add(slot));
-}
-
-/** Creates the state of an unused key. */
-export function freshState(policy: Policy): KeyState {
-  const numbers = new Float64Array(policy.width);
-  return { numbers, at: 0, entries: createKeyEntries(policy.limits) };
-}
-
-/** State of a key, under the current limits of its policy. */
-export interface StateCopy {
-  readonly numbers: Float64Array;
-  readonly entries: KeyEntries | undefined;
 }
 
 /** Slots that must not be evicted, by table. */
@@ -141,8 +125,14 @@ export class KeySpace {
     if (this.#sweepSlots > 0) this.tableOf(policy).sweep(1, now);
   }
 
-  /** Finds a key in the policy's table, and converts its state to the policy's limits. Undefined if it is not there. */
-  find(policy: Policy, key: CountName, now: number): Place | undefined {
+  /** Finds a key, and converts its state to the policy's limits, even if that moves it from another table. */
+  find(policy: Policy, key: string, now: number, kept?: KeptSlots): Place | undefined {
+    const place = this.#findInTable(policy, key, now);
+    const carried = place === undefined ? this.takeCarried(policy, key, now, kept) : undefined;
+    return carried === undefined ? place : this.add(policy, key, carried, kept);
+  }
+
+  #findInTable(policy: Policy, key: CountName, now: number): Place | undefined {
     const table = this.tableOf(policy);
     const slot = table.find(key);
     if (slot === undefined) return undefined;
@@ -154,20 +144,15 @@ export class KeySpace {
    * Removes a key from tables of another width, and returns its state converted to the policy's limits; undefined if
    * there is none. If any slots are `kept`, other keys are not swept.
    */
-  takeCarried(policy: Policy, key: string, now: number, kept?: KeptSlots): StateCopy | undefined {
+  takeCarried(policy: Policy, key: string, now: number, kept?: KeptSlots): State | undefined {
     const tables = this.#byName.get(policy.name)!;
     if (tables.size === 1) return undefined;
-    let carried: StateCopy | undefined;
+    let carried: State | undefined;
     for (const [width, other] of tables) {
       if (width === policy.width) continue;
       const slot = other.find(key);
       if (slot !== undefined) {
-        carried = {
-          numbers: new Float64Array(policy.width),
-          entries: createKeyEntries(policy.limits),
-        };
-        const before = { limits: other.limitsOf(slot), ...other.stateOf(slot) };
-        carryOver(before, { limits: policy.limits, at: 0, ...carried }, now);
+        carried = carryOver(other.limitsOf(slot), other.stateOf(slot, now), policy.limits);
         other.remove(slot);
       }
       if (isAny(kept)) continue;
@@ -228,33 +213,26 @@ export class KeySpace {
   }
 
   /** Adds a key with a copy of its state. If there is no room, returns a shared place instead. */
-  add(policy: Policy, key: string, state: StateCopy, now: number, kept?: KeptSlots): Place {
-    if (!this.makeRoom(policy, now, kept)) return this.share(policy, key, now);
-    return this.insert(policy, key, state.numbers, state.entries);
+  add(policy: Policy, key: string, state: State, kept?: KeptSlots): Place {
+    if (!this.makeRoom(policy, state.now, kept)) return this.share(policy, key, state.now);
+    return this.insert(policy, key, state);
   }
 
   /** Adds a count. Call makeRoom() before. */
-  insert(
-    policy: Policy,
-    key: CountName,
-    numbers: Float64Array,
-    entries: KeyEntries | undefined,
-  ): Place {
+  insert(policy: Policy, key: CountName, state: State): Place {
     const table = this.tableOf(policy);
-    return { table, slot: table.insert(key, policy.limits, numbers, entries) };
+    return { table, slot: table.insert(key, policy.limits, state) };
   }
 
   /** Returns the place that a key without room shares with others. */
   share(policy: Policy, key: string, now: number): Place {
     const known = this.findShared(policy, key, now);
-    if (known !== undefined) return known;
-    const numbers = new Float64Array(policy.width);
-    return this.insert(policy, this.#sharedName(key), numbers, createKeyEntries(policy.limits));
+    return known ?? this.insert(policy, this.#sharedName(key), freshState(policy.limits, now));
   }
 
   /** Like share(), but returns undefined if the place is unused. */
   findShared(policy: Policy, key: string, now: number): Place | undefined {
-    return this.find(policy, this.#sharedName(key), now);
+    return this.#findInTable(policy, this.#sharedName(key), now);
   }
 
   /** Chooses one of the shared counts by a hash of the key (FNV-1a). */

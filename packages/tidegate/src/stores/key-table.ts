@@ -1,16 +1,11 @@
 // The keys of one policy in memory. Each key has a slot of plain numbers, in chunks: a million keys cost the garbage
 // collector nothing, and growth copies nothing. A key that is being limited is never evicted.
 
-import { decide, longestReset } from "../algorithms/decide.ts";
+import { longestReset, peek } from "../algorithms/decide.ts";
 import { followDate, type Limit, remainingOf } from "../algorithms/dispatch.ts";
-import {
-  carryOver,
-  createKeyEntries,
-  type KeyEntries,
-  type KeyState,
-  peek,
-} from "../algorithms/key-state.ts";
+import { carryOver } from "../algorithms/key-state.ts";
 import { rulesOf } from "../algorithms/limit-base.ts";
+import { createState, type KeyEntries, mapLimits, type State } from "../algorithms/state.ts";
 import { ownCopy } from "../policy/counted-key.ts";
 import type { Random } from "../ports/random.ts";
 
@@ -34,9 +29,6 @@ export type CountName = string | number;
 export interface MemoryUsage {
   bytes: number;
 }
-
-/** Receives waits that are not needed. */
-const ignored = new Float64Array(64);
 
 /** The keys of one policy with the same state width. A slot is a number. */
 export class KeyTable {
@@ -95,24 +87,14 @@ export class KeyTable {
     return typeof this.#keys[slot] === "number";
   }
 
-  chunkOf(slot: number): Float64Array {
-    return this.#chunks[slot >> CHUNK_BITS]!;
-  }
-
-  offsetOf(slot: number): number {
-    return (slot & CHUNK_MASK) * this.#stride;
-  }
-
   limitsOf(slot: number): readonly Limit[] {
     return this.mixed ? this.#definitions[slot]! : this.#limits;
   }
 
-  stateOf(slot: number): KeyState {
-    return {
-      numbers: this.chunkOf(slot),
-      at: this.offsetOf(slot),
-      entries: this.#entries?.[slot],
-    };
+  stateOf(slot: number, now: number): State {
+    const numbers = this.#chunks[slot >> CHUNK_BITS]!;
+    const at = (slot & CHUNK_MASK) * this.#stride;
+    return { numbers, at, now, entries: this.#entries?.[slot], index: 0 };
   }
 
   /** Sets the limits for the next decisions. Keys with other limits make the table `mixed`. */
@@ -131,19 +113,16 @@ export class KeyTable {
     const before = this.#definitions[slot]!;
     if (before === limits) return;
     this.#definitions[slot] = limits;
-    if (!sameRules(before, limits)) this.#convert(slot, before, limits, now);
+    if (sameRules(before, limits)) return;
+    this.#write(slot, carryOver(before, this.stateOf(slot, now), limits));
   }
 
-  #convert(slot: number, before: readonly Limit[], after: readonly Limit[], now: number): void {
-    const numbers = new Float64Array(this.#stride);
-    const entries = createKeyEntries(after);
-    carryOver(
-      { limits: before, ...this.stateOf(slot) },
-      { limits: after, numbers, at: 0, entries },
-      now,
-    );
-    this.chunkOf(slot).set(numbers, this.offsetOf(slot));
-    this.#setEntries(slot, entries);
+  /** Copies a state that has its numbers for itself to a slot. */
+  #write(slot: number, state: State): void {
+    const { numbers, at } = this.stateOf(slot, state.now);
+    for (let index = 0; index < this.#stride; index += 1)
+      numbers[at + index] = state.numbers[index]!;
+    this.#setEntries(slot, state.entries);
   }
 
   /** Stores whether the key's last request was denied. A denied key is not evicted. */
@@ -152,13 +131,8 @@ export class KeyTable {
     if (denied || this.#deniedCount > 0) this.#setDenied(slot, denied ? 1 : 0);
   }
 
-  /** Adds a key with a copy of `numbers`. The caller has made room. */
-  insert(
-    name: CountName,
-    limits: readonly Limit[],
-    numbers: Float64Array,
-    entries: KeyEntries | undefined,
-  ): number {
+  /** Adds a key with a copy of its state. The caller has made room. */
+  insert(name: CountName, limits: readonly Limit[], state: State): number {
     const key = typeof name === "string" ? ownCopy(name) : name;
     let slot = this.#free.pop();
     if (slot === undefined) {
@@ -170,11 +144,8 @@ export class KeyTable {
     }
     this.#slots.set(key, slot);
     this.#usage.bytes += this.#bytesOf(key);
-    const chunk = this.chunkOf(slot);
-    const offset = this.offsetOf(slot);
-    for (let index = 0; index < this.#stride; index += 1) chunk[offset + index] = numbers[index]!;
     if (this.mixed) this.#definitions[slot] = limits;
-    this.#setEntries(slot, entries);
+    this.#write(slot, state);
     return slot;
   }
 
@@ -199,16 +170,12 @@ export class KeyTable {
     this.#entryBytes[slot] = bytes;
   }
 
-  /** Adapts all states after the date was changed by `us`. A million keys take some 10 ms. */
+  /** Adapts all states after the date was changed by `us`. */
   followDate(us: number): void {
     for (let slot = 1; slot < this.#keys.length; slot += 1) {
       if (this.#keys[slot] === undefined) continue;
-      const limits = this.limitsOf(slot);
-      let offset = this.offsetOf(slot);
-      for (let index = 0; index < limits.length; index += 1) {
-        followDate(limits[index]!, this.chunkOf(slot), offset, us, this.#entries?.[slot]?.[index]);
-        offset += limits[index]!.width;
-      }
+      const key = this.stateOf(slot, 0);
+      mapLimits(this.limitsOf(slot), key, (limit, state) => followDate(limit, state, us));
     }
   }
 
@@ -231,24 +198,18 @@ export class KeyTable {
   /** Moves all keys to the first chunk, and releases the others. */
   #shrink(): void {
     const copies = [...this.#slots].map(([name, slot]) => {
-      const { numbers, at, entries } = this.stateOf(slot);
+      const { numbers, at, entries } = this.stateOf(slot, 0);
       const denied = this.#denied[slot >> CHUNK_BITS]![slot & CHUNK_MASK] === 1;
-      const copy = {
-        name,
-        limits: this.limitsOf(slot),
-        numbers: numbers.slice(at, at + this.#stride),
-        entries,
-        denied,
-      };
+      const state = createState(numbers.slice(at, at + this.#stride), 0, entries);
       this.remove(slot);
-      return copy;
+      return { name, limits: this.limitsOf(slot), state, denied };
     });
     for (const list of [this.#keys, this.#chunks, this.#denied]) list.length = 1;
     for (const list of [this.#free, this.#entryBytes, this.#definitions]) list.length = 0;
     this.#entries = undefined;
     this.#hand = 0;
-    for (const { name, limits, numbers, entries, denied } of copies) {
-      this.markDenied(this.insert(name, limits, numbers, entries), denied);
+    for (const { name, limits, state, denied } of copies) {
+      this.markDenied(this.insert(name, limits, state), denied);
     }
   }
 
@@ -276,24 +237,18 @@ export class KeyTable {
   /** Whether the key's last request was denied, or it has no units left, or holds permits, which must not be lost. */
   #limited(slot: number, now: number): boolean {
     if (this.#denied[slot >> CHUNK_BITS]![slot & CHUNK_MASK] === 1) return true;
-    const chunk = this.chunkOf(slot);
-    let offset = this.offsetOf(slot);
-    for (const limit of this.limitsOf(slot)) {
-      if (limit.algorithm === "concurrency" && chunk[offset]! > 0) return true;
-      if (remainingOf(limit, chunk, offset, now) === 0) return true;
-      offset += limit.width;
-    }
-    return false;
+    return mapLimits(this.limitsOf(slot), this.stateOf(slot, now), (limit, state) => {
+      const remaining = remainingOf(limit, state);
+      return limit.algorithm === "concurrency" ? remaining < limit.limit : remaining === 0;
+    }).includes(true);
   }
 
   /** Microseconds until the slot is as if never used. */
   #resetAfter(slot: number, now: number): number {
     const limits = this.limitsOf(slot);
-    const chunk = this.chunkOf(slot);
-    const offset = this.offsetOf(slot);
-    if (this.#entries === undefined) decide(limits, chunk, offset, now, 0, false);
-    else peek(limits, this.stateOf(slot), now, 0, ignored);
-    return longestReset(limits, chunk, offset, now);
+    const state = this.stateOf(slot, now);
+    peek(limits, state, 0);
+    return longestReset(limits, state);
   }
 
   #setEntries(slot: number, entries: KeyEntries | undefined): void {

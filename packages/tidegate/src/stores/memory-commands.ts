@@ -1,37 +1,33 @@
 // Runs all commands besides plain checks, in memory. Twin of redis/lua/commands.lua: a differential test keeps the two
 // equal, so change both sides.
 
+import { peek } from "../algorithms/decide.ts";
 import {
   chargeTo,
   extendPermit,
   findPermit,
+  freshState,
   giveBack,
-  type KeyState,
-  peek,
-  type Receipt,
+  type Returned,
   releasePermit,
   startBlock,
   takeFrom,
 } from "../algorithms/key-state.ts";
 import { DEMAND_US, grantOf, leftOf, noteDemand, windowLeft } from "../algorithms/lease.ts";
 import type { Refunds } from "../algorithms/refunds.ts";
-import { remainingUnits } from "../algorithms/remote-units.ts";
-import { combineDecisions, createDecision, type Decision, withLimits } from "../decision.ts";
+import type { State } from "../algorithms/state.ts";
+import {
+  combineDecisions,
+  createDecision,
+  type Decision,
+  type Verdict,
+  withLimits,
+} from "../decision.ts";
 import { ownCopy } from "../policy/counted-key.ts";
 import { MAX_LIMITS, MAX_RECORD_MS, type Policy } from "../policy/policy.ts";
-import type { OnCharge } from "../ports/counting-store.ts";
-import type { Command, LeaseRequest, Outcome, Part, RecordOptions } from "../ports/store.ts";
+import type { Command, LeaseRequest, Outcome, Part, TakeCommand } from "../ports/store.ts";
 import { KeyHistories } from "./key-histories.ts";
-import {
-  freshState,
-  isShared,
-  type KeptSlots,
-  type KeySpace,
-  keep,
-  type Place,
-  permitName,
-  stateAt,
-} from "./key-space.ts";
+import { isShared, type KeySpace, keep, type Place, permitName, stateAt } from "./key-space.ts";
 import type { KeyTable } from "./key-table.ts";
 import { type Recorded, RecordedAnswers } from "./recorded-answers.ts";
 import { askedOf, isEstimate, limitsOf, reusedId } from "./request-identity.ts";
@@ -39,7 +35,7 @@ import { askedOf, isEstimate, limitsOf, reusedId } from "./request-identity.ts";
 /** A part with its state, found or created. */
 interface Located {
   readonly part: Part;
-  readonly state: KeyState;
+  readonly state: State;
   readonly waits: Float64Array;
   readonly place: Place;
   /** Whether the key is new in the store. */
@@ -52,8 +48,8 @@ export class MemoryCommands {
   readonly #histories: KeyHistories;
   /** Room for a policy's limits, and its block. */
   readonly #waits = new Float64Array(MAX_LIMITS + 1);
-  /** Called with the net units that a key was charged. */
-  onCharge: OnCharge | undefined;
+  /** Called with the net units that a key was charged; below 0 if units were given back. */
+  onCharge: ((policy: Policy, key: string, units: number) => void) | undefined;
 
   /** @param maxBytes maximum size of all records. */
   constructor(keys: KeySpace, maxBytes: number, sweeps: boolean) {
@@ -67,7 +63,7 @@ export class MemoryCommands {
     this.#keys.sweep(policy, now);
     const part = { policy, key, cost };
     if (!consume) return this.#peek(part, now, true);
-    return cost > 0 ? this.#take([part], "", now, 0).decision : this.#peek(part, now);
+    return cost > 0 ? this.#take([part], now).decision : this.#peek(part, now);
   }
 
   /** Keeps recorded answers and receipts valid after the date was changed by `us`. */
@@ -80,15 +76,12 @@ export class MemoryCommands {
     switch (command.kind) {
       case "take":
         for (const { policy } of command.parts) this.#keys.sweep(policy, now);
-        return this.#recorded("take", command.parts, command.record, now, (parts) => {
-          const { permit = "", receiptUs = 0, deniedUs = 0 } = command;
-          return this.#take(parts, ownCopy(permit), now, receiptUs, deniedUs);
-        });
+        return this.#recorded(command, now, (parts) => this.#take(parts, now, command));
       case "give":
         if (command.undoes !== undefined) this.#answers.undo(command.undoes, now);
-        return this.#recorded("give", [command.part], command.record, now, ([part]) => {
+        return this.#recorded(command, now, ([part]) => {
           const { takenAt, receipt } = command;
-          const done = this.#give(part!, part!.cost, takenAt, receipt, now);
+          const done = this.#give(part!, { units: part!.cost, takenAt, receipt }, now);
           return this.#standing(part!, done, now);
         });
       case "lease":
@@ -98,15 +91,10 @@ export class MemoryCommands {
         return this.#settle(command.part, command.id, now);
       case "release":
       case "extend": {
-        const { limits } = command.part.policy;
+        const { policy, key } = command.part;
         const change = command.kind === "release" ? releasePermit : extendPermit;
         const done = this.#holders(command.part, now).some((place) => {
-          return change(
-            limits,
-            stateAt(place),
-            now,
-            permitName(place, command.part.key, command.permit),
-          );
+          return change(policy.limits, stateAt(place, now), permitName(place, key, command.permit));
         });
         return this.#standing(command.part, done, now);
       }
@@ -124,25 +112,26 @@ export class MemoryCommands {
   }
 
   /** Gives back units of a part. Returns false if its key was reset after they were taken. */
-  #give(part: Part, units: number, takenAt: number, receipt: Receipt | undefined, now: number) {
+  #give(part: Part, returned: Returned, now: number): boolean {
     const { policy, key } = part;
     const history = this.#histories.find(policy, key, now);
-    if (history !== undefined && takenAt <= history.resetAt) return false;
+    if (history !== undefined && returned.takenAt <= history.resetAt) return false;
     const state = this.#stateOf(part, now);
-    const before = this.onCharge === undefined ? 0 : remainingUnits(policy.limits, state, now);
-    giveBack(policy.limits, state, now, units, takenAt, receipt, history?.refunds);
-    this.onCharge?.(policy, key, before - remainingUnits(policy.limits, state, now));
+    peek(policy.limits, state, 0);
+    const before = leftOf(policy.limits, state);
+    giveBack(policy.limits, state, returned, history?.refunds);
+    this.onCharge?.(policy, key, before - leftOf(policy.limits, state));
     if (history !== undefined) this.#histories.remember(policy, key, history, 0, now);
     return true;
   }
 
   #recorded(
-    kind: "take" | "give",
-    parts: readonly Part[],
-    record: RecordOptions | undefined,
+    command: Extract<Command, { kind: "take" | "give" }>,
     now: number,
     work: (parts: readonly Part[]) => Outcome,
   ): Outcome {
+    const { kind, record } = command;
+    const parts = kind === "take" ? command.parts : [command.part];
     if (record === undefined) return work(parts);
     const known = this.#answers.find(parts[0]!, record.id, now);
     const asked = askedOf(kind, parts, record.whole);
@@ -165,10 +154,10 @@ export class MemoryCommands {
     const waits = parts.map(() => 0);
     const decisions = parts.map((part, index) => {
       const state = this.#stateOf(part, now);
-      const wait = peek(part.policy.limits, state, now, part.cost, this.#waits);
+      const wait = peek(part.policy.limits, state, part.cost, this.#waits);
       // A denial stays a denial until its record ends, even if there is room by now.
       waits[index] = allowed ? 0 : Math.max(wait, expiresAt - now);
-      return this.#decisionOf(part, waits[index]!, false, state, this.#waits, now);
+      return decisionOf(part, state, { wait: waits[index]!, waits: this.#waits });
     });
     return {
       decision: combineDecisions(decisions, waits),
@@ -178,13 +167,9 @@ export class MemoryCommands {
     };
   }
 
-  #take(
-    parts: readonly Part[],
-    permit: string,
-    now: number,
-    receiptUs: number,
-    deniedUs = 0,
-  ): Outcome {
+  #take(parts: readonly Part[], now: number, command: Partial<TakeCommand> = {}): Outcome {
+    const { receiptUs = 0, deniedUs = 0 } = command;
+    const permit = ownCopy(command.permit ?? "");
     const located = this.#locate(parts, now);
     const held = permit === "" ? undefined : this.#findHeld(located, permit, now);
     if (held !== undefined) {
@@ -192,9 +177,9 @@ export class MemoryCommands {
       return { ...this.#standing(parts[0]!, true, now), held };
     }
     const waits = located.map(({ part, state, place, waits: own }) => {
-      const wait = Math.max(peek(part.policy.limits, state, now, part.cost, own), deniedUs);
+      const wait = Math.max(peek(part.policy.limits, state, part.cost, own), deniedUs);
       // A shared place belongs to many keys.
-      return isShared(place) ? wait : startBlock(part.policy, state, now, wait, own);
+      return isShared(place) ? wait : startBlock(part.policy.limits, state, wait, own);
     });
     const admitted = parts.every(({ policy }, index) => waits[index] === 0 || policy.shadow);
     const receipts = located.map(({ part, state, place }, index) => {
@@ -202,7 +187,7 @@ export class MemoryCommands {
       const refunds = receiptUs > 0 ? this.#keepRefunds(part, receiptUs, now) : undefined;
       const name = permitName(place, part.key, permit);
       this.onCharge?.(part.policy, part.key, part.cost);
-      return takeFrom(part.policy.limits, state, now, part.cost, name, refunds);
+      return takeFrom(part.policy.limits, state, { cost: part.cost, permit: name }, refunds);
     });
     const decisions = located.map(({ part, state, place, inserted, waits: own }, index) => {
       const wait = waits[index]!;
@@ -212,7 +197,7 @@ export class MemoryCommands {
       if (part.cost > 0 && wait !== Number.POSITIVE_INFINITY && !inserted) {
         place.table.markDenied(place.slot, wait > 0);
       }
-      return this.#decisionOf(part, wait, taken, state, own, now);
+      return decisionOf(part, state, { wait, taken, waits: own });
     });
     this.#keys.trim(parts[0]!.policy, located, now);
     const done = receipts.every((receipt) => receipt !== undefined);
@@ -240,7 +225,7 @@ export class MemoryCommands {
       const shared = this.#keys.findShared(part.policy, part.key, now);
       for (const place of shared === undefined ? [own] : [own, shared]) {
         const name = permitName(place, part.key, permit);
-        const held = findPermit(part.policy.limits, stateAt(place), now, name);
+        const held = findPermit(part.policy.limits, stateAt(place, now), name);
         if (held) return { units: held.units, leftUs: held.expiresAt - now };
       }
     }
@@ -257,7 +242,8 @@ export class MemoryCommands {
       // Under other rules the marks have another meaning. Then the instant alone identifies the units.
       const own = record!.rules === part.policy.rules ? receipt : undefined;
       if (excess > 0) this.#charge(part, excess, now);
-      else if (excess < 0) this.#give(part, -excess, outcome!.at, own, now);
+      else if (excess < 0)
+        this.#give(part, { units: -excess, takenAt: outcome!.at, receipt: own }, now);
       record!.settled = true;
     }
     return this.#standing(part, true, now);
@@ -265,43 +251,43 @@ export class MemoryCommands {
 
   #lease(part: Part, ask: LeaseRequest, now: number): Outcome {
     const { policy, key, cost: least } = part;
-    for (const { units, takenAt, receipt } of ask.backs) {
+    for (const back of ask.backs) {
       // Later than that, the history may have lost the refunds that the marks depend on.
-      if (now - takenAt > ask.keepUs && hasBucket(policy)) continue;
-      this.#give(part, units, takenAt, receipt, now);
+      if (now - back.takenAt > ask.keepUs && hasBucket(policy)) continue;
+      this.#give(part, back, now);
     }
     if (ask.owed > 0) this.#charge(part, ask.owed, now);
     const [located] = this.#locate([part], now);
     const { state, waits, place, inserted } = located!;
-    peek(policy.limits, state, now, 0, waits);
+    peek(policy.limits, state, 0, waits);
     const history = this.#histories.of(policy, key, now);
     const { demand, demands } = noteDemand(history.demands, ask.node, ask.want, now);
-    const room = Math.max(leftOf(policy.limits, state, now), 0);
-    const units = ask.want > 0 ? grantOf(room, ask.want, least, demand, ask.spare, ask.most) : 0;
+    const room = Math.max(leftOf(policy.limits, state), 0);
+    const units = ask.want > 0 ? grantOf(room, ask, least, demand) : 0;
     // The history lasts while granted units may be given back, or else while the demand counts.
     const keepUs = units > 0 ? ask.keepUs : ask.want > 0 ? DEMAND_US : 0;
     if (keepUs > 0 || history.expiresAt > now) {
       this.#histories.remember(policy, key, { ...history, demands }, keepUs, now);
     }
     const receipt =
-      units > 0 ? takeFrom(policy.limits, state, now, units, "", history.refunds) : undefined;
+      units > 0 ? takeFrom(policy.limits, state, { cost: units }, history.refunds) : undefined;
     // The decision shows the wait for the least useful amount, after the grant.
-    const wait = peek(policy.limits, state, now, least, waits);
+    const wait = peek(policy.limits, state, least, waits);
     if (inserted && units === 0) place.table.remove(place.slot);
     const lease = {
       units,
-      windowLeftUs: windowLeft(policy.limits, state, now),
-      debt: Math.max(-leftOf(policy.limits, state, now), 0),
+      windowLeftUs: windowLeft(policy.limits, state),
+      debt: Math.max(-leftOf(policy.limits, state), 0),
       numbers: state.numbers.slice(state.at, state.at + policy.width),
     };
-    const decision = this.#decisionOf(part, wait, false, state, waits, now);
+    const decision = decisionOf(part, state, { wait, waits });
     return { decision, done: units > 0, receipts: [receipt], at: now, lease };
   }
 
   #charge(part: Part, units: number, now: number): void {
     const located = this.#locate([part], now);
     const { state, place } = located[0]!;
-    chargeTo(part.policy.limits, state, now, units);
+    chargeTo(part.policy.limits, state, units);
     place.table.weigh(place.slot);
     this.#keys.trim(part.policy, located, now);
     this.onCharge?.(part.policy, part.key, units);
@@ -315,46 +301,28 @@ export class MemoryCommands {
   #peek(part: Part, now: number, isPeek = false): Decision {
     const { policy, cost } = part;
     const state = this.#stateOf(part, now);
-    const wait = peek(policy.limits, state, now, cost, this.#waits);
-    const decision = this.#decisionOf(part, wait, false, state, this.#waits, now);
-    return isPeek ? withLimits(decision, policy, state.numbers, state.at, now) : decision;
-  }
-
-  #decisionOf(
-    { policy, key, cost }: Part,
-    wait: number,
-    taken: boolean,
-    { numbers, at }: KeyState,
-    waits: Float64Array,
-    now: number,
-  ): Decision {
-    return createDecision(policy, key, cost, wait, taken, numbers, at, now, "local", waits);
+    const wait = peek(policy.limits, state, cost, this.#waits);
+    const decision = decisionOf(part, state, { wait, waits: this.#waits });
+    return isPeek ? withLimits(decision, policy, state) : decision;
   }
 
   /**
    * Returns a key's state, and evicts no other key for it. For a missing key, this is an empty state that is not
    * stored, or a shared one if there is no room.
    */
-  #stateOf({ policy, key }: Part, now: number): KeyState {
-    const own = this.#keys.find(policy, key, now) ?? this.#carry(policy, key, now);
+  #stateOf({ policy, key }: Part, now: number): State {
+    const own = this.#keys.find(policy, key, now);
     const place =
       own ??
       (this.#keys.hasRoom(policy, now) ? undefined : this.#keys.findShared(policy, key, now));
-    return place === undefined ? freshState(policy) : stateAt(place);
+    return place === undefined ? freshState(policy.limits, now) : stateAt(place, now);
   }
 
   /** Returns the places that may have a key's permits: its own, and the one that it shared if it found no room. */
   #holders({ policy, key }: Part, now: number): Place[] {
-    const own = this.#keys.find(policy, key, now) ?? this.#carry(policy, key, now);
+    const own = this.#keys.find(policy, key, now);
     const places = [own, this.#keys.findShared(policy, key, now)];
     return places.filter((place) => place !== undefined);
-  }
-
-  /** Moves a key here that was written under limits of another width. */
-  #carry(policy: Policy, key: string, now: number, kept?: KeptSlots): Place | undefined {
-    const carried = this.#keys.takeCarried(policy, key, now, kept);
-    if (carried === undefined) return undefined;
-    return this.#keys.add(policy, key, carried, now, kept);
   }
 
   /** Finds or creates a place for every part, and never evicts one part for another. */
@@ -362,13 +330,13 @@ export class MemoryCommands {
     const kept = new Map<KeyTable, Set<number>>();
     return parts.map((part) => {
       const { policy, key } = part;
-      const known = this.#keys.find(policy, key, now) ?? this.#carry(policy, key, now, kept);
-      const place = known ?? this.#keys.add(policy, key, freshState(policy), now, kept);
+      const known = this.#keys.find(policy, key, now, kept);
+      const place = known ?? this.#keys.add(policy, key, freshState(policy.limits, now), kept);
       keep(kept, place);
       return {
         part,
         place,
-        state: stateAt(place),
+        state: stateAt(place, now),
         waits: new Float64Array(policy.limits.length),
         inserted: known === undefined && !isShared(place),
       };
@@ -381,4 +349,12 @@ const MAX_RECORD_US = 1_000 * MAX_RECORD_MS;
 /** Whether the policy has a token bucket: only there do refunds move the marks of receipts. */
 function hasBucket({ limits }: Policy): boolean {
   return limits.some(({ algorithm }) => algorithm === "token-bucket");
+}
+
+function decisionOf(
+  { policy, key, cost }: Part,
+  state: State,
+  { wait, taken = false, waits }: Omit<Verdict, "cost" | "source">,
+): Decision {
+  return createDecision(policy, key, state, { cost, wait, taken, waits, source: "local" });
 }

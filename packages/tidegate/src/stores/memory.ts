@@ -2,12 +2,16 @@
 // sweep expired keys, a few slots at a time.
 
 import { decide } from "../algorithms/decide.ts";
-import type { Availability, RemoteUnits } from "../algorithms/remote-units.ts";
+import { createState } from "../algorithms/state.ts";
 import { createDecision, type Decision } from "../decision.ts";
-import { optionError, positiveInteger, validateOptions, validatePort } from "../policy/options.ts";
+import {
+  positiveInteger,
+  validateNumber,
+  validateOptions,
+  validatePort,
+} from "../policy/options.ts";
 import { MAX_LIMITS, type Policy } from "../policy/policy.ts";
 import type { Clock, SteadyClock } from "../ports/clock.ts";
-import type { CountingStore, KeySlot, OnCharge, StateView } from "../ports/counting-store.ts";
 import { Listeners } from "../ports/listeners.ts";
 import type { Random } from "../ports/random.ts";
 import type { Command, Outcome, Part, Store } from "../ports/store.ts";
@@ -17,9 +21,7 @@ import { maxHeapBytes, systemRandom } from "../runtime/system.ts";
 import { createSystemClock } from "../runtime/system-clock.ts";
 import { emitWarning } from "../runtime/warnings.ts";
 import { KeySpace } from "./key-space.ts";
-import type { KeyTable } from "./key-table.ts";
 import { MemoryCommands } from "./memory-commands.ts";
-import { MemoryCounts } from "./memory-counts.ts";
 
 /** Options of the memory store. */
 export interface MemoryStoreOptions {
@@ -63,7 +65,7 @@ const MAX_WIDTH = 4;
  * @throws TidegateError INVALID_OPTION naming the option.
  */
 export function memoryStore(options: MemoryStoreOptions = {}): MemoryStore {
-  return countingStore(options);
+  return new InMemory(options);
 }
 
 /** Returns the default of `maxBytes`. */
@@ -71,31 +73,12 @@ export function defaultMaxBytes(): number {
   return Math.min(2 ** 27, Math.floor(maxHeapBytes() / 8));
 }
 
-/** Creates a memory store that also counts the units that other nodes admitted. */
-export function countingStore(options: MemoryStoreOptions = {}): MemoryStore & CountingStore {
-  const known = ["maxBytes", "clock", "random", "sweepSlots"];
-  validateOptions("memoryStore", options, known);
-  validateClock("clock", options.clock);
-  validatePort("random", options.random, "next");
-  const { sweepSlots = SWEEP_SLOTS } = options;
-  if (!Number.isInteger(sweepSlots) || sweepSlots < 0 || sweepSlots > 1_000) {
-    throw optionError("sweepSlots", "a whole number from 0 to 1000", sweepSlots);
-  }
-  const { maxBytes = defaultMaxBytes() } = options;
-  return new InMemory(
-    positiveInteger("maxBytes", maxBytes, MOST_BYTES),
-    options.clock === undefined ? createSystemClock() : withSteady(options.clock),
-    options.random ?? systemRandom,
-    sweepSlots,
-  );
-}
-
-class InMemory implements MemoryStore, CountingStore {
+/** The public members besides those of MemoryStore are for gossip/counting-store.ts. */
+export class InMemory implements MemoryStore {
   readonly #clock: SteadyClock;
   readonly #sweepSlots: number;
-  readonly #keys: KeySpace;
-  readonly #commands: MemoryCommands;
-  readonly #counts: MemoryCounts;
+  readonly keys: KeySpace;
+  readonly commands: MemoryCommands;
   /** State of a key without a slot. */
   readonly #scratch = new Float64Array(MAX_LIMITS * MAX_WIDTH);
   readonly #listeners = new Listeners();
@@ -104,20 +87,29 @@ class InMemory implements MemoryStore, CountingStore {
   /** Changes of the date that the states have followed. */
   #steppedUs: number;
 
-  constructor(maxBytes: number, clock: SteadyClock, random: Random, sweepSlots: number) {
-    this.#clock = clock;
-    this.#steppedUs = clock.steppedUs;
+  constructor(options: MemoryStoreOptions) {
+    validateOptions("memoryStore", options, ["maxBytes", "clock", "random", "sweepSlots"]);
+    const {
+      maxBytes = defaultMaxBytes(),
+      random = systemRandom,
+      sweepSlots = SWEEP_SLOTS,
+    } = options;
+    validateClock("clock", options.clock);
+    validatePort("random", random, "next");
+    validateNumber("sweepSlots", sweepSlots, { least: 0, most: 1_000, whole: true });
+    positiveInteger("maxBytes", maxBytes, MOST_BYTES);
+    this.#clock = withSteady(options.clock ?? createSystemClock());
+    this.#steppedUs = this.#clock.steppedUs;
     this.#sweepSlots = sweepSlots;
-    this.#keys = new KeySpace(maxBytes, random, sweepSlots, {
+    this.keys = new KeySpace(maxBytes, random, sweepSlots, {
       evicted: (policy) => this.#listeners.evicted(policy),
       overflowed: (policy) => this.#overflowed(policy),
     });
-    this.#commands = new MemoryCommands(this.#keys, maxBytes, sweepSlots > 0);
-    this.#counts = new MemoryCounts(this.#keys);
+    this.commands = new MemoryCommands(this.keys, maxBytes, sweepSlots > 0);
   }
 
   /** Returns the time. If the date was changed, moves the states with it first. */
-  #now(): number {
+  now(): number {
     const now = this.#clock.now();
     if (this.#clock.steppedUs !== this.#steppedUs) this.#followDate();
     return now;
@@ -126,8 +118,8 @@ class InMemory implements MemoryStore, CountingStore {
   #followDate(): void {
     const us = this.#clock.steppedUs - this.#steppedUs;
     this.#steppedUs += us;
-    this.#keys.followDate(us);
-    this.#commands.followDate(us);
+    this.keys.followDate(us);
+    this.commands.followDate(us);
   }
 
   #overflowed(policy: string): void {
@@ -141,19 +133,27 @@ class InMemory implements MemoryStore, CountingStore {
   }
 
   get size(): number {
-    return this.#keys.size;
+    return this.keys.size;
   }
 
   decide(policy: Policy, key: string, cost: number, consume: boolean): Decision {
-    const now = this.#now();
+    const now = this.now();
     // The general path, in algorithms/key-state.ts, also answers peeks, soft limits, logs and permits.
-    if (!policy.plain || !consume) return this.#commands.decide(policy, key, cost, consume, now);
-    const keys = this.#keys;
+    if (!policy.plain || !consume) return this.commands.decide(policy, key, cost, consume, now);
+    const keys = this.keys;
     const table = policy === keys.lastPolicy ? keys.lastTable! : keys.tableOf(policy);
     const slot = table.find(key);
     if (slot === undefined) return this.#decideNew(policy, key, cost, now);
     if (table.mixed) table.adopt(slot, policy.limits, now);
-    const decision = this.#decideIn(table, slot, policy, key, cost, now);
+    const state = table.stateOf(slot, now);
+    const wait = decide(policy.limits, state, cost, true);
+    if (cost > 0 && wait !== Number.POSITIVE_INFINITY) table.markDenied(slot, wait > 0);
+    const decision = createDecision(policy, key, state, {
+      cost,
+      wait,
+      taken: true,
+      source: "local",
+    });
     this.#tick += 1;
     // After the decision, because the sweep may free the slot of this key.
     if (this.#tick % SWEEP_EVERY === 0 && this.#sweepSlots > 0) table.sweep(1, now);
@@ -161,45 +161,11 @@ class InMemory implements MemoryStore, CountingStore {
   }
 
   run(command: Command): Outcome {
-    return this.#commands.run(command, this.#now());
+    return this.commands.run(command, this.now());
   }
 
   split(parts: readonly Part[]): readonly (readonly Part[])[] {
     return [parts];
-  }
-
-  get onCharge(): OnCharge | undefined {
-    return this.#commands.onCharge;
-  }
-
-  set onCharge(onCharge: OnCharge | undefined) {
-    this.#commands.onCharge = onCharge;
-  }
-
-  slotOf(policy: Policy, key: string): number {
-    const keys = this.#keys;
-    const table = policy === keys.lastPolicy ? keys.lastTable! : keys.tableOf(policy);
-    return table.find(key) ?? 0;
-  }
-
-  deny(policy: Policy, key: KeySlot, cost: number, waitUs: number): Decision {
-    return this.#counts.deny(policy, key, cost, waitUs, this.#now());
-  }
-
-  measureAvailability(policy: Policy, key: KeySlot, spanUs: number, into: Availability): void {
-    this.#counts.measureAvailability(policy, key, this.#now(), spanUs, into);
-  }
-
-  stateOf(policy: Policy, key: KeySlot): StateView | undefined {
-    return this.#counts.stateOf(policy, key, this.#now());
-  }
-
-  addRemoteUnits(policy: Policy, key: KeySlot, units: RemoteUnits, now = this.#now()): number {
-    return this.#counts.addRemoteUnits(policy, key, now, units);
-  }
-
-  raiseUsage(policy: Policy, key: KeySlot, used: Float64Array, ageUs: number, most: number): void {
-    this.#counts.raiseUsage(policy, key, this.#now(), used, ageUs, most);
   }
 
   ping(): void {}
@@ -212,37 +178,18 @@ class InMemory implements MemoryStore, CountingStore {
     this.#listeners.remove(telemetry);
   }
 
-  #decideIn(
-    table: KeyTable,
-    slot: number,
-    policy: Policy,
-    key: string,
-    cost: number,
-    now: number,
-  ): Decision {
-    const numbers = table.chunkOf(slot);
-    const at = table.offsetOf(slot);
-    const wait = decide(policy.limits, numbers, at, now, cost, true);
-    if (cost > 0 && wait !== Number.POSITIVE_INFINITY) {
-      table.markDenied(slot, wait > 0);
-    }
-    return createDecision(policy, key, cost, wait, true, numbers, at, now, "local");
-  }
-
   /** Decides for a key without a slot. The key gets one only if there is something to store. */
   #decideNew(policy: Policy, key: string, cost: number, now: number): Decision {
-    const keys = this.#keys;
+    const keys = this.keys;
     const carried = keys.takeCarried(policy, key, now);
-    const numbers = carried?.numbers ?? this.#scratch.fill(0);
-    if (!keys.makeRoom(policy, now)) {
-      const { table, slot } = keys.share(policy, key, now);
-      return this.#decideIn(table, slot, policy, key, cost, now);
-    }
-    const wait = decide(policy.limits, numbers, 0, now, cost, true);
-    if (carried !== undefined || (wait === 0 && cost > 0)) {
-      const { table, slot } = keys.insert(policy, key, numbers, undefined);
-      table.markDenied(slot, wait > 0 && wait !== Number.POSITIVE_INFINITY);
-    }
-    return createDecision(policy, key, cost, wait, true, numbers, 0, now, "local");
+    const shared = keys.makeRoom(policy, now) ? undefined : keys.share(policy, key, now);
+    const state =
+      shared?.table.stateOf(shared.slot, now) ?? carried ?? createState(this.#scratch.fill(0), now);
+    const wait = decide(policy.limits, state, cost, true);
+    const isUsed = carried !== undefined || (wait === 0 && cost > 0);
+    const place = shared ?? (isUsed ? keys.insert(policy, key, state) : undefined);
+    if (cost > 0 && wait !== Number.POSITIVE_INFINITY)
+      place?.table.markDenied(place.slot, wait > 0);
+    return createDecision(policy, key, state, { cost, wait, taken: true, source: "local" });
   }
 }

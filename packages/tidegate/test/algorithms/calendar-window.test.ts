@@ -8,7 +8,7 @@ import { calendarWindow, type Limit } from "tidegate";
 import type { CalendarWindowLimit } from "../../src/algorithms/calendar-window.ts";
 import { ZONES } from "../support/any-limit.ts";
 import { DAY, HOUR, runSteps } from "../support/step-table.ts";
-import { createTestKey } from "../support/test-key.ts";
+import { createOpenKey, createTestKey } from "../support/test-key.ts";
 import { type Admission, busiestSpan, replay, trafficArbitrary } from "../support/traffic.ts";
 
 // 2026-03-28T23:00Z and 2026-10-24T22:00Z, midnights in Berlin before the clocks change.
@@ -218,3 +218,9 @@ for (const [timeZone, per, start, end, hours] of WINDOWS) {
     assert.equal(key.check(1).allowed, false);
   });
 }
+
+test("a test's clock may start at 0, where an unused state has the right start by chance", () => {
+  const key = createOpenKey(calendarWindow({ limit: 1, per: "day" }));
+  assert.equal(key.take(0, 1), true);
+  assert.equal(key.waitUs(0, 1), 86_400_000_000);
+});

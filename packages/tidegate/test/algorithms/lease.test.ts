@@ -7,6 +7,7 @@ import { calendarWindow, fixedWindow, type Limit, slidingWindow, tokenBucket } f
 import { advance, take } from "../../src/algorithms/dispatch.ts";
 import { grantOf, leftOf, windowLeft } from "../../src/algorithms/lease.ts";
 import { MAX_UNITS } from "../../src/algorithms/limit-base.ts";
+import { createState, mapLimits } from "../../src/algorithms/state.ts";
 
 const TABLE: [
   room: number,
@@ -40,9 +41,9 @@ const TABLE: [
 ];
 
 test("a grant depends on room, want, least, demand and spare", () => {
-  for (const [room, want, least, demand, spare, expected, most] of TABLE) {
+  for (const [room, want, least, demand, spare, expected, most = Infinity] of TABLE) {
     const said = `${room} ${want} ${least} ${demand} ${spare}`;
-    assert.equal(grantOf(room, want, least, demand, spare, most), expected, said);
+    assert.equal(grantOf(room, { want, spare, most }, least, demand), expected, said);
   }
 });
 
@@ -58,7 +59,7 @@ test("a grant is at most the room, at least `least` if available, and all of `wa
       fc.double({ min: 0, max: 1, noNaN: true }),
       (room, want, of, others, spare) => {
         const least = Math.min(of, want);
-        const granted = grantOf(room, want, least, want + others, spare);
+        const granted = grantOf(room, { want, spare }, least, want + others);
         assert.ok(Number.isInteger(granted) && granted >= 0 && granted <= room);
         if (room >= least) assert.ok(granted >= least);
         if (room >= want + others) assert.ok(granted >= want);
@@ -82,7 +83,7 @@ test("consecutive grants never exceed the room, for any nodes", () => {
       let demand = 0;
       for (const { want, least, spare } of all) {
         demand += want;
-        room -= grantOf(room, want, Math.min(least, want), demand, spare);
+        room -= grantOf(room, { want, spare }, Math.min(least, want), demand);
         assert.ok(room >= 0);
       }
     }),
@@ -92,14 +93,12 @@ test("consecutive grants never exceed the room, for any nodes", () => {
 
 /** Returns the states of a key after these units were taken. */
 function stateOf(limits: readonly Limit[], now: number, taken: readonly number[]) {
-  const numbers = new Float64Array(20);
-  let at = 3;
-  for (const [index, limit] of limits.entries()) {
-    advance(limit, numbers, at, now, undefined);
-    take(limit, numbers, at, now, taken[index]!, undefined, "");
-    at += limit.width;
-  }
-  return { numbers, at: 3, entries: undefined };
+  const key = { ...createState(new Float64Array(20), now), at: 3 };
+  mapLimits(limits, key, (limit, state) => {
+    advance(limit, state);
+    take(limit, state, taken[state.index]!);
+  });
+  return key;
 }
 
 const NOW = Date.UTC(2026, 0, 1, 12, 30) * 1_000;
@@ -110,10 +109,10 @@ test("the remaining units are those in all limits, and negative for a key in deb
     fixedWindow({ limit: 30, window: "1h" }),
     slidingWindow({ limit: 8, window: "1h" }),
   ];
-  assert.equal(leftOf(limits, stateOf(limits, NOW, [0, 0, 0]), NOW), 8);
-  assert.equal(leftOf(limits, stateOf(limits, NOW, [4, 4, 0]), NOW), 6);
-  assert.equal(leftOf(limits, stateOf(limits, NOW, [4, 28, 1]), NOW), 2);
-  assert.equal(leftOf(limits, stateOf(limits, NOW, [4, 33, 8]), NOW), -3);
+  assert.equal(leftOf(limits, stateOf(limits, NOW, [0, 0, 0])), 8);
+  assert.equal(leftOf(limits, stateOf(limits, NOW, [4, 4, 0])), 6);
+  assert.equal(leftOf(limits, stateOf(limits, NOW, [4, 28, 1])), 2);
+  assert.equal(leftOf(limits, stateOf(limits, NOW, [4, 33, 8])), -3);
 });
 
 test("a lease ends with the earliest window of its limits", () => {
@@ -133,6 +132,6 @@ test("a lease ends with the earliest window of its limits", () => {
       NOW,
       limits.map(() => 1),
     );
-    assert.equal(windowLeft(limits, state, NOW), expected, limits[0]!.algorithm);
+    assert.equal(windowLeft(limits, state), expected, limits[0]!.algorithm);
   }
 });

@@ -3,13 +3,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CountedKeys } from "../../src/gossip/counted-keys.ts";
+import { countingStore } from "../../src/gossip/counting-store.ts";
 import { type GossipOptions, validateGossip } from "../../src/gossip/gossip-options.ts";
 import { GossipingStore } from "../../src/gossip/gossiping-store.ts";
 import { fixedWindow, type GossipStatus } from "../../src/index.ts";
 import { createPolicy } from "../../src/policy/policy.ts";
 import { withSteady } from "../../src/runtime/steady-clock.ts";
 import { createSeededRandom } from "../../src/simulation/seeded-random.ts";
-import { countingStore } from "../../src/stores/memory.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createManualTimer } from "../support/manual-timer.ts";
 

@@ -1,12 +1,12 @@
 // Parts of a node without the rest: a store, a policy, a key and the registers of other nodes, on a manual clock.
 
+import { countingStore } from "../../src/gossip/counting-store.ts";
 import { encodeDemand } from "../../src/gossip/demand.ts";
 import { createClusterView, type NodeContext } from "../../src/gossip/node-context.ts";
 import { CountedKey, type NodeState, type Register } from "../../src/gossip/register.ts";
 import type { Limit } from "../../src/index.ts";
 import { createPolicy, type Policy, type PolicyOptions } from "../../src/policy/policy.ts";
 import { createSeededRandom } from "../../src/simulation/seeded-random.ts";
-import { countingStore } from "../../src/stores/memory.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { nodeStateOf, type RegisterFields, setFields } from "./messages.ts";
 

@@ -15,11 +15,13 @@ import {
   tokenBucket,
 } from "tidegate";
 import { createPolicy, shareOfPolicy } from "../../src/policy/policy.ts";
-import { shareOfLimit } from "../../src/policy/share.ts";
+import { partOfLimit } from "../../src/policy/share.ts";
 import { hardLimit } from "../support/any-limit.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 
 const nodesArbitrary = fc.integer({ min: 1, max: 10 });
+
+const shareOfLimit = (limit: Limit, nodes: number) => partOfLimit(limit, 1, nodes);
 
 test("units are divided and rounded down to at least 1; window, lease and name stay", () => {
   const table: [limit: Limit, nodes: number, units: number][] = [

@@ -2,16 +2,10 @@
 // And a key with visible state, for tests of times that decisions round or leave out.
 
 import { type Decision, type Limit, memoryStore, type Outcome, type PolicyOptions } from "tidegate";
-import { longestReset } from "../../src/algorithms/decide.ts";
+import { longestReset, peek } from "../../src/algorithms/decide.ts";
 import { consumed } from "../../src/algorithms/dispatch.ts";
 import type { EntryLog } from "../../src/algorithms/entry-log.ts";
-import {
-  chargeTo,
-  createKeyEntries,
-  giveBack,
-  peek,
-  takeFrom,
-} from "../../src/algorithms/key-state.ts";
+import { chargeTo, freshState, giveBack, takeFrom } from "../../src/algorithms/key-state.ts";
 import { createPolicy } from "../../src/policy/policy.ts";
 import { createManualClock, type ManualClock } from "./manual-clock.ts";
 import { type Admission, type Burst, replay, START_US } from "./traffic.ts";
@@ -95,11 +89,7 @@ export interface OpenKey {
 
 /** Creates a key that was never seen; `limit` may be changed for another of the same rule. */
 export function createOpenKey(limit: Limit): OpenKey & { limit: Limit } {
-  const state = {
-    numbers: new Float64Array(limit.width),
-    at: 0,
-    entries: createKeyEntries([limit]),
-  };
+  const state = freshState([limit], 0);
   const { numbers } = state;
   const waits = new Float64Array(1);
   const key = {
@@ -107,25 +97,25 @@ export function createOpenKey(limit: Limit): OpenKey & { limit: Limit } {
     numbers,
     log: state.entries?.[0] as EntryLog,
     waitUs(now: number, cost: number) {
-      peek([key.limit], state, now, cost, waits);
+      peek([key.limit], { ...state, now }, cost, waits);
       return waits[0]!;
     },
     take(now: number, cost: number, permit = "p") {
       const there = key.waitUs(now, cost) === 0;
-      if (there) takeFrom([key.limit], state, now, cost, permit);
+      if (there) takeFrom([key.limit], { ...state, now }, { cost, permit });
       return there;
     },
-    charge: (now: number, units: number) => chargeTo([key.limit], state, now, units),
+    charge: (now: number, units: number) => chargeTo([key.limit], { ...state, now }, units),
     give(now: number, units: number, takenAt = Number.POSITIVE_INFINITY) {
-      giveBack([key.limit], state, now, units, takenAt);
+      giveBack([key.limit], { ...state, now }, { units, takenAt });
     },
     used(now: number) {
       key.waitUs(now, 0);
-      return consumed(key.limit, numbers, 0, now);
+      return consumed(key.limit, { ...state, now });
     },
     resetUs(now: number) {
       key.waitUs(now, 0);
-      return longestReset([key.limit], numbers, 0, now);
+      return longestReset([key.limit], { ...state, now });
     },
   };
   return key;

@@ -1,8 +1,9 @@
 // Reads the answers to commands besides plain checks. lua/main.lua documents their numbers.
 
-import { waitFor } from "../../algorithms/dispatch.ts";
+import { longestWait } from "../../algorithms/decide.ts";
 import type { Receipt } from "../../algorithms/key-state.ts";
 import { leftOf, windowLeft } from "../../algorithms/lease.ts";
+import { createState, mapLimits } from "../../algorithms/state.ts";
 import { combineDecisions, createDecision, type Decision, withLimits } from "../../decision.ts";
 import type { Command, Outcome, Part } from "../../ports/store.ts";
 
@@ -73,14 +74,13 @@ function readPart(
 ): PartAnswer {
   const isRecorded = status === DENIED_BEFORE || status === ADMITTED_BEFORE;
   const now = isRecorded ? reply.numbers[0]! : at;
-  const numbers = new Float64Array(policy.width);
+  const state = createState(new Float64Array(policy.width), now);
   const waits = new Float64Array(policy.limits.length);
-  const isTaken = next(reply) === 1;
+  const taken = next(reply) === 1;
   const units: number[] = [];
   const marks: number[] = [];
   let wait = 0;
-  policy.limits.forEach((limit, index) => {
-    const offset = policy.offsets[index]!;
+  mapLimits(policy.limits, state, (limit, { numbers, at: offset, index }) => {
     for (let n = 0; n < limit.width; n += 1) numbers[offset + n] = next(reply);
     const answered = next(reply);
     waits[index] = answered < 0 ? Number.POSITIVE_INFINITY : answered;
@@ -91,49 +91,41 @@ function readPart(
   // A recorded answer stays the same, even if the limits would decide differently now. That of a denial ends at `at`.
   if (status === DENIED_BEFORE) wait = Math.max(wait, at - now);
   if (status === ADMITTED_BEFORE) wait = 0;
-  const decision = createDecision(
-    policy,
-    key,
+  const decision = createDecision(policy, key, state, {
     cost,
     wait,
-    isTaken,
-    numbers,
-    0,
-    now,
-    "store",
+    taken,
     waits,
-  );
-  if (isPeek)
-    return { decision: withLimits(decision, policy, numbers, 0, now), wait, receipt: undefined };
-  return { decision, wait, receipt: isTaken ? { cost, units, marks } : undefined };
+    source: "store",
+  });
+  if (isPeek) return { decision: withLimits(decision, policy, state), wait, receipt: undefined };
+  return { decision, wait, receipt: taken ? { cost, units, marks } : undefined };
 }
 
 /** Reads the answer to a lease request. Its decision shows the wait for the smallest useful grant. */
 function readGrant({ policy, key, cost }: Part, reply: Reply): Outcome {
-  const { limits, offsets } = policy;
+  const { limits } = policy;
   const now = reply.numbers[0]!;
   const head = next(reply);
   const units = Math.floor(head / 2);
   const numbers = new Float64Array(policy.width);
-  let wait = 0;
-  for (let index = 0; index < limits.length; index += 1) {
-    const limit = limits[index]!;
-    const offset = offsets[index]!;
-    numbers[offset] = now + next(reply);
-    for (let n = 1; n < limit.width; n += 1) numbers[offset + n] = next(reply);
-    wait = Math.max(wait, waitFor(limit, numbers, offset, now, cost, undefined));
-  }
-  const marks = offsets.map((offset) => numbers[offset]! + (head % 2 === 0 ? 0 : next(reply)));
-  const state = { numbers, at: 0, entries: undefined };
+  const state = createState(numbers, now);
+  const firsts = mapLimits(limits, state, ({ width }, { at }) => {
+    numbers[at] = now + next(reply);
+    for (let n = 1; n < width; n += 1) numbers[at + n] = next(reply);
+    return numbers[at];
+  });
+  const marks = head % 2 === 0 ? firsts : firsts.map((first) => first + next(reply));
+  const wait = longestWait(limits, state, cost);
   return {
-    decision: createDecision(policy, key, cost, wait, false, numbers, 0, now, "store"),
+    decision: createDecision(policy, key, state, { cost, wait, taken: false, source: "store" }),
     done: units > 0,
     receipts: [units > 0 ? { cost: units, units: limits.map(() => units), marks } : undefined],
     at: now,
     lease: {
       units,
-      windowLeftUs: windowLeft(limits, state, now),
-      debt: Math.max(-leftOf(limits, state, now), 0),
+      windowLeftUs: windowLeft(limits, state),
+      debt: Math.max(-leftOf(limits, state), 0),
       numbers,
     },
   };

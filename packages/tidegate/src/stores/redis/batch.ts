@@ -2,7 +2,9 @@
 // takes of several keys. lua/main.lua documents the call and its reply. Plain checks, the most frequent commands, are
 // written and read here.
 
-import { type Limit, waitFor } from "../../algorithms/dispatch.ts";
+import { longestWait } from "../../algorithms/decide.ts";
+import type { Limit } from "../../algorithms/dispatch.ts";
+import { createState, type State } from "../../algorithms/state.ts";
 import { createDecision, type Decision, withLimits } from "../../decision.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Outcome, TakeCommand } from "../../ports/store.ts";
@@ -164,7 +166,7 @@ export class Batch {
     const reply: Reply = { numbers, position: 1 };
     const answers: (Decision | Outcome | undefined)[] = [];
     for (const { policy, keys } of this.#groups) {
-      const state = new Float64Array(policy.width);
+      const state = createState(new Float64Array(policy.width), numbers[0]!);
       for (const [key, { list, isPlain }] of keys) {
         for (const pending of list) {
           answers.push(
@@ -239,7 +241,7 @@ function readCheck(
   key: string,
   check: PendingCheck,
   reply: Reply,
-  state: Float64Array,
+  state: State,
 ): Decision {
   const { numbers } = reply;
   const now = numbers[0]!;
@@ -247,31 +249,23 @@ function readCheck(
   let offset = 0;
   let odd = taken ? 1 : 0;
   for (const limit of policy.limits) {
-    state[offset] = now + (numbers[reply.position]! - odd) / 2;
+    state.numbers[offset] = now + (numbers[reply.position]! - odd) / 2;
     reply.position += 1;
     odd = 0;
     if (!("partUs" in limit) || limit.partUs > 0) {
       for (let number = 1; number < limit.width; number += 1) {
-        state[offset + number] = numbers[reply.position]!;
+        state.numbers[offset + number] = numbers[reply.position]!;
         reply.position += 1;
       }
     }
     offset += limit.width;
   }
-  let wait = 0;
-  if (!taken) {
-    // The script has advanced the numbers to `now`.
-    for (let index = 0; index < policy.limits.length; index += 1) {
-      const at = policy.offsets[index]!;
-      const own = waitFor(policy.limits[index]!, state, at, now, check.cost, undefined);
-      if (own > wait) wait = own;
-    }
-    if (wait === 0 && check.consume) {
-      throw new Error("the script denied a request within the limits");
-    }
-  }
-  const decision = createDecision(policy, key, check.cost, wait, taken, state, 0, now, "store");
-  return check.consume ? decision : withLimits(decision, policy, state, 0, now);
+  const { cost, consume } = check;
+  const wait = taken ? 0 : longestWait(policy.limits, state, cost);
+  if (!taken && wait === 0 && consume)
+    throw new Error("the script denied a request within the limits");
+  const decision = createDecision(policy, key, state, { cost, wait, taken, source: "store" });
+  return consume ? decision : withLimits(decision, policy, state);
 }
 
 /** Reads the answer to a command, or to a check that is not plain. */

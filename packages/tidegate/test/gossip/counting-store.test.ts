@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createAvailability } from "../../src/algorithms/remote-units.ts";
+import { countingStore } from "../../src/gossip/counting-store.ts";
+import { createAvailability } from "../../src/gossip/remote-units.ts";
 import { tokenBucket } from "../../src/index.ts";
 import { createPolicy } from "../../src/policy/policy.ts";
 import { createSeededRandom } from "../../src/simulation/seeded-random.ts";
-import { countingStore } from "../../src/stores/memory.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { roomFor } from "../support/room-for.ts";
 

@@ -1,7 +1,16 @@
 // Counts units that other nodes admitted and reported later. They count even if they are not available, down to a debt
 // of the limit, and in the window in which they were taken.
 
-import { advance, assume, charge, consumed, give, type Limit } from "./dispatch.ts";
+import {
+  advance,
+  assume,
+  charge,
+  consumed,
+  give,
+  type Limit,
+  windowEnd,
+} from "../algorithms/dispatch.ts";
+import { type State, stateOfLimit } from "../algorithms/state.ts";
 
 /** The units of a key that a node may spend a share of. */
 export interface Availability {
@@ -22,44 +31,27 @@ export function createAvailability(): Availability {
  */
 export function measureAvailability(
   limits: readonly Limit[],
-  numbers: Float64Array,
-  at: number,
-  now: number,
+  key: State,
   spanUs: number,
   into: Availability,
 ): void {
   into.remaining = Number.POSITIVE_INFINITY;
   into.refill = Number.POSITIVE_INFINITY;
   into.windowsEndAt = Number.POSITIVE_INFINITY;
-  let offset = at;
   for (let index = 0; index < limits.length; index += 1) {
     const limit = limits[index]!;
-    advance(limit, numbers, offset, now, undefined);
-    const remaining = limit.limit - consumed(limit, numbers, offset, now);
-    const refill = refillOf(limit, numbers, offset, spanUs);
+    const state = stateOfLimit(limits, key, index);
+    advance(limit, state);
+    const remaining = limit.limit - consumed(limit, state);
+    const refill = refillOf(limit, state, spanUs);
     into.remaining = Math.min(into.remaining, remaining);
     into.refill = Math.min(into.refill, refill);
-    if (isWindow(limit)) {
-      into.windowsEndAt = Math.min(into.windowsEndAt, windowEnd(limit, numbers, offset));
-    }
-    offset += limit.width;
+    into.windowsEndAt = Math.min(into.windowsEndAt, windowEnd(limit, state));
   }
 }
 
-/** Brings plain limits to `now` and returns the units that all of them have left; below 0 in debt. */
-export function remainingUnits(
-  limits: readonly Limit[],
-  { numbers, at }: { readonly numbers: Float64Array; readonly at: number },
-  now: number,
-): number {
-  measureAvailability(limits, numbers, at, now, 0, scratch);
-  return scratch.remaining;
-}
-
-const scratch = createAvailability();
-
 /** Returns the units that a limit regains within a span in which no window ends. */
-function refillOf(limit: Limit, numbers: Float64Array, at: number, spanUs: number): number {
+function refillOf(limit: Limit, { numbers, at }: State, spanUs: number): number {
   if (limit.algorithm === "token-bucket") return (spanUs * limit.units) / limit.periodUs;
   // The previous window counts for less and less while the current one goes on.
   if (limit.algorithm === "sliding-window") return (spanUs * numbers[at + 2]!) / limit.windowUs;
@@ -78,10 +70,6 @@ export function windowStart(limit: Limit, now: number): number {
     : now - (now % limit.windowUs);
 }
 
-function windowEnd(limit: Limit, numbers: Float64Array, at: number): number {
-  return limit.algorithm === "calendar-window" ? numbers[at + 2]! : numbers[at]! + limit.windowUs;
-}
-
 /** Units that other nodes admitted, by limit. */
 export interface RemoteUnits {
   /** For a bucket: all of them. For a window: those of the current one. Below 0 if units were given back. */
@@ -98,33 +86,28 @@ export function createRemoteUnits(limits: number): RemoteUnits {
  * Counts units that other nodes admitted.
  * @returns how many of them exceed the debt that can be repaid, which ends at the limit.
  */
-export function addRemoteUnits(
-  limits: readonly Limit[],
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  units: RemoteUnits,
-): number {
+export function addRemoteUnits(limits: readonly Limit[], key: State, units: RemoteUnits): number {
   let forgiven = 0;
-  let offset = at;
   for (let index = 0; index < limits.length; index += 1) {
     const limit = limits[index]!;
-    advance(limit, numbers, offset, now, undefined);
+    const state = stateOfLimit(limits, key, index);
+    advance(limit, state);
     const present = units.present[index]!;
-    if (present < 0)
-      give(limit, numbers, offset, now, -present, Number.POSITIVE_INFINITY, undefined);
+    if (present < 0) give(limit, state, -present, Number.POSITIVE_INFINITY);
     if (present > 0) {
       // Buckets and sliding windows repay an overshoot. Other windows start at 0 again, so they take no debt.
       const most = isRepaid(limit) ? 2 * limit.limit : limit.limit;
-      const beyond = consumed(limit, numbers, offset, now) + present - most;
+      const beyond = consumed(limit, state) + present - most;
       forgiven = Math.max(forgiven, Math.min(beyond, present));
-      charge(limit, numbers, offset, now, present, undefined);
+      charge(limit, state, present);
     }
     const before = units.before[index]!;
     if (before > 0 && limit.algorithm === "sliding-window") {
-      numbers[offset + 2] = Math.min(numbers[offset + 2]! + before, 2 * limit.limit);
+      state.numbers[state.at + 2] = Math.min(
+        state.numbers[state.at + 2]! + before,
+        2 * limit.limit,
+      );
     }
-    offset += limit.width;
   }
   return forgiven;
 }
@@ -133,29 +116,29 @@ function isRepaid({ algorithm }: Limit): boolean {
   return algorithm === "token-bucket" || algorithm === "sliding-window";
 }
 
-/**
- * Raises the units in use to at least those that another node saw, less the refill since.
- * @param used by limit, the units in use there; 0 for a window that has ended here.
- * @param ageUs microseconds since the other node saw them.
- * @param most largest number of units to add.
- */
+/** The units in use on another node. */
+export interface SeenUsage {
+  /** By limit; 0 for a window that has ended here. */
+  readonly used: Float64Array;
+  /** Microseconds since the other node counted them. */
+  readonly ageUs: number;
+  /** Largest number of units to add here. */
+  readonly most: number;
+}
+
+/** Raises the units in use to at least those of another node, less the refill since. */
 export function raiseUsage(
   limits: readonly Limit[],
-  numbers: Float64Array,
-  at: number,
-  now: number,
-  used: Float64Array,
-  ageUs: number,
-  most: number,
+  key: State,
+  { used, ageUs, most }: SeenUsage,
 ): void {
-  let offset = at;
   for (let index = 0; index < limits.length; index += 1) {
     const limit = limits[index]!;
-    advance(limit, numbers, offset, now, undefined);
+    const state = stateOfLimit(limits, key, index);
+    advance(limit, state);
     const back = limit.algorithm === "token-bucket" ? (ageUs * limit.units) / limit.periodUs : 0;
-    const present = consumed(limit, numbers, offset, now);
+    const present = consumed(limit, state);
     const units = Math.min(Math.ceil(used[index]! - back), 2 * limit.limit, present + most);
-    if (units > present) assume(limit, numbers, offset, now, units, undefined);
-    offset += limit.width;
+    if (units > present) assume(limit, state, units);
   }
 }
