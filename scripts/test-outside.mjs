@@ -2,6 +2,7 @@
 // arguments of `npm test`.
 
 import { delimiter, join } from "node:path";
+import { condaDirectory, installCondaProgram } from "./shared/conda-programs.mjs";
 import { DEBIAN_BIN, downloadPrograms } from "./shared/debian-programs.mjs";
 import { buildGoProgram, goDirectory } from "./shared/go-programs.mjs";
 import { downloadJavaLibrary, javaDirectory } from "./shared/java-libraries.mjs";
@@ -17,10 +18,13 @@ const DEBIAN = {
   prometheus: "prometheus",
   promtool: "prometheus",
   chromium: "chromium",
+  nginx: "nginx",
+  haproxy: "haproxy",
   umoci: "umoci",
   bwrap: "bubblewrap",
   "systemd-nspawn": "systemd-container",
 };
+const CONDA = ["caddy=2.11.2", "traefik=3.7.1"];
 const GO = [
   "github.com/yannh/kubeconform/cmd/kubeconform@v0.8.0",
   "helm.sh/helm/v4/cmd/helm@v4.3.2",
@@ -37,6 +41,7 @@ ensurePackages();
 endWithNpm();
 const problem = [
   downloadPrograms(DEBIAN),
+  ...CONDA.map(installCondaProgram),
   ...GO.map(buildGoProgram),
   ...PYTHON.map(installPythonPackage),
   ...JAVA.map(downloadJavaLibrary),
@@ -47,7 +52,12 @@ if (problem !== undefined) {
 }
 const list = (...directories) => directories.join(delimiter);
 const python = PYTHON.map(pythonDirectory);
-const programs = [DEBIAN_BIN, ...GO.map(goDirectory), ...python.map((path) => join(path, "bin"))];
+const programs = [
+  DEBIAN_BIN,
+  ...CONDA.map(condaDirectory),
+  ...GO.map(goDirectory),
+  ...python.map((path) => join(path, "bin")),
+];
 const env = {
   ...process.env,
   PATH: list(...programs, process.env.PATH),

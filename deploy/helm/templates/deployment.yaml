@@ -3,7 +3,7 @@
 {{- $hasRedis := or $counts.redisSecret $counts.redisUrl $counts.trialValkey }}
 {{- $access := .Values.access }}
 {{- $scheme := empty $access.tlsSecret | ternary "HTTP" "HTTPS" }}
-{{- $fixed := omit (fromYaml .Values.config) "policies" "access" }}
+{{- $fixed := omit (fromYaml .Values.config) "policies" "access" "gates" }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:

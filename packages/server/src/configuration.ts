@@ -5,6 +5,7 @@ import type { CoordinationName, PolicyOptions } from "tidegate";
 import type { PeerTls } from "tidegate/gossip";
 import type { RedisTls } from "tidegate/redis";
 import type { Grant } from "./access/caller.ts";
+import type { Gate } from "./doors/gate/gate.ts";
 
 /** The least severe level to log; "silent" logs nothing. */
 export type LogLevel = "debug" | "info" | "warn" | "error" | "silent";
@@ -79,6 +80,8 @@ export interface Configuration {
   readonly adminPort: number;
   /** Default: every caller may check and hold, and callers on the loopback are admins. */
   readonly access?: AccessConfiguration;
+  /** The gates under /gate/, by name. */
+  readonly gates?: ReadonlyMap<string, Gate>;
   /** Default: clear text. */
   readonly tls?: TlsConfiguration;
   /** "memory", or the URL of a Redis, such as redis://host:6379. */

@@ -53,7 +53,7 @@ export interface Service {
   /** Pings the store; resolves to whether it answers in time. */
   storeAnswers(): Promise<boolean>;
   /**
-   * Applies the policies and the access of another configuration; counts are kept. Other settings need a restart.
+   * Applies the policies, gates and access of another configuration; counts are kept. Other settings need a restart.
    * Problems change nothing: they are logged, and shown on the dashboard.
    */
   reload(loaded: Reloaded): void;
@@ -89,6 +89,7 @@ export async function startService(
   const { limiter, telemetry, watch, readiness, joined, showHealth } = parts;
   const access = createAccess(configuration, limiter, logger);
   const unexpected = createFaultLog(logger, timers);
+  let current = configuration;
   let addresses: Service["addresses"];
   try {
     const control = await openControl({ ...parts, configuration, timers, logger });
@@ -97,7 +98,7 @@ export async function startService(
     const shared = { host: configuration.host, limiter, telemetry, timers, readiness, unexpected };
     addresses = await openDoors(
       parts,
-      { ...shared, access, node, denialId: node.denialId },
+      { ...shared, access, node, denialId: node.denialId, gates: () => current.gates },
       configuration,
       logger,
     );
@@ -124,7 +125,9 @@ export async function startService(
     },
     storeAnswers: () => watch.check(),
     reload(loaded) {
-      if (control.reload(loaded) && "configuration" in loaded) access.update(loaded.configuration);
+      if (!control.reload(loaded) || !("configuration" in loaded)) return;
+      current = loaded.configuration;
+      access.update(current);
     },
     drain() {
       drained ??= drain(parts, configuration.drainTimeoutMs, timers, logger);

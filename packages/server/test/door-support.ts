@@ -129,6 +129,7 @@ export async function startDoors(context: Pick<TestContext, "after">): Promise<D
     access: createAccess({ host: "127.0.0.1" }, limiter, createLogLines()),
     telemetry,
     denialId: () => "urn:tidegate:denial:tgd_1",
+    gates: () => undefined,
     timers: systemTimers,
     readiness: {
       draining: false,

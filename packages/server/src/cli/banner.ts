@@ -4,7 +4,7 @@ import { ANONYMOUS, createCaller, type Right } from "../access/caller.ts";
 import type { Configuration } from "../configuration.ts";
 import type { Service } from "../service.ts";
 import type { Paint } from "./paint.ts";
-import { sayAccess, sayPeers, sayPolicies, sayStore, writeTable } from "./summary.ts";
+import { sayAccess, sayGates, sayPeers, sayPolicies, sayStore, writeTable } from "./summary.ts";
 
 /** The contents of a banner. */
 export interface BannerFacts {
@@ -45,6 +45,7 @@ export function writeBanner(facts: BannerFacts): string {
     ...sayAccess(configuration),
     ...sayPeers(configuration, addresses.peers?.port),
     ["Policies", sayPolicies(configuration)],
+    ["Gates", sayGates(configuration)],
     ["From", [file ?? "no file: example policies"]],
   ]);
   const plain = configuration.tls ? "" : " -plaintext";

@@ -3,7 +3,7 @@
 import { loadConfiguration } from "../config/load-configuration.ts";
 import { type Context, EXIT } from "./context.ts";
 import { reportProblems, reportWarnings } from "./report-problems.ts";
-import { sayAccess, sayPeers, sayPolicies, sayStore, writeTable } from "./summary.ts";
+import { sayAccess, sayGates, sayPeers, sayPolicies, sayStore, writeTable } from "./summary.ts";
 
 /** Checks the file together with the environment variables, as `serve` does. Returns 0, or 2 if there are problems. */
 export async function checkConfig(file: string, context: Context): Promise<number> {
@@ -27,6 +27,7 @@ export async function checkConfig(file: string, context: Context): Promise<numbe
       ...sayAccess(configuration),
       ...sayPeers(configuration),
       ["Policies", sayPolicies(configuration)],
+      ["Gates", sayGates(configuration)],
       ...(variables.length === 0 ? [] : [["Set by", [variables.join(", ")]] as const]),
     ]),
   );

@@ -54,6 +54,15 @@ export function sayAccess({
   ];
 }
 
+/** Returns a line for each gate: "/gate/web: api by address and path". */
+export function sayGates({ gates }: Configuration): string[] {
+  const lines = [...(gates ?? [])].map(
+    ([name, { policy, key }]) => `/gate/${name}: ${policy} by ${key.join(" and ")}`,
+  );
+  const more = lines.length - MAX_POLICIES;
+  return more > 0 ? [...lines.slice(0, MAX_POLICIES), `and ${more} more`] : lines;
+}
+
 function sayMembers(members: readonly string[]): string {
   const shown = members.slice(0, MAX_MEMBERS).join(", ");
   return members.length > MAX_MEMBERS ? `${shown} and ${members.length - MAX_MEMBERS} more` : shown;

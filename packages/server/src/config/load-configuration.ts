@@ -117,6 +117,7 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
       ...values,
       policies: Object.fromEntries(policies),
       ...security.values,
+      ...(file?.gates && { gates: file.gates }),
       ...(redis.tls === undefined ? {} : { redisTls: redis.tls }),
       ...(gossip === undefined ? {} : { gossip }),
     },

@@ -81,7 +81,7 @@ function readGrant(
 }
 
 /** Reads one value, or a list of at least one. */
-function readAll<T>(file: YamlFile, field: Field | undefined, check: Check<T>): T[] {
+export function readAll<T>(file: YamlFile, field: Field | undefined, check: Check<T>): T[] {
   if (field === undefined) return [];
   const items = file.readItems(field) === undefined ? [field] : file.readList(field, "a list")!;
   if (items.length === 0) file.report(field, `${field.path} must have at least one entry`);

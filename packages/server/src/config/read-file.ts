@@ -1,10 +1,11 @@
 // Reads a configuration file. Each setting is checked on its own, and keeps its place in the file for later errors.
 
 import type { PolicyOptions } from "tidegate";
-import type { AccessConfiguration } from "../configuration.ts";
+import type { AccessConfiguration, Configuration } from "../configuration.ts";
 import type { Environment } from "./environment.ts";
 import type { Place } from "./problem.ts";
 import { readAccess } from "./read-access.ts";
+import { readGates } from "./read-gates.ts";
 import { LIMIT_EXAMPLE } from "./read-limits.ts";
 import { type ReadPolicies, readPolicies } from "./read-policies.ts";
 import {
@@ -19,6 +20,7 @@ import { type Field, YamlFile } from "./yaml-file.ts";
 /** The settings of a file. Invalid policies are missing. */
 export interface FileSettings extends ReadSettings, ReadPolicies {
   readonly access: AccessConfiguration | undefined;
+  readonly gates: Configuration["gates"];
   /** Returns the place of a path such as "policies.api.limits", or of its nearest parent. */
   readonly placeOf: (path: string) => Place;
 }
@@ -42,7 +44,7 @@ const SECTIONS: Readonly<Record<string, string>> = {
 };
 /** Settings that may look like numbers. */
 const TEXTS = new Set<SettingName>(["defaultPolicy", "region", "redisPrefix", "peersSecret"]);
-const PATHS = ["policies", ...SETTING_NAMES.map((name) => SETTINGS[name].path), "access"];
+const PATHS = ["policies", ...SETTING_NAMES.map((name) => SETTINGS[name].path), "access", "gates"];
 
 /** Reads the settings from the bytes of a file. Error messages contain its `name`. */
 export function readFileSettings(
@@ -80,8 +82,18 @@ export function readFileSettings(
       : readPolicies(file, policiesField);
   const accessField = found.get("access");
   const access = accessField && readAccess(file, accessField, environment);
+  const gatesField = found.get("gates");
+  const gates = gatesField && readGates(file, gatesField, policies);
   const placeOf = (path: string) => file.placeOf(path);
-  return { settings: Object.fromEntries(settings), wrong, problems, placeOf, access, ...policies };
+  return {
+    settings: Object.fromEntries(settings),
+    wrong,
+    problems,
+    placeOf,
+    access,
+    gates,
+    ...policies,
+  };
 }
 
 /** Finds the fields of all settings below a section. Returns false if the section is not a map. */

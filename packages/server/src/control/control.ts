@@ -120,6 +120,7 @@ function findRestarts(running: Configuration, wanted: Configuration): string[] {
 function fixedSettings({
   policies,
   access,
+  gates,
   gossip,
   redisTls,
   tls,

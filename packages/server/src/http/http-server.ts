@@ -5,6 +5,7 @@ import { Server, type Socket } from "node:net";
 import type { Secure } from "../access/certificates.ts";
 import { createWebServer } from "../access/web-server.ts";
 import { HTTP_ARRIVAL, limitHttpConnections } from "../connection-limits.ts";
+import { createGateHandler } from "../doors/gate/gate-route.ts";
 import { listenError } from "../listen-error.ts";
 import type { Timers } from "../runtime/timers.ts";
 import { createProblem, PROBLEM_TYPE, type ProblemName } from "./problem.ts";
@@ -38,7 +39,11 @@ export async function startHttpServer(
 ): Promise<HttpServer> {
   const { host, port, secure, timers } = options;
   const settings = { ...HTTP_ARRIVAL, keepAliveTimeout: KEEP_ALIVE_TIMEOUT_MS };
-  const server = createWebServer(secure, settings, createListener(options));
+  const server = createWebServer(
+    secure,
+    settings,
+    createListener(options, createGateHandler(options)),
+  );
   server.on("clientError", answerClientError);
   limitHttpConnections(server, options.telemetry.refused);
   const responses = watchResponses(server, secure ? "secureConnection" : "connection");

@@ -4,6 +4,8 @@ import { readFile } from "node:fs/promises";
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import type { Decision, Limiter } from "tidegate";
 import type { Access } from "../access/access.ts";
+import type { Configuration } from "../configuration.ts";
+import { GATE_PREFIX } from "../doors/gate/gate.ts";
 import type { Readiness } from "../readiness.ts";
 import type { Timers } from "../runtime/timers.ts";
 import type { ServiceTelemetry } from "../telemetry/service-telemetry.ts";
@@ -20,6 +22,8 @@ export interface HttpOptions {
   readonly access: Access;
   /** Returns the id by which `explain` finds a denial. */
   readonly denialId: (decision: Decision, cost: number) => string;
+  /** Returns the current gates. A reload changes them. */
+  readonly gates: () => Configuration["gates"];
   readonly telemetry: ServiceTelemetry;
   readonly tracing?: Tracing | undefined;
   readonly timers: Timers;
@@ -70,12 +74,13 @@ export function createRoutes(options: HttpOptions): ReadonlyMap<string, Route> {
 }
 
 /** Creates the request handler of the HTTP port. */
-export function createListener(options: HttpOptions): RequestListener {
+export function createListener(options: HttpOptions, answerGate: Route["answer"]): RequestListener {
   const { readiness, unexpected } = options;
   const routes = createRoutes(options);
+  const gate: Route = { methods: GET, answer: answerGate };
   return (request, response) => {
     const path = request.url!.split("?", 1)[0]!;
-    const route = routes.get(path);
+    const route = routes.get(path) ?? (path.startsWith(GATE_PREFIX) ? gate : undefined);
     if (route === undefined) {
       const detail = path.startsWith("/admin/")
         ? "The admin API is on the admin port, by default 8082."

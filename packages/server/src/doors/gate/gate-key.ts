@@ -1,0 +1,44 @@
+// Builds the key of a gate from the headers that a proxy sends.
+
+import type { IncomingHttpHeaders } from "node:http";
+import { posix } from "node:path";
+import { unescape as percentDecode } from "node:querystring";
+import { addressKey, DEFAULT_IPV6_PREFIX } from "tidegate/validation";
+import { ProblemError } from "../../http/problem.ts";
+import type { Gate } from "./gate.ts";
+
+/**
+ * Returns the parts of the key joined by "|", such as "192.0.2.1|/login".
+ * @throws ProblemError if the proxy did not send an X-Forwarded header that the key needs.
+ */
+export function gateKey({ key, trustedHops }: Gate, headers: IncomingHttpHeaders): string {
+  const parts = key.flatMap((part) => {
+    if (part === "address") return clientAddress(headers, trustedHops);
+    if (part === "path") return normalPath(required(headers, "X-Forwarded-Uri"));
+    if (part === "method") return required(headers, "X-Forwarded-Method").toUpperCase();
+    // No other part is empty, so a client cannot send a header that has the key of an address.
+    return (
+      headers[part.slice("header:".length)]?.toString() || ["", clientAddress(headers, trustedHops)]
+    );
+  });
+  return parts.map((part) => part.replace(/[%|]/g, encodeURIComponent)).join("|");
+}
+
+/** Counts from the end of the list, because the client may have written its start. */
+function clientAddress(headers: IncomingHttpHeaders, trustedHops: number): string {
+  const addresses = required(headers, "X-Forwarded-For").split(",");
+  const address = addresses.at(-1 - trustedHops) ?? addresses[0]!;
+  return addressKey(address, DEFAULT_IPV6_PREFIX) ?? "unknown";
+}
+
+/** Returns one spelling for all that applications commonly treat alike: "/a/..//%4Cogin/?x=1" becomes "/login". */
+function normalPath(uri: string): string {
+  return posix.resolve("/", percentDecode(uri.split(/[?#]/, 1)[0]!)).toLowerCase();
+}
+
+function required(headers: IncomingHttpHeaders, name: string): string {
+  const value = headers[name.toLowerCase()];
+  if (value) return value.toString();
+  const detail = `The key of this gate needs the header ${name}. Set it in the proxy; see docs/gates.md.`;
+  throw new ProblemError("invalid-request", detail, name);
+}

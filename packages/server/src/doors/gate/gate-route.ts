@@ -1,0 +1,92 @@
+// GET /gate/NAME: answers a proxy with a status, from the headers of a request alone.
+
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { type Decision, denialProblem, rateLimitHeaders } from "tidegate";
+import { show } from "tidegate/validation";
+import { OverloadError } from "../../call-queue.ts";
+import { sendJson, sendProblem } from "../../http/answer.ts";
+import { createProblem, PROBLEM_TYPE, ProblemError } from "../../http/problem.ts";
+import type { HttpOptions } from "../../http/routes.ts";
+import { GATE_PREFIX, type Gate } from "./gate.ts";
+import { gateKey } from "./gate-key.ts";
+
+const NOT_DECIDED = createProblem(
+  "store-unavailable",
+  "The rate limiter is temporarily unavailable; try again in 1 second.",
+);
+
+/** Creates the handler of all gates. It rejects with a ProblemError if the proxy is configured wrongly. */
+export function createGateHandler(options: HttpOptions) {
+  const { telemetry, timers, tracing } = options;
+  const observe = telemetry.timer("http", "gate");
+  return async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
+    const startedMs = timers.now();
+    const { headers } = request;
+    response.setHeader("Cache-Control", "no-store");
+    // A proxy may announce the body of its client and never send it. The next request would be read as that body.
+    if (Number(headers["content-length"]) > 0 || headers["transfer-encoding"] !== undefined)
+      response.setHeader("Connection", "close");
+    const gate = authorizedGate(options, request);
+    const key = gateKey(gate, headers);
+    const endSpan = tracing?.http(request.method!, `${GATE_PREFIX}{name}`, headers);
+    const decision = await answer(options, gate, key, response);
+    endSpan?.(response.statusCode, decision);
+    observe(timers.now() - startedMs);
+  };
+}
+
+function authorizedGate(
+  { access, gates }: HttpOptions,
+  { url, socket, headers }: IncomingMessage,
+): Gate {
+  // Not Authorization: proxies pass on that header of their client.
+  const token = headers["tidegate-token"];
+  try {
+    const caller = access.identify(socket, { authorization: token && `Bearer ${token}` });
+    const name = url!.split("?", 1)[0]!.slice(GATE_PREFIX.length);
+    const gate = gates()?.get(name);
+    if (gate === undefined)
+      throw new ProblemError(
+        "not-found",
+        `There is no gate ${show(name)}. Add it to "gates" in the configuration.`,
+      );
+    access.require(caller, "check", { policy: gate.policy, key: "" });
+    return gate;
+  } catch (error) {
+    if (!(error instanceof ProblemError) || error.problem.status !== 401) throw error;
+    throw new ProblemError(
+      "unauthenticated",
+      error.message.replace("Authorization: Bearer", "Tidegate-Token:"),
+    );
+  }
+}
+
+/** Sends the decision and returns it. Without a decision, answers by the policy's `onStoreFailure`. */
+async function answer(
+  { limiter, readiness, telemetry, denialId, unexpected }: HttpOptions,
+  { policy, cost }: Gate,
+  key: string,
+  response: ServerResponse,
+): Promise<Decision | undefined> {
+  try {
+    const decision = await limiter.check({ policy, key, cost });
+    const headers = rateLimitHeaders(decision, limiter.describe(decision.policy, key));
+    // Without a body, because nginx does not reuse a connection after a body that it has not read.
+    if (decision.allowed) sendJson(response, readiness, 200, "", { ...headers });
+    else {
+      const problem = { ...denialProblem(decision), instance: denialId(decision, cost) };
+      sendJson(response, readiness, problem.status, JSON.stringify(problem), {
+        ...headers,
+        "Content-Type": PROBLEM_TYPE,
+      });
+    }
+    return decision;
+  } catch (error) {
+    // Overload has its own log line and metric.
+    if (!(error instanceof OverloadError)) unexpected(error);
+    const onStoreFailure = telemetry.policies.get(policy)?.facts.onStoreFailure ?? "allow";
+    if (onStoreFailure === "allow") sendJson(response, readiness, 200, "");
+    else sendProblem(response, readiness, NOT_DECIDED);
+    return undefined;
+  }
+}

@@ -1,0 +1,17 @@
+// Installs programs from conda-forge into node_modules/.cache/conda.
+
+import { join } from "node:path";
+import { cacheDirectory, installOnce } from "./install-once.mjs";
+
+/** The directory of a program, for a PATH. `program` is a package with a version, "tool=1.2.3". */
+export function condaDirectory(program) {
+  return cacheDirectory("conda", program.replace("=", "-"), "bin");
+}
+
+/** Installs the program unless it was installed before. Returns the reason if that failed, else undefined. */
+export function installCondaProgram(program) {
+  const directory = condaDirectory(program);
+  const options = ["--yes", "--quiet", "--override-channels", "--channel", "conda-forge"];
+  const command = ["micromamba", "create", ...options, "--prefix", join(directory, ".."), program];
+  return installOnce({ directory, name: program, command, remedy: "https://mamba.readthedocs.io" });
+}
