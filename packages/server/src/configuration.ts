@@ -5,6 +5,7 @@ import type { CoordinationName, PolicyOptions } from "tidegate";
 import type { PeerTls } from "tidegate/gossip";
 import type { RedisTls } from "tidegate/redis";
 import type { Grant } from "./access/caller.ts";
+import type { EnvoyConfiguration } from "./doors/envoy/envoy-configuration.ts";
 import type { Gate } from "./doors/gate/gate.ts";
 
 /** The least severe level to log; "silent" logs nothing. */
@@ -107,6 +108,8 @@ export interface Configuration {
   readonly region?: string;
   /** Set if, and only if, a policy has coordination "gossip". */
   readonly gossip?: GossipConfiguration;
+  /** Default: the gRPC port does not serve the protocols of Envoy. */
+  readonly envoy?: EnvoyConfiguration;
   /** Maximum size of the counts in memory, 1 MiB to 512 MiB. Default: 128 MiB. */
   readonly maxMemoryBytes?: number;
   /** The file in which this node keeps the changes made at run time. Without it, only Redis or the peers keep them. */

@@ -10,6 +10,7 @@ import { withCallQueue } from "./call-queue.ts";
 import { type AdminNode, createAdminNode } from "./cluster/admin-node.ts";
 import type { Configuration } from "./configuration.ts";
 import { openControl, type Reloaded } from "./control/control.ts";
+import { openGrpcDoors } from "./doors/grpc-doors.ts";
 import { type GrpcServer, startGrpcServer } from "./grpc/grpc-server.ts";
 import { type HttpServer, startHttpServer } from "./http/http-server.ts";
 import type { HttpOptions } from "./http/routes.ts";
@@ -128,6 +129,7 @@ export async function startService(
       if (!control.reload(loaded) || !("configuration" in loaded)) return;
       current = loaded.configuration;
       access.update(current);
+      parts.grpc?.update(current);
     },
     drain() {
       drained ??= drain(parts, configuration.drainTimeoutMs, timers, logger);
@@ -200,7 +202,13 @@ async function openDoors(
   if (url !== undefined)
     parts.tracing = (await import("./telemetry/tracing.ts")).openTracing(url, timers, logger);
   const doors = { ...shared, secure, tracing: parts.tracing };
-  parts.grpc = await startGrpcServer({ ...doors, port: configuration.grpcPort });
+  const others = await openGrpcDoors({
+    ...doors,
+    configuration,
+    logger,
+    policies: shared.node.control.policies,
+  });
+  parts.grpc = await startGrpcServer({ ...doors, doors: others, port: configuration.grpcPort });
   parts.http = await startHttpServer({ ...doors, port: configuration.httpPort });
   parts.admin = await startAdminServer({ ...doors, certificates, port: configuration.adminPort });
   return {

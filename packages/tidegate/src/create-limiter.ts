@@ -131,7 +131,7 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
       ]);
       return { decision, override, candidate: tried };
     },
-    describe: (policy, key) => entries.describe(policy, key),
+    describe: (policy, key, ownLimits) => entries.describe(policy, key, ownLimits),
     setPolicy(name, policyOptions) {
       requireOpen();
       entries.set(name, policyOptions);

@@ -30,6 +30,12 @@ export interface CheckRequest<Name extends string = string> {
    * `retryAfterMs` has passed, and for 10 s at most.
    */
   readonly id?: string;
+  /**
+   * Limits that replace the policy's for this request, unless an override applies to the key. If they differ from those
+   * of the key's last request, the count carries over. Pass the same list each time, and do not change it: it is
+   * checked only once. Rejected for reservations, permits and coordination "gossip".
+   */
+  readonly ownLimits?: PolicyOptions["limits"];
 }
 
 /** One limit of a policy, for headers and status pages. */
@@ -170,10 +176,12 @@ export interface Limiter<Name extends string = string> {
    * @param options.id idempotency key for all requests together, in any order; they must not have ids of their own. It
    * is stored with the first request by policy and key, for the longest `idTtl` among them. If it was used for other
    * requests before, the call rejects and nothing is taken.
+   * @param options.each receives the own decision of each policy and key before the call resolves. After a denial, some
+   * may be missing. Rejected together with `id`.
    */
   checkEvery<Given extends string>(
     requests: readonly CheckRequest<PolicyName<Name, Given>>[],
-    options?: CallOptions & { readonly id?: string },
+    options?: CallOptions & { readonly id?: string; readonly each?: (decision: Decision) => void },
   ): Promise<Decision>;
   /**
    * Returns the decision that `check` would return, and takes nothing. Its `limits` has every limit of the policy; only
@@ -243,7 +251,11 @@ export interface Limiter<Name extends string = string> {
    * there is no policy of this name.
    * @throws TidegateError UNKNOWN_POLICY
    */
-  describe<Given extends string>(policy: PolicyName<Name, Given>, key?: string): PolicyDescription;
+  describe<Given extends string>(
+    policy: PolicyName<Name, Given>,
+    key?: string,
+    ownLimits?: CheckRequest["ownLimits"],
+  ): PolicyDescription;
   /**
    * Adds or replaces a policy, for all later calls. Each limit keeps its count. If a limit is raised,
    * the difference is available at once. If it is lowered below the units in use, requests are denied until enough are

@@ -118,6 +118,7 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
       policies: Object.fromEntries(policies),
       ...security.values,
       ...(file?.gates && { gates: file.gates }),
+      ...(file?.envoy && { envoy: file.envoy }),
       ...(redis.tls === undefined ? {} : { redisTls: redis.tls }),
       ...(gossip === undefined ? {} : { gossip }),
     },

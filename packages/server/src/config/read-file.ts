@@ -2,9 +2,11 @@
 
 import type { PolicyOptions } from "tidegate";
 import type { AccessConfiguration, Configuration } from "../configuration.ts";
+import type { EnvoyConfiguration } from "../doors/envoy/envoy-configuration.ts";
 import type { Environment } from "./environment.ts";
 import type { Place } from "./problem.ts";
 import { readAccess } from "./read-access.ts";
+import { readEnvoy } from "./read-envoy.ts";
 import { readGates } from "./read-gates.ts";
 import { LIMIT_EXAMPLE } from "./read-limits.ts";
 import { type ReadPolicies, readPolicies } from "./read-policies.ts";
@@ -21,6 +23,7 @@ import { type Field, YamlFile } from "./yaml-file.ts";
 export interface FileSettings extends ReadSettings, ReadPolicies {
   readonly access: AccessConfiguration | undefined;
   readonly gates: Configuration["gates"];
+  readonly envoy: EnvoyConfiguration | undefined;
   /** Returns the place of a path such as "policies.api.limits", or of its nearest parent. */
   readonly placeOf: (path: string) => Place;
 }
@@ -44,7 +47,13 @@ const SECTIONS: Readonly<Record<string, string>> = {
 };
 /** Settings that may look like numbers. */
 const TEXTS = new Set<SettingName>(["defaultPolicy", "region", "redisPrefix", "peersSecret"]);
-const PATHS = ["policies", ...SETTING_NAMES.map((name) => SETTINGS[name].path), "access", "gates"];
+const PATHS = [
+  "policies",
+  ...SETTING_NAMES.map((name) => SETTINGS[name].path),
+  "access",
+  "gates",
+  "envoy",
+];
 
 /** Reads the settings from the bytes of a file. Error messages contain its `name`. */
 export function readFileSettings(
@@ -84,6 +93,8 @@ export function readFileSettings(
   const access = accessField && readAccess(file, accessField, environment);
   const gatesField = found.get("gates");
   const gates = gatesField && readGates(file, gatesField, policies);
+  const envoyField = found.get("envoy");
+  const envoy = envoyField && readEnvoy(file, envoyField, policies);
   const placeOf = (path: string) => file.placeOf(path);
   return {
     settings: Object.fromEntries(settings),
@@ -92,6 +103,7 @@ export function readFileSettings(
     placeOf,
     access,
     gates,
+    envoy,
     ...policies,
   };
 }

@@ -121,6 +121,7 @@ function fixedSettings({
   policies,
   access,
   gates,
+  envoy,
   gossip,
   redisTls,
   tls,
@@ -129,6 +130,7 @@ function fixedSettings({
   const { peers, ...timing } = gossip ?? {};
   return {
     ...plain,
+    envoy: envoy !== undefined,
     tls: withoutTexts(tls),
     "redis.tls": redisTls,
     gossip: timing,

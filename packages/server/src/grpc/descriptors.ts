@@ -43,12 +43,12 @@ interface FileDescriptor {
   readonly service: { readonly name: string; readonly method: { readonly name: string }[] }[];
 }
 
-/** Reads the proto files of all services. None of them imports another. */
-export function loadDescriptors(): Descriptors {
+/** Reads the proto files of all services, with `others` below proto/. None of them imports another. */
+export function loadDescriptors(others: readonly string[] = []): Descriptors {
   const services: string[] = [];
   const files = new Map<string, Buffer>();
   const symbols = new Map<string, Buffer>();
-  for (const name of FILES) {
+  for (const name of [...FILES, ...others]) {
     const root = new protobuf.Root().loadSync(join(FOLDER, name), { keepCase: true });
     root.resolveAll();
     const file = onlyFile(root);

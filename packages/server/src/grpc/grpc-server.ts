@@ -1,7 +1,9 @@
-// The gRPC port: the rate limiter, health and reflection.
+// The gRPC port: the rate limiter, the services for Envoy, health and reflection.
 
 import type { Secure } from "../access/certificates.ts";
+import type { Configuration } from "../configuration.ts";
 import { limitConnections } from "../connection-limits.ts";
+import type { GrpcDoor } from "../doors/grpc-door.ts";
 import { listenError } from "../listen-error.ts";
 import { startRpcServer } from "../rpc/rpc-server.ts";
 import { createHealthService } from "./health.ts";
@@ -15,6 +17,8 @@ export interface GrpcServer {
   readonly port: number;
   /** Sets the status that gRPC health reports. */
   setServing(serving: boolean): void;
+  /** Applies a reloaded configuration. */
+  update(configuration: Configuration): void;
   /** Accepts no new calls, and cancels those in flight after `graceMs`. Resolves when all have ended. */
   drain(graceMs: number): Promise<void>;
 }
@@ -28,21 +32,35 @@ export async function startGrpcServer(
     readonly host: string;
     readonly port: number;
     readonly secure?: Secure | undefined;
+    readonly doors?: readonly GrpcDoor[];
   },
 ): Promise<GrpcServer> {
-  const { host, port, secure, timers, telemetry, unexpected } = options;
-  const health = createHealthService();
+  const { host, port, secure, timers, telemetry, unexpected, doors = [] } = options;
+  const health = createHealthService(doors.map(({ service }) => service));
   const methods = new Map([
     ...createRateLimiterMethods(options),
+    ...doors.flatMap((door) => door.methods),
     ...health.methods,
-    ...createReflectionMethods(unexpected),
+    ...createReflectionMethods(
+      unexpected,
+      doors.map(({ protoFile }) => protoFile),
+    ),
   ]);
   try {
     const server = await startRpcServer({
       ...{ host, port, secure, methods, timers, unexpected },
       limitConnections: (listener) => limitConnections(listener, telemetry.refused),
     });
-    return { ...server, setServing: health.set };
+    return {
+      ...server,
+      setServing: health.set,
+      update(configuration) {
+        for (const door of doors) door.update(configuration);
+      },
+      async drain(graceMs) {
+        await Promise.all([server.drain(graceMs), ...doors.map((door) => door.drain?.())]);
+      },
+    };
   } catch (error) {
     throw listenError("grpcPort", host, port, error);
   }

@@ -1,4 +1,4 @@
-// grpc.health.v1.Health for the whole server ("") and the rate limiter.
+// grpc.health.v1.Health for the whole server ("") and each of its services.
 
 import type { Method, ServerCall } from "../rpc/method.ts";
 import { STATUS } from "../rpc/status.ts";
@@ -9,39 +9,39 @@ import { WireWriter } from "./wire-writer.ts";
 
 export interface HealthService {
   readonly methods: readonly [string, Method][];
-  /** Sets both statuses, and sends them to the clients that watch them. */
+  /** Sets all statuses, and sends them to the clients that watch them. */
   set(serving: boolean): void;
 }
 
-const NAMES = ["", RATE_LIMITER_SERVICE];
 const SERVING = 1;
 const NOT_SERVING = 2;
 const SERVICE_UNKNOWN = 3;
 const FIRST = tag(1, WIRE.bytes);
 const SECOND = tag(2, WIRE.bytes);
 const STATUS_FIELD = tag(1, WIRE.varint);
-const MAX_LIST_BYTES = 256;
+const MAX_LIST_BYTES = 1_024;
 
 const writer = new WireWriter();
 
 /** Creates the service. Its first status is NOT_SERVING. */
-export function createHealthService(): HealthService {
+export function createHealthService(otherServices: readonly string[] = []): HealthService {
+  const names = ["", RATE_LIMITER_SERVICE, ...otherServices];
   let status = NOT_SERVING;
   const watchers = new Set<ServerCall>();
   const check = (message: Buffer, call: ServerCall) => {
     const name = readName(message, call);
     if (name === undefined) return;
-    if (NAMES.includes(name)) call.reply(encodeStatus(status));
+    if (names.includes(name)) call.reply(encodeStatus(status));
     else call.end({ code: STATUS.notFound, details: `unknown service "${name}"` });
   };
   const list = (message: Buffer, call: ServerCall) => {
-    if (readName(message, call) !== undefined) call.reply(encodeList(status));
+    if (readName(message, call) !== undefined) call.reply(encodeList(names, status));
   };
   const watch = (call: ServerCall) => ({
     message(bytes: Buffer) {
       const name = readName(bytes, call);
       if (name === undefined) return;
-      const isKnown = NAMES.includes(name);
+      const isKnown = names.includes(name);
       if (isKnown) watchers.add(call);
       call.send(encodeStatus(isKnown ? status : SERVICE_UNKNOWN));
     },
@@ -86,10 +86,10 @@ function encodeStatus(status: number): Buffer {
   return writer.finish();
 }
 
-function encodeList(status: number): Buffer {
+function encodeList(names: readonly string[], status: number): Buffer {
   writer.begin();
   writer.reserve(MAX_LIST_BYTES);
-  for (const name of NAMES) {
+  for (const name of names) {
     const entry = writer.startMessage(FIRST);
     writer.string(FIRST, name);
     const value = writer.startMessage(SECOND);

@@ -18,10 +18,15 @@ const SERVICES = 6;
 const ERROR = 7;
 
 /** Returns the methods by path. `failed` receives the error if the proto files cannot be read. */
-export function createReflectionMethods(failed: (error: unknown) => void): [string, Method][] {
+export function createReflectionMethods(
+  failed: (error: unknown) => void,
+  otherFiles: readonly string[] = [],
+): [string, Method][] {
   let loading: Promise<Descriptors> | undefined;
   const open = (call: ServerCall): StreamHandler => {
-    loading ??= import("./descriptors.ts").then(({ loadDescriptors }) => loadDescriptors());
+    loading ??= import("./descriptors.ts").then(({ loadDescriptors }) =>
+      loadDescriptors(otherFiles),
+    );
     const loaded = loading.catch((error: unknown) => {
       failed(error);
       // The next call reads them again.

@@ -13,7 +13,13 @@ import {
 } from "../policy/request.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import type { Timer } from "../ports/timer.ts";
-import type { Entry, LimitedTarget, PolicyEntries, Target } from "./policy-entries.ts";
+import {
+  type Entry,
+  entryFor,
+  type LimitedTarget,
+  type PolicyEntries,
+  type Target,
+} from "./policy-entries.ts";
 import { untilAborted } from "./until-aborted.ts";
 
 export interface CallContext {
@@ -39,7 +45,7 @@ export function validateCheck(context: CallContext, request: CheckRequest): Entr
   validateKey(request.key);
   if (request.cost !== undefined) validateCost(request.cost);
   validateId(request.id);
-  return entry;
+  return entryFor(entry, request.ownLimits);
 }
 
 /**

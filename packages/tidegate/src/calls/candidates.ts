@@ -41,7 +41,8 @@ export function withCandidates(enforced: Calls, candidate: Calls, entries: Polic
           const isCharged = allowed || entries.find(one.policy).policy.name === policy;
           return isCharged && entries.hasCandidate(one);
         });
-        if (tried.length > 0) candidate.checkEvery(tried, options).catch(ignore);
+        const { each: _, ...shared } = options ?? {};
+        if (tried.length > 0) candidate.checkEvery(tried, shared).catch(ignore);
       }),
     peek: enforced.peek,
     schedule(request, options) {

@@ -22,7 +22,7 @@ import {
   reported,
   validateCheck,
 } from "./call-context.ts";
-import type { Entry } from "./policy-entries.ts";
+import { type Entry, entryFor } from "./policy-entries.ts";
 
 /** Maximum number of requests in one call. */
 const MAX_EVERY = 64;
@@ -36,11 +36,15 @@ interface StorePart extends Part {
 }
 
 /** A request with the policy and key that its decision would have. */
-type NamedRequest = Required<Omit<CheckRequest, "id">>;
+type NamedRequest = Required<Pick<CheckRequest, "policy" | "key" | "cost">>;
+
+type Each = ((decision: Decision) => void) | undefined;
 
 export function createCheckEvery(context: CallContext): Pick<Limiter, "checkEvery"> {
-  async function checkEvery(requests: readonly CheckRequest[], id: string | undefined) {
+  async function checkEvery(requests: readonly CheckRequest[], id: string | undefined, each: Each) {
     validateId(id);
+    if (id !== undefined && each !== undefined)
+      throw requestError("id", "left out if each is set", id);
     // Check the length first: the list may be very long.
     if (Array.isArray(requests) && (requests.length < 1 || requests.length > MAX_EVERY)) {
       throw requestError("requests", `a list of 1 to ${MAX_EVERY} requests`, requests.length);
@@ -51,18 +55,20 @@ export function createCheckEvery(context: CallContext): Pick<Limiter, "checkEver
       throw requestError("id", "left out: pass one id for all requests, as an option", request.id);
     });
     const { parts, fixedDecisions, named } = targetsOf(context, requests);
+    for (const decision of fixedDecisions) each?.(decision);
     if (fixedDecisions.some(({ allowed }) => !allowed))
       return reportedEvery(context, named, combineDecisions(fixedDecisions));
     // An id is stored with the first part. Sorting makes this the same part if a repeated call has another order.
     if (id !== undefined) parts.sort(inOrder);
     const record = id === undefined ? undefined : { id, ttlUs: longestIdTtl(parts) };
-    const taken = parts.length === 0 ? [] : [orLaterAll(parts, await takeEvery(parts, record))];
+    const taken =
+      parts.length === 0 ? [] : [orLaterAll(parts, await takeEvery(parts, record, each))];
     return reportedEvery(context, named, combineDecisions([...taken, ...fixedDecisions]));
   }
 
   return {
     checkEvery: (requests, options) => {
-      return abortable(options?.signal, () => checkEvery(requests, options?.id));
+      return abortable(options?.signal, () => checkEvery(requests, options?.id, options?.each));
     },
   };
 }
@@ -87,8 +93,8 @@ function targetsOf(
   requests: readonly CheckRequest[],
 ): { parts: StorePart[]; fixedDecisions: Decision[]; named: NamedRequest[] } {
   const sums = new Map<string, { entry: Entry; key: string; cost: number }>();
-  for (const { policy: name, key, cost = 1 } of requests) {
-    const entry = entryOf(name);
+  for (const { policy: name, key, cost = 1, ownLimits } of requests) {
+    const entry = entryFor(entryOf(name), ownLimits);
     // Unique, because a policy's name has no colon.
     const own = `${entry.policy.name}:${countedKey(key)}`;
     sums.set(own, { entry, key, cost: (sums.get(own)?.cost ?? 0) + cost });
@@ -139,6 +145,7 @@ interface Group {
 async function takeEvery(
   parts: readonly StorePart[],
   record: RecordOptions | undefined,
+  each: Each,
 ): Promise<Decision> {
   const groups = groupsOf(parts);
   const [first] = groups;
@@ -146,7 +153,9 @@ async function takeEvery(
     const { store, parts: all } = first!;
     // A single part with an id is the same as a `check`, so it may be settled later and needs a receipt.
     const receiptUs = all.length === 1 ? (record?.ttlUs ?? 0) : 0;
-    return (await store.run({ ...takeOf(all, record), receiptUs })).decision;
+    const outcome = await store.run({ ...takeOf(all, record), receiptUs });
+    for (const decision of outcome.decisions ?? []) each?.(decision);
+    return outcome.decision;
   }
   const own = record === undefined ? undefined : { ...record, whole: parts };
   // A repeated call may get the recorded answer until the record ends, and needs the receipts after that.
@@ -168,6 +177,10 @@ async function takeEvery(
     await giveBack(groups, outcomes, record);
   }
   if (failed !== undefined) throw failed.reason;
+  for (const { decision, decisions = [] } of outcomes as Outcome[]) {
+    // The numbers of a group that was undone are out of date.
+    if (!(denied && decision.allowed)) for (const own of decisions) each?.(own);
+  }
   return combineOutcomes(outcomes as Outcome[]);
 }
 

@@ -19,7 +19,7 @@ import {
   reported,
   validateCheck,
 } from "./call-context.ts";
-import type { Entry, LimitedTarget } from "./policy-entries.ts";
+import { type Entry, entryFor, type LimitedTarget } from "./policy-entries.ts";
 import { untilAborted } from "./until-aborted.ts";
 
 export type Checks = Pick<Limiter, "check" | "checkNow" | "checkAll" | "peek">;
@@ -30,7 +30,8 @@ export function createChecks(context: CallContext): Checks {
 
   function decide(request: CheckRequest, consume: boolean): Decision | Thenable<Decision> {
     validateRequest(request);
-    const entry = find(request.policy);
+    let entry = find(request.policy);
+    if (request.ownLimits !== undefined) entry = entryFor(entry, request.ownLimits);
     validateKey(request.key);
     let cost = 1;
     if (request.cost !== undefined) {

@@ -14,6 +14,7 @@ import {
   createPolicy,
   type Policy,
   type PolicyOptions,
+  withLimits,
 } from "../policy/policy.ts";
 import { requestError } from "../policy/request.ts";
 import { requireLeasable } from "../policy/require-leasable.ts";
@@ -26,6 +27,11 @@ export interface Entry {
   readonly policy: Policy;
   readonly overrides: Overrides | undefined;
   readonly store: Store;
+  /**
+   * Returns the entry for a request with `ownLimits`. Absent if the policy does not support them.
+   * @throws TidegateError INVALID_OPTION
+   */
+  readonly withOwnLimits?: (limits: PolicyOptions["limits"]) => Entry;
 }
 
 /** How a key is decided: by limits, or by a fixed decision if it is blocked or unlimited. */
@@ -94,7 +100,10 @@ export class PolicyEntries {
       }
     }
     store.use?.(policy);
-    this.#entries.set(name, { fixed: undefined, policy, overrides, store });
+    const entry: Entry = { fixed: undefined, policy, overrides, store };
+    // Peers receive only counts, and permits are released without their limits.
+    const isFixed = coordination === "gossip" || policy.hasPermits;
+    this.#entries.set(name, isFixed ? entry : acceptOwnLimits(entry, options, region));
     if (candidate !== undefined) store.use?.(candidate);
     this.#changed(
       name,
@@ -122,7 +131,8 @@ export class PolicyEntries {
   }
 
   /** Whether a candidate counts this request. */
-  hasCandidate({ policy, key }: CheckRequest): boolean {
+  hasCandidate({ policy, key, ownLimits }: CheckRequest): boolean {
+    if (ownLimits !== undefined) return false;
     const entry = this.find(policy);
     return this.candidateOf(entry) !== undefined && this.overrideOf(entry, key) === undefined;
   }
@@ -201,9 +211,14 @@ export class PolicyEntries {
   }
 
   /** See Limiter.describe(). */
-  describe(name: string, key: string | undefined): PolicyDescription {
-    const entry = key === undefined ? this.findEntry(name) : this.find(name);
-    if (entry === undefined) throw this.#unknown(name);
+  describe(
+    name: string,
+    key: string | undefined,
+    ownLimits?: CheckRequest["ownLimits"],
+  ): PolicyDescription {
+    const named = key === undefined ? this.findEntry(name) : this.find(name);
+    if (named === undefined) throw this.#unknown(name);
+    const entry = entryFor(named, ownLimits);
     const target: Target = key === undefined ? entry : this.target(entry, key);
     if (target.fixed !== undefined) {
       return { name: entry.policy.name, limits: [], shadow: entry.policy.shadow };
@@ -225,6 +240,32 @@ export class PolicyEntries {
     const message = unknownName("policy", name, "this limiter", [...this.#entries.keys()]);
     return new TidegateError("UNKNOWN_POLICY", message, { field: "policy" });
   }
+}
+
+function acceptOwnLimits(entry: Entry, options: PolicyOptions, region: string): Entry {
+  // Leases and cached denials compare policies by reference.
+  const known = new WeakMap<object, Entry>();
+  return {
+    ...entry,
+    withOwnLimits(limits) {
+      if (!known.has(limits)) {
+        const policy = withLimits(entry.policy, "ownLimits", limits, options, region);
+        known.set(limits, { ...entry, policy });
+      }
+      return known.get(limits)!;
+    },
+  };
+}
+
+/**
+ * Returns the entry with the `ownLimits` of a request, if it has any.
+ * @throws TidegateError INVALID_REQUEST if the policy does not support them; INVALID_OPTION if they are no limits.
+ */
+export function entryFor(entry: Entry, ownLimits: CheckRequest["ownLimits"]): Entry {
+  if (ownLimits === undefined) return entry;
+  if (entry.withOwnLimits !== undefined) return entry.withOwnLimits(ownLimits);
+  const expected = 'one without permits or coordination "gossip" if the request has ownLimits';
+  throw requestError("policy", expected, entry.policy.name);
 }
 
 /** Rejects options that only other coordinations support, instead of ignoring them. */

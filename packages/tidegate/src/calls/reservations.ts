@@ -23,6 +23,9 @@ export function createReservations(
   async function reserve(request: ReserveRequest) {
     const entry = validateCheck(context, request);
     refusePermits(entry);
+    if (request.ownLimits !== undefined) {
+      throw requestError("ownLimits", "left out for a reservation", request.ownLimits);
+    }
     const ttlUs = readTtl(request.ttl);
     const { key, id = createSystemId(), cost = 1 } = request;
     const target = context.entries.target(entry, key, cost);

@@ -210,6 +210,8 @@ export interface Outcome {
    * a peek at a cost of 0.
    */
   readonly decision: Decision;
+  /** For a take without a record: the decisions of the parts, in any order. After a denial, some may be missing. */
+  readonly decisions?: readonly Decision[];
   /** Whether it was done: all parts taken, the reservation settled, the permit held. */
   readonly done: boolean;
   /**

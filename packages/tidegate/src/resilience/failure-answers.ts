@@ -55,20 +55,41 @@ export class FailureAnswers {
       .map(({ policy, key, cost }) => this.decide(policy, key, cost, false, retryMs));
     const denied = [...answers, ...nevers].filter(({ allowed }) => !allowed);
     if (denied.length > 0) {
-      return { decision: combineDecisions(denied), done: false, receipts, at: now };
+      return {
+        decision: combineDecisions(denied),
+        decisions: denied,
+        done: false,
+        receipts,
+        at: now,
+      };
     }
     if (uncounted.length === take.parts.length) {
-      return { decision: combineDecisions(answers), done: true, receipts, at: now };
+      return {
+        decision: combineDecisions(answers),
+        decisions: answers,
+        done: true,
+        receipts,
+        at: now,
+      };
     }
     const outcome = this.#inMemory({ ...take, parts: own }, retryMs);
-    if (!outcome.decision.allowed) return { ...outcome, receipts };
+    const decisions = [
+      ...(outcome.decisions ?? []).map((one) => asFallback(one, retryMs)),
+      ...answers,
+    ];
+    if (!outcome.decision.allowed) return { ...outcome, decisions, receipts };
     for (const [index, part] of own.entries()) {
       const receipt = outcome.receipts[index];
       if (receipt === undefined) continue;
       this.#receipts.add(receipt);
       receipts[take.parts.indexOf(part)] = receipt;
     }
-    return { ...outcome, decision: combineDecisions([outcome.decision, ...answers]), receipts };
+    return {
+      ...outcome,
+      decision: combineDecisions([outcome.decision, ...answers]),
+      decisions,
+      receipts,
+    };
   }
 
   /** Changes units or permits that were taken in memory. Undefined if they were not. */

@@ -245,7 +245,13 @@ export class GuardedStore implements Store {
     }
     if (denials.length === 0) return undefined;
     const receipts = take.parts.map(() => undefined);
-    return { decision: combineDecisions(denials), done: false, receipts, at: now };
+    return {
+      decision: combineDecisions(denials),
+      decisions: denials,
+      done: false,
+      receipts,
+      at: now,
+    };
   }
 
   /** Requests a lease. Rejects with STORE_UNAVAILABLE within the policy's deadline; `onStoreFailure` does not apply. */

@@ -137,7 +137,9 @@ export class MemoryCommands {
     const asked = askedOf(kind, parts, record.whole);
     if (known === undefined) {
       // The outcome has the key, and is stored.
-      const outcome = work(parts.map((part) => ({ ...part, key: ownCopy(part.key) })));
+      const { decisions: _, ...outcome } = work(
+        parts.map((part) => ({ ...part, key: ownCopy(part.key) })),
+      );
       this.#answers.add(asked, parts, record, outcome, now);
       return outcome;
     }
@@ -201,7 +203,7 @@ export class MemoryCommands {
     });
     this.#keys.trim(parts[0]!.policy, located, now);
     const done = receipts.every((receipt) => receipt !== undefined);
-    return { decision: combineDecisions(decisions, waits), done, receipts, at: now };
+    return { decision: combineDecisions(decisions, waits), decisions, done, receipts, at: now };
   }
 
   /**

@@ -49,8 +49,9 @@ export function readAnswer(
     const asked = hasCost ? part : { ...part, cost: 0 };
     return readPart(asked, status, reply, at, kind === "peek");
   });
+  const decisions = answers.map((answer) => answer.decision);
   const decision = combineDecisions(
-    answers.map((answer) => answer.decision),
+    decisions,
     answers.map(({ wait }) => wait),
   );
   if (status === HELD_ALREADY) {
@@ -59,7 +60,7 @@ export function readAnswer(
   }
   const receipts = answers.map(({ receipt }) => receipt);
   if (kind === "take" && !isRecorded) {
-    return { decision, done: !receipts.includes(undefined), receipts, at };
+    return { decision, decisions, done: !receipts.includes(undefined), receipts, at };
   }
   return { decision, done: status === 1 || status === ADMITTED_BEFORE, receipts: [], at };
 }

@@ -1,0 +1,29 @@
+// The section `envoy` of a configuration, after validation.
+
+export interface EnvoyConfiguration {
+  /** By the `domain` of Envoy's rate limit filter. */
+  readonly domains?: Readonly<Record<string, Domain>>;
+}
+
+export interface Domain {
+  readonly descriptors: readonly DescriptorRule[];
+  /** Counts the descriptors that carry their own limit. Without it, the rules decide them. */
+  readonly overridePolicy?: string;
+}
+
+/** Matches one entry of a descriptor. The rule of the last entry names the policy. */
+export interface DescriptorRule {
+  readonly key: string;
+  /** A value, or a pattern with `*` for any run of characters. Default: every value. */
+  readonly value?: string;
+  /** Default: no limit. */
+  readonly policy?: string;
+  /** Whether all matching values have one count. Default: a count for each. */
+  readonly shared?: boolean;
+  /** Counts IPv6 addresses by their first bits, 1 to 128. Default: the value is no address. */
+  readonly ipv6Prefix?: number;
+  /** Policies that do not apply to a request that matches this rule. */
+  readonly replaces?: readonly string[];
+  /** Rules for the next entry. */
+  readonly descriptors?: readonly DescriptorRule[];
+}

@@ -1,0 +1,8 @@
+// Loads the services for Envoy, if the configuration has a section for them.
+
+import type { GrpcDoor, GrpcDoorOptions } from "./grpc-door.ts";
+
+export async function openGrpcDoors(options: GrpcDoorOptions): Promise<GrpcDoor[]> {
+  if (options.configuration.envoy === undefined) return [];
+  return [];
+}

@@ -1,0 +1,23 @@
+// Caches the limits that callers choose. The limiter checks a list of `ownLimits` once, and then finds it by reference.
+
+import type { Limit } from "tidegate";
+
+/** Beyond this number, the oldest list is dropped. That loses no count: the next request creates the list again. */
+const MAX_LISTS = 1_000;
+
+const lists = new Map<string, readonly Limit[]>();
+
+/**
+ * Returns the same limits for the same name.
+ * @param name a short text with the protocol and all numbers of the limits, such as "envoy 10 minute".
+ * @throws the error of `create`.
+ */
+export function ownLimitsOf(name: string, create: () => readonly Limit[]): readonly Limit[] {
+  let limits = lists.get(name);
+  if (limits === undefined) {
+    limits = create();
+    if (lists.size >= MAX_LISTS) lists.delete(lists.keys().next().value!);
+    lists.set(name, limits);
+  }
+  return limits;
+}
