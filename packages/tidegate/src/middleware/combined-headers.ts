@@ -1,38 +1,39 @@
-// Merges the header fields of several middlewares on one response. Both fields are lists, so each policy adds its
-// items. If two items have the same name, the one with less remaining is sent, but a denial always replaces the other.
+// The header fields of a response that several policies or middlewares have decided.
 
 import type { Decision } from "../decision.ts";
+import type { PolicyDescription } from "../limiter.ts";
 import type { RateLimitHeaders } from "./rate-limit-headers.ts";
 
-interface Written {
-  readonly policies: Set<string>;
-  readonly items: Map<string, { readonly text: string; readonly remaining: number }>;
+/** A decision and its header fields. */
+export interface Answer {
+  readonly decision: Decision;
+  readonly headers: RateLimitHeaders;
 }
 
-const writtenByResponse = new WeakMap<object, Written>();
+/** Describes a list of policies as one. If limits have the name in the decision, only the deciding one is listed. */
+export function combineDescriptions(descriptions: readonly PolicyDescription[], decision: Decision): PolicyDescription {
+  const enforced = descriptions.filter(({ shadow }) => !shadow);
+  const limits = enforced.flatMap((policy) =>
+    policy.limits.filter(({ name }) => policy.name === decision.policy || name !== decision.limitName),
+  );
+  return { name: decision.policy, limits, shadow: enforced.length === 0 };
+}
 
-/** Returns the fields to set on `response`, for this decision and all earlier ones. */
-export function combineHeaders(
-  response: object,
-  decision: Decision,
-  headers: RateLimitHeaders,
-): RateLimitHeaders {
-  // Without these fields, as for a shadow policy, those of other policies stay unchanged.
-  const { "RateLimit-Policy": policies, RateLimit: text } = headers;
-  if (policies === undefined || text === undefined) return headers;
-  let written = writtenByResponse.get(response);
-  if (written === undefined) {
-    written = { policies: new Set(), items: new Map() };
-    writtenByResponse.set(response, written);
-  }
-  written.policies.add(policies);
-  const before = written.items.get(decision.limitName);
-  if (before === undefined || !decision.allowed || decision.remaining <= before.remaining) {
-    written.items.set(decision.limitName, { text, remaining: decision.remaining });
-  }
+/**
+ * Merges the fields of several middlewares. Those of draft 11 are lists, so each policy adds its items. For items of
+ * one name, and for all other fields, a denial wins, or else the decision with the fewest remaining units.
+ */
+export function combineHeaders(answers: readonly Answer[]): RateLimitHeaders {
+  if (answers.length === 1) return answers[0]!.headers;
+  const room = ({ decision }: Answer) => (decision.allowed ? decision.remaining : -1);
+  const tightest = (some: readonly Answer[]): RateLimitHeaders =>
+    Object.assign({}, ...some.toSorted((a, b) => room(b) - room(a)).map(({ headers }) => headers));
+  const lists = answers.filter(({ headers }) => headers.RateLimit?.startsWith('"'));
+  if (lists.length === 0) return tightest(answers);
+  const byName = Map.groupBy(lists, ({ decision }) => decision.limitName);
   return {
-    ...headers,
-    "RateLimit-Policy": [...written.policies].join(", "),
-    RateLimit: [...written.items.values()].map((item) => item.text).join(", "),
+    ...tightest(answers),
+    "RateLimit-Policy": [...new Set(lists.map(({ headers }) => headers["RateLimit-Policy"]))].join(", "),
+    RateLimit: [...byName.values()].map((same) => tightest(same).RateLimit).join(", "),
   };
 }

@@ -1,62 +1,48 @@
-// The life of an HTTP request and its response: when it is over, and whether the client is still connected. It uses
-// Node's own objects, so it works with any framework built on them.
-
-import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Socket } from "node:net";
+// The lifetime of a request. Queues, permits and refunds depend on its end.
 
 export interface Exchange {
-  /** Whether the connection closed before the response was sent. */
+  /** Whether the client disconnected before the response was sent. */
   abandoned(): boolean;
   /**
-   * Calls `work` once, when the response has been sent or the connection has closed; at once if that has happened
+   * Calls `listener` once, when the response has been sent or the connection has closed; at once if that has happened
    * already. Returns a function that cancels the call.
    */
-  onceOver(work: () => void): () => void;
+  onceOver(listener: () => void): () => void;
 }
 
-/** Watches a request and its response. */
-export function watchExchange(req: IncomingMessage, res: ServerResponse): Exchange {
-  const { socket } = req;
-  const isOver = () => res.closed || socket?.destroyed === true;
-  return {
-    abandoned: () => isOver() && !res.writableFinished,
-    onceOver(work) {
-      if (isOver()) {
-        work();
-        return () => {};
-      }
-      const forget = () => {
-        res.off("close", over);
-        forgetSocket();
-      };
-      const over = () => {
-        forget();
-        work();
-      };
-      res.once("close", over);
-      const forgetSocket = onSocketClose(socket, over);
-      return forget;
-    },
-  };
+/** How a request ended. */
+export interface Outcome {
+  /** Whether the answer was complete. False if the client disconnected first. */
+  readonly sent: boolean;
 }
 
-const workBySocket = new WeakMap<Socket, Set<() => void>>();
+/** An exchange that the middleware ends itself, for frameworks without a response object of Node. */
+export class ManualExchange<Result extends Outcome = Outcome> implements Exchange {
+  /** Undefined until the exchange is over. */
+  outcome: Result | undefined;
+  #listeners: Set<() => void> | undefined;
 
-/**
- * Calls `work` when a connection closes. Before Node 24, a pipelined response that waits for an earlier one gets no
- * "close" event then. All responses of a connection share one listener.
- */
-function onSocketClose(socket: Socket | undefined, work: () => void): () => void {
-  if (socket === undefined) return () => {};
-  let works = workBySocket.get(socket);
-  if (works === undefined) {
-    const all = new Set<() => void>();
-    socket.once("close", () => {
-      for (const one of [...all]) one();
-    });
-    workBySocket.set(socket, all);
-    works = all;
+  /** Whether a permit, a refund or a place in a queue waits for the end. */
+  get isWatched(): boolean {
+    return (this.#listeners?.size ?? 0) > 0;
   }
-  const all = works.add(work);
-  return () => all.delete(work);
+
+  abandoned(): boolean {
+    return this.outcome?.sent === false;
+  }
+
+  onceOver(listener: () => void): () => void {
+    this.#listeners ??= new Set();
+    if (this.outcome === undefined) this.#listeners.add(listener);
+    else listener();
+    return () => this.#listeners?.delete(listener);
+  }
+
+  /** Only the first call has an effect. */
+  end(outcome: Result): void {
+    if (this.outcome !== undefined) return;
+    this.outcome = outcome;
+    for (const listener of this.#listeners ?? []) listener();
+    this.#listeners = undefined;
+  }
 }

@@ -5,6 +5,9 @@ import type { Decision } from "../decision.ts";
 
 export const PROBLEM_MEDIA_TYPE = "application/problem+json";
 
+/** Header fields of a response with a problem document. */
+export const PROBLEM_HEADERS = { "Content-Type": PROBLEM_MEDIA_TYPE, "Cache-Control": "no-store" };
+
 /** A denial because a limit is exceeded, as registered by draft-ietf-httpapi-ratelimit-headers-11 §5.1. */
 export interface QuotaExceededProblem {
   readonly type: "https://iana.org/assignments/http-problem-types#quota-exceeded";

@@ -1,15 +1,15 @@
-// Formats a decision as HTTP header fields. The standard is still an Internet-Draft, so each version of it has its own
-// function. Nothing here depends on a clock or a framework.
+// Formats a decision as HTTP header fields. The standard is still an Internet-Draft, so callers can choose its
+// version. Nothing here depends on a clock or a framework.
 
 import type { Decision } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
 import type { LimitDescription, PolicyDescription } from "../limiter.ts";
 
 /** Version of draft-ietf-httpapi-ratelimit-headers to follow. */
-export type HeaderVersion = "draft-11";
+export type HeaderVersion = "draft-6" | "draft-7" | "draft-11";
 
 /** All versions, the newest last. */
-export const HEADER_VERSIONS: readonly HeaderVersion[] = ["draft-11"];
+export const HEADER_VERSIONS: readonly HeaderVersion[] = ["draft-6", "draft-7", "draft-11"];
 
 /**
  * Header fields by name. `Retry-After` is present only on denials for which a retry can succeed. The others are absent
@@ -19,24 +19,48 @@ export interface RateLimitHeaders {
   readonly "RateLimit-Policy"?: string;
   readonly RateLimit?: string;
   readonly "Retry-After"?: string;
+  /** Only in draft 6. */
+  readonly "RateLimit-Limit"?: string;
+  readonly "RateLimit-Remaining"?: string;
+  readonly "RateLimit-Reset"?: string;
+  /** Only in the format "legacy". */
+  readonly "X-RateLimit-Limit"?: string;
+  readonly "X-RateLimit-Remaining"?: string;
+  readonly "X-RateLimit-Reset"?: string;
 }
-
-// For a new version of the draft, add its name to HeaderVersion and HEADER_VERSIONS, and its function here.
-const WRITERS: Readonly<
-  Record<HeaderVersion, (decision: Decision, description: PolicyDescription) => RateLimitHeaders>
-> = { "draft-11": writeDraft11 };
 
 /**
  * Formats the header fields for a decision: all limits of its policy, the most restrictive one, and the time to retry.
  * @param description result of `limiter.describe(decision.policy, key)`, with the key of the request.
- * @param version of the draft; default "draft-11", the newest.
+ * @param version of the draft; default "draft-11", the newest. "legacy" writes `X-RateLimit-*` instead.
  */
 export function rateLimitHeaders(
   decision: Decision,
   description: PolicyDescription,
-  version: HeaderVersion = "draft-11",
+  version: HeaderVersion | "legacy" = "draft-11",
 ): RateLimitHeaders {
-  return WRITERS[version](decision, description);
+  const newest = writeDraft11(decision, description);
+  if (version === "draft-11" || newest.RateLimit === undefined) return newest;
+  // The older formats describe one limit. Their reset is in seconds from now, and equals Retry-After in a denial.
+  const { RateLimit: _item, "RateLimit-Policy": _policies, ...retry } = newest;
+  const limit = String(decision.limit);
+  const remaining = String(decision.remaining);
+  const reset = retry["Retry-After"] ?? String(Math.ceil(decision.resetAfterMs / 1_000));
+  const three = (prefix: string) => ({
+    [`${prefix}-Limit`]: limit,
+    [`${prefix}-Remaining`]: remaining,
+    [`${prefix}-Reset`]: reset,
+  });
+  if (version === "legacy") return { ...three("X-RateLimit"), ...retry };
+  const bound = description.limits.find(({ name }) => name === decision.limitName);
+  const hasWindow = bound !== undefined && bound.algorithm !== "concurrency";
+  return {
+    ...(hasWindow ? { "RateLimit-Policy": `${limit};w=${windowSeconds(bound)}` } : {}),
+    ...(version === "draft-6"
+      ? three("RateLimit")
+      : { RateLimit: `limit=${limit}, remaining=${remaining}, reset=${reset}` }),
+    ...retry,
+  };
 }
 
 /**

@@ -2,22 +2,19 @@
 
 import type { Held, Limiter } from "../limiter.ts";
 import { show } from "../policy/options.ts";
-import type { Exchange } from "./exchange.ts";
 
 /**
- * Calls `wants` when the exchange is over, and refunds the whole charge if it returns true.
- * @param charged the charge, by its id. So it is refunded only once, and only to the window in which it was taken:
+ * Calls `wants`, and refunds the charges if it returns true.
+ * @param charges by their ids. So each is refunded only once, and only to the window in which it was taken:
  * units of an earlier window have returned by themselves.
  * @param report called if `wants` throws, or returns anything but true or false.
  */
-export function refundOnceOver(
+export function refundIf(
   limiter: Limiter,
-  charged: Held,
-  exchange: Exchange,
+  charges: readonly Held[],
   wants: () => unknown,
   report: (message: string) => void,
 ): void {
-  exchange.onceOver(() => {
     let answer: unknown;
     try {
       answer = wants();
@@ -28,7 +25,7 @@ export function refundOnceOver(
       return;
     }
     if (answer === true) {
-      limiter.settle(charged, 0).catch(() => {});
+      for (const charge of charges) limiter.settle(charge, 0).catch(() => {});
     } else if (answer !== false) {
       report(
         `refundWhen must return true or false synchronously, and returned ${show(answer)}. ${NOTHING}`,
@@ -36,7 +33,6 @@ export function refundOnceOver(
       // An async function returned a promise. If its rejection had no handler, it would end the process.
       Promise.resolve(answer).catch(() => {});
     }
-  });
 }
 
 const NOTHING = "The response was sent, and nothing was refunded.";

@@ -18,6 +18,9 @@ export function checkIpv6Prefix(field: string, value: unknown): number {
   return value;
 }
 
+/** An IPv4 address that is its own key. Parsing and formatting it would take longer than the decision. */
+const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)\.){3}(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)$/;
+
 /**
  * Returns the key for an address in the notation of a socket or a proxy, or undefined if it is not an IP address.
  * - IPv4, also inside an IPv6 address (::ffff:192.0.2.1, 64:ff9b::192.0.2.1): "192.0.2.1".
@@ -25,6 +28,8 @@ export function checkIpv6Prefix(field: string, value: unknown): number {
  * Brackets, ports and zone ids are dropped.
  */
 export function addressKey(address: string, ipv6Prefix: number): string | undefined {
+  const plain = address.startsWith("::ffff:") ? address.slice(7) : address;
+  if (IPV4.test(plain)) return plain;
   const parsed = parseAddress(bareAddress(address));
   if (parsed === undefined) return undefined;
   const client = unwrapIpv4(parsed);

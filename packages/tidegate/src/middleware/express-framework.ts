@@ -1,0 +1,26 @@
+// The requests and responses of Express, for "tidegate/express" and "tidegate/nest".
+
+import type { Request, Response } from "express";
+import { clientKey } from "./client.ts";
+import type { Framework } from "./guard.ts";
+import { fingerprintOf, setHeaders, watchExchange } from "./node-exchange.ts";
+import { HEADER_OPTIONS } from "./options.ts";
+
+export const EXPRESS: Framework<Request & { rateLimit?: unknown }, Response> = {
+  options: HEADER_OPTIONS,
+  clientAddress(req) {
+    const trust: unknown = req.app?.get("trust proxy");
+    return clientKey(req, {
+      address: req.ip,
+      trustsAll: trust === true,
+      ignoresProxy: !trust && req.headers["x-forwarded-for"] !== undefined,
+      example: 'app.set("trust proxy", 1)',
+    });
+  },
+  exchange: watchExchange,
+  publish(req, res, decision, headers) {
+    req.rateLimit = decision;
+    setHeaders(res, headers);
+  },
+  fingerprint: (req) => fingerprintOf(req, req.originalUrl),
+};

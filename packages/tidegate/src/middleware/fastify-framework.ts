@@ -1,0 +1,40 @@
+// The requests and replies of Fastify, for "tidegate/fastify" and "tidegate/nest".
+
+import type { FastifyReply, FastifyRequest } from "fastify";
+import { clientKey } from "./client.ts";
+import type { Framework } from "./guard.ts";
+import { fingerprintOf, watchExchange } from "./node-exchange.ts";
+import { HEADER_OPTIONS } from "./options.ts";
+
+export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, FastifyReply> = {
+  options: HEADER_OPTIONS,
+  clientAddress(request) {
+    const address = request.ip;
+    const isForwarded = request.raw.headers["x-forwarded-for"] !== undefined;
+    return clientKey(request, {
+      address,
+      trustsAll: isForwarded && trustsAll(request),
+      ignoresProxy: isForwarded && address === request.socket?.remoteAddress && (request.ips?.length ?? 1) === 1,
+      example: 'Fastify({ trustProxy: "10.0.0.0/8" })',
+    });
+  },
+  exchange: (request, reply) => watchExchange(request.raw, reply.raw),
+  publish(request, reply, decision, headers) {
+    request.rateLimit = decision;
+    reply.headers(headers as Record<string, string>);
+  },
+  fingerprint: (request) => fingerprintOf(request.raw),
+};
+
+const trustByServer = new WeakMap<object, boolean>();
+
+/** Fastify does not expose `trustProxy`. So this reads `ip` of a made-up request that passed many unknown proxies. */
+function trustsAll(request: FastifyRequest): boolean {
+  if (!trustByServer.has(request.server)) {
+    const socket = { remoteAddress: "192.0.2.2" };
+    const headers = { "x-forwarded-for": `192.0.2.1${", 192.0.2.2".repeat(16)}` };
+    const probe: FastifyRequest = Object.create(request, { raw: { value: { socket, headers } } });
+    trustByServer.set(request.server, probe.ip === "192.0.2.1");
+  }
+  return trustByServer.get(request.server)!;
+}

@@ -1,0 +1,19 @@
+// "tidegate/fetch": limits any function from Request to Response, on any runtime.
+
+import { requireFunction } from "./options.ts";
+import { limitHandler, type RateLimitOptions } from "./web-handler.ts";
+
+export { clientAddress, decisionOf, type RateLimitOptions } from "./web-handler.ts";
+
+/**
+ * Returns a handler that limits its requests and adds the headers to its responses. Call it once, at start. A denial is
+ * a 429 or 503; errors reject the promise. Further arguments reach the handler unchanged.
+ * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ */
+export function withRateLimit<Name extends string, Input extends Request, Rest extends unknown[]>(
+  handler: (request: Input, ...rest: Rest) => Response | Promise<Response>,
+  options: RateLimitOptions<Name, Input, Rest>,
+): (request: Input, ...rest: Rest) => Promise<Response> {
+  requireFunction("handler", handler);
+  return limitHandler<Input, Rest>(async (request, rest) => handler(request, ...rest), options);
+}

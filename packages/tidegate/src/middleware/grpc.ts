@@ -1,0 +1,104 @@
+// "tidegate/grpc": a server interceptor for @grpc/grpc-js.
+
+import { Metadata, ServerInterceptingCall, type ServerInterceptor, status } from "@grpc/grpc-js";
+import type { Decision } from "../decision.ts";
+import { optionError } from "../policy/options.ts";
+import { type AdmissionOptions, createAdmission } from "./admission.ts";
+import { forwardedKey } from "./client.ts";
+import { ManualExchange, type Outcome } from "./exchange.ts";
+import { headersOf } from "./guard.ts";
+import { HEADER_OPTIONS, type HeaderOptions } from "./options.ts";
+import { createNamedRoutes, type Defaults, type Override } from "./routes.ts";
+import { lastDecision } from "./visit.ts";
+
+/** A call, before its first message. */
+export interface Call {
+  /** Its method, such as "/shop.Orders/Create". */
+  readonly path: string;
+  readonly metadata: Metadata;
+  /** Address and port of the connection's other end. */
+  readonly peer: string;
+}
+
+/** The status of a refused call. */
+export interface CallAnswer {
+  readonly code: status;
+  readonly details: string;
+}
+
+/** How a call ended. */
+export interface CallOutcome extends Outcome {
+  /** The status from the handler; CANCELLED if the call ended without one. */
+  readonly code: status;
+}
+
+/** Options for one method. The headers are sent as trailers. */
+export interface MethodOptions<Name extends string = string> extends AdmissionOptions<Call, CallAnswer, CallOutcome, Name>, HeaderOptions {}
+
+/** Options of `rateLimit()`. Without `policy`, only methods that name one in `methods` are limited. */
+export interface RateLimitOptions<Name extends string = string> extends Defaults<MethodOptions<Name>> {
+  /** Options that replace the others for a method, by its path; false exempts it. */
+  readonly methods?: Readonly<Record<string, Override<MethodOptions<NoInfer<Name>>>>>;
+}
+
+const CODES = { 429: status.RESOURCE_EXHAUSTED, 500: status.INTERNAL, 503: status.UNAVAILABLE };
+
+/** The metadata is the only object that all interceptors and the handler share. */
+const calls = new WeakMap<Metadata, Call>();
+
+/**
+ * Creates an interceptor that limits calls: `new Server({ interceptors: [rateLimit(options)] })`. A stream counts once,
+ * and holds its permit until it ends. A denial is RESOURCE_EXHAUSTED, or UNAVAILABLE if the store did not answer.
+ * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ */
+export function rateLimit<Name extends string>(options: RateLimitOptions<Name>): ServerInterceptor {
+  const { methods, ...defaults } = { ...options };
+  const wrong = Object.keys(methods ?? {}).find((path) => !/^\/[^/]+\/[^/]+$/.test(path));
+  if (wrong !== undefined) throw optionError("methods", 'keyed by paths such as "/shop.Orders/Create"', wrong);
+  const admissionOf = createNamedRoutes(defaults, methods, (one: MethodOptions) => createAdmission(one, clientAddress, HEADER_OPTIONS));
+  return ({ path }, transport) => {
+    const admit = admissionOf(path);
+    if (admit === undefined) return new ServerInterceptingCall(transport);
+    const exchange = new ManualExchange<CallOutcome>();
+    let call: Call | undefined;
+    const onReceiveMetadata = async (metadata: Metadata, next: (metadata: Metadata) => void) => {
+      call = calls.get(metadata) ?? { path, metadata, peer: transport.getPeer() };
+      calls.set(metadata, call);
+      const admission = await admit(call, exchange);
+      if (admission === "proceed") next(metadata);
+      else if (admission !== "gone") {
+        const { refusal, answer = { code: CODES[refusal.status], details: refusal.detail } } = admission;
+        const trailers = new Metadata();
+        // A client with a retry policy waits that long. A negative value stops its retries (gRFC A6).
+        trailers.set("grpc-retry-pushback-ms", String(refusal.retryAfterMs ?? -1));
+        intercepted.sendStatus({ ...answer, metadata: trailers });
+      }
+    };
+    const onCancel = () => exchange.end({ sent: false, code: status.CANCELLED });
+    const intercepted = new ServerInterceptingCall(transport, {
+      start: (next) => next({ onReceiveMetadata, onCancel }),
+      sendStatus(result, next) {
+        const metadata = result.metadata?.clone() ?? new Metadata();
+        for (const [name, value] of Object.entries(headersOf(call ?? {}))) metadata.set(name, value);
+        exchange.end({ sent: true, code: result.code });
+        next({ ...result, metadata });
+      },
+    });
+    return intercepted;
+  };
+}
+
+/**
+ * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
+ * anonymous callers. It follows the option `trustProxy`.
+ * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
+ */
+export function clientAddress(call: Call): string {
+  // grpc-js appends the port to an IPv6 address without brackets.
+  return forwardedKey(call, call.peer.replace(/:\d+$/, ""), call.metadata.get("x-forwarded-for").join());
+}
+
+/** Returns the decision for the call that a handler has received. Undefined if it was skipped. */
+export function decisionOf({ metadata }: { readonly metadata: Metadata }): Decision | undefined {
+  return lastDecision(calls.get(metadata) ?? {});
+}

@@ -1,0 +1,187 @@
+// The part of a middleware that is the same in every framework: from a request to its decision and headers.
+//
+// It creates no promise if the options are synchronous and memory decides. `npm run bench -- middleware` measures this.
+
+import type { Decision } from "../decision.ts";
+import { TidegateError } from "../errors.ts";
+import type { Held } from "../limiter.ts";
+import { show } from "../policy/options.ts";
+import { validateCost } from "../policy/request.ts";
+import { askAtOnce, askInTurn, createQuestion, type Question } from "./ask-limiter.ts";
+import { combineDescriptions, combineHeaders } from "./combined-headers.ts";
+import type { Exchange } from "./exchange.ts";
+import { reportCountedTwice, reportOnce, watchCreation } from "./misuse.ts";
+import { type AnyOptions, policyList, type Settings, validatePolicy, validateSettings } from "./options.ts";
+import { type RateLimitHeaders, rateLimitHeaders } from "./rate-limit-headers.ts";
+import { refundIf } from "./refund-when.ts";
+import { type Check, setVisit, visitOf } from "./visit.ts";
+
+/** Translates the objects of one framework. */
+export interface Framework<Request, Response> {
+  /** Names of its options besides the common ones. */
+  readonly options: readonly string[];
+  /** The default key. */
+  clientAddress(request: Request): string;
+  exchange(request: Request, response: Response): Exchange;
+  /** Returns the second argument of `refundWhen`. Default: the response. */
+  outcome?(response: Response): unknown;
+  /** Passes the decision to the handler, and sets the headers. */
+  publish?(request: Request, response: Response, decision: Decision, headers: RateLimitHeaders): void;
+  /** Returns all data by which an application could choose a middleware; undefined for a mocked request. */
+  readonly fingerprint?: (request: Request) => string | undefined;
+}
+
+/** The request may proceed; or its client is gone, so it must neither proceed nor be answered; or it is denied. */
+export type Verdict = "proceed" | "gone" | Decision;
+
+type Later<Value> = Value | Promise<Value>;
+
+/** Decides the requests of one middleware. */
+export class Guard<Request extends object, Response> {
+  readonly #framework: Framework<Request, Response>;
+  readonly #options: AnyOptions<Request>;
+  readonly #settings: Settings;
+  readonly #policiesOf: (request: Request) => readonly string[];
+  readonly #watch: (request: Request) => void;
+
+  /** @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY. */
+  constructor(framework: Framework<Request, Response>, options: AnyOptions<Request>) {
+    this.#settings = validateSettings(options, framework.options);
+    this.#framework = framework;
+    this.#options = { ...options };
+    this.#watch = watchCreation(this.#settings.warn, framework.fingerprint);
+    const { policy } = options;
+    const fixed = typeof policy === "function" ? [] : [...policyList(policy)];
+    for (const name of fixed) validatePolicy(options, name);
+    this.#policiesOf = typeof policy === "function" ? (request) => policyList(policy(request)) : () => fixed;
+  }
+
+  /** Decides a request. Never throws: an error is a rejected promise. */
+  decide(request: Request, response: Response): Later<Verdict> {
+    try {
+      this.#watch(request);
+      setVisit(request, { settings: this.#settings, checks: visitOf(request)?.checks ?? [] });
+      const verdict = andThen(this.#options.skip?.(request), (skips) =>
+        skips ? "proceed" : this.#count(request, response),
+      );
+      return isPromise(verdict) ? verdict.catch((error) => this.#fail(request, response, error)) : verdict;
+    } catch (error) {
+      return this.#fail(request, response, error);
+    }
+  }
+
+  #count(request: Request, response: Response): Later<Verdict> {
+    const policies = this.#policiesOf(request);
+    return andThen(this.#keysOf(request, policies), (keys) => {
+      const { limiter, cost = 1 } = this.#options;
+      const units = typeof cost === "function" ? cost(request) : cost;
+      validateCost(units);
+      const questions = policies.map((policy, index) => createQuestion(limiter, policy, validateKey(keys[index]), units));
+      return andThen(this.#ask(request, response, questions), (decision) =>
+        decision === undefined ? "gone" : this.#conclude(request, response, questions, decision),
+      );
+    });
+  }
+
+  #keysOf(request: Request, policies: readonly string[]): Later<unknown[]> {
+    const { clientAddress } = this.#framework;
+    const { key = clientAddress } = this.#options;
+    if (typeof key === "function") return andThen(key(request), (one) => policies.map(() => one));
+    const keyOf = (policy: string) => (Object.hasOwn(key, policy) && key[policy]) || clientAddress;
+    return Promise.all(policies.map(async (policy) => keyOf(policy)(request)));
+  }
+
+  #ask(request: Request, response: Response, questions: readonly Question[]): Later<Decision | undefined> {
+    const { limiter, refundWhen } = this.#options;
+    const framework = this.#framework;
+    if (typeof refundWhen !== "function") {
+      return askAtOnce(limiter, questions) ?? askInTurn(limiter, questions, framework.exchange(request, response));
+    }
+    for (const { description } of questions) validatePolicy(this.#options, description.name);
+    const exchange = framework.exchange(request, response);
+    const wants = () => refundWhen(request, framework.outcome?.(response) ?? response);
+    const report = (message: string) => reportOnce(this.#settings.warn, "TIDEGATE_REFUND_WHEN", message);
+    const onCharged = (charges: readonly Held[]) => exchange.onceOver(() => refundIf(limiter, charges, wants, report));
+    return askInTurn(limiter, questions, exchange, onCharged);
+  }
+
+  #conclude(request: Request, response: Response, questions: readonly Question[], decision: Decision): Verdict {
+    const headers = formatHeaders(this.#settings, questions, decision);
+    const check = { limiter: this.#options.limiter, questions, decision, headers };
+    const visit = visitOf(request)!;
+    for (const earlier of visit.checks) {
+      const policy = countedByBoth(earlier, check);
+      if (policy !== undefined) reportCountedTwice(this.#settings.warn, policy);
+    }
+    visit.checks = visit.checks.length === 0 ? [check] : [...visit.checks, check];
+    this.#framework.publish?.(request, response, decision, combineHeaders(visit.checks));
+    return decision.allowed ? "proceed" : decision;
+  }
+
+  async #fail(request: Request, response: Response, error: unknown): Promise<Verdict> {
+    // A closed connection has no address any more. That is no fault of the application.
+    const isAboutKey = error instanceof TidegateError && error.field === "key";
+    if (isAboutKey && this.#framework.exchange(request, response).abandoned()) return "gone";
+    throw errorFor(error);
+  }
+}
+
+/** Continues a middleware that takes a callback: proceeds, calls `deny`, or passes an error to `next`. */
+export function follow(verdict: Later<Verdict>, next: (error?: Error) => void, deny: (decision: Decision) => unknown): void {
+  if (verdict === "proceed") next();
+  else {
+    Promise.resolve(verdict)
+      .then((one) => (one === "proceed" ? next() : one === "gone" ? undefined : deny(one)))
+      .catch((error) => next(errorFor(error)));
+  }
+}
+
+/** Returns the header fields of all middlewares that have counted a request. */
+export function headersOf(request: object): Record<string, string> {
+  return { ...combineHeaders(visitOf(request)?.checks ?? []) };
+}
+
+function formatHeaders(
+  { version, legacyHeaders }: Settings,
+  questions: readonly Question[],
+  decision: Decision,
+): RateLimitHeaders {
+  const description =
+    questions.length === 1
+      ? questions[0]!.description
+      : combineDescriptions(questions.map((question) => question.description), decision);
+  const headers = version === undefined ? {} : rateLimitHeaders(decision, description, version);
+  return legacyHeaders ? { ...headers, ...rateLimitHeaders(decision, description, "legacy") } : headers;
+}
+
+/** Returns a policy that both checks have charged under the same key. */
+function countedByBoth(first: Check, second: Check): string | undefined {
+  if (first.limiter !== second.limiter) return undefined;
+  const charged = ({ questions }: Check) => questions.map(({ request }) => request).filter(({ cost }) => cost > 0);
+  return charged(first).find((a) => charged(second).some((b) => a.policy === b.policy && a.key === b.key))?.policy;
+}
+
+function validateKey(key: unknown): string {
+  if (typeof key === "string" && key.length > 0) return key;
+  throw new TidegateError(
+    "INVALID_REQUEST",
+    `key must be a non-empty string, and the key function returned ${show(key)}; return a key for every ` +
+      "request, such as clientAddress(req) for anonymous callers, or exclude requests with skip",
+    { field: "key" },
+  );
+}
+
+/** Frameworks take undefined as permission to proceed, and Express also "route" and "router". */
+function errorFor(thrown: unknown): Error {
+  if (typeof thrown === "object" && thrown !== null) return thrown as Error;
+  return new Error(`rateLimit() failed: ${show(thrown)} was thrown, which is not an error`, { cause: thrown });
+}
+
+function isPromise<Value>(value: Later<Value>): value is Promise<Value> {
+  return typeof value === "object" && typeof (value as Promise<Value> | null)?.then === "function";
+}
+
+/** Like `await`, but continues at once if the value is there. */
+function andThen<Value, Result>(value: Later<Value>, next: (value: Value) => Later<Result>): Later<Result> {
+  return isPromise(value) ? Promise.resolve(value).then(next) : next(value);
+}

@@ -1,0 +1,72 @@
+// "tidegate/hono": a middleware for Hono, on any runtime.
+
+import type { Context, MiddlewareHandler, Next } from "hono";
+import type { Decision } from "../decision.ts";
+import { type Framework, Guard, headersOf } from "./guard.ts";
+import type { CommonOptions, HeaderOptions, ProxyOptions } from "./options.ts";
+import { CLIENT_GONE, denialResponse, fingerprintOf, WEB, WebExchange, type WebOutcome, webKey, withHeaders } from "./web-exchange.ts";
+
+declare module "hono" {
+  interface ContextVariableMap {
+    /** Decision of the last rate limiter that ran. Undefined if the request was skipped. */
+    rateLimit: Decision | undefined;
+  }
+}
+
+/** Options of `rateLimit()`. */
+export interface RateLimitOptions<Name extends string = string> extends CommonOptions<Context, Name>, HeaderOptions, ProxyOptions {
+  /** Returns the client's IP address. Default: the address from Node, Bun, Deno or Cloudflare Workers. */
+  readonly address?: (c: Context) => string | null | undefined;
+  /** Returns a response instead of the default 429 or 503, or lets the request proceed by returning `next()`. */
+  readonly onDenied?: (c: Context, decision: Decision, next: Next) => Response | ReturnType<MiddlewareHandler>;
+  /** Called once, when the body has ended or the client has disconnected. Return true to refund the request. */
+  readonly refundWhen?: (c: Context, outcome: WebOutcome) => boolean;
+}
+
+const HONO: Framework<Context, WebExchange> = {
+  ...WEB,
+  clientAddress,
+  publish: (c, _exchange, decision) => c.set("rateLimit", decision),
+  fingerprint: (c) => fingerprintOf(c.req.raw),
+};
+
+const addresses = new WeakMap<Context, () => unknown>();
+
+/**
+ * Creates a middleware that limits requests and sets `c.var.rateLimit`. Call it once, at start. A denial is a 429 or
+ * 503; errors go to `app.onError`.
+ * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ */
+export function rateLimit<Name extends string>(options: RateLimitOptions<Name>): MiddlewareHandler {
+  const guard = new Guard(HONO, options);
+  const { address, onDenied } = options;
+  return async function rateLimited(c, next) {
+    if (address !== undefined) addresses.set(c, () => address(c));
+    const exchange = new WebExchange(c.req.raw);
+    try {
+      const verdict = await guard.decide(c, exchange);
+      if (verdict === "proceed") await next();
+      else if (verdict === "gone") c.res = new Response(null, { status: CLIENT_GONE });
+      else {
+        const answer = await onDenied?.(c, verdict, next);
+        // newResponse() keeps the headers of earlier middlewares.
+        const denial = answer ?? denialResponse(verdict);
+        if (!c.finalized) c.res = answer ?? c.newResponse(denial.body, denial);
+      }
+      const response = exchange.until(withHeaders(c.res, headersOf(c)));
+      if (response !== c.res) c.res = response;
+    } catch (error) {
+      exchange.end({ status: 500, sent: true });
+      throw error;
+    }
+  };
+}
+
+/**
+ * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
+ * anonymous callers. It follows the options `trustProxy` and `address` of the middleware.
+ * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
+ */
+export function clientAddress(c: Context): string {
+  return webKey(c, { request: c.req.raw, server: c.env?.server ?? c.env, address: addresses.get(c) });
+}

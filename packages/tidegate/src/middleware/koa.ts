@@ -1,0 +1,65 @@
+// "tidegate/koa": a middleware for Koa.
+
+import type { Middleware, Next, ParameterizedContext as Context } from "koa";
+import type { Decision } from "../decision.ts";
+import { clientKey } from "./client.ts";
+import { type Framework, Guard } from "./guard.ts";
+import { fingerprintOf, setHeaders, watchExchange } from "./node-exchange.ts";
+import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./options.ts";
+import { denialProblem, PROBLEM_HEADERS } from "./problem-details.ts";
+
+/** Options of `rateLimit()`. */
+export interface RateLimitOptions<Name extends string = string> extends CommonOptions<Context, Name>, HeaderOptions {
+  /** Sets a status and a body instead of the default 429 or 503, or lets the request proceed by returning `next()`. */
+  readonly onDenied?: (ctx: Context, decision: Decision, next: Next) => unknown;
+  /** Called once, when the response has been sent or its connection has closed. Return true to refund the request. */
+  readonly refundWhen?: (ctx: Context) => boolean;
+}
+
+const KOA: Framework<Context, undefined> = {
+  options: HEADER_OPTIONS,
+  clientAddress,
+  exchange: (ctx) => watchExchange(ctx.req, ctx.res),
+  publish(ctx, _response, decision, headers) {
+    ctx.state.rateLimit = decision;
+    setHeaders(ctx.res, headers);
+  },
+  fingerprint: (ctx) => fingerprintOf(ctx.req, ctx.originalUrl),
+};
+
+/**
+ * Creates a middleware that limits requests and sets `ctx.state.rateLimit`. Call it once, at start. A denial is a 429
+ * or 503; errors are thrown to the middlewares before it.
+ * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ */
+export function rateLimit<Name extends string>(options: RateLimitOptions<Name>): Middleware<{ rateLimit?: Decision }> {
+  const guard = new Guard(KOA, options);
+  const onDenied: RateLimitOptions["onDenied"] = options.onDenied ?? deny;
+  return async function rateLimited(ctx, next) {
+    const verdict = await guard.decide(ctx, undefined);
+    if (verdict === "proceed") await next();
+    else if (verdict !== "gone") await onDenied(ctx, verdict, next);
+  };
+}
+
+/**
+ * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
+ * anonymous callers. It reads `ctx.ip`, and so follows Koa's options `proxy` and `maxIpsCount`.
+ * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
+ */
+export function clientAddress(ctx: Context): string {
+  const { proxy, maxIpsCount, proxyIpHeader } = ctx.app;
+  return clientKey(ctx, {
+    address: ctx.ip,
+    trustsAll: proxy && !maxIpsCount && proxyIpHeader.toLowerCase() === "x-forwarded-for",
+    ignoresProxy: !proxy && ctx.headers["x-forwarded-for"] !== undefined,
+    example: "new Koa({ proxy: true, maxIpsCount: 1 })",
+  });
+}
+
+function deny(ctx: Context, decision: Decision): void {
+  const problem = denialProblem(decision);
+  ctx.status = problem.status;
+  ctx.set(PROBLEM_HEADERS);
+  ctx.body = JSON.stringify(problem);
+}

@@ -1,0 +1,149 @@
+// "tidegate/nest": a module, a guard and a decorator for NestJS, on Express or Fastify.
+
+import {
+  type CanActivate, type CustomDecorator, type DynamicModule, type ExecutionContext, type FactoryProvider,
+  HttpException, Inject, type ModuleMetadata, SetMetadata,
+} from "@nestjs/common";
+import { APP_GUARD, MetadataScanner, ModulesContainer, Reflector } from "@nestjs/core";
+import type { Decision } from "../decision.ts";
+import { validateFlag, validateOptions } from "../policy/options.ts";
+import { emitWarning } from "../runtime/warnings.ts";
+import { EXPRESS } from "./express-framework.ts";
+import { FASTIFY } from "./fastify-framework.ts";
+import { type Framework, Guard } from "./guard.ts";
+import { reportOnce } from "./misuse.ts";
+import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./options.ts";
+import { denialProblem } from "./problem-details.ts";
+import { createRoutes, type Defaults, type Override } from "./routes.ts";
+
+/** A request or response of Express or Fastify. Annotate the parameter with the type of your platform. */
+// biome-ignore lint/suspicious/noExplicitAny: Nest's own getRequest() has this type too.
+type PlatformObject = any;
+
+/** Options of the module and of `@RateLimit()`. */
+export interface RateLimitOptions<Name extends string = string> extends CommonOptions<PlatformObject, Name>, HeaderOptions {
+  /** Called for a denied request. Throw an HttpException to replace the 429 or 503, or return true to proceed. */
+  readonly onDenied?: (request: PlatformObject, decision: Decision) => unknown;
+  /** Called once, when the response has been sent or its connection has closed. Return true to refund the request. */
+  readonly refundWhen?: (request: PlatformObject, response: PlatformObject) => boolean;
+}
+
+/** Without `policy`, only routes that name one in `@RateLimit()` are limited. */
+export type ModuleOptions<Name extends string = string> = Defaults<RateLimitOptions<Name>>;
+
+interface GuardPlacement {
+  /** Default true: the guard runs for all routes. False: place it yourself, `@UseGuards(Auth, RateLimitGuard)`. */
+  readonly globalGuard?: boolean;
+}
+
+const ROUTE = "tidegate:route";
+const LIMITS = "tidegate:limits";
+
+/**
+ * Replaces options of the module for a controller or a method; false exempts it. A method's decorator is used instead
+ * of its controller's. The options are checked when the application starts.
+ */
+export function RateLimit<Name extends string = string>(options: Override<RateLimitOptions<Name>>): CustomDecorator {
+  return SetMetadata(ROUTE, options);
+}
+
+/** Limits HTTP requests and sets `request.rateLimit`. A denial is an HttpException with a problem document. */
+export class RateLimitGuard implements CanActivate {
+  readonly #limits: CanActivate;
+
+  /** Nest creates the guard, if the application imports RateLimitModule. */
+  constructor(limits: CanActivate) {
+    this.#limits = limits;
+  }
+
+  async canActivate(context: ExecutionContext): Promise<boolean> {
+    return (await this.#limits.canActivate(context)) === true;
+  }
+}
+// Node runs this file without a compiler, so it cannot use the syntax of decorators.
+Inject(LIMITS)(RateLimitGuard, undefined, 0);
+
+/** Import it once, in the root module. It does not close the limiter. */
+// biome-ignore lint/complexity/noStaticOnlyClass: Nest identifies modules by class.
+export class RateLimitModule {
+  /** Invalid options end the start of the application with INVALID_OPTION or UNKNOWN_POLICY. */
+  static forRoot<Name extends string>(options: ModuleOptions<Name> & GuardPlacement): DynamicModule {
+    const { globalGuard = true, ...defaults } = { ...options };
+    return RateLimitModule.forRootAsync({ globalGuard, useFactory: () => defaults });
+  }
+
+  /** Like `forRoot`, with options from other providers. */
+  static forRootAsync(
+    options: Pick<FactoryProvider<ModuleOptions>, "useFactory" | "inject"> & Pick<ModuleMetadata, "imports"> & GuardPlacement,
+  ): DynamicModule {
+    validateOptions("forRootAsync", options, ["imports", "inject", "useFactory", "globalGuard"]);
+    const { imports = [], inject = [], useFactory, globalGuard = true } = options;
+    const limits: FactoryProvider = {
+      provide: LIMITS,
+      inject: [ModulesContainer, ...inject],
+      useFactory: async (modules, ...injected) => createLimits(await useFactory(...injected), modules),
+    };
+    const guards = validateFlag("globalGuard", globalGuard) ? [{ provide: APP_GUARD, useExisting: RateLimitGuard }] : [];
+    const providers = [limits, RateLimitGuard, ...guards];
+    return { module: RateLimitModule, global: true, imports, providers, exports: [LIMITS, RateLimitGuard] };
+  }
+}
+
+/**
+ * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
+ * anonymous callers. It reads `request.ip`, and so follows the proxy setting of Express or Fastify.
+ * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
+ */
+export function clientAddress(request: object): string {
+  return platformOf(request).clientAddress(request);
+}
+
+function platformOf(request: object): Framework<PlatformObject, PlatformObject> {
+  return "routeOptions" in request ? FASTIFY : EXPRESS;
+}
+
+const NEST: Framework<object, unknown> = {
+  options: HEADER_OPTIONS,
+  clientAddress,
+  exchange: (request, response) => platformOf(request).exchange(request, response),
+  publish: (request, ...rest) => platformOf(request).publish!(request, ...rest),
+};
+
+function createLimits(defaults: ModuleOptions, modules: ModulesContainer): CanActivate {
+  const limitOf = createRoutes(defaults, createLimit);
+  const reflector = new Reflector();
+  // Checks the options of each decorator at start.
+  for (const { metatype } of [...modules.values()].flatMap(({ controllers }) => [...controllers.values()])) {
+    const { prototype } = metatype!;
+    const methods = new MetadataScanner().getAllMethodNames(prototype).map((name) => prototype[name]);
+    for (const target of [metatype, ...methods]) limitOf(reflector.get(ROUTE, target));
+  }
+  return {
+    canActivate(context) {
+      const limit = limitOf(reflector.getAllAndOverride(ROUTE, [context.getHandler(), context.getClass()]));
+      return limit?.(context) ?? true;
+    },
+  };
+}
+
+function createLimit(options: RateLimitOptions): (context: ExecutionContext) => Promise<boolean> {
+  const guard = new Guard(NEST, options);
+  return async (context) => {
+    const type = context.getType();
+    if (type !== "http") {
+      const message =
+        `RateLimitGuard limits only HTTP routes, so handlers of the type "${type}" are not limited. Limit them with ` +
+        "the middleware of their server, such as tidegate/socket.io, and mark them with @RateLimit(false).";
+      reportOnce(options.onWarning ?? emitWarning, "TIDEGATE_NOT_HTTP", message, type);
+      return true;
+    }
+    const [request, response] = context.getArgs();
+    const verdict = await guard.decide(request, response);
+    if (typeof verdict === "string") return verdict === "proceed";
+    if ((await options.onDenied?.(request, verdict)) === true) return true;
+    // No Content-Type: an exception filter may replace the body.
+    response.header("Cache-Control", "no-store");
+    const problem = denialProblem(verdict);
+    throw Object.assign(new HttpException(problem, problem.status), { message: problem.detail });
+  };
+}

@@ -1,0 +1,51 @@
+// "tidegate/next": limits route handlers and the proxy (formerly middleware) of Next.js.
+
+import { TidegateError } from "../errors.ts";
+import { requireFunction } from "./options.ts";
+import { limitHandler, type RateLimitOptions } from "./web-handler.ts";
+
+export { clientAddress, decisionOf, type RateLimitOptions } from "./web-handler.ts";
+
+/**
+ * Returns a route handler or proxy that limits its requests. A denial is a 429 or 503; errors reject the promise.
+ * Next.js does not reveal the client's address, so set `trustProxy`, `address` or `key`. Permits and refunds work only
+ * in route handlers, because a proxy ends before the route runs.
+ * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ */
+export function withRateLimit<Name extends string, Input extends Request, Rest extends unknown[]>(
+  handler: (request: Input, ...rest: Rest) => Response | Promise<Response>,
+  options: RateLimitOptions<Name, Input, Rest>,
+): (request: Input, ...rest: Rest) => Promise<Response> {
+  requireFunction("handler", handler);
+  const limited = limitHandler<Input, Rest>(async (request, rest, exchange) => {
+    try {
+      const response = await handler(request, ...rest);
+      if (!exchange.isWatched || !passesOn(response)) return response;
+      throw new TidegateError("INVALID_OPTION", NOT_IN_PROXY, { field: "policy" });
+    } catch (error) {
+      exchange.end({ status: statusOf(error), sent: true });
+      throw error;
+    }
+  }, options);
+  if (options.key || options.address || options.trustProxy) return limited;
+  throw new TidegateError("INVALID_OPTION", NO_ADDRESS, { field: "trustProxy" });
+}
+
+/** Whether a proxy has returned nothing, NextResponse.next() or NextResponse.rewrite(). */
+function passesOn(response: Response | undefined): boolean {
+  return !response || response.headers.has("x-middleware-next") || response.headers.has("x-middleware-rewrite");
+}
+
+/** redirect() and notFound() throw. They are no server errors, and must not be refunded as such. */
+function statusOf(error: unknown): number {
+  const digest = String((error as { digest?: unknown } | undefined)?.digest);
+  return digest === "NEXT_NOT_FOUND" ? 404 : Number(/^NEXT_.*;(\d{3});?$/.exec(digest)?.[1] ?? 500);
+}
+
+const NO_ADDRESS =
+  "trustProxy, address or key must be set, because Next.js does not reveal the client's address; behind one proxy " +
+  "that sets X-Forwarded-For, as on Vercel, write trustProxy: 1";
+
+const NOT_IN_PROXY =
+  "policy must have no concurrency limit, and refundWhen must be left out, in a proxy or middleware of Next.js: it " +
+  "ends before the route runs; wrap the route handler instead";

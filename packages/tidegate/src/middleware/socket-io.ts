@@ -1,0 +1,134 @@
+// "tidegate/socket.io": limits the connections and the messages of a Socket.IO server.
+
+import type { Event, Socket } from "socket.io";
+import type { Decision } from "../decision.ts";
+import { type AdmissionOptions, createAdmission } from "./admission.ts";
+import { forwardedKey } from "./client.ts";
+import { ManualExchange, type Outcome } from "./exchange.ts";
+import { Inbox } from "./inbox.ts";
+import { createNamedRoutes, type Defaults, type Override } from "./routes.ts";
+import { lastDecision } from "./visit.ts";
+
+export type { Refusal } from "./admission.ts";
+
+/** An event from a client. */
+export interface Message {
+  readonly socket: Socket;
+  readonly event: string;
+  /** Its arguments, without the acknowledgement. The client chooses them: check them before you use them. */
+  readonly args: readonly unknown[];
+}
+
+/** How a message ended. `sent` is true if its handler called the acknowledgement. */
+export interface MessageOutcome extends Outcome {
+  /** The first argument of the acknowledgement. */
+  readonly answer?: unknown;
+}
+
+/** Options of `limitConnections()`. The answer of `onDenied` becomes `error.data` in the client. */
+export type ConnectionOptions<Name extends string = string> = AdmissionOptions<Socket, object | string, Outcome, Name>;
+
+/** Options for one event. The answer of `onDenied` replaces `{ error, event }`. */
+export type EventOptions<Name extends string = string> = AdmissionOptions<Message, object | string, MessageOutcome, Name>;
+
+/** Options of `limitMessages()`. Without `policy`, only events that name one in `events` are limited. */
+export interface MessageOptions<Name extends string = string> extends Defaults<EventOptions<Name>> {
+  /** Options that replace the others for an event; false exempts it. */
+  readonly events?: Readonly<Record<string, Override<EventOptions<NoInfer<Name>>>>>;
+}
+
+/** A client with so many unsent packets does not read, and gets no more refusals. */
+const MAX_UNSENT = 10_000;
+
+/**
+ * Limits new connections: `io.use(limitConnections(options))`. A refused client receives "connect_error" with a Refusal
+ * in `error.data`. A permit is held until the socket disconnects.
+ * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ */
+export function limitConnections<Name extends string>(
+  options: ConnectionOptions<Name>,
+): (socket: Socket, next: (error?: Error) => void) => void {
+  const admit = createAdmission<Socket, object | string, Outcome>(options, clientAddress);
+  return async (socket, next) => {
+    const exchange = new ManualExchange();
+    const end = (sent: boolean) => {
+      socket.conn.off("close", abandon);
+      exchange.end({ sent });
+    };
+    // A socket that never connects emits no "disconnect".
+    const abandon = () => end(false);
+    socket.conn.once("close", abandon);
+    socket.once("disconnect", () => end(true));
+    if (socket.conn.readyState === "closed") abandon();
+    const admission = await admit(socket, exchange);
+    if (admission !== "proceed" || !exchange.isWatched) abandon();
+    if (admission === "proceed") next();
+    else if (admission !== "gone") {
+      const { refusal, answer = refusal } = admission;
+      next(Object.assign(new Error(refusal.detail), { data: answer }));
+    }
+  };
+}
+
+/**
+ * Limits the events of each socket: `io.on("connection", limitMessages(options))`. The sender of a refused event
+ * receives `{ error: Refusal, event }`: in its acknowledgement, or else as the event "rate-limited". Permits and refunds
+ * wait until the handler calls the acknowledgement, which it then receives even if the client asked for none.
+ * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ */
+export function limitMessages<Name extends string>(options: MessageOptions<Name>): (socket: Socket, next?: never) => void {
+  const { events, ...defaults } = { ...options };
+  const admissionOf = createNamedRoutes(defaults, events, (one: EventOptions) => createAdmission(one, clientAddress));
+  return (socket, misplaced?: (error: Error) => void) => {
+    // Socket.IO skips io.use() for a recovered connection.
+    misplaced?.(new Error('limitMessages() belongs in io.on("connection"), not in io.use()'));
+    const inbox = new Inbox<MessageOutcome>({ sent: false });
+    socket.once("disconnect", () => inbox.close());
+    socket.use((packet, next) => {
+      if (inbox.isFull || socket.disconnected) return void socket.disconnect(true);
+      const [name, ...args] = packet;
+      const event = String(name);
+      const acknowledge = typeof args.at(-1) === "function" ? args.pop() : undefined;
+      void inbox.receive({
+        admit: (exchange) => admissionOf(event)?.({ socket, event, args }, exchange) ?? "proceed",
+        deliver(exchange) {
+          if (exchange.isWatched) endOnAcknowledgement(packet, exchange);
+          next();
+        },
+        refuse({ refusal, answer = { error: refusal, event } }) {
+          if (Reflect.get(socket.conn, "writeBuffer")?.length > MAX_UNSENT) return;
+          acknowledge?.(answer);
+          if (acknowledge === undefined || unrequested.has(acknowledge)) socket.emit("rate-limited", answer);
+        },
+      });
+    });
+  };
+}
+
+/** Acknowledgements that do not reach the client, because it asked for none. */
+const unrequested = new WeakSet<object>();
+
+function endOnAcknowledgement(packet: Event, exchange: ManualExchange<MessageOutcome>): void {
+  const original = typeof packet.at(-1) === "function" ? packet.pop() : undefined;
+  const acknowledge = (...answers: unknown[]) => {
+    exchange.end({ sent: true, answer: answers[0] });
+    original?.(...answers);
+  };
+  if (original === undefined || unrequested.has(original)) unrequested.add(acknowledge);
+  packet.push(acknowledge);
+}
+
+/**
+ * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
+ * anonymous callers. Pass it the function's argument. It follows the option `trustProxy`.
+ * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
+ */
+export function clientAddress(source: Socket | Message): string {
+  const { address, headers } = ("handshake" in source ? source : source.socket).handshake;
+  return forwardedKey(source, address, headers["x-forwarded-for"]);
+}
+
+/** Returns the decision of `limitConnections()` for a socket. Undefined if it was skipped. */
+export function decisionOf(socket: Socket): Decision | undefined {
+  return lastDecision(socket);
+}

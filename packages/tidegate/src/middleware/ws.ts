@@ -1,0 +1,125 @@
+// "tidegate/ws": limits the connections and the messages of a WebSocket server of the package ws.
+
+import type { IncomingMessage } from "node:http";
+import type { RawData, VerifyClientCallbackAsync, WebSocket } from "ws";
+import type { Decision } from "../decision.ts";
+import { type AdmissionOptions, createAdmission, logError } from "./admission.ts";
+import { forwardedKey } from "./client.ts";
+import { ManualExchange, type Outcome } from "./exchange.ts";
+import { headersOf } from "./guard.ts";
+import { Inbox } from "./inbox.ts";
+import { HEADER_OPTIONS, type HeaderOptions, requireFunction } from "./options.ts";
+import { PROBLEM_HEADERS } from "./problem-details.ts";
+import { lastDecision } from "./visit.ts";
+
+export type { Refusal } from "./admission.ts";
+
+/** A message from a client. */
+export interface Message {
+  readonly socket: WebSocket;
+  /** The HTTP request that opened the socket. */
+  readonly request: IncomingMessage;
+  readonly data: RawData;
+  readonly isBinary: boolean;
+}
+
+/** How a message ended. `sent` is true if its handler finished before the socket closed. */
+export interface MessageOutcome extends Outcome {
+  /** Whether the handler threw or rejected. */
+  readonly failed: boolean;
+}
+
+/** An HTTP response to a refused upgrade. */
+export interface UpgradeAnswer {
+  readonly status: number;
+  /** Sent as JSON. */
+  readonly body: unknown;
+}
+
+/** Options of `limitConnections()`. Only refusals have the headers. */
+export interface ConnectionOptions<Name extends string = string>
+  extends AdmissionOptions<IncomingMessage, UpgradeAnswer, Outcome, Name>, HeaderOptions {}
+
+/** Options of `limitMessages()`. The answer of `onDenied` is sent as a message. */
+export type MessageOptions<Name extends string = string> = AdmissionOptions<Message, string | Uint8Array, MessageOutcome, Name>;
+
+/** A client with so many unsent bytes does not read, and gets no more refusals. */
+const MAX_UNSENT_BYTES = 1 << 20;
+
+/**
+ * Limits new connections: `new WebSocketServer({ verifyClient: limitConnections(options) })`. A refused upgrade gets a
+ * 429 or 503 with the headers and a Refusal. A permit is held until the connection closes.
+ * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ */
+export function limitConnections<Name extends string>(options: ConnectionOptions<Name>): VerifyClientCallbackAsync {
+  const admit = createAdmission<IncomingMessage, UpgradeAnswer, Outcome>(options, clientAddress, HEADER_OPTIONS);
+  return async ({ req }, done) => {
+    const exchange = new ManualExchange();
+    let sent = false;
+    const end = () => exchange.end({ sent });
+    // Before the upgrade, a socket stays half open if its client disconnects.
+    req.socket.once("end", end).once("close", end);
+    if (!req.socket.readable) end();
+    const admission = await admit(req, exchange);
+    sent = true;
+    if (admission === "proceed") done(true);
+    else if (admission === "gone") req.socket.destroy();
+    else {
+      const { refusal, answer = { status: refusal.status, body: refusal } } = admission;
+      done(false, answer.status, JSON.stringify(answer.body), { ...headersOf(req), ...PROBLEM_HEADERS });
+    }
+  };
+}
+
+/**
+ * Calls `handler` for each admitted message, in order: `server.on("connection", limitMessages(handler, options))`. The
+ * sender of a refused message receives `{ "error": Refusal }` as JSON. Permits and refunds wait for the handler's
+ * promise. Its errors go to `onError`.
+ * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ */
+export function limitMessages<Name extends string>(
+  handler: (message: Message) => unknown,
+  options: MessageOptions<Name>,
+): (socket: WebSocket, request: IncomingMessage) => void {
+  requireFunction("handler", handler);
+  const admit = createAdmission<Message, string | Uint8Array, MessageOutcome>(options, clientAddress);
+  async function deliver(message: Message, exchange: ManualExchange<MessageOutcome>) {
+    try {
+      await handler(message);
+      exchange.end({ sent: true, failed: false });
+    } catch (error) {
+      exchange.end({ sent: true, failed: true });
+      (options.onError ?? logError)(error, message);
+    }
+  }
+  return (socket, request) => {
+    const inbox = new Inbox<MessageOutcome>({ sent: false, failed: false });
+    socket.once("close", () => inbox.close());
+    socket.on("message", (data, isBinary) => {
+      if (inbox.isFull) return socket.close(1013, "Too many messages in progress");
+      const message = { socket, request, data, isBinary };
+      void inbox.receive({
+        admit: (exchange) => admit(message, exchange),
+        deliver: (exchange) => deliver(message, exchange),
+        refuse({ refusal, answer = JSON.stringify({ error: refusal }) }) {
+          if (socket.bufferedAmount <= MAX_UNSENT_BYTES) socket.send(answer);
+        },
+      });
+    });
+  };
+}
+
+/**
+ * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
+ * anonymous callers. Pass it the function's argument. It follows the option `trustProxy`.
+ * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
+ */
+export function clientAddress(source: IncomingMessage | Message): string {
+  const { socket, headers } = "headers" in source ? source : source.request;
+  return forwardedKey(source, socket.remoteAddress, headers["x-forwarded-for"]);
+}
+
+/** Returns the decision for the request of a connection, or for a message. Undefined if it was skipped. */
+export function decisionOf(source: IncomingMessage | Message): Decision | undefined {
+  return lastDecision(source);
+}
