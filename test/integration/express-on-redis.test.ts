@@ -51,7 +51,7 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
       });
       limiters.push(limiter);
       const application = express();
-      application.use(rateLimit({ ...options, limiter, key: () => "k" }), handler);
+      application.use(rateLimit<string>({ ...options, limiter, key: () => "k" }), handler);
       const server = application.listen(0, "127.0.0.1");
       servers.push(server);
       await once(server, "listening");

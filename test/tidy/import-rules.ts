@@ -19,6 +19,13 @@ interface Layer {
 
 const DOWN = ["algorithms/", "policy/", "ports/", "decision.ts", "errors.ts"];
 
+const BELOW_MIDDLEWARE = ["limiter.ts", "decision.ts", "errors.ts", "policy/", "runtime/"];
+
+/** Only the files of a framework may import its packages. */
+function framework(name: string, packages: readonly string[]): Layer {
+  return { files: [`middleware/${name}`], may: ["middleware/", ...BELOW_MIDDLEWARE], packages };
+}
+
 /** Imports point down. If a layer needs anything else, the caller passes it. */
 export const LAYERS: readonly Layer[] = [
   { files: ["errors.ts"], may: [], packages: [] },
@@ -54,16 +61,16 @@ export const LAYERS: readonly Layer[] = [
     may: [...DOWN, "limiter.ts", "calls/", "runtime/", "stores/memory.ts"],
     packages: [],
   },
-  {
-    files: ["middleware/express"],
-    may: ["middleware/", "limiter.ts", "decision.ts", "errors.ts", "policy/", "runtime/"],
-    packages: ["node:", "express"],
-  },
-  {
-    files: ["middleware/"],
-    may: ["limiter.ts", "decision.ts", "errors.ts", "policy/", "runtime/"],
-    packages: ["node:"],
-  },
+  framework("express", ["express"]),
+  framework("fastify", ["fastify"]),
+  framework("grpc", ["@grpc/grpc-js"]),
+  framework("hono", ["hono"]),
+  framework("koa", ["koa"]),
+  framework("nest", ["@nestjs/"]),
+  framework("node-exchange", ["node:"]),
+  framework("socket-io", ["socket.io"]),
+  framework("ws", ["node:", "ws"]),
+  { files: ["middleware/"], may: BELOW_MIDDLEWARE, packages: [] },
   {
     files: ["simulation/"],
     may: [

@@ -246,7 +246,7 @@ describe("directions", () => {
     );
     assert.deepEqual(
       may.flatMap(({ files }) => files),
-      ["middleware/express", "index.ts"],
+      ["index.ts"],
     );
   });
 });

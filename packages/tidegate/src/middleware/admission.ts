@@ -2,6 +2,7 @@
 // an error is logged and becomes a refusal.
 
 import type { Decision } from "../decision.ts";
+import { logError } from "../runtime/warnings.ts";
 import type { ManualExchange, Outcome } from "./exchange.ts";
 import { Guard } from "./guard.ts";
 import type { CommonOptions, ProxyOptions } from "./options.ts";
@@ -17,9 +18,14 @@ export interface Refusal {
 }
 
 /** Options for sockets and gRPC. */
-export interface AdmissionOptions<Request, Answer, Result, Name extends string = string> extends CommonOptions<Request, Name>, ProxyOptions {
+export interface AdmissionOptions<Request, Answer, Result, Name extends string = string>
+  extends CommonOptions<Request, Name>,
+    ProxyOptions {
   /** Called for a denial. Return an answer to replace the default one, nothing to send that, or true to proceed. */
-  readonly onDenied?: (request: Request, decision: Decision) => Choice<Answer> | Promise<Choice<Answer>>;
+  readonly onDenied?: (
+    request: Request,
+    decision: Decision,
+  ) => Choice<Answer> | Promise<Choice<Answer>>;
   /** Called once, when the connection, message or call is over. Return true to refund it. */
   readonly refundWhen?: (request: Request, outcome: Result) => boolean;
   /** Receives errors, such as those of a key function. The request is refused. Default: console.error. */
@@ -63,15 +69,13 @@ export function createAdmission<Request extends object, Answer, Result extends O
       const answer = await options.onDenied?.(request, verdict);
       if (answer === true) return "proceed";
       const { status, detail } = denialProblem(verdict);
-      return { refusal: { status, detail, retryAfterMs: verdict.retryAfterMs }, answer: answer ?? undefined };
+      return {
+        refusal: { status, detail, retryAfterMs: verdict.retryAfterMs },
+        answer: answer ?? undefined,
+      };
     } catch (error) {
       (options.onError ?? logError)(error, request);
       return { refusal: { status: 500, detail: "The rate limiter failed.", retryAfterMs: null } };
     }
   };
-}
-
-/** The default of `onError`. */
-export function logError(error: unknown): void {
-  console.error(error);
 }

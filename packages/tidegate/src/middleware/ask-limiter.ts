@@ -26,7 +26,12 @@ export function holdsPermits({ limits }: PolicyDescription): boolean {
 const callsByDescription = new WeakMap<PolicyDescription, Question["call"]>();
 
 /** Finds the limits of a key, and the call that they need. A cost of 0 neither waits nor holds a permit. */
-export function createQuestion(limiter: Limiter, name: string, key: string, cost: number): Question {
+export function createQuestion(
+  limiter: Limiter,
+  name: string,
+  key: string,
+  cost: number,
+): Question {
   const description = limiter.describe(name, key);
   // The default policy, if there is none of the requested name.
   const policy = description.name;
@@ -42,13 +47,18 @@ export function createQuestion(limiter: Limiter, name: string, key: string, cost
 }
 
 /** Decides all questions in one call. Returns undefined, and takes nothing, if they need `askInTurn`. */
-export function askAtOnce(limiter: Limiter, questions: readonly Question[]): Decision | Promise<Decision> | undefined {
+export function askAtOnce(
+  limiter: Limiter,
+  questions: readonly Question[],
+): Decision | Promise<Decision> | undefined {
   if (questions.length === 1) {
     const { call, request } = questions[0]!;
     return call === "check" ? (limiter.checkNow(request) ?? limiter.check(request)) : undefined;
   }
   // checkEvery() could return the numbers of a shadow policy, which clients must not see.
-  const arePlain = questions.every(({ call, description }) => call === "check" && !description.shadow);
+  const arePlain = questions.every(
+    ({ call, description }) => call === "check" && !description.shadow,
+  );
   return arePlain ? limiter.checkEvery(questions.map(({ request }) => request)) : undefined;
 }
 
@@ -79,7 +89,8 @@ export async function askInTurn(
       if (charge !== undefined && !decision.shadow) charges.push(charge);
     }
   } finally {
-    if (decisions.length < ordered.length) await Promise.allSettled(charges.map((charge) => limiter.settle(charge, 0)));
+    if (decisions.length < ordered.length)
+      await Promise.allSettled(charges.map((charge) => limiter.settle(charge, 0)));
   }
   if (charges.length > 0) onCharged?.(charges);
   const enforced = decisions.filter((_, index) => !ordered[index]!.description.shadow);

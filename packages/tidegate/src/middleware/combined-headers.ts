@@ -11,10 +11,15 @@ export interface Answer {
 }
 
 /** Describes a list of policies as one. If limits have the name in the decision, only the deciding one is listed. */
-export function combineDescriptions(descriptions: readonly PolicyDescription[], decision: Decision): PolicyDescription {
+export function combineDescriptions(
+  descriptions: readonly PolicyDescription[],
+  decision: Decision,
+): PolicyDescription {
   const enforced = descriptions.filter(({ shadow }) => !shadow);
   const limits = enforced.flatMap((policy) =>
-    policy.limits.filter(({ name }) => policy.name === decision.policy || name !== decision.limitName),
+    policy.limits.filter(
+      ({ name }) => policy.name === decision.policy || name !== decision.limitName,
+    ),
   );
   return { name: decision.policy, limits, shadow: enforced.length === 0 };
 }
@@ -33,7 +38,9 @@ export function combineHeaders(answers: readonly Answer[]): RateLimitHeaders {
   const byName = Map.groupBy(lists, ({ decision }) => decision.limitName);
   return {
     ...tightest(answers),
-    "RateLimit-Policy": [...new Set(lists.map(({ headers }) => headers["RateLimit-Policy"]))].join(", "),
+    "RateLimit-Policy": [...new Set(lists.map(({ headers }) => headers["RateLimit-Policy"]))].join(
+      ", ",
+    ),
     RateLimit: [...byName.values()].map((same) => tightest(same).RateLimit).join(", "),
   };
 }

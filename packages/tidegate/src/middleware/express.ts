@@ -21,12 +21,19 @@ declare global {
 }
 
 /** Options of `rateLimit()`. */
-export interface RateLimitOptions<Name extends string = string> extends CommonOptions<Request, Name>, HeaderOptions {
+export interface RateLimitOptions<Name extends string = string>
+  extends CommonOptions<Request, Name>,
+    HeaderOptions {
   /**
    * Answers a denied request instead of the default 429 or 503, or lets it proceed by calling `next()`. The headers are
    * set already, the status is not.
    */
-  readonly onDenied?: (req: Request, res: Response, decision: Decision, next: NextFunction) => unknown;
+  readonly onDenied?: (
+    req: Request,
+    res: Response,
+    decision: Decision,
+    next: NextFunction,
+  ) => unknown;
   /**
    * Called once, when the response has been sent or its connection has closed. Return true to refund the request.
    * `res.writableFinished` is true if the response was sent. Not for policies with a concurrency limit.

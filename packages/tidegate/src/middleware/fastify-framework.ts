@@ -14,7 +14,10 @@ export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, Fastif
     return clientKey(request, {
       address,
       trustsAll: isForwarded && trustsAll(request),
-      ignoresProxy: isForwarded && address === request.socket?.remoteAddress && (request.ips?.length ?? 1) === 1,
+      ignoresProxy:
+        isForwarded &&
+        address === request.socket?.remoteAddress &&
+        (request.ips?.length ?? 1) === 1,
       example: 'Fastify({ trustProxy: "10.0.0.0/8" })',
     });
   },

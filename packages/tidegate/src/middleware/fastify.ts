@@ -24,9 +24,16 @@ declare module "fastify" {
 type Done = (error?: Error) => void;
 
 /** Options of `rateLimitHook()`, and of a route. */
-export interface RateLimitOptions<Name extends string = string> extends CommonOptions<FastifyRequest, Name>, HeaderOptions {
+export interface RateLimitOptions<Name extends string = string>
+  extends CommonOptions<FastifyRequest, Name>,
+    HeaderOptions {
   /** Sends a reply instead of the default 429 or 503, or lets the request proceed by calling `done()`. */
-  readonly onDenied?: (request: FastifyRequest, reply: FastifyReply, decision: Decision, done: Done) => unknown;
+  readonly onDenied?: (
+    request: FastifyRequest,
+    reply: FastifyReply,
+    decision: Decision,
+    done: Done,
+  ) => unknown;
   /** Called once, when the reply has been sent or its connection has closed. Return true to refund the request. */
   readonly refundWhen?: (request: FastifyRequest, reply: FastifyReply) => boolean;
 }
@@ -34,7 +41,8 @@ export interface RateLimitOptions<Name extends string = string> extends CommonOp
 const HOOKS = ["onRequest", "preValidation", "preHandler"] as const;
 
 /** Options of `rateLimit()`. Without `policy`, only routes that name one in `config.tidegate` are limited. */
-export interface PluginOptions<Name extends string = string> extends Defaults<RateLimitOptions<Name>> {
+export interface PluginOptions<Name extends string = string>
+  extends Defaults<RateLimitOptions<Name>> {
   /** The hook that decides. Default "onRequest", which runs before the body is read. */
   readonly hook?: (typeof HOOKS)[number];
 }
@@ -44,7 +52,9 @@ export interface PluginOptions<Name extends string = string> extends Defaults<Ra
  * `app.register(rateLimit({ limiter, policy: "api" }))`. A denial is a 429 or 503; errors go to the error handler.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
  */
-export function rateLimit<Name extends string>(options: PluginOptions<Name>): FastifyPluginCallback {
+export function rateLimit<Name extends string>(
+  options: PluginOptions<Name>,
+): FastifyPluginCallback {
   if ("addHook" in Object(options)) {
     const message = "rateLimit creates the plugin: write app.register(rateLimit(options))";
     throw new TidegateError("INVALID_OPTION", message, { field: "rateLimit" });
@@ -64,7 +74,10 @@ export function rateLimit<Name extends string>(options: PluginOptions<Name>): Fa
     ready();
   };
   // Without "skip-override", the hooks would apply only inside the plugin.
-  return Object.assign(plugin, { [Symbol.for("skip-override")]: true, [Symbol.for("fastify.display-name")]: "tidegate" });
+  return Object.assign(plugin, {
+    [Symbol.for("skip-override")]: true,
+    [Symbol.for("fastify.display-name")]: "tidegate",
+  });
 }
 
 /**
@@ -78,7 +91,9 @@ export function rateLimitHook<Name extends string>(
   const guard = new Guard(FASTIFY, options);
   const onDenied: RateLimitOptions["onDenied"] = options.onDenied ?? deny;
   return function rateLimited(request, reply, done) {
-    follow(guard.decide(request, reply), done, (decision) => onDenied(request, reply, decision, done));
+    follow(guard.decide(request, reply), done, (decision) =>
+      onDenied(request, reply, decision, done),
+    );
   };
 }
 
@@ -94,5 +109,8 @@ export function clientAddress(request: FastifyRequest): string {
 function deny(_request: FastifyRequest, reply: FastifyReply, decision: Decision): void {
   const problem = denialProblem(decision);
   // Fastify sends a buffer as it is, whatever response schema the route has.
-  reply.code(problem.status).headers(PROBLEM_HEADERS).send(Buffer.from(JSON.stringify(problem)));
+  reply
+    .code(problem.status)
+    .headers(PROBLEM_HEADERS)
+    .send(Buffer.from(JSON.stringify(problem)));
 }

@@ -33,10 +33,13 @@ export interface CallOutcome extends Outcome {
 }
 
 /** Options for one method. The headers are sent as trailers. */
-export interface MethodOptions<Name extends string = string> extends AdmissionOptions<Call, CallAnswer, CallOutcome, Name>, HeaderOptions {}
+export interface MethodOptions<Name extends string = string>
+  extends AdmissionOptions<Call, CallAnswer, CallOutcome, Name>,
+    HeaderOptions {}
 
 /** Options of `rateLimit()`. Without `policy`, only methods that name one in `methods` are limited. */
-export interface RateLimitOptions<Name extends string = string> extends Defaults<MethodOptions<Name>> {
+export interface RateLimitOptions<Name extends string = string>
+  extends Defaults<MethodOptions<Name>> {
   /** Options that replace the others for a method, by its path; false exempts it. */
   readonly methods?: Readonly<Record<string, Override<MethodOptions<NoInfer<Name>>>>>;
 }
@@ -54,8 +57,11 @@ const calls = new WeakMap<Metadata, Call>();
 export function rateLimit<Name extends string>(options: RateLimitOptions<Name>): ServerInterceptor {
   const { methods, ...defaults } = { ...options };
   const wrong = Object.keys(methods ?? {}).find((path) => !/^\/[^/]+\/[^/]+$/.test(path));
-  if (wrong !== undefined) throw optionError("methods", 'keyed by paths such as "/shop.Orders/Create"', wrong);
-  const admissionOf = createNamedRoutes(defaults, methods, (one: MethodOptions) => createAdmission(one, clientAddress, HEADER_OPTIONS));
+  if (wrong !== undefined)
+    throw optionError("methods", 'keyed by paths such as "/shop.Orders/Create"', wrong);
+  const admissionOf = createNamedRoutes(defaults, methods, (one: MethodOptions) =>
+    createAdmission(one, clientAddress, HEADER_OPTIONS),
+  );
   return ({ path }, transport) => {
     const admit = admissionOf(path);
     if (admit === undefined) return new ServerInterceptingCall(transport);
@@ -67,7 +73,8 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
       const admission = await admit(call, exchange);
       if (admission === "proceed") next(metadata);
       else if (admission !== "gone") {
-        const { refusal, answer = { code: CODES[refusal.status], details: refusal.detail } } = admission;
+        const { refusal, answer = { code: CODES[refusal.status], details: refusal.detail } } =
+          admission;
         const trailers = new Metadata();
         // A client with a retry policy waits that long. A negative value stops its retries (gRFC A6).
         trailers.set("grpc-retry-pushback-ms", String(refusal.retryAfterMs ?? -1));
@@ -79,7 +86,8 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
       start: (next) => next({ onReceiveMetadata, onCancel }),
       sendStatus(result, next) {
         const metadata = result.metadata?.clone() ?? new Metadata();
-        for (const [name, value] of Object.entries(headersOf(call ?? {}))) metadata.set(name, value);
+        for (const [name, value] of Object.entries(headersOf(call ?? {})))
+          metadata.set(name, value);
         exchange.end({ sent: true, code: result.code });
         next({ ...result, metadata });
       },
@@ -95,7 +103,11 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
  */
 export function clientAddress(call: Call): string {
   // grpc-js appends the port to an IPv6 address without brackets.
-  return forwardedKey(call, call.peer.replace(/:\d+$/, ""), call.metadata.get("x-forwarded-for").join());
+  return forwardedKey(
+    call,
+    call.peer.replace(/:\d+$/, ""),
+    call.metadata.get("x-forwarded-for").join(),
+  );
 }
 
 /** Returns the decision for the call that a handler has received. Undefined if it was skipped. */

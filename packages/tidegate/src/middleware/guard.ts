@@ -11,7 +11,13 @@ import { askAtOnce, askInTurn, createQuestion, type Question } from "./ask-limit
 import { combineDescriptions, combineHeaders } from "./combined-headers.ts";
 import type { Exchange } from "./exchange.ts";
 import { reportCountedTwice, reportOnce, watchCreation } from "./misuse.ts";
-import { type AnyOptions, policyList, type Settings, validatePolicy, validateSettings } from "./options.ts";
+import {
+  type AnyOptions,
+  policyList,
+  type Settings,
+  validatePolicy,
+  validateSettings,
+} from "./options.ts";
 import { type RateLimitHeaders, rateLimitHeaders } from "./rate-limit-headers.ts";
 import { refundIf } from "./refund-when.ts";
 import { type Check, setVisit, visitOf } from "./visit.ts";
@@ -26,7 +32,12 @@ export interface Framework<Request, Response> {
   /** Returns the second argument of `refundWhen`. Default: the response. */
   outcome?(response: Response): unknown;
   /** Passes the decision to the handler, and sets the headers. */
-  publish?(request: Request, response: Response, decision: Decision, headers: RateLimitHeaders): void;
+  publish?(
+    request: Request,
+    response: Response,
+    decision: Decision,
+    headers: RateLimitHeaders,
+  ): void;
   /** Returns all data by which an application could choose a middleware; undefined for a mocked request. */
   readonly fingerprint?: (request: Request) => string | undefined;
 }
@@ -53,7 +64,8 @@ export class Guard<Request extends object, Response> {
     const { policy } = options;
     const fixed = typeof policy === "function" ? [] : [...policyList(policy)];
     for (const name of fixed) validatePolicy(options, name);
-    this.#policiesOf = typeof policy === "function" ? (request) => policyList(policy(request)) : () => fixed;
+    this.#policiesOf =
+      typeof policy === "function" ? (request) => policyList(policy(request)) : () => fixed;
   }
 
   /** Decides a request. Never throws: an error is a rejected promise. */
@@ -64,7 +76,9 @@ export class Guard<Request extends object, Response> {
       const verdict = andThen(this.#options.skip?.(request), (skips) =>
         skips ? "proceed" : this.#count(request, response),
       );
-      return isPromise(verdict) ? verdict.catch((error) => this.#fail(request, response, error)) : verdict;
+      return isPromise(verdict)
+        ? verdict.catch((error) => this.#fail(request, response, error))
+        : verdict;
     } catch (error) {
       return this.#fail(request, response, error);
     }
@@ -76,7 +90,9 @@ export class Guard<Request extends object, Response> {
       const { limiter, cost = 1 } = this.#options;
       const units = typeof cost === "function" ? cost(request) : cost;
       validateCost(units);
-      const questions = policies.map((policy, index) => createQuestion(limiter, policy, validateKey(keys[index]), units));
+      const questions = policies.map((policy, index) =>
+        createQuestion(limiter, policy, validateKey(keys[index]), units),
+      );
       return andThen(this.#ask(request, response, questions), (decision) =>
         decision === undefined ? "gone" : this.#conclude(request, response, questions, decision),
       );
@@ -91,21 +107,35 @@ export class Guard<Request extends object, Response> {
     return Promise.all(policies.map(async (policy) => keyOf(policy)(request)));
   }
 
-  #ask(request: Request, response: Response, questions: readonly Question[]): Later<Decision | undefined> {
+  #ask(
+    request: Request,
+    response: Response,
+    questions: readonly Question[],
+  ): Later<Decision | undefined> {
     const { limiter, refundWhen } = this.#options;
     const framework = this.#framework;
     if (typeof refundWhen !== "function") {
-      return askAtOnce(limiter, questions) ?? askInTurn(limiter, questions, framework.exchange(request, response));
+      return (
+        askAtOnce(limiter, questions) ??
+        askInTurn(limiter, questions, framework.exchange(request, response))
+      );
     }
     for (const { description } of questions) validatePolicy(this.#options, description.name);
     const exchange = framework.exchange(request, response);
     const wants = () => refundWhen(request, framework.outcome?.(response) ?? response);
-    const report = (message: string) => reportOnce(this.#settings.warn, "TIDEGATE_REFUND_WHEN", message);
-    const onCharged = (charges: readonly Held[]) => exchange.onceOver(() => refundIf(limiter, charges, wants, report));
+    const report = (message: string) =>
+      reportOnce(this.#settings.warn, "TIDEGATE_REFUND_WHEN", message);
+    const onCharged = (charges: readonly Held[]) =>
+      exchange.onceOver(() => refundIf(limiter, charges, wants, report));
     return askInTurn(limiter, questions, exchange, onCharged);
   }
 
-  #conclude(request: Request, response: Response, questions: readonly Question[], decision: Decision): Verdict {
+  #conclude(
+    request: Request,
+    response: Response,
+    questions: readonly Question[],
+    decision: Decision,
+  ): Verdict {
     const headers = formatHeaders(this.#settings, questions, decision);
     const check = { limiter: this.#options.limiter, questions, decision, headers };
     const visit = visitOf(request)!;
@@ -127,7 +157,11 @@ export class Guard<Request extends object, Response> {
 }
 
 /** Continues a middleware that takes a callback: proceeds, calls `deny`, or passes an error to `next`. */
-export function follow(verdict: Later<Verdict>, next: (error?: Error) => void, deny: (decision: Decision) => unknown): void {
+export function follow(
+  verdict: Later<Verdict>,
+  next: (error?: Error) => void,
+  deny: (decision: Decision) => unknown,
+): void {
   if (verdict === "proceed") next();
   else {
     Promise.resolve(verdict)
@@ -149,16 +183,24 @@ function formatHeaders(
   const description =
     questions.length === 1
       ? questions[0]!.description
-      : combineDescriptions(questions.map((question) => question.description), decision);
+      : combineDescriptions(
+          questions.map((question) => question.description),
+          decision,
+        );
   const headers = version === undefined ? {} : rateLimitHeaders(decision, description, version);
-  return legacyHeaders ? { ...headers, ...rateLimitHeaders(decision, description, "legacy") } : headers;
+  return legacyHeaders
+    ? { ...headers, ...rateLimitHeaders(decision, description, "legacy") }
+    : headers;
 }
 
 /** Returns a policy that both checks have charged under the same key. */
 function countedByBoth(first: Check, second: Check): string | undefined {
   if (first.limiter !== second.limiter) return undefined;
-  const charged = ({ questions }: Check) => questions.map(({ request }) => request).filter(({ cost }) => cost > 0);
-  return charged(first).find((a) => charged(second).some((b) => a.policy === b.policy && a.key === b.key))?.policy;
+  const charged = ({ questions }: Check) =>
+    questions.map(({ request }) => request).filter(({ cost }) => cost > 0);
+  return charged(first).find((a) =>
+    charged(second).some((b) => a.policy === b.policy && a.key === b.key),
+  )?.policy;
 }
 
 function validateKey(key: unknown): string {
@@ -174,7 +216,9 @@ function validateKey(key: unknown): string {
 /** Frameworks take undefined as permission to proceed, and Express also "route" and "router". */
 function errorFor(thrown: unknown): Error {
   if (typeof thrown === "object" && thrown !== null) return thrown as Error;
-  return new Error(`rateLimit() failed: ${show(thrown)} was thrown, which is not an error`, { cause: thrown });
+  return new Error(`rateLimit() failed: ${show(thrown)} was thrown, which is not an error`, {
+    cause: thrown,
+  });
 }
 
 function isPromise<Value>(value: Later<Value>): value is Promise<Value> {
@@ -182,6 +226,9 @@ function isPromise<Value>(value: Later<Value>): value is Promise<Value> {
 }
 
 /** Like `await`, but continues at once if the value is there. */
-function andThen<Value, Result>(value: Later<Value>, next: (value: Value) => Later<Result>): Later<Result> {
+function andThen<Value, Result>(
+  value: Later<Value>,
+  next: (value: Value) => Later<Result>,
+): Later<Result> {
   return isPromise(value) ? Promise.resolve(value).then(next) : next(value);
 }

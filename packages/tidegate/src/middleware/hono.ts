@@ -4,7 +4,16 @@ import type { Context, MiddlewareHandler, Next } from "hono";
 import type { Decision } from "../decision.ts";
 import { type Framework, Guard, headersOf } from "./guard.ts";
 import type { CommonOptions, HeaderOptions, ProxyOptions } from "./options.ts";
-import { CLIENT_GONE, denialResponse, fingerprintOf, WEB, WebExchange, type WebOutcome, webKey, withHeaders } from "./web-exchange.ts";
+import {
+  CLIENT_GONE,
+  denialResponse,
+  fingerprintOf,
+  WEB,
+  WebExchange,
+  type WebOutcome,
+  webKey,
+  withHeaders,
+} from "./web-exchange.ts";
 
 declare module "hono" {
   interface ContextVariableMap {
@@ -14,11 +23,18 @@ declare module "hono" {
 }
 
 /** Options of `rateLimit()`. */
-export interface RateLimitOptions<Name extends string = string> extends CommonOptions<Context, Name>, HeaderOptions, ProxyOptions {
+export interface RateLimitOptions<Name extends string = string>
+  extends CommonOptions<Context, Name>,
+    HeaderOptions,
+    ProxyOptions {
   /** Returns the client's IP address. Default: the address from Node, Bun, Deno or Cloudflare Workers. */
   readonly address?: (c: Context) => string | null | undefined;
   /** Returns a response instead of the default 429 or 503, or lets the request proceed by returning `next()`. */
-  readonly onDenied?: (c: Context, decision: Decision, next: Next) => Response | ReturnType<MiddlewareHandler>;
+  readonly onDenied?: (
+    c: Context,
+    decision: Decision,
+    next: Next,
+  ) => Response | ReturnType<MiddlewareHandler>;
   /** Called once, when the body has ended or the client has disconnected. Return true to refund the request. */
   readonly refundWhen?: (c: Context, outcome: WebOutcome) => boolean;
 }
@@ -68,5 +84,9 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
  */
 export function clientAddress(c: Context): string {
-  return webKey(c, { request: c.req.raw, server: c.env?.server ?? c.env, address: addresses.get(c) });
+  return webKey(c, {
+    request: c.req.raw,
+    server: c.env?.server ?? c.env,
+    address: addresses.get(c),
+  });
 }

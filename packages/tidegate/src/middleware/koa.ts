@@ -1,6 +1,6 @@
 // "tidegate/koa": a middleware for Koa.
 
-import type { Middleware, Next, ParameterizedContext as Context } from "koa";
+import type { ParameterizedContext as Context, Middleware, Next } from "koa";
 import type { Decision } from "../decision.ts";
 import { clientKey } from "./client.ts";
 import { type Framework, Guard } from "./guard.ts";
@@ -9,7 +9,9 @@ import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./option
 import { denialProblem, PROBLEM_HEADERS } from "./problem-details.ts";
 
 /** Options of `rateLimit()`. */
-export interface RateLimitOptions<Name extends string = string> extends CommonOptions<Context, Name>, HeaderOptions {
+export interface RateLimitOptions<Name extends string = string>
+  extends CommonOptions<Context, Name>,
+    HeaderOptions {
   /** Sets a status and a body instead of the default 429 or 503, or lets the request proceed by returning `next()`. */
   readonly onDenied?: (ctx: Context, decision: Decision, next: Next) => unknown;
   /** Called once, when the response has been sent or its connection has closed. Return true to refund the request. */
@@ -32,7 +34,9 @@ const KOA: Framework<Context, undefined> = {
  * or 503; errors are thrown to the middlewares before it.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
  */
-export function rateLimit<Name extends string>(options: RateLimitOptions<Name>): Middleware<{ rateLimit?: Decision }> {
+export function rateLimit<Name extends string>(
+  options: RateLimitOptions<Name>,
+): Middleware<{ rateLimit?: Decision }> {
   const guard = new Guard(KOA, options);
   const onDenied: RateLimitOptions["onDenied"] = options.onDenied ?? deny;
   return async function rateLimited(ctx, next) {

@@ -1,8 +1,15 @@
 // "tidegate/nest": a module, a guard and a decorator for NestJS, on Express or Fastify.
 
 import {
-  type CanActivate, type CustomDecorator, type DynamicModule, type ExecutionContext, type FactoryProvider,
-  HttpException, Inject, type ModuleMetadata, SetMetadata,
+  type CanActivate,
+  type CustomDecorator,
+  type DynamicModule,
+  type ExecutionContext,
+  type FactoryProvider,
+  HttpException,
+  Inject,
+  type ModuleMetadata,
+  SetMetadata,
 } from "@nestjs/common";
 import { APP_GUARD, MetadataScanner, ModulesContainer, Reflector } from "@nestjs/core";
 import type { Decision } from "../decision.ts";
@@ -21,7 +28,9 @@ import { createRoutes, type Defaults, type Override } from "./routes.ts";
 type PlatformObject = any;
 
 /** Options of the module and of `@RateLimit()`. */
-export interface RateLimitOptions<Name extends string = string> extends CommonOptions<PlatformObject, Name>, HeaderOptions {
+export interface RateLimitOptions<Name extends string = string>
+  extends CommonOptions<PlatformObject, Name>,
+    HeaderOptions {
   /** Called for a denied request. Throw an HttpException to replace the 429 or 503, or return true to proceed. */
   readonly onDenied?: (request: PlatformObject, decision: Decision) => unknown;
   /** Called once, when the response has been sent or its connection has closed. Return true to refund the request. */
@@ -43,7 +52,9 @@ const LIMITS = "tidegate:limits";
  * Replaces options of the module for a controller or a method; false exempts it. A method's decorator is used instead
  * of its controller's. The options are checked when the application starts.
  */
-export function RateLimit<Name extends string = string>(options: Override<RateLimitOptions<Name>>): CustomDecorator {
+export function RateLimit<Name extends string = string>(
+  options: Override<RateLimitOptions<Name>>,
+): CustomDecorator {
   return SetMetadata(ROUTE, options);
 }
 
@@ -67,25 +78,38 @@ Inject(LIMITS)(RateLimitGuard, undefined, 0);
 // biome-ignore lint/complexity/noStaticOnlyClass: Nest identifies modules by class.
 export class RateLimitModule {
   /** Invalid options end the start of the application with INVALID_OPTION or UNKNOWN_POLICY. */
-  static forRoot<Name extends string>(options: ModuleOptions<Name> & GuardPlacement): DynamicModule {
+  static forRoot<Name extends string>(
+    options: ModuleOptions<Name> & GuardPlacement,
+  ): DynamicModule {
     const { globalGuard = true, ...defaults } = { ...options };
     return RateLimitModule.forRootAsync({ globalGuard, useFactory: () => defaults });
   }
 
   /** Like `forRoot`, with options from other providers. */
   static forRootAsync(
-    options: Pick<FactoryProvider<ModuleOptions>, "useFactory" | "inject"> & Pick<ModuleMetadata, "imports"> & GuardPlacement,
+    options: Pick<FactoryProvider<ModuleOptions>, "useFactory" | "inject"> &
+      Pick<ModuleMetadata, "imports"> &
+      GuardPlacement,
   ): DynamicModule {
     validateOptions("forRootAsync", options, ["imports", "inject", "useFactory", "globalGuard"]);
     const { imports = [], inject = [], useFactory, globalGuard = true } = options;
     const limits: FactoryProvider = {
       provide: LIMITS,
       inject: [ModulesContainer, ...inject],
-      useFactory: async (modules, ...injected) => createLimits(await useFactory(...injected), modules),
+      useFactory: async (modules, ...injected) =>
+        createLimits(await useFactory(...injected), modules),
     };
-    const guards = validateFlag("globalGuard", globalGuard) ? [{ provide: APP_GUARD, useExisting: RateLimitGuard }] : [];
+    const guards = validateFlag("globalGuard", globalGuard)
+      ? [{ provide: APP_GUARD, useExisting: RateLimitGuard }]
+      : [];
     const providers = [limits, RateLimitGuard, ...guards];
-    return { module: RateLimitModule, global: true, imports, providers, exports: [LIMITS, RateLimitGuard] };
+    return {
+      module: RateLimitModule,
+      global: true,
+      imports,
+      providers,
+      exports: [LIMITS, RateLimitGuard],
+    };
   }
 }
 
@@ -113,14 +137,20 @@ function createLimits(defaults: ModuleOptions, modules: ModulesContainer): CanAc
   const limitOf = createRoutes(defaults, createLimit);
   const reflector = new Reflector();
   // Checks the options of each decorator at start.
-  for (const { metatype } of [...modules.values()].flatMap(({ controllers }) => [...controllers.values()])) {
+  for (const { metatype } of [...modules.values()].flatMap(({ controllers }) => [
+    ...controllers.values(),
+  ])) {
     const { prototype } = metatype!;
-    const methods = new MetadataScanner().getAllMethodNames(prototype).map((name) => prototype[name]);
+    const methods = new MetadataScanner()
+      .getAllMethodNames(prototype)
+      .map((name) => prototype[name]);
     for (const target of [metatype, ...methods]) limitOf(reflector.get(ROUTE, target));
   }
   return {
     canActivate(context) {
-      const limit = limitOf(reflector.getAllAndOverride(ROUTE, [context.getHandler(), context.getClass()]));
+      const limit = limitOf(
+        reflector.getAllAndOverride(ROUTE, [context.getHandler(), context.getClass()]),
+      );
       return limit?.(context) ?? true;
     },
   };

@@ -33,7 +33,11 @@ export function withRateLimit<Name extends string, Input extends Request, Rest e
 
 /** Whether a proxy has returned nothing, NextResponse.next() or NextResponse.rewrite(). */
 function passesOn(response: Response | undefined): boolean {
-  return !response || response.headers.has("x-middleware-next") || response.headers.has("x-middleware-rewrite");
+  return (
+    !response ||
+    response.headers.has("x-middleware-next") ||
+    response.headers.has("x-middleware-rewrite")
+  );
 }
 
 /** redirect() and notFound() throw. They are no server errors, and must not be refunded as such. */

@@ -3,14 +3,22 @@
 import { TidegateError } from "../errors.ts";
 import type { Limiter } from "../limiter.ts";
 import { checkIpv6Prefix, DEFAULT_IPV6_PREFIX } from "../policy/client-address.ts";
-import { optionError, show, validateFlag, validateNumber, validateOptions } from "../policy/options.ts";
+import {
+  optionError,
+  show,
+  validateFlag,
+  validateNumber,
+  validateOptions,
+} from "../policy/options.ts";
 import { MAX_UNITS } from "../policy/request.ts";
 import { emitWarning, type Warning } from "../runtime/warnings.ts";
 import { holdsPermits } from "./ask-limiter.ts";
 import { HEADER_VERSIONS, type HeaderVersion } from "./rate-limit-headers.ts";
 
 /** Returns the caller to count. Undefined and "" are errors. */
-export type KeyFunction<Request> = (request: Request) => string | undefined | Promise<string | undefined>;
+export type KeyFunction<Request> = (
+  request: Request,
+) => string | undefined | Promise<string | undefined>;
 
 /** Options of every middleware. `Name` is the union of the limiter's policy names. */
 export interface CommonOptions<Request, Name extends string = string> {
@@ -20,12 +28,17 @@ export interface CommonOptions<Request, Name extends string = string> {
    * Name of a policy, a list of names, or a function that returns either. A list is decided as one: if one policy
    * denies, the others are not charged.
    */
-  readonly policy: NoInfer<Name> | readonly NoInfer<Name>[] | ((request: Request) => string | readonly string[]);
+  readonly policy:
+    | NoInfer<Name>
+    | readonly NoInfer<Name>[]
+    | ((request: Request) => string | readonly string[]);
   /**
    * The caller to count: a function, or one for each policy, as in `{ user: (req) => req.user.id }`. Default, also for
    * the policies that such an object leaves out: the client's address.
    */
-  readonly key?: KeyFunction<Request> | { readonly [Policy in NoInfer<Name>]?: KeyFunction<Request> };
+  readonly key?:
+    | KeyFunction<Request>
+    | { readonly [Policy in NoInfer<Name>]?: KeyFunction<Request> };
   /** Units that the request costs, in each of its policies. Default 1. */
   readonly cost?: number | ((request: Request) => number);
   /** If this returns true, the request is not counted and gets no headers. */
@@ -77,7 +90,10 @@ const COMMON = ["limiter", "policy", "key", "cost", "ipv6Prefix", ...CALLBACKS];
  * @param own names of the options that the framework has besides the common ones.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
  */
-export function validateSettings(options: Omit<AnyOptions<never>, "policy">, own: readonly string[]): Settings {
+export function validateSettings(
+  options: Omit<AnyOptions<never>, "policy">,
+  own: readonly string[],
+): Settings {
   validateOptions("rateLimit", options, [...COMMON, ...own]);
   const { limiter, key, cost = 1, headers = own.includes("headers"), trustProxy = 0 } = options;
   const given: Partial<Limiter> | null | undefined = limiter;
@@ -88,7 +104,8 @@ export function validateSettings(options: Omit<AnyOptions<never>, "policy">, own
     const expected = `a whole number from 0 to ${MAX_UNITS}, or a function that returns one`;
     throw optionError("cost", expected, cost);
   }
-  for (const field of [...CALLBACKS, "onError", "address"]) validateFunction(field, Reflect.get(options, field));
+  for (const field of [...CALLBACKS, "onError", "address"])
+    validateFunction(field, Reflect.get(options, field));
   if (typeof key !== "object" || key === null) validateFunction("key", key);
   else {
     for (const [policy, keyOf] of Object.entries(key)) {
@@ -110,7 +127,8 @@ export function policyList(policy: string | readonly string[]): readonly string[
   if (typeof policy === "string") return [policy];
   const isList = Array.isArray(policy) && policy.length > 0 && policy.length <= 64;
   if (isList && new Set(policy).size === policy.length) return policy;
-  const expected = "a policy's name, a list of 1 to 64 different names, or a function that returns either";
+  const expected =
+    "a policy's name, a list of 1 to 64 different names, or a function that returns either";
   throw optionError("policy", expected, policy);
 }
 

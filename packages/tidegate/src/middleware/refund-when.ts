@@ -15,24 +15,22 @@ export function refundIf(
   wants: () => unknown,
   report: (message: string) => void,
 ): void {
-    let answer: unknown;
-    try {
-      answer = wants();
-    } catch (error) {
-      report(
-        `refundWhen threw ${error instanceof Error ? error.message : show(error)}. ${NOTHING}`,
-      );
-      return;
-    }
-    if (answer === true) {
-      for (const charge of charges) limiter.settle(charge, 0).catch(() => {});
-    } else if (answer !== false) {
-      report(
-        `refundWhen must return true or false synchronously, and returned ${show(answer)}. ${NOTHING}`,
-      );
-      // An async function returned a promise. If its rejection had no handler, it would end the process.
-      Promise.resolve(answer).catch(() => {});
-    }
+  let answer: unknown;
+  try {
+    answer = wants();
+  } catch (error) {
+    report(`refundWhen threw ${error instanceof Error ? error.message : show(error)}. ${NOTHING}`);
+    return;
+  }
+  if (answer === true) {
+    for (const charge of charges) limiter.settle(charge, 0).catch(() => {});
+  } else if (answer !== false) {
+    report(
+      `refundWhen must return true or false synchronously, and returned ${show(answer)}. ${NOTHING}`,
+    );
+    // An async function returned a promise. If its rejection had no handler, it would end the process.
+    Promise.resolve(answer).catch(() => {});
+  }
 }
 
 const NOTHING = "The response was sent, and nothing was refunded.";

@@ -17,7 +17,8 @@ export function createRoutes<Options extends { readonly policy: unknown }, Middl
   defaults: Defaults<Options>,
   create: (options: Options) => Middleware,
 ): (override: Override<Options> | undefined) => Middleware | undefined {
-  const middlewareOf = (override: object) => create({ ...defaults, ...override } as unknown as Options);
+  const middlewareOf = (override: object) =>
+    create({ ...defaults, ...override } as unknown as Options);
   // Also without a policy, so that the other defaults are checked at start.
   const standard = middlewareOf({ policy: defaults.policy ?? (() => []) });
   const middlewares = new WeakMap<object, Middleware>();
@@ -25,7 +26,11 @@ export function createRoutes<Options extends { readonly policy: unknown }, Middl
     if (override === undefined) return defaults.policy === undefined ? undefined : standard;
     if (override === false) return undefined;
     if (typeof override !== "object" || override === null) {
-      throw optionError("route options", 'false, or an object such as { policy: "login" }', override);
+      throw optionError(
+        "route options",
+        'false, or an object such as { policy: "login" }',
+        override,
+      );
     }
     if (!middlewares.has(override)) middlewares.set(override, middlewareOf(override));
     return middlewares.get(override);
@@ -38,7 +43,8 @@ export function createNamedRoutes<Options extends { readonly policy: unknown }, 
   overrides: Readonly<Record<string, Override<Options>>> | undefined,
   create: (options: Options) => Middleware,
 ): (name: string) => Middleware | undefined {
-  if (defaults.policy === undefined && overrides === undefined) throw optionError("policy", "a policy's name", undefined);
+  if (defaults.policy === undefined && overrides === undefined)
+    throw optionError("policy", "a policy's name", undefined);
   const find = createRoutes(defaults, create);
   const byName = new Map(Object.entries(overrides ?? {}));
   for (const override of byName.values()) find(override);

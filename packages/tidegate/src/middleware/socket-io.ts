@@ -26,10 +26,20 @@ export interface MessageOutcome extends Outcome {
 }
 
 /** Options of `limitConnections()`. The answer of `onDenied` becomes `error.data` in the client. */
-export type ConnectionOptions<Name extends string = string> = AdmissionOptions<Socket, object | string, Outcome, Name>;
+export type ConnectionOptions<Name extends string = string> = AdmissionOptions<
+  Socket,
+  object | string,
+  Outcome,
+  Name
+>;
 
 /** Options for one event. The answer of `onDenied` replaces `{ error, event }`. */
-export type EventOptions<Name extends string = string> = AdmissionOptions<Message, object | string, MessageOutcome, Name>;
+export type EventOptions<Name extends string = string> = AdmissionOptions<
+  Message,
+  object | string,
+  MessageOutcome,
+  Name
+>;
 
 /** Options of `limitMessages()`. Without `policy`, only events that name one in `events` are limited. */
 export interface MessageOptions<Name extends string = string> extends Defaults<EventOptions<Name>> {
@@ -72,13 +82,17 @@ export function limitConnections<Name extends string>(
 
 /**
  * Limits the events of each socket: `io.on("connection", limitMessages(options))`. The sender of a refused event
- * receives `{ error: Refusal, event }`: in its acknowledgement, or else as the event "rate-limited". Permits and refunds
+ * receives `{ error: Refusal, event }`: in its acknowledgement, or as the event "rate-limited". Permits and refunds
  * wait until the handler calls the acknowledgement, which it then receives even if the client asked for none.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
  */
-export function limitMessages<Name extends string>(options: MessageOptions<Name>): (socket: Socket, next?: never) => void {
+export function limitMessages<Name extends string>(
+  options: MessageOptions<Name>,
+): (socket: Socket, next?: never) => void {
   const { events, ...defaults } = { ...options };
-  const admissionOf = createNamedRoutes(defaults, events, (one: EventOptions) => createAdmission(one, clientAddress));
+  const admissionOf = createNamedRoutes(defaults, events, (one: EventOptions) =>
+    createAdmission(one, clientAddress),
+  );
   return (socket, misplaced?: (error: Error) => void) => {
     // Socket.IO skips io.use() for a recovered connection.
     misplaced?.(new Error('limitMessages() belongs in io.on("connection"), not in io.use()'));
@@ -98,7 +112,8 @@ export function limitMessages<Name extends string>(options: MessageOptions<Name>
         refuse({ refusal, answer = { error: refusal, event } }) {
           if (Reflect.get(socket.conn, "writeBuffer")?.length > MAX_UNSENT) return;
           acknowledge?.(answer);
-          if (acknowledge === undefined || unrequested.has(acknowledge)) socket.emit("rate-limited", answer);
+          if (acknowledge === undefined || unrequested.has(acknowledge))
+            socket.emit("rate-limited", answer);
         },
       });
     });

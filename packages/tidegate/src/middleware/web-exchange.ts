@@ -50,7 +50,10 @@ export class WebExchange extends ManualExchange<WebOutcome> {
     }
     // With room for two chunks, a body that is no stream ends at once, even if nobody reads it.
     const { readable, writable } = new TransformStream({}, undefined, { highWaterMark: 2 });
-    body.pipeTo(writable).then(() => this.#finish(true), () => this.#finish(false));
+    body.pipeTo(writable).then(
+      () => this.#finish(true),
+      () => this.#finish(false),
+    );
     this.onceOver(systemTimer.after(UNREAD_MS, () => readable.locked || this.#finish(false)));
     return new Response(readable, { status, statusText, headers });
   }
@@ -96,17 +99,27 @@ export function webKey(visitor: object, { request, server, address }: WebClient)
   if (address !== undefined || isWorker) {
     const peer = address === undefined ? request.headers.get("cf-connecting-ip") : address();
     // The platform's proxy always sends X-Forwarded-For, which deserves no warning.
-    return forwardedKey(visitor, peer, visitOf(visitor)?.settings.trustProxy ? forwardedFor : undefined);
+    return forwardedKey(
+      visitor,
+      peer,
+      visitOf(visitor)?.settings.trustProxy ? forwardedFor : undefined,
+    );
   }
   const known = server as Server | undefined;
-  const peer = known?.incoming?.socket?.remoteAddress ?? known?.remoteAddr?.hostname ?? known?.requestIP?.(request)?.address;
+  const peer =
+    known?.incoming?.socket?.remoteAddress ??
+    known?.remoteAddr?.hostname ??
+    known?.requestIP?.(request)?.address;
   return forwardedKey(visitor, peer, forwardedFor);
 }
 
 /** Creates the default answer to a denied request. */
 export function denialResponse(decision: Decision): Response {
   const problem = denialProblem(decision);
-  return new Response(JSON.stringify(problem), { status: problem.status, headers: { ...PROBLEM_HEADERS } });
+  return new Response(JSON.stringify(problem), {
+    status: problem.status,
+    headers: { ...PROBLEM_HEADERS },
+  });
 }
 
 /** Sets header fields. Copies a response whose headers are immutable, as those of fetch() and redirect() are. */

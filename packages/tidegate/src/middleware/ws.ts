@@ -3,7 +3,8 @@
 import type { IncomingMessage } from "node:http";
 import type { RawData, VerifyClientCallbackAsync, WebSocket } from "ws";
 import type { Decision } from "../decision.ts";
-import { type AdmissionOptions, createAdmission, logError } from "./admission.ts";
+import { logError } from "../runtime/warnings.ts";
+import { type AdmissionOptions, createAdmission } from "./admission.ts";
 import { forwardedKey } from "./client.ts";
 import { ManualExchange, type Outcome } from "./exchange.ts";
 import { headersOf } from "./guard.ts";
@@ -38,10 +39,16 @@ export interface UpgradeAnswer {
 
 /** Options of `limitConnections()`. Only refusals have the headers. */
 export interface ConnectionOptions<Name extends string = string>
-  extends AdmissionOptions<IncomingMessage, UpgradeAnswer, Outcome, Name>, HeaderOptions {}
+  extends AdmissionOptions<IncomingMessage, UpgradeAnswer, Outcome, Name>,
+    HeaderOptions {}
 
 /** Options of `limitMessages()`. The answer of `onDenied` is sent as a message. */
-export type MessageOptions<Name extends string = string> = AdmissionOptions<Message, string | Uint8Array, MessageOutcome, Name>;
+export type MessageOptions<Name extends string = string> = AdmissionOptions<
+  Message,
+  string | Uint8Array,
+  MessageOutcome,
+  Name
+>;
 
 /** A client with so many unsent bytes does not read, and gets no more refusals. */
 const MAX_UNSENT_BYTES = 1 << 20;
@@ -51,8 +58,14 @@ const MAX_UNSENT_BYTES = 1 << 20;
  * 429 or 503 with the headers and a Refusal. A permit is held until the connection closes.
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
  */
-export function limitConnections<Name extends string>(options: ConnectionOptions<Name>): VerifyClientCallbackAsync {
-  const admit = createAdmission<IncomingMessage, UpgradeAnswer, Outcome>(options, clientAddress, HEADER_OPTIONS);
+export function limitConnections<Name extends string>(
+  options: ConnectionOptions<Name>,
+): VerifyClientCallbackAsync {
+  const admit = createAdmission<IncomingMessage, UpgradeAnswer, Outcome>(
+    options,
+    clientAddress,
+    HEADER_OPTIONS,
+  );
   return async ({ req }, done) => {
     const exchange = new ManualExchange();
     let sent = false;
@@ -66,7 +79,10 @@ export function limitConnections<Name extends string>(options: ConnectionOptions
     else if (admission === "gone") req.socket.destroy();
     else {
       const { refusal, answer = { status: refusal.status, body: refusal } } = admission;
-      done(false, answer.status, JSON.stringify(answer.body), { ...headersOf(req), ...PROBLEM_HEADERS });
+      done(false, answer.status, JSON.stringify(answer.body), {
+        ...headersOf(req),
+        ...PROBLEM_HEADERS,
+      });
     }
   };
 }
@@ -82,7 +98,10 @@ export function limitMessages<Name extends string>(
   options: MessageOptions<Name>,
 ): (socket: WebSocket, request: IncomingMessage) => void {
   requireFunction("handler", handler);
-  const admit = createAdmission<Message, string | Uint8Array, MessageOutcome>(options, clientAddress);
+  const admit = createAdmission<Message, string | Uint8Array, MessageOutcome>(
+    options,
+    clientAddress,
+  );
   async function deliver(message: Message, exchange: ManualExchange<MessageOutcome>) {
     try {
       await handler(message);

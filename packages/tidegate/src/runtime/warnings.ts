@@ -17,6 +17,11 @@ export function emitWarning({ code, message }: Warning): void {
   else console.warn(`[${code}] TidegateWarning: ${message}`);
 }
 
+/** Writes an error to the console, if the application has no handler for it. */
+export function logError(error: unknown): void {
+  console.error(error);
+}
+
 /**
  * Creates the telemetry of a limiter whose application passes none. It emits a warning when the store becomes
  * unavailable, and one when it is back.

@@ -29,31 +29,16 @@ function answer(limitName: string, remaining: number, allowed = true) {
 }
 
 it("lists each policy once, in order", () => {
-  const response = {};
-  const a = answer("a", 5);
-  assert.deepEqual(combineHeaders(response, a.decision, a.headers), a.headers);
-  const b = answer("b", 3, false);
-  assert.deepEqual(combineHeaders(response, b.decision, b.headers), {
+  assert.deepEqual(combineHeaders([answer("a", 5), answer("b", 3, false)]), {
     "RateLimit-Policy": '"a";q=9;w=1, "b";q=9;w=1',
     RateLimit: '"a";r=5;t=1, "b";r=3;t=1',
     "Retry-After": "1",
   });
-  assert.deepEqual(combineHeaders({}, b.decision, b.headers), b.headers, "another response");
 });
 
 it("keeps the earlier values if a policy has none", () => {
-  const response = {};
-  const a = answer("a", 5);
-  combineHeaders(response, a.decision, a.headers);
-  const { decision } = answer("b", 0, false);
-  assert.deepEqual(combineHeaders(response, decision, { "Retry-After": "1" }), {
-    "Retry-After": "1",
-  });
-  const c = answer("c", 2);
-  assert.deepEqual(combineHeaders(response, c.decision, c.headers), {
-    "RateLimit-Policy": '"a";q=9;w=1, "c";q=9;w=1',
-    RateLimit: '"a";r=5;t=1, "c";r=2;t=1',
-  });
+  const first = answer("a", 5);
+  assert.deepEqual(combineHeaders([first, { ...answer("b", 0), headers: {} }]), first.headers);
 });
 
 // [remaining of the first, remaining of the second, second allowed, value in the header]
@@ -65,11 +50,7 @@ const table: readonly [number, number, boolean, number][] = [
 ];
 for (const [first, second, allowed, told] of table) {
   it(`sends r=${told} for ${first} and then ${second}, ${allowed ? "allowed" : "denied"}`, () => {
-    const response = {};
-    const one = answer("a", first);
-    combineHeaders(response, one.decision, one.headers);
-    const two = answer("a", second, allowed);
-    const combined = combineHeaders(response, two.decision, two.headers);
+    const combined = combineHeaders([answer("a", first), answer("a", second, allowed)]);
     assert.equal(combined["RateLimit-Policy"], '"a";q=9;w=1');
     assert.equal(combined.RateLimit, `"a";r=${told};t=1`);
   });

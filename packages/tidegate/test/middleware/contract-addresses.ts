@@ -2,9 +2,16 @@
 
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { byUser, createSetup, get, type RunningServer, type Serve } from "./contract-setup.ts";
+import {
+  byUser,
+  createSetup,
+  get,
+  type MiddlewareAdapter,
+  type RunningServer,
+  type Serve,
+} from "./contract-setup.ts";
 
-export function describeAddresses(serve: Serve): void {
+export function describeAddresses(serve: Serve, adapter: MiddlewareAdapter): void {
   async function keyOf(server: RunningServer, forwarded?: string): Promise<unknown> {
     const headers = forwarded === undefined ? {} : { "x-forwarded-for": forwarded };
     const body = (await (await get(server, headers)).json()) as Record<string, unknown>;
@@ -20,7 +27,9 @@ export function describeAddresses(serve: Serve): void {
     assert.deepEqual(warnings, []);
   });
 
-  it("ignores X-Forwarded-For without trust proxy, and warns once", async () => {
+  it("ignores X-Forwarded-For without trust proxy, and warns once", {
+    skip: adapter.hidesAddress,
+  }, async () => {
     const { limiter } = createSetup();
     const warnings: { code: string; message: string }[] = [];
     const onWarning = (warning: { code: string; message: string }) => warnings.push(warning);
@@ -31,7 +40,7 @@ export function describeAddresses(serve: Serve): void {
       warnings.map(({ code }) => code),
       ["TIDEGATE_FORWARDED_FOR_IGNORED"],
     );
-    assert.match(warnings[0]!.message, /"trust proxy".*off/);
+    assert.match(warnings[0]!.message, adapter.proxySetting);
   });
 
   it("uses the address that one trusted proxy saw, as a prefix without a port", async () => {
@@ -56,15 +65,15 @@ export function describeAddresses(serve: Serve): void {
     assert.equal(await keyOf(server, "2001:db8:1:2ff::1"), "2001:db8:1:200::/56");
   });
 
-  it("passes an error to next() for an invalid address", async () => {
+  it("passes on an error for an invalid address", async () => {
     const { limiter } = createSetup();
     const server = await serve({ guards: [{ limiter, policy: "api" }], trustProxy: 1 });
     const error = (await keyOf(server, "unknown")) as Record<string, unknown>;
     assert.deepEqual([error.code, error.field], ["INVALID_REQUEST", "key"]);
-    assert.match(String(error.message), /"unknown".*"trust proxy".*key function/);
+    assert.match(String(error.message), /"unknown".*proxy.*key function/);
   });
 
-  it("warns once if every proxy is trusted", async () => {
+  it("warns once if every proxy is trusted", { skip: adapter.countsProxies }, async () => {
     const { limiter } = createSetup();
     const warnings: { code: string; message: string }[] = [];
     const onWarning = (warning: { code: string; message: string }) => warnings.push(warning);
@@ -78,7 +87,7 @@ export function describeAddresses(serve: Serve): void {
       warnings.map(({ code }) => code),
       ["TIDEGATE_TRUST_PROXY_TRUE"],
     );
-    assert.match(warnings[0]!.message, /number of proxies/);
+    assert.match(warnings[0]!.message, adapter.proxySetting);
   });
 
   it("does not warn about proxies if the key is not an address", async () => {

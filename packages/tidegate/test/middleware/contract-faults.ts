@@ -20,13 +20,13 @@ function failingStore(fault: Error): Store {
   });
 }
 
-export function describeFaults(serve: Serve): void {
+export function describeFaults(serve: Serve, problemType: string): void {
   const failing: [string, Partial<GuardOptions>, Record<string, unknown>][] = [
     ["undefined", { key: () => undefined }, { code: "INVALID_REQUEST", field: "key" }],
     ["an empty text", { key: async () => "" }, { code: "INVALID_REQUEST", field: "key" }],
   ];
   for (const [answer, options, expected] of failing) {
-    it(`passes an error to next() if the key function returns ${answer}`, async () => {
+    it(`passes on an error if the key function returns ${answer}`, async () => {
       const { limiter } = createSetup();
       const server = await serve({ guards: [{ limiter, policy: "api", ...options }] });
       const response = await get(server);
@@ -61,7 +61,7 @@ export function describeFaults(serve: Serve): void {
     ["a skip function that throws", { skip: fail }],
     ["a skip function that rejects", { skip: async () => fail() }],
   ];
-  it("passes an error to next() if the cost function returns nothing", async () => {
+  it("passes on an error if the cost function returns nothing", async () => {
     const { limiter } = createSetup();
     const cost = () => undefined as never;
     const server = await serve({ guards: [{ limiter, policy: "api", key: byUser, cost }] });
@@ -147,7 +147,7 @@ export function describeFaults(serve: Serve): void {
     assert.equal(response.status, 503);
     assert.equal(response.headers.get("retry-after"), "1");
     assert.equal(response.headers.get("cache-control"), "no-store");
-    assert.equal(response.headers.get("content-type"), "application/problem+json");
+    assert.equal(response.headers.get("content-type"), problemType);
     assert.deepEqual(await response.json(), {
       type: "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity",
       title: "Request cannot be satisfied due to temporary server capacity constraints",

@@ -93,11 +93,44 @@ export function describeOptions(serve: Serve): void {
     }
   });
 
-  it("sends the requested header version", async () => {
-    const { limiter } = createSetup();
-    const server = await serve({
-      guards: [{ limiter, policy: "login", key: byUser, headers: "draft-11" }],
+  const three = (prefix: string) => ({
+    [`${prefix}-limit`]: "2",
+    [`${prefix}-remaining`]: "0",
+    [`${prefix}-reset`]: "60",
+  });
+  const newest = { "ratelimit-policy": '"login";q=2;w=60', ratelimit: '"login";r=0;t=60' };
+  for (const [options, expected] of [
+    [{ headers: "draft-11" }, newest],
+    [
+      { headers: "draft-7" },
+      { "ratelimit-policy": "2;w=60", ratelimit: "limit=2, remaining=0, reset=60" },
+    ],
+    [{ headers: "draft-6" }, { "ratelimit-policy": "2;w=60", ...three("ratelimit") }],
+    [{ legacyHeaders: true }, { ...newest, ...three("x-ratelimit") }],
+    [{ headers: false, legacyHeaders: true }, three("x-ratelimit")],
+  ] as const) {
+    it(`sends the headers of ${JSON.stringify(options)}`, async () => {
+      const { limiter } = createSetup();
+      const server = await serve({
+        guards: [{ limiter, policy: "login", key: byUser, cost: 2, ...options }],
+      });
+      const fields = async () =>
+        Object.fromEntries(
+          [...(await get(server)).headers].filter(([name]) => /ratelimit|retry/.test(name)),
+        );
+      assert.deepEqual(await fields(), expected);
+      assert.deepEqual(await fields(), { ...expected, "retry-after": "60" });
     });
-    assert.equal((await get(server)).headers.get("ratelimit"), '"login";r=1;t=60');
+  }
+
+  it("describes the tightest of several middlewares in the legacy headers", async () => {
+    const guard = { limiter: createSetup().limiter, key: byUser, legacyHeaders: true };
+    const server = await serve({
+      guards: [
+        { ...guard, policy: "login" },
+        { ...guard, policy: "api" },
+      ],
+    });
+    assert.equal((await get(server)).headers.get("x-ratelimit-limit"), "2");
   });
 }

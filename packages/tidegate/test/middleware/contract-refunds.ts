@@ -2,13 +2,14 @@
 
 import assert from "node:assert/strict";
 import { it } from "node:test";
-import { type Decision, fixedWindow, type Limiter, leakyBucket } from "tidegate";
+import { type Decision, fixedWindow, leakyBucket } from "tidegate";
 import {
   byUser,
   createGate,
   createSetup,
   fail,
   get,
+  remaining,
   type SeenResponse,
   type Serve,
 } from "./contract-setup.ts";
@@ -204,7 +205,7 @@ export function describeRefunds(serve: Serve): void {
     });
   }
 
-  it("passes an error to next() if refundWhen is used with a concurrency limit", async () => {
+  it("passes on an error if refundWhen is used with a concurrency limit", async () => {
     const { limiter } = createSetup();
     const policy = () => "exports";
     const server = await serve({ guards: [{ limiter, policy, key: byUser, refundWhen: failed }] });
@@ -213,10 +214,6 @@ export function describeRefunds(serve: Serve): void {
     assert.match(message!, /concurrency limit.*"exports"/);
     assert.equal(server.handled(), 0);
   });
-}
-
-async function remaining(limiter: Limiter, policy: string): Promise<number> {
-  return (await limiter.peek({ policy, key: "nobody", cost: 0 })).remaining;
 }
 
 async function decisionIn(response: Response): Promise<Decision> {

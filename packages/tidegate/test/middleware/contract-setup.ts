@@ -6,6 +6,7 @@ import {
   concurrency,
   createLimiter,
   fixedWindow,
+  type HeaderVersion,
   type Limiter,
   leakyBucket,
   memoryStore,
@@ -31,17 +32,20 @@ export interface SeenResponse {
   readonly sent: boolean;
 }
 
+type KeyOf = (request: SeenRequest) => string | undefined | Promise<string | undefined>;
+
 /** Options of one middleware, in the terms of the tests. */
 export interface GuardOptions {
   readonly limiter: Limiter;
-  readonly policy: string | ((request: SeenRequest) => string);
-  readonly key?: (request: SeenRequest) => string | undefined | Promise<string | undefined>;
+  readonly policy: string | string[] | ((request: SeenRequest) => string | string[]);
+  readonly key?: KeyOf | Record<string, KeyOf>;
   readonly cost?: number | ((request: SeenRequest) => number);
   readonly skip?: (request: SeenRequest) => boolean | Promise<boolean>;
   /** "answer": onDenied answers 418 with the limit's name; "pass": it lets the request go on; "throw": it throws. */
   readonly onDenied?: "answer" | "pass" | "throw";
   readonly refundWhen?: (response: SeenResponse) => boolean;
-  readonly headers?: boolean | "draft-11";
+  readonly headers?: boolean | HeaderVersion;
+  readonly legacyHeaders?: boolean;
   readonly ipv6Prefix?: number;
   readonly onWarning?: (warning: { code: string; message: string }) => void;
 }
@@ -68,7 +72,15 @@ export interface RunningServer {
 /** One framework. */
 export interface MiddlewareAdapter {
   readonly name: string;
-  serve(options: ServerOptions): Promise<RunningServer>;
+  /** Matches its setting for proxies in a message. */
+  readonly proxySetting: RegExp;
+  /** Whether the application cannot be set to trust every proxy. */
+  readonly countsProxies?: boolean;
+  /** Whether it hides the address of the connection, so that one proxy is always trusted. */
+  readonly hidesAddress?: boolean;
+  /** Content-Type of a denial. Default: application/problem+json. */
+  readonly problemType?: string;
+  serve(options: Required<ServerOptions>): Promise<Omit<RunningServer, "handled">>;
 }
 
 /** Starts a server that is closed when the suite is over. */
@@ -134,7 +146,7 @@ export function fail(): never {
 
 /** Sends a GET. */
 export function get(
-  server: RunningServer,
+  server: Pick<RunningServer, "url">,
   headers: Record<string, string> = {},
   path = "/",
   signal?: AbortSignal,
@@ -147,7 +159,13 @@ export async function pipeline(server: RunningServer, count: number): Promise<So
   const { hostname, port } = new URL(server.url);
   const socket = connect(Number(port), hostname);
   await once(socket, "connect");
-  const request = "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n{}";
+  const request =
+    "POST / HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\nContent-Length: 2\r\n\r\n{}";
   socket.write(request.repeat(count));
   return socket;
+}
+
+/** Returns the units that a key has left. */
+export async function remaining(limiter: Limiter, policy: string, key = "nobody"): Promise<number> {
+  return (await limiter.peek({ policy, key, cost: 0 })).remaining;
 }

@@ -44,12 +44,36 @@ describe("rateLimit options", () => {
     [
       "no policy",
       { limiter },
-      { code: "INVALID_OPTION", field: "policy", message: /a policy's name, or a function/ },
+      {
+        code: "INVALID_OPTION",
+        field: "policy",
+        message: /a policy's name, a list.*or a function/,
+      },
     ],
     [
       "a key that is not a function",
       { limiter, policy: "api", key: "user" },
       { code: "INVALID_OPTION", field: "key", message: /a function, got "user"/ },
+    ],
+    [
+      "an empty list",
+      { limiter, policy: [] },
+      { code: "INVALID_OPTION", field: "policy", message: /got \[\]/ },
+    ],
+    [
+      "a policy that is listed twice",
+      { limiter, policy: ["api", "api"] },
+      { code: "INVALID_OPTION", field: "policy", message: /different names/ },
+    ],
+    [
+      "a key for an unknown policy",
+      { limiter, policy: "api", key: { apo: () => "k" } },
+      { code: "UNKNOWN_POLICY", field: "policy", message: /did you mean "api"/ },
+    ],
+    [
+      "an option of another framework",
+      { limiter, policy: "api", trustProxy: 1 },
+      { code: "INVALID_OPTION", field: "trustProxy", message: /unknown option/ },
     ],
     [
       "a negative cost",
@@ -83,8 +107,8 @@ describe("rateLimit options", () => {
     ],
     [
       "an unknown header version",
-      { limiter, policy: "api", headers: "draft-6" },
-      { code: "INVALID_OPTION", field: "headers", message: /"draft-11", got "draft-6"/ },
+      { limiter, policy: "api", headers: "draft-5" },
+      { code: "INVALID_OPTION", field: "headers", message: /"draft-11", got "draft-5"/ },
     ],
     ...[0, 31, 129, 64.5, "64"].map(
       (ipv6Prefix): [string, unknown, { code: string; field: string; message: RegExp }] => [

@@ -11,7 +11,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { createManualClock } from "../support/manual-clock.ts";
-import { listen } from "./express-adapter.ts";
+import { listen } from "./adapter.ts";
 
 /** Creates a limiter on a clock that stands still. */
 export function createTestLimiter(): Limiter {

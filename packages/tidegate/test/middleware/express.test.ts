@@ -1,4 +1,4 @@
-// The Express middleware: the contract on Express 5 and 4, and features of Express alone.
+// The Express middleware: the contract, and features of Express alone.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -10,16 +10,12 @@ import { clientAddress, rateLimit } from "tidegate/express";
 import { shareStore } from "tidegate/redis";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSetup } from "./contract-setup.ts";
-import { answerError, createExpressAdapter } from "./express-adapter.ts";
+import { answerError, EXPRESS } from "./express-adapter.ts";
 import { createTestLimiter, serve } from "./express-setup.ts";
 import { testMiddleware } from "./middleware-contract.ts";
 import { watchChanges } from "./until.ts";
 
-// Installed under another name beside Express 5, and so without types of its own.
-const { default: express4 } = (await import("express4" as string)) as { default: typeof express };
-
-testMiddleware(createExpressAdapter("Express 5", express));
-testMiddleware(createExpressAdapter("Express 4", express4));
+testMiddleware(EXPRESS);
 
 describe("rateLimit on Express", () => {
   it("a key function can fall back to the client's address, with the middleware's prefix", async () => {

@@ -1,4 +1,4 @@
-// The contract of every middleware: one suite, run over an adapter for each framework and version. It sends requests to
+// The contract of every middleware: one suite, run over an adapter for each framework. It sends requests to
 // a real server over loopback, and depends on nothing but fetch.
 
 import { after, describe } from "node:test";
@@ -6,6 +6,7 @@ import { describeAddresses } from "./contract-addresses.ts";
 import { describeAnswers } from "./contract-answers.ts";
 import { describeFaults } from "./contract-faults.ts";
 import { describeKeys } from "./contract-keys.ts";
+import { describeLists } from "./contract-lists.ts";
 import { describeOptions } from "./contract-options.ts";
 import { describePermits } from "./contract-permits.ts";
 import { describeQueues } from "./contract-queues.ts";
@@ -21,16 +22,26 @@ export function testMiddleware(adapter: MiddlewareAdapter): void {
     });
 
     async function serve(options: ServerOptions): Promise<RunningServer> {
-      const server = await adapter.serve(options);
+      let handled = 0;
+      const server = await adapter.serve({
+        trustProxy: false,
+        ...options,
+        answer(request) {
+          handled += 1;
+          return options.answer?.(request) ?? 200;
+        },
+      });
       cleanups.push(() => server.close());
-      return server;
+      return { ...server, handled: () => handled };
     }
 
-    describeAnswers(serve);
+    const { problemType = "application/problem+json" } = adapter;
+    describeAnswers(serve, problemType);
     describeOptions(serve);
-    describeFaults(serve);
-    describeAddresses(serve);
+    describeFaults(serve, problemType);
+    describeAddresses(serve, adapter);
     describeKeys(serve);
+    describeLists(serve);
     describeQueues(serve);
     describePermits(serve);
     describeRefunds(serve);

@@ -1,0 +1,99 @@
+// Shared by the adapters, which translate the terms of the contracts for each framework.
+
+import { once } from "node:events";
+import {
+  createServer,
+  type IncomingHttpHeaders,
+  type RequestListener,
+  type Server,
+} from "node:http";
+import type { AddressInfo } from "node:net";
+import {
+  fail,
+  type GuardOptions,
+  type RunningServer,
+  type SeenRequest,
+  type SeenResponse,
+} from "./contract-setup.ts";
+import { watchChanges } from "./until.ts";
+
+/** Starts a server on a free port of loopback. */
+export async function listen(
+  application: RequestListener | Server,
+): Promise<Omit<RunningServer, "handled">> {
+  const server = typeof application === "function" ? createServer(application) : application;
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { port } = server.address() as AddressInfo;
+  let closing: Promise<void> | undefined;
+  let closed = 0;
+  const changes = watchChanges();
+  server.on("connection", (socket) => {
+    socket.once("close", () => {
+      closed += 1;
+      changes.tell();
+    });
+  });
+  return {
+    url: `http://127.0.0.1:${port}`,
+    untilClosed: (count) => changes.until(() => closed >= count),
+    close() {
+      closing ??= new Promise((resolve, reject) => {
+        server.close((error) => (error ? reject(error) : resolve()));
+        server.closeAllConnections();
+      });
+      return closing;
+    },
+  };
+}
+
+type Callback = (...args: never) => unknown;
+type FrameworkOptions = { readonly onDenied?: Callback; readonly refundWhen?: Callback };
+type RefundArguments<Options extends FrameworkOptions> = Parameters<
+  NonNullable<Options["refundWhen"]>
+>;
+
+/** The callbacks of one framework. */
+interface Translation<Options extends FrameworkOptions> {
+  request(request: RefundArguments<Options>[0]): SeenRequest;
+  response(...args: RefundArguments<Options>): SeenResponse;
+  readonly answer: Options["onDenied"];
+  readonly pass: Options["onDenied"];
+}
+
+/** Returns a function that translates the options of a test. */
+export function translator<Options extends FrameworkOptions>(translation: Translation<Options>) {
+  const translate = (value: unknown): unknown => {
+    if (typeof value === "function") return (request: never) => value(translation.request(request));
+    if (typeof value !== "object" || Array.isArray(value)) return value;
+    return Object.fromEntries(Object.entries(value!).map(([name, one]) => [name, translate(one)]));
+  };
+  return ({ policy, key, cost, skip, onDenied, refundWhen, ...rest }: GuardOptions) =>
+    ({
+      ...rest,
+      ...(translate({ policy, key, cost, skip }) as object),
+      onDenied: onDenied === "throw" ? async () => fail() : onDenied && translation[onDenied],
+      refundWhen:
+        refundWhen &&
+        ((...args: RefundArguments<Options>) => refundWhen(translation.response(...args))),
+    }) as unknown as Options;
+}
+
+export function seenInNode({
+  url,
+  headers,
+}: {
+  url?: string | undefined;
+  headers: IncomingHttpHeaders;
+}): SeenRequest {
+  return { path: url!, header: (name) => headers[name] as string | undefined };
+}
+
+export function seenInWeb({ url, headers }: Request): SeenRequest {
+  return { path: new URL(url).pathname, header: (name) => headers.get(name) ?? undefined };
+}
+
+/** The body with which error handlers answer. */
+export function errorBody(error: unknown): object {
+  const { code, field, message } = error as Record<string, unknown>;
+  return { code, field, message };
+}

@@ -1,0 +1,80 @@
+// The middleware contract: a list of policies is decided as one.
+
+import assert from "node:assert/strict";
+import { it } from "node:test";
+import { type Decision, fixedWindow } from "tidegate";
+import { byUser, createGate, createSetup, get, remaining, type Serve } from "./contract-setup.ts";
+
+export function describeLists(serve: Serve): void {
+  it("decides a list in one call, with a key for each policy, and charges none for a denial", async () => {
+    const { limiter, store } = createSetup();
+    const server = await serve({
+      guards: [{ limiter, policy: ["api", "login"], key: { login: byUser } }],
+    });
+    const { headers } = await get(server);
+    assert.equal(headers.get("ratelimit-policy"), '"api";q=3;w=30, "login";q=2;w=60');
+    assert.equal(headers.get("ratelimit"), '"login";r=1;t=60');
+    assert.deepEqual([store.count("take"), store.count("decide")], [1, 0]);
+    await get(server);
+    assert.equal((await get(server)).headers.get("retry-after"), "60");
+    assert.equal(await remaining(limiter, "api", "127.0.0.1"), 1);
+    assert.equal((await get(server, { "x-user": "ada" })).status, 200);
+    assert.equal((await get(server, { "x-user": "bob" })).headers.get("retry-after"), "10");
+    assert.equal(await remaining(limiter, "login", "bob"), 2);
+  });
+
+  it("does not admit a request if the policy function returns an empty list", async () => {
+    const server = await serve({ guards: [{ limiter: createSetup().limiter, policy: () => [] }] });
+    assert.equal((await get(server)).status, 500);
+  });
+
+  it("refunds all policies of a list", async () => {
+    const { limiter, store } = createSetup();
+    const server = await serve({
+      guards: [{ limiter, policy: () => ["api", "login"], key: byUser, refundWhen: () => true }],
+    });
+    await (await get(server)).text();
+    await store.untilAsked("settle", 2);
+    assert.deepEqual([await remaining(limiter, "api"), await remaining(limiter, "login")], [3, 2]);
+  });
+
+  it("gives back the charges of a list if its permit is denied", async () => {
+    const { limiter, store } = createSetup();
+    const gate = createGate();
+    const server = await serve({
+      guards: [{ limiter, policy: ["exports", "api"], key: byUser }],
+      answer: gate.answer,
+    });
+    const running = [get(server), get(server)];
+    await gate.untilBegun(2);
+    assert.equal((await get(server)).status, 429);
+    assert.equal(await remaining(limiter, "api"), 1);
+    gate.open(0);
+    gate.open(1);
+    await Promise.all(running);
+    await store.untilAsked("release", 2);
+  });
+
+  it("waits in the queue of a list, and takes no place if another policy denies", async () => {
+    const { limiter, timer } = createSetup();
+    const server = await serve({ guards: [{ limiter, policy: ["mail", "login"], key: byUser }] });
+    await get(server);
+    const second = get(server);
+    await timer.untilWaiting(1);
+    assert.equal((await get(server)).status, 429);
+    assert.deepEqual([server.handled(), await remaining(limiter, "mail")], [1, 1]);
+    await timer.advanceMs(1_000);
+    assert.equal(((await (await second).json()) as Decision).delayMs, 1_000);
+  });
+
+  it("keeps a shadow policy of a list out of the headers", async () => {
+    const trial = { limits: [fixedWindow({ limit: 1, window: "1h" })], shadow: true };
+    const { limiter } = createSetup(undefined, { trial });
+    const server = await serve({ guards: [{ limiter, policy: ["trial", "api"], key: byUser }] });
+    await get(server);
+    const response = await get(server);
+    assert.equal(response.headers.get("ratelimit-policy"), '"api";q=3;w=30');
+    assert.equal(response.headers.get("ratelimit"), '"api";r=1;t=10');
+    assert.equal(((await response.json()) as Decision).shadow, true);
+  });
+}

@@ -1,0 +1,96 @@
+// The Fastify plugin: the contract, and features of Fastify alone.
+
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import Fastify, { type FastifyRequest } from "fastify";
+import { createLimiter, fixedWindow } from "tidegate";
+import { type RateLimitOptions, rateLimit, rateLimitHook } from "tidegate/fastify";
+import { errorBody, listen, seenInNode, translator } from "./adapter.ts";
+import { createSetup } from "./contract-setup.ts";
+import { testMiddleware } from "./middleware-contract.ts";
+
+const optionsOf = translator<RateLimitOptions>({
+  request: seenInNode,
+  response: (_request, reply) => ({ status: reply.statusCode, sent: reply.raw.writableFinished }),
+  answer: (_request, reply, decision) => reply.code(418).send(decision.limitName),
+  pass: (_request, _reply, _decision, done) => done(),
+});
+
+testMiddleware({
+  name: "Fastify",
+  proxySetting: /Fastify\(\{ trustProxy/,
+  async serve({ guards, answer, trustProxy }) {
+    const app = Fastify({ trustProxy: typeof trustProxy === "number" ? "127.0.0.1" : trustProxy });
+    for (const guard of guards) app.register(rateLimit(optionsOf(guard)));
+    app.setErrorHandler((error, _request, reply) => reply.code(500).send(errorBody(error)));
+    app.all("/*", async (request, reply) => {
+      reply.code(await answer(seenInNode(request)));
+      return JSON.stringify(request.rateLimit ?? null);
+    });
+    await app.ready();
+    return listen(app.server);
+  },
+});
+
+describe("rateLimit on Fastify", () => {
+  const ok = async () => "ok";
+
+  it("uses the options of a route for GET and HEAD, and the defaults for unknown paths", async () => {
+    const app = Fastify();
+    app.register(rateLimit({ limiter: createSetup().limiter, policy: "api" }));
+    app.get("/login", { config: { tidegate: { policy: "login" } } }, ok);
+    app.get("/health", { config: { tidegate: false } }, ok);
+    assert.equal((await app.inject("/login")).headers.ratelimit, '"login";r=1;t=60');
+    assert.equal(
+      (await app.inject({ method: "HEAD", url: "/login" })).headers.ratelimit,
+      '"login";r=0;t=60',
+    );
+    assert.equal((await app.inject("/health")).headers.ratelimit, undefined);
+    assert.equal((await app.inject("/unknown")).headers.ratelimit, '"api";r=2;t=10');
+  });
+
+  it("without a default policy, limits only the routes that name one", async () => {
+    const app = Fastify();
+    await app.register(rateLimit({ limiter: createSetup().limiter, cost: 3 }));
+    app.get("/", ok).get("/login", { config: { tidegate: { policy: "login" } } }, ok);
+    assert.throws(
+      () => app.get("/a", { config: { tidegate: { policy: "logni" } } }, ok),
+      /did you mean "login"/,
+    );
+    assert.throws(() => app.get("/b", { config: { tidegate: { cost: 2 } } }, ok), {
+      field: "policy",
+    });
+    assert.equal((await app.inject("/")).statusCode, 200);
+    assert.equal((await app.inject("/login")).statusCode, 429);
+  });
+
+  it("reads the body in a later hook, of the plugin or of a route", async () => {
+    const { limiter } = createSetup();
+    const key = (request: FastifyRequest) => (request.body as { name: string }).name;
+    const app = Fastify();
+    app.register(rateLimit({ limiter, policy: "api", key, hook: "preHandler" }));
+    app.post("/", { preHandler: rateLimitHook({ limiter, policy: "login", key }) }, ok);
+    const { headers } = await app.inject({ method: "POST", url: "/", payload: { name: "ada" } });
+    assert.equal(headers.ratelimit, '"api";r=2;t=10, "login";r=1;t=60');
+  });
+
+  it("releases the permit of an injected request", async () => {
+    const { limiter, store } = createSetup();
+    const app = Fastify();
+    app.register(rateLimit({ limiter, policy: "exports" }));
+    await app.get("/", ok).inject("/");
+    await store.untilAsked("release", 1);
+  });
+
+  it("rejects a wrong registration and a misspelt policy", () => {
+    assert.throws(
+      () => rateLimit(Fastify() as never),
+      /write app.register\(rateLimit\(options\)\)/,
+    );
+    const limiter = createLimiter({
+      policies: { api: { limits: [fixedWindow({ limit: 1, window: "1m" })] } },
+    });
+    // @ts-expect-error The compiler rejects it too.
+    assert.throws(() => rateLimit({ limiter, policy: "apo" }), { code: "UNKNOWN_POLICY" });
+  });
+});

@@ -1,0 +1,89 @@
+// "tidegate/fetch": the contract, and the bodies and headers of standard responses.
+
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { getRequestListener } from "@hono/node-server";
+import { decisionOf, withRateLimit } from "tidegate/fetch";
+import { listen } from "./adapter.ts";
+import { createSetup, fail, remaining } from "./contract-setup.ts";
+import { testMiddleware } from "./middleware-contract.ts";
+import { createHandler } from "./web-adapter.ts";
+
+testMiddleware({
+  name: "fetch",
+  proxySetting: /trustProxy: 1/,
+  countsProxies: true,
+  serve: (options) =>
+    listen(
+      getRequestListener(createHandler(withRateLimit, options), { overrideGlobalObjects: false }),
+    ),
+});
+
+describe("withRateLimit", () => {
+  const key = () => "nobody";
+  const request = (init: RequestInit = {}) => new Request("http://shop.example/", init);
+
+  async function stream(method = "GET") {
+    const setup = createSetup();
+    const { readable, writable } = new TransformStream();
+    const handler = withRateLimit(() => new Response(readable), {
+      limiter: setup.limiter,
+      policy: "exports",
+      key,
+    });
+    return { ...setup, writer: writable.getWriter(), response: await handler(request({ method })) };
+  }
+
+  it("holds a permit until a streamed body has ended", async () => {
+    const { limiter, store, writer, response } = await stream();
+    const text = response.text();
+    await writer.write(Buffer.from("report"));
+    assert.equal(await remaining(limiter, "exports"), 1);
+    await writer.close();
+    assert.equal(await text, "report");
+    await store.untilAsked("release", 1);
+  });
+
+  it("releases the permit if the body is cancelled, fails, or is never read", async () => {
+    const all = await Promise.all([stream(), stream(), stream(), stream("HEAD")]);
+    await all[0].response.body!.getReader().cancel();
+    await all[1].writer.abort(new Error("broken on purpose"));
+    await assert.rejects(all[1].response.text(), /on purpose/);
+    for (const { store } of all) await store.untilAsked("release", 1);
+  });
+
+  it("adds headers to an immutable response, also if one Request is sent twice", async () => {
+    const { limiter } = createSetup();
+    const handler = withRateLimit(() => Response.redirect("http://shop.example/new"), {
+      limiter,
+      policy: "api",
+      key,
+      onWarning: fail,
+    });
+    const same = request();
+    await handler(same);
+    const { status, headers } = await handler(same);
+    assert.deepEqual([status, headers.get("ratelimit")], [302, '"api";r=1;t=10']);
+  });
+
+  it("reads the address from Bun, Deno or the option, and Cloudflare's header only on Cloudflare", async () => {
+    const options = { limiter: createSetup().limiter, policy: "api" };
+    const echo = (one: Request, _server?: unknown) => new Response(decisionOf(one)!.key);
+    const keyOf = async (server: unknown, more = {}) => {
+      const headers = { "cf-connecting-ip": "192.0.2.9" };
+      return (
+        await withRateLimit(echo, { ...options, ...more })(request({ headers }), server)
+      ).text();
+    };
+    assert.equal(await keyOf({ requestIP: () => ({ address: "::ffff:192.0.2.1" }) }), "192.0.2.1");
+    assert.equal(await keyOf({ remoteAddr: { hostname: "192.0.2.2" } }), "192.0.2.2");
+    assert.equal(
+      await keyOf("2001:db8::1", { address: (_: Request, given: string) => given }),
+      "2001:db8::/64",
+    );
+    await assert.rejects(keyOf(undefined), { field: "key" });
+    assert.throws(() => withRateLimit(echo, { ...options, trustProxy: true as never }), {
+      field: "trustProxy",
+    });
+  });
+});

@@ -1,0 +1,57 @@
+// The Hono middleware: the contract, and features of Hono alone.
+
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { getRequestListener } from "@hono/node-server";
+import { Hono } from "hono";
+import { cors } from "hono/cors";
+import { type RateLimitOptions, rateLimit } from "tidegate/hono";
+import { errorBody, listen, seenInWeb, translator } from "./adapter.ts";
+import { createSetup } from "./contract-setup.ts";
+import { testMiddleware } from "./middleware-contract.ts";
+
+const optionsOf = translator<RateLimitOptions>({
+  request: (c) => seenInWeb(c.req.raw),
+  response: (_c, outcome) => outcome,
+  answer: (c, decision) => c.text(decision.limitName, 418),
+  pass: (_c, _decision, next) => next(),
+});
+
+testMiddleware({
+  name: "Hono",
+  proxySetting: /trustProxy: 1/,
+  countsProxies: true,
+  serve({ guards, answer, trustProxy }) {
+    const app = new Hono().onError((error, c) => c.json(errorBody(error), 500));
+    for (const guard of guards)
+      app.use(rateLimit({ ...optionsOf(guard), trustProxy: Number(trustProxy) }));
+    app.all("*", async (c) =>
+      Response.json(c.var.rateLimit ?? null, { status: await answer(seenInWeb(c.req.raw)) }),
+    );
+    return listen(getRequestListener(app.fetch));
+  },
+});
+
+describe("rateLimit on Hono", () => {
+  it("keeps the headers of earlier middlewares in a denial", async () => {
+    const app = new Hono().use(cors(), (c, next) => {
+      c.header("x-trace", "7");
+      return next();
+    });
+    app.use(
+      rateLimit({ limiter: createSetup().limiter, policy: "api", cost: 4, address: () => "::1" }),
+    );
+    const { status, headers } = await app.request("/");
+    assert.deepEqual(
+      [status, headers.get("access-control-allow-origin"), headers.get("x-trace")],
+      [429, "*", "7"],
+    );
+  });
+
+  it("takes the address of a test from the third argument of app.request()", async () => {
+    const app = new Hono().use(rateLimit({ limiter: createSetup().limiter, policy: "api" }));
+    app.get("/", (c) => c.text(c.var.rateLimit!.key));
+    const response = await app.request("/", {}, { remoteAddr: { hostname: "192.0.2.1" } });
+    assert.equal(await response.text(), "192.0.2.1");
+  });
+});

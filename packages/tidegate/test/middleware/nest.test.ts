@@ -1,0 +1,165 @@
+// "tidegate/nest": the contract on both platforms, and the module and decorator.
+
+import assert from "node:assert/strict";
+import { describe, it, type TestContext } from "node:test";
+import {
+  All,
+  Controller,
+  type ExecutionContext,
+  HttpException,
+  type ModuleMetadata,
+  Req,
+  Res,
+  UseGuards,
+} from "@nestjs/common";
+import { BaseExceptionFilter } from "@nestjs/core";
+import { ExpressAdapter } from "@nestjs/platform-express";
+import { FastifyAdapter } from "@nestjs/platform-fastify";
+import type { Request, Response } from "express";
+import type { Decision } from "tidegate";
+import { RateLimit, RateLimitGuard, RateLimitModule, type RateLimitOptions } from "tidegate/nest";
+import { errorBody, listen, seenInNode, translator } from "./adapter.ts";
+import { createSetup, get, type ServerOptions } from "./contract-setup.ts";
+import { testMiddleware } from "./middleware-contract.ts";
+import { createApplication, createController } from "./nest-application.ts";
+
+const optionsOf = translator<RateLimitOptions>({
+  request: seenInNode,
+  response: (_request, response) => ({
+    status: response.statusCode,
+    sent: (response.raw ?? response).writableFinished,
+  }),
+  answer(_request, decision) {
+    throw new HttpException(decision.limitName, 418);
+  },
+  pass: () => true,
+});
+
+async function serve(
+  { guards, answer }: Required<ServerOptions>,
+  platform: ExpressAdapter | FastifyAdapter,
+) {
+  class Routes {
+    async handle(request: Request, response: Response) {
+      response
+        .status(await answer(seenInNode(request)))
+        .send(JSON.stringify(request.rateLimit ?? null));
+    }
+  }
+  const { prototype } = Routes;
+  Req()(prototype, "handle", 0);
+  Res()(prototype, "handle", 1);
+  All(["", ":path"])(prototype, "handle", { value: prototype.handle });
+  Controller()(Routes);
+  const [first, ...others] = guards.map((guard) => RateLimitModule.forRoot(optionsOf(guard)));
+  // An application imports the module once, so further guards come from other applications.
+  for (const other of others)
+    UseGuards((await createApplication({ imports: [other] })).get(RateLimitGuard))(Routes);
+  const app = await createApplication({ imports: [first!], controllers: [Routes] }, platform);
+  app.useGlobalFilters({
+    catch(error, host) {
+      const response = host.switchToHttp().getResponse<Response>();
+      if (!(error instanceof HttpException)) response.status(500).send(errorBody(error));
+      else if (error.getStatus() === 418) response.status(418).send(error.message);
+      else new BaseExceptionFilter(platform).catch(error, host);
+    },
+  });
+  await app.init();
+  if (platform instanceof FastifyAdapter) await platform.getInstance().ready();
+  return listen(app.getHttpServer());
+}
+
+const problemType = "application/json; charset=utf-8";
+
+testMiddleware({
+  name: "Nest on Express",
+  proxySetting: /"trust proxy"/,
+  problemType,
+  serve(options) {
+    const platform = new ExpressAdapter();
+    platform.set("trust proxy", options.trustProxy);
+    return serve(options, platform);
+  },
+});
+
+testMiddleware({
+  name: "Nest on Fastify",
+  proxySetting: /Fastify\(\{ trustProxy/,
+  problemType,
+  serve(options) {
+    const trustProxy = typeof options.trustProxy === "number" ? "127.0.0.1" : options.trustProxy;
+    return serve(options, new FastifyAdapter({ trustProxy }));
+  },
+});
+
+describe("RateLimitModule", () => {
+  async function start(t: TestContext, metadata: ModuleMetadata) {
+    const server = await listen((await (await createApplication(metadata)).init()).getHttpServer());
+    t.after(server.close);
+    return async (path: string) => (await (await get(server, {}, path)).json()) as Decision;
+  }
+
+  it("uses the decorator of the method, or else of the controller, or else the defaults", async (t) => {
+    const routes = { inherited: [], own: [RateLimit({ cost: 2 })], exempt: [RateLimit(false)] };
+    const decide = await start(t, {
+      imports: [RateLimitModule.forRoot({ limiter: createSetup().limiter, policy: "api" })],
+      controllers: [
+        createController(routes, RateLimit({ policy: "login" })),
+        createController({ plain: [] }),
+      ],
+    });
+    assert.equal((await decide("/inherited")).policy, "login");
+    assert.equal((await decide("/own")).remaining, 1);
+    assert.deepEqual(await decide("/exempt"), {});
+    assert.equal((await decide("/plain")).remaining, 0);
+  });
+
+  it("takes options from a provider, and runs after another guard", async (t) => {
+    const providers = [{ provide: "limiter", useValue: createSetup().limiter }];
+    const authenticate = {
+      canActivate: (context: ExecutionContext) =>
+        Reflect.set(context.getArgByIndex(0), "user", "ada"),
+    };
+    const decide = await start(t, {
+      imports: [
+        RateLimitModule.forRootAsync({
+          imports: [{ module: class Limiters {}, providers, exports: ["limiter"] }],
+          inject: ["limiter"],
+          useFactory: async (limiter) => ({
+            limiter,
+            policy: "api",
+            key: (request) => request.user,
+          }),
+          globalGuard: false,
+        }),
+      ],
+      controllers: [
+        createController({ guarded: [UseGuards(authenticate, RateLimitGuard)], free: [] }),
+      ],
+    });
+    assert.equal((await decide("/guarded")).key, "ada");
+    assert.deepEqual(await decide("/free"), {});
+  });
+
+  it("does not start if a decorator names an unknown policy", async () => {
+    const imports = [RateLimitModule.forRoot({ limiter: createSetup().limiter })];
+    const controllers = [createController({ login: [RateLimit({ policy: "logni" })] })];
+    await assert.rejects(createApplication({ imports, controllers }), /did you mean "login"/);
+  });
+
+  it("warns that it does not limit other handlers than those of HTTP", async () => {
+    const codes: string[] = [];
+    const { limiter } = createSetup();
+    const imports = [
+      RateLimitModule.forRoot({
+        limiter,
+        policy: "api",
+        onWarning: ({ code }) => codes.push(code),
+      }),
+    ];
+    const guard = (await createApplication({ imports })).get(RateLimitGuard);
+    const context = { getType: () => "rpc", getHandler: () => Object, getClass: () => Object };
+    assert.equal(await guard.canActivate(context as never), true);
+    assert.deepEqual(codes, ["TIDEGATE_NOT_HTTP"]);
+  });
+});

@@ -1,0 +1,27 @@
+// A function from Request to Response, in the terms of the middleware contract.
+
+import { decisionOf, type RateLimitOptions, type withRateLimit } from "tidegate/fetch";
+import { errorBody, seenInWeb, translator } from "./adapter.ts";
+import type { ServerOptions } from "./contract-setup.ts";
+
+export type Handler = (request: Request, ...rest: unknown[]) => Promise<Response>;
+
+const optionsOf = translator<RateLimitOptions>({
+  request: seenInWeb,
+  response: (_request, outcome) => outcome,
+  answer: (_request, decision) => new Response(decision.limitName, { status: 418 }),
+  pass: (_request, _decision, next) => next(),
+});
+
+export function createHandler(
+  wrap: typeof withRateLimit,
+  { guards, answer, trustProxy }: Required<ServerOptions>,
+): Handler {
+  const handler = guards.reduceRight<Handler>(
+    (inner, guard) => wrap(inner, { ...optionsOf(guard), trustProxy: Number(trustProxy) }),
+    async (request) =>
+      Response.json(decisionOf(request) ?? null, { status: await answer(seenInWeb(request)) }),
+  );
+  return (...args) =>
+    handler(...args).catch((error) => Response.json(errorBody(error), { status: 500 }));
+}
