@@ -19,7 +19,7 @@ export function emitWarning({ code, message }: Warning): void {
 
 /** Writes an error to the console, if the application has no handler for it. */
 export function logError(error: unknown): void {
-  console.error(error);
+  globalThis.console.error(error);
 }
 
 /**
