@@ -114,20 +114,15 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
     alsoCharged: telemetry?.alsoCharged?.bind(telemetry),
     timer,
   };
-  const enforced = createCalls(context);
-  const candidate = createCalls({
-    entries,
-    entryOf: (policy) => entries.candidateOf(context.entryOf(policy))!,
-    decided: (decision) => telemetry?.candidateDecided?.(withPolicyName(decision)),
-    timer,
-  });
+  const candidate = candidateCalls(context, telemetry);
+  const calls = withCandidates(createCalls, context, candidate);
   return {
-    ...withCandidates(enforced, candidate, entries),
+    ...calls,
     async explain(request) {
       const override = entries.overrideOf(validateCheck(context, request), request.key);
       const [decision, tried] = await Promise.all([
-        enforced.peek(request),
-        entries.hasCandidate(request) ? candidate.peek(request).then(withPolicyName) : undefined,
+        calls.peek(request),
+        entries.hasCandidate(request) ? candidate().peek(request).then(withPolicyName) : undefined,
       ]);
       return { decision, override, candidate: tried };
     },
@@ -150,6 +145,23 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
       closing ??= detachAll(stores, telemetry);
       return closing;
     },
+  };
+}
+
+/** Creates the calls for candidates with their first use: V8 optimizes a closure better if it has no twin. */
+function candidateCalls(
+  { entries, entryOf, timer }: CallContext,
+  telemetry: Telemetry | undefined,
+): () => Calls {
+  let calls: Calls | undefined;
+  return () => {
+    calls ??= createCalls({
+      entries,
+      entryOf: (policy) => entries.candidateOf(entryOf(policy))!,
+      decided: (decision) => telemetry?.candidateDecided?.(withPolicyName(decision)),
+      timer,
+    });
+    return calls;
   };
 }
 

@@ -1,9 +1,10 @@
 // Decision, the result of a check. A denial is a value, not an error.
 
 import { consumed, remainingOf, resetAfterUs, waitFor } from "./algorithms/dispatch.ts";
+import { freshState } from "./algorithms/key-state.ts";
 import { delayLeakyBucket } from "./algorithms/leaky-bucket.ts";
 import { MAX_UNITS } from "./algorithms/limit-base.ts";
-import { createState, mapLimits, type State, stateOfLimit } from "./algorithms/state.ts";
+import { mapLimits, type State, stateOfLimit } from "./algorithms/state.ts";
 import { consumedTokenBucket, resetAfterTokenBucket } from "./algorithms/token-bucket.ts";
 import { BLOCKED, isNever, type Policy } from "./policy/policy.ts";
 
@@ -227,7 +228,7 @@ export function createBlocked(
 export function createFailOpen(policy: Policy, key: string, cost: number, now: number): Decision {
   // A cost above the limit is denied in any case.
   const wait = isNever(policy, cost) ? Number.POSITIVE_INFINITY : 0;
-  const unused = createState(new Float64Array(policy.width), now);
+  const unused = freshState(policy.limits, now);
   return createDecision(policy, key, unused, { cost, wait, source: "fail-open" });
 }
 

@@ -32,6 +32,8 @@ export interface CallContext {
   /** Reports a decision to the telemetry, except for `peek`. Undefined if there is no telemetry. */
   readonly decided: Telemetry["decided"] | undefined;
   readonly alsoCharged?: Telemetry["alsoCharged"] | undefined;
+  /** Repeats a `check` for the candidate of its policy, after its answer. */
+  readonly checked?: (request: CheckRequest, answer: Promise<unknown>) => void;
   readonly timer: Timer;
 }
 

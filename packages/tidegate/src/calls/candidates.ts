@@ -4,6 +4,7 @@
 import type { Decision } from "../decision.ts";
 import type { CheckRequest, Limiter } from "../limiter.ts";
 import { CANDIDATE } from "../policy/policy.ts";
+import type { CallContext } from "./call-context.ts";
 import type { PolicyEntries } from "./policy-entries.ts";
 
 /** The methods of a limiter that take or return units. */
@@ -15,24 +16,31 @@ export type Calls = Omit<
 const ignore = () => undefined;
 const NOW = Promise.resolve();
 
-/** @param candidate the same calls as `enforced`, for the candidates of the policies. */
-export function withCandidates(enforced: Calls, candidate: Calls, entries: PolicyEntries): Calls {
+/**
+ * Creates the calls of a limiter.
+ * @param candidate returns the same calls for the candidates of the policies.
+ */
+export function withCandidates(
+  createCalls: (context: CallContext) => Calls,
+  context: CallContext,
+  candidate: () => Calls,
+): Calls {
+  const { entries } = context;
+  const checked = (request: CheckRequest, answer: Promise<unknown>) => {
+    after(answer, () => repeat(request, candidate().check));
+  };
+  const enforced = createCalls({ ...context, checked });
   const { repeat, after, both } = createRepeater(enforced, candidate, entries);
-  const checked = (request: CheckRequest, answer: Promise<Decision>) =>
-    after(answer, () => repeat(request, candidate.check));
   return {
-    check(request, options) {
-      const answer = enforced.check(request, options);
-      return entries.hasCandidates ? checked(request, answer) : answer;
-    },
+    check: enforced.check,
     checkNow(request) {
       const decision = enforced.checkNow(request);
-      if (entries.hasCandidates && decision !== undefined) repeat(request, candidate.check);
+      if (entries.hasCandidates && decision !== undefined) repeat(request, candidate().check);
       return decision;
     },
     checkAll: (requests, options) =>
       after(enforced.checkAll(requests, options), () => {
-        for (const request of requests) repeat(request, candidate.check);
+        for (const request of requests) repeat(request, candidate().check);
       }),
     checkEvery: (requests, options) =>
       after(enforced.checkEvery(requests, options), ({ allowed, policy }) => {
@@ -42,41 +50,41 @@ export function withCandidates(enforced: Calls, candidate: Calls, entries: Polic
           return isCharged && entries.hasCandidate(one);
         });
         const { each: _, ...shared } = options ?? {};
-        if (tried.length > 0) candidate.checkEvery(tried, shared).catch(ignore);
+        if (tried.length > 0) candidate().checkEvery(tried, shared).catch(ignore);
       }),
     peek: enforced.peek,
     schedule(request, options) {
       // Not after the answer, which waits for its turn.
-      after(NOW, () => repeat(request, candidate.check));
+      checked(request, NOW);
       return enforced.schedule(request, options);
     },
     reserve: (request, options) =>
       after(enforced.reserve(request, options), ({ id }) => {
-        repeat({ ...request, id }, candidate.reserve);
+        repeat({ ...request, id }, candidate().reserve);
       }),
     ...{ settle: both("settle"), refund: both("refund") },
     reset: (request) =>
       after(enforced.reset(request), () => {
         // Also during an override: the candidate still has counts from before.
         if (entries.candidateOf(entries.find(request.policy)))
-          candidate.reset(request).catch(ignore);
+          candidate().reset(request).catch(ignore);
       }),
     ...{ release: both("release"), extend: both("extend") },
     acquire: (request, options) =>
       after(enforced.acquire(request, options), ({ id, allowed }) => {
-        repeat({ ...request, id }, candidate.acquire);
+        repeat({ ...request, id }, candidate().acquire);
         // The caller releases no denied permit.
-        if (!allowed) repeat(request, () => candidate.release({ ...request, id }));
+        if (!allowed) repeat(request, () => candidate().release({ ...request, id }));
       }),
     withPermit(request, work, options) {
       const result = enforced.withPermit(request, work, options);
-      after(NOW, () => repeat(request, () => candidate.withPermit(request, () => result)));
+      after(NOW, () => repeat(request, () => candidate().withPermit(request, () => result)));
       return result;
     },
   };
 }
 
-function createRepeater(enforced: Calls, candidate: Calls, entries: PolicyEntries) {
+function createRepeater(enforced: Calls, candidate: () => Calls, entries: PolicyEntries) {
   const repeat = (request: CheckRequest, call: (request: CheckRequest) => Promise<unknown>) => {
     if (entries.hasCandidate(request)) call(request).catch(ignore);
   };
@@ -89,7 +97,7 @@ function createRepeater(enforced: Calls, candidate: Calls, entries: PolicyEntrie
     const call = (calls: Calls, given: unknown[]) => Reflect.apply(calls[name], undefined, given);
     return ((...given: [CheckRequest]) =>
       after(call(enforced, given), () => {
-        repeat(given[0], () => call(candidate, given));
+        repeat(given[0], () => call(candidate(), given));
       })) as unknown as Calls[Name];
   };
   return { repeat, after, both };

@@ -25,14 +25,14 @@ import { untilAborted } from "./until-aborted.ts";
 export type Checks = Pick<Limiter, "check" | "checkNow" | "checkAll" | "peek">;
 
 export function createChecks(context: CallContext): Checks {
-  const { decided } = context;
+  const { decided, entries, checked } = context;
   const find = createFind(context);
 
   function decide(request: CheckRequest, consume: boolean): Decision | Thenable<Decision> {
     validateRequest(request);
     let entry = find(request.policy);
     if (request.ownLimits !== undefined) entry = entryFor(entry, request.ownLimits);
-    validateKey(request.key);
+    const key = validateKey(request.key);
     let cost = 1;
     if (request.cost !== undefined) {
       cost = request.cost;
@@ -40,7 +40,7 @@ export function createChecks(context: CallContext): Checks {
     }
     const { id } = request;
     if (id === undefined && entry.overrides === undefined && !entry.policy.hasPermits) {
-      return entry.store.decide(entry.policy, countedKey(request.key), cost, consume);
+      return entry.store.decide(entry.policy, key, cost, consume);
     }
     validateId(id);
     return decideWhole(context, entry, request, consume);
@@ -54,9 +54,11 @@ export function createChecks(context: CallContext): Checks {
         // Not isPromise(): this is the path of most checks.
         if (!("then" in answer)) {
           if (decided !== undefined) decided(answer, request.cost ?? 1);
+          if (entries.hasCandidates) checked?.(request, Promise.resolve());
           return Promise.resolve(answer);
         }
         const later = Promise.resolve(answer);
+        if (entries.hasCandidates) checked?.(request, later);
         const decision =
           decided === undefined ? later : later.then((one) => reported(context, one, request.cost));
         const signal = options?.signal;

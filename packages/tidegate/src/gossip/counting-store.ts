@@ -3,7 +3,7 @@
 import { peek } from "../algorithms/decide.ts";
 import { createState, type State } from "../algorithms/state.ts";
 import { createDecision, type Decision } from "../decision.ts";
-import { MAX_LIMITS, type Policy } from "../policy/policy.ts";
+import { MAX_WIDTH, type Policy } from "../policy/policy.ts";
 import { NO_SLOT } from "../stores/key-table.ts";
 import { InMemory, type MemoryStoreOptions } from "../stores/memory.ts";
 import {
@@ -24,7 +24,7 @@ export interface KeySlot {
 
 export type CountingStore = ReturnType<typeof countingStore>;
 
-const zeros = new Float64Array(MAX_LIMITS * 4);
+const zeros = new Float64Array(MAX_WIDTH);
 /** Returns the state of an unused key; valid until the next call. */
 const unused = (now: number) => createState(zeros.fill(0), now);
 

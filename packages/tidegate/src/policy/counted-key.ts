@@ -14,8 +14,13 @@ export const MAX_COUNTED = 200;
  * second call changes nothing.
  */
 export function countedKey(key: string): string {
-  return key.length <= MAX_COUNTED ? key : HASH + sha256(key);
+  if (key.length <= MAX_COUNTED) return key;
+  if (key !== last.key) last = { key, counted: HASH + sha256(key) };
+  return last.counted;
 }
+
+/** One call needs the hash of its key several times. */
+let last = { key: "", counted: "" };
 
 /** Whether a counted key is the hash of a longer one. */
 export function isHash(counted: string): boolean {

@@ -146,6 +146,8 @@ export interface Policy {
 
 /** Maximum number of limits in a policy. */
 export const MAX_LIMITS = 8;
+/** Maximum `width` of a plain policy. */
+export const MAX_WIDTH = 3 * MAX_LIMITS;
 
 /** The limit's name in the decisions for blocked keys. */
 export const BLOCKED = "blocked";

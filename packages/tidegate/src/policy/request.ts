@@ -3,6 +3,7 @@
 
 import { MAX_UNITS } from "../algorithms/limit-base.ts";
 import { TidegateError } from "../errors.ts";
+import { countedKey, MAX_COUNTED } from "./counted-key.ts";
 import { show } from "./options.ts";
 
 export { MAX_UNITS };
@@ -39,9 +40,12 @@ export function validateRequests<Request>(
   }
 }
 
-/** Throws if `key` is invalid. */
-export function validateKey(key: unknown): void {
-  if (typeof key === "string" && key.length > 0 && key.length <= MAX_KEY_LENGTH) return;
+/** Returns a key as it is counted; throws if it is invalid. */
+export function validateKey(key: unknown): string {
+  if (typeof key === "string" && key.length > 0) {
+    if (key.length <= MAX_COUNTED) return key;
+    if (key.length <= MAX_KEY_LENGTH) return countedKey(key);
+  }
   throw textError("key", MAX_KEY_LENGTH, key);
 }
 

@@ -54,7 +54,7 @@ interface Turn {
   readonly calls: { giveUp(error: Error): void }[];
   /** Number of calls without an answer. */
   pending: number;
-  cancelTimer: () => void;
+  cancelTimer: (() => void) | undefined;
   isCounted: boolean;
 }
 
@@ -89,7 +89,7 @@ export class Deadline {
       generation: this.counter === undefined ? 0 : this.counter.generation,
       calls: [],
       pending: 0,
-      cancelTimer: () => {},
+      cancelTimer: undefined,
       isCounted: false,
     };
     this.#turn = turn;
@@ -214,7 +214,7 @@ export class PendingCall<Request, Answer> {
     deadline.pending -= 1;
     turn.pending -= 1;
     if (turn.pending === 0) {
-      turn.cancelTimer();
+      turn.cancelTimer?.();
       turn.calls.length = 0;
     }
     if (turn.isCounted) return;

@@ -25,9 +25,8 @@ export const systemTimer: Timer = {
 
 /** Runs work in the event loop's check phase: after all I/O callbacks of the turn, before it waits again. */
 export const systemScheduler: Scheduler = {
-  afterTurn(work) {
-    setImmediate(work);
-  },
+  // Browsers have no setImmediate.
+  afterTurn: (globalThis.setImmediate ?? setTimeout).bind(globalThis),
 };
 
 /** The platform's random numbers; good for sampling and jitter, not for secrets. */

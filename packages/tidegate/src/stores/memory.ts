@@ -10,7 +10,7 @@ import {
   validateOptions,
   validatePort,
 } from "../policy/options.ts";
-import { MAX_LIMITS, type Policy } from "../policy/policy.ts";
+import { MAX_WIDTH, type Policy } from "../policy/policy.ts";
 import type { Clock, SteadyClock } from "../ports/clock.ts";
 import { Listeners } from "../ports/listeners.ts";
 import type { Random } from "../ports/random.ts";
@@ -57,8 +57,6 @@ const MOST_BYTES = 2 ** 29;
 const SWEEP_SLOTS = 4;
 /** Checks of existing keys per swept slot. It removes idle keys even if no new ones arrive. */
 const SWEEP_EVERY = 16;
-/** Maximum of numbers in the state of one limit. */
-const MAX_WIDTH = 4;
 
 /**
  * Creates a memory store. Limiters with the same store share its counts.
@@ -80,7 +78,7 @@ export class InMemory implements MemoryStore {
   readonly keys: KeySpace;
   readonly commands: MemoryCommands;
   /** State of a key without a slot. */
-  readonly #scratch = new Float64Array(MAX_LIMITS * MAX_WIDTH);
+  readonly #scratch = new Float64Array(MAX_WIDTH);
   readonly #listeners = new Listeners();
   #tick = 0;
   #hasWarned = false;
@@ -102,7 +100,9 @@ export class InMemory implements MemoryStore {
     this.#steppedUs = this.#clock.steppedUs;
     this.#sweepSlots = sweepSlots;
     this.keys = new KeySpace(maxBytes, random, sweepSlots, {
-      evicted: (policy) => this.#listeners.evicted(policy),
+      evicted: (policy) => {
+        for (const telemetry of this.#listeners.all) telemetry.evicted?.(policy);
+      },
       overflowed: (policy) => this.#overflowed(policy),
     });
     this.commands = new MemoryCommands(this.keys, maxBytes, sweepSlots > 0);
@@ -123,8 +123,9 @@ export class InMemory implements MemoryStore {
   }
 
   #overflowed(policy: string): void {
-    this.#listeners.overflowed(policy);
-    if (this.#hasWarned || this.#listeners.reportsOverflow) return;
+    const { all } = this.#listeners;
+    for (const telemetry of all) telemetry.overflowed?.(policy);
+    if (this.#hasWarned || all.some(({ overflowed }) => overflowed !== undefined)) return;
     this.#hasWarned = true;
     const message =
       `Memory is full of limited keys, so new keys of policy ${policy} share counts, and some are denied too early. ` +

@@ -3,10 +3,8 @@
 // written and read here.
 
 import { longestWait } from "../../algorithms/decide.ts";
-import type { Limit } from "../../algorithms/dispatch.ts";
-import { createState, type State } from "../../algorithms/state.ts";
 import { createDecision, type Decision, withLimits } from "../../decision.ts";
-import type { Policy } from "../../policy/policy.ts";
+import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import type { Outcome, TakeCommand } from "../../ports/store.ts";
 import { reusedId } from "../request-identity.ts";
 import { type Reply, readAnswer } from "./answer.ts";
@@ -54,6 +52,8 @@ export class Batch {
   readonly #groups: Group[] = [];
   /** By policy name. Overrides give its keys different limits. */
   readonly #byName = new Map<string, Group[]>();
+  /** All commands, in the order in which they were made. */
+  readonly #all: Pending[] = [];
   readonly #takes: PendingCommand<TakeCommand>[] = [];
 
   constructor(nameOf: KeyNames) {
@@ -76,6 +76,7 @@ export class Batch {
     if (commands.list.length === 0) commands.list = [pending];
     else commands.list.push(pending);
     if (command !== undefined) commands.isPlain = false;
+    this.#all.push(pending);
     this.size += 1;
     return true;
   }
@@ -87,6 +88,7 @@ export class Batch {
     if (all.includes(undefined)) return false;
     for (const commands of all) commands!.isTaken = true;
     this.#takes.push(pending);
+    this.#all.push(pending);
     this.size += parts.length;
     return true;
   }
@@ -94,7 +96,8 @@ export class Batch {
   /** Returns the commands of a key; undefined if the call has some for this key under other limits. */
   #find(policy: Policy, key: string): KeyCommands | undefined {
     let own: Group | undefined;
-    for (const group of this.#byName.get(policy.name) ?? []) {
+    const named = this.#byName.get(policy.name) ?? [];
+    for (const group of named) {
       if (group.policy === policy || group.policy.identity === policy.identity) own = group;
       else if (group.keys.has(key)) return undefined;
     }
@@ -102,26 +105,22 @@ export class Batch {
     if (commands === undefined) {
       const name = this.#nameOf(policy.name, key);
       commands = { name, list: NONE, position: 0, isPlain: policy.plain, isTaken: false };
-      (own ?? this.#open(policy)).keys.set(key, commands);
+      if (own === undefined) {
+        own = { policy, keys: new Map() };
+        this.#groups.push(own);
+        this.#byName.set(policy.name, [...named, own]);
+        this.deadlineMs = Math.max(this.deadlineMs, policy.deadlineMs);
+      }
+      own.keys.set(key, commands);
     }
     return commands;
   }
 
-  #open(policy: Policy): Group {
-    const group = { policy, keys: new Map() };
-    this.#groups.push(group);
-    const same = this.#byName.get(policy.name);
-    if (same === undefined) this.#byName.set(policy.name, [group]);
-    else same.push(group);
-    this.deadlineMs = Math.max(this.deadlineMs, policy.deadlineMs);
-    return group;
-  }
-
   /**
-   * Returns the call's KEYS and ARGV.
+   * Returns the call, as the arguments of a Redis command.
    * @param nowUs estimate of Redis' time, for calendar windows.
    */
-  write(nowUs: number): { readonly keys: readonly string[]; readonly args: readonly string[] } {
+  write(sha: string, nowUs: number): string[] {
     const keys: string[] = [];
     for (const group of this.#groups) {
       for (const commands of group.keys.values()) commands.position = keys.push(commands.name);
@@ -132,7 +131,7 @@ export class Batch {
       for (const commands of own.values()) args.push(this.#textOf(policy, commands, keys));
     }
     if (this.#takes.length > 0) args.push(this.#writeTakes(keys));
-    return { keys, args };
+    return ["EVALSHA", sha, String(keys.length), ...keys, ...args];
   }
 
   /** Returns the commands of one key as the script reads them. Appends the other Redis keys that they use to `keys`. */
@@ -140,7 +139,12 @@ export class Batch {
     const { name, list, isPlain, isTaken } = commands;
     const [first] = list;
     if (first !== undefined && isPlain) {
-      return list.length === 1 ? costOf(first) : list.map(costOf).join(",");
+      let text = "";
+      for (const { cost, consume } of list as PendingCheck[]) {
+        if (text !== "") text += ",";
+        text += consume ? cost : `?${cost}`;
+      }
+      return text;
     }
     if (list.length === 1 && isShortLease(first!.command)) return leaseText(first!.command);
     if (first !== undefined || isTaken) pushEntries(policy, name, keys);
@@ -164,65 +168,41 @@ export class Batch {
    */
   resolve(numbers: readonly number[]): void {
     const reply: Reply = { numbers, position: 1 };
-    const answers: (Decision | Outcome | undefined)[] = [];
     for (const { policy, keys } of this.#groups) {
-      const state = createState(new Float64Array(policy.width), numbers[0]!);
       for (const [key, { list, isPlain }] of keys) {
         for (const pending of list) {
-          answers.push(
-            isPlain
-              ? readCheck(policy, key, pending as PendingCheck, reply, state)
-              : readOther(policy, key, pending, reply),
-          );
+          pending.answer = isPlain
+            ? readCheck(policy, key, pending as PendingCheck, reply)
+            : readOther(policy, key, pending, reply);
         }
       }
     }
-    for (const { command } of this.#takes) answers.push(readAnswer("take", command.parts, reply));
+    for (const take of this.#takes) take.answer = readAnswer("take", take.command.parts, reply);
     if (reply.position !== numbers.length) {
       throw new Error(`the script returned ${numbers.length} numbers, not ${reply.position}`);
     }
-    let index = 0;
-    this.#forEach((pending) => {
-      const answer = answers[index];
-      index += 1;
-      if (answer === undefined) pending.reject(reusedId(idOf(pending.command)));
-      else pending.resolve(answer as Decision & Outcome);
-    });
+    for (const { command, answer, resolve, reject } of this.#all) {
+      if (answer === undefined) reject?.(reusedId(idOf(command)));
+      else resolve?.(answer as Decision & Outcome);
+    }
   }
 
   /** Rejects all commands. */
   reject(error: unknown): void {
-    this.#forEach((pending) => pending.reject(error));
-  }
-
-  /** Visits all commands in the order of their answers. */
-  #forEach(visit: (pending: Pending) => void): void {
-    for (const { keys } of this.#groups) {
-      for (const { list } of keys.values()) for (const pending of list) visit(pending);
-    }
-    for (const pending of this.#takes) visit(pending);
+    for (const pending of this.#all) pending.reject?.(error);
   }
 }
 
 /** Returns the capacities of a policy as the script reads them. */
 function capacitiesOf({ limits }: Policy, nowUs: number): string {
-  return limits.length === 1
-    ? capacityOf(limits[0]!, nowUs)
-    : limits.map((one) => capacityOf(one, nowUs)).join(";");
-}
-
-function capacityOf(limit: Limit, nowUs: number): string {
-  const text = limit.soft ? `${limit.limit}s` : String(limit.limit);
-  if (limit.algorithm === "concurrency" || limit.algorithm === "block") {
-    return `${text}:${limit.windowUs}`;
+  let text = "";
+  for (const limit of limits) {
+    const { algorithm } = limit;
+    text += `${text === "" ? "" : ";"}${limit.limit}${limit.soft ? "s" : ""}`;
+    if (algorithm === "concurrency" || algorithm === "block") text += `:${limit.windowUs}`;
+    if (algorithm === "calendar-window") text += `:${limit.calendar.boundariesAround(nowUs)}`;
   }
-  if (limit.algorithm !== "calendar-window") return text;
-  return `${text}:${limit.calendar.boundariesAround(nowUs).join(",")}`;
-}
-
-function costOf(check: Pending): string {
-  const { cost, consume } = check as PendingCheck;
-  return consume ? String(cost) : `?${cost}`;
+  return text;
 }
 
 /** Appends the Redis keys of a key's logs and permits. */
@@ -235,31 +215,30 @@ function pushEntries({ limits }: Policy, name: string, keys: string[]): void {
   }
 }
 
-/** @param state receives the key's numbers; reused for each check. */
-function readCheck(
-  policy: Policy,
-  key: string,
-  check: PendingCheck,
-  reply: Reply,
-  state: State,
-): Decision {
+/** Receives the numbers of each checked key. */
+const scratch = new Float64Array(MAX_WIDTH);
+
+function readCheck(policy: Policy, key: string, check: PendingCheck, reply: Reply): Decision {
   const { numbers } = reply;
   const now = numbers[0]!;
   const taken = numbers[reply.position]! % 2 !== 0;
   let offset = 0;
   let odd = taken ? 1 : 0;
   for (const limit of policy.limits) {
-    state.numbers[offset] = now + (numbers[reply.position]! - odd) / 2;
+    scratch[offset] = now + (numbers[reply.position]! - odd) / 2;
     reply.position += 1;
     odd = 0;
+    // A bucket whose units return after whole microseconds needs one number only.
+    scratch[offset + 1] = 0;
     if (!("partUs" in limit) || limit.partUs > 0) {
       for (let number = 1; number < limit.width; number += 1) {
-        state.numbers[offset + number] = numbers[reply.position]!;
+        scratch[offset + number] = numbers[reply.position]!;
         reply.position += 1;
       }
     }
     offset += limit.width;
   }
+  const state = { numbers: scratch, at: 0, now, entries: undefined, index: 0 };
   const { cost, consume } = check;
   const wait = taken ? 0 : longestWait(policy.limits, state, cost);
   if (!taken && wait === 0 && consume)

@@ -18,27 +18,22 @@ import { escapeText, type KeyNames, recordKey } from "./key.ts";
 /** A check or another command that waits for its answer. */
 export type Pending = PendingCheck | PendingCommand;
 
+/** Holds an answer until the whole reply is read. */
+interface Answered {
+  answer: Decision | Outcome | undefined;
+}
+
 /** A check in a batch, which its caller awaits. A promise for each would take 10 % more of the node's time. */
-export class PendingCheck implements Thenable<Decision> {
+export interface PendingCheck extends Answered, Thenable<Decision> {
   readonly command: undefined;
   readonly cost: number;
   readonly consume: boolean;
-  resolve!: (decision: Decision) => void;
-  reject!: (error: unknown) => void;
-
-  constructor(cost: number, consume: boolean) {
-    this.cost = cost;
-    this.consume = consume;
-  }
-
-  // biome-ignore lint/suspicious/noThenProperty: `await` calls it.
-  then(resolve: (decision: Decision) => void, reject: (error: unknown) => void): void {
-    this.resolve = resolve;
-    this.reject = reject;
-  }
+  /** Both are set by `then`. */
+  resolve: ((decision: Decision) => void) | undefined;
+  reject: ((error: unknown) => void) | undefined;
 }
 
-export interface PendingCommand<Kind = Command> {
+export interface PendingCommand<Kind = Command> extends Answered {
   readonly command: Kind;
   readonly resolve: (outcome: Outcome) => void;
   readonly reject: (error: unknown) => void;

@@ -3,7 +3,7 @@
 // again.
 
 import type { Decision } from "../../decision.ts";
-import { TidegateError } from "../../errors.ts";
+import { messageOf, TidegateError } from "../../errors.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { Listeners } from "../../ports/listeners.ts";
@@ -11,9 +11,10 @@ import type { Scheduler } from "../../ports/scheduler.ts";
 import type { Command, Outcome, Part, Store, Thenable } from "../../ports/store.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { Timer } from "../../ports/timer.ts";
+import { ANNOUNCE } from "./announce.ts";
 import { Batch } from "./batch.ts";
 import type { RedisCommands } from "./client.ts";
-import { type Pending, PendingCheck, partsOf } from "./command.ts";
+import { type Pending, type PendingCheck, partsOf } from "./command.ts";
 import { storeUnavailable, tooManyWaiting } from "./faults.ts";
 import { type KeyNames, slotOf } from "./key.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
@@ -36,19 +37,6 @@ const MAX_SAMPLES = 10_000;
 /** Keys to try for a sample of each Cluster node. */
 const SAMPLE_TRIES = 1_000;
 
-/** Registers the limiter ARGV[1] for ARGV[2] milliseconds (0 removes it) and returns the number of limiters. */
-const ANNOUNCE = `
-local time = redis.call('TIME')
-local now = time[1] * 1000 + math.floor(time[2] / 1000)
-if ARGV[2] == '0' then
-  redis.call('ZREM', KEYS[1], ARGV[1])
-else
-  redis.call('ZADD', KEYS[1], now + ARGV[2], ARGV[1])
-  redis.call('ZREMRANGEBYSCORE', KEYS[1], '-inf', now)
-  redis.call('PEXPIRE', KEYS[1], ARGV[2])
-end
-return redis.call('ZCARD', KEYS[1])`;
-
 export interface InRedisOptions {
   /** Prefix of all Redis keys. */
   readonly prefix: string;
@@ -59,6 +47,15 @@ export interface InRedisOptions {
   readonly timer: Timer;
   /** This node's clock. Until the first reply it also serves as an estimate of Redis' time. */
   readonly clock: Clock;
+}
+
+interface Call {
+  /** Its name in the telemetry. */
+  readonly operation: string;
+  /** In microseconds. The call is not sent later than `deadlineMs` after it. */
+  readonly askedAt: number;
+  readonly deadlineMs: number;
+  readonly isRepeated?: boolean;
 }
 
 /** The store over given commands. Tests pass their own script. */
@@ -105,7 +102,15 @@ export class InRedis implements Store {
   }
 
   decide(policy: Policy, key: string, cost: number, consume: boolean): Thenable<Decision> {
-    const check = new PendingCheck(cost, consume);
+    const check: PendingCheck = {
+      command: undefined,
+      answer: undefined,
+      resolve: undefined,
+      reject: undefined,
+      cost,
+      consume,
+      then,
+    };
     try {
       this.#add(policy, key, check);
     } catch (error) {
@@ -117,7 +122,7 @@ export class InRedis implements Store {
   run(command: Command): Promise<Outcome> {
     return new Promise((resolve, reject) => {
       const [{ policy, key }] = partsOf(command) as [Part];
-      this.#add(policy, key, { command, resolve, reject });
+      this.#add(policy, key, { command, answer: undefined, resolve, reject });
     });
   }
 
@@ -160,12 +165,22 @@ export class InRedis implements Store {
     for (const batch of batches.values()) this.#send(batch);
   };
 
+  /** Calls the script, and repeats the call only if Redis has done nothing. */
   async #send(batch: Batch): Promise<void> {
     this.#waitingCalls += 1;
     try {
-      const connecting = this.connecting();
-      if (connecting !== undefined) await connecting;
-      batch.resolve(await this.#evaluate(batch));
+      if (!this.#hasConnected) await this.connecting();
+      const askedAt = this.#options.clock.now();
+      const call = { operation: "evalsha", deadlineMs: batch.deadlineMs, askedAt };
+      let reply: readonly number[] = [];
+      // A reply with the time alone: it is outside of the calendar windows, and the script has done nothing.
+      for (let tries = 0; reply.length <= 1 && tries < CALENDAR_TRIES; tries += 1) {
+        if (tries > 0) this.#requireTime(call);
+        const args = batch.write(this.#script.sha, askedAt + this.#aheadUs);
+        reply = readReply(await this.#call(call, args));
+        this.#aheadUs = reply[0]! - askedAt;
+      }
+      batch.resolve(reply);
     } catch (error) {
       batch.reject(this.#fault(error));
     }
@@ -174,46 +189,37 @@ export class InRedis implements Store {
     if (this.#waitingCalls === 0) for (const resolve of this.#whenIdle.splice(0)) resolve();
   }
 
-  /** Calls the script, and repeats the call only if Redis has done nothing. */
-  async #evaluate(call: Batch): Promise<readonly number[]> {
-    const { clock } = this.#options;
-    const { deadlineMs } = call;
-    const askedAt = clock.now();
-    for (let tries = 1; ; tries += 1) {
-      const { keys, args } = call.write(askedAt + this.#aheadUs);
-      const reply = readReply(await this.#callScript("evalsha", keys, args, deadlineMs, askedAt));
-      this.#aheadUs = reply[0]! - askedAt;
-      // A reply with the time alone: it is outside of the calendar windows, and the script has done nothing.
-      if (reply.length > 1 || tries === CALENDAR_TRIES) return reply;
-      this.#requireTime(askedAt, deadlineMs);
+  /** Sends an EVAL or EVALSHA, whose first key is its fourth argument. */
+  async #call(call: Call, args: string[]): Promise<unknown> {
+    const { operation, deadlineMs } = call;
+    try {
+      const reply = await this.#commands.send(args[3]!, args, deadlineMs);
+      for (const telemetry of this.#listeners.all) telemetry.storeCalled?.(operation, "ok");
+      if (!this.#hasCheckedEviction) void this.#checkEviction(args[3]!);
+      return reply;
+    } catch (error) {
+      for (const telemetry of this.#listeners.all) telemetry.storeCalled?.(operation, "error");
+      if (args[0] !== "EVALSHA" || !messageOf(error).startsWith("NOSCRIPT")) throw error;
+      return this.#loadScript(call, args);
     }
   }
 
-  async #callScript(
-    operation: string,
-    keys: readonly string[],
-    args: readonly string[],
-    deadlineMs: number,
-    askedAt: number,
-  ): Promise<unknown> {
-    const rest = [String(keys.length), ...keys, ...args];
-    const { sha, text } = this.#script;
-    // Redis may have restarted, or lost its scripts. It has done nothing then, so the call can be sent again. Only one
-    // call sends the long text; those behind it on the same connection find the script loaded.
-    for (const isLast of [false, true]) {
-      try {
-        return await this.#call(operation, ["EVALSHA", sha, ...rest], deadlineMs);
-      } catch (error) {
-        if (!(error instanceof Error && error.message.startsWith("NOSCRIPT"))) throw error;
-        this.#requireTime(askedAt, deadlineMs);
-        if (isLast || !this.#loading.has(this.#serverOf(keys[0]!))) break;
-      }
-    }
-    const server = this.#serverOf(keys[0]!);
+  /**
+   * Repeats a call after Redis has restarted, or lost its scripts; it has done nothing then. Only one call sends the
+   * long text: the calls behind it on the same connection find the script loaded.
+   */
+  async #loadScript(call: Call, args: string[]): Promise<unknown> {
+    this.#requireTime(call);
+    const server = this.#serverOf(args[3]!);
+    if (this.#loading.has(server) && !call.isRepeated)
+      return this.#call({ ...call, isRepeated: true }, args);
     this.#loading.add(server);
     try {
-      const again = operation === "evalsha" ? "eval" : operation;
-      return await this.#call(again, ["EVAL", text, ...rest], deadlineMs);
+      const operation = call.operation === "evalsha" ? "eval" : call.operation;
+      return await this.#call(
+        { ...call, operation },
+        args.toSpliced(0, 2, "EVAL", this.#script.text),
+      );
     } finally {
       this.#loading.delete(server);
     }
@@ -225,23 +231,10 @@ export class InRedis implements Store {
   }
 
   /** Throws if the deadline has passed: the caller has given up, so the call must not run now. */
-  #requireTime(askedAt: number, deadlineMs: number): void {
+  #requireTime({ askedAt, deadlineMs }: Call): void {
     const takenUs = this.#options.clock.now() - askedAt;
     if (takenUs >= 0 && takenUs < deadlineMs * 1_000) return;
     throw new Error(`the deadline of ${deadlineMs} ms passed before the call could be sent again`);
-  }
-
-  /** Sends an EVAL or EVALSHA, whose first key is its fourth argument. */
-  async #call(operation: string, args: string[], waitMs: number): Promise<unknown> {
-    try {
-      const reply = await this.#commands.send(args[3]!, args, waitMs);
-      this.#listeners.storeCalled(operation, "ok");
-      if (!this.#hasCheckedEviction) void this.#checkEviction(args[3]!);
-      return reply;
-    } catch (error) {
-      this.#listeners.storeCalled(operation, "error");
-      throw error;
-    }
   }
 
   /** Warns if Redis deletes keys when its memory is full. Does nothing if the user may not call INFO. */
@@ -254,7 +247,8 @@ export class InRedis implements Store {
     const message =
       `Redis has maxmemory-policy ${policy}: if its memory is full, it deletes the counts of limited keys, which are ` +
       "then admitted again. Set maxmemory-policy to noeviction, on a Redis for Tidegate alone.";
-    this.#listeners.warned({ code: "TIDEGATE_REDIS_EVICTS", message });
+    for (const telemetry of this.#listeners.all)
+      telemetry.warned?.({ code: "TIDEGATE_REDIS_EVICTS", message });
   }
 
   #fault(error: unknown): TidegateError {
@@ -320,18 +314,18 @@ export class InRedis implements Store {
     const sample = node === undefined ? undefined : this.#samples.get(node);
     // The braces hold a hash tag, so all keys of the probe are in one slot: that of the sample.
     const name = sample === undefined ? `${this.#options.prefix}:{ping}` : `${sample}:ping`;
-    const { keys, args } = this.#probe.write(name);
-    try {
-      await this.#callScript("ping", keys, args, CALL_TIMEOUT_MS, this.#options.clock.now());
-    } catch (error) {
-      throw this.#fault(error);
-    }
+    await this.#callAlone("ping", this.#probe.write(this.#script.sha, name));
   }
 
   async announce(limiter: string, ttlMs: number): Promise<number> {
     const args = ["EVAL", ANNOUNCE, "1", `${this.#options.prefix}:nodes`, limiter, String(ttlMs)];
+    return Number(await this.#callAlone("announce", args));
+  }
+
+  async #callAlone(operation: string, args: string[]): Promise<unknown> {
+    const askedAt = this.#options.clock.now();
     try {
-      return Number(await this.#call("announce", args, CALL_TIMEOUT_MS));
+      return await this.#call({ operation, askedAt, deadlineMs: CALL_TIMEOUT_MS }, args);
     } catch (error) {
       throw this.#fault(error);
     }
@@ -382,4 +376,13 @@ function readReply(reply: unknown): readonly number[] {
   const numbers: readonly number[] = typeof reply[0] === "number" ? reply : reply.map(Number);
   if (!Number.isSafeInteger(numbers[0])) throw new Error("the script returned no time");
   return numbers;
+}
+
+function then(
+  this: PendingCheck,
+  resolve: PendingCheck["resolve"],
+  reject: PendingCheck["reject"],
+) {
+  this.resolve = resolve;
+  this.reject = reject;
 }

@@ -1,7 +1,7 @@
 // Names of keys in Redis, and their Cluster slots. Two different policy keys never share a name.
 
 import type { LimitBase } from "../../algorithms/limit-base.ts";
-import { countedKey } from "../../policy/counted-key.ts";
+import { countedKey, MAX_COUNTED } from "../../policy/counted-key.ts";
 import { optionError } from "../../policy/options.ts";
 
 /** Version of the stored format. Values of other versions are never read. */
@@ -17,7 +17,7 @@ const TO_ESCAPE = /[%}]|[\ud800-\udbff][\udc00-\udfff]|[\ud800-\udfff]/g;
  * the braces ends the policy's name, which has none.
  */
 export function redisKey(prefix: string, policy: string, key: string): string {
-  return `${prefix}:${KEY_VERSION}:{${policy}:${nameOf(key)}}`;
+  return createKeyNames(prefix, undefined)(policy, key);
 }
 
 /** Returns the Redis key of a policy key. */
@@ -31,16 +31,16 @@ export type HashTag = (request: { readonly policy: string; readonly key: string 
  * the first braces, and the second keep policy keys apart.
  */
 export function createKeyNames(prefix: string, hashTag: HashTag | undefined): KeyNames {
-  if (hashTag === undefined) {
-    return (policy, key) => `${prefix}:${KEY_VERSION}:{${policy}:${nameOf(key)}}`;
-  }
+  const start = `${prefix}:${KEY_VERSION}`;
   return (policy, key) => {
+    const name = key.length > MAX_COUNTED || NEEDS_ESCAPE.test(key) ? nameOf(key) : key;
+    if (hashTag === undefined) return `${start}:{${policy}:${name}}`;
     const tag: unknown = hashTag({ policy, key });
     // Redis ignores an empty tag.
     if (typeof tag !== "string" || tag === "") {
       throw optionError("hashTag", "a function that returns a non-empty string", tag);
     }
-    return `${prefix}:${KEY_VERSION}:{${nameOf(tag)}}:{${policy}:${nameOf(key)}}`;
+    return `${start}:{${nameOf(tag)}}:{${policy}:${name}}`;
   };
 }
 
@@ -64,8 +64,7 @@ export function recordKey(name: string, id: string): string {
 
 /** Returns a short text for use in a name. Different texts get different results. */
 function nameOf(text: string): string {
-  const short = countedKey(text);
-  return NEEDS_ESCAPE.test(short) ? escapeText(short) : short;
+  return escapeText(countedKey(text));
 }
 
 /**

@@ -4,7 +4,7 @@
 import { concurrency, fixedWindow, slidingLog } from "../../policy/limits.ts";
 import { createPolicy, type Policy } from "../../policy/policy.ts";
 import { Batch } from "./batch.ts";
-import { PendingCheck } from "./command.ts";
+import type { PendingCheck } from "./command.ts";
 
 const PLAIN = fixedWindow({ limit: 1_000_000_000, window: "1s" });
 /** Algorithms that need Redis commands of their own. */
@@ -24,10 +24,11 @@ export class Probe {
     this.#policy = createPolicy("ping", { limits: [PLAIN, ...others] });
   }
 
-  /** Returns the KEYS and ARGV of a check of the Redis key `name`. */
-  write(name: string): ReturnType<Batch["write"]> {
+  /** Returns the call for a check of the Redis key `name`. */
+  write(sha: string, name: string): string[] {
     const batch = new Batch(() => name);
-    batch.add(this.#policy, "", new PendingCheck(1, true));
-    return batch.write(0);
+    // Its answer is never read.
+    batch.add(this.#policy, "", { cost: 1, consume: true } as PendingCheck);
+    return batch.write(sha, 0);
   }
 }

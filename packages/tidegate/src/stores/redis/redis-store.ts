@@ -1,7 +1,12 @@
 // Creates the Redis store: checks the options and opens the connection. in-redis.ts has the store itself.
 
 import { TidegateError } from "../../errors.ts";
-import { optionError, positiveInteger, validateOptions } from "../../policy/options.ts";
+import {
+  optionError,
+  positiveInteger,
+  validateOptions,
+  validatePort,
+} from "../../policy/options.ts";
 import { validateKeyPrefix } from "../../policy/redis-url.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
@@ -86,9 +91,7 @@ export function redisStore(options: RedisStoreOptions): Store {
   if (hashTag !== undefined && typeof hashTag !== "function") {
     throw optionError("hashTag", "a function of a policy and a key that returns a text", hashTag);
   }
-  if (random !== undefined && typeof random?.next !== "function") {
-    throw optionError("random", "an object with next()", random);
-  }
+  validatePort("random", random, "next");
   if (client !== undefined) {
     for (const [field, value] of Object.entries({ tls, random })) {
       if (value === undefined) continue;
@@ -96,13 +99,9 @@ export function redisStore(options: RedisStoreOptions): Store {
       throw new TidegateError("INVALID_OPTION", message, { field });
     }
   }
-  if (scheduler !== undefined && typeof scheduler?.afterTurn !== "function") {
-    throw optionError("scheduler", "an object with afterTurn()", scheduler);
-  }
-  const maxBatch =
-    options.maxBatch === undefined
-      ? DEFAULT_MAX_BATCH
-      : positiveInteger("maxBatch", options.maxBatch, 1_000);
+  validatePort("scheduler", scheduler, "afterTurn");
+  const { maxBatch = DEFAULT_MAX_BATCH } = options;
+  positiveInteger("maxBatch", maxBatch, 1_000);
   if (options.replicas !== undefined) positiveInteger("replicas", options.replicas, MAX_REPLICAS);
   const commands =
     client === undefined
