@@ -1,4 +1,4 @@
-// `npm run build [tidegate|server|all]`: compiles packages to their dist/, and copies their other files. npm pack and
+// `npm run build [PACKAGE|all]`: compiles packages to their dist/, and copies their other files. npm pack and
 // npm publish call it (prepack). A failed build leaves no dist/ behind.
 
 import { spawnSync } from "node:child_process";
@@ -7,11 +7,12 @@ import { dirname, join } from "node:path";
 import { ensurePackages, root } from "./shared/packages.mjs";
 import { pinnedNode } from "./shared/pinned-node.mjs";
 
-// The server is compiled against the library's declarations, so the library comes first.
+// The other packages are compiled against the library's declarations, so the library comes first.
 const ORDER = {
   tidegate: ["tidegate"],
   server: ["tidegate", "server"],
-  all: ["tidegate", "server"],
+  client: ["tidegate", "client"],
+  all: ["tidegate", "server", "client"],
 };
 
 const target = process.argv[2] ?? "all";

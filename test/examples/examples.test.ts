@@ -35,6 +35,12 @@ async function run(context: TestContext, name: string): Promise<readonly string[
   return stdout.trimEnd().split("\n");
 }
 
+test("cluster: four processes share one exact limit through a Unix socket", async (context) => {
+  assert.deepEqual(await run(context, "cluster"), [
+    "4 workers made 400 requests; 150 were admitted",
+  ]);
+});
+
 test("gossip: three limiters in one process share their counts", async (context) => {
   assert.deepEqual(await run(context, "gossip"), [
     "a received three requests; 27 units are left on every node",

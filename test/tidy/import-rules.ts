@@ -79,6 +79,7 @@ export const LAYERS: readonly Layer[] = [
     ],
     packages: [],
   },
+  { files: ["internal.ts"], may: [...DOWN, "calls/", "resilience/", "runtime/"], packages: [] },
   {
     files: ["index.ts"],
     may: [

@@ -34,7 +34,7 @@ const isText = (path: string) =>
   /\.(ts|mjs|js|lua|proto|md|json|ya?ml)$/.test(path) && !path.endsWith("package-lock.json");
 /** Joined from Lua files by `npm run lua`. */
 const REDIS_SCRIPT = "packages/tidegate/src/stores/redis/script.ts";
-const packages = ["packages/tidegate", "packages/server"];
+const packages = ["packages/tidegate", "packages/server", "packages/client"];
 const manifestOf = (directory: string): Manifest => JSON.parse(read(`${directory}/package.json`));
 
 function holds(

@@ -27,7 +27,7 @@ const OVERLOADED = new OverloadError("the service is overloaded");
 /** Runs a call that makes this many decisions, or refuses it. */
 type Run = <Answer>(call: () => Promise<Answer>, decisions?: number) => Promise<Answer>;
 
-function createQueue({ maxInFlight, maxWaiting }: QueueLimits, refused: RefusedCounts): Run {
+export function createQueue({ maxInFlight, maxWaiting }: QueueLimits, refused: RefusedCounts): Run {
   const calls: { readonly decisions: number; readonly start: () => void }[] = [];
   let inFlight = 0;
   let waiting = 0;

@@ -114,6 +114,8 @@ export interface Configuration {
   readonly maxMemoryBytes?: number;
   /** The file in which this node keeps the changes made at run time. Without it, only Redis or the peers keep them. */
   readonly changesFile?: string;
+  /** Absolute path of a Unix socket that serves the routes of the HTTP port, without TLS. */
+  readonly socket?: string;
   /** The full URL to which spans are sent by OTLP/HTTP. Default: no tracing. */
   readonly tracingUrl?: string;
   readonly logLevel: LogLevel;

@@ -96,10 +96,11 @@ export async function startService(
     const control = await openControl({ ...parts, configuration, timers, logger });
     const node = createAdminNode({ ...parts, configuration, timers, control });
     parts.node = node;
+    const policySet = () => control.policies.inForce;
     const shared = { host: configuration.host, limiter, telemetry, timers, readiness, unexpected };
     addresses = await openDoors(
       parts,
-      { ...shared, access, node, denialId: node.denialId, gates: () => current.gates },
+      { ...shared, access, node, denialId: node.denialId, gates: () => current.gates, policySet },
       configuration,
       logger,
     );
@@ -209,7 +210,8 @@ async function openDoors(
     policies: shared.node.control.policies,
   });
   parts.grpc = await startGrpcServer({ ...doors, doors: others, port: configuration.grpcPort });
-  parts.http = await startHttpServer({ ...doors, port: configuration.httpPort });
+  const { httpPort, socket } = configuration;
+  parts.http = await startHttpServer({ ...doors, port: httpPort, socket });
   parts.admin = await startAdminServer({ ...doors, certificates, port: configuration.adminPort });
   return {
     http: { host, port: parts.http.port },

@@ -128,6 +128,7 @@ export async function startDoors(context: Pick<TestContext, "after">): Promise<D
     limiter,
     access: createAccess({ host: "127.0.0.1" }, limiter, createLogLines()),
     telemetry,
+    policySet: () => ({ policies: {} }),
     denialId: () => "urn:tidegate:denial:tgd_1",
     gates: () => undefined,
     timers: systemTimers,

@@ -268,6 +268,11 @@ export interface Limiter<Name extends string = string> {
    * @throws TidegateError UNKNOWN_POLICY, or INVALID_OPTION for the `defaultPolicy`.
    */
   deletePolicy<Given extends string>(name: PolicyName<Name, Given>): void;
+  /**
+   * Only a client of the service has it. Returns a promise, which never rejects, while `describe` lacks the policies of
+   * the service. A middleware awaits it first.
+   */
+  connecting?(): Promise<void> | undefined;
   /** Resolves if the store can decide; otherwise rejects with STORE_UNAVAILABLE within a second. */
   ping(): Promise<void>;
   /**

@@ -209,7 +209,8 @@ function tokenIn(authorization: string): string | undefined {
   return /^bearer /i.test(authorization) ? authorization.slice("bearer ".length).trim() : undefined;
 }
 
-function listOf(input: Requests): readonly CheckRequest[] {
+/** Returns the requests of a call as a list. */
+export function listOf(input: Requests): readonly CheckRequest[] {
   if ("key" in input) return [input];
   if ("held" in input) return [input.held];
   return "requests" in input ? input.requests : input;

@@ -37,7 +37,10 @@ export function writeBanner(facts: BannerFacts): string {
     ? ""
     : paint("yellow", ", not reachable yet (see the log): until then, onStoreFailure answers");
   const table = writeTable([
-    ["HTTP", [paint("cyan", url)]],
+    [
+      "HTTP",
+      [paint("cyan", url), ...(configuration.socket ? [`unix:${configuration.socket}`] : [])],
+    ],
     ["gRPC", [authority(grpc)]],
     ["Admin", [`${scheme}://${authority(admin)} (dashboard)`]],
     ["Metrics", [`${scheme}://${authority(admin)}/metrics`]],

@@ -23,6 +23,7 @@ export async function checkConfig(file: string, context: Context): Promise<numbe
         "Listens",
         [`${host}, ports ${httpPort} (HTTP), ${grpcPort} (gRPC), ${adminPort} (metrics)`],
       ],
+      ...(configuration.socket ? [["Socket", [configuration.socket]] as const] : []),
       ["Store", [sayStore(configuration)]],
       ...sayAccess(configuration),
       ...sayPeers(configuration),

@@ -18,6 +18,7 @@ import {
   validatePort,
   validateRegion,
   validateSecret,
+  validateSocket,
   validateStore,
   validateTracingUrl,
 } from "./validators.ts";
@@ -63,6 +64,7 @@ export const SETTINGS = {
   region: rule("region", "TIDEGATE_REGION", validateRegion),
   maxMemoryBytes: rule("maxMemory", "TIDEGATE_MAX_MEMORY", memory),
   host: rule("host", "TIDEGATE_HOST", validateHost),
+  socket: rule("socket", "TIDEGATE_SOCKET", validateSocket),
   httpPort: rule("ports.http", "TIDEGATE_HTTP_PORT", validatePort, toNumber),
   grpcPort: rule("ports.grpc", "TIDEGATE_GRPC_PORT", validatePort, toNumber),
   adminPort: rule("ports.admin", "TIDEGATE_ADMIN_PORT", validatePort, toNumber),

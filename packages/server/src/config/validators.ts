@@ -155,6 +155,17 @@ export function validateFileName(field: string, value: unknown): string {
   throw optionError(field, "the name of a file in PEM", value);
 }
 
+/** Checks the path of a Unix socket. macOS allows 103 bytes, Linux a few more. */
+export function validateSocket(field: string, value: unknown): string {
+  if (typeof value === "string" && /^\/[^\0]+$/.test(value) && Buffer.byteLength(value) <= 103)
+    return value;
+  throw optionError(
+    field,
+    "an absolute path of at most 103 bytes, such as /run/tidegate/http.sock",
+    value,
+  );
+}
+
 /** Checks the address of a collector. Without a path, it gets the default path of OTLP. */
 export function validateTracingUrl(field: string, value: unknown): string {
   const url = URL.parse(String(value));

@@ -7,6 +7,7 @@ import { canonicalKey, messageOf, optionError } from "tidegate/validation";
 import type { OverrideDefinition, PolicyDefinition } from "../admin/resources.ts";
 import { tryPolicy } from "../config/stand-ins.ts";
 import type { Configuration } from "../configuration.ts";
+import type { PolicySet } from "../http/catalog.ts";
 import { toMs } from "../runtime/dates.ts";
 import type { Timers } from "../runtime/timers.ts";
 import { factsOf, type ServiceTelemetry } from "../telemetry/service-telemetry.ts";
@@ -50,6 +51,7 @@ export class LivePolicies {
   file: ReadonlyMap<string, PolicyOptions>;
   revision = 0;
   #fileHash: string | undefined;
+  #inForce: PolicySet | undefined;
   #changes: readonly Change[] = [];
   #nextEndMs = Number.POSITIVE_INFINITY;
   readonly #builds = new Map<string, Build>();
@@ -71,6 +73,17 @@ export class LivePolicies {
       this.#fileHash = hash("sha256", JSON.stringify(all)).slice(0, 8);
     }
     return this.#fileHash;
+  }
+
+  /** The same object until a policy changes. */
+  get inForce(): PolicySet {
+    const { defaultPolicy, region } = this.#options.configuration;
+    this.#inForce ??= {
+      policies: Object.fromEntries(Array.from(this.byName, ([name, one]) => [name, one.options])),
+      defaultPolicy,
+      region,
+    };
+    return this.#inForce;
   }
 
   setLog(log: ChangeLog): void {
@@ -216,6 +229,7 @@ export class LivePolicies {
       limiter.setPolicy(name, options);
       this.byName.set(name, { options, changes });
     }
+    this.#inForce = undefined;
     telemetry.setPolicy(name, options && factsOf(options, this.coordinationOf(options)));
   }
 }

@@ -1,7 +1,7 @@
 // The HTTP port: the routes under /v1, their OpenAPI document, and the health probes.
 
-import type { Server as HttpListener, ServerResponse } from "node:http";
-import { Server, type Socket } from "node:net";
+import type { Server as HttpListener, RequestListener, ServerResponse } from "node:http";
+import { type AddressInfo, Server, type Socket } from "node:net";
 import type { Secure } from "../access/certificates.ts";
 import { createWebServer } from "../access/web-server.ts";
 import { HTTP_ARRIVAL, limitHttpConnections } from "../connection-limits.ts";
@@ -10,6 +10,7 @@ import { listenError } from "../listen-error.ts";
 import type { Timers } from "../runtime/timers.ts";
 import { createProblem, PROBLEM_TYPE, type ProblemName } from "./problem.ts";
 import { createListener, type HttpOptions } from "./routes.ts";
+import { listenOnSocket } from "./unix-socket.ts";
 
 const KEEP_ALIVE_TIMEOUT_MS = 72_000;
 /** While the service stops, connections stay open this long for requests that are already on their way. */
@@ -28,30 +29,54 @@ export interface HttpServer {
 
 /**
  * Starts the server.
- * @throws TidegateError INVALID_OPTION, field "httpPort", if the port is not available.
+ * @throws TidegateError INVALID_OPTION, field "httpPort" or "socket", if the address is not available.
  */
 export async function startHttpServer(
   options: HttpOptions & {
     readonly host: string;
     readonly port: number;
+    /** Path of a Unix socket that serves the same routes, without TLS. */
+    readonly socket?: string | undefined;
     readonly secure?: Secure | undefined;
   },
 ): Promise<HttpServer> {
-  const { host, port, secure, timers } = options;
-  const settings = { ...HTTP_ARRIVAL, keepAliveTimeout: KEEP_ALIVE_TIMEOUT_MS };
-  const server = createWebServer(
-    secure,
-    settings,
-    createListener(options, createGateHandler(options)),
-  );
-  server.on("clientError", answerClientError);
-  limitHttpConnections(server, options.telemetry.refused);
-  const responses = watchResponses(server, secure ? "secureConnection" : "connection");
+  const { host, port, socket } = options;
+  const listener = createListener(options, createGateHandler(options));
+  const tcp = createServer(options, options.secure, listener);
   await new Promise<void>((resolve, reject) => {
-    server.once("error", (error) => reject(listenError("httpPort", host, port, error)));
-    server.listen(port, host, resolve);
+    tcp.server.once("error", (error) => reject(listenError("httpPort", host, port, error)));
+    tcp.server.listen(port, host, resolve);
   });
-  const address = server.address();
+  const all = [tcp];
+  if (socket !== undefined) {
+    const unix = createServer(options, undefined, listener);
+    await listenOnSocket(unix.server, socket).catch(async (error: unknown) => {
+      await tcp.close();
+      throw error;
+    });
+    all.push(unix);
+  }
+  return {
+    port: (tcp.server.address() as AddressInfo).port,
+    async drain(graceMs) {
+      await Promise.all(all.map((one) => one.drain(graceMs)));
+    },
+    async close() {
+      await Promise.all(all.map((one) => one.close()));
+    },
+  };
+}
+
+function createServer(
+  { timers, telemetry }: HttpOptions,
+  secure: Secure | undefined,
+  listener: RequestListener,
+): Omit<HttpServer, "port"> & { readonly server: HttpListener } {
+  const settings = { ...HTTP_ARRIVAL, keepAliveTimeout: KEEP_ALIVE_TIMEOUT_MS };
+  const server = createWebServer(secure, settings, listener);
+  server.on("clientError", answerClientError);
+  limitHttpConnections(server, telemetry.refused);
+  const responses = watchResponses(server, secure ? "secureConnection" : "connection");
   let drained: Promise<void> | undefined;
   let closed: Promise<void> | undefined;
   const close = () => {
@@ -59,7 +84,7 @@ export async function startHttpServer(
     return closed;
   };
   return {
-    port: typeof address === "object" && address !== null ? address.port : port,
+    server,
     drain(graceMs) {
       drained ??= leave(server, Math.min(graceMs, LEAVE_MS), timers).then(() => {
         for (const [socket, response] of responses) if (!isAnswering(response)) socket.destroy();

@@ -1,8 +1,8 @@
 // The routes under /v1. Each one reads its input, calls the limiter and writes the response.
 
 import { type CheckRequest, type Decision, type Limiter, rateLimitHeaders } from "tidegate";
-import type { Requests } from "../access/access.ts";
-import type { Right } from "../access/caller.ts";
+import type { Access, Requests } from "../access/access.ts";
+import type { Caller, Right } from "../access/caller.ts";
 import {
   decisionJson,
   decisionsJson,
@@ -26,17 +26,17 @@ export interface LimiterRoute {
   readonly method: "GET" | "POST";
   readonly path: string;
   readonly name: string;
-  readonly right: Right;
+  /** Maximum size of the body, if it is not the usual one. */
+  readonly maxBytes?: number;
   /**
    * Handles a request.
    * @param input the parsed body, or the query string of a GET request.
-   * @param authorize throws if the caller lacks the right.
-   * @throws ProblemError if the input is invalid, or the TidegateError of the limiter.
+   * @throws ProblemError if the input is invalid or the caller lacks the right, or the TidegateError of the limiter.
    */
   answer(
     input: unknown,
-    limiter: Limiter,
-    authorize: (requests: Requests) => void,
+    caller: Caller,
+    service: { readonly limiter: Limiter; readonly access: Access },
   ): Promise<WrittenAnswer>;
 }
 
@@ -151,10 +151,9 @@ function route<Read extends Requests, Answer>(
     method,
     path: `/v1/${name}`,
     name,
-    right,
-    async answer(input, limiter, authorize) {
+    async answer(input, caller, { limiter, access }) {
       const request = read(input);
-      authorize(request);
+      access.require(caller, right, request);
       const answer = await ask(limiter, request);
       return {
         result: answer,

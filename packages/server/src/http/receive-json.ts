@@ -11,16 +11,16 @@ const BODY_LIMIT = 65_536;
  * Receives and parses the body.
  * @throws ProblemError if the body is too large, compressed, or not JSON in UTF-8.
  */
-export function receiveJson(request: IncomingMessage): Promise<unknown> {
+export function receiveJson(request: IncomingMessage, maxBytes = BODY_LIMIT): Promise<unknown> {
   return new Promise((resolve, reject) => {
     validateHeaders(request.headers);
     const chunks: Buffer[] = [];
     let length = 0;
     request.on("data", (chunk: Buffer) => {
       length += chunk.length;
-      if (length <= BODY_LIMIT) chunks.push(chunk);
+      if (length <= maxBytes) chunks.push(chunk);
       else {
-        const detail = `The body may have ${BODY_LIMIT} bytes at most.`;
+        const detail = `The body may have ${maxBytes} bytes at most.`;
         reject(new ProblemError("body-too-large", detail));
       }
     });

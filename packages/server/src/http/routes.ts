@@ -2,34 +2,28 @@
 
 import { readFile } from "node:fs/promises";
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
-import type { Decision, Limiter } from "tidegate";
-import type { Access } from "../access/access.ts";
+import type { Decision } from "tidegate";
 import type { Configuration } from "../configuration.ts";
 import { GATE_PREFIX } from "../doors/gate/gate.ts";
 import type { Readiness } from "../readiness.ts";
 import type { Timers } from "../runtime/timers.ts";
-import type { ServiceTelemetry } from "../telemetry/service-telemetry.ts";
 import type { Tracing } from "../telemetry/tracing.ts";
 import { sendJson, sendProblem } from "./answer.ts";
+import { type BatchOptions, createBatchRoute } from "./batch-route.ts";
 import { withProblem } from "./decision-json.ts";
 import { LIMITER_ROUTES, type LimiterRoute } from "./limiter-routes.ts";
 import { createProblem, problemOf } from "./problem.ts";
 import { receiveJson } from "./receive-json.ts";
 
 /** The parts of the service that HTTP uses. */
-export interface HttpOptions {
-  readonly limiter: Limiter;
-  readonly access: Access;
+export interface HttpOptions extends BatchOptions {
   /** Returns the id by which `explain` finds a denial. */
   readonly denialId: (decision: Decision, cost: number) => string;
   /** Returns the current gates. A reload changes them. */
   readonly gates: () => Configuration["gates"];
-  readonly telemetry: ServiceTelemetry;
   readonly tracing?: Tracing | undefined;
   readonly timers: Timers;
   readonly readiness: Readiness;
-  /** Receives errors that no request caused. */
-  readonly unexpected: (error: unknown) => void;
 }
 
 const GET = ["GET", "HEAD"];
@@ -53,7 +47,9 @@ export function createRoutes(options: HttpOptions): ReadonlyMap<string, Route> {
   // One text for all responses: a client may ask a thousand times and read none.
   let document: Promise<string> | undefined;
   return new Map<string, Route>([
-    ...LIMITER_ROUTES.map((route) => [route.path, createLimiterRoute(options, route)] as const),
+    ...[...LIMITER_ROUTES, createBatchRoute(options)].map(
+      (route) => [route.path, createLimiterRoute(options, route)] as const,
+    ),
     [
       "/openapi.json",
       get(async (response) => {
@@ -101,7 +97,7 @@ export function createListener(options: HttpOptions, answerGate: Route["answer"]
 
 function createLimiterRoute(
   { limiter, access, tracing, timers, readiness, telemetry, denialId }: HttpOptions,
-  { name, method, path, right, answer }: LimiterRoute,
+  { name, method, path, maxBytes, answer }: LimiterRoute,
 ): Route {
   const observe = telemetry.timer("http", name);
   return {
@@ -114,12 +110,10 @@ function createLimiterRoute(
         response.on("close", () =>
           endSpan(response.headersSent ? response.statusCode : CLIENT_LEFT, result),
         );
-      const input = method === "GET" ? queryOf(request.url!) : await receiveJson(request);
+      const input = method === "GET" ? queryOf(request.url!) : await receiveJson(request, maxBytes);
       const startedMs = timers.now();
       try {
-        const written = await answer(input, limiter, (requests) => {
-          return access.require(caller, right, requests);
-        });
+        const written = await answer(input, caller, { limiter, access });
         const { json, headers, denied } = written;
         result = written.result;
         const body = denied

@@ -44,7 +44,7 @@ const WARN_EVERY_US = 60_000_000;
 const MAX_CIRCUITS = 10_000;
 
 export interface CircuitOptions extends Timing {
-  readonly store: Store;
+  readonly store: Pick<Store, "ping" | "nodeOf" | "connecting">;
   readonly telemetry: Telemetry | undefined;
   readonly random: Random;
 }

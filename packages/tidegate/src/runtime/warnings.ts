@@ -10,6 +10,18 @@ export type { Warning };
 /** Shortest time between two reports of an unavailable store, for a store that fails again and again. */
 const QUIET_US = 10_000_000;
 
+const TEXTS = {
+  back: "The shared store answers again: limits are enforced.",
+  unavailable(node: string, reason: string | undefined): string {
+    const store = node === "" ? "the shared store" : `node ${node} of the shared store`;
+    return (
+      `Limits are not enforced as configured: ${store} is unavailable (${reason}). Until it answers, ` +
+      "onStoreFailure of each policy decides; the default admits all requests. Check that Redis runs, and its " +
+      "address, password and permissions."
+    );
+  },
+};
+
 /** Emits a process warning of type "TidegateWarning". Outside Node, writes it to the console. */
 export function emitWarning({ code, message }: Warning): void {
   const node = IS_NODE ? globalThis.process : undefined;
@@ -26,7 +38,11 @@ export function logError(error: unknown): void {
  * Creates the telemetry of a limiter whose application passes none. It emits a warning when the store becomes
  * unavailable, and one when it is back.
  */
-export function createWarningTelemetry(clock: SteadyClock, warn = emitWarning): Telemetry {
+export function createWarningTelemetry(
+  clock: SteadyClock,
+  warn = emitWarning,
+  texts = TEXTS,
+): Telemetry {
   /** Circuits that are not closed, by node and deadline. */
   const open = new Set<string>();
   let isReported = false;
@@ -39,20 +55,14 @@ export function createWarningTelemetry(clock: SteadyClock, warn = emitWarning): 
         open.delete(circuit);
         if (open.size > 0 || !isReported) return;
         isReported = false;
-        const message = "The shared store answers again: limits are enforced.";
-        warn({ code: "TIDEGATE_STORE_BACK", message });
+        warn({ code: "TIDEGATE_STORE_BACK", message: texts.back });
       } else if (state === "open") {
         open.add(circuit);
         // The circuit opens again after each failed probe, so one of these reports an outage from the quiet time.
         if (isReported || clock.steady() < quietUntil) return;
         isReported = true;
         quietUntil = clock.steady() + QUIET_US;
-        const store = node === "" ? "the shared store" : `node ${node} of the shared store`;
-        const message =
-          `Limits are not enforced as configured: ${store} is unavailable (${reason}). Until it answers, ` +
-          "onStoreFailure of each policy decides; the default admits all requests. Check that Redis runs, and its " +
-          "address, password and permissions.";
-        warn({ code: "TIDEGATE_STORE_UNAVAILABLE", message });
+        warn({ code: "TIDEGATE_STORE_UNAVAILABLE", message: texts.unavailable(node, reason) });
       }
     },
   };

@@ -1,0 +1,49 @@
+// The workers of node:cluster share one exact limit without Redis. The primary runs the service, and the workers call
+// it through a Unix socket.
+//
+//   node --conditions=@tidegate/source examples/src/cluster.ts
+
+import cluster from "node:cluster";
+import { once } from "node:events";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { tokenBucket } from "tidegate";
+import { createClient } from "tidegate-client";
+import { startService } from "tidegate-server";
+
+const WORKERS = 4;
+const REQUESTS = 100;
+
+if (cluster.isPrimary) {
+  const directory = await mkdtemp(join(tmpdir(), "tidegate-"));
+  const socket = join(directory, "http.sock");
+  const service = await startService({
+    policies: { api: { limits: [tokenBucket({ capacity: 150, refill: "1/h" })] } },
+    socket,
+    store: "memory",
+    host: "127.0.0.1",
+    httpPort: 0,
+    grpcPort: 0,
+    adminPort: 0,
+    logLevel: "error",
+    drainTimeoutMs: 1_000,
+  });
+  const workers = Array.from({ length: WORKERS }, () => cluster.fork({ SOCKET: socket }));
+  const reports = await Promise.all(workers.map((worker) => once(worker, "message")));
+  const admitted = reports.reduce((sum, [count]) => sum + count, 0);
+  console.log(`${WORKERS} workers made ${WORKERS * REQUESTS} requests; ${admitted} were admitted`);
+  cluster.disconnect();
+  await service.drain();
+  await rm(directory, { recursive: true });
+} else {
+  // No user waits for these requests, so an exact answer matters more than a fast one.
+  const limiter = createClient({ url: `unix:${process.env.SOCKET}`, deadline: "30s" });
+  let admitted = 0;
+  for (let request = 0; request < REQUESTS; request += 1) {
+    const { allowed } = await limiter.check({ policy: "api", key: "user:42" });
+    if (allowed) admitted += 1;
+  }
+  await limiter.close();
+  process.send!(admitted);
+}

@@ -1,0 +1,135 @@
+// Sends the calls of one turn of the event loop together, to the first address that is available. Each call ends by
+// the deadline, and none is sent again if the service may have carried it out.
+
+import { TidegateError } from "tidegate";
+import { Deadline, PendingCall, type Timing } from "tidegate/internal";
+import { messageOf, requestError } from "tidegate/validation";
+import { CONNECT_MS, type Endpoint, RefusedError } from "./endpoint.ts";
+import type { Mirror } from "./mirror.ts";
+import { type Answer, MAX_BYTES, MAX_CALLS, type Reply } from "./protocol.ts";
+import { IS_PROCESS } from "./runtime/platform.ts";
+
+interface Batch {
+  /** In JSON. */
+  readonly calls: string[];
+  requests: number;
+  bytes: number;
+  readonly reply: Promise<Reply>;
+  /** Receive a reply that arrives after the deadline. */
+  readonly late: ((reply: Reply) => void)[];
+}
+
+export class Batches {
+  readonly #endpoints: readonly Endpoint[];
+  readonly #mirror: Mirror;
+  readonly #timing: Timing;
+  readonly #deadlineMs: number;
+  readonly #inFlight = new Set<Promise<Reply>>();
+  /** The batch that accepts further calls. */
+  #open: Batch | undefined;
+
+  constructor(endpoints: readonly Endpoint[], mirror: Mirror, timing: Timing, deadlineMs: number) {
+    this.#endpoints = endpoints;
+    this.#mirror = mirror;
+    this.#timing = timing;
+    this.#deadlineMs = deadlineMs;
+  }
+
+  /**
+   * Sends a call with this number of requests.
+   * @param late receives the answer if it arrives after the deadline.
+   * @throws TidegateError STORE_UNAVAILABLE without an answer in time; INVALID_REQUEST if the call is too large.
+   */
+  async send(call: object, requests: number, late?: (answer: Answer) => void): Promise<Answer> {
+    const json = JSON.stringify(call);
+    // A code unit has at most three bytes.
+    const bytes = json.length < 1_000 ? 3 * json.length : new TextEncoder().encode(json).length;
+    if (bytes > MAX_BYTES)
+      throw requestError("requests", `at most ${MAX_BYTES} bytes in JSON`, bytes);
+    const count = Math.max(requests, 1);
+    let batch = this.#open;
+    if (
+      batch === undefined ||
+      batch.requests + count > MAX_CALLS ||
+      batch.bytes + bytes > MAX_BYTES
+    ) {
+      batch = this.#begin();
+    }
+    batch.requests += count;
+    batch.bytes += bytes;
+    const index = batch.calls.push(json) - 1;
+    if (late !== undefined) batch.late.push(({ answers }) => late(answers[index]!));
+    return (await batch.reply).answers[index]!;
+  }
+
+  /** Resolves when the service has answered the batch of this turn, which may be empty. Rejects like `send`. */
+  async ping(): Promise<void> {
+    await (this.#open ?? this.#begin()).reply;
+  }
+
+  async close(): Promise<void> {
+    await Promise.allSettled(this.#inFlight);
+    for (const endpoint of this.#endpoints) endpoint.close();
+  }
+
+  #begin(): Batch {
+    const reply = new Promise<Reply>((resolve) => {
+      this.#timing.scheduler.afterTurn(() => {
+        if (this.#open === batch) this.#open = undefined;
+        resolve(this.#exchange(batch).finally(() => this.#inFlight.delete(reply)));
+      });
+    });
+    const batch: Batch = { calls: [], requests: 0, bytes: 0, reply, late: [] };
+    // A batch that an edge runtime cancels would stay in the set.
+    if (IS_PROCESS) this.#inFlight.add(reply);
+    this.#open = batch;
+    return batch;
+  }
+
+  async #exchange(batch: Batch): Promise<Reply> {
+    const { clock } = this.#timing;
+    const reasons: string[] = [];
+    let spentMs = 0;
+    for (const endpoint of this.#endpoints) {
+      const leftMs = Math.max(this.#deadlineMs, endpoint.isNew ? CONNECT_MS : 0) - spentMs;
+      if (leftMs <= 0) break;
+      const { generation, reason } = endpoint.circuit;
+      if (!endpoint.admit()) {
+        reasons.push(`${endpoint.url}: ${reason}`);
+        continue;
+      }
+      const startedAt = clock.now();
+      try {
+        const reply = await this.#post(endpoint, batch, leftMs);
+        endpoint.succeeded(generation);
+        if (reply.catalog !== undefined) this.#mirror.update(reply.catalog);
+        return reply;
+      } catch (error) {
+        endpoint.failed(generation, messageOf(error));
+        reasons.push(`${endpoint.url}: ${messageOf(error)}`);
+        if (!(error instanceof RefusedError) && batch.calls.length > 0) break;
+        spentMs += Math.max(Math.ceil((clock.now() - startedAt) / 1_000), 0);
+      }
+    }
+    throw new TidegateError(
+      "STORE_UNAVAILABLE",
+      `the service is unavailable (${reasons.join("; ")})`,
+    );
+  }
+
+  #post(endpoint: Endpoint, batch: Batch, deadlineMs: number): Promise<Reply> {
+    const deadline = new Deadline(deadlineMs, { ...this.#timing, store: {} });
+    return new PendingCall(deadline, BATCHES, batch).wait(
+      endpoint.post(batch.calls, this.#mirror.version),
+    );
+  }
+}
+
+const BATCHES = {
+  fallback(_batch: Batch, error: Error): Reply {
+    throw error;
+  },
+  late(batch: Batch, reply: Reply) {
+    for (const receive of batch.late) receive(reply);
+  },
+};

@@ -1,0 +1,93 @@
+// The options of createClient(), and their checks.
+
+import {
+  type OnStoreFailure,
+  type PolicyOptions,
+  type Telemetry,
+  TidegateError,
+  type Timer,
+} from "tidegate";
+import { positiveInteger, validateOptions, validatePort } from "tidegate/internal";
+import { optionError, validateDuration, validateWord } from "tidegate/validation";
+import { IS_PROCESS } from "./runtime/platform.ts";
+
+/** Options of createClient(). */
+export interface ClientOptions {
+  /**
+   * The HTTP port of the service, "http://127.0.0.1:8080", or its Unix socket, "unix:/run/tidegate/http.sock". With a
+   * list of up to 16, calls go to the first address that is available.
+   */
+  readonly url: string | readonly string[];
+  /** Sent as `Authorization: Bearer TOKEN`. */
+  readonly token?: string | undefined;
+  /** Timeout of a call, "1ms" to "1m"; default "250ms". The first calls to an address have at least a second. */
+  readonly deadline?: string | number;
+  /** Decision if the service does not answer in time, for all policies. Default: `onStoreFailure` of each policy. */
+  readonly onServiceFailure?: OnStoreFailure;
+  /** Number of clients, 1 to 10,000; default 1. The fallback "local" divides each limit by it. */
+  readonly expectedClients?: number;
+  /** Policies for the fallback, until the service has sent its own. They matter if it is down from the start. */
+  readonly initialPolicies?: Readonly<Record<string, PolicyOptions>>;
+  /** Default: warnings when an address becomes unavailable, and when it is back. */
+  readonly telemetry?: Pick<Telemetry, "decided" | "circuitChanged" | "warned">;
+  /** Sends the requests, for example with a client certificate or through a proxy. Not for Unix sockets. */
+  readonly fetch?: (url: string, init: RequestInit) => Promise<Response>;
+  /** Timer for the waits of schedule() and the extensions of withPermit(). Deadlines always run on real time. */
+  readonly timer?: Timer;
+}
+
+/** Checked options. */
+export interface Settings extends ClientOptions {
+  readonly urls: readonly string[];
+  readonly deadlineMs: number;
+}
+
+const OPTIONS = [
+  ...["url", "token", "deadline", "onServiceFailure", "expectedClients", "initialPolicies"],
+  ...["telemetry", "fetch", "timer"],
+];
+const DEADLINE = { range: "from 1ms to 1m", mostMs: 60_000 };
+const MAX_URLS = 16;
+
+/** @throws TidegateError INVALID_OPTION */
+export function readSettings(options: ClientOptions): Settings {
+  validateOptions("createClient", options, OPTIONS);
+  const { token, deadline = "250ms", onServiceFailure, expectedClients = 1, fetch } = options;
+  const urls = [options.url].flat();
+  if (urls.length === 0 || urls.length > MAX_URLS)
+    throw optionError("url", `1 to ${MAX_URLS} addresses`, urls.length);
+  for (const url of urls) validateUrl(url, options);
+  if (token !== undefined && !(typeof token === "string" && /^[!-~]+$/.test(token))) {
+    const message = "token must be printable ASCII without spaces; remove a line break at its end";
+    throw new TidegateError("INVALID_OPTION", message, { field: "token" });
+  }
+  if (onServiceFailure !== undefined)
+    validateWord("onServiceFailure", onServiceFailure, ["allow", "deny", "local"]);
+  positiveInteger("expectedClients", expectedClients, 10_000);
+  if (fetch !== undefined && typeof fetch !== "function")
+    throw optionError("fetch", "a function", fetch);
+  for (const field of ["initialPolicies", "telemetry"] as const) {
+    const { [field]: value = {} } = options;
+    if (typeof value !== "object" || value === null) throw optionError(field, "an object", value);
+  }
+  validatePort("timer", options.timer, "after");
+  return { ...options, urls, deadlineMs: validateDuration("deadline", deadline, DEADLINE) };
+}
+
+function validateUrl(url: unknown, { fetch }: ClientOptions): void {
+  const text = typeof url === "string" ? url : "";
+  if (text.startsWith("unix:/")) {
+    if (!IS_PROCESS)
+      throw optionError("url", "an HTTP address, because this runtime has no Unix sockets", url);
+    if (fetch !== undefined) throw optionError("fetch", "left out for a Unix socket", fetch);
+  } else if (text.includes("@")) {
+    const message = "url must have no user or password; use the option token";
+    throw new TidegateError("INVALID_OPTION", message, { field: "url" });
+  } else if (!/^https?:\/\/[^?#]+$/.test(text) || !URL.canParse(text)) {
+    throw optionError(
+      "url",
+      'an address such as "http://127.0.0.1:8080" or "unix:/run/tidegate/http.sock"',
+      url,
+    );
+  }
+}

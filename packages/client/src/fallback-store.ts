@@ -1,0 +1,29 @@
+// A store that decides as the library does while its shared store is unavailable: by `onStoreFailure`.
+
+import { memoryStore, type Store, TidegateError } from "tidegate";
+import { createSystemClock, FailureAnswers } from "tidegate/internal";
+
+/** Created once: after an outage, each release of a permit asks this store first. */
+const NOT_HELD = new TidegateError("STORE_UNAVAILABLE", "the fallback does not hold these units");
+
+/** @param clients the number by which policies with "local" divide their limits. */
+export function createFallbackStore(clients: number): Store {
+  const clock = createSystemClock();
+  const answers = new FailureAnswers(memoryStore({ clock }), clock, () => clients);
+  const store: Store = {
+    open: () => () => store,
+    decide: (policy, key, cost, consume) => answers.decide(policy, key, cost, consume, 0),
+    run(command) {
+      if (command.kind === "take") return answers.take(command, 0);
+      if (command.kind === "reset") answers.reset(command);
+      const outcome = command.kind === "lease" ? undefined : answers.change(command);
+      if (outcome === undefined) throw NOT_HELD;
+      return outcome;
+    },
+    split: (parts) => [parts],
+    ping() {},
+    attach() {},
+    detach() {},
+  };
+  return store;
+}

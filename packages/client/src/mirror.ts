@@ -1,0 +1,136 @@
+// The client's copy of the service's policies, as a limiter in memory. It describes limits without a call, and decides
+// while the service is unavailable.
+
+import {
+  type CheckRequest,
+  calendarWindow,
+  concurrency,
+  createLimiter,
+  fixedWindow,
+  type Limit,
+  type Limiter,
+  leakyBucket,
+  type PolicyDescription,
+  type PolicyOptions,
+  type Store,
+  slidingLog,
+  slidingWindow,
+  type Telemetry,
+  TidegateError,
+  tokenBucket,
+} from "tidegate";
+import { countedKey, messageOf, validateWord } from "tidegate/validation";
+import type { Settings } from "./client-options.ts";
+import { createFallbackStore } from "./fallback-store.ts";
+import type { Answer, Catalog, PolicyDefinition } from "./protocol.ts";
+
+const FACTORIES: Readonly<Record<string, (options: never) => Limit>> = {
+  "token-bucket": tokenBucket,
+  "fixed-window": fixedWindow,
+  "sliding-window": slidingWindow,
+  "sliding-log": slidingLog,
+  "leaky-bucket": leakyBucket,
+  "calendar-window": calendarWindow,
+  concurrency,
+};
+
+/** Keys whose override is remembered. A forgotten one returns with the next answer for its key. */
+const MAX_OVERRIDES = 10_000;
+
+export class Mirror {
+  /** Version of the catalog; undefined until the service has sent one. */
+  version: string | undefined;
+  #limiter: Limiter | undefined;
+  readonly #settings: Settings;
+  readonly #telemetry: Telemetry;
+  /** Keeps the counts of the fallback when the policies change. */
+  readonly #store: Store;
+  readonly #overrides = new Map<string, PolicyDescription>();
+
+  constructor(settings: Settings, telemetry: Telemetry) {
+    this.#settings = settings;
+    this.#telemetry = telemetry;
+    this.#store = createFallbackStore(settings.expectedClients ?? 1);
+    this.#open(Object.entries(settings.initialPolicies ?? {}), {});
+  }
+
+  /** Decides by `onStoreFailure`. */
+  get limiter(): Limiter {
+    if (this.#limiter !== undefined) return this.#limiter;
+    const message = "the service has sent no policy; check the rights of the client's token";
+    throw new TidegateError("UNKNOWN_POLICY", message, { field: "policy" });
+  }
+
+  /** Whether the client has no information about this policy, not even that it does not exist. */
+  lacks(policy = ""): boolean {
+    return (
+      this.version === undefined && !Object.hasOwn(this.#settings.initialPolicies ?? {}, policy)
+    );
+  }
+
+  update(catalog: Catalog): void {
+    if (catalog.version === this.version) return;
+    this.version = catalog.version;
+    try {
+      this.#open(
+        Object.entries(catalog.policies).map(([name, one]) => [name, toOptions(one)]),
+        catalog,
+      );
+    } catch (error) {
+      const message = `The client cannot read the policies of the service; update it: ${messageOf(error)}`;
+      this.#telemetry.warned?.({ code: "TIDEGATE_CLIENT_OUTDATED", message });
+    }
+  }
+
+  /** See Limiter.describe(). */
+  describe(policy: string, key?: string): PolicyDescription {
+    if (this.lacks(policy)) return { name: policy, limits: [], shadow: false };
+    const common = this.limiter.describe(policy, key);
+    if (key === undefined || this.#overrides.size === 0) return common;
+    return this.#overrides.get(nameOf({ policy, key })) ?? common;
+  }
+
+  /** Stores the overrides of an answer, and deletes those that have ended. */
+  remember(requests: readonly CheckRequest[], { overrides }: Answer): void {
+    const known = this.#overrides;
+    if (overrides === undefined && known.size === 0) return;
+    for (const [index, request] of requests.entries()) {
+      const name = nameOf(request);
+      const own = overrides?.[index];
+      known.delete(name);
+      if (own) known.set(name, own);
+      if (known.size > MAX_OVERRIDES) known.delete(known.keys().next().value!);
+    }
+  }
+
+  #open(
+    policies: readonly [string, PolicyOptions][],
+    { defaultPolicy, region = "" }: Partial<Catalog>,
+  ): void {
+    if (policies.length === 0) return;
+    const { onServiceFailure: onStoreFailure } = this.#settings;
+    const entries = policies.map(([name, one]) => [
+      name,
+      { ...one, ...(onStoreFailure && { onStoreFailure }) },
+    ]);
+    this.#limiter = createLimiter<string>({
+      policies: Object.fromEntries(entries),
+      store: this.#store,
+      region,
+      ...(defaultPolicy && { defaultPolicy }),
+    });
+  }
+}
+
+function nameOf({ policy, key }: CheckRequest): string {
+  return countedKey(JSON.stringify([policy, key]));
+}
+
+function toOptions(definition: PolicyDefinition): PolicyOptions {
+  const limits = definition.limits.map(({ algorithm, ...options }) => {
+    return FACTORIES[validateWord("algorithm", algorithm, Object.keys(FACTORIES))]!(
+      options as never,
+    );
+  });
+  return { ...definition, limits };
+}

@@ -1,0 +1,47 @@
+// The messages of POST /v1/batch, as openapi.json of the service describes them.
+
+import type { PolicyDescription, PolicyOptions } from "tidegate";
+
+/** Bounds of one batch. The service allows a few more bytes, for the JSON around the calls. */
+export const MAX_CALLS = 100;
+export const MAX_REQUESTS = 1_000;
+export const MAX_BYTES = 500_000;
+
+export interface Reply {
+  readonly answers: readonly Answer[];
+  /** Absent if the client has the current version. */
+  readonly catalog?: Catalog;
+}
+
+/** The result of one call, or its problem. */
+export interface Answer {
+  readonly result?: unknown;
+  /** For each request of the call: the limits of its key's override, or null. Absent if all are null. */
+  readonly overrides?: readonly (PolicyDescription | null)[];
+  readonly problem?: Problem;
+}
+
+/** Problem details (RFC 9457). */
+export interface Problem {
+  readonly type: string;
+  readonly status: number;
+  readonly detail: string;
+  readonly field?: string;
+}
+
+/** The policies for which the client has a right, without their overrides. */
+export interface Catalog {
+  readonly version: string;
+  readonly policies: Readonly<Record<string, PolicyDefinition>>;
+  readonly defaultPolicy?: string;
+  readonly region?: string;
+}
+
+export interface PolicyDefinition extends Omit<PolicyOptions, "limits"> {
+  readonly limits: readonly { readonly algorithm: string }[];
+}
+
+/** Whether the service refused the work before it took any units. */
+export function isRefusal(problem: Partial<Problem> | undefined): boolean {
+  return /^urn:problem-type:tidegate:(overloaded|stopping)$/.test(problem?.type ?? "");
+}

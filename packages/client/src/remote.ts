@@ -1,0 +1,131 @@
+// Makes a call at the service, and turns to the fallback if the service does not answer.
+
+import {
+  type CheckRequest,
+  type Decision,
+  type Limiter,
+  type PolicyDescription,
+  type Telemetry,
+  TidegateError,
+} from "tidegate";
+import {
+  createSystemClock,
+  createUnlimited,
+  createWarningTelemetry,
+  emitWarning,
+  isUnavailable,
+} from "tidegate/internal";
+import { countedKey } from "tidegate/validation";
+import { Batches } from "./batches.ts";
+import type { Settings } from "./client-options.ts";
+import { Endpoint } from "./endpoint.ts";
+import { Mirror } from "./mirror.ts";
+import { type Answer, isRefusal, type Problem } from "./protocol.ts";
+import { createTiming } from "./runtime/platform.ts";
+
+/** A call of the method with this name. */
+export interface Call {
+  readonly method: keyof Limiter;
+  readonly body: CheckRequest | { readonly requests: readonly CheckRequest[] };
+}
+
+export interface CallHandlers<Result> {
+  /** Decides without the service. Without it, the call rejects with STORE_UNAVAILABLE. */
+  readonly fallback?: () => Promise<Result>;
+  /** Receives a result that arrives after the deadline. */
+  readonly late?: (result: Result) => void;
+}
+
+const WARNINGS = {
+  back: "The Tidegate service answers again.",
+  unavailable: (node: string, reason: string | undefined) =>
+    `The Tidegate service at ${node} is unavailable (${reason}). Unless another address answers, limits are not ` +
+    "enforced as configured: the fallback decides, and by default admits all requests. Check that the service runs, " +
+    "and the url, token and deadline of the client.",
+};
+
+/** Time to retry for a denial without the service, and between two requests for a newer catalog. */
+const RETRY_MS = 1_000;
+
+export class Remote {
+  readonly mirror: Mirror;
+  readonly telemetry: Telemetry;
+  /** Whether the fallback has decided a call, and so may hold units. */
+  hasFallenBack = false;
+  readonly #settings: Settings;
+  readonly #batches: Batches;
+  readonly #clock = createSystemClock();
+  #refreshAtUs = 0;
+  #closing: Promise<void> | undefined;
+
+  constructor(settings: Settings) {
+    const timing = createTiming();
+    const telemetry =
+      settings.telemetry ?? createWarningTelemetry(this.#clock, emitWarning, WARNINGS);
+    const endpoints = settings.urls.map((url) => new Endpoint(url, settings, timing, telemetry));
+    this.#settings = settings;
+    this.telemetry = telemetry;
+    this.mirror = new Mirror(settings, telemetry);
+    this.#batches = new Batches(endpoints, this.mirror, timing, settings.deadlineMs);
+  }
+
+  requireOpen(): void {
+    if (this.#closing !== undefined)
+      throw new TidegateError("LIMITER_CLOSED", "the limiter is closed");
+  }
+
+  async call<Result>(call: Call, { fallback, late }: CallHandlers<Result> = {}): Promise<Result> {
+    this.requireOpen();
+    const requests = "requests" in call.body ? call.body.requests : [call.body];
+    const receiveLate = late && (({ result }: Answer) => result && late(result as Result));
+    let answer: Answer;
+    try {
+      answer = await this.#batches.send(call, requests.length, receiveLate);
+      if (isRefusal(answer.problem)) throw errorOf(answer.problem!);
+    } catch (error) {
+      if (fallback === undefined || !isUnavailable(error)) throw error;
+      this.hasFallenBack = true;
+      return fallback();
+    }
+    if (answer.problem !== undefined) throw errorOf(answer.problem);
+    this.mirror.remember(requests, answer);
+    return answer.result as Result;
+  }
+
+  /** Decides a request whose policy the client has never received. Returns undefined for any other request. */
+  decideUnknown({ policy = "", key, cost }: CheckRequest): Decision | undefined {
+    if (!this.mirror.lacks(policy)) return undefined;
+    const open: Decision = { ...createUnlimited(policy, countedKey(key)), source: "fail-open" };
+    if (this.#settings.onServiceFailure !== "deny" || cost === 0) return open;
+    return { ...open, allowed: false, remaining: 0, retryAfterMs: RETRY_MS, source: "fail-closed" };
+  }
+
+  describe(policy: string, key?: string): PolicyDescription {
+    try {
+      return this.mirror.describe(policy, key);
+    } catch (error) {
+      // The policy may be new. A middleware makes no call for it, so no answer would bring the new catalog.
+      if (this.#clock.steady() >= this.#refreshAtUs) {
+        this.#refreshAtUs = this.#clock.steady() + 1_000 * RETRY_MS;
+        this.ping().catch(() => undefined);
+      }
+      throw error;
+    }
+  }
+
+  async ping(): Promise<void> {
+    this.requireOpen();
+    await this.#batches.ping();
+  }
+
+  close(): Promise<void> {
+    this.#closing ??= this.#batches.close();
+    return this.#closing;
+  }
+}
+
+function errorOf({ status, detail, field }: Problem): TidegateError {
+  const code =
+    status >= 500 ? "STORE_UNAVAILABLE" : status === 404 ? "UNKNOWN_POLICY" : "INVALID_REQUEST";
+  return new TidegateError(code, detail, field === undefined ? {} : { field });
+}

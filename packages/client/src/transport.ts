@@ -1,0 +1,80 @@
+// Posts a batch to one address: with node:http in Node and for Unix sockets, otherwise with fetch.
+
+import { IS_NODE } from "tidegate/internal";
+import type { Settings } from "./client-options.ts";
+
+export interface Transport {
+  /** Sends JSON once. Rejects if no complete response arrives. */
+  post(
+    body: string,
+    signal: AbortSignal,
+  ): Promise<{ readonly status: number; readonly text: string }>;
+  close(): void;
+}
+
+/** Idle connections end after 30 s, before the service closes them while a request is on its way. */
+const AGENT = { keepAlive: true, maxSockets: 64, timeout: 30_000 };
+
+export function createTransport(address: string, settings: Settings): Transport {
+  const { token } = settings;
+  const headers = {
+    "content-type": "application/json",
+    ...(token && { authorization: `Bearer ${token}` }),
+  };
+  if (address.startsWith("unix:")) {
+    return nodeTransport("http://localhost/v1/batch", {
+      headers,
+      socketPath: address.slice("unix:".length),
+    });
+  }
+  const url = `${address.replace(/\/$/, "")}/v1/batch`;
+  if (IS_NODE && settings.fetch === undefined) return nodeTransport(url, { headers });
+  return {
+    async post(body, signal) {
+      const { fetch = globalThis.fetch } = settings;
+      const response = await fetch(url, {
+        method: "POST",
+        headers,
+        body,
+        signal,
+        redirect: "manual",
+      });
+      return { status: response.status, text: await response.text() };
+    },
+    close() {},
+  };
+}
+
+function nodeTransport(url: string, options: import("node:http").RequestOptions): Transport {
+  // Not imported, so that bundles for other runtimes need no module of Node.
+  const name = url.startsWith("https:") ? "https" : "http";
+  const http = globalThis.process.getBuiltinModule(name);
+  const agent = new http.Agent(AGENT);
+  return {
+    post: (body, signal) =>
+      new Promise((resolve, reject) => {
+        const request = http.request(
+          url,
+          { ...options, method: "POST", agent, signal },
+          (response) => {
+            let text = "";
+            response.setEncoding("utf8").on("data", (part) => {
+              text += part;
+            });
+            response.on("end", () => resolve({ status: response.statusCode!, text }));
+            response.on("error", reject);
+          },
+        );
+        request.on("error", reject).end(body);
+      }),
+    close: () => agent.destroy(),
+  };
+}
+
+/** Whether an error of post() proves that the request was not sent. Bun has a name of its own for ECONNREFUSED. */
+export function isUnsent(error: unknown): boolean {
+  const { code, cause } = Object(error) as { code?: string; cause?: { code?: string } };
+  return /^(ECONNREFUSED|ConnectionRefused|ENOENT|ENOTFOUND|EAI_AGAIN)$/.test(
+    code ?? cause?.code ?? "",
+  );
+}

@@ -1,0 +1,197 @@
+// The client while the service answers.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  burst,
+  calendarWindow,
+  createLimiter,
+  fixedWindow,
+  type Limiter,
+  leakyBucket,
+  manualClock,
+  memoryStore,
+  slidingLog,
+  slidingWindow,
+  type TidegateError,
+} from "tidegate";
+import { createClient } from "tidegate-client";
+import { eventually } from "../../../test/support/eventually.ts";
+import { hashToken } from "../../server/src/access/token.ts";
+import type { Configuration } from "../../server/src/configuration.ts";
+import { API, connect, JOB, POLICIES, serve, socketPath, upTo } from "./support.ts";
+
+const access: Configuration["access"] = {
+  callers: {
+    root: { rights: ["check", "hold", "admin"], tokenHashes: [hashToken("root")] },
+    shop: { rights: ["check"], policies: ["api"], tokenHashes: [hashToken("shop")] },
+  },
+};
+
+const LONGEST = { policy: "api", key: "vip-".padEnd(65_536, "\0") };
+const STEPS: readonly ((limiter: Limiter) => unknown)[] = [
+  (limiter) => limiter.check({ ...API, id: "once" }),
+  (limiter) => limiter.check({ ...API, id: "once" }),
+  (limiter) => limiter.check({ ...API, cost: 5 }),
+  (limiter) => limiter.check({ ...API, key: "\ud800\n€" }),
+  (limiter) => Promise.all([limiter.check(LONGEST), limiter.peek(LONGEST)]),
+  (limiter) => [limiter.describe("api", LONGEST.key), limiter.describe("api", "ada")],
+  (limiter) => limiter.checkAll([API, { ...API, key: "mallory" }]),
+  (limiter) => limiter.describe("api", "mallory"),
+  (limiter) => limiter.checkAll([]),
+  (limiter) => limiter.checkEvery([API, { ...API, policy: "strict" }], { id: "both" }),
+  (limiter) => limiter.checkEvery([API, { ...API, policy: "strict" }], { id: "both" }),
+  (limiter) => limiter.refund({ ...API, cost: 2 }),
+  async (limiter) => limiter.settle(await limiter.reserve({ ...API, cost: 3, ttl: 5_000 }), 1),
+  (limiter) => limiter.reserve({ ...API, cost: 4, ttl: "5s", id: "denied" }),
+  async (limiter) => (await limiter.explain({ ...API, key: "vip-1" })).override,
+  (limiter) => limiter.reset(API),
+  (limiter) => limiter.schedule(API),
+  (limiter) => limiter.withPermit({ ...JOB, id: "a" }, () => limiter.acquire({ ...JOB, id: "b" })),
+  (limiter) => limiter.acquire({ ...JOB, id: "b" }),
+  (limiter) => limiter.extend({ ...JOB, id: "b" }),
+  (limiter) =>
+    Promise.all([limiter.release({ ...JOB, id: "a" }), limiter.release({ ...JOB, id: "b" })]),
+];
+const MISTAKES: readonly ((limiter: Limiter) => Promise<unknown>)[] = [
+  (limiter) => limiter.check({ ...API, policy: "apo" }),
+  (limiter) => limiter.check({ ...API, cost: Number.NaN }),
+  (limiter) => limiter.check({ key: "ada" }),
+  (limiter) => limiter.check(JOB),
+  (limiter) => limiter.checkAll([API, { ...API, key: "" }]),
+  (limiter) => limiter.settle({ ...API, id: "a" }, -1),
+  (limiter) => limiter.check(API, { signal: AbortSignal.abort() }),
+  (limiter) => limiter.close().then(() => limiter.check(API)),
+];
+
+for (const transport of ["node:http", "fetch", "a Unix socket"]) {
+  test(`every call over ${transport} has the result of the library`, async (t) => {
+    const socket = socketPath(t);
+    const { url } = await serve(
+      t,
+      { access, socket },
+      { store: memoryStore({ clock: manualClock() }) },
+    );
+    const client = connect(t, {
+      url: transport === "a Unix socket" ? `unix:${socket}` : url,
+      token: "root",
+      ...(transport === "fetch" && { fetch }),
+    });
+    const library = createLimiter({ policies: POLICIES, clock: manualClock() });
+    for (const step of STEPS)
+      assert.deepEqual(await step(client), await step(library), String(step));
+    for (const mistake of MISTAKES) {
+      const { code, message } = (await mistake(library).catch((error) => error)) as TidegateError;
+      await assert.rejects(mistake(client), { code, message });
+    }
+  });
+}
+
+test("the calls of a turn share a request, and a wrong one fails alone", async (t) => {
+  const spy = t.mock.fn(fetch);
+  const client = connect(t, { url: (await serve(t)).url, fetch: spy });
+  const all = await Promise.allSettled([client.check(API), client.check(JOB), client.acquire(JOB)]);
+  assert.deepEqual(
+    all.map(({ status }) => status),
+    ["fulfilled", "rejected", "fulfilled"],
+  );
+  assert.equal(spy.mock.callCount(), 1);
+  const many = await Promise.all(Array.from({ length: 250 }, () => client.check(API)));
+  assert.equal(many.filter(({ allowed }) => allowed).length, 3);
+  assert.equal(spy.mock.callCount(), 4);
+});
+
+test("a call that is too large is rejected, and not admitted by the fallback", async (t) => {
+  const client = connect(t, { url: (await serve(t)).url });
+  assert.equal((await client.checkAll(Array(1_000).fill(API)))[0]!.source, "local");
+  await assert.rejects(client.checkAll(Array(1_001).fill(API)), /at most 1000/);
+  await assert.rejects(client.checkAll([LONGEST, LONGEST]), /at most 500000 bytes/);
+});
+
+test("the client describes every algorithm as the service does", async (t) => {
+  const window = { limit: 5, window: "1m" };
+  const limits = [
+    ...[fixedWindow({ ...window, soft: true }), slidingWindow(window), slidingLog(window)],
+    ...[
+      calendarWindow({ limit: 9, per: "month", timeZone: "Europe/Paris" }),
+      leakyBucket({ rate: "1/s", queue: 2 }),
+    ],
+    ...burst({ rate: "1/s", upTo: "5/s", for: "10s" }),
+  ];
+  const options = { policies: { all: { limits, shadow: true } }, defaultPolicy: "all" as const };
+  const client = connect(t, { url: (await serve(t, options)).url });
+  await client.connecting!();
+  assert.equal(client.connecting!(), undefined);
+  assert.deepEqual(client.describe("other", "ada"), createLimiter(options).describe("all"));
+});
+
+test("the client follows changed, new and ended limits", async (t) => {
+  const { url, service } = await serve(t);
+  const reload = (policies: Configuration["policies"]) =>
+    service.reload({ configuration: { policies } as Configuration });
+  const client = connect(t, { url });
+  const limitOf = async (key: string) => {
+    await client.check({ ...API, key });
+    return client.describe("api", key).limits[0]!.limit;
+  };
+  assert.equal(await limitOf("vip-1"), 9);
+  reload({ api: { limits: upTo(7) } });
+  assert.equal(await limitOf("vip-1"), 7);
+  reload({ added: { limits: upTo(2) } });
+  await eventually(() => client.describe("added"));
+});
+
+test("trap 20: each call of a batch needs its own right", async (t) => {
+  const client = connect(t, { url: (await serve(t, { access })).url, token: "shop" });
+  await Promise.all([
+    client.check(API),
+    assert.rejects(client.reset(API), /lacks the right "admin"/),
+    assert.rejects(client.explain(API), /lacks the right "admin"/),
+    assert.rejects(client.refund(API), /lacks the right "hold"/),
+    assert.rejects(
+      client.checkEvery([API, { ...API, policy: "strict" }]),
+      /lacks the right "check"/,
+    ),
+  ]);
+  assert.throws(() => client.describe("strict"), { code: "UNKNOWN_POLICY" });
+  await assert.rejects(
+    connect(t, { url: (await serve(t)).url }).reset(API),
+    /needs the right "admin"/,
+  );
+});
+
+test("close() waits for the calls in flight, and telemetry receives their decisions", async (t) => {
+  const decided = t.mock.fn();
+  const client = connect(t, { url: (await serve(t)).url, telemetry: { decided } });
+  const [decision] = await Promise.all([client.check({ ...API, cost: 2 }), client.close()]);
+  assert.equal(decision.source, "local");
+  assert.deepEqual(decided.mock.calls[0]!.arguments, [decision, 2]);
+});
+
+test("trap 11: the client rejects wrong options and calls that it cannot make", async () => {
+  const url = "http://127.0.0.1:8080";
+  const wrong = [
+    ...[undefined, [], "localhost:8080", "unix:a", "http://a:secret@b"].map((one) => ({
+      url: one,
+    })),
+    ...[
+      { token: "secret\n" },
+      { deadline: "2m" },
+      { onServiceFailure: "open" },
+      { expectedClients: 0 },
+    ],
+    ...[{ fetch, url: "unix:/a" }, { initialPolicies: null }, { timeout: 1 }],
+  ];
+  for (const options of wrong) {
+    const expected = {
+      code: "INVALID_OPTION",
+      field: Object.keys(options)[0],
+      message: /^(?!.*secret)/,
+    };
+    assert.throws(() => createClient({ url, ...options } as never), expected);
+  }
+  const client = createClient({ url });
+  assert.throws(() => client.setPolicy("api", POLICIES.api), /admin API/);
+  await assert.rejects(client.check({ ...API, ownLimits: upTo(1) }), { field: "ownLimits" });
+  await assert.rejects(client.checkEvery([API], { each() {} }), { field: "each" });
+});

@@ -1,0 +1,155 @@
+// The client while the service does not answer.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { test } from "node:test";
+import type { CheckRequest, Limiter } from "tidegate";
+import { createClient } from "tidegate-client";
+import { eventually } from "../../../test/support/eventually.ts";
+import { startFaultProxy } from "../../../test/support/fault-proxy.ts";
+import { API, connect, JOB, POLICIES, serve, socketPath } from "./support.ts";
+
+const SHARED = { ...API, policy: "shared" };
+
+async function decide(client: Limiter, request: CheckRequest = API): Promise<string> {
+  const { source, allowed } = await client.check(request);
+  return `${source} ${allowed ? "admits" : "denies"}`;
+}
+
+/** A fetch that fails while `isDown`. */
+function createNetwork() {
+  const network = {
+    isDown: false,
+    /** Requests that were not probes. */
+    batches: 0,
+    fetch(url: string, init: RequestInit) {
+      if (String(init.body).includes("method")) network.batches += 1;
+      return network.isDown ? Promise.reject(new Error("down")) : fetch(url, init);
+    },
+  };
+  return network;
+}
+
+test("onStoreFailure of each policy decides, with this client's share of the limit", async (t) => {
+  const { url, service } = await serve(t);
+  const client = connect(t, { url, expectedClients: 2 });
+  const denying = connect(t, { url, onServiceFailure: "deny" });
+  await Promise.all([client.ping(), denying.ping()]);
+  await service.drain();
+  assert.equal(await decide(client), "fail-open admits");
+  assert.equal(await decide(client, { ...API, policy: "strict" }), "fail-closed denies");
+  assert.equal(await decide(client, { ...SHARED, cost: 2 }), "fallback admits");
+  assert.equal(await decide(client, SHARED), "fallback denies");
+  assert.equal((await client.checkEvery([API, SHARED])).allowed, false);
+  assert.equal(await decide(denying), "fail-closed denies");
+  await assert.rejects(client.refund(API), { code: "STORE_UNAVAILABLE" });
+  await assert.rejects(client.check({ ...API, policy: "apo" }), { code: "UNKNOWN_POLICY" });
+});
+
+test("a client that has never reached the service decides by its options", async (t) => {
+  const url = `unix:${socketPath(t)}`;
+  const client = connect(t, { url, initialPolicies: { shared: POLICIES.shared } });
+  assert.equal(await decide(client), "fail-open admits");
+  assert.equal(await decide(client, { ...SHARED, cost: 4 }), "fallback admits");
+  assert.equal((await client.checkEvery([API, SHARED])).allowed, false);
+  assert.equal((await client.withPermit(JOB, async () => 1)).allowed, true);
+  assert.equal((await client.reserve(API)).source, "fail-open");
+  assert.equal((await client.peek(API)).source, "fail-open");
+  assert.equal(await decide(connect(t, { url, onServiceFailure: "deny" })), "fail-closed denies");
+  await assert.rejects(client.ping(), /ENOENT/);
+});
+
+test("five failures stop the calls, until a probe succeeds", async (t) => {
+  const network = createNetwork();
+  const client = connect(t, { url: (await serve(t)).url, fetch: network.fetch });
+  await client.ping();
+  network.isDown = true;
+  for (let times = 0; times < 20; times += 1) await client.check(API);
+  assert.equal(network.batches, 5);
+  network.isDown = false;
+  await eventually(async () => assert.equal(await decide(client), "local admits"));
+});
+
+test("a permit returns to the side that granted it", async (t) => {
+  const network = createNetwork();
+  const client = connect(t, { url: (await serve(t)).url, fetch: network.fetch });
+  const remote = await client.acquire(JOB);
+  network.isDown = true;
+  const local = await client.acquire(JOB);
+  assert.deepEqual([local.source, local.allowed], ["fallback", true]);
+  network.isDown = false;
+  assert.deepEqual([await client.release(local), await client.release(remote)], [true, true]);
+});
+
+test("a call that was not carried out goes to the next address", async (t) => {
+  const { url } = await serve(t);
+  const stopped = await serve(t);
+  await stopped.service.drain();
+  assert.equal(
+    await decide(connect(t, { url: [`unix:${socketPath(t)}`, stopped.url, url] })),
+    "local admits",
+  );
+  const overloaded = Response.json(
+    { type: "urn:problem-type:tidegate:overloaded" },
+    { status: 503 },
+  );
+  const client = connect(t, {
+    url: [stopped.url, "http://busy", url],
+    fetch: async (to, init) => (to.includes("busy") ? overloaded : fetch(to, init)),
+  });
+  assert.equal(await decide(client), "local admits");
+});
+
+test("trap 4: a call whose answer was lost is not sent again", async (t) => {
+  const { url, port } = await serve(t);
+  const proxy = await startFaultProxy({ target: port });
+  t.after(() => proxy.stop());
+  await proxy.turn({ kind: "cut" });
+  const client = connect(t, { url: [`http://127.0.0.1:${proxy.port}`, url] });
+  assert.equal(await decide(client), "fail-open admits");
+  assert.equal((await client.check(API)).remaining, 2);
+});
+
+test("trap 14: a call ends by its deadline, and a permit that arrives later is released", async (t) => {
+  const { promise: answer, resolve } = Promise.withResolvers<Response>();
+  const sent: string[] = [];
+  const client = connect(t, {
+    url: "http://slow",
+    deadline: "10ms",
+    async fetch(_url, { body }) {
+      sent.push(String(body));
+      return String(body).includes("acquire") ? answer : Response.json({ answers: [] });
+    },
+  });
+  await eventually(() => client.ping());
+  assert.equal((await client.acquire(JOB)).source, "fail-open");
+  resolve(Response.json({ answers: [{ result: { ...JOB, allowed: true, id: "late" } }] }));
+  await eventually(() => assert.match(sent.join(), /"release".*"late"/));
+});
+
+test("the permit of an aborted call is released", async (t) => {
+  const client = connect(t, { url: (await serve(t)).url });
+  const caller = new AbortController();
+  const aborted = client.acquire(JOB, { signal: caller.signal });
+  caller.abort();
+  await assert.rejects(aborted, { name: "AbortError" });
+  await eventually(async () => assert.ok((await client.acquire(JOB)).allowed));
+});
+
+test("trap 24: a wrong token causes a warning at the first call", async (t) => {
+  const { url } = await serve(t, { access: { callers: {} } });
+  const client = createClient({ url, token: "revoked", deadline: "1m" });
+  t.after(() => client.close());
+  const [[warning]] = await Promise.all([once(process, "warning"), client.check(API)]);
+  assert.match(
+    warning.message,
+    /service at http.* is unavailable \(HTTP 401: The token is unknown/,
+  );
+});
+
+test("a response of another server is a failure", async (t) => {
+  for (const body of ["<html>", "null", '{"answers":[]}']) {
+    const client = connect(t, { url: "http://other", fetch: async () => new Response(body) });
+    assert.equal(await decide(client), "fail-open admits");
+  }
+});

@@ -1,0 +1,53 @@
+// A real service in this process, and clients that are closed after the test.
+
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { TestContext } from "node:test";
+import { concurrency, type Limiter, type PolicyOptions, tokenBucket } from "tidegate";
+import { type ClientOptions, createClient } from "tidegate-client";
+import type { Configuration } from "../../server/src/configuration.ts";
+import type { ServicePorts } from "../../server/src/service.ts";
+import { startTestService } from "../../server/test/service-support.ts";
+
+/** Limits that regain no unit during a test. */
+export const upTo = (capacity: number) => [tokenBucket({ capacity, refill: "1/1d" })];
+
+export const POLICIES = {
+  api: {
+    limits: upTo(4),
+    overrides: [
+      { key: "vip-*", limits: upTo(9) },
+      { key: "mallory", blocked: true },
+    ],
+  },
+  strict: { limits: upTo(4), onStoreFailure: "deny" },
+  shared: { limits: upTo(4), onStoreFailure: "local" },
+  jobs: { limits: [concurrency({ limit: 1, lease: "1h" })], onStoreFailure: "local" },
+} satisfies Record<string, PolicyOptions>;
+
+export const API = { policy: "api", key: "ada" };
+export const JOB = { policy: "jobs", key: "ada" };
+
+export async function serve(
+  t: TestContext,
+  configuration: Partial<Configuration> = {},
+  ports?: ServicePorts,
+) {
+  const started = await startTestService(t, { policies: POLICIES, ...configuration }, ports);
+  const { port } = started.service.addresses.http;
+  return { ...started, port, url: `http://127.0.0.1:${port}` };
+}
+
+/** Creates a silent client with a deadline that a busy machine meets. */
+export function connect(t: TestContext, options: ClientOptions): Limiter {
+  const client = createClient({ deadline: "1m", telemetry: {}, ...options });
+  t.after(() => client.close());
+  return client;
+}
+
+export function socketPath(t: TestContext): string {
+  const directory = mkdtempSync(join(tmpdir(), "tidegate-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  return join(directory, "http.sock");
+}

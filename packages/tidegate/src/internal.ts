@@ -1,0 +1,23 @@
+// The entry point "tidegate/internal": the parts that tidegate-client shares with the library. It is no public API, and
+// may change in any release.
+
+export { abortable } from "./calls/call-context.ts";
+export { Turns } from "./calls/schedule.ts";
+export { withPermit } from "./calls/with-permit.ts";
+export { createUnlimited } from "./decision.ts";
+export { isUnavailable } from "./errors.ts";
+export { positiveInteger, validateOptions, validatePort } from "./policy/options.ts";
+export {
+  validateCost,
+  validateId,
+  validateKey,
+  validateRequest,
+  validateRequests,
+} from "./policy/request.ts";
+export { Circuit } from "./resilience/circuit.ts";
+export { Deadline, PendingCall, type Timing } from "./resilience/deadline.ts";
+export { FailureAnswers } from "./resilience/failure-answers.ts";
+export { IS_NODE } from "./runtime/node-module.ts";
+export { createSystemId, systemRandom, systemScheduler, systemTimer } from "./runtime/system.ts";
+export { createSystemClock } from "./runtime/system-clock.ts";
+export { createWarningTelemetry, emitWarning } from "./runtime/warnings.ts";
