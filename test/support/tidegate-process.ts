@@ -15,6 +15,7 @@ export const TIDEGATE_COMMAND = fileURLToPath(
 
 /** A running service process that is ready. */
 export interface TidegateProcess {
+  readonly pid: number;
   readonly httpPort: number;
   readonly grpcPort: number;
   readonly adminPort: number;
@@ -101,7 +102,7 @@ async function startOnce(
   });
   if (!ready) throw new Error(`tidegate ended: ${log}`);
   const readyMs = performance.now() - startedMs;
-  return { httpPort, grpcPort, adminPort, file, readyMs, stop, drain };
+  return { pid: child.pid!, httpPort, grpcPort, adminPort, file, readyMs, stop, drain };
 }
 
 /** Returns three different ports. A port that was just closed may be returned again. */

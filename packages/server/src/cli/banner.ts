@@ -4,7 +4,15 @@ import { ANONYMOUS, createCaller, type Right } from "../access/caller.ts";
 import type { Configuration } from "../configuration.ts";
 import type { Service } from "../service.ts";
 import type { Paint } from "./paint.ts";
-import { sayAccess, sayGates, sayPeers, sayPolicies, sayStore, writeTable } from "./summary.ts";
+import {
+  sayAccess,
+  sayDomains,
+  sayGates,
+  sayPeers,
+  sayPolicies,
+  sayStore,
+  writeTable,
+} from "./summary.ts";
 
 /** The contents of a banner. */
 export interface BannerFacts {
@@ -47,6 +55,7 @@ export function writeBanner(facts: BannerFacts): string {
     ["Store", [`${sayStore(configuration)}${away}`]],
     ...sayAccess(configuration),
     ...sayPeers(configuration, addresses.peers?.port),
+    ["Envoy", sayDomains(configuration)],
     ["Policies", sayPolicies(configuration)],
     ["Gates", sayGates(configuration)],
     ["From", [file ?? "no file: example policies"]],

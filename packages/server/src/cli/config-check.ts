@@ -3,7 +3,15 @@
 import { loadConfiguration } from "../config/load-configuration.ts";
 import { type Context, EXIT } from "./context.ts";
 import { reportProblems, reportWarnings } from "./report-problems.ts";
-import { sayAccess, sayGates, sayPeers, sayPolicies, sayStore, writeTable } from "./summary.ts";
+import {
+  sayAccess,
+  sayDomains,
+  sayGates,
+  sayPeers,
+  sayPolicies,
+  sayStore,
+  writeTable,
+} from "./summary.ts";
 
 /** Checks the file together with the environment variables, as `serve` does. Returns 0, or 2 if there are problems. */
 export async function checkConfig(file: string, context: Context): Promise<number> {
@@ -27,6 +35,7 @@ export async function checkConfig(file: string, context: Context): Promise<numbe
       ["Store", [sayStore(configuration)]],
       ...sayAccess(configuration),
       ...sayPeers(configuration),
+      ["Envoy", sayDomains(configuration)],
       ["Policies", sayPolicies(configuration)],
       ["Gates", sayGates(configuration)],
       ...(variables.length === 0 ? [] : [["Set by", [variables.join(", ")]] as const]),

@@ -152,15 +152,22 @@ function addReady(program: Command, context: Context, done: (code: number) => vo
 }
 
 function addConfig(program: Command, context: Context, done: (code: number) => void): void {
-  program
-    .command("config")
-    .description("Work with configuration files.")
+  const config = program.command("config").description("Work with configuration files.");
+  config
     .command("check")
     .description("Check a file and print its settings. Exits with 0 valid, 2 invalid.")
     .argument("<file>", "the configuration file")
     .action(async (file: string) => {
       const { checkConfig } = await import("./config-check.ts");
       done(await checkConfig(file, context));
+    });
+  config
+    .command("import")
+    .description("Print files of envoyproxy/ratelimit as a tidegate.yaml.")
+    .argument("<paths...>", "the files, or their folders")
+    .action(async (paths: string[]) => {
+      const { importConfig } = await import("./config-import.ts");
+      done(importConfig(paths, context));
     });
 }
 

@@ -63,6 +63,14 @@ export function sayGates({ gates }: Configuration): string[] {
   return more > 0 ? [...lines.slice(0, MAX_POLICIES), `and ${more} more`] : lines;
 }
 
+/** Returns a line with the domains of Envoy's rate limit service, if there are any. */
+export function sayDomains({ envoy }: Configuration): string[] {
+  const names = Object.keys(envoy?.domains ?? {});
+  return names.length === 0
+    ? []
+    : [`rate limit service on the gRPC port, for ${sayMembers(names)}`];
+}
+
 function sayMembers(members: readonly string[]): string {
   const shown = members.slice(0, MAX_MEMBERS).join(", ");
   return members.length > MAX_MEMBERS ? `${shown} and ${members.length - MAX_MEMBERS} more` : shown;

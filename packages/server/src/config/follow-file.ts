@@ -1,4 +1,4 @@
-// Loads the configuration again whenever its file changes.
+// Loads the configuration again whenever one of its files changes.
 
 import { resolve } from "node:path";
 import { messageOf } from "tidegate/validation";
@@ -18,9 +18,11 @@ export function followFile(
   apply: (loaded: Reloaded) => void,
 ): { readonly reload: () => void; readonly stop: () => void } {
   let { file } = options;
+  const watched = [resolve(options.directory, file ?? DEFAULT_FILE)];
   let last = Promise.resolve();
   async function load(): Promise<Reloaded> {
     const loaded = await loadConfiguration({ ...options, file });
+    watched.splice(1, watched.length, ...(loaded.paths ?? []));
     if ("problems" in loaded) return loaded;
     // From now on, a missing file is a problem, and does not bring back the example policies.
     file = loaded.file;
@@ -32,7 +34,7 @@ export function followFile(
   };
   return {
     reload,
-    stop: watchFiles([resolve(options.directory, file ?? DEFAULT_FILE)], timers, reload),
+    stop: watchFiles(watched, timers, reload),
   };
 }
 

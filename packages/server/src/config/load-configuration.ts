@@ -42,6 +42,8 @@ export interface LoadOptions {
 export type LoadedConfiguration = {
   /** Sentences about settings that are valid but look like mistakes. */
   readonly warnings: readonly string[];
+  /** Full paths of the other files and folders with limits, which the file names. */
+  readonly paths?: readonly string[];
 } & (
   | {
       readonly configuration: Configuration;
@@ -85,6 +87,7 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
     Object.entries(given).filter(([name]) => !unused.includes(name as SettingName)),
   );
   const warnings = [...slips, ...found.warnings, ...findUnusedRedis(settings)];
+  const others = file?.envoy && { paths: file.envoy.paths };
   const values = { ...DEFAULT_SETTINGS, ...valuesOf(settings) };
   const none = { tls: undefined, problems: [] };
   const peers = isGossiping ? readTls("peers", settings, options.directory) : none;
@@ -107,7 +110,7 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
     complete: problems.length === 0,
   });
   if (problems.length > 0 || clashes.length > 0) {
-    return { problems: sortProblems([...problems, ...clashes]), warnings };
+    return { problems: sortProblems([...problems, ...clashes]), warnings, ...others };
   }
   const podIp = options.environment[POD_VARIABLE]?.trim();
   const around = { host: values.host, tls: peers.tls, podIp };
@@ -118,22 +121,26 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
       policies: Object.fromEntries(policies),
       ...security.values,
       ...(file?.gates && { gates: file.gates }),
-      ...(file?.envoy && { envoy: file.envoy }),
+      ...(file?.envoy && { envoy: file.envoy.configuration }),
       ...(redis.tls === undefined ? {} : { redisTls: redis.tls }),
       ...(gossip === undefined ? {} : { gossip }),
     },
+    ...others,
     file: found.bytes === undefined ? undefined : found.name,
     variables: SETTING_NAMES.flatMap((name) => settings[name]?.variable ?? []),
     warnings: [
       ...warnings,
-      ...unused.map((name) => {
-        const reason = isOfPeers(name) ? "no policy uses gossip" : "the store is in memory";
-        return `${SETTINGS[name].variable} has no effect, because ${reason}`;
-      }),
+      ...unused.map(sayUnused),
+      ...(file?.envoy?.warnings ?? []),
       ...findOddWindows(policies),
       ...(gossip === undefined ? [] : findUnreachable(gossip)),
     ],
   };
+}
+
+function sayUnused(name: SettingName): string {
+  const reason = isOfPeers(name) ? "no policy uses gossip" : "the store is in memory";
+  return `${SETTINGS[name].variable} has no effect, because ${reason}`;
 }
 
 function overlay(file: ReadSettings | undefined, environment: ReadSettings): Settings {
@@ -174,10 +181,10 @@ function findFile(options: LoadOptions): Found | { readonly problem: Problem } {
 /** Loads the YAML parser only if there is a file: without it, the service starts 10 % faster. */
 async function readFound(
   { name, bytes }: Found,
-  { environment }: LoadOptions,
+  { environment, directory }: LoadOptions,
 ): Promise<FileSettings | undefined> {
   if (bytes === undefined) return undefined;
-  return (await import("./read-file.ts")).readFileSettings(name, bytes, environment);
+  return (await import("./read-file.ts")).readFileSettings(name, bytes, environment, directory);
 }
 
 function reasonOf(error: unknown): string {

@@ -19,9 +19,11 @@ export function formatProblem({ message, place }: Problem): string {
   return place === undefined ? message : `${place.file}:${place.line}:${place.column}: ${message}`;
 }
 
-/** Sorts problems by their place in the file; those without a place come first. */
+/** Sorts problems by their file and their place in it; those without a place come first. */
 export function sortProblems(problems: readonly Problem[]): Problem[] {
   return problems.toSorted((a, b) => {
+    const files = (a.place?.file ?? "").localeCompare(b.place?.file ?? "");
+    if (files !== 0) return files;
     const lines = (a.place?.line ?? 0) - (b.place?.line ?? 0);
     return lines !== 0 ? lines : (a.place?.column ?? 0) - (b.place?.column ?? 0);
   });

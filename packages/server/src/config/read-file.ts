@@ -2,11 +2,10 @@
 
 import type { PolicyOptions } from "tidegate";
 import type { AccessConfiguration, Configuration } from "../configuration.ts";
-import type { EnvoyConfiguration } from "../doors/envoy/envoy-configuration.ts";
 import type { Environment } from "./environment.ts";
 import type { Place } from "./problem.ts";
 import { readAccess } from "./read-access.ts";
-import { readEnvoy } from "./read-envoy.ts";
+import { type ReadEnvoy, readEnvoy } from "./read-envoy.ts";
 import { readGates } from "./read-gates.ts";
 import { LIMIT_EXAMPLE } from "./read-limits.ts";
 import { type ReadPolicies, readPolicies } from "./read-policies.ts";
@@ -23,7 +22,7 @@ import { type Field, YamlFile } from "./yaml-file.ts";
 export interface FileSettings extends ReadSettings, ReadPolicies {
   readonly access: AccessConfiguration | undefined;
   readonly gates: Configuration["gates"];
-  readonly envoy: EnvoyConfiguration | undefined;
+  readonly envoy: ReadEnvoy | undefined;
   /** Returns the place of a path such as "policies.api.limits", or of its nearest parent. */
   readonly placeOf: (path: string) => Place;
 }
@@ -60,6 +59,7 @@ export function readFileSettings(
   name: string,
   bytes: Uint8Array,
   environment: Environment = {},
+  directory = ".",
 ): FileSettings {
   const file = new YamlFile(name, bytes);
   const { root, problems } = file;
@@ -82,19 +82,20 @@ export function readFileSettings(
     return value === undefined ? [] : [[setting, read] as const];
   });
   const policiesField = found.get("policies");
-  if (isMap && policiesField === undefined) {
-    file.report(root, `policies is missing: write at least one, such as ${EXAMPLE.slice(2, -2)}`);
-  }
-  const policies =
+  const own =
     policiesField === undefined
       ? { policies: new Map<string, PolicyOptions>(), names: [] }
       : readPolicies(file, policiesField);
+  const envoyField = found.get("envoy");
+  const envoy = envoyField && readEnvoy(file, envoyField, own, directory);
+  const policies = envoy?.policies ?? own;
+  if (isMap && policiesField === undefined && !envoy?.paths.length) {
+    file.report(root, `policies is missing: write at least one, such as ${EXAMPLE.slice(2, -2)}`);
+  }
   const accessField = found.get("access");
   const access = accessField && readAccess(file, accessField, environment);
   const gatesField = found.get("gates");
   const gates = gatesField && readGates(file, gatesField, policies);
-  const envoyField = found.get("envoy");
-  const envoy = envoyField && readEnvoy(file, envoyField, policies);
   const placeOf = (path: string) => file.placeOf(path);
   return {
     settings: Object.fromEntries(settings),

@@ -45,13 +45,18 @@ function readGate(file: YamlFile, gate: Field, policies: ReadPolicies): Gate {
   };
 }
 
-function validatePolicy(field: string, value: unknown, { names, policies }: ReadPolicies): string {
+/** Checks the name of a policy that decides for a proxy. */
+export function validatePolicy(
+  field: string,
+  value: unknown,
+  { names, policies }: ReadPolicies,
+): string {
   const name = validateWord(field, value, names);
   const { limits = [], overrides = [] } = policies.get(name) ?? {};
   const all = [...limits, ...overrides.flatMap((override) => override.limits ?? [])];
   if (all.every(({ algorithm }) => algorithm !== "concurrency" && algorithm !== "leaky-bucket"))
     return name;
-  const reason = "a gate can neither release a permit nor delay a request";
+  const reason = "a proxy can neither release a permit nor delay a request";
   throw optionError(
     field,
     `a policy without concurrency and leaky-bucket limits (${reason})`,

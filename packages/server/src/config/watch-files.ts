@@ -9,6 +9,7 @@ export const POLL_FILES_MS = 250;
 /**
  * Calls `changed` when the files have changed and then stayed the same for one poll, so that a writer can finish. Also
  * calls it once at the start: the files may have changed since the caller read them.
+ * @param paths the caller may change this list later.
  * @returns a function that ends the watch.
  */
 export function watchFiles(

@@ -49,8 +49,8 @@ export class YamlFile {
   readonly #targets = new Map<Node, Node>();
   readonly #fields = new Map<string, Field>();
 
-  /** @param name the name of the file in error messages. */
-  constructor(name: string, bytes: Uint8Array) {
+  /** For error messages: the `name` of the file, and the `least` that it must have. */
+  constructor(name: string, bytes: Uint8Array, least = "`policies`, as in docs/configuration.md") {
     this.#name = name;
     const text = this.#decode(bytes);
     if (text === undefined) return;
@@ -69,10 +69,7 @@ export class YamlFile {
     if (this.problems.length > 0) return;
     this.root = document.contents;
     if (this.root === null) {
-      this.#reportAt(
-        0,
-        "the file is empty: write at least `policies`, as in docs/configuration.md",
-      );
+      this.#reportAt(0, `the file is empty: write at least ${least}`);
     }
   }
 
@@ -206,6 +203,11 @@ export class YamlFile {
       if (DURATIONS.has(field.name)) validateUnit(path, option);
       return option;
     });
+  }
+
+  /** Returns whether a key has no value. */
+  isEmpty(field: Field): boolean {
+    return isEmpty(this.resolve(field.value));
   }
 
   /** Returns the node at which to report an invalid value. */

@@ -4,5 +4,6 @@ import type { GrpcDoor, GrpcDoorOptions } from "./grpc-door.ts";
 
 export async function openGrpcDoors(options: GrpcDoorOptions): Promise<GrpcDoor[]> {
   if (options.configuration.envoy === undefined) return [];
-  return [];
+  const { createRateLimitDoor } = await import("./envoy/rate-limit-service.ts");
+  return [createRateLimitDoor(options)];
 }

@@ -85,6 +85,14 @@ export class WireReader {
     return buffer.toString("utf8", from, end);
   }
 
+  /** Reads a string that may have any bytes, one character for each. */
+  latin1(): string {
+    const end = this.lengthDelimitedEnd();
+    const text = this.#buffer.toString("latin1", this.position, end);
+    this.position = end;
+    return text;
+  }
+
   /** Skips the value of an unknown field. */
   skip(wireType: number, depth = 0): void {
     if (wireType === WIRE.varint) this.uint32();

@@ -24,7 +24,8 @@ export function createFaultLog(logger: Logger, timers: Timers): (error: unknown)
   };
 }
 
-function seldom<Fault>(timers: Timers, log: (fault: Fault, leftOut: number) => void) {
+/** Returns a function that calls `log` at most once in ten seconds. */
+export function seldom<Fault>(timers: Timers, log: (fault: Fault, leftOut: number) => void) {
   let lastMs = Number.NEGATIVE_INFINITY;
   let leftOut = 0;
   return (fault: Fault): void => {

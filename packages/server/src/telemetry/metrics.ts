@@ -114,6 +114,16 @@ function* callMetrics(telemetry: ServiceTelemetry): Generator<Metric> {
       value,
     })),
   };
+  if (telemetry.envoyMisses.size === 0) return;
+  yield {
+    name: "rate_limiter_envoy_misses_total",
+    help: "Calls or descriptors of Envoy that were not counted as they asked, by reason.",
+    type: "counter",
+    samples: Array.from(telemetry.envoyMisses, ([reason, value]) => ({
+      labels: { reason },
+      value,
+    })),
+  };
 }
 
 function* requestMetrics(telemetry: ServiceTelemetry): Generator<Metric> {

@@ -159,6 +159,8 @@ export class ServiceTelemetry implements Telemetry {
   readonly storeCalls = new Map<string, { ok: number; error: number }>();
   readonly calls: CallDurations[] = [];
   readonly refused: RefusedCounts = { calls: 0, connections: 0 };
+  /** By reason. Empty without the section `envoy`. */
+  readonly envoyMisses = new Map<string, number>();
   readonly circuits: StoreCircuits;
   /** Undefined if no policy gossips. */
   readonly gossip: GossipListener | undefined;

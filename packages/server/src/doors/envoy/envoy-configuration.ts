@@ -9,6 +9,10 @@ export interface Domain {
   readonly descriptors: readonly DescriptorRule[];
   /** Counts the descriptors that carry their own limit. Without it, the rules decide them. */
   readonly overridePolicy?: string;
+  /** Whether responses have `RateLimit` and `RateLimit-Policy`. Default: true. */
+  readonly headers?: boolean;
+  /** Whether a denied request still takes its costs above 1, as far as units are left. Default: false. */
+  readonly chargeDenied?: boolean;
 }
 
 /** Matches one entry of a descriptor. The rule of the last entry names the policy. */
@@ -20,7 +24,7 @@ export interface DescriptorRule {
   readonly policy?: string;
   /** Whether all matching values have one count. Default: a count for each. */
   readonly shared?: boolean;
-  /** Counts IPv6 addresses by their first bits, 1 to 128. Default: the value is no address. */
+  /** Counts IPv6 addresses by their first bits, 32 to 128. Default: the value is no address. */
   readonly ipv6Prefix?: number;
   /** Policies that do not apply to a request that matches this rule. */
   readonly replaces?: readonly string[];

@@ -1,0 +1,49 @@
+// Finds the configuration files of envoyproxy/ratelimit, and converts them to policies and domains.
+
+import { readdirSync, readFileSync, statSync } from "node:fs";
+import { join, resolve } from "node:path";
+import type { PolicyOptions } from "tidegate";
+import { messageOf, show } from "tidegate/validation";
+import type { Domain } from "../doors/envoy/envoy-configuration.ts";
+import type { Problem } from "./problem.ts";
+import { RatelimitImport } from "./ratelimit-import.ts";
+import { YamlFile } from "./yaml-file.ts";
+
+export interface RatelimitFiles {
+  readonly policies: ReadonlyMap<string, PolicyOptions>;
+  readonly domains: ReadonlyMap<string, Domain>;
+  readonly problems: readonly Problem[];
+  readonly warnings: readonly string[];
+  /** Full paths of the files and their folders, to watch them. */
+  readonly paths: readonly string[];
+}
+
+/** Reads files, and the YAML files below folders. `names` are relative to `directory`. */
+export function readRatelimitFiles(names: readonly string[], directory: string): RatelimitFiles {
+  const imported = new RatelimitImport();
+  const problems: Problem[] = [];
+  const paths: string[] = [];
+  const list = (name: string, isNamed: boolean): string[] => {
+    const path = resolve(directory, name);
+    paths.push(path);
+    if (!statSync(path).isDirectory()) return isNamed || /\.ya?ml$/.test(name) ? [name] : [];
+    // A ConfigMap of Kubernetes has each file again in a hidden folder.
+    const visible = readdirSync(path).filter((entry) => !entry.startsWith("."));
+    return visible.sort().flatMap((entry) => list(join(name, entry), false));
+  };
+  for (const name of names) {
+    try {
+      const found = list(name, true);
+      if (found.length === 0)
+        problems.push({ message: `the folder ${show(name)} has no .yaml or .yml file` });
+      for (const one of found) {
+        const file = new YamlFile(one, readFileSync(resolve(directory, one)), "`domain`");
+        imported.add(file);
+        problems.push(...file.problems);
+      }
+    } catch (error) {
+      problems.push({ message: `${show(name)} cannot be read: ${messageOf(error)}` });
+    }
+  }
+  return { ...imported.finish(), problems, paths };
+}

@@ -1,0 +1,39 @@
+// Turns the values of a descriptor into a key. Envoy sends the bytes of headers as they are, also if they are not
+// UTF-8. So values are read as Latin-1, one character for each byte.
+
+import { isUtf8 } from "node:buffer";
+import { countedKey } from "tidegate/validation";
+
+/** The key of a descriptor whose values are all fixed by its rules. */
+const EVERYBODY = "*";
+/** The limiter rejects longer keys. */
+const MAX_KEY_LENGTH = 65_536;
+
+/**
+ * Joins values with "|". Different lists get different keys: "|", "%" and bytes that are not UTF-8 are
+ * percent-encoded.
+ */
+export function keyOf(values: readonly string[]): string {
+  if (values.length === 0) return EVERYBODY;
+  const key = values.map(escapeValue).join("|");
+  if (key === "") return "%empty";
+  if (key === EVERYBODY) return escapeByte(key);
+  return key.length > MAX_KEY_LENGTH ? countedKey(key) : key;
+}
+
+/** Returns the UTF-8 bytes of a text as Latin-1, to compare it with the values of a request. */
+export function toBytes(text: string): string {
+  return Buffer.from(text).toString("latin1");
+}
+
+function escapeValue(value: string): string {
+  if (!/[%|\x80-\xff]/.test(value)) return value;
+  const bytes = Buffer.from(value, "latin1");
+  return isUtf8(bytes)
+    ? bytes.toString().replace(/[%|]/g, escapeByte)
+    : value.replace(/[%|\x80-\xff]/g, escapeByte);
+}
+
+function escapeByte(byte: string): string {
+  return `%${byte.charCodeAt(0).toString(16).toUpperCase()}`;
+}

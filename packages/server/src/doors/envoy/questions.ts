@@ -1,0 +1,70 @@
+// Turns the descriptors of a request into questions for the limiter, by the rules of their domain.
+
+import { fixedWindow } from "tidegate";
+import { messageOf, requestError } from "tidegate/validation";
+import { ownLimitsOf } from "../own-limits.ts";
+import type { Question } from "./ask-limiter.ts";
+import { keyOf } from "./descriptor-key.ts";
+import type { Domain } from "./envoy-configuration.ts";
+import type { Descriptor, RateLimitRequest } from "./read-request.ts";
+import { findRule, type RuleTree } from "./rule-tree.ts";
+import { UNITS, windowOf } from "./units.ts";
+
+export interface IndexedDomain extends Domain {
+  readonly tree: RuleTree;
+}
+
+/** Receives the descriptors that are not counted as Envoy asks. */
+export interface Misses {
+  noRule(): void;
+  ignoredOverride(reason: string): void;
+}
+
+/** Returns a question for each descriptor, in order; undefined for a descriptor without a limit. */
+export function questionsOf(
+  request: RateLimitRequest,
+  domain: IndexedDomain,
+  misses: Misses,
+): (Question | undefined)[] {
+  const replaced: string[] = [];
+  const questions = request.descriptors.map((descriptor) => {
+    descriptor.cost ??= request.cost;
+    try {
+      if (descriptor.limit !== undefined) return overrideOf(descriptor, domain);
+    } catch (error) {
+      misses.ignoredOverride(messageOf(error));
+    }
+    const found = findRule(domain.tree, descriptor.entries);
+    if (found === undefined) misses.noRule();
+    const { policy, replaces = [] } = found?.rule ?? {};
+    replaced.push(...replaces);
+    return policy === undefined ? undefined : questionOf(descriptor, policy, found!.key);
+  });
+  return questions.map((one) => (one && replaced.includes(one.request.policy) ? undefined : one));
+}
+
+function questionOf({ cost, isRefund }: Descriptor, policy: string, key: string): Question {
+  const kind = isRefund ? "refund" : cost === 0 ? "peek" : "check";
+  // A peek asks whether a unit is left.
+  const request = { policy, key, cost: kind === "peek" ? 1 : cost! };
+  return { kind, request, decision: undefined, isDenied: false };
+}
+
+/** @throws TidegateError if the domain accepts no overrides, or if the limit is invalid. */
+function overrideOf(descriptor: Descriptor, { overridePolicy }: Domain): Question {
+  const { requests, unit: code, multiplier } = descriptor.limit!;
+  const unit = UNITS.find((one) => one.code === code);
+  if (overridePolicy === undefined)
+    throw requestError("overridePolicy", "set in the domain", overridePolicy);
+  if (unit === undefined) throw requestError("unit", "a unit from SECOND to YEAR", code);
+  const window = windowOf(unit, multiplier);
+  // With the window, so that equal entries can have one limit per second and another per day.
+  const key = keyOf([...descriptor.entries.flatMap(({ key, value }) => [key, value]), window]);
+  const question = questionOf(descriptor, overridePolicy, key);
+  // The limiter has no limit of 0. A peek that is denied already never reaches it.
+  if (requests === 0) return { ...question, kind: "peek", isDenied: true };
+  const ownLimits = ownLimitsOf(`envoy ${requests} ${window}`, () => [
+    fixedWindow({ limit: requests, window }),
+  ]);
+  return { ...question, request: { ...question.request, ownLimits } };
+}

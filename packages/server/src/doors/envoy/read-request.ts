@@ -1,0 +1,117 @@
+// Decodes the RateLimitRequest of proto/envoy/service/ratelimit/v3/rls.proto. Texts are Latin-1: see descriptor-key.ts.
+
+import { MAX_UNITS } from "tidegate/validation";
+import { tag, WIRE, WireError, WireReader } from "../../grpc/wire-reader.ts";
+
+export interface RateLimitRequest {
+  domain: string;
+  readonly descriptors: Descriptor[];
+  /** The cost of descriptors that have none, at least 1. */
+  cost: number;
+}
+
+export interface Descriptor {
+  readonly entries: Entry[];
+  limit: LimitOverride | undefined;
+  cost: number | undefined;
+  isRefund: boolean;
+}
+
+export interface Entry {
+  key: string;
+  value: string;
+}
+
+interface LimitOverride {
+  requests: number;
+  /** A `code` of UNITS, if it is valid. */
+  unit: number;
+  multiplier: number;
+}
+
+/** Maximum of descriptors and entries in a request. */
+const MAX_ITEMS = 4_096;
+/** The limiter adds up the costs of up to 64 equal descriptors. */
+const MAX_COST = Math.floor(MAX_UNITS / 64);
+
+const bytes = (field: number) => tag(field, WIRE.bytes);
+const varint = (field: number) => tag(field, WIRE.varint);
+
+/** @throws WireError */
+export function readRequest(message: Buffer): RateLimitRequest {
+  const reader = new WireReader(message);
+  const request: RateLimitRequest = { domain: "", descriptors: [], cost: 1 };
+  let items = 0;
+  const count = () => {
+    items += 1;
+    if (items > MAX_ITEMS)
+      throw new WireError(`a request must have at most ${MAX_ITEMS} descriptors and entries`);
+  };
+  while (reader.position < reader.end) {
+    const field = reader.uint32();
+    if (field === bytes(1)) request.domain = reader.latin1();
+    else if (field === bytes(2)) request.descriptors.push(readDescriptor(reader, count));
+    else if (field === varint(3)) request.cost = reader.uint32() || 1;
+    else reader.skip(field & 7);
+  }
+  return request;
+}
+
+function readDescriptor(reader: WireReader, count: () => void): Descriptor {
+  const descriptor: Descriptor = {
+    entries: [],
+    limit: undefined,
+    cost: undefined,
+    isRefund: false,
+  };
+  count();
+  readFields(reader, (field) => {
+    if (field === bytes(1)) {
+      count();
+      descriptor.entries.push(readEntry(reader));
+    } else if (field === bytes(2)) descriptor.limit = readOverride(reader);
+    else if (field === bytes(3)) descriptor.cost = readNumber(reader);
+    else if (field === varint(4)) descriptor.isRefund = reader.int64() !== 0;
+    else reader.skip(field & 7);
+  });
+  return descriptor;
+}
+
+function readEntry(reader: WireReader): Entry {
+  const entry = { key: "", value: "" };
+  readFields(reader, (field) => {
+    if (field === bytes(1)) entry.key = reader.latin1();
+    else if (field === bytes(2)) entry.value = reader.latin1();
+    else reader.skip(field & 7);
+  });
+  return entry;
+}
+
+function readOverride(reader: WireReader): LimitOverride {
+  const limit = { requests: 0, unit: 0, multiplier: 1 };
+  readFields(reader, (field) => {
+    if (field === varint(1)) limit.requests = reader.uint32();
+    else if (field === varint(2)) limit.unit = reader.uint32();
+    else if (field === bytes(3)) limit.multiplier = readNumber(reader) || 1;
+    else reader.skip(field & 7);
+  });
+  return limit;
+}
+
+/** Reads a wrapped uint64. Huge costs are lowered, so that they are denied instead of invalid. */
+function readNumber(reader: WireReader): number {
+  let value = 0;
+  readFields(reader, (field) => {
+    if (field === varint(1)) value = reader.int64();
+    else reader.skip(field & 7);
+  });
+  return value < 0 ? MAX_COST : Math.min(value, MAX_COST);
+}
+
+/** Calls `read` with the tag of each field of a nested message. */
+function readFields(reader: WireReader, read: (field: number) => void): void {
+  const { end } = reader;
+  reader.end = reader.lengthDelimitedEnd();
+  while (reader.position < reader.end) read(reader.uint32());
+  reader.end = end;
+}

@@ -1,0 +1,166 @@
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import fc from "fast-check";
+import { hashToken } from "../../../src/access/token.ts";
+import { keyOf, toBytes } from "../../../src/doors/envoy/descriptor-key.ts";
+import { createRuleTree, findRule } from "../../../src/doors/envoy/rule-tree.ts";
+import { ownLimitsOf } from "../../../src/doors/own-limits.ts";
+import { createHttpClient } from "../../service-support.ts";
+import { descriptor, requestOf, serveFiles } from "./support.ts";
+
+const limits = (limit: number) =>
+  `limits: [{ algorithm: fixed-window, limit: ${limit}, window: 36500d }]`;
+const YAML = `
+policies:
+  user: { ${limits(3)}, overrides: [{ key: bot, blocked: true }, { key: vip, unlimited: true }] }
+  team: { ${limits(10)}, onStoreFailure: deny }
+  plans: { ${limits(1)} }
+  monthly: { limits: [{ algorithm: calendar-window, limit: 5000000000, per: month, name: quota }] }
+envoy:
+  domains:
+    edge:
+      descriptors:
+        - { key: user, policy: user }
+        - { key: team, policy: team }
+        - { key: month, policy: monthly }
+        - { key: address, policy: user, ipv6Prefix: 64 }
+        - { key: path, value: /login, descriptors: [{ key: user, policy: user }] }
+`;
+
+const serve = (context: TestContext, more = "") =>
+  serveFiles(context, { "tidegate.yaml": YAML + more });
+const costing = (entries: string, value: number | string) =>
+  descriptor(entries, { hitsAddend: { value } });
+const refund = (entries: string) => descriptor(entries, { isNegativeHits: true });
+const override = (requestsPerUnit: number, value = 100) =>
+  descriptor("user=ann", { limit: { requestsPerUnit, unit: "YEAR", unitMultiplier: { value } } });
+
+test("statuses are in the order asked, and a denied request takes nothing", async (context) => {
+  const { ask } = await serve(context);
+  assert.equal(await ask("user=ann", "other=1", "team=a", "user=ann"), "OK 1, OK, OK 9, OK 1");
+  assert.equal(await ask("team=a", costing("user=ann", 2)), "OK 9, OVER_LIMIT 1");
+  assert.equal(await ask("team=a", "user=bot"), "OK, OVER_LIMIT 0");
+  assert.equal(await ask("team=a", "user=vip", `user=${"x".repeat(70_000)}`), "OK 8, OK, OK 2");
+});
+
+test("the key has the values that no rule fixes, and other doors share its count", async (context) => {
+  const { ask, http } = await serve(context);
+  await http("POST", "/v1/check", { policy: "user", key: "zoë" });
+  assert.equal(await ask("path=/login user=zoë"), "OK 1");
+  assert.equal(await ask("address=2001:db8::1"), "OK 2");
+  assert.equal(await ask("address=2001:db8::2", "user="), "OK 1, OK 2");
+});
+
+test("the cost is that of the descriptor, or else that of the request", async (context) => {
+  const { ask, call } = await serve(context);
+  const { statuses } = await call({ ...requestOf("team=a", costing("team=b", 2)), hitsAddend: 5 });
+  assert.deepEqual(
+    statuses.map((one) => one.limitRemaining),
+    [5, 8],
+  );
+  const huge = costing("user=ann", "18446744073709551615");
+  assert.equal(await ask(huge, huge), "OVER_LIMIT 3, OVER_LIMIT 3");
+});
+
+test("a cost of 0 is denied if nothing is left, until a refund", async (context) => {
+  const { ask } = await serve(context);
+  assert.equal(await ask(costing("user=ann", 0), "team=a"), "OK 3, OK 9");
+  await ask(costing("user=ann", 3));
+  assert.equal(await ask(costing("user=ann", 0), "team=a"), "OVER_LIMIT 0, OK");
+  assert.equal(await ask(costing("user=ann", 0), "team=a", refund("user=ann")), "OK 1, OK 8, OK 1");
+});
+
+test("chargeDenied takes the costs above 1 of a denied request", async (context) => {
+  const { ask } = await serve(context, "      chargeDenied: true");
+  assert.equal(
+    await ask(costing("user=ann", 4), costing("team=a", 4), "team=b"),
+    "OVER_LIMIT 0, OK 6, OK 10",
+  );
+  await ask("user=bot", costing("team=a", 2));
+  assert.equal(await ask("user=ann", "team=a"), "OVER_LIMIT 0, OK 4");
+});
+
+test("an override keeps its count if its number changes, and has one for each window", async (context) => {
+  const { ask } = await serve(context, "      overridePolicy: plans");
+  assert.equal(await ask(override(5), override(7, 99), "user=ann"), "OK 4, OK 6, OK 2");
+  assert.equal(await ask(override(50)), "OK 48");
+  assert.equal(await ask(override(2)), "OVER_LIMIT 0");
+  assert.equal(await ask(override(0), "user=ann"), "OVER_LIMIT, OK");
+  assert.equal(await ask(override(50, 1_000)), "OK 1", "the rule decides an invalid override");
+});
+
+test("a status has a calendar month as MONTH, and at most 32 bits", async (context) => {
+  const { call } = await serve(context);
+  const [status] = (await call(requestOf("month=a"))).statuses;
+  assert.deepEqual(status!.currentLimit, {
+    requestsPerUnit: 2 ** 32 - 1,
+    unit: "MONTH",
+    name: "quota",
+  });
+  assert.equal(status!.limitRemaining, 2 ** 32 - 1);
+});
+
+test("misses are answered, counted and logged", async (context) => {
+  const { ask, call, log, service } = await serve(context);
+  assert.equal(await ask(override(50), "other=1"), "OK 2, OK");
+  assert.equal((await call({ ...requestOf("user=bot"), domain: "egde" })).overallCode, "OK");
+  assert.equal((await call(Buffer.from([0x12, 0x05]))).overallCode, "OVER_LIMIT");
+  const { text } = await createHttpClient(service.addresses.admin.port)("GET", "/metrics");
+  assert.equal(text.match(/^rate_limiter_envoy_misses_total.* 1$/gm)?.length, 4);
+  assert.match(text, /duration_seconds_count.*ShouldRateLimit.* 3$/m);
+  assert.match(JSON.stringify(log.lines), /overridePolicy must be set.*egde.*cut off/);
+  assert.equal((await call(requestOf(...Array(3_000).fill("other=1")))).overallCode, "OVER_LIMIT");
+});
+
+test("the policy answers if the store is down, or the limiter rejects the call", async (context) => {
+  const { ask } = await serve(context, "store: redis://127.0.0.1:1");
+  assert.equal(await ask("user=ann", refund("team=a")), "OK 3, OK");
+  assert.equal(await ask("user=ann", "team=a"), "OK, OVER_LIMIT 0");
+  assert.match(await ask(...Array(64).fill("user=ann"), "team=a"), /^(OK, ){64}OVER_LIMIT$/);
+});
+
+test("a call without the right changes no count, and is answered by the policy", async (context) => {
+  const access = `access: { callers: { envoy: { tokenHash: "${hashToken("secret")}", rights: [check] } } }`;
+  const { ask, call, log } = await serve(context, access);
+  assert.equal(await ask("user=ann"), "OK");
+  assert.equal(await ask("team=a"), "OVER_LIMIT");
+  assert.match(JSON.stringify(log.lines), /has no token/);
+  await call(requestOf("user=ann"), "secret");
+  const { statuses } = await call(requestOf(refund("user=ann"), "user=ann"), "secret");
+  assert.equal(statuses[1]!.limitRemaining, 1);
+});
+
+test("trap 1: different values of descriptors never share a key", () => {
+  const values = [
+    "",
+    "*",
+    "%2A",
+    "%empty",
+    "|",
+    "%7C",
+    "a",
+    "a|a",
+    "\xff",
+    "\xfe",
+    "%FF",
+    toBytes("ÿ"),
+  ];
+  const lists = [[], ...values.flatMap((one) => [[one], ...values.map((other) => [one, other])])];
+  assert.equal(new Set(lists.map(keyOf)).size, lists.length);
+});
+
+test("a pattern matches the same values as a regular expression", () => {
+  const text = (letters: string) => fc.string({ unit: fc.constantFrom(...letters), maxLength: 5 });
+  const property = fc.property(text("ab*"), text("ab"), (pattern, value) => {
+    const found = findRule(createRuleTree([{ key: "k", value: pattern }]), [{ key: "k", value }]);
+    return (found !== undefined) === new RegExp(`^${pattern.replaceAll("*", ".*")}$`).test(value);
+  });
+  fc.assert(property, { numRuns: 3_000 });
+});
+
+test("the cache of limits that callers choose is bounded", () => {
+  const listOf = (index: number) => ownLimitsOf(`test ${index}`, () => []);
+  const lists = Array.from({ length: 1_001 }, (_, index) => listOf(index));
+  assert.equal(listOf(1), lists[1]);
+  assert.notEqual(listOf(0), lists[0]);
+});

@@ -1,0 +1,157 @@
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { eventually } from "../../../../../test/support/eventually.ts";
+import { importConfig } from "../../../src/cli/config-import.ts";
+import { followFile } from "../../../src/config/follow-file.ts";
+import { loadConfiguration } from "../../../src/config/load-configuration.ts";
+import { formatProblem } from "../../../src/config/problem.ts";
+import { systemTimers } from "../../../src/runtime/timers.ts";
+import { requestOf, serveFiles, writeFiles } from "./support.ts";
+
+const EDGE = `---
+domain: edge
+descriptors:
+  - key: path
+    rate_limit: &century { unit: YEAR, unit_multiplier: 100, requests_per_unit: 10 }
+  - { key: path, value: /shop/*/photos*, rate_limit: { <<: *century, requests_per_unit: 20 } }
+  - { key: path, value: /shop/*, share_threshold: true, rate_limit: { <<: *century, requests_per_unit: 30 } }
+  - { key: path, value: /shop/cart, descriptors: [{ key: user, value: , rate_limit: *century }] }
+  - { key: user, detailed_metric: true, rate_limit: { <<: *century, name: per user } }
+  - { key: user, value: 007, rate_limit: { unlimited: true } }
+  - { key: user, value: bot, rate_limit: { unit: second, requests_per_unit: 0 } }
+  - { key: user_bot, shadow_mode: yes, rate_limit: { <<: *century, requests_per_unit: 1 } }
+`;
+const withRule = (rule: string) => `{ domain: edge, descriptors: [${rule}] }`;
+const FILES = {
+  "tidegate.yaml": "envoy: { files: config }",
+  "config/edge.yaml": EDGE,
+  "config/..data/edge.yaml": EDGE,
+  "config/README.md": "Limits",
+  "config/a/staff.yml": withRule(
+    "{ key: staff, rate_limit: { unlimited: true, replaces: [{ name: per user }] } }",
+  ),
+};
+
+test("the files keep their meaning", async (context) => {
+  const { ask, call, warnings } = await serveFiles(context, FILES);
+  for (const [descriptors, expected] of [
+    ["path=/a, path=/b", "OK 9, OK 9"],
+    ["path=/shop/1/photos/2, path=/shop/2/photos", "OK 19, OK 19"],
+    ["path=/shop/1, path=/shop/2", "OK 28, OK 28"],
+    ["path=/shop/cart, path=/shop/cart user=ann, path=/a user=ann", "OK, OK 9, OK"],
+    ["user=ann, staff=yes", "OK, OK"],
+    ["user=ann, user=007, user=7", "OK 9, OK, OK 9"],
+    ["user=bot", "OVER_LIMIT 0"],
+    ["user_bot=1", "OK 0"],
+    ["user_bot=1, user=ann", "OK 0, OK 8"],
+  ] as const) {
+    assert.equal(await ask(...descriptors.split(", ")), expected, descriptors);
+  }
+  assert.equal((await call(requestOf("user=ann"))).responseHeadersToAdd, undefined);
+  assert.match(warnings.join(), /^config.edge.yaml:9:\d+: detailed_metric has no effect/);
+});
+
+test("each unit comes back in the status", async (context) => {
+  const units = ["second", "minute", "hour", "day", "week", "month", "year"];
+  const rules = units.map(
+    (unit) => `{ key: ${unit}, rate_limit: { unit: ${unit}, requests_per_unit: 5 } }`,
+  );
+  const { call } = await serveFiles(context, {
+    ...FILES,
+    "config/edge.yaml": withRule(rules.join()),
+  });
+  const { statuses } = await call(requestOf(...units));
+  assert.deepEqual(
+    statuses.map(({ currentLimit }) => currentLimit),
+    units.map((unit) => ({ requestsPerUnit: 5, unit: unit.toUpperCase() })),
+  );
+});
+
+test("config import prints a file with the same configuration", async (context) => {
+  const { source, configuration } = await serveFiles(context, FILES);
+  const printed: string[] = [];
+  const streams = {
+    stdout: { write: (text: string) => printed.push(text) },
+    stderr: { write() {} },
+  };
+  assert.equal(importConfig(["missing"], { ...source, ...streams }), 2);
+  assert.equal(importConfig(["config"], { ...source, ...streams }), 0);
+  const imported = await serveFiles(context, { "tidegate.yaml": printed.join("") });
+  assert.deepEqual(imported.configuration, configuration);
+});
+
+test("fileDefaults apply to the policies of the files, and a policy of the same name replaces one", async (context) => {
+  const { ask } = await serveFiles(context, {
+    ...FILES,
+    "tidegate.yaml": `
+envoy: { files: [config/edge.yaml], fileDefaults: { shadow: true } }
+policies: { edge.user: { limits: [{ algorithm: token-bucket, capacity: 77, refill: 1/1d }] } }`,
+  });
+  assert.equal(await ask("user=bot", "user=ann"), "OK 0, OK 76");
+});
+
+test("new and edited files apply while the service runs, and counts stay", async (context) => {
+  const { ask, source, service, log } = await serveFiles(context, FILES);
+  context.after(followFile(source, systemTimers, service.reload).stop);
+  const write = (name: string, text: string) =>
+    writeFileSync(join(source.directory, "config", name), text);
+  await ask("user=ann");
+  write("edge.yaml", `${EDGE}  - { kye: a }`);
+  await eventually(() => assert.match(JSON.stringify(log.lines), /not applied.*kye/));
+  write("edge.yaml", EDGE.replace("per_unit: 10", "per_unit: 15"));
+  await eventually(() => assert.match(JSON.stringify(log.lines), /reloaded the policies/));
+  assert.equal(await ask("user=ann"), "OK 13");
+  write("new.yaml", withRule("{ key: new, rate_limit: { unit: day } }"));
+  await eventually(async () => assert.equal(await ask("new=1"), "OVER_LIMIT 0"));
+});
+
+const inFile = (text: string) => ({ "tidegate.yaml": "envoy: { files: a.yaml }", "a.yaml": text });
+const inLimit = (limit: string) => inFile(withRule(`{ key: a, rate_limit: { ${limit} } }`));
+const inSection = (section: string) => ({
+  "a.yaml": "domain: edge",
+  "tidegate.yaml": `
+policies:
+  api: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] }
+  jobs: { limits: [{ algorithm: concurrency, limit: 1, lease: 1s }] }
+envoy: { ${section} }`,
+});
+const inRule = (rule: string) =>
+  inSection(`domains: { edge: { descriptors: [{ key: a, ${rule} }] } }`);
+
+for (const [files, expected] of [
+  [inFile(""), "a.yaml:1:1: the file is empty: write at least `domain`"],
+  [inFile("descriptors: []"), "domain is missing"],
+  [inFile(withRule("{ value: a }")), "descriptors[0].key must be a name"],
+  [inFile(withRule("{ key: a }, { key: a }")), "has the key and value of an earlier rule"],
+  [inFile(withRule("{ key: a, ratelimit: {} }")), "did you mean rate_limit"],
+  [inFile(withRule("{ key: a, quota_mode: true }")), "quota_mode is not supported"],
+  [inFile(withRule("{ key: a, share_threshold: true }")), 'needs a value with "*"'],
+  [inFile(withRule("&a { key: a, descriptors: [*a] }")), "at most 32 levels"],
+  [inLimit("unit: hours"), "rate_limit.unit must be"],
+  [inLimit("unit: day, unlimited: true"), "either a unit"],
+  [inLimit("unit: day, requests_per_unit: -1"), "requests_per_unit must be"],
+  [inLimit("unit: year, unit_multiplier: 101"), "unit_multiplier must be"],
+  [inLimit("unit: day, name: a, replaces: [{ name: a }]"), "the name of another limit"],
+  [inSection("files: b.yaml"), 'tidegate.yaml:5:17: "b.yaml" cannot be read'],
+  [inSection("files: a.yaml, domains: { edge: {} }"), "keep one of them"],
+  [
+    inSection("files: a.yaml, fileDefaults: { deadline: 1h }"),
+    "envoy.fileDefaults.deadline must be",
+  ],
+  [inSection("fileDefaults: { shadow: true }"), "needs envoy.files"],
+  [inRule("policy: apo"), 'got "apo"; did you mean api'],
+  [inRule("policy: jobs"), "without concurrency"],
+  [inRule("policy: api, replaces: api"), "the policy of its own rule"],
+  [inRule("value: b, shared: true"), "shared has no effect"],
+] as const) {
+  test(`rejects with: ${expected}`, async (context) => {
+    const loaded = await loadConfiguration({
+      directory: writeFiles(context, files),
+      environment: {},
+    });
+    const problems = "problems" in loaded ? loaded.problems.map(formatProblem) : [];
+    assert.ok(problems.length === 1 && problems[0]!.includes(expected), problems.join("\n"));
+  });
+}

@@ -1,0 +1,93 @@
+// A service from files in a temporary folder, and a client of Envoy's rate limit protocol.
+
+import assert from "node:assert/strict";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import type { TestContext } from "node:test";
+import { fileURLToPath } from "node:url";
+import { type Client, Metadata } from "@grpc/grpc-js";
+import { loadConfiguration } from "../../../src/config/load-configuration.ts";
+import { formatProblem } from "../../../src/config/problem.ts";
+import { protobuf, startTestService } from "../../service-support.ts";
+
+const PROTO = new URL("../../../proto/envoy/service/ratelimit/v3/rls.proto", import.meta.url);
+const root = new protobuf.Root().loadSync(fileURLToPath(PROTO));
+const REQUEST = root.lookupType("RateLimitRequest");
+const RESPONSE = root.lookupType("RateLimitResponse");
+
+export interface Response {
+  readonly overallCode: string;
+  readonly statuses: {
+    code: string;
+    limitRemaining?: number;
+    currentLimit?: Record<string, unknown>;
+  }[];
+  readonly responseHeadersToAdd?: { key: string; value: string }[];
+}
+
+export function writeFiles(context: TestContext, files: Record<string, string>): string {
+  const directory = mkdtempSync(join(tmpdir(), "tidegate-envoy-"));
+  context.after(() => rmSync(directory, { recursive: true }));
+  for (const [name, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(directory, name)), { recursive: true });
+    writeFileSync(join(directory, name), text);
+  }
+  return directory;
+}
+
+export async function serveFiles(context: TestContext, files: Record<string, string>) {
+  const source = { directory: writeFiles(context, files), environment: {} };
+  const loaded = await loadConfiguration(source);
+  if ("problems" in loaded) assert.fail(loaded.problems.map(formatProblem).join("\n"));
+  const anyPorts = { httpPort: 0, grpcPort: 0, adminPort: 0 };
+  const started = await startTestService(context, { ...loaded.configuration, ...anyPorts });
+  const call = (request: object, token?: string) =>
+    shouldRateLimit(started.grpc.channel, request, token);
+  /** Returns the statuses in short, such as "OK 2, OVER_LIMIT 0, OK" with the remaining units of each limit. */
+  const ask = async (...descriptors: (string | object)[]) => {
+    const { overallCode, statuses } = await call(requestOf(...descriptors));
+    assert.equal(overallCode, statuses.every(({ code }) => code === "OK") ? "OK" : "OVER_LIMIT");
+    return statuses
+      .map(({ code, currentLimit, limitRemaining = 0 }) =>
+        currentLimit ? `${code} ${limitRemaining}` : code,
+      )
+      .join(", ");
+  };
+  return { ...started, ...loaded, source, call, ask };
+}
+
+/** @param entries such as "path=/login user=ann". */
+export function descriptor(entries: string, more: object = {}): object {
+  const pairs = entries.split(" ").map((pair) => pair.split("="));
+  return { entries: pairs.map(([key, value]) => ({ key, value })), ...more };
+}
+
+export function requestOf(...descriptors: (string | object)[]): object {
+  return {
+    domain: "edge",
+    descriptors: descriptors.map((one) => (typeof one === "string" ? descriptor(one) : one)),
+  };
+}
+
+/** Sends a request, or bytes as they are. */
+export function shouldRateLimit(
+  channel: Client,
+  request: object,
+  token?: string,
+): Promise<Response> {
+  const bytes = Buffer.isBuffer(request)
+    ? request
+    : REQUEST.encode(REQUEST.fromObject(request)).finish();
+  return new Promise((resolve, reject) => {
+    channel.makeUnaryRequest(
+      "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit",
+      (value) => Buffer.from(value),
+      (value) =>
+        RESPONSE.toObject(RESPONSE.decode(value), { longs: Number, enums: String }) as Response,
+      bytes,
+      Metadata.fromHttp2Headers(token === undefined ? {} : { authorization: `Bearer ${token}` }),
+      (error, response) => (error === null ? resolve(response!) : reject(error)),
+    );
+  });
+}
