@@ -55,16 +55,5 @@ function fromParts(
   const [, sign, hours, minutes] = /^([+-])(\d\d):?(\d\d)$/.exec(offset) ?? [];
   const aheadMinutes =
     sign === undefined ? 0 : Number(`${sign}1`) * (60 * Number(hours) + Number(minutes));
-  const wholeMinutes = (daysSinceEpoch(year!, month!, day!) * 24 + hour!) * 60 + minute!;
-  return (wholeMinutes - aheadMinutes) * 60_000 + second! * 1_000 + ms;
-}
-
-/** Counts days in the Gregorian calendar. Source: "days_from_civil" in Howard Hinnant's date algorithms. */
-function daysSinceEpoch(year: number, month: number, day: number): number {
-  const from = month <= 2 ? year - 1 : year;
-  const era = Math.floor(from / 400);
-  const ofEra = from - era * 400;
-  const ofYear = Math.floor((153 * ((month + 9) % 12) + 2) / 5) + day - 1;
-  const days = ofEra * 365 + Math.floor(ofEra / 4) - Math.floor(ofEra / 100) + ofYear;
-  return era * 146_097 + days - 719_468;
+  return Date.UTC(year!, month! - 1, day, hour, minute! - aheadMinutes, second) + ms;
 }

@@ -55,24 +55,3 @@ export function advanceCalendarWindow(
   numbers[at] = start;
   numbers[at + 2] = boundaries[2]!;
 }
-
-/** Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. */
-export function waitCalendarWindow(
-  limit: CalendarWindowLimit,
-  { numbers, at, now }: State,
-  cost: number,
-): number {
-  if (cost > limit.limit) return Number.POSITIVE_INFINITY;
-  if (cost === 0 || numbers[at + 1]! + cost <= limit.limit) return 0;
-  return numbers[at + 2]! - now;
-}
-
-/** Returns the microseconds until the count is 0 again: the end of the window, or 0 if nothing was taken. */
-export function resetAfterCalendarWindow({ numbers, at, now }: State): number {
-  return numbers[at + 1]! > 0 ? numbers[at + 2]! - now : 0;
-}
-
-/** Returns the units taken in the window, for a state at any time; 0 if the window has ended. */
-export function lastingCalendarWindow({ numbers, at, now }: State): number {
-  return now < numbers[at + 2]! ? numbers[at + 1]! : 0;
-}

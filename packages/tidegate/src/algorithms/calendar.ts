@@ -224,40 +224,15 @@ function createFirstDays(
   };
 }
 
-// Civil dates as days from 1970-01-01, in integers: Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms".
-// Years start in March there, so that the leap day is the last; an era is 400 of them.
-
-const ERA_DAYS = 146_097;
-const EPOCH_DAY = 719_468;
-
-/** `month` may also be 0 or 13: December of the year before, or January of the next. */
+/** Returns the days from 1970-01-01 to a date. `month` may also be 0 or 13, in the year before or after. */
 export function daysFromCivil(year: number, month: number, day: number): number {
-  const marchYear = month > 2 ? year : year - 1;
-  const yearOfEra = modulo(marchYear, 400);
-  const dayOfYear = firstDayOfMarchMonth(modulo(month - 3, 12)) + day - 1;
-  const dayOfEra =
-    yearOfEra * 365 + Math.floor(yearOfEra / 4) - Math.floor(yearOfEra / 100) + dayOfYear;
-  return Math.floor(marchYear / 400) * ERA_DAYS + dayOfEra - EPOCH_DAY;
+  return Date.UTC(year, month - 1, day) / (DAY_SECONDS * 1_000);
 }
 
 /** Returns the month of a day, 1 to 12, and its year. */
 function monthOf(days: number): { readonly year: number; readonly month: number } {
-  const dayOfEra = modulo(days + EPOCH_DAY, ERA_DAYS);
-  const leapDays =
-    Math.floor(dayOfEra / 1_460) - Math.floor(dayOfEra / 36_524) + Math.floor(dayOfEra / 146_096);
-  const yearOfEra = Math.floor((dayOfEra - leapDays) / 365);
-  const dayOfYear =
-    dayOfEra - (yearOfEra * 365 + Math.floor(yearOfEra / 4) - Math.floor(yearOfEra / 100));
-  const marchMonth = Math.floor((5 * dayOfYear + 2) / 153);
-  const marchYear = Math.floor((days + EPOCH_DAY) / ERA_DAYS) * 400 + yearOfEra;
-  return marchMonth < 10
-    ? { year: marchYear, month: marchMonth + 3 }
-    : { year: marchYear + 1, month: marchMonth - 9 };
-}
-
-/** Returns the day of the year, from 0, on which a month starts; both counted from March. */
-function firstDayOfMarchMonth(month: number): number {
-  return Math.floor((153 * month + 2) / 5);
+  const date = new Date(days * DAY_SECONDS * 1_000);
+  return { year: date.getUTCFullYear(), month: date.getUTCMonth() + 1 };
 }
 
 function modulo(value: number, divisor: number): number {

@@ -1,13 +1,7 @@
 // Operations on one limit of any algorithm. They work on numbers only, without a clock or I/O.
 
 import { advanceBlock, type BlockLimit, leftOfBlock } from "./block.ts";
-import {
-  advanceCalendarWindow,
-  type CalendarWindowLimit,
-  lastingCalendarWindow,
-  resetAfterCalendarWindow,
-  waitCalendarWindow,
-} from "./calendar-window.ts";
+import { advanceCalendarWindow, type CalendarWindowLimit } from "./calendar-window.ts";
 import {
   advanceConcurrency,
   type ConcurrencyLimit,
@@ -17,12 +11,7 @@ import {
   waitConcurrency,
 } from "./concurrency.ts";
 import { EntryLog } from "./entry-log.ts";
-import {
-  advanceFixedWindow,
-  type FixedWindowLimit,
-  resetAfterFixedWindow,
-  waitFixedWindow,
-} from "./fixed-window.ts";
+import { advanceFixedWindow, type FixedWindowLimit } from "./fixed-window.ts";
 import type { LeakyBucketLimit } from "./leaky-bucket.ts";
 import { Permits } from "./permits.ts";
 import {
@@ -37,7 +26,6 @@ import {
 } from "./sliding-log.ts";
 import {
   advanceSlidingWindow,
-  chargeSlidingWindow,
   consumedSlidingWindow,
   giveSlidingWindow,
   resetAfterSlidingWindow,
@@ -56,7 +44,7 @@ import {
   takeTokenBucket,
   waitTokenBucket,
 } from "./token-bucket.ts";
-import { chargeCount, countOf, giveCount, takeCount } from "./window-count.ts";
+import { countOf, giveCount, takeCount, waitCount } from "./window-count.ts";
 
 /** One algorithm with its checked numbers. */
 export type Limit =
@@ -110,11 +98,10 @@ export function waitFor(limit: Limit, state: State, cost: number): number {
     case "leaky-bucket":
       return waitTokenBucket(limit, state, cost);
     case "fixed-window":
-      return waitFixedWindow(limit, state, cost);
+    case "calendar-window":
+      return waitCount(limit, state, cost, windowEnd(limit, state));
     case "sliding-window":
       return waitSlidingWindow(limit, state, cost);
-    case "calendar-window":
-      return waitCalendarWindow(limit, state, cost);
     case "sliding-log":
       return waitSlidingLog(limit, state, cost);
     case "concurrency":
@@ -161,10 +148,8 @@ export function charge(limit: Limit, state: State, units: number): void {
       break;
     case "fixed-window":
     case "calendar-window":
-      chargeCount(limit, state, units);
-      break;
     case "sliding-window":
-      chargeSlidingWindow(limit, state, units);
+      takeCount(state, Math.max(Math.min(units, 2 * limit.limit - consumed(limit, state)), 0));
       break;
     case "sliding-log":
       chargeSlidingLog(limit, state, units);
@@ -211,7 +196,6 @@ export function give(limit: Limit, state: State, units: number, mark: number): n
 
 /** Returns the units in use. */
 export function consumed(limit: Limit, state: State): number {
-  const { numbers, at } = state;
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
@@ -223,7 +207,7 @@ export function consumed(limit: Limit, state: State): number {
       return countOf(state);
     case "sliding-log":
     case "concurrency":
-      return numbers[at]!;
+      return state.numbers[state.at]!;
     case "block":
       return leftOfBlock(state) > 0 ? limit.limit : 0;
   }
@@ -241,11 +225,10 @@ export function resetAfterUs(limit: Limit, state: State): number {
     case "leaky-bucket":
       return resetAfterTokenBucket(limit, state);
     case "fixed-window":
-      return resetAfterFixedWindow(limit, state);
+    case "calendar-window":
+      return countOf(state) > 0 ? windowEnd(limit, state) - state.now : 0;
     case "sliding-window":
       return resetAfterSlidingWindow(limit, state);
-    case "calendar-window":
-      return resetAfterCalendarWindow(state);
     case "sliding-log":
       return resetAfterSlidingLog(limit, state);
     case "concurrency":
@@ -265,7 +248,7 @@ export function lasting(limit: Limit, state: State): number {
     case "block":
       return 0;
     case "calendar-window":
-      return lastingCalendarWindow(state);
+      return state.now < windowEnd(limit, state) ? countOf(state) : 0;
     case "sliding-log":
       return lastingSlidingLog(limit, state);
     default:

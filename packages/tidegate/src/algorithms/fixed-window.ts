@@ -5,6 +5,7 @@
 
 import type { LimitBase, WindowRule } from "./limit-base.ts";
 import type { State } from "./state.ts";
+import { waitCount } from "./window-count.ts";
 
 /** At most `limit` units in each clock-aligned window of `windowUs` microseconds. */
 export interface FixedWindowLimit extends LimitBase {
@@ -46,26 +47,7 @@ export function decideFixedWindow(
 ): number {
   const { numbers, at } = state;
   advanceFixedWindow(limit, state);
-  const wait = waitFixedWindow(limit, state, cost);
+  const wait = waitCount(limit, state, cost, numbers[at]! + limit.windowUs);
   if (wait === 0 && consume) numbers[at + 1]! += cost;
   return wait;
-}
-
-/** Returns the microseconds until `cost` units are available: 0 for now, Infinity for never. */
-export function waitFixedWindow(
-  limit: FixedWindowLimit,
-  { numbers, at, now }: State,
-  cost: number,
-): number {
-  if (cost > limit.limit) return Number.POSITIVE_INFINITY;
-  if (cost === 0 || numbers[at + 1]! + cost <= limit.limit) return 0;
-  return numbers[at]! + limit.windowUs - now;
-}
-
-/** Returns the microseconds until the count is 0 again: the end of the window, or 0 if nothing was taken. */
-export function resetAfterFixedWindow(
-  limit: FixedWindowLimit,
-  { numbers, at, now }: State,
-): number {
-  return numbers[at + 1]! > 0 ? numbers[at]! + limit.windowUs - now : 0;
 }

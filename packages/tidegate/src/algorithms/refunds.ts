@@ -13,7 +13,7 @@ export interface Refunds {
 }
 
 /** Maximum number of refunds with a place. Beyond it, the two nearest are merged. */
-const MAX_GIFTS = 64;
+const MAX_REFUNDS = 64;
 
 export function createRefunds(): Refunds {
   return { passed: 0, places: [], sizes: [] };
@@ -65,7 +65,7 @@ export function addRefund(refunds: Refunds, place: number, size: number, now: nu
     places.shift();
     sizes.shift();
   }
-  if (places.length > MAX_GIFTS) joinNearest(refunds);
+  if (places.length > MAX_REFUNDS) joinNearest(refunds);
 }
 
 /**

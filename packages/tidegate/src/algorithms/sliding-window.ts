@@ -91,13 +91,6 @@ export function waitSlidingWindow(
   return end - leftFor(limit, before, spare) - now;
 }
 
-/** Takes `units` even if they are not available, until twice the limit is in use. */
-export function chargeSlidingWindow(limit: SlidingWindowLimit, state: State, units: number): void {
-  const { numbers, at } = state;
-  const most = 2 * limit.limit - consumedSlidingWindow(limit, state);
-  numbers[at + 1]! += Math.max(Math.min(units, most), 0);
-}
-
 /**
  * Gives `units` back to the window in which they were taken, at `takenAt`. Infinity stands for the units taken last.
  */

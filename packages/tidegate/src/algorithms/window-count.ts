@@ -1,21 +1,18 @@
 // The counter that fixed, calendar and sliding windows share: numbers[at] is the start of the window, numbers[at + 1]
 // the units taken in it. Lua twin: algorithms.lua.
 
+import type { LimitBase } from "./limit-base.ts";
 import type { State } from "./state.ts";
+
+/** Returns the microseconds until a window that ends at `end` has `cost` units: 0 for now, Infinity for never. */
+export function waitCount({ limit }: LimitBase, state: State, cost: number, end: number): number {
+  if (cost > limit) return Number.POSITIVE_INFINITY;
+  return cost === 0 || countOf(state) + cost <= limit ? 0 : end - state.now;
+}
 
 /** Takes `units`. Call it only if the wait for them is 0. */
 export function takeCount({ numbers, at }: State, units: number): void {
   numbers[at + 1]! += units;
-}
-
-/** Takes `units` even if they are not available, until twice the limit is taken in the window. */
-export function chargeCount(
-  limit: { readonly limit: number },
-  { numbers, at }: State,
-  units: number,
-): void {
-  const count = numbers[at + 1]!;
-  numbers[at + 1] = Math.max(count, Math.min(count + units, 2 * limit.limit));
 }
 
 /**

@@ -239,13 +239,7 @@ function undoing(record: RecordOptions, first: Part, takenAt: number, deniedUs: 
 }
 
 function groupsOf(parts: readonly StorePart[]): Group[] {
-  const byStore = new Map<Store, Part[]>();
-  for (const { store, policy, key, cost } of parts) {
-    const own = byStore.get(store) ?? [];
-    own.push({ policy, key, cost });
-    byStore.set(store, own);
-  }
-  return [...byStore].flatMap(([store, own]) => {
+  return [...Map.groupBy(parts, ({ store }) => store)].flatMap(([store, own]) => {
     return store.split(own).map((group) => ({ store, parts: group }));
   });
 }

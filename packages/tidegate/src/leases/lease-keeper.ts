@@ -39,7 +39,7 @@ export class LeaseKeeper {
   readonly #deadlines = new Map<number, Deadline>();
   /** Lease requests in flight, and callbacks to run when there are none. */
   #inFlight = 0;
-  #settling: (() => void)[] = [];
+  readonly #settling: (() => void)[] = [];
   /**
    * Leases whose keys are being reset. Over several connections a request could overtake the reset, which would then
    * clear the debit of the new units.
@@ -254,10 +254,7 @@ export class LeaseKeeper {
 
   #ended(): void {
     this.#inFlight -= 1;
-    if (this.#inFlight > 0 || this.#settling.length === 0) return;
-    const settling = this.#settling;
-    this.#settling = [];
-    for (const resolve of settling) resolve();
+    if (this.#inFlight === 0) for (const resolve of this.#settling.splice(0)) resolve();
   }
 
   #receive(lease: Lease, request: SentLeaseRequest, outcome: Outcome): void {

@@ -4,7 +4,13 @@
 import { daysFromCivil } from "../algorithms/calendar.ts";
 import { KeyPatterns } from "./key-patterns.ts";
 import { optionError, validateFlag, validateOptions } from "./options.ts";
-import { type OverrideOptions, type Policy, type PolicySettings, withLimits } from "./policy.ts";
+import {
+  isNever,
+  type OverrideOptions,
+  type Policy,
+  type PolicySettings,
+  withLimits,
+} from "./policy.ts";
 
 /** The effect of an override on a key: other limits, or a fixed decision. */
 export type Override = { readonly key: string; readonly untilUs: number } & (
@@ -67,8 +73,8 @@ export function createOverrides(
 }
 
 /** Whether `cost` fits all limits that can deny it, so that they admit it once enough units are available. */
-export function couldAdmit({ limits, shadow }: Policy, cost: number): boolean {
-  return shadow || limits.every(({ limit, soft }) => soft || cost <= limit);
+export function couldAdmit(policy: Policy, cost: number): boolean {
+  return policy.shadow || !isNever(policy, cost);
 }
 
 function readRuling(
@@ -94,7 +100,7 @@ function readRuling(
 }
 
 const INSTANT =
-  /^(\d{4})-(\d\d)-(\d\d)[Tt](\d\d):(\d\d)(?::(\d\d)(?:\.(\d{1,9}))?)?(?:[Zz]|([+-])(\d\d):(\d\d))$/;
+  /^([1-9]\d{3})-(\d\d)-(\d\d)[Tt](\d\d):(\d\d)(?::(\d\d)(?:\.(\d{1,9}))?)?(?:[Zz]|([+-])(\d\d):(\d\d))$/;
 
 /** Parses a time, in microseconds since the epoch; Infinity if it is left out. */
 function readUntil(field: string, value: unknown): number {
@@ -129,5 +135,5 @@ function parseInstant(text: string): number {
 }
 
 function daysInMonth(year: number, month: number): number {
-  return month === 12 ? 31 : daysFromCivil(year, month + 1, 1) - daysFromCivil(year, month, 1);
+  return daysFromCivil(year, month + 1, 1) - daysFromCivil(year, month, 1);
 }
