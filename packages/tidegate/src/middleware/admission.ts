@@ -28,7 +28,7 @@ export interface AdmissionOptions<Request, Answer, Result, Name extends string =
   ) => Choice<Answer> | Promise<Choice<Answer>>;
   /** Called once, when the connection, message or call is over. Return true to refund it. */
   readonly refundWhen?: (request: Request, outcome: Result) => boolean;
-  /** Receives errors, such as those of a key function. The request is refused. Default: console.error. */
+  /** Receives errors, such as those of a key function. The request is refused. Default: the console. */
   readonly onError?: (error: unknown, request: Request) => void;
 }
 

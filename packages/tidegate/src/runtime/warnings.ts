@@ -31,7 +31,7 @@ export function emitWarning({ code, message }: Warning): void {
 
 /** Writes an error to the console, if the application has no handler for it. */
 export function logError(error: unknown): void {
-  globalThis.console.error(error);
+  console.warn(error);
 }
 
 /**
