@@ -55,6 +55,7 @@ export const LAYERS: readonly Layer[] = [
   },
   { files: ["gossip/http/"], may: [...DOWN, "runtime/"], packages: ["node:"] },
   { files: ["gossip/"], may: [...DOWN, "gossip/counting-store.ts"], packages: [] },
+  { files: ["quota/"], may: DOWN, packages: [] },
   { files: ["calls/"], may: [...DOWN, "limiter.ts", "runtime/"], packages: [] },
   {
     files: ["create-limiter.ts"],
@@ -74,7 +75,7 @@ export const LAYERS: readonly Layer[] = [
   {
     files: ["simulation/"],
     may: [
-      ...[...DOWN, "limiter.ts", "create-limiter.ts", "gossip/"],
+      ...[...DOWN, "limiter.ts", "create-limiter.ts", "gossip/", "quota/"],
       ...["stores/memory.ts", "stores/share-store.ts", "runtime/settled.ts"],
     ],
     packages: [],
@@ -139,6 +140,7 @@ function serverProblems(path: string, imports: readonly Import[]): string[] {
   const doors = [
     "tidegate",
     "tidegate/gossip",
+    "tidegate/quota",
     "tidegate/redis",
     "tidegate/simulation",
     "tidegate/validation",

@@ -2,6 +2,7 @@
 
 import { hostname } from "node:os";
 import type { Decision, Limiter } from "tidegate";
+import { type ClaimLog, memoryClaimLog } from "tidegate/quota";
 import { countedKey } from "tidegate/validation";
 import type { NodeStatus } from "../admin/resources.ts";
 import type { Configuration } from "../configuration.ts";
@@ -40,6 +41,8 @@ export interface AdminNode extends AdminNodeOptions {
   join(httpPort: number): Promise<void>;
   report(): Promise<NodeReport>;
   readonly otherReports: Cluster["reports"];
+  /** The log of claims on quotas. Its calls wait for `join`. */
+  readonly claims: ClaimLog;
   /** Returns the id by which `explain` finds a denial. */
   denialId(decision: Decision, cost: number): string;
   close(): Promise<void>;
@@ -50,6 +53,7 @@ export function createAdminNode(options: AdminNodeOptions): AdminNode {
   const startedAt = timers.timestamp();
   let name = hostname();
   let cluster: Cluster | undefined;
+  const joined = Promise.withResolvers<Cluster>();
   const report = withoutOverlap(() => writeReport(options, { name, startedAt }));
   return {
     ...options,
@@ -59,10 +63,13 @@ export function createAdminNode(options: AdminNodeOptions): AdminNode {
     async join(httpPort) {
       name = gossip?.transport.address ?? `${name}:${httpPort}`;
       const asText = async () => JSON.stringify(await report());
-      cluster = await openCluster(options, { name, replica: control.changes, report: asText });
+      const claims = memoryClaimLog(() => timers.now());
+      cluster = await openCluster(options, { name, replica: control.changes, claims, report: asText });
       control.changes.follow(cluster);
+      joined.resolve(cluster);
     },
     report,
+    claims: async (text, after) => (await joined.promise).claims(text, after),
     otherReports: async () => cluster?.reports() ?? new Map(),
     denialId(decision, cost) {
       const { revision } = control.policies;

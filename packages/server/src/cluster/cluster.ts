@@ -1,5 +1,7 @@
-// The nodes of one service exchange two things besides their counts: the log of changes, and reports for the dashboard.
-// They do so through their Redis, or else directly as peers. No check ever waits for this.
+// The nodes of one service exchange three things besides their counts: the log of changes, reports for the dashboard,
+// and claims on quotas. They do so through their Redis, or else directly as peers. No check ever waits for this.
+
+import type { ClaimLog } from "tidegate/quota";
 
 /** A text with its digest. */
 export interface Version {
@@ -19,6 +21,8 @@ export interface Replica {
 export interface OwnNode {
   readonly name: string;
   readonly replica: Replica;
+  /** The log of claims in its memory. */
+  readonly claims: ClaimLog;
   /** Returns the report of this node, as JSON. */
   report(): Promise<string>;
 }
@@ -30,6 +34,8 @@ export interface Cluster {
   next(): Replica | undefined;
   /** Returns the reports of the other nodes by name; undefined for a node that does not answer. */
   reports(): Promise<ReadonlyMap<string, string | undefined>>;
+  /** The log of claims that all nodes write to. */
+  readonly claims: ClaimLog;
   close(): Promise<void>;
 }
 
@@ -37,9 +43,10 @@ export interface Cluster {
 export const POLL_MS = 250;
 
 /** Returns the cluster of a node without Redis and peers. */
-export function singleNode({ replica }: OwnNode): Cluster {
+export function singleNode({ replica, claims }: OwnNode): Cluster {
   return {
     primary: () => replica,
+    claims,
     next: () => undefined,
     reports: async () => new Map(),
     close: async () => undefined,

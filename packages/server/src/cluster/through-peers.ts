@@ -4,6 +4,7 @@
 import { createHmac, timingSafeEqual } from "node:crypto";
 import type { Peer } from "tidegate";
 import type { HttpTransport } from "tidegate/gossip";
+import type { ClaimLog, ClaimPage } from "tidegate/quota";
 import { messageOf } from "tidegate/validation";
 import { drawBytes } from "../runtime/random.ts";
 import type { Timers } from "../runtime/timers.ts";
@@ -20,6 +21,7 @@ export interface ThroughPeersOptions {
 type Request =
   | { readonly kind: "read"; readonly known: string }
   | { readonly kind: "swap"; readonly expected: string; readonly next: Version }
+  | { readonly kind: "claims"; readonly text: string; readonly after: number }
   | { readonly kind: "report" };
 
 /** After a failed request, a peer is not the primary for this long. */
@@ -63,12 +65,17 @@ export function throughPeers(node: OwnNode, options: ThroughPeersOptions): Clust
     peers()
       .flatMap((peer) => (peer.state === state ? peer.address : []))
       .sort();
+  /** Returns undefined if this node is the primary. */
+  const findPrimary = () => {
+    for (const [address, endMs] of backOffs) if (endMs <= timers.now()) backOffs.delete(address);
+    return addressesOf("reachable").find((one) => one < transport.address && !backOffs.has(one));
+  };
   return {
     primary() {
-      for (const [address, endMs] of backOffs) if (endMs <= timers.now()) backOffs.delete(address);
-      const first = addressesOf("reachable").find((address) => !backOffs.has(address));
-      return first !== undefined && first < transport.address ? replicaOf(first) : node.replica;
+      const address = findPrimary();
+      return address === undefined ? node.replica : replicaOf(address);
     },
+    claims: primaryClaims(node, findPrimary, ask),
     next() {
       const all = addressesOf("reachable");
       turn += 1;
@@ -88,9 +95,26 @@ export function throughPeers(node: OwnNode, options: ThroughPeersOptions): Clust
   };
 }
 
+function primaryClaims(
+  node: OwnNode,
+  findPrimary: () => string | undefined,
+  ask: (address: string, request: Request) => Promise<ClaimPage>,
+): ClaimLog {
+  let last: string | undefined;
+  return async (text, position) => {
+    const address = findPrimary();
+    // A position means nothing in the log of another node.
+    const after = address === last ? position : 0;
+    const page = await (address ? ask(address, { kind: "claims", text, after }) : node.claims(text, after));
+    last = address;
+    return page;
+  };
+}
+
 function answer(node: OwnNode, request: Request): Promise<unknown> {
   if (request.kind === "read") return node.replica.read(request.known);
   if (request.kind === "swap") return node.replica.swap(request.expected, request.next);
+  if (request.kind === "claims") return node.claims(request.text, request.after);
   return node.report();
 }
 

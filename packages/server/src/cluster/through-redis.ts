@@ -1,6 +1,7 @@
 // Nodes that share a Redis. It has the primary copy of the log, and the names of the nodes. Nodes store their reports
 // only while somebody watches them. All keys are in one slot.
 
+import { type ClaimPage, PAGE_ENTRIES, RETENTION_MS } from "tidegate/quota";
 import type { RedisCommands } from "tidegate/redis";
 import { messageOf } from "tidegate/validation";
 import { type Timers, within } from "../runtime/timers.ts";
@@ -27,6 +28,25 @@ local now = redis.call('TIME')[1] * 1000
 redis.call('ZADD', KEYS[1], now, ARGV[1])
 redis.call('ZREMRANGEBYSCORE', KEYS[1], 0, now - ARGV[2])
 redis.call('PEXPIRE', KEYS[1], ARGV[2])`;
+
+/** The ClaimLog, as a sorted set. The position of an entry is its time in microseconds. */
+const CLAIMS = `
+local time = redis.call('TIME')
+local now = time[1] * 1000000 + time[2]
+local last = tonumber(redis.call('ZREVRANGE', KEYS[1], 0, 0, 'WITHSCORES')[2] or 0)
+local after = tonumber(ARGV[2]) > last and '0' or ARGV[2]
+if ARGV[1] ~= '' then
+  redis.call('ZADD', KEYS[1], math.max(now, last + 1), ARGV[1])
+  redis.call('PEXPIRE', KEYS[1], ${RETENTION_MS})
+end
+redis.call('ZREMRANGEBYSCORE', KEYS[1], 0, now - ${RETENTION_MS} * 1000)
+local found = redis.call('ZRANGEBYSCORE', KEYS[1], '(' .. after, '+inf', 'WITHSCORES', 'LIMIT', 0, ${PAGE_ENTRIES})
+local page = {}
+for i = 1, #found, 2 do
+  local position = tonumber(found[i + 1])
+  page[#page + 1] = { position, math.max(0, now - position) / 1000, found[i] }
+end
+return page`;
 
 type Texts = (string | null)[];
 
@@ -81,6 +101,10 @@ export class ThroughRedis implements Cluster, Replica {
       }
       await new Promise<void>((resolve) => this.#timers.after(POLL_MS, resolve));
     }
+  }
+
+  claims(text: string, after: number): Promise<ClaimPage> {
+    return this.#send("EVAL", CLAIMS, 1, this.#key("claims"), text, after);
   }
 
   async close(): Promise<void> {

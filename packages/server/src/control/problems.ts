@@ -2,7 +2,7 @@
 
 import type { Logger } from "../telemetry/logger.ts";
 
-export const TOPICS = ["file", "restart", "changes", "sync", "save"] as const;
+export const TOPICS = ["file", "restart", "changes", "sync", "save", "quota"] as const;
 type Topic = (typeof TOPICS)[number];
 
 export class Problems {

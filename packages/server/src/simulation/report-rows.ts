@@ -46,6 +46,12 @@ const FIGURES: readonly Figure[] = [
   ],
 ];
 
+const ENVOY_MESSAGES: Figure = [
+  "Messages per Envoy per second",
+  "reports to the quota service, and its assignments",
+  ({ messagesPerEnvoySecond }) => messagesPerEnvoySecond?.toFixed(2) ?? "0",
+];
+
 const LATENCIES: readonly Figure[] = [
   [
     "Decision, p50",
@@ -104,6 +110,7 @@ export function createRows({ configurations, nodes, durationMs }: Report): Row[]
     ];
   });
   const rare: Figure[] = [
+    ENVOY_MESSAGES,
     [
       "Lost in crashes",
       "requests to a node that crashed, or without a running node",

@@ -47,6 +47,7 @@ async function* allMetrics(options: MetricsOptions): AsyncGenerator<Metric> {
   yield* controlMetrics(options);
   yield* failureMetrics(telemetry);
   yield* leaseMetrics(telemetry, await lastOf(telemetry.heldUnits(), options.timers));
+  yield* telemetry.quotaMetrics?.() ?? [];
   const status = telemetry.gossip?.counts.status();
   if (telemetry.gossip !== undefined && status !== undefined) {
     const debts = await lastOf(status.debts(), options.timers);

@@ -7,13 +7,18 @@ import type { CheckedFault, StoreFault } from "./validate-faults.ts";
 import { completeNetwork } from "./validate-network.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
+type Node = Pick<
+  SimulatedNode,
+  "crash" | "restart" | "pause" | "resume" | "redeploy" | "reload" | "step"
+>;
+
 /** The parts of a simulation that faults act on. */
 export interface Victims {
   readonly time: VirtualTime;
   readonly network: SimulatedNetwork;
   /** One store, or one for each region. */
   readonly stores: readonly SimulatedStore[];
-  readonly nodes: readonly SimulatedNode[];
+  readonly nodes: readonly Node[];
 }
 
 /** Schedules all faults. `startUs` is the start of the traffic. */
@@ -36,7 +41,7 @@ interface Effect {
 }
 
 function effectOf(fault: CheckedFault, { network, stores, nodes }: Victims): Effect {
-  const all = (work: (node: SimulatedNode) => void) => () => {
+  const all = (work: (node: Node) => void) => () => {
     for (const index of fault.nodes) work(nodes[index]!);
   };
   switch (fault.fault) {

@@ -14,6 +14,7 @@ export type {
 } from "./report.ts";
 export type {
   ConfigurationOptions,
+  EnvoysOptions,
   FaultOptions,
   FaultTime,
   KeysOptions,

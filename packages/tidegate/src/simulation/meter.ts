@@ -84,7 +84,10 @@ export class Meter {
   }
 
   /** Counts the decision on a request. */
-  answered({ atUs, key, cost, stream }: Request, { allowed, source }: Decision): void {
+  answered(
+    { atUs, key, cost, stream }: Request,
+    { allowed, source }: Pick<Decision, "allowed" | "source">,
+  ): void {
     const nowUs = this.#options.time.nowUs - this.#options.startUs;
     const count = this.#countOf(key);
     count.waiting -= cost;

@@ -71,6 +71,8 @@ export interface ConfigurationReport {
   readonly keyUpdates: number;
   /** Gossip between the nodes during the traffic. */
   readonly messages: MessageReport;
+  /** With `envoys`: reports and answers of one Envoy in a second, on average. */
+  readonly messagesPerEnvoySecond?: number;
   readonly latencyMs: LatencyReport;
   /** Number of decisions by source. */
   readonly sources: Readonly<Partial<Record<Source, number>>>;

@@ -107,6 +107,18 @@ export interface KeysOptions {
 export interface ConfigurationOptions extends Omit<PolicyOptions, "overrides" | "shadow"> {
   /** Settings of the gossip between nodes. Only with coordination "gossip". */
   readonly gossip?: Omit<GossipOptions, "transport" | "region" | "secret">;
+  /** Envoys decide the requests, and the nodes are their quota service. Only with `limits`: one token bucket. */
+  readonly envoys?: EnvoysOptions;
+}
+
+/** The Envoys in front of the nodes. Each request goes to a random one. */
+export interface EnvoysOptions {
+  /** 1 to 200. */
+  readonly count: number;
+  /** "even" (default): all have the same load. "zipf": the n-th has an n-th of the load of the first. */
+  readonly distribution?: "even" | "zipf";
+  /** When the first Envoy stops, and the others get its requests. Default: never. */
+  readonly stops?: string | number;
 }
 
 /** A fault to inject. Two faults of one kind must not overlap on a node, except partitions with `sides`. */

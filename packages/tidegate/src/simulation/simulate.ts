@@ -4,6 +4,7 @@
 import { TidegateError } from "../errors.ts";
 import type { Random } from "../ports/random.ts";
 import { Checkers } from "./checks/checkers.ts";
+import { EnvoyRun } from "./envoys/envoy-run.ts";
 import { planFaults } from "./fault-plan.ts";
 import { Meter } from "./meter.ts";
 import type { ConfigurationReport, MessageReport, Report } from "./report.ts";
@@ -54,7 +55,9 @@ export async function simulate(scenario: Scenario, options: SimulateOptions = {}
   const { checked } = result;
   const configurations: ConfigurationReport[] = [];
   for (const [index, configuration] of checked.configurations.entries()) {
-    const run = new Run(checked, configuration);
+    const run = configuration.envoys
+      ? new EnvoyRun({ scenario: checked, configuration, startUs: START_US })
+      : new Run(checked, configuration);
     const tell = (done: number) => {
       options.signal?.throwIfAborted();
       const all = (index + done) / checked.configurations.length;

@@ -9,8 +9,10 @@ import {
   type Policy,
   type PolicyOptions,
 } from "../policy/policy.ts";
+import { type CheckedEnvoys, validateEnvoys } from "./envoys/validate-envoys.ts";
 import type { ConfigurationOptions, Scenario } from "./scenario.ts";
 import type { CheckedNodes } from "./validate-nodes.ts";
+import type { CheckedTraffic } from "./validate-traffic.ts";
 
 /** Name of the simulated policy. */
 export const POLICY = "simulated";
@@ -24,7 +26,10 @@ export interface CheckedConfiguration {
   readonly policy: Policy;
   /** Only with coordination "gossip". */
   readonly gossip: GossipSettings | undefined;
+  readonly envoys?: CheckedEnvoys | undefined;
 }
+
+type Surroundings = Pick<CheckedNodes, "regions"> & { readonly traffic: readonly CheckedTraffic[] };
 
 export interface GossipSettings {
   /** Options for `gossip`. */
@@ -35,7 +40,7 @@ export interface GossipSettings {
 
 const CONFIGURATION_OPTIONS = [
   ...["limits", "coordination", "onStoreFailure", "deadline", "nearLimit", "idTtl"],
-  ...["syncInterval", "leaseFraction", "maxOvershoot", "partition", "regions", "gossip"],
+  ...["syncInterval", "leaseFraction", "maxOvershoot", "partition", "regions", "gossip", "envoys"],
 ];
 const GOSSIP_OPTIONS = ["interval", "fanout", "regionInterval", "maxMessageBytes"];
 const MAX_CONFIGURATIONS = 8;
@@ -57,7 +62,7 @@ const OWNED: readonly (readonly [
 export function validateConfigurations(
   reader: OptionReader,
   configurations: Scenario["configurations"],
-  placed: Pick<CheckedNodes, "regions">,
+  placed: Surroundings,
 ): CheckedConfiguration[] {
   const isMap =
     typeof configurations === "object" && configurations !== null && !Array.isArray(configurations);
@@ -76,7 +81,7 @@ function validateConfiguration(
   reader: OptionReader,
   name: string,
   options: ConfigurationOptions,
-  placed: Pick<CheckedNodes, "regions">,
+  placed: Surroundings,
 ): CheckedConfiguration | undefined {
   const field = `configurations.${name}`;
   if (name === "" || name.length > 60) {
@@ -91,7 +96,7 @@ function validateConfiguration(
   );
   const isKnown = coordination === (options.coordination ?? coordination);
   if (isKnown) refuseOthers(reader, field, options, coordination);
-  const { coordination: _, gossip, ...others } = options;
+  const { coordination: _, gossip, envoys, ...others } = options;
   const policy = validatePolicy(reader, field, others, placed);
   if (policy === undefined) return undefined;
   if (policy.hasPermits) {
@@ -106,6 +111,7 @@ function validateConfiguration(
     options: { ...others, coordination },
     policy,
     gossip: coordination === "gossip" ? validateSettings(reader, field, gossip) : undefined,
+    envoys: validateEnvoys(reader, field, options, { ...placed, policy }),
   };
 }
 

@@ -57,17 +57,19 @@ function readScenario(reader: OptionReader, scenario: Scenario): CheckedScenario
   const checkedNodes = validateNodes(reader, nodes);
   const hasNetwork = reader.isObject("network", network, NETWORK_OPTIONS);
   const surroundings = { durationUs, ...checkedNodes };
+  const links = hasNetwork ? validateNetworkOptions(reader, "network", network) : {};
+  const traffic = validateTraffic(reader, scenario.traffic, surroundings);
   return {
     name,
     seed: checkedSeed,
     durationUs,
     ...checkedNodes,
-    network: completeNetwork(
-      DEFAULT_NETWORK,
-      hasNetwork ? validateNetworkOptions(reader, "network", network) : {},
-    ),
-    traffic: validateTraffic(reader, scenario.traffic, surroundings),
-    configurations: validateConfigurations(reader, scenario.configurations, surroundings),
+    network: completeNetwork(DEFAULT_NETWORK, links),
+    traffic,
+    configurations: validateConfigurations(reader, scenario.configurations, {
+      ...surroundings,
+      traffic,
+    }),
     faults: validateFaults(reader, scenario.faults, surroundings),
   };
 }

@@ -1,0 +1,97 @@
+// This node's copy of the claims of all other nodes. Because each node has one, a log that loses its data loses nothing.
+
+import { type ClaimLog, PAGE_ENTRIES } from "./claim-log.ts";
+import { type Claim, COUNTED_MS, emptyClaim } from "./divided-limit.ts";
+
+/** After this long without a message, the demand of a node no longer counts. Its shares count until they expire. */
+export const SILENT_MS = 1_000;
+
+type Row = [id: string, ...claim: [number, number, number, number, number]];
+type Message = [node: string, sequence: number, rows: Row[]];
+
+interface OtherNode {
+  sequence: number;
+  seenMs: number;
+  readonly claims: Map<string, Claim & { readonly atMs: number }>;
+}
+
+export class OtherNodes {
+  readonly #name: string;
+  readonly #log: ClaimLog;
+  readonly #now: () => number;
+  readonly #nodes = new Map<string, OtherNode>();
+  #sequence = 0;
+  #position = 0;
+  #readAtMs = 0;
+  /** A clock that stops while the log is unavailable: the other nodes then renew shares without a message. */
+  #logMs = 0;
+
+  constructor(name: string, log: ClaimLog, now: () => number) {
+    this.#name = name;
+    this.#log = log;
+    this.#now = now;
+  }
+
+  /** Number of nodes that are not silent. */
+  get count(): number {
+    return [...this.#nodes.values()].filter((node) => !this.#isSilent(node)).length;
+  }
+
+  /** Returns the sum of their claims on a limit. */
+  claimOn(id: string): Claim {
+    const sum = emptyClaim();
+    for (const node of this.#nodes.values()) {
+      const claim = node.claims.get(id);
+      if (claim === undefined || this.#logMs - claim.atMs > COUNTED_MS) continue;
+      sum.share += claim.share;
+      if (this.#isSilent(node)) continue;
+      sum.envoys += claim.envoys;
+      sum.measured += claim.measured;
+      sum.demand += claim.demand;
+      sum.waiting += claim.waiting;
+    }
+    return sum;
+  }
+
+  /** Appends this node's claims, and reads all earlier ones. Calls `changed` for each limit with a new claim. */
+  async exchange(claims: ReadonlyMap<string, Claim>, changed: (id: string) => void): Promise<void> {
+    const rows = Array.from(claims, ([id, one]): Row => {
+      return [id, one.share, one.envoys, one.measured, one.demand, one.waiting];
+    });
+    this.#sequence += 1;
+    const message: Message = [this.#name, this.#sequence, rows];
+    for (let text = JSON.stringify(message); ; text = "") {
+      const page = await this.#log(text, this.#position);
+      this.#logMs += Math.min(SILENT_MS / 2, this.#now() - this.#readAtMs);
+      this.#readAtMs = this.#now();
+      for (const [position, ageMs, entry] of page) {
+        this.#position = position;
+        this.#store(JSON.parse(entry), this.#logMs - ageMs, changed);
+      }
+      if (page.length < PAGE_ENTRIES) return;
+    }
+  }
+
+  deleteExpired(): void {
+    const oldestMs = this.#logMs - COUNTED_MS;
+    for (const [name, { seenMs, claims }] of this.#nodes) {
+      if (seenMs < oldestMs) this.#nodes.delete(name);
+      for (const [id, { atMs }] of claims) if (atMs < oldestMs) claims.delete(id);
+    }
+  }
+
+  #isSilent({ seenMs }: OtherNode): boolean {
+    return this.#logMs - seenMs >= SILENT_MS;
+  }
+
+  #store([name, sequence, rows]: Message, atMs: number, changed: (id: string) => void): void {
+    const node = this.#nodes.get(name) ?? { sequence: 0, seenMs: 0, claims: new Map() };
+    // A message that timed out may reach the log after a newer one.
+    if (name === this.#name || sequence <= node.sequence) return;
+    this.#nodes.set(name, Object.assign(node, { sequence, seenMs: atMs }));
+    for (const [id, share, envoys, measured, demand, waiting] of rows) {
+      node.claims.set(id, { share, envoys, measured, demand, waiting, atMs });
+      changed(id);
+    }
+  }
+}
