@@ -1,0 +1,56 @@
+// Sends requests at random times to two real Envoys, each on a node of its own.
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { startQuotaEnvoy, sumOfMetric } from "../../../test/outside/quota-envoy.ts";
+import { startRedis } from "../../../test/support/redis-server.ts";
+import { startTidegate } from "../../../test/support/tidegate-process.ts";
+
+/** Requests for each one that the limit admits. */
+export const DEMAND = 1.5;
+const MESSAGES = "rate_limiter_quota_messages_total";
+
+export interface Phases {
+  readonly faultSecond: number;
+  readonly endSecond: number;
+}
+
+export interface Result {
+  /** Admitted ÷ limit, for each second. */
+  readonly used: readonly number[];
+  /** Per Envoy and second. */
+  readonly messages: number;
+}
+
+export async function runRealEnvoys(rate: number, { faultSecond, endSecond }: Phases): Promise<Result> {
+  const redis = await startRedis();
+  const yaml = `
+    store: ${redis.url}
+    policies: { api: { limits: [{ algorithm: token-bucket, capacity: ${rate}, refill: ${rate}/s }] } }
+    envoy: { quotas: [{ domain: edge, policy: api }] }`;
+  const [survivor, victim] = await Promise.all([startTidegate(yaml), startTidegate(yaml)]);
+  const busy = await startQuotaEnvoy([survivor.grpcPort, victim.grpcPort]);
+  const quiet = await startQuotaEnvoy([victim.grpcPort, survivor.grpcPort]);
+  const used = new Array<number>(endSecond).fill(0);
+  const startMs = performance.now();
+  const send = async (from: number, to: number, busyPart: number) => {
+    const requests: Promise<void>[] = [];
+    for (let second = from; second < to; second -= Math.log(1 - Math.random()) / (DEMAND * rate)) {
+      const waitMs = startMs + 1_000 * second - performance.now();
+      if (waitMs > 0) await sleep(waitMs);
+      const count = ({ ok }: Response) => {
+        if (ok) used[Math.floor(second)]! += 1 / rate;
+      };
+      requests.push(fetch((Math.random() < busyPart ? busy : quiet).url).then(count));
+    }
+    await Promise.all(requests);
+  };
+  try {
+    await send(0, faultSecond, 0.9);
+    const ofVictim = await sumOfMetric(victim, MESSAGES);
+    if (ofVictim === 0) throw new Error("no Envoy has used the node that is to be killed");
+    await Promise.all([busy.stop(), victim.stop(), send(faultSecond, endSecond, 0)]);
+    return { used, messages: (ofVictim + (await sumOfMetric(survivor, MESSAGES))) / (faultSecond + endSecond) };
+  } finally {
+    await Promise.all([busy, quiet, survivor, victim, redis].map((one) => one.stop()));
+  }
+}
