@@ -13,6 +13,7 @@ import { exactnessBenchmark } from "./exactness/benchmark.ts";
 import { gossipBenchmark } from "./gossip/benchmark.ts";
 import { hybridBenchmark } from "./hybrid/benchmark.ts";
 import { memoryBenchmark } from "./memory/benchmark.ts";
+import { quotaBenchmark } from "./quota/benchmark.ts";
 import { describeMachine } from "./report/machine.ts";
 import { measurementsTable, sectionToMarkdown } from "./report/markdown.ts";
 import { replaceTables } from "./report/page.ts";
@@ -27,6 +28,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   centralBenchmark,
   hybridBenchmark,
   gossipBenchmark,
+  quotaBenchmark,
   serviceBenchmark,
   changesBenchmark,
   startBenchmark,

@@ -18,7 +18,9 @@ const EQUAL_PART = 0.01;
 const OVERDRAFT = 0.25;
 /** A smaller change waits for the Envoy's next report. */
 const LARGE_CHANGE = 0.1;
-/** Envoy rounds its tokens down at each change. So a change waits until its lack has cost this many. */
+/** A smaller change is not even sent to make room for a newcomer. */
+const SMALL_CHANGE = 0.01;
+/** Envoy rounds its tokens down at each change. So a change waits until it would have moved this many. */
 const WORTH_TOKENS = 2;
 
 /** The Envoys of one node on one limit, or the sum of several nodes. */
@@ -66,6 +68,9 @@ export interface Member {
   send(nowMs: number): void;
 }
 
+/** Reasons to shrink shares soon: a newcomer waits for room, or all shares together exceed the limit. */
+type Need = { readonly isAwaited: boolean; readonly isOverdrawn: boolean };
+
 /** The limit of one key, with its members on this node. */
 export class DividedLimit {
   readonly members = new Set<Member>();
@@ -101,14 +106,14 @@ export class DividedLimit {
   /** Moves the members towards their targets, within the share `granted`. */
   assign(others: Claim, granted: number, nowMs: number): void {
     const own = this.#sum();
-    const isWanted = own.waiting + others.waiting > 0;
+    const need = { isAwaited: own.waiting + others.waiting > 0, isOverdrawn: own.share + others.share > WHOLE };
     let counted = own.share;
     for (const [member, target] of this.#targets(own, others)) {
       const room = member.state === "returned" ? 0 : Math.max(0, granted - counted);
       let share = Math.min(target, member.counted + room);
       if (member.share === 0)
         share = Math.max(share, this.#firstShare(member, target, counted + others.share));
-      else if (!this.#shouldChange(member, share, isWanted, nowMs)) share = member.share;
+      else if (!this.#shouldChange(member, share, need, nowMs)) share = member.share;
       if (member.state === "new" && share >= (1 - LARGE_CHANGE) * target) member.state = "settled";
       if (share === member.share && !member.isDue) continue;
       if (share !== member.share) member.changedMs = nowMs;
@@ -154,13 +159,14 @@ export class DividedLimit {
     return Math.max(1, Math.floor(Math.min(target, Math.max(overdraft, earlier))));
   }
 
-  #shouldChange(member: Member, share: number, isWanted: boolean, nowMs: number): boolean {
+  #shouldChange(member: Member, share: number, need: Need, nowMs: number): boolean {
     const difference = Math.abs(share - member.share);
     const isLarge = difference > LARGE_CHANGE * member.share;
     if (member.state === "new") return isLarge;
-    if (isWanted && share < member.share) return difference > EQUAL_PART * member.share;
+    if (need.isAwaited && share < member.share) return difference > SMALL_CHANGE * member.share;
     const tokens =
       (this.limit.perSecond * (difference / WHOLE) * (nowMs - member.changedMs)) / 1_000;
-    return tokens >= WORTH_TOKENS && (member.isDue || (isLarge && member.mayPush(nowMs)));
+    const isWorth = tokens >= WORTH_TOKENS || (need.isOverdrawn && isLarge);
+    return isWorth && (member.isDue || (isLarge && member.mayPush(nowMs)));
   }
 }

@@ -137,6 +137,18 @@ test("after a restart without a store, the first Envoy to return does not get th
   assert.equal(envoy.rate(), 100);
 });
 
+test("an overdraft ends at once, also if the limit is too slow for other changes", async () => {
+  const world = createWorld();
+  world.limit = { capacity: 100, perSecond: 0.01 };
+  const node = world.node();
+  const envoys = [world.envoy(node), world.envoy(node)];
+  for (const envoy of envoys) {
+    envoy.wants(1);
+    await world.pass(3);
+  }
+  assert.deepEqual(envoys.map(({ received }) => received.at(-1)!.capacity), [50, 50]);
+});
+
 test("shares stay while the log is unavailable, and after it comes back empty", async () => {
   const { world, nodes, busy, quiet, round } = await createPair();
   for (const log of [REFUSES, world.emptyLog()]) {

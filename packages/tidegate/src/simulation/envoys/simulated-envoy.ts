@@ -1,4 +1,4 @@
-// A model of the rate limit quota filter of Envoy 1.40, configured as in docs/envoy-quota.md: it admits all requests of
+// A model of the rate limit quota filter of Envoy 1.40. It admits all requests of
 // a bucket before the first assignment, and none after an assignment has expired.
 
 import { REPORT_MS } from "../../quota/divided-limit.ts";
