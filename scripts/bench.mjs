@@ -2,9 +2,9 @@
 // the benchmark "service" compares with, and Envoy for "quota".
 
 import { delimiter, join } from "node:path";
-import { ENVOY, installPythonPackage, pythonDirectory } from "./shared/python-packages.mjs";
 import { ensurePackages } from "./shared/packages.mjs";
 import { installPeers } from "./shared/peers.mjs";
+import { ENVOY, installPythonPackage, pythonDirectory } from "./shared/python-packages.mjs";
 import { runWithRedis } from "./shared/run-with-redis.mjs";
 
 const names = process.argv.slice(2).filter((argument) => !argument.startsWith("--"));

@@ -15,7 +15,9 @@ import { startTidegate } from "../support/tidegate-process.ts";
 import { type EnvoyProcess, spawnEnvoy } from "./envoy-process.ts";
 import { startQuotaEnvoy, sumOfMetric } from "./quota-envoy.ts";
 
-const [tidegateYaml, envoyYaml, command, tenantYaml] = codeBlocks("docs/envoy-quota.md").map(({ code }) => code);
+const [tidegateYaml, envoyYaml, command, tenantYaml] = codeBlocks("docs/envoy-quota.md").map(
+  ({ code }) => code,
+);
 const token = "the-token-of-the-envoys-in-this-test";
 
 /** Sends requests one by one, and returns the number that passed. */
@@ -52,19 +54,30 @@ test("two Envoys on two nodes share a limit, and follow changes after a node die
   const nodes = await Promise.all([0, 1].map(() => startTidegate(configuration(""))));
   const ports = nodes.map(({ grpcPort }) => grpcPort);
   const options = { token, entries: parse(tenantYaml!) };
-  const envoys = await Promise.all([ports, ports.toReversed()].map((order) => startQuotaEnvoy(order, options)));
+  const envoys = await Promise.all(
+    [ports, ports.toReversed()].map((order) => startQuotaEnvoy(order, options)),
+  );
   context.after(() => Promise.all([...envoys, ...nodes].map((one) => one.stop())));
   const [first, survivor] = [envoys[0]!, nodes[1]!];
-  const total = async (name: string) => (await sumOfMetric(nodes[0]!, name)) + (await sumOfMetric(survivor, name));
+  const total = async (name: string) =>
+    (await sumOfMetric(nodes[0]!, name)) + (await sumOfMetric(survivor, name));
 
   for (const envoy of envoys) await passed(envoy, "acme", 1);
-  await eventually(async () => assert.ok((await total('rate_limiter_quota_messages_total{direction="received"}')) >= 4), undefined, 250);
+  await eventually(
+    async () =>
+      assert.ok((await total('rate_limiter_quota_messages_total{direction="received"}')) >= 4),
+    undefined,
+    250,
+  );
   const counts = await Promise.all(envoys.map((envoy) => passed(envoy, "acme", 50)));
   // Each share is a half, or a little less. Capacities are rounded up.
   assert.ok(counts.every((count) => count > 0) && counts[0]! + counts[1]! <= 42, String(counts));
 
   await nodes[0]!.stop();
-  writeFileSync(survivor.file, configuration("{ key: acme, unlimited: true }, { key: thief, blocked: true }"));
+  writeFileSync(
+    survivor.file,
+    configuration("{ key: acme, unlimited: true }, { key: thief, blocked: true }"),
+  );
   await eventually(async () => assert.equal(await passed(first, "acme", 50), 50), undefined, 500);
   await passed(first, "thief", 1);
   // A bucket of the policy would admit these few requests.

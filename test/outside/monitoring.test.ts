@@ -172,7 +172,7 @@ describe("with a Prometheus", () => {
   });
 });
 
-/** The limits of Compose, and one policy that gossips, so that every panel has data. */
+/** The limits of Compose, one policy that gossips and a quota, so that every panel has data. */
 function limits(redisUrl: string, peersPort: number, peers: readonly number[]): string {
   const settings = parse(read("deploy/compose/tidegate.yaml"));
   settings.store = redisUrl;
@@ -190,6 +190,7 @@ function limits(redisUrl: string, peersPort: number, peers: readonly number[]): 
   };
   settings.policies.mail = { ...settings.policies.search, coordination: "gossip" };
   delete settings.policies.mail.onStoreFailure;
+  settings.envoy = { ...settings.envoy, quotas: [{ domain: "edge", policy: "api" }] };
   return stringify(settings);
 }
 

@@ -11,7 +11,12 @@ const DURING = `first ${RECOVERY_SECONDS} s after the faults`;
 const AFTER = "after that";
 const MESSAGES = "messages per Envoy and second";
 const REAL = "2 real Envoys, 100/s";
-const SIMULATED = [[1, 100], [5, 100], [50, 1_000], [50, 100]] as const;
+const SIMULATED = [
+  [1, 100],
+  [5, 100],
+  [50, 1_000],
+  [50, 100],
+] as const;
 
 export const quotaBenchmark: Benchmark = {
   name: "quota",
@@ -21,7 +26,9 @@ export const quotaBenchmark: Benchmark = {
     const phases = { faultSecond: steady, endSecond: 2 * steady + RECOVERY_SECONDS };
     const measurements = [rowOf(REAL, await runRealEnvoys(100, phases), phases)];
     for (const [count, rate] of SIMULATED) {
-      measurements.push(rowOf(`${count} simulated, ${rate}/s`, await runSimulated(count, rate, phases), phases));
+      measurements.push(
+        rowOf(`${count} simulated, ${rate}/s`, await runSimulated(count, rate, phases), phases),
+      );
     }
     const goals: Goal[] = [{}, { column: AFTER }].flatMap((column) => [
       { contender: REAL, ...column, atLeast: 0.95 },
@@ -33,12 +40,19 @@ export const quotaBenchmark: Benchmark = {
       "One real Envoy has nine tenths of the demand; the n-th simulated one has an n-th of the demand of the first. " +
       `After ${steady} s, a node is killed, and its Envoys must reconnect. The busiest Envoy stops too, unless it is ` +
       "alone, and the others get its requests. Messages count in both directions.";
-    return [{ title: "Admitted ÷ limit", how, valuesTitle: `first ${steady} s`, measurements, goals }];
+    return [
+      { title: "Admitted ÷ limit", how, valuesTitle: `first ${steady} s`, measurements, goals },
+    ];
   },
 };
 
-function rowOf(contender: string, { used, messages }: Result, { faultSecond, endSecond }: Phases): Measurement {
-  const mean = (from: number, to: number) => used.slice(from, to).reduce((sum, one) => sum + one) / (to - from);
+function rowOf(
+  contender: string,
+  { used, messages }: Result,
+  { faultSecond, endSecond }: Phases,
+): Measurement {
+  const mean = (from: number, to: number) =>
+    used.slice(from, to).reduce((sum, one) => sum + one) / (to - from);
   const recovered = faultSecond + RECOVERY_SECONDS;
   return {
     contender,
@@ -52,7 +66,11 @@ function rowOf(contender: string, { used, messages }: Result, { faultSecond, end
   };
 }
 
-async function runSimulated(count: number, rate: number, { faultSecond, endSecond }: Phases): Promise<Result> {
+async function runSimulated(
+  count: number,
+  rate: number,
+  { faultSecond, endSecond }: Phases,
+): Promise<Result> {
   const at = `${faultSecond}s`;
   const limits = [tokenBucket({ capacity: rate, refill: `${rate}/s` })];
   const { configurations } = await simulate({
@@ -60,7 +78,9 @@ async function runSimulated(count: number, rate: number, { faultSecond, endSecon
     duration: `${endSecond}s`,
     nodes: { count: 2 },
     traffic: [{ rate: DEMAND * rate, keys: ["all"] }],
-    configurations: { quota: { limits, envoys: { count, distribution: "zipf", ...(count > 1 && { stops: at }) } } },
+    configurations: {
+      quota: { limits, envoys: { count, distribution: "zipf", ...(count > 1 && { stops: at }) } },
+    },
     faults: [{ fault: "crash", at, for: `${endSecond - faultSecond}s`, nodes: [1] }],
   });
   const { timeline, messagesPerEnvoySecond } = configurations[0]!;

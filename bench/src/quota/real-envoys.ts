@@ -21,7 +21,10 @@ export interface Result {
   readonly messages: number;
 }
 
-export async function runRealEnvoys(rate: number, { faultSecond, endSecond }: Phases): Promise<Result> {
+export async function runRealEnvoys(
+  rate: number,
+  { faultSecond, endSecond }: Phases,
+): Promise<Result> {
   const redis = await startRedis();
   const yaml = `
     store: ${redis.url}
@@ -32,9 +35,10 @@ export async function runRealEnvoys(rate: number, { faultSecond, endSecond }: Ph
   const quiet = await startQuotaEnvoy([victim.grpcPort, survivor.grpcPort]);
   const used = new Array<number>(endSecond).fill(0);
   const startMs = performance.now();
+  const drawGap = () => -Math.log(1 - Math.random()) / (DEMAND * rate);
   const send = async (from: number, to: number, busyPart: number) => {
     const requests: Promise<void>[] = [];
-    for (let second = from; second < to; second -= Math.log(1 - Math.random()) / (DEMAND * rate)) {
+    for (let second = from; second < to; second += drawGap()) {
       const waitMs = startMs + 1_000 * second - performance.now();
       if (waitMs > 0) await sleep(waitMs);
       const count = ({ ok }: Response) => {
@@ -49,7 +53,10 @@ export async function runRealEnvoys(rate: number, { faultSecond, endSecond }: Ph
     const ofVictim = await sumOfMetric(victim, MESSAGES);
     if (ofVictim === 0) throw new Error("no Envoy has used the node that is to be killed");
     await Promise.all([busy.stop(), victim.stop(), send(faultSecond, endSecond, 0)]);
-    return { used, messages: (ofVictim + (await sumOfMetric(survivor, MESSAGES))) / (faultSecond + endSecond) };
+    return {
+      used,
+      messages: (ofVictim + (await sumOfMetric(survivor, MESSAGES))) / (faultSecond + endSecond),
+    };
   } finally {
     await Promise.all([busy, quiet, survivor, victim, redis].map((one) => one.stop()));
   }

@@ -2,6 +2,7 @@
 
 import { ANONYMOUS, createCaller, type Right } from "../access/caller.ts";
 import type { Configuration } from "../configuration.ts";
+import { sayQuotas } from "../doors/quota/quota-rules.ts";
 import type { Service } from "../service.ts";
 import type { Paint } from "./paint.ts";
 import {
@@ -56,6 +57,7 @@ export function writeBanner(facts: BannerFacts): string {
     ...sayAccess(configuration),
     ...sayPeers(configuration, addresses.peers?.port),
     ["Envoy", sayDomains(configuration)],
+    ["Quotas", sayQuotas(configuration)],
     ["Policies", sayPolicies(configuration)],
     ["Gates", sayGates(configuration)],
     ["From", [file ?? "no file: example policies"]],

@@ -1,6 +1,7 @@
 // `tidegate config check FILE`: prints all problems of a file, or a summary of the service it configures.
 
 import { loadConfiguration } from "../config/load-configuration.ts";
+import { sayQuotas } from "../doors/quota/quota-rules.ts";
 import { type Context, EXIT } from "./context.ts";
 import { reportProblems, reportWarnings } from "./report-problems.ts";
 import {
@@ -36,6 +37,7 @@ export async function checkConfig(file: string, context: Context): Promise<numbe
       ...sayAccess(configuration),
       ...sayPeers(configuration),
       ["Envoy", sayDomains(configuration)],
+      ["Quotas", sayQuotas(configuration)],
       ["Policies", sayPolicies(configuration)],
       ["Gates", sayGates(configuration)],
       ...(variables.length === 0 ? [] : [["Set by", [variables.join(", ")]] as const]),

@@ -64,7 +64,12 @@ export function createAdminNode(options: AdminNodeOptions): AdminNode {
       name = gossip?.transport.address ?? `${name}:${httpPort}`;
       const asText = async () => JSON.stringify(await report());
       const claims = memoryClaimLog(() => timers.now());
-      cluster = await openCluster(options, { name, replica: control.changes, claims, report: asText });
+      cluster = await openCluster(options, {
+        name,
+        replica: control.changes,
+        claims,
+        report: asText,
+      });
       control.changes.follow(cluster);
       joined.resolve(cluster);
     },

@@ -105,7 +105,9 @@ function primaryClaims(
     const address = findPrimary();
     // A position means nothing in the log of another node.
     const after = address === last ? position : 0;
-    const page = await (address ? ask(address, { kind: "claims", text, after }) : node.claims(text, after));
+    const page = await (address
+      ? ask(address, { kind: "claims", text, after })
+      : node.claims(text, after));
     last = address;
     return page;
   };

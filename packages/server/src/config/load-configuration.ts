@@ -5,6 +5,7 @@ import { readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { show } from "tidegate/validation";
 import type { Configuration } from "../configuration.ts";
+import { findQuotaWarnings } from "../doors/quota/quota-rules.ts";
 import { DEFAULT_SETTINGS, EXAMPLE_POLICIES } from "./default-configuration.ts";
 import { CONFIG_VARIABLE, type Environment, findSlips, readEnvironment } from "./environment.ts";
 import { findOddWindows } from "./odd-windows.ts";
@@ -115,16 +116,17 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
   const podIp = options.environment[POD_VARIABLE]?.trim();
   const around = { host: values.host, tls: peers.tls, podIp };
   const gossip = isGossiping ? gossipOf(settings, around) : undefined;
+  const configuration = {
+    ...values,
+    policies: Object.fromEntries(policies),
+    ...security.values,
+    ...(file?.gates && { gates: file.gates }),
+    ...(file?.envoy && { envoy: file.envoy.configuration }),
+    ...(redis.tls === undefined ? {} : { redisTls: redis.tls }),
+    ...(gossip === undefined ? {} : { gossip }),
+  };
   return {
-    configuration: {
-      ...values,
-      policies: Object.fromEntries(policies),
-      ...security.values,
-      ...(file?.gates && { gates: file.gates }),
-      ...(file?.envoy && { envoy: file.envoy.configuration }),
-      ...(redis.tls === undefined ? {} : { redisTls: redis.tls }),
-      ...(gossip === undefined ? {} : { gossip }),
-    },
+    configuration,
     ...others,
     file: found.bytes === undefined ? undefined : found.name,
     variables: SETTING_NAMES.flatMap((name) => settings[name]?.variable ?? []),
@@ -132,6 +134,7 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
       ...warnings,
       ...unused.map(sayUnused),
       ...(file?.envoy?.warnings ?? []),
+      ...findQuotaWarnings(configuration),
       ...findOddWindows(policies),
       ...(gossip === undefined ? [] : findUnreachable(gossip)),
     ],

@@ -7,11 +7,12 @@ import { readRatelimitFiles } from "./ratelimit-files.ts";
 import { readAll } from "./read-access.ts";
 import { readDomains } from "./read-domains.ts";
 import type { ReadPolicies } from "./read-policies.ts";
+import { readQuotas } from "./read-quotas.ts";
 import { validateText } from "./rule-reader.ts";
 import { SOME_LIMITS } from "./stand-ins.ts";
 import type { Field, YamlFile } from "./yaml-file.ts";
 
-const KEYS = ["domains", "files", "fileDefaults"];
+const KEYS = ["domains", "files", "fileDefaults", "quotas"];
 
 export interface ReadEnvoy {
   readonly configuration: EnvoyConfiguration;
@@ -54,7 +55,11 @@ export function readEnvoy(
       `the domain ${show(name)} is in envoy.domains and in envoy.files: keep one of them`,
     );
   }
-  const configuration = { domains: Object.fromEntries([...domains, ...imported.domains]) };
+  const quotas = fields?.get("quotas");
+  const configuration = {
+    domains: Object.fromEntries([...domains, ...imported.domains]),
+    ...(quotas && { quotas: readQuotas(file, quotas, policies) }),
+  };
   return { configuration, policies, warnings, paths };
 }
 

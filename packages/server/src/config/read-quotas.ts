@@ -1,15 +1,22 @@
 // Reads `envoy.quotas`.
 
 import { optionError, unknownName } from "tidegate/validation";
-import { isTokenBucket, type QuotaRule } from "../doors/quota/quota-rules.ts";
+import type { QuotaRule } from "../doors/envoy/envoy-configuration.ts";
+import { isTokenBucket } from "../doors/quota/quota-rules.ts";
 import type { ReadPolicies } from "./read-policies.ts";
+import { validateText } from "./rule-reader.ts";
 import type { Field, YamlFile } from "./yaml-file.ts";
 
 const EXAMPLE = "{ domain: edge, bucket: { name: api }, policy: api, key: user }";
 
 /** Reads the rules, and reports their problems to the file. */
-export function readQuotas(file: YamlFile, list: Field, { names, policies }: ReadPolicies): QuotaRule[] {
-  const text = (field: Field | undefined) => field && file.readValue(field, validateText, file.readText(field));
+export function readQuotas(
+  file: YamlFile,
+  list: Field,
+  { names, policies }: ReadPolicies,
+): QuotaRule[] {
+  const text = (field: Field | undefined) =>
+    field && file.readValue(field, validateText, file.readText(field));
   return (file.readList(list, `a list of rules such as [${EXAMPLE}]`) ?? []).flatMap((item) => {
     const fields = file.readMap(item, ["domain", "bucket", "policy", "key"], EXAMPLE);
     if (fields === undefined) return [];
@@ -17,12 +24,17 @@ export function readQuotas(file: YamlFile, list: Field, { names, policies }: Rea
       file.report(item, `${item.path}.${name} is missing: write a rule such as ${EXAMPLE}`);
     }
     const [domain, policy, key] = ["domain", "policy", "key"].map((name) => text(fields.get(name)));
-    const entries = fields.has("bucket") ? file.readMap(fields.get("bucket")!, undefined, "{ name: api }") : [];
-    const bucket = Object.fromEntries([...(entries ?? [])].map(([name, field]) => [name, text(field) ?? ""]));
+    const entries = fields.has("bucket")
+      ? file.readMap(fields.get("bucket")!, undefined, "{ name: api }")
+      : [];
+    const bucket = Object.fromEntries(
+      [...(entries ?? [])].map(([name, field]) => [name, text(field) ?? ""]),
+    );
     if (domain === undefined || policy === undefined) return [];
     const field = fields.get("policy")!;
     const options = policies.get(policy);
-    if (!names.includes(policy)) file.report(field, `${field.path}: ${unknownName("policy", policy, "the file", names)}`);
+    if (!names.includes(policy))
+      file.report(field, `${field.path}: ${unknownName("policy", policy, "the file", names)}`);
     if (options !== undefined && !isTokenBucket(options)) {
       const expected = "a policy with one token bucket that is not soft, also in each override";
       const remedy = "for other limits, use a call per request (docs/envoy.md)";
@@ -30,9 +42,4 @@ export function readQuotas(file: YamlFile, list: Field, { names, policies }: Rea
     }
     return { domain, bucket, policy, ...(key === undefined ? {} : { key }) };
   });
-}
-
-function validateText(field: string, value: unknown): string {
-  if (typeof value === "string" && value !== "") return value;
-  throw optionError(field, "a text that is not empty", value);
 }

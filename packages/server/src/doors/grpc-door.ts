@@ -1,5 +1,6 @@
 // A service of the gRPC port besides Tidegate's own.
 
+import type { AdminNode } from "../cluster/admin-node.ts";
 import type { Configuration } from "../configuration.ts";
 import type { LivePolicies } from "../control/live-policies.ts";
 import type { RateLimiterServiceOptions } from "../grpc/rate-limiter-service.ts";
@@ -21,5 +22,6 @@ export interface GrpcDoor {
 export interface GrpcDoorOptions extends RateLimiterServiceOptions {
   readonly configuration: Configuration;
   readonly policies: LivePolicies;
+  readonly node: AdminNode;
   readonly logger: Logger;
 }

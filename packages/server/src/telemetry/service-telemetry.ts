@@ -17,6 +17,7 @@ import type {
 } from "tidegate";
 import { Traffic } from "../insight/traffic.ts";
 import { DistinctKeys, hashOf } from "./distinct-keys.ts";
+import type { Metric } from "./exposition.ts";
 import type { GossipCounts } from "./gossip-counts.ts";
 import type { RefusedCounts } from "./overload-log.ts";
 import { PlainHistogram } from "./plain-histogram.ts";
@@ -161,6 +162,8 @@ export class ServiceTelemetry implements Telemetry {
   readonly refused: RefusedCounts = { calls: 0, connections: 0 };
   /** By reason. Empty without the section `envoy`. */
   readonly envoyMisses = new Map<string, number>();
+  /** Set by the quota service. */
+  quotaMetrics: (() => Iterable<Metric>) | undefined;
   readonly circuits: StoreCircuits;
   /** Undefined if no policy gossips. */
   readonly gossip: GossipListener | undefined;

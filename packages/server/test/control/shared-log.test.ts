@@ -44,7 +44,7 @@ function createPeers(secrets = ["s", "s", "s"]) {
       );
     replica.follow(
       throughPeers(
-        { name: "", replica, report: async () => "" },
+        { name: "", replica, claims: async () => [], report: async () => "" },
         { transport, peers, secret, timers },
       ),
     );

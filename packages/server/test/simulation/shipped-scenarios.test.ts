@@ -49,16 +49,31 @@ async function run(
 test("every scenario of the package is valid and has a description", () => {
   const names = listScenarios();
   assert.deepEqual(names, [
-    ...["attacker", "envoy-quota", "failover", "gossip-partition", "notifications", "redis-killed", "regions"],
+    ...[
+      "attacker",
+      "envoy-quota",
+      "failover",
+      "gossip-partition",
+      "notifications",
+      "redis-killed",
+      "regions",
+    ],
   ]);
   for (const name of names) assert.ok(load(name).name.length > 20);
 });
 
 test("envoy-quota: 1, 5 and 50 Envoys use the limit, also 15 s after the faults", async () => {
-  for (const { name, timeline, messagesPerEnvoySecond } of Object.values(await run("envoy-quota", { whole: true }))) {
+  for (const { name, timeline, messagesPerEnvoySecond } of Object.values(
+    await run("envoy-quota", { whole: true }),
+  )) {
     for (const second of [30, 75]) {
-      const units = timeline.admittedUnits.slice(2 * second, 2 * (second + 30)).reduce((sum, one) => sum + one);
-      assert.ok(units >= 0.95 * 30_000 && units <= 1.03 * 30_000, `${name}, from ${second} s: ${units}`);
+      const units = timeline.admittedUnits
+        .slice(2 * second, 2 * (second + 30))
+        .reduce((sum, one) => sum + one);
+      assert.ok(
+        units >= 0.95 * 30_000 && units <= 1.03 * 30_000,
+        `${name}, from ${second} s: ${units}`,
+      );
     }
     assert.ok(messagesPerEnvoySecond! <= 1);
   }

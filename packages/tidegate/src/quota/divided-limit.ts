@@ -106,7 +106,10 @@ export class DividedLimit {
   /** Moves the members towards their targets, within the share `granted`. */
   assign(others: Claim, granted: number, nowMs: number): void {
     const own = this.#sum();
-    const need = { isAwaited: own.waiting + others.waiting > 0, isOverdrawn: own.share + others.share > WHOLE };
+    const need = {
+      isAwaited: own.waiting + others.waiting > 0,
+      isOverdrawn: own.share + others.share > WHOLE,
+    };
     let counted = own.share;
     for (const [member, target] of this.#targets(own, others)) {
       const room = member.state === "returned" ? 0 : Math.max(0, granted - counted);
@@ -138,8 +141,8 @@ export class DividedLimit {
   }
 
   /**
-   * A target is a member's demand, scaled down if all demands exceed the rate, plus an equal part of the rest. An unknown
-   * demand counts as the average.
+   * A target is a member's demand, scaled down if all demands exceed the rate, plus an equal part of the rest. An
+   * unknown demand counts as the average.
    */
   #targets(own: Claim, others: Claim): [Member, number][] {
     const envoys = own.envoys + others.envoys;

@@ -1,4 +1,4 @@
-// This node's copy of the claims of all other nodes. Because each node has one, a log that loses its data loses nothing.
+// This node's copy of the claims of all other nodes. It outlasts a log that loses its data.
 
 import { type ClaimLog, PAGE_ENTRIES } from "./claim-log.ts";
 import { type Claim, COUNTED_MS, emptyClaim } from "./divided-limit.ts";

@@ -2,7 +2,14 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Assignment, type ClaimLog, memoryClaimLog, QuotaNode, type QuotaNodeOptions, type Usage } from "tidegate/quota";
+import {
+  type Assignment,
+  type ClaimLog,
+  memoryClaimLog,
+  QuotaNode,
+  type QuotaNodeOptions,
+  type Usage,
+} from "tidegate/quota";
 import { createLoop, VirtualTime } from "tidegate/simulation";
 
 function createWorld() {
@@ -15,7 +22,12 @@ function createWorld() {
     emptyLog: () => memoryClaimLog(timer.now),
     pass: (seconds: number) => time.runUntil(time.nowUs + 1e6 * seconds),
     node(options: Partial<QuotaNodeOptions> = {}) {
-      return new QuotaNode({ name: `${names++}`, log: (text, after) => world.log(text, after), timer, ...options });
+      return new QuotaNode({
+        name: `${names++}`,
+        log: (text, after) => world.log(text, after),
+        timer,
+        ...options,
+      });
     },
     envoy(node: QuotaNode) {
       const stream = node.open({
@@ -25,14 +37,22 @@ function createWorld() {
         },
         confirm: (received) => timer.after(envoy.confirmMs, received),
       });
-      const usageOf = (id: string) => ({ bucket: id, key: { id, limit: () => world.limit }, allowed: 1, denied: 0, seconds: 0 });
+      const usageOf = (id: string) => ({
+        bucket: id,
+        key: { id, limit: () => world.limit },
+        allowed: 1,
+        denied: 0,
+        seconds: 0,
+      });
       const envoy = {
         ...{ confirmMs: 1, messages: 0, close: stream.close },
         received: [] as (Assignment | undefined)[],
         rate: () => Math.round(envoy.received.at(-1)?.perSecond ?? 0),
-        report: (usage: Partial<Usage> = {}, ids = ["a"]) => stream.report(ids.map((id) => ({ ...usageOf(id), ...usage }))),
+        report: (usage: Partial<Usage> = {}, ids = ["a"]) =>
+          stream.report(ids.map((id) => ({ ...usageOf(id), ...usage }))),
         /** Reports a demand per second. */
-        wants: (rate: number, ids?: string[]) => envoy.report({ allowed: 5 * rate, seconds: 5 }, ids),
+        wants: (rate: number, ids?: string[]) =>
+          envoy.report({ allowed: 5 * rate, seconds: 5 }, ids),
       };
       return envoy;
     },
@@ -85,7 +105,13 @@ test("if two nodes claim a limit at the same moment, only one gets it", async ()
   const envoys = [world.envoy(world.node()), world.envoy(world.node())];
   for (const envoy of envoys) envoy.report();
   await world.pass(1);
-  assert.deepEqual(envoys.map(({ received }) => received.map((one) => one!.perSecond)), [[100, 50], [12.5, 50]]);
+  assert.deepEqual(
+    envoys.map(({ received }) => received.map((one) => one!.perSecond)),
+    [
+      [100, 50],
+      [12.5, 50],
+    ],
+  );
 });
 
 test("an idle bucket is abandoned after its refill time, and frees its share and its memory", async () => {
@@ -146,7 +172,10 @@ test("an overdraft ends at once, also if the limit is too slow for other changes
     envoy.wants(1);
     await world.pass(3);
   }
-  assert.deepEqual(envoys.map(({ received }) => received.at(-1)!.capacity), [50, 50]);
+  assert.deepEqual(
+    envoys.map(({ received }) => received.at(-1)!.capacity),
+    [50, 50],
+  );
 });
 
 test("shares stay while the log is unavailable, and after it comes back empty", async () => {
@@ -205,6 +234,9 @@ test("if memory is full, buckets get equal shares and are not stored", async () 
   const [envoy] = [world.envoy(node), world.envoy(node)];
   envoy.report({}, ["a", "b"]);
   await world.pass(1);
-  assert.deepEqual(envoy.received.map((one) => one!.perSecond), [25, 100]);
+  assert.deepEqual(
+    envoy.received.map((one) => one!.perSecond),
+    [25, 100],
+  );
   assert.deepEqual([node.buckets, node.overflows], [1, 1]);
 });

@@ -6,7 +6,12 @@ import { fixedWindow, tokenBucket } from "tidegate";
 import { type FaultOptions, type Scenario, simulate, validateScenario } from "tidegate/simulation";
 
 const limits = [tokenBucket({ capacity: 200, refill: "200/s" })];
-const BASE = { name: "quota", duration: "60s", nodes: { count: 3 }, traffic: [{ rate: 300, keys: ["a"] }] };
+const BASE = {
+  name: "quota",
+  duration: "60s",
+  nodes: { count: 3 },
+  traffic: [{ rate: 300, keys: ["a"] }],
+};
 const SPAN = { at: "17s", for: "20s" };
 
 /** Faults, with the least and the most that pass in any five seconds from then on, as parts of the limit. */
@@ -24,12 +29,15 @@ const FAULTS: readonly (readonly [FaultOptions, number, number])[] = [
 for (const [fault, least, most] of FAULTS) {
   test(`${fault.fault}: five Envoys admit ${least} to ${most} times the limit`, async () => {
     for (const seed of [1, 2, 3]) {
-      const configurations = { quota: { limits, envoys: { count: 5, distribution: "zipf" as const } } };
+      const configurations = {
+        quota: { limits, envoys: { count: 5, distribution: "zipf" as const } },
+      };
       const report = await simulate({ ...BASE, seed, configurations, faults: [fault] });
       const { verdicts, timeline } = report.configurations[0]!;
       assert.ok(verdicts[0]!.held, verdicts[0]!.detail);
       for (let second = 15; second < 60; second += 5) {
-        const part = timeline.admittedUnits.slice(2 * second, 2 * second + 10).reduce((a, b) => a + b) / 1_000;
+        const part =
+          timeline.admittedUnits.slice(2 * second, 2 * second + 10).reduce((a, b) => a + b) / 1_000;
         assert.ok(part >= least && part <= most, `seed ${seed}, second ${second}: ${part}`);
       }
     }
@@ -39,14 +47,22 @@ for (const [fault, least, most] of FAULTS) {
 test("the number of messages does not grow with the requests", async () => {
   for (const rate of [30, 300, 3_000]) {
     const traffic = [{ rate, keys: ["a"] }];
-    const report = await simulate({ ...BASE, traffic, configurations: { quota: { limits, envoys: { count: 5 } } } });
+    const report = await simulate({
+      ...BASE,
+      traffic,
+      configurations: { quota: { limits, envoys: { count: 5 } } },
+    });
     assert.ok(report.configurations[0]!.messagesPerEnvoySecond! < 0.6);
   }
 });
 
 test("keys far below their limit are almost never denied, while their buckets come and go", async () => {
   const traffic = [{ rate: 30, keys: { count: 20 } }];
-  const report = await simulate({ ...BASE, traffic, configurations: { quota: { limits, envoys: { count: 5 } } } });
+  const report = await simulate({
+    ...BASE,
+    traffic,
+    configurations: { quota: { limits, envoys: { count: 5 } } },
+  });
   const { admittedOverIdeal, verdicts } = report.configurations[0]!;
   assert.ok(admittedOverIdeal! > 0.999 && verdicts[0]!.held);
 });
@@ -56,12 +72,17 @@ test("options that Envoys cannot follow are refused", () => {
     ...BASE,
     traffic: [{ rate: 1, keys: ["a"], cost: 2 }],
     configurations: {
-      a: { limits: [fixedWindow({ limit: 1, window: "1s" })], coordination: "hybrid", envoys: { count: 1, stops: "1s" } },
+      a: {
+        limits: [fixedWindow({ limit: 1, window: "1s" })],
+        coordination: "hybrid",
+        envoys: { count: 1, stops: "1s" },
+      },
     },
   };
   const result = validateScenario(scenario);
   assert.deepEqual(
-    "problems" in result && result.problems.map(({ field }) => field.replace("configurations.a.", "")),
+    "problems" in result &&
+      result.problems.map(({ field }) => field.replace("configurations.a.", "")),
     ["coordination", "limits", "envoys", "envoys.stops"],
   );
 });

@@ -1,8 +1,20 @@
 // The section `envoy` of a configuration, after validation.
 
 export interface EnvoyConfiguration {
+  /** For the buckets of Envoy's quota filter. */
+  readonly quotas?: readonly QuotaRule[];
   /** By the `domain` of Envoy's rate limit filter. */
   readonly domains?: Readonly<Record<string, Domain>>;
+}
+
+export interface QuotaRule {
+  /** The `domain` of Envoy's quota filter. */
+  readonly domain: string;
+  /** Entries that the id of the bucket must have. Default: none. */
+  readonly bucket?: Readonly<Record<string, string>>;
+  readonly policy: string;
+  /** The entry whose value is the key. The id must have it. Default: all buckets have the key "all". */
+  readonly key?: string;
 }
 
 export interface Domain {

@@ -9,19 +9,23 @@ import type { Method, ServerCall, StreamHandler } from "../../rpc/method.ts";
 import { STATUS } from "../../rpc/status.ts";
 import { drawBytes } from "../../runtime/random.ts";
 import { within } from "../../runtime/timers.ts";
+import type { QuotaRule } from "../envoy/envoy-configuration.ts";
 import type { GrpcDoor, GrpcDoorOptions } from "../grpc-door.ts";
 import { createQuotaKeys } from "./quota-keys.ts";
 import { type BucketReport, nameOf, readReports, writeActions } from "./quota-messages.ts";
-import { matchQuota, type QuotaRule } from "./quota-rules.ts";
+import { matchQuota } from "./quota-rules.ts";
 import { QuotaTelemetry } from "./quota-telemetry.ts";
 
 const LOG_DEADLINE_MS = 1_000;
 
 export class QuotaDoor implements GrpcDoor {
   readonly service = "envoy.service.rate_limit_quota.v3.RateLimitQuotaService";
-  readonly protoFile = "envoy/service/rate_limit_quota/v3/rlqs.proto";
+  readonly protoFile = "envoy/service/quota/v3/rlqs.proto";
   readonly methods: readonly [string, Method][] = [
-    [`/${this.service}/StreamRateLimitQuotas`, { kind: "stream", open: (call) => this.#open(call) }],
+    [
+      `/${this.service}/StreamRateLimitQuotas`,
+      { kind: "stream", open: (call) => this.#open(call) },
+    ],
   ];
   readonly #options: GrpcDoorOptions;
   readonly #name = drawBytes(9).toString("base64url");
@@ -50,13 +54,22 @@ export class QuotaDoor implements GrpcDoor {
 
   #open(call: ServerCall): StreamHandler {
     const { access, configuration, timers, node } = this.#options;
-    if (node.readiness.draining) call.end({ code: STATUS.unavailable, details: "the service is stopping" });
-    if (node.readiness.draining || !this.#attempt(call, () => access.identify(call.socket, call.head))) {
+    if (node.readiness.draining)
+      call.end({ code: STATUS.unavailable, details: "the service is stopping" });
+    if (
+      node.readiness.draining ||
+      !this.#attempt(call, () => access.identify(call.socket, call.head))
+    ) {
       return { message: () => undefined };
     }
     const { expectedNodes } = configuration;
     const { messages } = this.#telemetry;
-    this.#node ??= new QuotaNode({ name: this.#name, log: this.#log, timer: timers, expectedNodes });
+    this.#node ??= new QuotaNode({
+      name: this.#name,
+      log: this.#log,
+      timer: timers,
+      expectedNodes,
+    });
     const stream = this.#node.open({
       send(assignments) {
         messages.sent += 1;
@@ -85,8 +98,14 @@ export class QuotaDoor implements GrpcDoor {
       work();
       return true;
     } catch (error) {
-      const status = error instanceof WireError ? invalidArgument(error.message) : statusOf(error, this.#options.unexpected);
-      this.#telemetry.problem("rejected", `a quota stream was rejected, so its Envoy gets no limits: ${messageOf(error)}`);
+      const status =
+        error instanceof WireError
+          ? invalidArgument(error.message)
+          : statusOf(error, this.#options.unexpected);
+      this.#telemetry.problem(
+        "rejected",
+        `a quota stream was rejected, so its Envoy gets no limits: ${messageOf(error)}`,
+      );
       call.end(status);
       return false;
     }
@@ -98,14 +117,20 @@ export class QuotaDoor implements GrpcDoor {
     const caller = access.identify(call.socket, call.head);
     return reports.flatMap(({ id, ...counts }): Usage | [] => {
       if (id === undefined) {
-        this.#telemetry.problem("invalid", "a quota bucket gets no limit, because its id is empty or not UTF-8");
+        this.#telemetry.problem(
+          "invalid",
+          "a quota bucket gets no limit, because its id is empty or not UTF-8",
+        );
         return [];
       }
       const match = matchQuota(this.#rules, domain, id);
       if (match === undefined) {
         // Without the values, which may be secret or personal.
         const bucket = `domain ${show(domain)} with the entries ${show([...id.keys()].sort().join(", "))}`;
-        this.#telemetry.problem("unmatched", `a bucket of ${bucket} is not limited: no rule of envoy.quotas matches`);
+        this.#telemetry.problem(
+          "unmatched",
+          `a bucket of ${bucket} is not limited: no rule of envoy.quotas matches`,
+        );
       } else {
         access.require(caller, "check", match);
         this.#telemetry.count(match.policy, counts);

@@ -1,4 +1,4 @@
-// Reads and writes the messages of proto/envoy/service/rate_limit_quota/v3/rlqs.proto.
+// Reads and writes the messages of proto/envoy/service/quota/v3/rlqs.proto.
 
 import type { Assignment } from "tidegate/quota";
 import { tag, WIRE, WireError, WireReader } from "../../grpc/wire-reader.ts";

@@ -4,16 +4,7 @@ import type { PolicyOptions } from "tidegate";
 import { createPolicy } from "tidegate/validation";
 import type { Configuration } from "../../configuration.ts";
 import { sayNumber } from "../../words.ts";
-
-export interface QuotaRule {
-  /** The `domain` of Envoy's quota filter. */
-  readonly domain: string;
-  /** Entries that the id of the bucket must have. Default: none. */
-  readonly bucket?: Readonly<Record<string, string>>;
-  readonly policy: string;
-  /** The entry whose value is the key. The id must have it. Default: all buckets have the key "all". */
-  readonly key?: string;
-}
+import type { QuotaRule } from "../envoy/envoy-configuration.ts";
 
 /** Returns the policy and the key by the first rule that matches. */
 export function matchQuota(
@@ -24,7 +15,8 @@ export function matchQuota(
   for (const { policy, bucket = {}, ...rule } of rules) {
     const key = rule.key === undefined ? "all" : id.get(rule.key);
     if (rule.domain !== domain || key === undefined) continue;
-    if (Object.entries(bucket).every(([name, value]) => id.get(name) === value)) return { policy, key };
+    if (Object.entries(bucket).every(([name, value]) => id.get(name) === value))
+      return { policy, key };
   }
   return undefined;
 }
@@ -48,8 +40,12 @@ export function findQuotaWarnings(configuration: Quotas): string[] {
   return policiesOf(configuration).flatMap(({ name, options, envoys }) => {
     const unused = ONLY_FOR_CHECKS.filter((option) => options[option] !== undefined);
     return [
-      ...(envoys < 2 ? [`policies.${name} is too low to share by envoy.quotas: ${HINT}; see docs/envoy.md`] : []),
-      ...unused.map((option) => `policies.${name}.${option} applies to checks, but not to envoy.quotas`),
+      ...(envoys < 2
+        ? [`policies.${name} is too low to share by envoy.quotas: ${HINT}; see docs/envoy.md`]
+        : []),
+      ...unused.map(
+        (option) => `policies.${name}.${option} applies to checks, but not to envoy.quotas`,
+      ),
     ];
   });
 }
@@ -57,7 +53,9 @@ export function findQuotaWarnings(configuration: Quotas): string[] {
 /** Whether Envoy can enforce the limits of a policy, and those of its overrides, as they are. */
 export function isTokenBucket({ limits, overrides = [] }: PolicyOptions): boolean {
   return [limits, ...overrides.map((one) => one.limits ?? [])].every((list) => {
-    return list.length <= 1 && list.every(({ algorithm, soft }) => algorithm === "token-bucket" && !soft);
+    return (
+      list.length <= 1 && list.every(({ algorithm, soft }) => algorithm === "token-bucket" && !soft)
+    );
   });
 }
 
@@ -65,6 +63,11 @@ function policiesOf({ envoy, policies, region = "" }: Quotas) {
   return Array.from(new Set(envoy?.quotas?.map(({ policy }) => policy)), (name) => {
     const options = policies[name]!;
     const { limit, windowUs } = createPolicy(name, options, region).limits[0]!;
-    return { name, options, envoys: Math.floor((1e6 * limit) / Math.max(1, windowUs - 1) / LEAST_PER_SECOND) };
+    // The time to refill is rounded up, so 6/s could seem too low for three Envoys.
+    return {
+      name,
+      options,
+      envoys: Math.floor((1e6 * limit) / Math.max(1, windowUs - 1) / LEAST_PER_SECOND),
+    };
   });
 }

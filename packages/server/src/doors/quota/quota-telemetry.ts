@@ -26,7 +26,9 @@ export class QuotaTelemetry {
   }
 
   setPolicies(names: readonly string[]): void {
-    this.#requests = new Map(names.map((name) => [name, this.#requests.get(name) ?? { allowed: 0, denied: 0 }]));
+    this.#requests = new Map(
+      names.map((name) => [name, this.#requests.get(name) ?? { allowed: 0, denied: 0 }]),
+    );
   }
 
   count(policy: string, { allowed, denied }: Requests): void {
@@ -37,17 +39,25 @@ export class QuotaTelemetry {
 
   /** Each kind keeps its first text while it lasts, so that it is logged once. */
   problem(kind: ProblemKind, text: string): void {
-    this.#problems.set(kind, { text: this.#problems.get(kind)?.text ?? text, atMs: this.#options.timers.now() });
+    this.#problems.set(kind, {
+      text: this.#problems.get(kind)?.text ?? text,
+      atMs: this.#options.timers.now(),
+    });
   }
 
   #showProblems(node: QuotaNode | undefined): void {
     const { failure, overflows = 0 } = node ?? {};
-    if (failure) this.problem("log", `quota shares cannot move between nodes: ${messageOf(failure.cause)}`);
-    if (overflows > this.#overflows) this.problem("full", "the memory for quota buckets is full; new ones get equal shares");
+    if (failure)
+      this.problem("log", `quota shares cannot move between nodes: ${messageOf(failure.cause)}`);
+    if (overflows > this.#overflows)
+      this.problem("full", "the memory for quota buckets is full; new ones get equal shares");
     this.#overflows = overflows;
     const oldestMs = this.#options.timers.now() - PROBLEM_MS;
     for (const [kind, { atMs }] of this.#problems) if (atMs < oldestMs) this.#problems.delete(kind);
-    this.#options.node.control.problems.set("quota", Array.from(this.#problems.values(), ({ text }) => text));
+    this.#options.node.control.problems.set(
+      "quota",
+      Array.from(this.#problems.values(), ({ text }) => text),
+    );
   }
 
   *#metrics(node: QuotaNode | undefined): Generator<Metric> {
@@ -65,7 +75,10 @@ export class QuotaTelemetry {
       name: "rate_limiter_quota_messages_total",
       help: "Messages of the quota service: reports received, and assignments sent.",
       type: "counter",
-      samples: Object.entries(this.messages).map(([direction, value]) => ({ labels: { direction }, value })),
+      samples: Object.entries(this.messages).map(([direction, value]) => ({
+        labels: { direction },
+        value,
+      })),
     };
     yield {
       name: "rate_limiter_quota_buckets",

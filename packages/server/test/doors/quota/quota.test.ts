@@ -5,7 +5,11 @@ import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { Client, credentials, Metadata, status } from "@grpc/grpc-js";
 import { eventually } from "../../../../../test/support/eventually.ts";
-import { startRedis, startRedisCluster, withoutRedis } from "../../../../../test/support/redis-server.ts";
+import {
+  startRedis,
+  startRedisCluster,
+  withoutRedis,
+} from "../../../../../test/support/redis-server.ts";
 import { hashToken } from "../../../src/access/token.ts";
 import type { Configuration } from "../../../src/configuration.ts";
 import type { Service } from "../../../src/service.ts";
@@ -14,31 +18,57 @@ import { accepted, inDirectory, load, problemsOf } from "../../config/support.ts
 import { gossipWith } from "../../peers/support.ts";
 import { createHttpClient, protobuf, startTestService } from "../../service-support.ts";
 
-const PROTO = new URL("../../../proto/envoy/service/rate_limit_quota/v3/rlqs.proto", import.meta.url);
+const PROTO = new URL("../../../proto/envoy/service/quota/v3/rlqs.proto", import.meta.url);
 const PATH = "/envoy.service.rate_limit_quota.v3.RateLimitQuotaService/StreamRateLimitQuotas";
 const root = protobuf.loadSync(fileURLToPath(PROTO));
 const Reports = root.lookupType("RateLimitQuotaUsageReports");
 const Actions = root.lookupType("RateLimitQuotaResponse");
 
-const limits = (rate: number) => `limits: [{ algorithm: token-bucket, capacity: ${rate}, refill: ${rate}/s }]`;
-const fileOf = (policy = limits(100), rule = "domain: edge, bucket: { name: api }, policy: api, key: user") =>
-  `policies: { api: { ${policy} } }\nenvoy: { quotas: [{ ${rule} }] }`;
+const limits = (rate: number) =>
+  `limits: [{ algorithm: token-bucket, capacity: ${rate}, refill: ${rate}/s }]`;
+const fileOf = (
+  policy = limits(100),
+  rule = "domain: edge, bucket: { name: api }, policy: api, key: user",
+) => `policies: { api: { ${policy} } }\nenvoy: { quotas: [{ ${rule} }] }`;
 
-async function configure(policy?: string, more: Partial<Configuration> = {}): Promise<Configuration> {
-  return { ...accepted(await load(fileOf(policy))), httpPort: 0, grpcPort: 0, adminPort: 0, ...more };
+async function configure(
+  policy?: string,
+  more: Partial<Configuration> = {},
+): Promise<Configuration> {
+  return {
+    ...accepted(await load(fileOf(policy))),
+    httpPort: 0,
+    grpcPort: 0,
+    adminPort: 0,
+    ...more,
+  };
 }
 
 function connect(context: TestContext, service: Service, token = "") {
   const options = { "grpc.use_local_subchannel_pool": 1 };
-  const client = new Client(`127.0.0.1:${service.addresses.grpc.port}`, credentials.createInsecure(), options);
+  const client = new Client(
+    `127.0.0.1:${service.addresses.grpc.port}`,
+    credentials.createInsecure(),
+    options,
+  );
   const metadata = Metadata.fromHttp2Headers({ authorization: `Bearer ${token}` });
-  const stream = client.makeBidiStreamRequest(PATH, (bytes: Buffer) => bytes, (bytes) => bytes, metadata);
+  const stream = client.makeBidiStreamRequest(
+    PATH,
+    (bytes: Uint8Array) => Buffer.from(bytes),
+    (bytes) => bytes,
+    metadata,
+  );
   const actions = new Map<string, string>();
   stream.on("data", (bytes) => {
-    const { bucketAction } = Actions.toObject(Actions.decode(bytes), { enums: String, longs: Number });
+    const { bucketAction } = Actions.toObject(Actions.decode(bytes), {
+      enums: String,
+      longs: Number,
+    });
     for (const { bucketId, quotaAssignmentAction } of bucketAction) {
-      const { blanketRule = "abandon", tokenBucket: one } = quotaAssignmentAction?.rateLimitStrategy ?? {};
-      const bucket = one && `${one.maxTokens}, ${one.tokensPerFill.value / one.fillInterval.seconds}/s`;
+      const { blanketRule = "abandon", tokenBucket: one } =
+        quotaAssignmentAction?.rateLimitStrategy ?? {};
+      const bucket =
+        one && `${one.maxTokens}, ${one.tokensPerFill.value / one.fillInterval.seconds}/s`;
       actions.set(bucketId.bucket.user, bucket ?? blanketRule);
     }
   });
@@ -49,7 +79,9 @@ function connect(context: TestContext, service: Service, token = "") {
   };
   return {
     ...{ stream, report, actions },
-    ended: new Promise((resolve) => stream.on("error", ({ code }: Error & { code: number }) => resolve(code))),
+    ended: new Promise((resolve) =>
+      stream.on("error", ({ code }: Error & { code: number }) => resolve(code)),
+    ),
     /** Reports a user until the action is the expected one. */
     gets: (user: string, expected: string, name = "api") =>
       eventually(() => {
@@ -60,12 +92,17 @@ function connect(context: TestContext, service: Service, token = "") {
 }
 
 for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
-  test(`${kind}: Envoys on two nodes get half the limit each`, { skip: kind !== "gossip" && withoutRedis }, async (context) => {
-    const redis = kind === "gossip" ? undefined : await (kind === "Redis" ? startRedis() : startRedisCluster());
+  test(`${kind}: Envoys on two nodes get half the limit each`, {
+    skip: kind !== "gossip" && withoutRedis,
+  }, async (context) => {
+    const redis =
+      kind === "gossip" ? undefined : await (kind === "Redis" ? startRedis() : startRedisCluster());
     const members: string[] = [];
     const envoys = [];
     for (const _ of [0, 1]) {
-      const shared = redis ? { store: redis.url } : { coordination: "gossip" as const, ...gossipWith({ members: [...members] }) };
+      const shared = redis
+        ? { store: redis.url }
+        : { coordination: "gossip" as const, ...gossipWith({ members: [...members] }) };
       const { service } = await startTestService(context, await configure(undefined, shared));
       await service.ready();
       members.push(`127.0.0.1:${service.addresses.peers?.port}`);
@@ -80,7 +117,10 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
 
 test("assignments follow overrides, a reload and shadow mode", async (context) => {
   const overrides = `[{ key: a*, blocked: true }, { key: bob, unlimited: true }, { key: zoë, ${limits(1e6)} }]`;
-  const { service } = await startTestService(context, await configure(`${limits(100)}, overrides: ${overrides}`));
+  const { service } = await startTestService(
+    context,
+    await configure(`${limits(100)}, overrides: ${overrides}`),
+  );
   const envoy = connect(context, service);
   await envoy.gets("ann", "DENY_ALL");
   await envoy.gets("bob", "ALLOW_ALL");
@@ -112,15 +152,22 @@ test("a bucket without a rule or an id is logged once, and does not end the stre
   envoy.report({ user: "ann", name: "other" }, 0);
   await eventually(() => {
     assert.equal(envoy.actions.get("ann"), "abandon");
-    assert.deepEqual(log.lines.map(({ message }) => message).filter((line) => line.includes("bucket")), [
-      "a quota bucket gets no limit, because its id is empty or not UTF-8",
-      'a bucket of domain "edge" with the entries "name, user" is not limited: no rule of envoy.quotas matches',
-    ]);
+    assert.deepEqual(
+      log.lines.map(({ message }) => message).filter((line) => line.includes("bucket")),
+      [
+        "a quota bucket gets no limit, because its id is empty or not UTF-8",
+        'a bucket of domain "edge" with the entries "name, user" is not limited: no rule of envoy.quotas matches',
+      ],
+    );
   });
 });
 
 test("a stream needs the right check for its policies, and ends if its token is revoked", async (context) => {
-  const caller = (name: string) => ({ rights: ["check" as const], policies: [name], tokenHashes: [hashToken(name)] });
+  const caller = (name: string) => ({
+    rights: ["check" as const],
+    policies: [name],
+    tokenHashes: [hashToken(name)],
+  });
   const access = { callers: { api: caller("api"), other: caller("other") } };
   const { service } = await startTestService(context, await configure(undefined, { access }));
   assert.equal(await connect(context, service, "wrong").ended, status.UNAUTHENTICATED);
@@ -148,7 +195,10 @@ test("wrong rules are refused with their place", () => {
   for (const [file, problem] of [
     [fileOf(undefined, "policy: api"), /quotas\[0\]\.domain is missing/],
     [fileOf(undefined, "domain: a, policy: apy"), /unknown policy "apy"/],
-    [fileOf(undefined, "domain: a, policy: api, bucket: { name: [] }"), /bucket\.name must be a text/],
+    [
+      fileOf(undefined, "domain: a, policy: api, bucket: { name: [] }"),
+      /bucket\.name must be a text/,
+    ],
     [fileOf(window), /must be a policy with one token bucket/],
     [fileOf(`${limits(9)}, overrides: [{ key: a, ${window} }]`), /also in each override/],
   ] as const) {
@@ -158,9 +208,17 @@ test("wrong rules are refused with their place", () => {
 
 test("config check states when a call per request fits better", async () => {
   const check = (policy?: string) =>
-    inDirectory({ "a.yaml": fileOf(policy) }, (directory) => runHere(["config", "check", "a.yaml"], {}, directory));
+    inDirectory({ "a.yaml": fileOf(policy) }, (directory) =>
+      runHere(["config", "check", "a.yaml"], {}, directory),
+    );
   const { stdout, stderr } = await check();
-  assert.match(stdout, /Quotas +api: for up to 50 Envoys; below 2\/s per Envoy, a call per request fits better/);
+  assert.match(
+    stdout,
+    /Quotas +api: for up to 50 Envoys; below 2\/s per Envoy, a call per request fits better/,
+  );
   assert.equal(stderr, "");
-  assert.match((await check(`${limits(3)}, blockFor: 1m`)).stderr, /too low to share.*\n.*blockFor applies to checks/);
+  assert.match(
+    (await check(`${limits(3)}, blockFor: 1m`)).stderr,
+    /too low to share.*\n.*blockFor applies to checks/,
+  );
 });
