@@ -109,13 +109,7 @@ export class RatelimitImport {
         formatProblem({ message: `${key} has no effect: ${reason}`, place: file.place(field.key) }),
       );
     }
-    const [quota, share] = [rule.get("quota_mode"), rule.get("share_threshold")];
-    if (quota && reader.flag(quota)) {
-      file.report(
-        quota,
-        `${quota.path} is not supported, because every limit must admit a request: leave it out`,
-      );
-    }
+    const share = rule.get("share_threshold");
     if (!share || !reader.flag(share)) return {};
     if (!value.includes("*"))
       file.report(share, `${share.path} needs a value with "*", got ${show(value)}`);
@@ -147,10 +141,10 @@ export class RatelimitImport {
       ...(limit === 0 && { overrides: [{ key: "*", blocked: true }] }),
     });
     if (name !== "") draft.named.set(name, [...(draft.named.get(name) ?? []), policy]);
-    return { policy, replaces };
+    return { policy, replaces, ...(reader.flag(rule.get("quota_mode")) && { alternative: true }) };
   }
 
-  /** Returns the name of the new policy. Counts are stored under it, so it has no line or position in it. */
+  /** Returns the name of the new policy. Counts are stored under it, so it does not depend on the line. */
   #addPolicy(text: string, options: PolicyOptions): string {
     let name = validName(text);
     for (let count = 2; this.#policies.has(name); count += 1) name = validName(`${text} ${count}`);

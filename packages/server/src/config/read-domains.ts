@@ -25,7 +25,7 @@ export function readDomains(
       file.readText(field),
     );
   const format: RuleFormat = {
-    keys: ["policy", "shared", "ipv6Prefix", "replaces"],
+    keys: ["policy", "shared", "ipv6Prefix", "replaces", "alternative"],
     read(fields, path) {
       const [shared, prefix, replaced] = ["shared", "ipv6Prefix", "replaces"].map((key) =>
         fields.get(key),
@@ -43,7 +43,8 @@ export function readDomains(
           `${unused.path} has no effect on a rule with a single count: leave it out`,
         );
       const ipv6Prefix = prefix && file.readValue(prefix, validatePrefix);
-      return defined({ policy, replaces, shared: reader.flag(shared), ipv6Prefix });
+      const alternative = reader.flag(fields.get("alternative"));
+      return defined({ policy, alternative, replaces, shared: reader.flag(shared), ipv6Prefix });
     },
   };
   const domains = new Map<string, Domain>();

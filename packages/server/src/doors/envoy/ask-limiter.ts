@@ -10,6 +10,8 @@ export interface Question {
   /** Undefined after an error, and possibly if another descriptor was denied. */
   decision: Decision | undefined;
   isDenied: boolean;
+  /** Set if its rule is an `alternative`; "exhausted" if it would be denied, and another alternative would not. */
+  alternative: "open" | "exhausted" | undefined;
 }
 
 /** Answers questions that the limiter could not decide. */
@@ -27,7 +29,14 @@ export async function askLimiter(
       (error: unknown) => fail([question], error),
     );
   const ofKind = (kind: Question["kind"]) =>
-    questions.filter((one) => one.kind === kind && !one.isDenied);
+    questions.filter(
+      (one) => one.kind === kind && !one.isDenied && one.alternative !== "exhausted",
+    );
+  const alternatives = questions.filter(
+    ({ kind, alternative }) => alternative && kind !== "refund",
+  );
+  if (alternatives.length > 1)
+    await findExhausted(limiter, alternatives).catch((error: unknown) => fail([], error));
   for (const earlier of [ofKind("refund"), ofKind("peek")]) {
     if (earlier.length > 0) await Promise.all(earlier.map(askOne));
   }
@@ -48,6 +57,16 @@ export async function askLimiter(
   );
 }
 
+async function findExhausted(limiter: Limiter, alternatives: readonly Question[]): Promise<void> {
+  const decisions = await Promise.all(alternatives.map(({ request }) => limiter.peek(request)));
+  if (!decisions.some(({ allowed }) => allowed)) return;
+  for (const [index, question] of alternatives.entries()) {
+    if (decisions[index]!.allowed) continue;
+    question.decision = decisions[index];
+    question.alternative = "exhausted";
+  }
+}
+
 function answer(question: Question, decision: Decision): void {
   question.decision = decision;
   question.isDenied = !decision.allowed && question.kind !== "refund";
@@ -61,7 +80,9 @@ export async function chargeDenied(
   limiter: Limiter,
   questions: readonly Question[],
 ): Promise<void> {
-  const costly = questions.filter(({ kind, request }) => kind === "check" && request.cost > 1);
+  const isDenied = questions.some((one) => one.isDenied);
+  const uncharged = questions.filter((one) => isDenied || one.alternative === "exhausted");
+  const costly = uncharged.filter(({ kind, request }) => kind === "check" && request.cost > 1);
   const charges = costly.map(async (question) => {
     const { request, decision = await limiter.peek(request) } = question;
     const cost = Math.min(request.cost, decision.remaining);

@@ -40,6 +40,8 @@ export interface DescriptorRule {
   readonly ipv6Prefix?: number;
   /** Policies that do not apply to a request that matches this rule. */
   readonly replaces?: readonly string[];
+  /** Of all descriptors of a request that match such rules, only one must be admitted. */
+  readonly alternative?: boolean;
   /** Rules for the next entry. */
   readonly descriptors?: readonly DescriptorRule[];
 }

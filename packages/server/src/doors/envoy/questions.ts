@@ -10,7 +10,8 @@ import type { Descriptor, RateLimitRequest } from "./read-request.ts";
 import { findRule, type RuleTree } from "./rule-tree.ts";
 import { UNITS, windowOf } from "./units.ts";
 
-export interface IndexedDomain extends Domain {
+export interface IndexedDomain extends Omit<Domain, "overridePolicy"> {
+  readonly overridePolicy: string | undefined;
   readonly tree: RuleTree;
 }
 
@@ -36,9 +37,12 @@ export function questionsOf(
     }
     const found = findRule(domain.tree, descriptor.entries);
     if (found === undefined) misses.noRule();
-    const { policy, replaces = [] } = found?.rule ?? {};
+    const { policy, replaces = [], alternative } = found?.rule ?? {};
     replaced.push(...replaces);
-    return policy === undefined ? undefined : questionOf(descriptor, policy, found!.key);
+    if (policy === undefined) return undefined;
+    const question = questionOf(descriptor, policy, found!.key);
+    if (alternative === true) question.alternative = "open";
+    return question;
   });
   return questions.map((one) => (one && replaced.includes(one.request.policy) ? undefined : one));
 }
@@ -47,15 +51,19 @@ function questionOf({ cost, isRefund }: Descriptor, policy: string, key: string)
   const kind = isRefund ? "refund" : cost === 0 ? "peek" : "check";
   // A peek asks whether a unit is left.
   const request = { policy, key, cost: kind === "peek" ? 1 : cost! };
-  return { kind, request, decision: undefined, isDenied: false };
+  return { kind, request, decision: undefined, isDenied: false, alternative: undefined };
 }
 
 /** @throws TidegateError if the domain accepts no overrides, or if the limit is invalid. */
-function overrideOf(descriptor: Descriptor, { overridePolicy }: Domain): Question {
+function overrideOf(descriptor: Descriptor, { overridePolicy }: IndexedDomain): Question {
   const { requests, unit: code, multiplier } = descriptor.limit!;
   const unit = UNITS.find((one) => one.code === code);
   if (overridePolicy === undefined)
-    throw requestError("overridePolicy", "set in the domain", overridePolicy);
+    throw requestError(
+      "overridePolicy",
+      "set in the domain, to a policy without gossip",
+      overridePolicy,
+    );
   if (unit === undefined) throw requestError("unit", "a unit from SECOND to YEAR", code);
   const window = windowOf(unit, multiplier);
   // With the window, so that equal entries can have one limit per second and another per day.

@@ -2,7 +2,6 @@
 // status, Envoy admits the request by default.
 
 import { messageOf, show } from "tidegate/validation";
-import type { Configuration } from "../../configuration.ts";
 import type { ServerCall } from "../../rpc/method.ts";
 import { STATUS } from "../../rpc/status.ts";
 import { seldom } from "../../telemetry/fault-log.ts";
@@ -26,7 +25,7 @@ export function createRateLimitDoor(options: GrpcDoorOptions): GrpcDoor {
     protoFile: "envoy/service/ratelimit/v3/rls.proto",
     methods: [[`/${SERVICE}/${METHOD}`, { kind: "unary", handle: service.handle }]],
     update(configuration) {
-      service.domains = indexDomains(configuration);
+      service.domains = indexDomains({ ...options, configuration });
     },
   };
 }
@@ -38,7 +37,7 @@ class RateLimitService {
   readonly #observe: (durationMs: number) => void;
 
   constructor(options: GrpcDoorOptions) {
-    this.domains = indexDomains(options.configuration);
+    this.domains = indexDomains(options);
     this.#options = options;
     this.#misses = createMisses(options);
     this.#observe = options.telemetry.timer("grpc", METHOD);
@@ -78,11 +77,10 @@ class RateLimitService {
     if (asked.length > 0) {
       const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, call.metadata);
       await askLimiter(limiter, asked, this.#fail);
-      const denied = asked.find(({ isDenied }) => isDenied);
-      if (denied !== undefined && domain.chargeDenied === true) {
+      if (domain.chargeDenied === true) {
         await chargeDenied(limiter, asked).catch((error: unknown) => this.#fail([], error));
       }
-      endSpan?.(STATUS.ok, (denied ?? asked[0]!).decision);
+      endSpan?.(STATUS.ok, (asked.find(({ isDenied }) => isDenied) ?? asked[0]!).decision);
     }
     return writeResponse(questions.map(this.#statusOf), domain.headers !== false);
   }
@@ -128,10 +126,19 @@ class RateLimitService {
   };
 }
 
-function indexDomains({ envoy }: Configuration): Map<string, IndexedDomain> {
+function indexDomains({
+  configuration: { envoy },
+  policies,
+}: GrpcDoorOptions): Map<string, IndexedDomain> {
   return new Map(
     Object.entries(envoy?.domains ?? {}).map(([name, domain]) => {
-      return [toBytes(name), { ...domain, tree: createRuleTree(domain.descriptors) }];
+      const policy = policies.byName.get(domain.overridePolicy ?? "");
+      const isGossiping = policy && policies.coordinationOf(policy.options) === "gossip";
+      const overridePolicy = isGossiping ? undefined : domain.overridePolicy;
+      return [
+        toBytes(name),
+        { ...domain, overridePolicy, tree: createRuleTree(domain.descriptors) },
+      ];
     }),
   );
 }

@@ -89,6 +89,13 @@ test("an override keeps its count if its number changes, and has one for each wi
   assert.equal(await ask(override(50, 1_000)), "OK 1", "the rule decides an invalid override");
 });
 
+test("with gossip, the rule decides instead of an override", async (context) => {
+  const peers = "peers: { members: [127.0.0.1:1], port: 0, secret: a-secret-for-this-test }";
+  const yaml = `${YAML.replace("plans: {", "plans: { coordination: gossip,")}      overridePolicy: plans\n${peers}`;
+  const { ask } = await serveFiles(context, { "tidegate.yaml": yaml });
+  assert.equal(await ask(override(5), "team=a"), "OK 2, OK 9");
+});
+
 test("a status has a calendar month as MONTH, and at most 32 bits", async (context) => {
   const { call } = await serve(context);
   const [status] = (await call(requestOf("month=a"))).statuses;

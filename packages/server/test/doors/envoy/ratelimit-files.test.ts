@@ -22,6 +22,7 @@ descriptors:
   - { key: user, value: 007, rate_limit: { unlimited: true } }
   - { key: user, value: bot, rate_limit: { unit: second, requests_per_unit: 0 } }
   - { key: user_bot, shadow_mode: yes, rate_limit: { <<: *century, requests_per_unit: 1 } }
+  - { key: model, quota_mode: true, rate_limit: { <<: *century, requests_per_unit: 1 } }
 `;
 const withRule = (rule: string) => `{ domain: edge, descriptors: [${rule}] }`;
 const FILES = {
@@ -46,6 +47,9 @@ test("the files keep their meaning", async (context) => {
     ["user=bot", "OVER_LIMIT 0"],
     ["user_bot=1", "OK 0"],
     ["user_bot=1, user=ann", "OK 0, OK 8"],
+    ["model=a", "OK 0"],
+    ["model=a, model=b, user=ann", "OK 0, OK 0, OK 7"],
+    ["model=a, model=b, user=ann", "OVER_LIMIT 0, OVER_LIMIT 0, OK 7"],
   ] as const) {
     assert.equal(await ask(...descriptors.split(", ")), expected, descriptors);
   }
@@ -126,7 +130,6 @@ for (const [files, expected] of [
   [inFile(withRule("{ value: a }")), "descriptors[0].key must be a name"],
   [inFile(withRule("{ key: a }, { key: a }")), "has the key and value of an earlier rule"],
   [inFile(withRule("{ key: a, ratelimit: {} }")), "did you mean rate_limit"],
-  [inFile(withRule("{ key: a, quota_mode: true }")), "quota_mode is not supported"],
   [inFile(withRule("{ key: a, share_threshold: true }")), 'needs a value with "*"'],
   [inFile(withRule("&a { key: a, descriptors: [*a] }")), "at most 32 levels"],
   [inLimit("unit: hours"), "rate_limit.unit must be"],
