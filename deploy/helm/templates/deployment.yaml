@@ -4,6 +4,7 @@
 {{- $access := .Values.access }}
 {{- $scheme := empty $access.tlsSecret | ternary "HTTP" "HTTPS" }}
 {{- $fixed := omit (fromYaml .Values.config) "policies" "access" "gates" }}
+{{- if hasKey $fixed "envoy" }}{{ $_ := set $fixed "envoy" true }}{{ end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
