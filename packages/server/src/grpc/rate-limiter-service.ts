@@ -3,12 +3,11 @@
 import type { Limiter } from "tidegate";
 import type { Access, Requests } from "../access/access.ts";
 import type { Method, ServerCall } from "../rpc/method.ts";
-import { type CallStatus, STATUS } from "../rpc/status.ts";
+import { STATUS } from "../rpc/status.ts";
 import type { Timers } from "../runtime/timers.ts";
 import type { ServiceTelemetry } from "../telemetry/service-telemetry.ts";
 import type { EndSpan, Tracing } from "../telemetry/tracing.ts";
 import {
-  type Decoded,
   decodeBatchRequest,
   decodeCheckRequest,
   decodeEveryRequest,
@@ -17,7 +16,7 @@ import {
   decodeSettleRequest,
   decodeStatusRequest,
 } from "./read-requests.ts";
-import { invalidArgument, statusOf } from "./status.ts";
+import { statusOf } from "./status.ts";
 import {
   encodeDecision,
   encodeDecisions,
@@ -81,52 +80,40 @@ export function createRateLimiterMethods(options: RateLimiterServiceOptions): [s
 
 function method<Request extends Requests, Response>(
   name: string,
-  decode: (bytes: Buffer) => Decoded<Request>,
+  decode: (bytes: Buffer) => Request,
   encode: (response: Response) => Buffer,
   ask: (limiter: Limiter, request: Request) => Promise<Response>,
 ) {
   const right = CHECKS.includes(name) ? "check" : "hold";
-  const create = ({
-    access,
-    limiter,
-    telemetry,
-    tracing,
-    timers,
-    unexpected,
-  }: RateLimiterServiceOptions): Method => {
+  const create = (options: RateLimiterServiceOptions): Method => {
+    const { access, limiter, telemetry, tracing, timers, unexpected } = options;
     const observe = telemetry.timer("grpc", name);
     return {
       kind: "unary",
       handle(message: Buffer, call: ServerCall): void {
         const startedMs = timers.now();
         let endSpan: EndSpan | undefined;
-        const fail = (status: CallStatus) => {
+        const fail = (error: unknown) => {
+          const status = statusOf(error, unexpected);
           observe(timers.now() - startedMs);
           endSpan?.(status.code);
           call.end(status);
         };
-        let request: Decoded<Request>;
+        let request: Request;
         try {
           const caller = access.identify(call.socket, call.head);
           endSpan = tracing?.grpc(`${RATE_LIMITER_SERVICE}/${name}`, call.metadata);
           request = decode(message);
-          if ("value" in request) access.require(caller, right, request.value);
+          access.require(caller, right, request);
         } catch (error) {
-          fail(statusOf(error, unexpected));
+          fail(error);
           return;
         }
-        if ("wrong" in request) {
-          fail(invalidArgument(request.wrong));
-          return;
-        }
-        ask(limiter, request.value).then(
-          (response) => {
-            observe(timers.now() - startedMs);
-            endSpan?.(STATUS.ok, response);
-            call.reply(encode(response));
-          },
-          (error: unknown) => fail(statusOf(error, unexpected)),
-        );
+        ask(limiter, request).then((response) => {
+          observe(timers.now() - startedMs);
+          endSpan?.(STATUS.ok, response);
+          call.reply(encode(response));
+        }, fail);
       },
     };
   };

@@ -1,13 +1,10 @@
 // Decodes the requests of tidegate.v1.RateLimiter by hand, in a fraction of a microsecond each. A library that uses the
 // schema at run time takes several times as long, and loads more slowly than the rest of the service. The proto file is
-// the contract; a property test compares this decoder with it.
+// the contract; a property test compares this decoder with it. Each decoder throws WireError for an invalid message.
 
 import type { CheckRequest, Held, ReserveRequest } from "tidegate";
 import { MAX_BATCH, MAX_EVERY } from "../max-batch.ts";
 import { tag, WIRE, WireError, WireReader } from "./wire-reader.ts";
-
-/** The request, or an error message. If a decoder threw an error, gRPC would answer INTERNAL without details. */
-export type Decoded<T> = { readonly value: T } | { readonly wrong: string };
 
 /** Several requests that are decided together, with one id. */
 export interface EveryRequest {
@@ -43,86 +40,66 @@ interface Fields {
 }
 
 /** Reads a CheckLimitRequest, RefundRequest or AcquireRequest. */
-export function decodeCheckRequest(bytes: Buffer): Decoded<CheckRequest> {
-  return decoded(bytes, (reader) => checkOf(readFields(reader, reader.end, "")));
+export function decodeCheckRequest(bytes: Buffer): CheckRequest {
+  return checkOf(readFields(new WireReader(bytes)));
 }
 
 /** Reads a GetStatusRequest. It has no id, because repeating it takes nothing. */
-export function decodeStatusRequest(bytes: Buffer): Decoded<CheckRequest> {
-  return decoded(bytes, (reader) => {
-    return checkOf({ ...readFields(reader, reader.end, ""), id: undefined });
-  });
+export function decodeStatusRequest(bytes: Buffer): CheckRequest {
+  return checkOf({ ...readFields(new WireReader(bytes)), id: undefined });
 }
 
 /** Reads a ReserveRequest. */
-export function decodeReserveRequest(bytes: Buffer): Decoded<ReserveRequest> {
-  return decoded(bytes, (reader) => {
-    const fields = readFields(reader, reader.end, "");
-    const request = checkOf(fields);
-    return fields.ttlMs === undefined ? request : { ...request, ttl: fields.ttlMs };
-  });
+export function decodeReserveRequest(bytes: Buffer): ReserveRequest {
+  const fields = readFields(new WireReader(bytes));
+  const request = checkOf(fields);
+  return fields.ttlMs === undefined ? request : { ...request, ttl: fields.ttlMs };
 }
 
 /** Reads a SettleRequest. `actual` is required: a default of 0 would give the whole estimate back. */
-export function decodeSettleRequest(bytes: Buffer): Decoded<SettleRequest> {
-  return decoded(bytes, (reader) => {
-    const fields = readFields(reader, reader.end, "");
-    const { actual } = fields;
-    if (actual === undefined) {
-      throw new WireError("actual must be the units actually used, got nothing");
-    }
-    return { held: heldOf(fields), actual };
-  });
+export function decodeSettleRequest(bytes: Buffer): SettleRequest {
+  const fields = readFields(new WireReader(bytes));
+  const { actual } = fields;
+  if (actual === undefined) {
+    throw new WireError("actual must be the units actually used, got nothing");
+  }
+  return { held: heldOf(fields), actual };
 }
 
 /** Reads a ReleaseRequest or ExtendRequest. */
-export function decodeHeldRequest(bytes: Buffer): Decoded<Held> {
-  return decoded(bytes, (reader) => heldOf(readFields(reader, reader.end, "")));
+export function decodeHeldRequest(bytes: Buffer): Held {
+  return heldOf(readFields(new WireReader(bytes)));
 }
 
 /** Reads a CheckLimitsRequest. It is rejected at the 1,001st request, without reading the rest. */
-export function decodeBatchRequest(bytes: Buffer): Decoded<CheckRequest[]> {
-  return decoded(bytes, (reader) => {
-    const requests: CheckRequest[] = [];
-    readElements(reader, requests, MAX_BATCH, (field) => reader.skip(field & 7));
-    return requests;
-  });
+export function decodeBatchRequest(bytes: Buffer): CheckRequest[] {
+  const reader = new WireReader(bytes);
+  return readElements(reader, MAX_BATCH, (field) => reader.skip(field & 7));
 }
 
 /**
  * Reads a CheckEveryRequest. It is rejected at the 65th request, without reading the rest, and if a request has its own
  * id: all requests are charged together or not at all.
  */
-export function decodeEveryRequest(bytes: Buffer): Decoded<EveryRequest> {
-  return decoded(bytes, (reader) => {
-    const requests: CheckRequest[] = [];
-    let id: string | undefined;
-    readElements(reader, requests, MAX_EVERY, (field) => {
-      if (field === EVERY_ID) id = reader.string("id", "");
-      else reader.skip(field & 7);
-    });
-    const named = requests.findIndex((request) => request.id !== undefined);
-    if (named === -1) return { requests, id };
-    throw new WireError(`requests[${named}].id must be left out: the whole call has one id`);
+export function decodeEveryRequest(bytes: Buffer): EveryRequest {
+  const reader = new WireReader(bytes);
+  let id: string | undefined;
+  const requests = readElements(reader, MAX_EVERY, (field) => {
+    if (field === EVERY_ID) id = reader.string("id", "");
+    else reader.skip(field & 7);
   });
-}
-
-function decoded<T>(bytes: Buffer, read: (reader: WireReader) => T): Decoded<T> {
-  try {
-    return { value: read(new WireReader(bytes)) };
-  } catch (error) {
-    if (error instanceof WireError) return { wrong: error.message };
-    throw error;
-  }
+  const named = requests.findIndex((request) => request.id !== undefined);
+  if (named === -1) return { requests, id };
+  throw new WireError(`requests[${named}].id must be left out: the whole call has one id`);
 }
 
 /** Reads a message with a list of requests. `readOther` reads all other fields. */
 function readElements(
   reader: WireReader,
-  requests: CheckRequest[],
   most: number,
   readOther: (field: number) => void,
-): void {
+): CheckRequest[] {
+  const requests: CheckRequest[] = [];
   let policy = "";
   while (reader.position < reader.end) {
     const field = readTag(reader);
@@ -135,6 +112,7 @@ function readElements(
     policy = fields.policy;
     requests.push(checkOf(fields));
   }
+  return requests;
 }
 
 function readElement(reader: WireReader, policy: string, index: number): Fields {
@@ -152,7 +130,7 @@ function readElement(reader: WireReader, policy: string, index: number): Fields 
  * Reads all fields up to the reader's end, which it then sets to `outerEnd`. If a field occurs twice, the last one
  * counts. `likelyPolicy` saves the creation of a string if the policy has this name.
  */
-function readFields(reader: WireReader, outerEnd: number, likelyPolicy: string): Fields {
+function readFields(reader: WireReader, outerEnd = reader.end, likelyPolicy = ""): Fields {
   const fields: Fields = {
     policy: "",
     key: "",

@@ -5,6 +5,7 @@ import { OverloadError } from "../call-queue.ts";
 import { ProblemError } from "../http/problem.ts";
 import { describeRequestError, isCallersError } from "../request-error.ts";
 import { type CallStatus, STATUS } from "../rpc/status.ts";
+import { WireError } from "./wire-reader.ts";
 
 const OVERLOADED: CallStatus = {
   code: STATUS.unavailable,
@@ -38,6 +39,7 @@ export function statusOf(error: unknown, unexpected: (error: unknown) => void): 
       return { code: STATUS.unavailable, details: "the service is stopping; try another node" };
     }
   }
+  if (error instanceof WireError) return invalidArgument(error.message);
   if (error instanceof OverloadError) return OVERLOADED;
   if (error instanceof ProblemError) {
     return { code: CODES[error.problem.status] ?? STATUS.internal, details: error.message };

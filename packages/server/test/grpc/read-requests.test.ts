@@ -1,17 +1,31 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import {
-  type Decoded,
-  decodeBatchRequest,
-  decodeCheckRequest,
-  decodeEveryRequest,
-  decodeHeldRequest,
-  decodeReserveRequest,
-  decodeSettleRequest,
-  decodeStatusRequest,
-} from "../../src/grpc/read-requests.ts";
+import * as decoders from "../../src/grpc/read-requests.ts";
+import { WireError } from "../../src/grpc/wire-reader.ts";
 import { decode, decodeCanonical, encode, isMessage, text } from "./proto-oracle.ts";
+
+type Decoded<T> = { readonly value: T } | { readonly wrong: string };
+
+/** Makes a decoder return its WireError. Any other error fails the test. */
+function caught<T>(read: (bytes: Buffer) => T): (bytes: Buffer) => Decoded<T> {
+  return (bytes) => {
+    try {
+      return { value: read(bytes) };
+    } catch (error) {
+      if (error instanceof WireError) return { wrong: error.message };
+      throw error;
+    }
+  };
+}
+
+const decodeBatchRequest = caught(decoders.decodeBatchRequest);
+const decodeCheckRequest = caught(decoders.decodeCheckRequest);
+const decodeEveryRequest = caught(decoders.decodeEveryRequest);
+const decodeHeldRequest = caught(decoders.decodeHeldRequest);
+const decodeReserveRequest = caught(decoders.decodeReserveRequest);
+const decodeSettleRequest = caught(decoders.decodeSettleRequest);
+const decodeStatusRequest = caught(decoders.decodeStatusRequest);
 
 const int64 = fc.oneof(
   fc.maxSafeInteger(),
@@ -148,7 +162,7 @@ function mutate(bytes: Buffer, [where, value, how]: readonly [number, number, st
   return copy;
 }
 
-test("reading random bytes never throws", () => {
+test("reading random bytes throws nothing but WireError", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
       for (const codec of CODECS) {
