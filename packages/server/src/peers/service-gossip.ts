@@ -130,7 +130,9 @@ async function openTransport(
       ...(tls === undefined ? {} : { tls }),
       timer,
       telemetry: {
-        lost: (reason) => counts.lostMessage(reason),
+        lost: (reason) => {
+          counts.lost[reason] += 1;
+        },
         refused: (reason, bytes) => counts.gossiped({ direction: "refused", bytes, reason }),
         resolved: log.resolved,
       },

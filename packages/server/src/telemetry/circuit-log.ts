@@ -8,11 +8,9 @@ import { MAX_NODES, type NodeChange } from "./store-circuits.ts";
 const LINES_AT_ONCE = 6;
 const SPAN_MS = 60_000;
 
-interface Spoken {
+interface Span {
   startedMs: number;
   lines: number;
-  /** Whether the last line reported an open circuit. */
-  away: boolean;
   leftOut: number;
   last: NodeChange;
   cancel: (() => void) | undefined;
@@ -33,40 +31,32 @@ export function createCircuitLog(
   timers: Pick<Timers, "now" | "after">,
   name: string,
 ): CircuitLog {
-  const nodes = new Map<string, Spoken>();
-  const say = (spoken: Spoken) => {
-    const { node, state, since, reason } = spoken.last;
-    const { leftOut } = spoken;
-    spoken.leftOut = 0;
-    spoken.away = state !== "closed";
+  const nodes = new Map<string, Span>();
+  const write = (span: Span) => {
+    const { node, state, since, reason } = span.last;
+    const { leftOut } = span;
+    span.leftOut = 0;
     const fields = { node: node || name, state, ...(leftOut === 0 ? {} : { leftOut }) };
-    if (spoken.away)
+    if (state !== "closed")
       logger.warn({ ...fields, reason, since }, "circuit opened: onStoreFailure answers");
     else logger.info(fields, "circuit closed: the store decides again");
   };
-  const spokenOf = (change: NodeChange): Spoken => {
+  const spanOf = (change: NodeChange): Span => {
     const nowMs = timers.now();
-    let spoken = nodes.get(change.node);
-    if (spoken === undefined) {
+    let span = nodes.get(change.node);
+    if (span === undefined) {
       if (nodes.size >= MAX_NODES) {
         const [oldest] = nodes.keys();
         nodes.get(oldest!)!.cancel?.();
         nodes.delete(oldest!);
       }
-      spoken = {
-        startedMs: nowMs,
-        lines: 0,
-        away: false,
-        leftOut: 0,
-        last: change,
-        cancel: undefined,
-      };
-      nodes.set(change.node, spoken);
-    } else if (nowMs - spoken.startedMs >= SPAN_MS) {
-      spoken.startedMs = nowMs;
-      spoken.lines = 0;
+      span = { startedMs: nowMs, lines: 0, leftOut: 0, last: change, cancel: undefined };
+      nodes.set(change.node, span);
+    } else if (nowMs - span.startedMs >= SPAN_MS) {
+      span.startedMs = nowMs;
+      span.lines = 0;
     }
-    return spoken;
+    return span;
   };
   return {
     changed(change) {
@@ -76,19 +66,19 @@ export function createCircuitLog(
         logger.debug({ node: change.node || name, state: change.state }, "circuit probed");
         return;
       }
-      const spoken = spokenOf(change);
-      spoken.last = change;
-      if (spoken.lines < LINES_AT_ONCE) {
-        spoken.lines += 1;
-        say(spoken);
+      const span = spanOf(change);
+      span.last = change;
+      if (span.lines < LINES_AT_ONCE) {
+        span.lines += 1;
+        write(span);
         return;
       }
-      spoken.leftOut += 1;
-      spoken.cancel ??= timers.after(spoken.startedMs + SPAN_MS - timers.now(), () => {
-        spoken.cancel = undefined;
-        spoken.startedMs = timers.now();
-        spoken.lines = 1;
-        say(spoken);
+      span.leftOut += 1;
+      span.cancel ??= timers.after(span.startedMs + SPAN_MS - timers.now(), () => {
+        span.cancel = undefined;
+        span.startedMs = timers.now();
+        span.lines = 1;
+        write(span);
       });
     },
     stop() {

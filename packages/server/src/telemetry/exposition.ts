@@ -24,7 +24,13 @@ export interface Metric {
   readonly name: string;
   readonly help: string;
   readonly type: "counter" | "gauge" | "histogram";
-  readonly samples: Iterable<Sample>;
+  /** A number stands for a single series without labels. */
+  readonly samples: Iterable<Sample> | number;
+}
+
+/** Returns a series for each count, with its name as the value of `label`. */
+export function by(label: string, counts: object): Sample[] {
+  return Object.entries(counts).map(([name, value]) => ({ labels: { [label]: name }, value }));
 }
 
 /** The last line of a response. */
@@ -36,6 +42,7 @@ export function writeMetric({ name, help, type, samples }: Metric, format: Forma
   const isBare = format === "openmetrics" && type === "counter";
   const family = isBare ? name.replace(/_total$/, "") : name;
   let text = `# HELP ${family} ${help}\n# TYPE ${family} ${type}\n`;
+  if (typeof samples === "number") return `${text}${name} ${writeNumber(samples)}\n`;
   for (const { labels = {}, value, suffix = "" } of samples) {
     text += `${name}${suffix}${writeLabels(labels)} ${writeNumber(value)}\n`;
   }

@@ -5,7 +5,7 @@ import type { Access } from "../access/access.ts";
 import type { Control } from "../control/control.ts";
 import { TOPICS } from "../control/problems.ts";
 import { lastOf, nextTurn, type Timers } from "../runtime/timers.ts";
-import { END, type Format, type Metric, type Sample, writeMetric } from "./exposition.ts";
+import { by, END, type Format, type Metric, type Sample, writeMetric } from "./exposition.ts";
 import { gossipMetrics } from "./gossip-metrics.ts";
 import type { PlainHistogram } from "./plain-histogram.ts";
 import {
@@ -65,9 +65,7 @@ async function* allMetrics(options: MetricsOptions): AsyncGenerator<Metric> {
     name: "rate_limiter_access_rejected_total",
     help: "Calls without valid credentials, or without the right. They took nothing from any limit.",
     type: "counter",
-    samples: Object.entries(options.access.rejected).map(([reason, value]) => {
-      return { labels: { reason }, value };
-    }),
+    samples: by("reason", options.access.rejected),
   };
   yield* await readProcess();
 }
@@ -84,7 +82,7 @@ function* controlMetrics({ telemetry, control }: MetricsOptions): Generator<Metr
     name: "rate_limiter_config_revision",
     help: "Revision of the last change made at run time that this node has applied.",
     type: "gauge",
-    samples: [{ value: control.policies.revision }],
+    samples: control.policies.revision,
   };
   yield {
     name: "rate_limiter_config_problems",
@@ -110,10 +108,7 @@ function* callMetrics(telemetry: ServiceTelemetry): Generator<Metric> {
     name: "rate_limiter_refused_total",
     help: "Calls and connections refused because of overload. They took nothing from any limit.",
     type: "counter",
-    samples: Object.entries(telemetry.refused).map(([kind, value]) => ({
-      labels: { kind },
-      value,
-    })),
+    samples: by("kind", telemetry.refused),
   };
   if (telemetry.envoyMisses.size === 0) return;
   yield {
@@ -163,7 +158,7 @@ function* requestMetrics(telemetry: ServiceTelemetry): Generator<Metric> {
     name: "rate_limiter_active_clients",
     help: "Different keys checked on this node in the last 60 to 70 seconds, estimated (standard error 1.6 %).",
     type: "gauge",
-    samples: [{ value: telemetry.keys.estimate() }],
+    samples: telemetry.keys.estimate(),
   };
   yield {
     name: "rate_limiter_token_bucket_size",

@@ -2,9 +2,8 @@
 
 import type { PeerChange } from "tidegate";
 import type { Timers } from "../runtime/timers.ts";
+import { seldom } from "./fault-log.ts";
 import type { Logger } from "./logger.ts";
-
-const QUIET_MS = 10_000;
 
 const ADVICE: Readonly<Record<string, string>> = {
   unsigned: "a node with a different peers.secret, or another program",
@@ -27,11 +26,16 @@ export interface PeersLog {
  */
 export function createPeersLog(
   logger: Logger,
-  timers: Pick<Timers, "now">,
+  timers: Timers,
   whyAway: (address: string) => string | undefined,
 ): PeersLog {
-  /** The time of the last line and the number of lines left out since then, by reason. */
-  const refusals = new Map<string, { loggedMs: number; leftOut: number }>();
+  const refusalLogs = new Map<string, (reason: string) => void>();
+  const logRefusal = (reason: string, leftOut: number) => {
+    logger.warn(
+      { reason, from: ADVICE[reason] ?? "unknown", leftOut },
+      "rejected a gossip message",
+    );
+  };
   return {
     changed({ peer, reachable, nodes }) {
       const { address, region, state } = peer;
@@ -44,16 +48,8 @@ export function createPeersLog(
       }
     },
     refused(reason) {
-      const nowMs = timers.now();
-      const last = refusals.get(reason);
-      if (last !== undefined && nowMs - last.loggedMs < QUIET_MS) {
-        last.leftOut += 1;
-        return;
-      }
-      refusals.set(reason, { loggedMs: nowMs, leftOut: 0 });
-      const from = ADVICE[reason] ?? "unknown";
-      const leftOut = last?.leftOut ?? 0;
-      logger.warn({ reason, from, leftOut }, "rejected a gossip message");
+      if (!refusalLogs.has(reason)) refusalLogs.set(reason, seldom(timers, logRefusal));
+      refusalLogs.get(reason)!(reason);
     },
     resolved(error, { length: nodes }) {
       if (error === undefined) logger.info({ nodes }, "DNS lookup of peers.dns succeeded again");

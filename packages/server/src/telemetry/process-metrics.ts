@@ -12,25 +12,24 @@ export function watchProcess(version: string): () => Promise<Metric[]> {
   return async () => {
     const known = (await registry.getMetricsAsJSON()) as unknown as ReadMetric[];
     return [
-      gauge("rate_limiter_build_info", "Always 1. The label is the version of Tidegate.", {
-        labels: { version },
-        value: 1,
-      }),
-      gauge(
-        "rate_limiter_memory_used_ratio",
-        "Memory in use as a share of its limit, 0 to 1: the higher value of V8's heap and the process.",
-        { value: memoryUsed() },
-      ),
+      {
+        name: "rate_limiter_build_info",
+        help: "Always 1. The label is the version of Tidegate.",
+        type: "gauge",
+        samples: [{ labels: { version }, value: 1 }],
+      },
+      {
+        name: "rate_limiter_memory_used_ratio",
+        help: "Memory in use as a share of its limit, 0 to 1: the higher value of V8's heap and the process.",
+        type: "gauge",
+        samples: memoryUsed(),
+      },
       // Three gauges are named like counters. Their sums are in the gauges of the same name without "_total".
       ...known
         .filter(({ name, type }) => type !== "gauge" || !name.endsWith("_total"))
         .map(convert),
     ];
   };
-}
-
-function gauge(name: string, help: string, sample: Sample): Metric {
-  return { name, help, type: "gauge", samples: [sample] };
 }
 
 function memoryUsed(): number {

@@ -23,16 +23,6 @@ import type { RefusedCounts } from "./overload-log.ts";
 import { PlainHistogram } from "./plain-histogram.ts";
 import { StoreCircuits } from "./store-circuits.ts";
 
-/** All sources of decisions, in the order of the counters. */
-export const SOURCES: readonly Source[] = [
-  "local",
-  "store",
-  "cache",
-  "fail-open",
-  "fail-closed",
-  "fallback",
-  "lease",
-];
 const SOURCE_INDEX: Readonly<Record<Source, number>> = {
   local: 0,
   store: 1,
@@ -42,6 +32,8 @@ const SOURCE_INDEX: Readonly<Record<Source, number>> = {
   fallback: 5,
   lease: 6,
 };
+/** All sources of decisions, in the order of the counters. */
+export const SOURCES = Object.keys(SOURCE_INDEX) as readonly Source[];
 
 /** The sources of degraded decisions (an index in SOURCES), each with the `onStoreFailure` that leads to it. */
 export const DEGRADED_MODES: readonly (readonly [source: number, mode: OnStoreFailure])[] = [
@@ -169,14 +161,9 @@ export class ServiceTelemetry implements Telemetry {
   readonly gossip: GossipListener | undefined;
   readonly warned: (warning: Warning) => void;
   /** Counts events of policies that are not configured. Never exported, because labels come from the configuration. */
-  readonly #others = createPolicyCounts({
-    source: "local",
-    soft: false,
-    shadow: false,
-    onStoreFailure: "allow",
-    lends: false,
-  });
-  #unitsHeld: () => Iterable<ReadonlyMap<string, number>> = () => [];
+  readonly #others = createPolicyCounts(factsOf({ limits: [] }, "local"));
+  /** Adds up the units of all leases, by policy. Yields the sums so far; the last ones are the total. */
+  heldUnits: () => Iterable<ReadonlyMap<string, number>> = () => [];
   #lastName = "";
   #lastCounts = this.#others;
 
@@ -295,12 +282,7 @@ export class ServiceTelemetry implements Telemetry {
   }
 
   leasesHeld(unitsHeld: () => Iterable<ReadonlyMap<string, number>>): void {
-    this.#unitsHeld = unitsHeld;
-  }
-
-  /** Adds up the units of all leases, by policy. Yields the sums so far; the last ones are the total. */
-  heldUnits(): Iterable<ReadonlyMap<string, number>> {
-    return this.#unitsHeld();
+    this.heldUnits = unitsHeld;
   }
 
   gossiped(event: GossipMessage): void {
@@ -312,7 +294,7 @@ export class ServiceTelemetry implements Telemetry {
   }
 
   gossipWatched(status: () => GossipStatus): void {
-    this.gossip?.counts.watch(status);
+    if (this.gossip !== undefined) this.gossip.counts.status = status;
   }
 
   /** Returns a function that records the duration of a call in milliseconds. Call `timer` once for each method. */

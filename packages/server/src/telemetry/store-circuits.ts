@@ -92,15 +92,9 @@ export class StoreCircuits {
 
   /** Removes the closed node with the oldest change; if no node is closed, the one with the oldest change. */
   #forgetOne(): void {
-    let victim: string | undefined;
-    for (const [node, { circuit }] of this.#nodes) {
-      if (circuit.state === "closed") {
-        victim = node;
-        break;
-      }
-      victim ??= node;
-    }
-    if (victim !== undefined) this.#nodes.delete(victim);
+    const circuits = this.list();
+    const oldest = circuits.find(({ state }) => state === "closed") ?? circuits[0]!;
+    this.#nodes.delete(oldest.node);
   }
 }
 
