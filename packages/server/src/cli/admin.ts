@@ -24,7 +24,7 @@ import {
   type ServiceRequest,
   type ServiceResponse,
 } from "./ask-service.ts";
-import { type Context, EXIT } from "./context.ts";
+import { CommandError, type Context, EXIT } from "./context.ts";
 
 interface AdminOptions {
   readonly url: string;
@@ -41,7 +41,7 @@ interface AdminOptions {
   readonly until?: string;
 }
 
-/** Returns 0, or 2 if the service does not answer or refuses the call. */
+/** @throws CommandError if the service does not answer or refuses the call. */
 export async function runAdmin(
   action: keyof AdminActions,
   args: readonly string[],
@@ -52,10 +52,8 @@ export async function runAdmin(
     context.stdout.write(await new AdminActions(options, context)[action](args[0]!, args[1]!));
     return EXIT.ok;
   } catch (error) {
-    context.stderr.write(
-      `tidegate: ${messageOf(error).replace(/the request with revision(?= \d+\.$)/, "the command with --revision")}\n`,
-    );
-    return EXIT.unusable;
+    const remedy = /the request with revision(?= \d+\.$)/;
+    throw new CommandError(messageOf(error).replace(remedy, "the command with --revision"));
   }
 }
 
@@ -112,14 +110,8 @@ export class AdminActions {
     const { revision, policies: all } = await this.#get<PolicyList>("/policies");
     const policies = all.filter(({ name }) => name === (policy ?? name));
     if (policy !== undefined && policies.length === 0) {
-      throw new Error(
-        unknownName(
-          "policy",
-          policy,
-          "this service",
-          all.map(({ name }) => name),
-        ),
-      );
+      const names = all.map(({ name }) => name);
+      throw new Error(unknownName("policy", policy, "this service", names));
     }
     return this.#show({ revision, policies }, writeOverrides);
   }
@@ -158,12 +150,8 @@ export class AdminActions {
   async #change(method: string, path: string, fields: object): Promise<string> {
     const { USER, USERNAME } = this.#context.environment;
     const { reason, author = USER || USERNAME || undefined, revision } = this.#options;
-    const body = JSON.stringify({ ...fields, reason, author, revision });
-    const response = await this.#ask(path, {
-      method,
-      body,
-      headers: { "content-type": "application/json" },
-    });
+    const json = { ...fields, reason, author, revision };
+    const response = await this.#ask(path, { method, json });
     return this.#show(response.body as ChangeEntry, writeChange);
   }
 
@@ -180,7 +168,6 @@ export class AdminActions {
       `/admin/v1${path}`,
       request,
     );
-    if ("problem" in response) throw new Error(response.problem);
     if (!response.ok) throw new Error(describeRefusal(response));
     return response;
   }

@@ -5,7 +5,7 @@ import { request as requestSecurely } from "node:https";
 import { text as readText } from "node:stream/consumers";
 import { redactText } from "../config/redact.ts";
 import { sayDuration } from "../words.ts";
-import type { Context } from "./context.ts";
+import { CommandError, type Context } from "./context.ts";
 import { describeDistrust, readCredentials } from "./credentials.ts";
 
 const DEADLINE_MS = 10_000;
@@ -13,8 +13,8 @@ const PROBE = { headers: {}, tls: { rejectUnauthorized: false } };
 
 export interface ServiceRequest {
   readonly method?: string;
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: string;
+  /** The body, to be sent as JSON. */
+  readonly json?: object;
   /** Sends no credentials, and accepts any certificate, as the probes of Kubernetes do. */
   readonly isProbe?: boolean;
 }
@@ -29,24 +29,27 @@ export interface ServiceResponse {
   readonly body: unknown;
 }
 
-/** Sends the request; returns the response, or the reason why there is none. */
+/** @throws CommandError if there is no response. */
 export async function askService(
   context: Context,
   url: string,
   path: string,
-  { method, body, ...request }: ServiceRequest = {},
-): Promise<ServiceResponse | { readonly problem: string }> {
-  const base = readUrl(url);
+  { method, json, isProbe }: ServiceRequest = {},
+): Promise<ServiceResponse> {
+  const base = readUrl(url, /^https?:$/)?.href.replace(/\/+$/, "");
   if (base === undefined) {
     const right = "an address without user or password, such as http://127.0.0.1:8080";
-    return { problem: `--url must be ${right}, got "${redactText(url)}"` };
+    throw new CommandError(`--url must be ${right}, got "${redactText(url)}"`);
   }
-  const credentials = request.isProbe ? PROBE : readCredentials(context);
-  if ("problem" in credentials) return credentials;
+  const credentials = isProbe ? PROBE : readCredentials(context);
   const signal = AbortSignal.timeout(DEADLINE_MS);
+  const body = json && JSON.stringify(json);
   // Without a length, Node sends the body of a DELETE request unframed.
-  const length = body === undefined ? {} : { "content-length": Buffer.byteLength(body) };
-  const headers = { ...request.headers, ...length, ...credentials.headers };
+  const content = body && {
+    "content-type": "application/json",
+    "content-length": Buffer.byteLength(body),
+  };
+  const headers = { ...content, ...credentials.headers };
   const options = { ...credentials.tls, method, headers, signal, agent: false };
   const send = base.startsWith("https:") ? requestSecurely : requestPlainly;
   try {
@@ -57,10 +60,10 @@ export async function askService(
     return { url: base, status, ok: status < 300, text, body: parse(text) };
   } catch (error) {
     if (signal.aborted)
-      return { problem: `${base} did not answer within ${sayDuration(DEADLINE_MS)}` };
-    return {
-      problem: describeDistrust(base, error as Error) ?? describeFailure(base, error as Error),
-    };
+      throw new CommandError(`${base} did not answer within ${sayDuration(DEADLINE_MS)}`);
+    throw new CommandError(
+      describeDistrust(base, error as Error) ?? describeFailure(base, error as Error),
+    );
   }
 }
 
@@ -72,12 +75,11 @@ export function describeRefusal({ url, status, body }: ServiceResponse): string 
   return `${url} returned ${status}, but no answer of Tidegate. Is this the address of another service?`;
 }
 
-function readUrl(text: string): string | undefined {
-  const url = URL.canParse(text) ? new URL(text) : undefined;
-  const http = url?.protocol === "http:" || url?.protocol === "https:";
-  return http && url.username === "" && url.password === ""
-    ? url.href.replace(/\/+$/, "")
-    : undefined;
+/** Returns undefined unless the text is a URL with a host and one of the protocols, and without user or password. */
+export function readUrl(text: string, protocols: RegExp): URL | undefined {
+  const url = URL.parse(text);
+  if (url === null || url.host === "" || url.username + url.password !== "") return undefined;
+  return protocols.test(url.protocol) ? url : undefined;
 }
 
 function describeFailure(base: string, error: NodeJS.ErrnoException): string {

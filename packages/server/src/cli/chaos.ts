@@ -2,7 +2,7 @@
 // show how they do without it. The demo leaves nothing behind.
 
 import { randomUUID } from "node:crypto";
-import { type CircuitState, type Limiter, TidegateError } from "tidegate";
+import type { CircuitState, Limiter } from "tidegate";
 import { systemTimers, type Timers } from "../runtime/timers.ts";
 import { sayDuration } from "../words.ts";
 import { LINE_WIDTH, type Period, sayCircuits, sayHeader, sayPeriod, UP } from "./chaos-report.ts";
@@ -29,10 +29,10 @@ const SCHEDULE = [
   [0.85, "thaw"],
 ] as const;
 
-/** Runs the show until it is over or stopped. Returns 0, or 2 if there is no Redis for it. */
+/** Runs the show until it is over or stopped. Throws if there is no Redis for it. */
 export async function chaos(
   options: ChaosOptions,
-  { stdout, stderr, environment }: Context,
+  { stdout, environment }: Context,
   timers: Timers = systemTimers,
   stopped: Promise<void> = stopSignal(),
 ): Promise<number> {
@@ -57,10 +57,6 @@ export async function chaos(
     screen.write(introduce(options, redis, paint));
     await play({ ...options, redis, limiters, circuits, timers, stopped, screen, paint });
     return EXIT.ok;
-  } catch (error) {
-    if (!(error instanceof TidegateError)) throw error;
-    stderr.write(`tidegate: ${error.message}\n`);
-    return EXIT.unusable;
   } finally {
     await closeNodes(limiters, timers);
     const farewell = await redis?.close();

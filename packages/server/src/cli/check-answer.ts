@@ -1,38 +1,14 @@
 // Converts the response of the service into the output and exit code of `tidegate check`.
 
+import type { Decision, Permit, Reservation, Settlement } from "tidegate";
 import { MAX_UNITS } from "tidegate/validation";
 import { sayDuration, sayNumber } from "../words.ts";
 import type { Question } from "./check-question.ts";
 import { EXIT } from "./context.ts";
 import type { Paint } from "./paint.ts";
 
-/** A decision as the service sends it. The optional fields depend on the request and the policy. */
-export interface Answer {
-  readonly allowed: boolean;
-  readonly policy: string;
-  readonly key: string;
-  readonly limitName: string;
-  readonly limit: number;
-  readonly remaining: number;
-  readonly retryAfterMs: number | null;
-  readonly resetAfterMs: number;
-  readonly delayMs?: number;
-  readonly soft?: boolean;
-  readonly nearLimit?: boolean;
-  readonly shadow?: boolean;
-  readonly source?: string;
-  readonly id?: string;
-  readonly cost?: number;
-  readonly ttlMs?: number;
-  readonly leaseMs?: number;
-  readonly settled?: boolean;
-  readonly limits?: readonly LimitAnswer[];
-}
-
-/** The numbers of one limit, in the response to `--peek`. */
-interface LimitAnswer extends Pick<Answer, "limit" | "remaining" | "resetAfterMs"> {
-  readonly name: string;
-}
+/** A decision as the service sends it. The optional fields depend on the request. */
+type Answer = Decision & Partial<Reservation & Permit & Settlement>;
 
 /** Output and exit code of the command. */
 export interface Said {

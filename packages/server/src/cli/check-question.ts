@@ -1,6 +1,8 @@
 // Converts the options of `tidegate check` into one request to the service. Each kind of request accepts only some
 // options.
 
+import { UsageError } from "./context.ts";
+
 /** Options of `tidegate check`. At most one of them chooses the kind of request; the default is a check. */
 export interface CheckOptions {
   readonly policy?: string;
@@ -25,7 +27,7 @@ export interface CheckOptions {
 }
 
 /** The kinds of requests. */
-export type Kind = "check" | (typeof KINDS)[number];
+export type Kind = keyof typeof TAKEN;
 
 /** A request to the service. `fields` is the query of a GET, or the body of a POST. */
 export interface Question {
@@ -34,40 +36,30 @@ export interface Question {
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
-/** Options that choose the kind of request, in the order of the help. Only one can be used at a time. */
-export const KINDS = [
-  "peek",
-  "reserve",
-  "settle",
-  "refund",
-  "acquire",
-  "release",
-  "extend",
-  "every",
-] as const;
-
 const EXTRAS = ["cost", "id", "ttl", "actual"] as const;
-const TAKEN: Readonly<Record<Kind, readonly (typeof EXTRAS)[number][]>> = {
+/** The extra options that each kind accepts. The option with the name of a kind chooses it. */
+const TAKEN = {
   check: ["cost", "id"],
   peek: ["cost"],
   reserve: ["cost", "id", "ttl"],
   settle: ["actual"],
   refund: ["cost", "id"],
   acquire: ["cost", "id"],
-  release: [],
-  extend: [],
+  release: [] as string[],
+  extend: [] as string[],
   every: ["cost", "id"],
 };
+const KINDS = Object.keys(TAKEN) as Kind[];
 
-/** Returns the request, or an error message if the options are wrong. */
-export function questionOf(options: CheckOptions): Question | { readonly wrong: string } {
-  const kind = KINDS.find((name) => options[name] !== undefined) ?? "check";
+/** @throws UsageError if the options are wrong. */
+export function questionOf(options: CheckOptions): Question {
+  const kind = KINDS.find((name) => name !== "check" && options[name] !== undefined) ?? "check";
   const wrong = wrongIn(kind, options);
-  if (wrong !== undefined) return { wrong };
+  if (wrong !== undefined) throw new UsageError(wrong);
   const { policy, key, cost, id } = options;
   if (kind === "every") {
     const requests = options.every!.map((part) => requestOf(part, cost));
-    return { kind, path: "/v1/check-every", fields: defined({ requests, id }) };
+    return { kind, path: "/v1/check-every", fields: { requests, id } };
   }
   // `tidegate check "" KEY` uses the default policy.
   const named = { ...(policy === "" ? {} : { policy }), key };
@@ -76,16 +68,14 @@ export function questionOf(options: CheckOptions): Question | { readonly wrong: 
   return {
     kind,
     path: kind === "peek" ? "/v1/status" : `/v1/${kind}`,
-    fields: defined({ ...named, cost, id: held ?? id, ttl, actual }),
+    fields: { ...named, cost, id: held ?? id, ttl, actual },
   };
 }
 
 function wrongIn(kind: Kind, options: CheckOptions): string | undefined {
   for (const extra of EXTRAS) {
     if (options[extra] === undefined || TAKEN[kind].includes(extra)) continue;
-    const [only, ...others] = Object.keys(TAKEN).filter((name) => {
-      return TAKEN[name as Kind].includes(extra);
-    });
+    const [only, ...others] = KINDS.filter((name) => TAKEN[name].includes(extra));
     return others.length === 0
       ? `--${extra} needs --${only}`
       : `--${extra} cannot be used with --${kind}`;
@@ -110,9 +100,5 @@ function wrongIn(kind: Kind, options: CheckOptions): string | undefined {
 function requestOf(part: string, cost: number | undefined): object {
   const at = part.indexOf("=");
   const policy = part.slice(0, at) || undefined;
-  return defined({ policy, key: part.slice(at + 1), cost });
-}
-
-function defined(fields: Record<string, unknown>): Record<string, unknown> {
-  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
+  return { policy, key: part.slice(at + 1), cost };
 }

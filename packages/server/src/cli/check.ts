@@ -4,42 +4,27 @@
 import { askService, describeRefusal } from "./ask-service.ts";
 import { sayBody } from "./check-answer.ts";
 import { type CheckOptions, type Question, questionOf } from "./check-question.ts";
-import { type Context, EXIT } from "./context.ts";
+import { CommandError, type Context } from "./context.ts";
 import { createPaint } from "./paint.ts";
 
 /**
- * Sends the request. Returns 0 if it was allowed or done, 1 if it was denied or the permit or reservation has expired,
- * and 2 if the service rejected it or did not respond.
- * @param misused reports wrong options, and throws.
+ * Sends the request. Returns 0 if it was allowed or done, 1 if it was denied or the permit or reservation has expired.
+ * @throws CommandError if the service rejected it or did not respond.
  */
-export async function check(
-  options: CheckOptions,
-  context: Context,
-  misused: (message: string) => never,
-): Promise<number> {
-  const { stdout, stderr, environment } = context;
-  const fail = (message: string) => {
-    stderr.write(`tidegate: ${message}\n`);
-    return EXIT.unusable;
-  };
+export async function check(options: CheckOptions, context: Context): Promise<number> {
+  const { stdout, environment } = context;
   const question = questionOf(options);
-  if ("wrong" in question) return misused(question.wrong);
   const response = await send(context, options.url, question);
-  if ("problem" in response) return fail(response.problem);
   const { ok, body, text } = response;
   const said = ok ? sayBody(question, body, createPaint(stdout, environment)) : undefined;
-  if (said === undefined) return fail(describeRefusal(response));
+  if (said === undefined) throw new CommandError(describeRefusal(response));
   stdout.write(`${options.json ? text : said.text}\n`);
   return said.code;
 }
 
 function send(context: Context, url: string, { kind, path, fields }: Question) {
-  if (kind === "peek") {
-    const pairs = Object.entries(fields).map(
-      ([name, value]) => `${name}=${encodeURIComponent(String(value))}`,
-    );
-    return askService(context, url, `${path}?${pairs.join("&")}`);
-  }
-  const headers = { "content-type": "application/json" };
-  return askService(context, url, path, { method: "POST", headers, body: JSON.stringify(fields) });
+  if (kind !== "peek") return askService(context, url, path, { method: "POST", json: fields });
+  const pairs = Object.entries(fields).filter(([, value]) => value !== undefined);
+  const query = pairs.map(([name, value]) => `${name}=${encodeURIComponent(String(value))}`);
+  return askService(context, url, `${path}?${query.join("&")}`);
 }

@@ -30,3 +30,11 @@ export const EXIT = {
   /** Wrong usage or configuration, or no response. */
   unusable: 2,
 } as const;
+
+/** Ends a command with its message and exit code 2. */
+export class CommandError extends Error {}
+
+/** Like CommandError, for wrong options. A hint at `--help` follows the message. */
+export class UsageError extends Error {}
+
+export const HELP_HINT = "Run `tidegate --help` for the commands and options.";

@@ -6,18 +6,17 @@ import { resolve } from "node:path";
 import { createSecureContext } from "node:tls";
 import { messageOf } from "tidegate/validation";
 import type { Credentials } from "../load/load-client.ts";
-import type { Context } from "./context.ts";
+import { CommandError, type Context } from "./context.ts";
 
 const FILES = { ca: "TIDEGATE_CA", cert: "TIDEGATE_CERT", key: "TIDEGATE_KEY" };
 
-/** Returns the credentials, or the reason why they cannot be used. */
-export function readCredentials({
-  environment,
-  directory,
-}: Context): Credentials | { readonly problem: string } {
+/** @throws CommandError if the credentials cannot be used. */
+export function readCredentials({ environment, directory }: Context): Credentials {
   const token = environment.TIDEGATE_TOKEN?.trim() ?? "";
   if (!/^[!-~]*$/.test(token)) {
-    return { problem: "TIDEGATE_TOKEN must hold one token, of ASCII characters without spaces" };
+    throw new CommandError(
+      "TIDEGATE_TOKEN must hold one token, of ASCII characters without spaces",
+    );
   }
   const tls: Record<string, string> = {};
   for (const [option, variable] of Object.entries(FILES)) {
@@ -27,13 +26,15 @@ export function readCredentials({
       tls[option] = readFileSync(resolve(directory, name), "utf8");
       createSecureContext(tls);
     } catch (error) {
-      return {
-        problem: `${variable} must name a valid PEM file, got "${name}": ${messageOf(error)}`,
-      };
+      throw new CommandError(
+        `${variable} must name a valid PEM file, got "${name}": ${messageOf(error)}`,
+      );
     }
   }
   if ("cert" in tls !== "key" in tls) {
-    return { problem: "TIDEGATE_CERT and TIDEGATE_KEY must be set together, got only one of them" };
+    throw new CommandError(
+      "TIDEGATE_CERT and TIDEGATE_KEY must be set together, got only one of them",
+    );
   }
   return { headers: token === "" ? {} : { authorization: `Bearer ${token}` }, tls };
 }

@@ -2,14 +2,14 @@
 // Other clients of the Redis are not affected.
 
 import { createServer, connect as openSocket, type Server, type Socket } from "node:net";
-import { TidegateError } from "tidegate";
 import { parseRedisUrl, redactRedisUrl } from "tidegate/validation";
+import { CommandError } from "./context.ts";
 import { validateRedis } from "./demo-nodes.ts";
 import type { FailingRedis } from "./failing-redis.ts";
 
 /**
  * Starts a proxy in front of a Redis.
- * @throws TidegateError INVALID_OPTION if the address is wrong, or not that of a single server without TLS.
+ * @throws TidegateError if the address is wrong, CommandError if it is not that of a single server without TLS.
  */
 export async function cutConnectionsTo(url: string): Promise<FailingRedis> {
   const { host, port, login, database } = readUrl(url);
@@ -81,8 +81,7 @@ function readUrl(url: string) {
   validateRedis(url);
   const { kind, tls, nodes, username = "", password, database } = parseRedisUrl(url);
   if (kind !== "single" || tls) {
-    throw new TidegateError(
-      "INVALID_OPTION",
+    throw new CommandError(
       `--redis must be one server without TLS with --chaos, such as redis://127.0.0.1:6379, got "` +
         `${redactRedisUrl(url)}": the demo puts a proxy in front of it`,
     );

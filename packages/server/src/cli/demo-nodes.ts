@@ -7,13 +7,13 @@ import {
   type PolicyOptions,
   type Store,
   type Telemetry,
-  TidegateError,
 } from "tidegate";
 import { optionError, redactRedisUrl } from "tidegate/validation";
 import { redactText } from "../config/redact.ts";
 import { validateRedisUrl } from "../config/validators.ts";
 import { type Timers, within } from "../runtime/timers.ts";
 import { sayDuration } from "../words.ts";
+import { CommandError } from "./context.ts";
 
 const CONNECT_DEADLINE_MS = 3_000;
 
@@ -27,7 +27,7 @@ export interface NodesOptions {
 
 /**
  * Opens a limiter for each node: all on one memory, or each on its own connection to a Redis.
- * @throws TidegateError INVALID_OPTION for a wrong address, STORE_UNAVAILABLE if Redis does not answer in time.
+ * @throws TidegateError INVALID_OPTION for a wrong address, CommandError if Redis does not answer in time.
  */
 export async function openNodes(
   options: NodesOptions,
@@ -53,8 +53,7 @@ export async function openNodes(
   const remedy = /password/.test(failure)
     ? "Pass it as redis://user:password@host:6379, or without the user if Redis has none."
     : "Is Redis running there? Without --redis, the demo runs in memory.";
-  throw new TidegateError(
-    "STORE_UNAVAILABLE",
+  throw new CommandError(
     `--redis ${redactRedisUrl(shownAs)} cannot be used: ${failure}.\n${remedy}`,
   );
 }

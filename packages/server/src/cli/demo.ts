@@ -6,7 +6,7 @@ import { type Decision, type Limit, type Limiter, TidegateError, tokenBucket } f
 import { redactRedisUrl } from "tidegate/validation";
 import { systemTimers, type Timers } from "../runtime/timers.ts";
 import { sayDuration, sayLimit, sayNumber } from "../words.ts";
-import { type Context, EXIT } from "./context.ts";
+import { CommandError, type Context, EXIT } from "./context.ts";
 import { closeNodes, openNodes } from "./demo-nodes.ts";
 import { type Round, sayAnswer, sayResult, wasKept } from "./demo-report.ts";
 import { createPaint, type Paint } from "./paint.ts";
@@ -30,13 +30,13 @@ const WAIT_MS_MAX = 15_000;
 /** Timers may fire early by this much. */
 const TIMER_EARLY_MS = 2;
 
-/** Runs the demo. Returns 0 if the limit was kept, 1 if not, and 2 if the demo could not run. */
+/** Runs the demo. Returns 0 if the limit was kept, or else 1. Throws if the demo cannot run. */
 export async function demo(
   options: DemoOptions,
   context: Context,
   timers: Timers = systemTimers,
 ): Promise<number> {
-  const { stdout, stderr, environment } = context;
+  const { stdout, environment } = context;
   const paint = createPaint(stdout, environment);
   let limiters: Limiter[] = [];
   try {
@@ -49,10 +49,6 @@ export async function demo(
     requireAnswers(rounds);
     stdout.write(sayResult(rounds, limit, paint));
     return wasKept(rounds, limit) ? EXIT.ok : EXIT.failed;
-  } catch (error) {
-    if (!(error instanceof TidegateError)) throw error;
-    stderr.write(`tidegate: ${error.message}\n`);
-    return EXIT.unusable;
   } finally {
     await closeNodes(limiters, timers);
   }
@@ -60,15 +56,14 @@ export async function demo(
 
 /**
  * Requires an answer from Redis to every check, because the result would otherwise say nothing about the limit.
- * @throws TidegateError STORE_UNAVAILABLE if an answer is missing.
+ * @throws CommandError if an answer is missing.
  */
 function requireAnswers(rounds: readonly Round[]): void {
   const answers = rounds.flatMap((round) => round.answers);
   const missing = answers.filter(({ decision }) => decision.source === "fail-closed").length;
   if (missing === 0) return;
   const of = `${sayNumber(missing)} of ${sayNumber(answers.length)} checks`;
-  throw new TidegateError(
-    "STORE_UNAVAILABLE",
+  throw new CommandError(
     `Redis did not answer ${of} within ${DEADLINE}, so the limit cannot be verified.\n` +
       "Send fewer with --requests, or use a Redis that is up.",
   );
@@ -79,15 +74,15 @@ function createLimit({ capacity, refill }: DemoOptions): Limit {
     return tokenBucket({ capacity, refill });
   } catch (error) {
     if (!(error instanceof TidegateError)) throw error;
-    throw new TidegateError("INVALID_OPTION", `--${error.message}`);
+    throw new CommandError(`--${error.message}`);
   }
 }
 
 function introduce({ nodes, requests, redis }: DemoOptions, limit: Limit, paint: Paint): string {
   const who = nodes === 1 ? "One node sends" : `${nodes} nodes send`;
-  const what = requests === 1 ? "one request" : `${sayNumber(requests)} requests at once`;
-  const where = redis === undefined ? "in memory" : `in ${redactRedisUrl(redis)}`;
-  return `  ${paint("bold", `${who} ${what}.`)} The limit: ${sayLimit(limit)}, counted ${where}.`;
+  const burst = requests === 1 ? "one request" : `${sayNumber(requests)} requests at once`;
+  const store = redis === undefined ? "in memory" : `in ${redactRedisUrl(redis)}`;
+  return `  ${paint("bold", `${who} ${burst}.`)} The limit: ${sayLimit(limit)}, counted ${store}.`;
 }
 
 interface Stage {

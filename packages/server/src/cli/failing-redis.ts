@@ -3,8 +3,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
-import { TidegateError } from "tidegate";
-import type { Context } from "./context.ts";
+import { CommandError, type Context } from "./context.ts";
 
 /** A Redis for the demo, with methods that cause its faults. */
 export interface FailingRedis {
@@ -26,7 +25,7 @@ export interface FailingRedis {
 
 /**
  * Starts a redis-server on a free port of the loopback.
- * @throws TidegateError INVALID_OPTION if it is not installed, STORE_UNAVAILABLE if it does not start.
+ * @throws CommandError if it is not installed or does not start.
  */
 export async function startOwnRedis(environment: Context["environment"]): Promise<FailingRedis> {
   const port = await freePort();
@@ -76,12 +75,11 @@ async function startServer(environment: Context["environment"], port: number): P
     } catch (error) {
       if (given || (error as NodeJS.ErrnoException).code !== "ENOENT") {
         const message = `${program} did not start: ${(error as Error).message}`;
-        throw new TidegateError("STORE_UNAVAILABLE", message);
+        throw new CommandError(message);
       }
     }
   }
-  throw new TidegateError(
-    "INVALID_OPTION",
+  throw new CommandError(
     "--chaos needs a redis-server, and none is on the PATH.\n" +
       "Install it (Debian, Ubuntu: apt-get install redis-server; macOS: brew install redis), name it with " +
       "TIDEGATE_REDIS_SERVER, or pass --redis URL to cut the connections to a running Redis instead.",

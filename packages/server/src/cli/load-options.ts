@@ -6,6 +6,8 @@ import { redactText } from "../config/redact.ts";
 import { attempt } from "../config/validators.ts";
 import { GOAL_FORM, type Goal, parseGoal } from "../load/goals.ts";
 import type { TrafficPlan } from "../load/traffic.ts";
+import { readUrl } from "./ask-service.ts";
+import { UsageError } from "./context.ts";
 
 /** The options as they are written. */
 export interface LoadOptions {
@@ -25,14 +27,11 @@ export interface LoadOptions {
   readonly json?: boolean;
 }
 
-/** Reports a wrong option and ends the command. */
-export type Misused = (message: string) => never;
-
 const DEFAULT_URL = "grpc://127.0.0.1:8081";
 const DEFAULT_DURATION = "10s";
 
 /** Returns the traffic to send. It ends by time, by number, or by the first of both. */
-export function planOf(options: LoadOptions, misused: Misused): TrafficPlan {
+export function planOf(options: LoadOptions): TrafficPlan {
   const { rate, concurrency, requests = Number.POSITIVE_INFINITY } = options;
   const isEndless = options.requests === undefined && options.duration === undefined;
   const duration = isEndless ? DEFAULT_DURATION : options.duration;
@@ -45,11 +44,10 @@ export function planOf(options: LoadOptions, misused: Misused): TrafficPlan {
 }
 
 /** Returns the addresses of the services. */
-export function urlsOf(options: LoadOptions, misused: Misused): readonly URL[] {
+export function urlsOf(options: LoadOptions): readonly URL[] {
   const urls = (options.url ?? [DEFAULT_URL]).map((text) => {
-    const url = URL.canParse(text) ? new URL(text) : undefined;
-    const isRight = url !== undefined && /^(grpc|http)s?:$/.test(url.protocol) && url.host !== "";
-    if (isRight && url.username === "" && url.password === "") return url;
+    const url = readUrl(text, /^(grpc|http)s?:$/);
+    if (url !== undefined) return url;
     const right = `an address such as ${DEFAULT_URL} or http://127.0.0.1:8080, without user or password`;
     return misused(`--url must be ${right}, got "${redactText(text)}"`);
   });
@@ -65,7 +63,7 @@ export function urlsOf(options: LoadOptions, misused: Misused): readonly URL[] {
 }
 
 /** Returns the goals. Without one for errors there must be none. */
-export function goalsOf({ goal = [] }: LoadOptions, misused: Misused): readonly Goal[] {
+export function goalsOf({ goal = [] }: LoadOptions): readonly Goal[] {
   const texts = goal.some((text) => text.startsWith("errors=")) ? goal : ["errors=0", ...goal];
   return texts.map((text) => {
     return parseGoal(text) ?? misused(`--goal must be ${GOAL_FORM}, got ${JSON.stringify(text)}`);
@@ -79,7 +77,11 @@ export function createRequests(
 ): () => CheckRequest {
   const fields = { ...(policy === "" ? {} : { policy }), ...(cost === undefined ? {} : { cost }) };
   return () => {
-    const place = 100 * random() < hot ? 0 : Math.floor(keys * random());
-    return { ...fields, key: `load:${place + 1}` };
+    const index = 100 * random() < hot ? 0 : Math.floor(keys * random());
+    return { ...fields, key: `load:${index + 1}` };
   };
+}
+
+function misused(message: string): never {
+  throw new UsageError(message);
 }

@@ -6,41 +6,27 @@ import { createHttpClient } from "../load/http-client.ts";
 import { type Load, startLoad } from "../load/load.ts";
 import type { Credentials, LoadClient } from "../load/load-client.ts";
 import { systemTimers } from "../runtime/timers.ts";
-import { type Context, EXIT, type Output } from "./context.ts";
+import { CommandError, type Context, EXIT, type Output } from "./context.ts";
 import { describeDistrust, readCredentials } from "./credentials.ts";
-import {
-  createRequests,
-  goalsOf,
-  type LoadOptions,
-  type Misused,
-  planOf,
-  urlsOf,
-} from "./load-options.ts";
+import { createRequests, goalsOf, type LoadOptions, planOf, urlsOf } from "./load-options.ts";
 import { reportOf, sayHeader, sayIntroduction, saySecond, saySummary } from "./load-report.ts";
 import { createPaint, type Paint } from "./paint.ts";
 import { createProgressBar } from "./progress-bar.ts";
 import { stopSignal } from "./stop-signal.ts";
 
-/** Runs the test. Returns 0, 1 if a goal was missed, or 2 if a service cannot be tested. */
-export async function load(
-  options: LoadOptions,
-  context: Context,
-  misused: Misused,
-): Promise<number> {
+/** Runs the test. Returns 0, or 1 if a goal was missed. */
+export async function load(options: LoadOptions, context: Context): Promise<number> {
   const { stdout, stderr, environment } = context;
-  const plan = planOf(options, misused);
-  const goals = goalsOf(options, misused);
-  const urls = urlsOf(options, misused);
+  const plan = planOf(options);
+  const goals = goalsOf(options);
+  const urls = urlsOf(options);
   const nextRequest = createRequests(options);
   const credentials = readCredentials(context);
-  if ("problem" in credentials) return misused(credentials.problem);
   const connectAll = () => urls.map((url) => connect(url, credentials));
   const clients = Array.from({ length: options.connections ?? 1 }, connectAll).flat();
   try {
-    const problem = await findProblem(urls, clients, nextRequest());
-    if (problem !== undefined) {
-      stderr.write(`tidegate: ${problem}\n`);
-      return EXIT.unusable;
+    for (const [index, client] of clients.entries()) {
+      await probe(urls[index % urls.length]!, client, nextRequest());
     }
     // With --json, standard output has the JSON alone.
     const output = options.json ? stderr : stdout;
@@ -69,21 +55,11 @@ function connect(url: URL, credentials: Credentials): LoadClient {
     : createHttpClient(url.href.replace(/\/+$/, ""), systemTimers, credentials);
 }
 
-/** Opens each connection with a check that costs nothing. Returns the first reason not to test the services. */
-async function findProblem(
-  urls: readonly URL[],
-  clients: readonly LoadClient[],
-  request: CheckRequest,
-): Promise<string | undefined> {
-  for (const [index, client] of clients.entries()) {
-    try {
-      await client.check({ ...request, cost: 0 });
-    } catch (error) {
-      const { href } = urls[index % urls.length]!;
-      return describeDistrust(href, error as Error) ?? describeFailure(href, error as Error);
-    }
-  }
-  return undefined;
+/** Opens the connection with a check that costs nothing. Throws CommandError if the service cannot be tested. */
+async function probe({ href }: URL, client: LoadClient, request: CheckRequest): Promise<void> {
+  await client.check({ ...request, cost: 0 }).catch((error: Error) => {
+    throw new CommandError(describeDistrust(href, error) ?? describeFailure(href, error));
+  });
 }
 
 function describeFailure(url: string, { code = "", message }: NodeJS.ErrnoException): string {

@@ -4,7 +4,7 @@
 import { Command, Option } from "commander";
 import { readVersion } from "../version.ts";
 import { addAdminCommands } from "./admin-commands.ts";
-import type { Context } from "./context.ts";
+import { type Context, HELP_HINT, UsageError } from "./context.ts";
 import { collect, MAX_UNITS, wholeNumber } from "./option-values.ts";
 
 const EXAMPLES = `
@@ -68,7 +68,7 @@ export function createProgram(context: Context, done: (code: number) => void): C
       getErrHelpWidth: () => 120,
     })
     .exitOverride()
-    .showHelpAfterError("Run `tidegate --help` for the commands and options.")
+    .showHelpAfterError(HELP_HINT)
     .addHelpText("after", EXAMPLES);
   addServe(program, context, done);
   addCheck(program, context, done);
@@ -130,11 +130,9 @@ function addCheck(program: Command, context: Context, done: (code: number) => vo
     .option("--actual <units>", "with --settle: units actually used", wholeNumber(0, MAX_UNITS))
     .option("--url <url>", "address of the service", "http://127.0.0.1:8080")
     .option("--json", "print the answer as JSON")
-    .action(async (policy: string | undefined, key: string | undefined, options: object) => {
+    .action(async (policy: string | undefined, key: string | undefined, options) => {
       const { check } = await import("./check.ts");
-      const asked = { ...options, policy, key } as Parameters<typeof check>[0];
-      const misused = (message: string) => command.error(`error: ${message}`);
-      done(await check(asked, context, misused));
+      done(await check({ ...options, policy, key }, context));
     });
 }
 
@@ -184,7 +182,7 @@ function addToken(program: Command, context: Context, done: (code: number) => vo
 }
 
 function addDemo(program: Command, context: Context, done: (code: number) => void): void {
-  const command = program
+  program
     .command("demo")
     .description(
       "Watch several nodes share one limit: a burst, the retry time of a denial, and a second burst. With --chaos, " +
@@ -215,14 +213,14 @@ function addDemo(program: Command, context: Context, done: (code: number) => voi
         done(await chaos(shown, context));
         return;
       }
-      if (options.seconds !== undefined) command.error("error: --seconds needs --chaos");
+      if (options.seconds !== undefined) throw new UsageError("--seconds needs --chaos");
       const { demo } = await import("./demo.ts");
       done(await demo(options as Parameters<typeof demo>[0], context));
     });
 }
 
 function addLoad(program: Command, context: Context, done: (code: number) => void): void {
-  const command = program
+  program
     .command("load")
     .description(
       "Send checks to a running service at a steady rate, and show answers and latencies. The checks take units of " +
@@ -258,15 +256,14 @@ function addLoad(program: Command, context: Context, done: (code: number) => voi
     )
     .option("--json", "print the summary as JSON, and all else on standard error")
     .addHelpText("after", LOAD_NOTES)
-    .action(async (policy: string, options: object) => {
+    .action(async (policy: string, options) => {
       const { load } = await import("./load.ts");
-      const asked = { ...options, policy } as Parameters<typeof load>[0];
-      done(await load(asked, context, (message) => command.error(`error: ${message}`)));
+      done(await load({ ...options, policy }, context));
     });
 }
 
 function addSimulate(program: Command, context: Context, done: (code: number) => void): void {
-  const command = program
+  program
     .command("simulate")
     .description(
       "Simulate a scenario in virtual time: several configurations with the same traffic and faults. Exits with 0, " +
@@ -284,7 +281,7 @@ function addSimulate(program: Command, context: Context, done: (code: number) =>
     .option("--html <file>", "write one page with charts")
     .action(async (scenario: string | undefined, options: { list?: boolean }) => {
       if (options.list !== true && scenario === undefined) {
-        command.error("error: pass a scenario, or --list");
+        throw new UsageError("pass a scenario, or --list");
       }
       const { simulate } = await import("./simulate.ts");
       done(await simulate({ ...options, scenario }, context));

@@ -6,7 +6,7 @@ const WIDTH = 30;
 
 export interface ProgressBar {
   /** @param done 0 to 1. */
-  show(done: number, what: string): void;
+  show(done: number, label: string): void;
   /** Removes the line. */
   clear(): void;
 }
@@ -15,10 +15,10 @@ export function createProgressBar(output: Output): ProgressBar {
   if (output.isTTY !== true) return { show() {}, clear() {} };
   let last = "";
   return {
-    show(done, what) {
+    show(done, label) {
       const filled = Math.round(done * WIDTH);
       const bar = `${"█".repeat(filled)}${"░".repeat(WIDTH - filled)}`;
-      const line = `  ${bar} ${String(Math.floor(done * 100)).padStart(3)} %  ${what}`;
+      const line = `  ${bar} ${String(Math.floor(done * 100)).padStart(3)} %  ${label}`;
       const shown = line.slice(0, (output.columns ?? 80) - 1);
       if (shown === last) return;
       last = shown;

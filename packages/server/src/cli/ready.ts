@@ -4,29 +4,27 @@ import { loadHttpAddress } from "../config/load-configuration.ts";
 import type { ReadinessAnswer } from "../readiness.ts";
 import { askService, describeRefusal } from "./ask-service.ts";
 import { authority } from "./banner.ts";
-import { type Context, EXIT } from "./context.ts";
+import { CommandError, type Context, EXIT } from "./context.ts";
 
 /** Prints one line; returns 0 if the service is ready, else 1. Without a URL it asks where `serve` would listen. */
 export async function ready(url: string | undefined, context: Context): Promise<number> {
-  // The certificate of the local service rarely has the name 127.0.0.1.
-  const request = { isProbe: url === undefined };
-  const response = await askService(context, url ?? (await findUrl(context)), "/readyz", request);
-  const answer = "problem" in response ? undefined : (response.body as ReadinessAnswer | null);
-  if (answer?.ready === true) {
+  try {
+    // The certificate of the local service rarely has the name 127.0.0.1.
+    const request = { isProbe: url === undefined };
+    const response = await askService(context, url ?? (await findUrl(context)), "/readyz", request);
+    const answer = response.body as ReadinessAnswer | null | undefined;
+    if (answer?.ready === false) throw new CommandError(reasonIn(answer));
+    if (answer?.ready !== true) throw new CommandError(describeRefusal(response));
     const { store, reason } = answer;
     const part = store === "unavailable" ? "the store" : "a node of the store";
     const away = reason === undefined ? "" : `, but ${part} does not answer: ${reason}`;
     context.stdout.write(`ready${away}\n`);
     return EXIT.ok;
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    context.stdout.write(`not ready: ${error.message.split(/\.?\n/)[0]}\n`);
+    return EXIT.failed;
   }
-  const reason =
-    "problem" in response
-      ? response.problem.split(/\.?\n/)[0]
-      : answer?.ready === false
-        ? reasonIn(answer)
-        : describeRefusal(response);
-  context.stdout.write(`not ready: ${reason}\n`);
-  return EXIT.failed;
 }
 
 async function findUrl({ environment, directory }: Context): Promise<string> {

@@ -5,13 +5,13 @@ import type { Context } from "./context.ts";
 
 /** Prints each problem on a line, as compilers do, then the warnings and the number of problems. */
 export function reportProblems(
-  { problems, warnings }: { problems: readonly Problem[]; warnings: readonly string[] },
+  { problems, warnings = [] }: { problems: readonly Problem[]; warnings?: readonly string[] },
   { stderr }: Context,
+  hint = "docs/configuration.md explains every key and variable.",
 ): void {
   for (const problem of problems) stderr.write(`${formatProblem(problem)}\n`);
   reportWarnings(warnings, stderr);
-  stderr.write(`\n${problems.length} ${problems.length === 1 ? "problem" : "problems"}. `);
-  stderr.write("docs/configuration.md explains every key and variable.\n");
+  stderr.write(`\n${problems.length} ${problems.length === 1 ? "problem" : "problems"}. ${hint}\n`);
 }
 
 /** Prints each warning on a line. */

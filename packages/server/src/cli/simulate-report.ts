@@ -46,9 +46,9 @@ function sayTables(report: Report, paint: Paint, columns: number): string[] {
     return Math.max(name.length, ...rows.map(({ values }) => values[index]!.length));
   });
   const tables = splitColumns(widths, columns - MARGIN.length - labelWidth);
-  return tables.flatMap((places) => {
+  return tables.flatMap((indexes) => {
     const line = (label: string, values: readonly string[]) => {
-      const cells = places.map((place) => `${MARGIN}${values[place]!.padStart(widths[place]!)}`);
+      const cells = indexes.map((index) => `${MARGIN}${values[index]!.padStart(widths[index]!)}`);
       return `${MARGIN}${label.padEnd(labelWidth)}${cells.join("")}`;
     };
     const lines = rows.map(({ label, values }) => line(label, values));
@@ -60,13 +60,13 @@ function sayTables(report: Report, paint: Paint, columns: number): string[] {
 function splitColumns(widths: readonly number[], room: number): number[][] {
   const tables: number[][] = [];
   let left = 0;
-  widths.forEach((width, place) => {
+  widths.forEach((width, index) => {
     left -= MARGIN.length + width;
     if (tables.length === 0 || left < 0) {
       tables.push([]);
       left = room - MARGIN.length - width;
     }
-    tables.at(-1)!.push(place);
+    tables.at(-1)!.push(index);
   });
   return tables;
 }

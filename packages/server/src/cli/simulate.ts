@@ -5,12 +5,13 @@ import { readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { type Report, simulate as runScenario, type Scenario } from "tidegate/simulation";
 import { didYouMean } from "tidegate/validation";
-import { formatProblem } from "../config/problem.ts";
+import { whyUnreadable } from "../config/problem.ts";
 import { readScenario } from "../simulation/read-scenario.ts";
 import { listScenarios, loadShippedScenario } from "../simulation/shipped-scenarios.ts";
 import { type Context, EXIT } from "./context.ts";
 import { createPaint } from "./paint.ts";
 import { createProgressBar } from "./progress-bar.ts";
+import { reportProblems } from "./report-problems.ts";
 import { type ReportFiles, validateFiles, writeFiles } from "./simulate-files.ts";
 import { sayReport } from "./simulate-report.ts";
 
@@ -37,14 +38,9 @@ export async function simulate(options: SimulateOptions, context: Context): Prom
   if (scenario === undefined || !validateFiles(options, context)) return EXIT.unusable;
   const bar = createProgressBar(stderr);
   const seeded = options.seed === undefined ? scenario : { ...scenario, seed: options.seed };
-  let report: Report;
-  try {
-    report = await runScenario(seeded, {
-      progress: ({ configuration, done }) => bar.show(done, configuration),
-    });
-  } finally {
-    bar.clear();
-  }
+  const report = await runScenario(seeded, {
+    progress: ({ configuration, done }) => bar.show(done, configuration),
+  }).finally(bar.clear);
   stdout.write(sayReport(report, createPaint(stdout, environment), stdout.columns));
   return writeFiles(report, options, context) ? exitCode(report) : EXIT.unusable;
 }
@@ -66,29 +62,26 @@ function sayList(): string {
 }
 
 /** Loads a scenario. Prints the problems, and returns undefined, if it is missing or invalid. */
-function load(named: string, { directory, stderr }: Context): Scenario | undefined {
+function load(named: string, context: Context): Scenario | undefined {
+  const { directory, stderr } = context;
   const names = listScenarios();
   const isShipped = names.includes(named);
   let bytes: Uint8Array;
   try {
     bytes = isShipped ? loadShippedScenario(named) : readFileSync(resolve(directory, named));
   } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException;
-    const reason = code === "ENOENT" ? "there is no such file" : message;
+    const reason = whyUnreadable(error);
     const shipped = didYouMean(named, names) || `; available are ${names.join(", ")}`;
     stderr.write(`the scenario ${JSON.stringify(named)} cannot be read: ${reason}${shipped}\n`);
     return undefined;
   }
   // Paths in a scenario are relative to its file.
-  const place = isShipped ? directory : dirname(resolve(directory, named));
-  const read = readScenario(named, bytes, (log) => readFileSync(resolve(place, log)));
+  const folder = isShipped ? directory : dirname(resolve(directory, named));
+  const read = readScenario(named, bytes, (log) => readFileSync(resolve(folder, log)));
   if ("scenario" in read) {
     for (const note of read.notes) stderr.write(`${note}\n`);
     return read.scenario;
   }
-  const { problems } = read;
-  for (const problem of problems) stderr.write(`${formatProblem(problem)}\n`);
-  stderr.write(`\n${problems.length} ${problems.length === 1 ? "problem" : "problems"}. `);
-  stderr.write("docs/simulation.md explains every key.\n");
+  reportProblems(read, context, "docs/simulation.md explains every key.");
   return undefined;
 }

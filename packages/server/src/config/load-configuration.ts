@@ -9,17 +9,11 @@ import { findQuotaWarnings } from "../doors/quota/quota-rules.ts";
 import { DEFAULT_SETTINGS, EXAMPLE_POLICIES } from "./default-configuration.ts";
 import { CONFIG_VARIABLE, type Environment, findSlips, readEnvironment } from "./environment.ts";
 import { findOddWindows } from "./odd-windows.ts";
-import { type Problem, sortProblems } from "./problem.ts";
+import { type Problem, sortProblems, whyUnreadable } from "./problem.ts";
 import type { FileSettings } from "./read-file.ts";
 import { readSecurity } from "./read-security.ts";
 import { readTls } from "./read-tls.ts";
-import {
-  type ReadSettings,
-  SETTING_NAMES,
-  SETTINGS,
-  type SettingName,
-  type Settings,
-} from "./settings.ts";
+import { SETTING_NAMES, SETTINGS, type SettingName, type Settings } from "./settings.ts";
 import { DEFAULT_PEERS_PORT, findUnreachable, gossipOf, isOfPeers } from "./validate-peers.ts";
 import { findUnusedRedis } from "./validate-redis.ts";
 import { findGossip, findUnusedVariables, validateTogether } from "./validate-together.ts";
@@ -65,7 +59,7 @@ export async function loadHttpAddress(
 ): Promise<{ readonly host: string; readonly port: number; readonly hasTls: boolean }> {
   const found = findFile(options);
   const file = "problem" in found ? undefined : await readFound(found, options);
-  const settings = overlay(file, readEnvironment(options.environment));
+  const settings = { ...file?.settings, ...readEnvironment(options.environment).settings };
   const { host, httpPort: port } = { ...DEFAULT_SETTINGS, ...valuesOf(settings) };
   return { host, port, hasTls: settings.ownTlsCert !== undefined };
 }
@@ -79,7 +73,7 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
     return { problems: [found.problem, ...environment.problems], warnings: slips };
   }
   const file = await readFound(found, options);
-  const given = overlay(file, environment);
+  const given = { ...file?.settings, ...environment.settings };
   const policies = file?.policies ?? new Map(Object.entries(EXAMPLE_POLICIES));
   const placeOf = file?.placeOf ?? (() => undefined);
   const isGossiping = findGossip({ settings: given, policies, placeOf }) !== undefined;
@@ -146,10 +140,6 @@ function sayUnused(name: SettingName): string {
   return `${SETTINGS[name].variable} has no effect, because ${reason}`;
 }
 
-function overlay(file: ReadSettings | undefined, environment: ReadSettings): Settings {
-  return { ...file?.settings, ...environment.settings };
-}
-
 /** Returns the values that the configuration contains unchanged. Others are file names, or converted by gossipOf(). */
 function valuesOf(settings: Settings): Partial<Configuration> {
   const plain = Object.entries(settings).filter(
@@ -176,7 +166,7 @@ function findFile(options: LoadOptions): Found | { readonly problem: Problem } {
       return { name, bytes: undefined, warnings: findOtherNames(directory) };
     }
     const by = file === undefined && variable !== undefined ? ` (from ${CONFIG_VARIABLE})` : "";
-    const message = `the file ${show(name)}${by} cannot be read: ${reasonOf(error)}`;
+    const message = `the file ${show(name)}${by} cannot be read: ${whyUnreadable(error)}`;
     return { problem: { message } };
   }
 }
@@ -188,14 +178,6 @@ async function readFound(
 ): Promise<FileSettings | undefined> {
   if (bytes === undefined) return undefined;
   return (await import("./read-file.ts")).readFileSettings(name, bytes, environment, directory);
-}
-
-function reasonOf(error: unknown): string {
-  const { code, message } = error as NodeJS.ErrnoException;
-  if (code === "ENOENT") return "there is no such file";
-  if (code === "EISDIR") return "it is a directory";
-  if (code === "EACCES") return "this user may not read it";
-  return message;
 }
 
 /** Warns about files such as tidegate.yml, which look like the configuration but are not read. */

@@ -28,3 +28,12 @@ export function sortProblems(problems: readonly Problem[]): Problem[] {
     return lines !== 0 ? lines : (a.place?.column ?? 0) - (b.place?.column ?? 0);
   });
 }
+
+/** Describes the error of a file that cannot be read. */
+export function whyUnreadable(error: unknown): string {
+  const { code, message } = error as NodeJS.ErrnoException;
+  if (code === "ENOENT") return "there is no such file";
+  if (code === "EISDIR") return "it is a directory";
+  if (code === "EACCES") return "this user may not read it";
+  return message;
+}

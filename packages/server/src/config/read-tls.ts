@@ -1,10 +1,10 @@
 // Reads and validates the PEM files of tls, peers.tls and redis.tls, before the service listens.
 
-import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
+import { createPrivateKey, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import type { RedisTls } from "tidegate/redis";
-import type { Problem } from "./problem.ts";
+import { type Problem, whyUnreadable } from "./problem.ts";
 import { from, SETTINGS, type Settings } from "./settings.ts";
 
 /**
@@ -33,14 +33,14 @@ export function readTls(
     try {
       pem = readFileSync(path, "utf8");
     } catch (error) {
-      report(file, `must be a file that can be read, ${got}: ${reasonOf(error)}`);
+      report(file, `must be a file that can be read, ${got}: ${whyUnreadable(error)}`);
       return undefined;
     }
     try {
       return { pem, parsed: parse(pem) };
     } catch (error) {
       // The message must not contain the text of the file, which may be the private key.
-      report(file, `must be ${expected} in PEM, ${got}: ${reasonOf(error)}`);
+      report(file, `must be ${expected} in PEM, ${got}: ${whyUnreadable(error)}`);
       return undefined;
     }
   };
@@ -48,7 +48,7 @@ export function readTls(
   const cert = read("Cert", "a file with a certificate", parseCertificate);
   const key = read("Key", "a file with an unencrypted private key", createPrivateKey);
   const ca = read("Ca", "a file with the certificate of an authority", parseCertificate);
-  if (cert !== undefined && key !== undefined && !isPair(cert.parsed, key.parsed)) {
+  if (cert !== undefined && key !== undefined && !cert.parsed.checkPrivateKey(key.parsed)) {
     const path = SETTINGS[`${section}TlsCert`].path;
     report("Key", `must be the key of the certificate of ${path}, got another one`);
   }
@@ -58,13 +58,4 @@ export function readTls(
   if (Object.keys(tls).length === 0) return { tls: undefined, problems };
   // The ports follow changes of their files.
   return { tls: section === "redis" ? tls : Object.assign(tls, { paths }), problems };
-}
-
-function isPair(certificate: X509Certificate, key: KeyObject): boolean {
-  return certificate.checkPrivateKey(key);
-}
-
-function reasonOf(error: unknown): string {
-  const { code, message } = error as NodeJS.ErrnoException;
-  return code === "ENOENT" ? "there is no such file" : message;
 }

@@ -33,11 +33,7 @@ const MAX_UNREADABLE = 0.01;
 const LINE_FEED = 10;
 const MAX_KEY = 65_536;
 
-interface Entry {
-  readonly atMs: number;
-  readonly key: string;
-  readonly cost: number;
-}
+type Entry = Required<ReplayedRequest>;
 
 /** Reads a log, plain or packed with gzip. If it is rejected, `wrong` is the reason, such as "has no requests". */
 export function readLog(
@@ -135,9 +131,9 @@ function relative(entries: Entry[]): ReplayedRequest[] {
   }
   const counts = new Map<number, number>();
   for (const { atMs } of entries) counts.set(atMs, (counts.get(atMs) ?? 0) + 1);
-  let place = 0;
+  let rank = 0;
   return entries.map(({ atMs, key, cost }, index) => {
-    place = entries[index - 1]?.atMs === atMs ? place + 1 : 0;
-    return { atMs: atMs - firstMs + (1_000 * place) / counts.get(atMs)!, key, cost };
+    rank = entries[index - 1]?.atMs === atMs ? rank + 1 : 0;
+    return { atMs: atMs - firstMs + (1_000 * rank) / counts.get(atMs)!, key, cost };
   });
 }

@@ -33,8 +33,8 @@ export function readScenario(
   bytes: Uint8Array,
   load: LoadLog = readFileSync,
 ): ReadScenario | { readonly problems: readonly Problem[] } {
-  const file = new YamlFile(name, bytes);
-  if (file.root === null) return { problems: sayScenario(file.problems) };
+  const file = new YamlFile(name, bytes, EXAMPLE);
+  if (file.root === null) return { problems: file.problems };
   const reader = new ScenarioReader(file);
   const top = { path: "", name: "", key: file.root, value: file.root };
   const written = reader.read(top, "", 0) as Scenario;
@@ -48,15 +48,6 @@ export function readScenario(
   const others = found.filter(({ field }) => !reader.wrong.has(field));
   file.reportAll(others.map((one) => ({ ...one, message: sayLogOptions(one.message) })));
   return { problems: sortProblems(file.problems) };
-}
-
-/** Replaces the message for an empty file, which describes a configuration, by one for a scenario. */
-function sayScenario(problems: readonly Problem[]): Problem[] {
-  return problems.map((problem) => {
-    return problem.message.startsWith("the file is empty")
-      ? { ...problem, message: `the file is empty: write a scenario such as ${EXAMPLE}` }
-      : problem;
-  });
 }
 
 class ScenarioReader {

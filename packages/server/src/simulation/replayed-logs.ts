@@ -3,6 +3,7 @@
 import { TidegateError } from "tidegate";
 import type { ReplayedRequest } from "tidegate/simulation";
 import { didYouMean, optionError, show } from "tidegate/validation";
+import { whyUnreadable } from "../config/problem.ts";
 import { type LogFields, readLog } from "./read-log.ts";
 
 /** Returns the bytes of a log, by its path in the scenario. Throws if the log cannot be read. */
@@ -38,8 +39,7 @@ export function readRequests(
   try {
     bytes = load(log);
   } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException;
-    const reason = code === "ENOENT" ? "there is no such file" : message;
+    const reason = whyUnreadable(error);
     throw logError(logPath, `${show(log)} cannot be read: ${reason}`);
   }
   const read = readLog(bytes, named);

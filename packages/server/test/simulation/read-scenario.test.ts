@@ -73,7 +73,7 @@ const wrong: readonly (readonly [from: string, to: string, said: readonly RegExp
   ["at: 2s", "at: 20s", [/^s.yaml:15:31: faults\[0\].at must be before the end/]],
   ["for: 1s", "for: 1s, for: 2s", [/^s.yaml:15:44: .*for is written twice, first in line 15$/]],
   ["name: example", "name: [", [/^s.yaml:\d+:\d+: not valid YAML/]],
-  [RIGHT, "", [/^s.yaml:1:1: the file is empty: write a scenario such as/]],
+  [RIGHT, "", [/^s.yaml:1:1: the file is empty: write at least \{ name: /]],
   [RIGHT, "5", [/^s.yaml:1:1: the file must be a map such as/]],
 ];
 
