@@ -54,3 +54,8 @@ function uptimeMs(): number {
   const os = nodeModule("os");
   return os === undefined ? 0 : 1_000 * os.uptime();
 }
+
+/** Returns the date after a delay, for libraries that compare it with the wall clock. */
+export function dateAfter(delayMs: number): Date {
+  return new Date(Date.now() + delayMs);
+}

@@ -6,10 +6,10 @@ import { type Store, TidegateError, tokenBucket } from "tidegate";
 import { shareStore } from "tidegate/redis";
 import { byUser, createSetup, fail, type GuardOptions, get, type Serve } from "./contract-setup.ts";
 
-const AWAY = new TidegateError("STORE_UNAVAILABLE", "the store is away");
+export const AWAY = new TidegateError("STORE_UNAVAILABLE", "the store is away");
 
 /** A shared store that rejects everything. */
-function failingStore(fault: Error): Store {
+export function failingStore(fault: Error): Store {
   return shareStore({
     decide: () => Promise.reject(fault),
     ping: () => Promise.reject(fault),

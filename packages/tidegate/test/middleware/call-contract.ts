@@ -1,0 +1,169 @@
+// The middleware contract for servers without HTTP responses. A call is a connection, a message or a gRPC call.
+
+import assert from "node:assert/strict";
+import { describe, it, type TestContext } from "node:test";
+import { tokenBucket } from "tidegate";
+import { AWAY, failingStore } from "./contract-faults.ts";
+import {
+  byUser,
+  createGate,
+  createSetup,
+  fail,
+  type GuardOptions,
+  remaining,
+} from "./contract-setup.ts";
+
+/** The reply as a client receives it. An admitted call has status 200, and a custom answer 418. */
+export interface Reply {
+  readonly status: number;
+  readonly retryAfterMs?: number | null;
+  readonly detail?: string;
+}
+
+export interface CallOptions extends GuardOptions {
+  readonly trustProxy?: number;
+  readonly onError?: (error: unknown) => void;
+}
+
+/** Makes a call on a new connection. */
+type Call = (headers?: Record<string, string>) => { reply: Promise<Reply>; disconnect(): void };
+
+/** Starts a server for one test. An admitted call lasts until `handle` resolves. */
+export type ServeCalls = (
+  t: TestContext,
+  options: CallOptions,
+  handle: () => Promise<unknown>,
+) => Promise<Call>;
+
+export function testCalls(name: string, serve: ServeCalls): void {
+  async function start(
+    t: TestContext,
+    options: Partial<CallOptions>,
+    handle?: () => Promise<unknown>,
+  ) {
+    const setup = createSetup();
+    const handler = t.mock.fn(async () => handle?.());
+    const call = await serve(
+      t,
+      { limiter: setup.limiter, policy: "login", key: byUser, ...options },
+      handler,
+    );
+    const status = async (headers = {}) => (await call(headers).reply).status;
+    return { ...setup, call, status, handled: () => handler.mock.callCount() };
+  }
+
+  describe(`middleware contract, ${name}`, () => {
+    it("admits exactly the limit, and sends the reason and the time to retry", async (t) => {
+      const { call, status, handled, clock } = await start(t, {});
+      assert.deepEqual((await Promise.all([status(), status(), status()])).sort(), [200, 200, 429]);
+      const { retryAfterMs, detail } = await call().reply;
+      assert.deepEqual([retryAfterMs, handled()], [60_000, 2]);
+      assert.match(detail!, /"login" of 2 has 0 left/);
+      assert.equal(await status({ "x-user": "ada" }), 200);
+      clock.advanceMs(60_000);
+      assert.equal(await status(), 200);
+    });
+
+    it("decides a list as one, by user and by the prefix that a trusted proxy saw", async (t) => {
+      const { status, limiter } = await start(t, {
+        policy: ["api", "login"],
+        key: { login: byUser },
+        trustProxy: 1,
+        ipv6Prefix: 48,
+      });
+      for (const expected of [200, 200, 429]) {
+        assert.equal(await status({ "x-forwarded-for": "192.0.2.1, 2001:db8:1:2::3" }), expected);
+      }
+      assert.equal(await remaining(limiter, "api", "2001:db8:1::/48"), 1);
+    });
+
+    it("ignores X-Forwarded-For by default, and warns", async (t) => {
+      const codes: string[] = [];
+      const { status, limiter } = await start(t, {
+        key: {},
+        onWarning: ({ code }) => codes.push(code),
+      });
+      await status({ "x-forwarded-for": "192.0.2.1" });
+      assert.equal(await remaining(limiter, "login", "127.0.0.1"), 1);
+      assert.deepEqual(codes, ["TIDEGATE_FORWARDED_FOR_IGNORED"]);
+    });
+
+    const strict = {
+      limits: [tokenBucket({ capacity: 3, refill: "1/s" })],
+      onStoreFailure: "deny" as const,
+    };
+    for (const [condition, options, expected] of [
+      ["the cost exceeds the limit", {}, 429],
+      ["the call is skipped", { skip: async () => true }, 200],
+      ["onDenied answers", { onDenied: "answer" }, 418],
+      ["onDenied lets it proceed", { onDenied: "pass" }, 200],
+      ["onDenied throws", { onDenied: "throw" }, 500],
+      ["the key function throws", { key: fail }, 500],
+      [
+        "the store fails and the policy denies",
+        { limiter: createSetup(failingStore(AWAY), { strict }).limiter, policy: "strict" },
+        503,
+      ],
+    ] as const) {
+      it(`replies ${expected} if ${condition}`, async (t) => {
+        const onError = t.mock.fn();
+        const { call, handled } = await start(t, { cost: () => 3, onError, ...options });
+        const reply = await call().reply;
+        assert.deepEqual(
+          [reply.status, handled(), onError.mock.callCount()],
+          [expected, Number(expected === 200), Number(expected === 500)],
+        );
+        assert.doesNotMatch(JSON.stringify(reply), /on purpose/);
+      });
+    }
+
+    it("waits in a queue, and leaves it if the client disconnects", async (t) => {
+      const { call, status, timer, handled } = await start(t, { policy: "mail" });
+      await status();
+      const leaving = call();
+      await timer.untilWaiting(1);
+      const staying = status();
+      await timer.untilWaiting(2);
+      leaving.disconnect();
+      await timer.untilWaiting(1);
+      await timer.advanceMs(2_000);
+      assert.deepEqual([await staying, handled()], [200, 2]);
+    });
+
+    it("holds a permit until the call ends or the client disconnects", async (t) => {
+      const gate = createGate();
+      const { call, status, store, limiter } = await start(t, { policy: "exports" }, gate.answer);
+      const leaving = call();
+      await gate.untilBegun(1);
+      call();
+      await gate.untilBegun(2);
+      assert.equal(await status(), 429);
+      leaving.disconnect();
+      await store.untilAsked("release", 1);
+      assert.equal(await remaining(limiter, "exports"), 1);
+      gate.open(1);
+      await store.untilAsked("release", 2);
+    });
+
+    it("refunds when the call has ended", async (t) => {
+      const gate = createGate();
+      const { call, store, limiter } = await start(
+        t,
+        { refundWhen: ({ sent }) => sent },
+        gate.answer,
+      );
+      call();
+      await gate.untilBegun(1);
+      assert.equal(await remaining(limiter, "login"), 1);
+      gate.open(0);
+      await store.untilAsked("settle", 1);
+      assert.equal(await remaining(limiter, "login"), 2);
+    });
+  });
+}
+
+/** The part of a translation that these servers share. */
+export const CALLBACKS = {
+  response: (_request: unknown, { sent }: { sent: boolean }) => ({ sent, status: 200 }),
+  pass: () => true as const,
+};

@@ -1,0 +1,133 @@
+// "tidegate/grpc": the contract, and streams, methods and trailers.
+
+import assert from "node:assert/strict";
+import { describe, it, type TestContext } from "node:test";
+import { promisify } from "node:util";
+import {
+  Client,
+  credentials,
+  type handleServerStreamingCall,
+  type handleUnaryCall,
+  Metadata,
+  Server,
+  ServerCredentials,
+  type StatusObject,
+  status,
+} from "@grpc/grpc-js";
+import {
+  clientAddress,
+  decisionOf,
+  type MethodOptions,
+  type RateLimitOptions,
+  rateLimit,
+} from "tidegate/grpc";
+import { translator } from "./adapter.ts";
+import { CALLBACKS, testCalls } from "./call-contract.ts";
+import { createSetup } from "./contract-setup.ts";
+
+const encode = (text: string) => Buffer.from(text);
+const STATUSES: Record<number, number> = {
+  [status.OK]: 200,
+  [status.ABORTED]: 418,
+  [status.RESOURCE_EXHAUSTED]: 429,
+  [status.INTERNAL]: 500,
+  [status.UNAVAILABLE]: 503,
+};
+
+async function start(
+  t: TestContext,
+  options: RateLimitOptions[],
+  handle = async (): Promise<unknown> => 0,
+) {
+  const server = new Server({ interceptors: options.map(rateLimit) });
+  const unary: handleUnaryCall<string, string> = (_call, reply) =>
+    handle().then(() => reply(null, "ok"));
+  const stream: handleServerStreamingCall<string, string> = (call) =>
+    call.write(decisionOf(call)!.policy);
+  for (const path of ["/Shop/Get", "/Shop/Health"])
+    server.register(path, unary, encode, String, "unary");
+  server.register("/Shop/Watch", stream, encode, String, "serverStream");
+  const port = await promisify(server.bindAsync).call(
+    server,
+    "127.0.0.1:0",
+    ServerCredentials.createInsecure(),
+  );
+  const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure(), {
+    "grpc.enable_http_proxy": 0,
+  });
+  t.after(() => {
+    client.close();
+    server.forceShutdown();
+  });
+  function call(path: string, headers = {}) {
+    const running = client.makeUnaryRequest(
+      path,
+      encode,
+      String,
+      "",
+      Metadata.fromHttp2Headers(headers),
+      () => {},
+    );
+    return {
+      running,
+      ended: new Promise<StatusObject>((resolve) => running.on("status", resolve)),
+    };
+  }
+  return { client, call };
+}
+
+testCalls("gRPC", async (t, options, handle) => {
+  const optionsOf = translator<MethodOptions>({
+    ...CALLBACKS,
+    request: ({ path, metadata }) => ({
+      path,
+      header: (name) => metadata.get(name)[0]?.toString(),
+    }),
+    answer: () => ({ code: status.ABORTED, details: "" }),
+  });
+  const { call } = await start(t, [optionsOf(options)], handle);
+  return (headers) => {
+    const { running, ended } = call("/Shop/Get", headers);
+    const reply = ended.then(({ code, details, metadata }) => ({
+      status: STATUSES[code]!,
+      detail: details,
+      retryAfterMs: Number(metadata.get("grpc-retry-pushback-ms")[0]),
+    }));
+    return { reply, disconnect: () => running.cancel() };
+  };
+});
+
+describe("rateLimit on gRPC", () => {
+  it("sends the headers of all interceptors as trailers, and exempts a method", async (t) => {
+    const common = { limiter: createSetup().limiter, methods: { "/Shop/Health": false as const } };
+    const { call } = await start(t, [
+      { ...common, policy: "api" },
+      { ...common, policy: "login", cost: 2 },
+    ]);
+    const trailer = async (path: string, name: string) =>
+      (await call(path).ended).metadata.get(name).join(", ");
+    assert.equal(await trailer("/Shop/Get", "ratelimit"), '"api";r=2;t=10, "login";r=0;t=60');
+    assert.equal(await trailer("/Shop/Get", "retry-after"), "60");
+    assert.equal((await call("/Shop/Health").ended).code, status.OK);
+    assert.throws(() => rateLimit({ ...common, methods: { Get: false } }), { field: "methods" });
+  });
+
+  it("holds a permit while a stream is open", async (t) => {
+    const { limiter, store } = createSetup();
+    const { client } = await start(t, [
+      { limiter, methods: { "/Shop/Watch": { policy: "exports", cost: 2 } } },
+    ]);
+    const watch = () => client.makeServerStreamRequest("/Shop/Watch", encode, String, "");
+    const first = watch().on("error", () => {});
+    assert.equal(await new Promise((resolve) => first.once("data", resolve)), "exports");
+    await assert.rejects(watch().toArray(), { code: status.RESOURCE_EXHAUSTED });
+    first.cancel();
+    await store.untilAsked("release", 1);
+  });
+
+  it("removes the port of an IPv6 peer", () => {
+    for (const peer of ["2001:db8::1:50000", "[2001:db8::1]:50000"]) {
+      assert.equal(clientAddress({ path: "", metadata: new Metadata(), peer }), "2001:db8::/64");
+    }
+  });
+});

@@ -1,0 +1,137 @@
+// "tidegate/socket.io" on a plain Node server: the contract for connections and messages, and features of Socket.IO.
+
+import assert from "node:assert/strict";
+import { createServer } from "node:http";
+import { describe, it, type TestContext } from "node:test";
+import { Server } from "socket.io";
+import { io as connect, type Socket } from "socket.io-client";
+import {
+  type ConnectionOptions,
+  decisionOf,
+  type EventOptions,
+  limitConnections,
+  limitMessages,
+  type Refusal,
+} from "tidegate/socket.io";
+import { listen, seenInNode, translator } from "./adapter.ts";
+import { CALLBACKS, type Reply, testCalls } from "./call-contract.ts";
+import { createSetup } from "./contract-setup.ts";
+
+async function start(t: TestContext) {
+  const server = createServer();
+  const io = new Server(server);
+  const { url } = await listen(server);
+  t.after(() => void io.close());
+  function open(extraHeaders: Record<string, string> = {}) {
+    const client = connect(url, {
+      extraHeaders,
+      transports: ["websocket"],
+      forceNew: true,
+      reconnection: false,
+    });
+    t.after(() => void client.disconnect());
+    return client;
+  }
+  return { io, open };
+}
+
+const received = <Value>(client: Socket, event: string) =>
+  new Promise<Value>((resolve) => client.once(event, resolve));
+
+testCalls("Socket.IO connections", async (t, options, handle) => {
+  const optionsOf = translator<ConnectionOptions>({
+    ...CALLBACKS,
+    request: ({ handshake }) => seenInNode(handshake),
+    answer: () => ({ status: 418 }),
+  });
+  const { io, open } = await start(t);
+  io.use(limitConnections(optionsOf(options)));
+  io.on("connection", (socket) => handle().then(() => socket.disconnect()));
+  return (headers) => {
+    const client = open(headers);
+    const reply = Promise.race([
+      received(client, "disconnect").then(() => ({ status: 200 })),
+      received<{ data: Reply }>(client, "connect_error").then(({ data }) => data),
+    ]);
+    return { reply, disconnect: () => client.disconnect() };
+  };
+});
+
+testCalls("Socket.IO messages", async (t, options, handle) => {
+  const optionsOf = translator<EventOptions>({
+    ...CALLBACKS,
+    request: ({ socket }) => seenInNode(socket.handshake),
+    answer: () => ({ status: 418 }),
+  });
+  const { io, open } = await start(t);
+  io.on("connection", limitMessages(optionsOf(options)));
+  io.on("connection", (socket) =>
+    socket.on("say", (reply) => handle().then(() => reply({ status: 200 }))),
+  );
+  return (headers) => {
+    const client = open(headers);
+    const reply = new Promise<Reply>((resolve) =>
+      client.emit("say", (answer: Reply & { error?: Reply }) => resolve(answer.error ?? answer)),
+    );
+    return { reply, disconnect: () => client.disconnect() };
+  };
+});
+
+describe("Socket.IO", () => {
+  it("uses the options of an event, and emits a refusal if there is no acknowledgement", async (t) => {
+    const { io, open } = await start(t);
+    const { limiter } = createSetup();
+    io.use(limitConnections({ limiter, policy: "login" }));
+    io.on(
+      "connection",
+      limitMessages({
+        limiter,
+        policy: "api",
+        cost: 4,
+        events: { typing: false, say: { cost: ({ args }) => args.length } },
+      }),
+    );
+    io.on("connection", (socket) => {
+      for (const event of ["typing", "say"])
+        socket.on(event, (reply) => reply(decisionOf(socket)?.policy));
+    });
+    const client = open();
+    assert.deepEqual(
+      [await client.emitWithAck("typing"), await client.emitWithAck("say")],
+      ["login", "login"],
+    );
+    const { event, error } = await received<{ event: string; error: Refusal }>(
+      client.emit("constructor"),
+      "rate-limited",
+    );
+    assert.deepEqual([event, error.status, error.retryAfterMs], ["constructor", 429, null]);
+  });
+
+  it("holds a permit also if the client asks for no acknowledgement", async (t) => {
+    const { io, open } = await start(t);
+    const { limiter, store } = createSetup();
+    const handler = Promise.withResolvers<() => void>();
+    io.on("connection", limitMessages({ limiter, policy: "exports", cost: 2 }));
+    io.on("connection", (socket) => socket.on("export", handler.resolve));
+    await received(open().emit("export").emit("export"), "rate-limited");
+    (await handler.promise)();
+    await store.untilAsked("release", 1);
+  });
+
+  it("releases the permit of a connection that a later middleware rejects", async (t) => {
+    const { io, open } = await start(t);
+    const { limiter, store } = createSetup();
+    io.use(limitConnections({ limiter, policy: "exports" })).use((_socket, next) =>
+      next(new Error("no login")),
+    );
+    open();
+    await store.untilAsked("release", 1);
+  });
+
+  it("names the remedy if limitMessages() is passed to io.use()", async (t) => {
+    const { io, open } = await start(t);
+    // @ts-expect-error The compiler rejects it too.
+    io.use(limitMessages({ limiter: createSetup().limiter, policy: "api" }));
+    assert.match((await received<Error>(open(), "connect_error")).message, /io.on\("connection"\)/);
+  });
+});

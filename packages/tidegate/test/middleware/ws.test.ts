@@ -1,0 +1,133 @@
+// "tidegate/ws" on a plain Node server: the contract for connections and messages, and the order of messages.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { json } from "node:stream/consumers";
+import { describe, it, type TestContext } from "node:test";
+import {
+  type ConnectionOptions,
+  decisionOf,
+  limitConnections,
+  limitMessages,
+  type Message,
+  type MessageOptions,
+} from "tidegate/ws";
+import WebSocket, { type ServerOptions, WebSocketServer } from "ws";
+import { listen, seenInNode, translator } from "./adapter.ts";
+import { CALLBACKS, type Reply, testCalls } from "./call-contract.ts";
+import { createSetup, fail } from "./contract-setup.ts";
+
+async function start(t: TestContext, options: ServerOptions = {}) {
+  const server = createServer();
+  const sockets = new WebSocketServer({ server, ...options });
+  const { url, close } = await listen(server);
+  t.after(() => void close());
+  function open(headers = {}, ...messages: string[]) {
+    const client = new WebSocket(url.replace("http", "ws"), { headers }).on("error", () => {});
+    t.after(() => client.terminate());
+    return client.once("open", () => {
+      for (const message of messages) client.send(message);
+    });
+  }
+  return { sockets, open };
+}
+
+testCalls("ws connections", async (t, options, handle) => {
+  const optionsOf = translator<ConnectionOptions>({
+    ...CALLBACKS,
+    request: seenInNode,
+    answer: () => ({ status: 418, body: {} }),
+  });
+  const { sockets, open } = await start(t, { verifyClient: limitConnections(optionsOf(options)) });
+  sockets.on("connection", (socket) => handle().then(() => socket.close(1000)));
+  return (headers) => {
+    const client = open(headers);
+    const reply = new Promise<Reply>((resolve) => {
+      client.once("close", (code) => resolve({ status: code === 1000 ? 200 : code }));
+      client.once("unexpected-response", async (_request, response) =>
+        resolve({ ...((await json(response)) as Reply), status: response.statusCode! }),
+      );
+    });
+    return { reply, disconnect: () => client.terminate() };
+  };
+});
+
+testCalls("ws messages", async (t, options, handle) => {
+  const optionsOf = translator<MessageOptions>({
+    ...CALLBACKS,
+    request: ({ request }) => seenInNode(request),
+    answer: () => '{"status":418}',
+  });
+  const { sockets, open } = await start(t);
+  sockets.on(
+    "connection",
+    limitMessages(
+      ({ socket }) => handle().then(() => socket.send('{"status":200}')),
+      optionsOf(options),
+    ),
+  );
+  return (headers) => {
+    const client = open(headers, "hello");
+    const reply = once(client, "message")
+      .then(([data]) => JSON.parse(data))
+      .then((answer) => answer.error ?? answer);
+    return { reply, disconnect: () => client.terminate() };
+  };
+});
+
+describe("ws", () => {
+  it("sends the headers with a refused upgrade", async (t) => {
+    const { open } = await start(t, {
+      verifyClient: limitConnections({ limiter: createSetup().limiter, policy: "login", cost: 2 }),
+    });
+    await once(open(), "open");
+    const [, { headers }] = await once(open(), "unexpected-response");
+    assert.deepEqual([headers.ratelimit, headers["retry-after"]], ['"login";r=0;t=60', "60"]);
+  });
+
+  it("delivers messages in order, even if a later one is decided first", async (t) => {
+    const { sockets, open } = await start(t);
+    const slow = Promise.withResolvers<string>();
+    const key = ({ data }: Message) => (String(data) === "a" ? slow.promise : "k");
+    const echo = (message: Message) =>
+      message.socket.send(`${message.data}${decisionOf(message)?.policy}`);
+    const cost = ({ data }: Message) => String(data).length;
+    sockets.on(
+      "connection",
+      limitMessages(echo, { limiter: createSetup().limiter, policy: "api", key, cost }),
+    );
+    const client = open({}, "a", "b", "too long");
+    assert.match(String(await once(client, "message")), /429/, "a refusal does not wait");
+    slow.resolve("k");
+    assert.equal(String((await once(client, "message"))[0]), "aapi");
+  });
+
+  it("passes the error of a handler to onError and refundWhen", async (t) => {
+    const { sockets, open } = await start(t);
+    const { limiter, store } = createSetup();
+    const onError = t.mock.fn();
+    sockets.on(
+      "connection",
+      limitMessages(fail, {
+        limiter,
+        policy: "api",
+        onError,
+        refundWhen: (_message, { failed }) => failed,
+      }),
+    );
+    open({}, "hello");
+    await store.untilAsked("settle", 1);
+    assert.equal(onError.mock.callCount(), 1);
+  });
+
+  it("closes a socket with more than 10,000 undecided messages", async (t) => {
+    const { sockets, open } = await start(t);
+    const key = () => new Promise<string>(() => {});
+    sockets.on(
+      "connection",
+      limitMessages(fail, { limiter: createSetup().limiter, policy: "api", key }),
+    );
+    assert.equal((await once(open({}, ..."x".repeat(10_001)), "close"))[0], 1013);
+  });
+});
