@@ -13,6 +13,7 @@ import { exactnessBenchmark } from "./exactness/benchmark.ts";
 import { gossipBenchmark } from "./gossip/benchmark.ts";
 import { hybridBenchmark } from "./hybrid/benchmark.ts";
 import { memoryBenchmark } from "./memory/benchmark.ts";
+import { middlewareBenchmark } from "./middleware/benchmark.ts";
 import { quotaBenchmark } from "./quota/benchmark.ts";
 import { describeMachine } from "./report/machine.ts";
 import { measurementsTable, sectionToMarkdown } from "./report/markdown.ts";
@@ -24,6 +25,7 @@ import { startBenchmark } from "./start/benchmark.ts";
 
 const BENCHMARKS: readonly Benchmark[] = [
   memoryBenchmark,
+  middlewareBenchmark,
   algorithmsBenchmark,
   centralBenchmark,
   hybridBenchmark,

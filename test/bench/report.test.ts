@@ -75,6 +75,7 @@ test("docs/benchmarks.md has a place for each benchmark, and no process warning"
   const page = readFileSync(`${ROOT}docs/benchmarks.md`, "utf8");
   const names = [
     "memory",
+    "middleware",
     "algorithms",
     "central",
     "service",

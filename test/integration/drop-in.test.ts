@@ -52,7 +52,8 @@ const NODES: Record<string, (t: TestContext, options: DropInOptions) => Promise<
   async "@fastify/rate-limit"(t, options) {
     const store = fastifyRateLimitStore(options);
     t.after(store.close);
-    const app = await Fastify().register(fastifyRateLimit, {
+    const app = Fastify();
+    await app.register(fastifyRateLimit, {
       timeWindow: CENTURY_MS,
       max: 20,
       store,
@@ -148,9 +149,11 @@ test("express-rate-limit: middlewares with other numbers count apart", async (t)
 });
 
 describe("@fastify/rate-limit", () => {
-  function create() {
+  async function create() {
     const store = fastifyRateLimitStore({ store: memoryStore({ clock: manualClock() }) });
-    return Fastify().register(fastifyRateLimit, { store, global: false });
+    const app = Fastify();
+    await app.register(fastifyRateLimit, { store, global: false });
+    return app;
   }
   const route = (more = {}) => ({ config: { rateLimit: { max: 1, ...more } } });
 
@@ -158,15 +161,15 @@ describe("@fastify/rate-limit", () => {
     const app = await create();
     app.get("/a", route({ ban: 1 }), ok).post("/a", route(), ok);
     app.get("/b", route({ groupId: "g" }), ok).get("/c", route({ groupId: "g" }), ok);
+    assert.throws(() => app.get("/d", route({ continueExceeding: true }), ok), {
+      field: "continueExceeding",
+    });
     const statuses: number[] = [];
     for (const line of ["GET /a", "HEAD /a", "GET /a", "POST /a", "GET /b", "GET /c"]) {
       const [method, url] = line.split(" ") as ["GET", string];
       statuses.push((await app.inject({ method, url })).statusCode);
     }
     assert.deepEqual(statuses, [200, 429, 403, 200, 200, 429]);
-    assert.throws(() => app.get("/d", route({ continueExceeding: true }), ok), {
-      field: "continueExceeding",
-    });
   });
 
   test("createRateLimit() counts, reads and refunds", async () => {

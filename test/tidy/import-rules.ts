@@ -73,6 +73,11 @@ export const LAYERS: readonly Layer[] = [
   framework("ws", ["node:", "ws"]),
   { files: ["middleware/"], may: BELOW_MIDDLEWARE, packages: [] },
   {
+    files: ["drop-in/"],
+    may: [...DOWN, "limiter.ts", "create-limiter.ts", "runtime/"],
+    packages: [],
+  },
+  {
     files: ["simulation/"],
     may: [
       ...[...DOWN, "limiter.ts", "create-limiter.ts", "gossip/", "quota/"],

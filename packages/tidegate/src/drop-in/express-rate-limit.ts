@@ -5,7 +5,7 @@ import { Counter, type DropInOptions } from "./counter.ts";
 
 interface Count {
   totalHits: number;
-  resetTime: Date;
+  resetTime: ReturnType<typeof dateAfter>;
 }
 
 /** The `Store` of express-rate-limit. */

@@ -8,9 +8,7 @@ type Hit = [key: string, ttl: number, limit: number, blockDuration: number, thro
 /** The `ThrottlerStorage` of @nestjs/throttler. */
 export interface NestThrottlerStorage {
   /** The times of the result are in seconds. Only `isBlocked` denies. */
-  increment(
-    ...hit: Hit
-  ): Promise<{
+  increment(...hit: Hit): Promise<{
     totalHits: number;
     timeToExpire: number;
     isBlocked: boolean;

@@ -64,7 +64,7 @@ async function start(
       path,
       encode,
       String,
-      "",
+      "hello",
       Metadata.fromHttp2Headers(headers),
       () => {},
     );
@@ -117,7 +117,7 @@ describe("rateLimit on gRPC", () => {
     const { client } = await start(t, [
       { limiter, methods: { "/Shop/Watch": { policy: "exports", cost: 2 } } },
     ]);
-    const watch = () => client.makeServerStreamRequest("/Shop/Watch", encode, String, "");
+    const watch = () => client.makeServerStreamRequest("/Shop/Watch", encode, String, "hello");
     const first = watch().on("error", () => {});
     assert.equal(await new Promise((resolve) => first.once("data", resolve)), "exports");
     await assert.rejects(watch().toArray(), { code: status.RESOURCE_EXHAUSTED });
