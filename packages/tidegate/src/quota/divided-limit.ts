@@ -79,6 +79,8 @@ export class DividedLimit {
   /** The last claim that was sent; undefined if it must be sent again. */
   published: Claim | undefined;
   limit: QuotaLimit;
+  /** Whether a large change waits. */
+  #isPostponed = false;
   readonly #findLimit: () => QuotaLimit;
 
   constructor(findLimit: () => QuotaLimit) {
@@ -86,12 +88,13 @@ export class DividedLimit {
     this.limit = findLimit();
   }
 
-  /** Follows a change of the policy. */
-  refresh(): void {
+  /** Follows a change of the policy. Returns whether assignments or the claim wait to be sent. */
+  refresh(): boolean {
     const { capacity, perSecond } = this.limit;
     this.limit = this.#findLimit();
-    if (capacity === this.limit.capacity && perSecond === this.limit.perSecond) return;
-    for (const member of this.members) member.isDue = true;
+    const isChanged = capacity !== this.limit.capacity || perSecond !== this.limit.perSecond;
+    if (isChanged) for (const member of this.members) member.isDue = true;
+    return isChanged || this.#isPostponed || this.published === undefined;
   }
 
   /** Returns this node's claim: its shares, and as much room for their targets as the other nodes leave. */
@@ -111,6 +114,7 @@ export class DividedLimit {
       isOverdrawn: own.share + others.share > WHOLE,
     };
     let counted = own.share;
+    this.#isPostponed = false;
     for (const [member, target] of this.#targets(own, others)) {
       const room = member.state === "returned" ? 0 : Math.max(0, granted - counted);
       let share = Math.min(target, member.counted + room);
@@ -170,6 +174,8 @@ export class DividedLimit {
     const tokens =
       (this.limit.perSecond * (difference / WHOLE) * (nowMs - member.changedMs)) / 1_000;
     const isWorth = tokens >= WORTH_TOKENS || (need.isOverdrawn && isLarge);
-    return isWorth && (member.isDue || (isLarge && member.mayPush(nowMs)));
+    const isNow = isWorth && (member.isDue || (isLarge && member.mayPush(nowMs)));
+    if (isLarge && !isNow) this.#isPostponed = true;
+    return isNow;
   }
 }

@@ -72,11 +72,11 @@ export class OtherNodes {
     }
   }
 
-  deleteExpired(): void {
+  deleteExpired(changed: (id: string) => void): void {
     const oldestMs = this.#logMs - COUNTED_MS;
     for (const [name, { seenMs, claims }] of this.#nodes) {
       if (seenMs < oldestMs) this.#nodes.delete(name);
-      for (const [id, { atMs }] of claims) if (atMs < oldestMs) claims.delete(id);
+      for (const [id, { atMs }] of claims) if (atMs < oldestMs && claims.delete(id)) changed(id);
     }
   }
 

@@ -127,15 +127,12 @@ export class QuotaNode {
   }
 
   #sweep(nowMs: number): void {
-    this.#others.deleteExpired();
+    this.#others.deleteExpired(this.#owner.changed);
     for (const stream of this.#streams) {
       stream.deleteExpired(nowMs);
       if (stream.isClosed && stream.size === 0) this.#streams.delete(stream);
     }
-    for (const [id, divided] of this.#limits) {
-      divided.refresh();
-      this.#owner.changed(id);
-    }
+    for (const [id, divided] of this.#limits) if (divided.refresh()) this.#owner.changed(id);
   }
 
   #exchangeSoon(): void {

@@ -12,6 +12,7 @@ import {
 } from "../../../../../test/support/redis-server.ts";
 import { hashToken } from "../../../src/access/token.ts";
 import type { Configuration } from "../../../src/configuration.ts";
+import { loadDescriptors } from "../../../src/grpc/descriptors.ts";
 import type { Service } from "../../../src/service.ts";
 import { runHere } from "../../cli/support.ts";
 import { accepted, inDirectory, load, problemsOf } from "../../config/support.ts";
@@ -20,6 +21,7 @@ import { createHttpClient, protobuf, startTestService } from "../../service-supp
 
 const PROTO = new URL("../../../proto/envoy/service/quota/v3/rlqs.proto", import.meta.url);
 const PATH = "/envoy.service.rate_limit_quota.v3.RateLimitQuotaService/StreamRateLimitQuotas";
+const PORTS = { httpPort: 0, grpcPort: 0, adminPort: 0 };
 const root = protobuf.loadSync(fileURLToPath(PROTO));
 const Reports = root.lookupType("RateLimitQuotaUsageReports");
 const Actions = root.lookupType("RateLimitQuotaResponse");
@@ -114,6 +116,43 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
     await envoys[1]!.gets("bob", "100, 100/s");
   });
 }
+
+test("peers go on sharing after the node with their log has stopped", async (context) => {
+  const nodes = new Map<string, Service>();
+  for (const _ of [0, 1, 2]) {
+    const peers = { coordination: "gossip" as const, ...gossipWith({ members: [...nodes.keys()] }) };
+    const { service } = await startTestService(context, await configure(undefined, peers));
+    await service.ready();
+    nodes.set(`127.0.0.1:${service.addresses.peers?.port}`, service);
+  }
+  const [primary, ...others] = [...nodes.keys()].sort().map((address) => nodes.get(address)!);
+  const envoys = others.map((service) => connect(context, service));
+  await Promise.all(envoys.map((envoy) => envoy.gets("ann", "50, 50/s")));
+  await primary!.drain();
+  await envoys[0]!.gets("bob", "100, 100/s");
+  await Promise.all(envoys.map((envoy) => envoy.gets("bob", "50, 50/s")));
+});
+
+for (const [option, ...expected] of [
+  ["coordination: local", "100, 100/s", "100, 100/s"],
+  ["regions: { eu: 4, us: 1 }", "80, 80/s", "20, 20/s"],
+]) {
+  test(`${option}: nodes on one Redis have limits of their own`, { skip: withoutRedis }, async (context) => {
+    const redis = await startRedis();
+    for (const [index, region] of ["eu", "us"].entries()) {
+      const file = `store: ${redis.url}\nregion: ${region}\n${fileOf(`${limits(100)}, ${option}`)}`;
+      const { service } = await startTestService(context, { ...accepted(await load(file)), ...PORTS });
+      const envoy = connect(context, service);
+      envoy.report({ name: "api", user: "ann" });
+      await eventually(() => assert.equal(envoy.actions.get("ann"), expected[index]));
+    }
+    context.after(() => redis.stop());
+  });
+}
+
+test("reflection describes the service", () => {
+  assert.ok(loadDescriptors(["envoy/service/quota/v3/rlqs.proto"]).symbols.has(PATH.slice(1).replace("/", ".")));
+});
 
 test("assignments follow overrides, a reload and shadow mode", async (context) => {
   const overrides = `[{ key: a*, blocked: true }, { key: bob, unlimited: true }, { key: zoë, ${limits(1e6)} }]`;
