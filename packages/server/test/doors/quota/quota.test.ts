@@ -39,9 +39,7 @@ async function configure(
 ): Promise<Configuration> {
   return {
     ...accepted(await load(fileOf(policy))),
-    httpPort: 0,
-    grpcPort: 0,
-    adminPort: 0,
+    ...PORTS,
     ...more,
   };
 }
@@ -120,7 +118,10 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
 test("peers go on sharing after the node with their log has stopped", async (context) => {
   const nodes = new Map<string, Service>();
   for (const _ of [0, 1, 2]) {
-    const peers = { coordination: "gossip" as const, ...gossipWith({ members: [...nodes.keys()] }) };
+    const peers = {
+      coordination: "gossip" as const,
+      ...gossipWith({ members: [...nodes.keys()] }),
+    };
     const { service } = await startTestService(context, await configure(undefined, peers));
     await service.ready();
     nodes.set(`127.0.0.1:${service.addresses.peers?.port}`, service);
@@ -137,11 +138,17 @@ for (const [option, ...expected] of [
   ["coordination: local", "100, 100/s", "100, 100/s"],
   ["regions: { eu: 4, us: 1 }", "80, 80/s", "20, 20/s"],
 ]) {
-  test(`${option}: nodes on one Redis have limits of their own`, { skip: withoutRedis }, async (context) => {
+  test(`${option}: nodes on one Redis have limits of their own`, {
+    skip: withoutRedis,
+  }, async (context) => {
     const redis = await startRedis();
     for (const [index, region] of ["eu", "us"].entries()) {
-      const file = `store: ${redis.url}\nregion: ${region}\n${fileOf(`${limits(100)}, ${option}`)}`;
-      const { service } = await startTestService(context, { ...accepted(await load(file)), ...PORTS });
+      const file = `${store}region: ${region}\n${fileOf(`${limits(100)}, ${option}`)}`;
+      const { service } = await startTestService(context, {
+        ...accepted(await load(file)),
+        store: redis.url,
+        ...PORTS,
+      });
       const envoy = connect(context, service);
       envoy.report({ name: "api", user: "ann" });
       await eventually(() => assert.equal(envoy.actions.get("ann"), expected[index]));
@@ -151,7 +158,11 @@ for (const [option, ...expected] of [
 }
 
 test("reflection describes the service", () => {
-  assert.ok(loadDescriptors(["envoy/service/quota/v3/rlqs.proto"]).symbols.has(PATH.slice(1).replace("/", ".")));
+  assert.ok(
+    loadDescriptors(["envoy/service/quota/v3/rlqs.proto"]).symbols.has(
+      PATH.slice(1).replace("/", "."),
+    ),
+  );
 });
 
 test("assignments follow overrides, a reload and shadow mode", async (context) => {
