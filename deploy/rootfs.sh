@@ -16,13 +16,13 @@ mkdir -p "$service" "$root"/{tmp,usr/bin,etc/tidegate,var/lib/tidegate}
 chmod 1777 "$root"/{tmp,var/lib/tidegate}
 
 # The packages as npm publishes them. The build installs node_modules if it is missing.
-node scripts/build.mjs
+node scripts/build.mjs server
 packed=$(mktemp -d)
 trap 'rm -r "$packed"' EXIT
 for name in tidegate server; do
   npm pack "./packages/$name" --silent --ignore-scripts --pack-destination="$packed" > "$packed/name"
   mkdir -p "$service/packages/$name"
-  tar -xz --no-same-owner --strip-components=1 --exclude=package/src \
+  tar -xz --no-same-owner --strip-components=1 --exclude=package/src --exclude=package/dist/cjs \
     -f "$packed/$(cat "$packed/name")" -C "$service/packages/$name"
 done
 

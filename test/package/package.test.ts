@@ -1,4 +1,4 @@
-// The published packages work for their users: both are packed, installed in an empty directory, and used from there.
+// The published packages work for their users: all are packed, installed in an empty directory, and used from there.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -76,7 +76,8 @@ for (const name of PACKAGE_NAMES) {
     const manifest = JSON.parse(readFileSync(join(root, "packages", name, "package.json"), "utf8"));
     const doors = Object.keys(manifest.exports).filter((door) => isData.test(door));
     const excluded = doors.length === 0 ? [] : ["--exclude-entrypoints", ...doors];
-    await run(attw, [tarball, "--profile", "esm-only", "--no-color", "--no-emoji", ...excluded], {
+    const profile = manifest.main === undefined ? "esm-only" : "strict";
+    await run(attw, [tarball, "--profile", profile, "--no-color", "--no-emoji", ...excluded], {
       env,
     });
   });
@@ -118,6 +119,36 @@ for (const [resolution, module] of [
     });
   });
 }
+
+test("TypeScript compiles to CommonJS, which runs with and without require() of ES modules", async () => {
+  const tsc = join(root, "node_modules", "typescript", "bin", "tsc");
+  for (const module of ["node16", "commonjs"]) {
+    await installedRun(process.execPath, [
+      tsc,
+      "--strict",
+      "--types",
+      "node",
+      "--module",
+      module,
+      "common.cts",
+    ]);
+  }
+  for (const flags of [[], ["--no-experimental-require-module"]]) {
+    const { stdout } = await installedRun(process.execPath, [...flags, "common.cjs"]);
+    assert.equal(stdout, "true false\n");
+  }
+  const compare =
+    'import("tidegate").then((esm) => console.log(esm.burst === require("tidegate").burst))';
+  assert.equal((await installedRun(process.execPath, ["-e", compare])).stdout, "true\n");
+});
+
+test("a limiter in memory bundles for any platform into 30 kB, without leases and resilience", async (t) => {
+  const { stdout } = await installedRun(process.execPath, ["bundle-size.mjs"]);
+  const { bytes, files } = JSON.parse(stdout);
+  t.diagnostic(`minified and gzipped: ${bytes} bytes`);
+  assert.ok(bytes <= 30_000, `${bytes} bytes`);
+  assert.doesNotMatch(files.join(), /\/(leases|resilience|gossip|redis)\//);
+});
 
 test("an application bundled into one file starts with Redis", {
   skip: withoutRedis,

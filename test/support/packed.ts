@@ -11,7 +11,7 @@ const run = promisify(execFile);
 const PACKAGES = fileURLToPath(new URL("../../packages/", import.meta.url));
 
 /** The packages, by directory. */
-export const PACKAGE_NAMES = ["tidegate", "server"] as const;
+export const PACKAGE_NAMES = ["tidegate", "server", "client"] as const;
 
 /** The environment without the variables that npm and the test runner set for this repository. */
 export const userEnvironment = Object.fromEntries(
@@ -24,9 +24,12 @@ export const userEnvironment = Object.fromEntries(
 );
 
 /** Writes a tarball of each package into a directory. Returns their paths by the names above. */
-export async function packPackages(directory: string): Promise<Map<string, string>> {
+export async function packPackages(
+  directory: string,
+  names: readonly string[] = PACKAGE_NAMES,
+): Promise<Map<string, string>> {
   const tarballs = new Map<string, string>();
-  for (const name of PACKAGE_NAMES) {
+  for (const name of names) {
     const known = new Set(readdirSync(directory));
     const options = { cwd: join(PACKAGES, name), env: userEnvironment };
     await run("npm", ["pack", "--pack-destination", directory], options);

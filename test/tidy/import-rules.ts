@@ -238,6 +238,9 @@ export function undeclaredPackages(text: string, manifest: Manifest): string[] {
 /** The fields of a package.json that the rules read. */
 export interface Manifest {
   readonly name: string;
+  /** Set if the package also has a CommonJS build. */
+  readonly main?: string;
+  readonly typesVersions?: { readonly "*": Readonly<Record<string, readonly string[]>> };
   readonly bin?: Readonly<Record<string, string>>;
   readonly exports?: Readonly<Record<string, string | Readonly<Record<string, string>>>>;
   readonly scripts?: Readonly<Record<string, string>>;
@@ -263,14 +266,19 @@ export function doorProblems(manifest: Manifest, files: readonly string[]): stri
     if (!files.includes(source))
       return [`${door} names ${source || "no source"}, which is not there`];
     if (typeof target === "string") return [];
-    const built = source.replace(/^\.\/src\//, "./dist/").replace(/\.ts$/, "");
-    const fits =
-      Object.keys(target).join() === `${SOURCE},types,default` &&
-      target.types === `${built}.d.ts` &&
-      target.default === `${built}.js`;
-    return fits
-      ? []
-      : [`${door} must have ${SOURCE}, types, default, in this order, all of ${built}`];
+    const built = source.replace(/^\.\/src\/(.*)\.ts$/, "$1");
+    const esm = `./dist/${built}.js`;
+    // Node and bundlers take the ES module also for require(), so that an application has one copy of the package.
+    const others =
+      manifest.main === undefined
+        ? { types: `./dist/${built}.d.ts` }
+        : { "module-sync": esm, module: esm, require: `./dist/cjs/${built}.js` };
+    const expected = JSON.stringify({ [SOURCE]: source, ...others, default: esm });
+    if (JSON.stringify(target) !== expected) return [`${door} must be ${expected}`];
+    if (manifest.main === undefined || door === ".") return [];
+    const types = `./dist/cjs/${built}.d.ts`;
+    const isListed = manifest.typesVersions?.["*"][door.slice(2)]?.[0] === types;
+    return isListed ? [] : [`typesVersions must map ${door.slice(2)} to ${types}`];
   });
   const doors = doorsOf(manifest);
   const indexes = files.filter(

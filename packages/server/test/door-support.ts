@@ -4,6 +4,7 @@ import type { TestContext } from "node:test";
 import type { Decision, Limiter, PolicyDescription } from "tidegate";
 import { type Access, createAccess } from "../src/access/access.ts";
 import { startGrpcServer } from "../src/grpc/grpc-server.ts";
+import type { HttpOptions } from "../src/http/routes.ts";
 import { startHttpServer } from "../src/http/http-server.ts";
 import { systemTimers } from "../src/runtime/timers.ts";
 import { ServiceTelemetry } from "../src/telemetry/service-telemetry.ts";
@@ -111,7 +112,7 @@ export interface Doors {
 }
 
 /** Starts HTTP and gRPC over a fake limiter, and closes them after the test. */
-export async function startDoors(context: Pick<TestContext, "after">): Promise<Doors> {
+export async function startDoors(context: Pick<TestContext, "after">, overrides: Partial<HttpOptions> = {}): Promise<Doors> {
   const limiter = createFakeLimiter();
   const facts = {
     source: "local" as const,
@@ -144,6 +145,7 @@ export async function startDoors(context: Pick<TestContext, "after">): Promise<D
       startDraining: () => undefined,
     },
     unexpected: (error: unknown) => void unexpected.push(error),
+    ...overrides,
   };
   const httpServer = await startHttpServer(options);
   const grpcServer = await startGrpcServer(options);

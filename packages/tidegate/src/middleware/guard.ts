@@ -7,6 +7,7 @@ import { TidegateError } from "../errors.ts";
 import type { Held } from "../limiter.ts";
 import { show } from "../policy/options.ts";
 import { validateCost } from "../policy/request.ts";
+import { systemTimer } from "../runtime/system.ts";
 import { askAtOnce, askInTurn, createQuestion, type Question } from "./ask-limiter.ts";
 import { combineDescriptions, combineHeaders } from "./combined-headers.ts";
 import type { Exchange } from "./exchange.ts";
@@ -73,9 +74,13 @@ export class Guard<Request extends object, Response> {
     try {
       this.#watch(request);
       setVisit(request, { settings: this.#settings, checks: visitOf(request)?.checks ?? [] });
-      const verdict = andThen(this.#options.skip?.(request), (skips) =>
-        skips ? "proceed" : this.#count(request, response),
-      );
+      const verdict = andThen(this.#options.skip?.(request), (skips) => {
+        if (skips) return "proceed";
+        const connecting = this.#options.limiter.connecting?.();
+        return (
+          connecting?.then(() => this.#count(request, response)) ?? this.#count(request, response)
+        );
+      });
       return isPromise(verdict)
         ? verdict.catch((error) => this.#fail(request, response, error))
         : verdict;
@@ -93,9 +98,12 @@ export class Guard<Request extends object, Response> {
       const questions = policies.map((policy, index) =>
         createQuestion(limiter, policy, validateKey(keys[index]), units),
       );
-      return andThen(this.#ask(request, response, questions), (decision) =>
-        decision === undefined ? "gone" : this.#conclude(request, response, questions, decision),
-      );
+      return andThen(this.#ask(request, response, questions), (decision) => {
+        if (decision === undefined) return "gone";
+        return limiter.connecting === undefined
+          ? this.#conclude(request, response, questions, decision)
+          : this.#concludeRemote(request, response, questions, decision);
+      });
     });
   }
 
@@ -128,6 +136,25 @@ export class Guard<Request extends object, Response> {
     const onCharged = (charges: readonly Held[]) =>
       exchange.onceOver(() => refundIf(limiter, charges, wants, report));
     return askInTurn(limiter, questions, exchange, onCharged);
+  }
+
+  /** A client of the service receives the override of a key only with its decision. The override may have a queue. */
+  async #concludeRemote(
+    request: Request,
+    response: Response,
+    asked: readonly Question[],
+    decision: Decision,
+  ): Promise<Verdict> {
+    const questions = asked.map(({ request: { policy, key, cost } }) =>
+      createQuestion(this.#options.limiter, policy, key, cost),
+    );
+    const queues = ({ call }: Question) => call === "schedule";
+    if (decision.delayMs > 0 && questions.some(queues) && !asked.some(queues)) {
+      const exchange = this.#framework.exchange(request, response);
+      await new Promise<void>((resolve) => systemTimer.after(decision.delayMs, resolve));
+      if (exchange.abandoned()) return "gone";
+    }
+    return this.#conclude(request, response, questions, decision);
   }
 
   #conclude(

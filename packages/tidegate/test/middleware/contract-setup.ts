@@ -8,6 +8,7 @@ import {
   fixedWindow,
   type HeaderVersion,
   type Limiter,
+  type LimiterOptions,
   leakyBucket,
   memoryStore,
   type PolicyOptions,
@@ -102,6 +103,9 @@ const POLICIES: Record<string, PolicyOptions> = {
   exports: { limits: [concurrency({ limit: 2, lease: "30s" })] },
 };
 
+/** The options of each limiter from createSetup(), for an adapter that serves it over the network. */
+export const optionsOf = new WeakMap<Limiter, LimiterOptions>();
+
 /** Creates a limiter of all kinds of policies, and the clock, timer and store that it runs on. */
 export function createSetup(
   given?: Store,
@@ -111,13 +115,15 @@ export function createSetup(
   const clock = createManualClock();
   const timer = createManualTimer(clock);
   const store = watchStore(given ?? memoryStore({ clock }));
-  const limiter = createLimiter({
+  const options = {
     policies: { ...POLICIES, ...policies },
     store,
     clock,
     timer,
     ...(defaultPolicy === undefined ? {} : { defaultPolicy }),
-  });
+  };
+  const limiter = createLimiter(options);
+  optionsOf.set(limiter, options);
   return { clock, timer, store, limiter };
 }
 

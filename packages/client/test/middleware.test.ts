@@ -1,0 +1,63 @@
+// The middleware contract, with the HTTP port of the service and a new client between Express and each limiter.
+
+import assert from "node:assert/strict";
+import { after, test } from "node:test";
+import { type Limiter, leakyBucket, manualClock, memoryStore } from "tidegate";
+import { withRateLimit } from "tidegate/fetch";
+import { createClient } from "tidegate-client";
+import { systemTimer } from "tidegate/internal";
+import { startDoors } from "../../server/test/door-support.ts";
+import { optionsOf } from "../../tidegate/test/middleware/contract-setup.ts";
+import { EXPRESS } from "../../tidegate/test/middleware/express-adapter.ts";
+import { testMiddleware } from "../../tidegate/test/middleware/middleware-contract.ts";
+import { connect, serve, socketPath, upTo } from "./support.ts";
+
+const clients = new Map<Limiter, Limiter>();
+const stops: (() => unknown)[] = [];
+after(async () => {
+  for (const client of clients.values()) await client.close();
+  for (const stop of stops) await stop();
+});
+
+async function clientOf(limiter: Limiter): Promise<Limiter> {
+  if (!clients.has(limiter)) {
+    const options = optionsOf.get(limiter)!;
+    const context = { after: (stop: unknown) => stops.push(stop as () => unknown) };
+    const { url } = await startDoors(context, { limiter, policySet: () => options });
+    clients.set(limiter, createClient({ url, deadline: "1m", timer: options.timer! }));
+  }
+  return clients.get(limiter)!;
+}
+
+testMiddleware({
+  ...EXPRESS,
+  name: "Express with tidegate-client",
+  async serve(options) {
+    const guards = [];
+    for (const guard of options.guards) guards.push({ ...guard, limiter: await clientOf(guard.limiter) });
+    return EXPRESS.serve({ ...options, guards });
+  },
+});
+
+function request(limiter: Limiter): Promise<Response> {
+  const handle = withRateLimit(() => new Response(), { limiter, policy: "api", key: () => "ada" });
+  return handle(new Request("http://shop"));
+}
+
+test("the first request of a key waits in the queue of its override", async (t) => {
+  const overrides = [{ key: "ada", limits: [leakyBucket({ rate: "1/37ms", queue: 1 })] }];
+  const policies = { api: { limits: upTo(9), overrides } };
+  const { url } = await serve(t, { policies }, { store: memoryStore({ clock: manualClock() }) });
+  await request(connect(t, { url }));
+  const timers = t.mock.method(systemTimer, "after");
+  assert.equal((await request(connect(t, { url }))).status, 200);
+  assert.equal(timers.mock.calls.filter((call) => call.arguments[0] === 37).length, 1);
+});
+
+test("a middleware answers although the client has never reached the service", async (t) => {
+  const url = `unix:${socketPath(t)}`;
+  const admitted = await request(connect(t, { url }));
+  assert.deepEqual([admitted.status, admitted.headers.get("ratelimit")], [200, null]);
+  const denied = await request(connect(t, { url, onServiceFailure: "deny" }));
+  assert.deepEqual([denied.status, denied.headers.get("retry-after")], [503, "1"]);
+});
