@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { type Limiter, leakyBucket, manualClock, memoryStore } from "tidegate";
 import { withRateLimit } from "tidegate/fetch";
-import { createClient } from "tidegate-client";
 import { systemTimer } from "tidegate/internal";
+import { createClient } from "tidegate-client";
 import { startDoors } from "../../server/test/door-support.ts";
 import { optionsOf } from "../../tidegate/test/middleware/contract-setup.ts";
 import { EXPRESS } from "../../tidegate/test/middleware/express-adapter.ts";
@@ -34,7 +34,8 @@ testMiddleware({
   name: "Express with tidegate-client",
   async serve(options) {
     const guards = [];
-    for (const guard of options.guards) guards.push({ ...guard, limiter: await clientOf(guard.limiter) });
+    for (const guard of options.guards)
+      guards.push({ ...guard, limiter: await clientOf(guard.limiter) });
     return EXPRESS.serve({ ...options, guards });
   },
 });

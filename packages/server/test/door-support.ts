@@ -4,8 +4,8 @@ import type { TestContext } from "node:test";
 import type { Decision, Limiter, PolicyDescription } from "tidegate";
 import { type Access, createAccess } from "../src/access/access.ts";
 import { startGrpcServer } from "../src/grpc/grpc-server.ts";
-import type { HttpOptions } from "../src/http/routes.ts";
 import { startHttpServer } from "../src/http/http-server.ts";
+import type { HttpOptions } from "../src/http/routes.ts";
 import { systemTimers } from "../src/runtime/timers.ts";
 import { ServiceTelemetry } from "../src/telemetry/service-telemetry.ts";
 import {
@@ -112,7 +112,10 @@ export interface Doors {
 }
 
 /** Starts HTTP and gRPC over a fake limiter, and closes them after the test. */
-export async function startDoors(context: Pick<TestContext, "after">, overrides: Partial<HttpOptions> = {}): Promise<Doors> {
+export async function startDoors(
+  context: Pick<TestContext, "after">,
+  overrides: Partial<HttpOptions> = {},
+): Promise<Doors> {
   const limiter = createFakeLimiter();
   const facts = {
     source: "local" as const,

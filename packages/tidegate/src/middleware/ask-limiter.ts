@@ -86,7 +86,9 @@ export async function askInTurn(
       const decision = await ask(limiter, call, charge ?? request, exchange);
       if (!decision?.allowed) return decision;
       decisions.push(decision);
-      if (charge !== undefined && !decision.shadow) charges.push(charge);
+      if (charge === undefined || decision.shadow) continue;
+      // A client of the service receives the override of an unlimited key only with the decision.
+      if (limiter.describe(charge.policy, charge.key).limits.length > 0) charges.push(charge);
     }
   } finally {
     if (decisions.length < ordered.length)

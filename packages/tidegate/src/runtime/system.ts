@@ -37,8 +37,10 @@ export function maxHeapBytes(): number {
   return nodeModule("v8")?.getHeapStatistics().heap_size_limit ?? Number.POSITIVE_INFINITY;
 }
 
-/** Creates a unique id: a UUID with 122 random bits from the platform's cryptographic source. */
+/** Creates a unique id: at least 122 random bits from the platform's cryptographic source. */
 export function createSystemId(): string {
+  // A page that was loaded without TLS has no randomUUID().
+  if (crypto.randomUUID === undefined) return crypto.getRandomValues(new Uint32Array(4)).join("-");
   // The UUID is in lower case already. But this call makes V8 store it as a flat string of 88 bytes instead of a rope
   // of 490, for as long as a permit or a reservation is kept.
   return crypto.randomUUID().toLowerCase();

@@ -8,6 +8,8 @@ import { watchChanges } from "./until.ts";
 export interface ManualTimer extends Timer {
   /** Resolves when this many timers wait. */
   untilWaiting(count: number): Promise<void>;
+  /** Resolves when a timer is due within this time. */
+  untilDueIn(milliseconds: number): Promise<void>;
   /** Moves the clock, and runs the timers that are due in order. Each settles before the next one runs. */
   advanceMs(milliseconds: number): Promise<void>;
 }
@@ -31,6 +33,7 @@ export function createManualTimer(clock: ManualClock): ManualTimer {
       };
     },
     untilWaiting: (count) => changes.until(() => waiting.size === count),
+    untilDueIn: (milliseconds) => changes.until(() => nextBy(clock.now() + milliseconds * 1_000) !== undefined),
     async advanceMs(milliseconds) {
       const endUs = clock.now() + milliseconds * 1_000;
       for (let one = nextBy(endUs); one !== undefined; one = nextBy(endUs)) {
