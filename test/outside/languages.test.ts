@@ -10,7 +10,8 @@ import { promisify } from "node:util";
 import { codeBlocks } from "../support/code-blocks.ts";
 import { startTidegate } from "../support/tidegate-process.ts";
 
-const YAML = "policies: { login: { limits: [{ algorithm: token-bucket, capacity: 1, refill: 1/1d }] } }";
+const YAML =
+  "policies: { login: { limits: [{ algorithm: token-bucket, capacity: 1, refill: 1/1d }] } }";
 const LINES = /^allowed, 0 left\ndenied, retry in \d{8} ms\n$/;
 const OUTPUTS = { curl: /^\{"allowed":true.*\{"allowed":false/s, python: LINES, go: LINES };
 /** grpcio-tools contains protoc. */
@@ -25,7 +26,10 @@ for (const [index, [language, output]] of Object.entries(OUTPUTS).entries()) {
     t.after(() => rmSync(cwd, { recursive: true }));
     cpSync("packages/server/proto", join(cwd, "proto"), { recursive: true });
     if (language !== "curl") cpSync(`examples/${language}`, cwd, { recursive: true });
-    const code = blocks[index]!.code.replace(":8080", `:${service.httpPort}`).replace(":8081", `:${service.grpcPort}`);
+    const code = blocks[index]!.code.replace(":8080", `:${service.httpPort}`).replace(
+      ":8081",
+      `:${service.grpcPort}`,
+    );
     const script = [PROTOC, code, code.trim().split("\n").at(-1)].join("\n");
     const env = { ...process.env, GOBIN: cwd, PATH: `${cwd}:${process.env.PATH}` };
     assert.match((await promisify(execFile)("bash", ["-ec", script], { cwd, env })).stdout, output);

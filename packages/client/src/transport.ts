@@ -74,6 +74,8 @@ function nodeTransport(url: string, options: import("node:http").RequestOptions)
 /** Whether an error of post() proves that the request was not sent. Bun has a name of its own for ECONNREFUSED. */
 export function isUnsent(error: unknown): boolean {
   const { code, cause } = Object(error) as { code?: string; cause?: { code?: string } };
+  // Deno sets no code.
+  if (String(cause).includes("client error (Connect)")) return true;
   return /^(ECONNREFUSED|ConnectionRefused|ENOENT|ENOTFOUND|EAI_AGAIN)$/.test(
     code ?? cause?.code ?? "",
   );

@@ -11,7 +11,9 @@ const limiter = createLimiter({
     jobs: { limits: [concurrency({ limit: 1, lease: "1m" })] },
   },
 });
-const onRealTime = createLimiter({ policies: { year: { limits: [calendarWindow({ limit: 1, per: "year" })] } } });
+const onRealTime = createLimiter({
+  policies: { year: { limits: [calendarWindow({ limit: 1, per: "year" })] } },
+});
 
 export async function useLibrary() {
   const key = "a long key, counted by its hash: €".repeat(10);

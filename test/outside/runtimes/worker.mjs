@@ -13,7 +13,12 @@ const routes = {
   "/source": async () => new Response((await limiter.check({ policy: "api", key: "any" })).source),
   "/api": withRateLimit(hello, { limiter, policy: "api" }),
   "/jobs": withRateLimit(hello, { limiter, policy: "jobs" }),
-  "/refund": new Hono().use(rateLimit({ limiter, policy: "api", cost: 2, refundWhen: () => true }), hello).fetch,
+  "/refund": new Hono().use(
+    rateLimit({ limiter, policy: "api", cost: 2, refundWhen: () => true }),
+    hello,
+  ).fetch,
 };
 
-export default { fetch: (request, ...rest) => routes[new URL(request.url).pathname](request, ...rest) };
+export default {
+  fetch: (request, ...rest) => routes[new URL(request.url).pathname](request, ...rest),
+};

@@ -58,7 +58,7 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
   const { address, onDenied } = options;
   return async function rateLimited(c, next) {
     if (address !== undefined) addresses.set(c, () => address(c));
-    const exchange = new WebExchange(c.req.raw);
+    const exchange = new WebExchange(c.req.raw, () => workerContextOf(c));
     try {
       const verdict = await guard.decide(c, exchange);
       if (verdict === "proceed") await next();
@@ -76,6 +76,15 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
       throw error;
     }
   };
+}
+
+function workerContextOf(c: Context): unknown {
+  try {
+    return c.executionCtx;
+  } catch {
+    // Hono throws on other runtimes.
+    return undefined;
+  }
 }
 
 /**

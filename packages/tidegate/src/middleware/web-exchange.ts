@@ -20,14 +20,34 @@ export const CLIENT_GONE = 499;
 /** A body without a reader after this time was discarded, for example by an outer middleware. */
 const UNREAD_MS = 1_000;
 
+/** Time for a client of the service to release a permit or to refund, after the response. */
+const LINGER_MS = 2_000;
+
+/** The third argument of a handler in Cloudflare Workers. */
+interface WorkerContext {
+  waitUntil?(work: Promise<void>): void;
+}
+
 /** An exchange that ends with the last byte of the response, or when the request's signal aborts. */
 export class WebExchange extends ManualExchange<WebOutcome> {
   readonly #request: Request;
   #status = CLIENT_GONE;
+  readonly #context: () => unknown;
 
-  constructor(request: Request) {
+  /** @param context returns the WorkerContext, if there is one. */
+  constructor(request: Request, context: () => unknown) {
     super();
     this.#request = request;
+    this.#context = context;
+  }
+
+  override end(outcome: WebOutcome): void {
+    // Without this, a Worker cancels all calls of a request with its response.
+    if (this.isWatched) {
+      const context = this.#context() as WorkerContext | undefined;
+      context?.waitUntil?.(new Promise((resolve) => systemTimer.after(LINGER_MS, resolve)));
+    }
+    super.end(outcome);
   }
 
   /** Listens for a disconnect. Only on demand, because servers create the signal on first use. */

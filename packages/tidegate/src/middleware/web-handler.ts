@@ -59,7 +59,7 @@ export function limitHandler<Input extends Request, Rest extends unknown[]>(
       server,
       address: address ? () => address(request, ...rest) : outer?.address,
     });
-    const exchange = new WebExchange(request);
+    const exchange = new WebExchange(request, () => rest[1]);
     const next = () => handler(request, rest, exchange);
     try {
       const verdict = await guard.decide(request, exchange);

@@ -123,7 +123,10 @@ export function describeFaults(serve: Serve, problemType: string): void {
     assert.equal(response.headers.get("ratelimit"), null);
     assert.equal(response.headers.get("retry-after"), null);
     // The service keeps the cause from its clients.
- assert.match(((await response.json()) as { message: string }).message, /^a bug$|^Internal error/);
+    assert.match(
+      ((await response.json()) as { message: string }).message,
+      /^a bug$|^Internal error/,
+    );
     assert.equal(server.handled(), 0);
   });
 

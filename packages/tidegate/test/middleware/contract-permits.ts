@@ -90,10 +90,10 @@ export function describePermits(serve: Serve): void {
     const long = get(server);
     await gate.untilBegun(1);
     for (let step = 0; step < 30; step += 1) {
- await timer.advanceMs(10_000);
- // The next extension is planned when this one has its answer.
- await timer.untilDueIn(10_000);
-}
+      await timer.advanceMs(10_000);
+      // The next extension is planned when this one has its answer.
+      await timer.untilDueIn(10_000);
+    }
     assert.equal(await heldBy(limiter), 1);
     assert.equal(store.count("extend"), 30, "three times a lease");
     gate.open(0);

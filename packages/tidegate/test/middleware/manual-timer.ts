@@ -33,7 +33,8 @@ export function createManualTimer(clock: ManualClock): ManualTimer {
       };
     },
     untilWaiting: (count) => changes.until(() => waiting.size === count),
-    untilDueIn: (milliseconds) => changes.until(() => nextBy(clock.now() + milliseconds * 1_000) !== undefined),
+    untilDueIn: (milliseconds) =>
+      changes.until(() => nextBy(clock.now() + milliseconds * 1_000) !== undefined),
     async advanceMs(milliseconds) {
       const endUs = clock.now() + milliseconds * 1_000;
       for (let one = nextBy(endUs); one !== undefined; one = nextBy(endUs)) {

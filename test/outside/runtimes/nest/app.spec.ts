@@ -15,9 +15,15 @@ class AppController {
 
 it("denies the second request, and admits again after a minute", async () => {
   const clock = manualClock();
-  const limiter = createLimiter({ clock, policies: { api: { limits: [tokenBucket({ capacity: 1, refill: "1/m" })] } } });
+  const limiter = createLimiter({
+    clock,
+    policies: { api: { limits: [tokenBucket({ capacity: 1, refill: "1/m" })] } },
+  });
   const imports = [RateLimitModule.forRoot({ limiter, policy: "api" })];
-  const module = await Test.createTestingModule({ imports, controllers: [AppController] }).compile();
+  const module = await Test.createTestingModule({
+    imports,
+    controllers: [AppController],
+  }).compile();
   const app = module.createNestApplication();
   await app.listen(0, "127.0.0.1");
   const status = async () => (await fetch(await app.getUrl())).status;
