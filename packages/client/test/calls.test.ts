@@ -34,7 +34,9 @@ const STEPS: readonly ((limiter: Limiter) => unknown)[] = [
   (limiter) => limiter.check({ ...API, id: "once" }),
   (limiter) => limiter.check({ ...API, cost: 5 }),
   (limiter) => limiter.check({ ...API, key: "\ud800\n€" }),
-  (limiter) => Promise.all([limiter.check(LONGEST), limiter.peek(LONGEST)]),
+  (limiter) => limiter.check(LONGEST),
+  // Too large for one batch.
+  (limiter) => Promise.all([limiter.peek(LONGEST), limiter.peek(LONGEST)]),
   (limiter) => [limiter.describe("api", LONGEST.key), limiter.describe("api", "ada")],
   (limiter) => limiter.checkAll([API, { ...API, key: "mallory" }]),
   (limiter) => limiter.describe("api", "mallory"),

@@ -19,6 +19,7 @@ const routes = {
   ).fetch,
 };
 
+// biome-ignore lint/style/noDefaultExport: workerd calls the default export.
 export default {
   fetch: (request, ...rest) => routes[new URL(request.url).pathname](request, ...rest),
 };
