@@ -6,10 +6,10 @@ import type { EnvoyConfiguration } from "../doors/envoy/envoy-configuration.ts";
 import { readRatelimitFiles } from "./ratelimit-files.ts";
 import { readAll } from "./read-access.ts";
 import { readDomains } from "./read-domains.ts";
+import { SOME_LIMITS } from "./read-limits.ts";
 import type { ReadPolicies } from "./read-policies.ts";
 import { readQuotas } from "./read-quotas.ts";
 import { validateText } from "./rule-reader.ts";
-import { SOME_LIMITS } from "./stand-ins.ts";
 import type { Field, YamlFile } from "./yaml-file.ts";
 
 const KEYS = ["domains", "files", "fileDefaults", "quotas"];

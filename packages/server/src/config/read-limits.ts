@@ -22,6 +22,9 @@ const MAX_LIMITS = 8;
 export const LIMIT_EXAMPLE = "{ algorithm: token-bucket, capacity: 100, refill: 10/s }";
 export const LIMITS_EXPECTED = `a list of 1 to ${MAX_LIMITS} limits such as [${LIMIT_EXAMPLE}]`;
 
+/** Valid limits, for checks of other options. */
+export const SOME_LIMITS = [fixedWindow({ limit: 1, window: "1s" })];
+
 const WINDOW = ["limit", "window", "soft", "name"];
 
 /** The factory of each algorithm, and its options. A burst creates two limits. */

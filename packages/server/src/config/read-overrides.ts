@@ -8,8 +8,7 @@ import {
   OptionReader,
   show,
 } from "tidegate/validation";
-import { readLimits } from "./read-limits.ts";
-import { SOME_LIMITS } from "./stand-ins.ts";
+import { readLimits, SOME_LIMITS } from "./read-limits.ts";
 import type { Field, YamlFile } from "./yaml-file.ts";
 
 const EXAMPLE = '{ key: "user:vip-*", unlimited: true }';

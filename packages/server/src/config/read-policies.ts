@@ -2,9 +2,8 @@
 
 import type { PolicyOptions } from "tidegate";
 import { COORDINATIONS, createPolicy, OptionReader, validateName } from "tidegate/validation";
-import { LIMIT_EXAMPLE, LIMITS_EXPECTED, readLimits } from "./read-limits.ts";
+import { LIMIT_EXAMPLE, LIMITS_EXPECTED, readLimits, SOME_LIMITS } from "./read-limits.ts";
 import { readOverrides } from "./read-overrides.ts";
-import { SOME_LIMITS } from "./stand-ins.ts";
 import { attempt, countTo, oneOf } from "./validators.ts";
 import type { Field, YamlFile } from "./yaml-file.ts";
 

@@ -2,10 +2,9 @@
 // accept.
 
 import type { CoordinationName, PolicyOptions } from "tidegate";
-import { didYouMean, OptionReader, show } from "tidegate/validation";
+import { compilePolicy, didYouMean, OptionReader, show } from "tidegate/validation";
 import type { Place, Problem } from "./problem.ts";
 import { from, SETTING_NAMES, SETTINGS, type SettingName, type Settings } from "./settings.ts";
-import { tryPolicy } from "./stand-ins.ts";
 import { isOfPeers, validatePeers } from "./validate-peers.ts";
 import { validateRedis } from "./validate-redis.ts";
 
@@ -123,7 +122,8 @@ function validatePolicies({ settings, policies, wrong, placeOf }: Together): Pro
     const needsStore = coordination === "central" || coordination === "hybrid";
     // validateMemory() has reported this already.
     if (needsStore && !isShared(settings)) continue;
-    const create = (one: object) => tryPolicy(name, one as PolicyOptions, { coordination, region });
+    const create = (one: object) =>
+      compilePolicy(name, one as PolicyOptions, { coordination, region });
     const path = `policies.${name}`;
     reader.create(create, { ...options }, { inner: path, outer: path });
   }

@@ -3,9 +3,8 @@
 import { hash } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import type { CoordinationName, Limiter, OverrideOptions, PolicyOptions } from "tidegate";
-import { canonicalKey, messageOf, optionError } from "tidegate/validation";
+import { canonicalKey, compilePolicy, messageOf, optionError } from "tidegate/validation";
 import type { OverrideDefinition, PolicyDefinition } from "../admin/resources.ts";
-import { tryPolicy } from "../config/stand-ins.ts";
 import type { Configuration } from "../configuration.ts";
 import type { PolicySet } from "../http/catalog.ts";
 import { toMs } from "../runtime/dates.ts";
@@ -156,7 +155,7 @@ export class LivePolicies {
         remedy,
       );
     }
-    tryPolicy(name, options, { coordination, region: configuration.region ?? "" });
+    compilePolicy(name, options, { coordination, region: configuration.region ?? "" });
   }
 
   #apply(): void {

@@ -67,7 +67,7 @@ const wrong: readonly (readonly [from: string, to: string, said: readonly RegExp
   [
     "hybrid\n",
     "central\n",
-    [/^s.yaml:13:19: configurations.with leases.syncInterval must be left out unless .* hybrid/],
+    [/^s.yaml:13:19: configurations.with leases.syncInterval must be left out: .* "hybrid"/],
   ],
   ["fault: store-hangs", "fault: store-hang", [/^s.yaml:15:14: faults\[0\].fault must be store-/]],
   ["at: 2s", "at: 20s", [/^s.yaml:15:31: faults\[0\].at must be before the end/]],

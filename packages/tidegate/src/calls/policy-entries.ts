@@ -3,21 +3,19 @@
 import { createBlocked, createUnlimited, type Decision } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
 import type { CheckRequest, LimitDescription, PolicyDescription } from "../limiter.ts";
+import { compilePolicy } from "../policy/compile-policy.ts";
 import { countedKey } from "../policy/counted-key.ts";
 import { optionError, unknownName, validateWord } from "../policy/options.ts";
-import { couldAdmit, createOverrides, type Overrides } from "../policy/overrides.ts";
+import { couldAdmit, type Overrides } from "../policy/overrides.ts";
 import {
   CANDIDATE,
   COORDINATIONS,
   type CoordinationName,
-  createCandidate,
-  createPolicy,
   type Policy,
   type PolicyOptions,
   withLimits,
 } from "../policy/policy.ts";
 import { requestError } from "../policy/request.ts";
-import { requireLeasable } from "../policy/require-leasable.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Store } from "../ports/store.ts";
 
@@ -79,26 +77,8 @@ export class PolicyEntries {
   set(name: string, options: PolicyOptions): void {
     const { region, storeOf } = this.#options;
     const coordination = this.coordinationOf(name, options);
-    const policy = createPolicy(name, options, region);
-    const overrides =
-      options.overrides === undefined
-        ? undefined
-        : createOverrides(policy, options.overrides, options, region);
-    const candidate = createCandidate(policy, options, region);
-    refuseUnused(name, options);
-    refuseOthers(name, options, coordination);
+    const { policy, overrides, candidate } = compilePolicy(name, options, { coordination, region });
     const store = storeOf(coordination);
-    if (coordination === "hybrid" || coordination === "gossip") {
-      requireLeasable(policy, coordination, `policies.${name}.limits`);
-      if (candidate) requireLeasable(candidate, coordination, `policies.${name}.candidate`);
-    }
-    // With "hybrid", the store decides the keys of such an override. Gossip has no store.
-    if (coordination === "gossip") {
-      for (const [index, one] of (overrides?.all ?? []).entries()) {
-        if (one.kind !== "limits") continue;
-        requireLeasable(one.policy, coordination, `policies.${name}.overrides[${index}].limits`);
-      }
-    }
     store.use?.(policy);
     const entry: Entry = { fixed: undefined, policy, overrides, store };
     // Peers receive only counts, and permits are released without their limits.
@@ -266,48 +246,6 @@ export function entryFor(entry: Entry, ownLimits: CheckRequest["ownLimits"]): En
   if (entry.withOwnLimits !== undefined) return entry.withOwnLimits(ownLimits);
   const expected = 'one without permits or coordination "gossip" if the request has ownLimits';
   throw requestError("policy", expected, entry.policy.name);
-}
-
-/** Rejects options that only other coordinations support, instead of ignoring them. */
-function refuseOthers(name: string, options: PolicyOptions, coordination: CoordinationName): void {
-  if (coordination === "local" && options.regions !== undefined) {
-    const expected = 'left out for coordination "local", which gives each node the whole limit';
-    throw optionError(`policies.${name}.regions`, expected, options.regions);
-  }
-  for (const [owners, owned] of OWNED_OPTIONS) {
-    if (owners.includes(coordination)) continue;
-    for (const option of owned) {
-      if (options[option] === undefined) continue;
-      const field = `policies.${name}.${option}`;
-      const names = owners.map((owner) => `"${owner}"`).join(" and ");
-      const expected = `left out: it applies to coordination ${names}, not to "${coordination}"`;
-      throw optionError(field, expected, options[option]);
-    }
-  }
-}
-
-const OWNED_OPTIONS: readonly (readonly [
-  owners: readonly CoordinationName[],
-  options: readonly (keyof PolicyOptions)[],
-])[] = [
-  [["hybrid"], ["syncInterval", "leaseFraction", "maxOvershoot"]],
-  [["gossip"], ["partition"]],
-  // Elsewhere a node also denies units that other nodes hold. That must not block a caller who keeps the limit.
-  [["central", "local"], ["blockFor"]],
-];
-
-/**
- * Rejects store options if the policy itself sets a coordination without a store. If it inherits the coordination from
- * the limiter, they are accepted, so that the same policies can be tried in memory.
- */
-function refuseUnused(name: string, options: PolicyOptions): void {
-  const { coordination } = options;
-  if (coordination !== "local" && coordination !== "gossip") return;
-  for (const option of ["deadline", "onStoreFailure"] as const) {
-    if (options[option] === undefined) continue;
-    const expected = `left out for coordination "${coordination}", which uses no store`;
-    throw optionError(`policies.${name}.${option}`, expected, options[option]);
-  }
 }
 
 function policyNameError(name: unknown): TidegateError {

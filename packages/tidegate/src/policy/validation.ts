@@ -4,6 +4,7 @@
 export { messageOf } from "../errors.ts";
 export { canonicalKey } from "./address-ranges.ts";
 export { addressKey, DEFAULT_IPV6_PREFIX } from "./client-address.ts";
+export { compilePolicy } from "./compile-policy.ts";
 export { countedKey } from "./counted-key.ts";
 export { type DurationBounds, parseDuration, validateDuration } from "./duration.ts";
 export { definitionOfLimit, validateName } from "./limits.ts";

@@ -41,8 +41,8 @@ interface Effect {
 }
 
 function effectOf(fault: CheckedFault, { network, stores, nodes }: Victims): Effect {
-  const all = (work: (node: Node) => void) => () => {
-    for (const index of fault.nodes) work(nodes[index]!);
+  const all = (action: (node: Node) => void) => () => {
+    for (const index of fault.nodes) action(nodes[index]!);
   };
   switch (fault.fault) {
     case "store-refuses":

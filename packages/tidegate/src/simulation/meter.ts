@@ -2,11 +2,12 @@
 // request without delay.
 
 import type { Decision, Source } from "../decision.ts";
-import type { Policy } from "../policy/policy.ts";
 import { memoryStore } from "../stores/memory.ts";
+import type { Subject } from "./checks/subject.ts";
 import { LatencyHistogram } from "./latency-histogram.ts";
 import type { ConfigurationReport, Timeline, TrafficReport, WorstSecond } from "./report.ts";
 import { createSeededRandom } from "./seeded-random.ts";
+import { addTo, sum } from "./sums.ts";
 import type { Request } from "./traffic.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
@@ -29,14 +30,8 @@ export type Measured = Omit<
   | ("messages" | "verdicts")
 >;
 
-export interface MeterOptions {
-  readonly time: VirtualTime;
-  readonly startUs: number;
-  readonly durationUs: number;
-  readonly policy: Policy;
-  readonly seed: number;
-  readonly streams: readonly string[];
-}
+/** Units requested, admitted, and admitted by the ideal. */
+export type Units = Omit<TrafficReport, "name">;
 
 /** Interval lengths for the timeline. The shortest that gives at most `MAX_INTERVALS` intervals is used. */
 const INTERVALS_MS = [100, 200, 500, 1_000, 2_000, 5_000, 10_000, 20_000, 60_000];
@@ -44,23 +39,30 @@ const MAX_INTERVALS = 240;
 
 /** Counts requests, decisions and messages for the report. */
 export class Meter {
-  readonly #options: MeterOptions;
+  readonly #subject: Subject;
+  readonly #time: VirtualTime;
   readonly #ideal;
   readonly #keys = new Map<string, KeyCount>();
   readonly #latency = new LatencyHistogram();
   readonly #sources = new Map<Source, number>();
-  readonly #traffic: { units: number; admittedUnits: number; idealUnits: number }[];
+  readonly #traffic: { name: string; units: number; admittedUnits: number; idealUnits: number }[];
   readonly #intervals: Series;
   readonly #seconds: Series;
   #requests = 0;
   #lost = 0;
 
-  constructor(options: MeterOptions) {
-    const { time, durationUs, seed, streams } = options;
-    this.#options = options;
+  constructor(subject: Subject, time: VirtualTime) {
+    const { durationUs, seed, traffic } = subject.scenario;
+    this.#subject = subject;
+    this.#time = time;
     const random = createSeededRandom(seed, 2);
     this.#ideal = memoryStore({ clock: { now: () => time.nowUs }, random });
-    this.#traffic = streams.map(() => ({ units: 0, admittedUnits: 0, idealUnits: 0 }));
+    this.#traffic = traffic.map(({ name }) => ({
+      name,
+      units: 0,
+      admittedUnits: 0,
+      idealUnits: 0,
+    }));
     const intervalMs =
       INTERVALS_MS.find((length) => durationUs / 1_000 / length <= MAX_INTERVALS) ?? 60_000;
     this.#intervals = new Series(intervalMs, durationUs);
@@ -71,7 +73,7 @@ export class Meter {
   arrived({ atUs, key, cost, stream }: Request): void {
     const count = this.#countOf(key);
     const traffic = this.#traffic[stream]!;
-    const { allowed } = this.#ideal.decide(this.#options.policy, key, cost, true);
+    const { allowed } = this.#ideal.decide(this.#subject.configuration.policy, key, cost, true);
     this.#requests += 1;
     count.waiting += cost;
     traffic.units += cost;
@@ -79,8 +81,8 @@ export class Meter {
     if (!allowed) return;
     count.ideal += cost;
     traffic.idealUnits += cost;
-    this.#intervals.add("ideal", atUs, cost);
-    this.#seconds.add("ideal", atUs, cost);
+    this.#intervals.add("idealUnits", atUs, cost);
+    this.#seconds.add("idealUnits", atUs, cost);
   }
 
   /** Counts the decision on a request. */
@@ -88,16 +90,16 @@ export class Meter {
     { atUs, key, cost, stream }: Request,
     { allowed, source }: Pick<Decision, "allowed" | "source">,
   ): void {
-    const nowUs = this.#options.time.nowUs - this.#options.startUs;
+    const nowUs = this.#time.nowUs - this.#subject.startUs;
     const count = this.#countOf(key);
     count.waiting -= cost;
     this.#latency.add(nowUs - atUs);
-    this.#sources.set(source, (this.#sources.get(source) ?? 0) + 1);
+    addTo(this.#sources, source, 1);
     if (allowed) {
       count.admitted += cost;
       this.#traffic[stream]!.admittedUnits += cost;
-      this.#intervals.add("admitted", nowUs, cost);
-      this.#seconds.add("admitted", nowUs, cost);
+      this.#intervals.add("admittedUnits", nowUs, cost);
+      this.#seconds.add("admittedUnits", nowUs, cost);
       return;
     }
     // Requests without an answer may still be admitted, so they do not add to the deficit.
@@ -112,38 +114,31 @@ export class Meter {
 
   /** Counts a message between nodes, if it was sent during the traffic. */
   sent(bytes: number): void {
-    const { time, startUs, durationUs } = this.#options;
-    const atUs = time.nowUs - startUs;
-    if (atUs < 0 || atUs >= durationUs) return;
+    const atUs = this.#time.nowUs - this.#subject.startUs;
+    if (atUs < 0 || atUs >= this.#subject.scenario.durationUs) return;
     this.#intervals.add("messages", atUs, 1);
     this.#intervals.add("messageBytes", atUs, bytes);
   }
 
   /** Units requested, admitted, and admitted by the ideal so far. */
-  units(): { readonly units: number; readonly admittedUnits: number; readonly idealUnits: number } {
-    const sum = (field: "units" | "admittedUnits" | "idealUnits") => {
-      return this.#traffic.reduce((total, traffic) => total + traffic[field], 0);
-    };
+  units(): Units {
     return {
-      units: sum("units"),
-      admittedUnits: sum("admittedUnits"),
-      idealUnits: sum("idealUnits"),
+      units: sum(this.#traffic.map(({ units }) => units)),
+      admittedUnits: sum(this.#traffic.map(({ admittedUnits }) => admittedUnits)),
+      idealUnits: sum(this.#traffic.map(({ idealUnits }) => idealUnits)),
     };
   }
 
   measured(): Measured {
-    const { streams } = this.#options;
     const { units, admittedUnits, idealUnits } = this.units();
-    let deniedEarlyUnits = 0;
-    for (const { missed } of this.#keys.values()) deniedEarlyUnits += missed;
     return {
       requests: this.#requests,
       units,
       admittedUnits,
       idealUnits,
       admittedOverIdeal: idealUnits === 0 ? null : admittedUnits / idealUnits,
-      worstSecond: this.#seconds.worst(),
-      deniedEarlyUnits,
+      worstSecond: worstSecond(this.#seconds.timeline),
+      deniedEarlyUnits: sum(Array.from(this.#keys.values(), ({ missed }) => missed)),
       lostRequests: this.#lost,
       latencyMs: {
         p50: this.#latency.quantileMs(0.5),
@@ -154,10 +149,8 @@ export class Meter {
       sources: Object.fromEntries(
         [...this.#sources].sort(([one], [other]) => (one < other ? -1 : 1)),
       ),
-      traffic: this.#traffic.map((traffic, index): TrafficReport => {
-        return { name: streams[index]!, ...traffic };
-      }),
-      timeline: this.#intervals.timeline(),
+      traffic: this.#traffic,
+      timeline: this.#intervals.timeline,
     };
   }
 
@@ -171,51 +164,36 @@ export class Meter {
   }
 }
 
-type Counted = "units" | "admitted" | "ideal" | "messages" | "messageBytes";
-
 /** Units and messages per interval. Events after the end of the traffic count for the last interval. */
 class Series {
-  readonly #intervalMs: number;
-  readonly #counts: Record<Counted, number[]>;
+  readonly timeline;
 
   constructor(intervalMs: number, durationUs: number) {
-    this.#intervalMs = intervalMs;
-    const zeros = () => new Array(Math.ceil(durationUs / 1_000 / intervalMs)).fill(0);
-    this.#counts = {
-      ...{ units: zeros(), admitted: zeros(), ideal: zeros() },
-      ...{ messages: zeros(), messageBytes: zeros() },
+    const zeros = () => new Array<number>(Math.ceil(durationUs / 1_000 / intervalMs)).fill(0);
+    this.timeline = {
+      intervalMs,
+      units: zeros(),
+      admittedUnits: zeros(),
+      idealUnits: zeros(),
+      messages: zeros(),
+      messageBytes: zeros(),
     };
   }
 
-  add(what: Counted, atUs: number, count: number): void {
-    const counts = this.#counts[what];
-    counts[Math.min(Math.floor(atUs / 1_000 / this.#intervalMs), counts.length - 1)]! += count;
+  add(name: Exclude<keyof Timeline, "intervalMs">, atUs: number, count: number): void {
+    const { intervalMs, [name]: counts } = this.timeline;
+    counts[Math.min(Math.floor(atUs / 1_000 / intervalMs), counts.length - 1)]! += count;
   }
+}
 
-  worst(): WorstSecond {
-    const { admitted, ideal } = this.#counts;
-    const over = admitted.map((units, index) => {
-      return (units - ideal[index]!) / Math.max(ideal[index]!, 1);
-    });
-    const second = over.indexOf(Math.max(...over));
-    return {
-      second: (second * this.#intervalMs) / 1_000,
-      admittedUnits: admitted[second]!,
-      idealUnits: ideal[second]!,
-      over: over[second]!,
-    };
-  }
-
-  timeline(): Timeline {
-    const { units, admitted, ideal, messages, messageBytes } = this.#counts;
-    const interval = { intervalMs: this.#intervalMs };
-    return {
-      ...interval,
-      units,
-      admittedUnits: admitted,
-      idealUnits: ideal,
-      messages,
-      messageBytes,
-    };
-  }
+/** The timeline must have intervals of one second. */
+function worstSecond({ admittedUnits: admitted, idealUnits: ideal }: Timeline): WorstSecond {
+  const over = ideal.map((units, second) => (admitted[second]! - units) / Math.max(units, 1));
+  const second = over.indexOf(Math.max(...over));
+  return {
+    second,
+    admittedUnits: admitted[second]!,
+    idealUnits: ideal[second]!,
+    over: over[second]!,
+  };
 }

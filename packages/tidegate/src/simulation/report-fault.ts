@@ -16,23 +16,12 @@ export function reportFault(fault: CheckedFault, durationUs: number): FaultRepor
 }
 
 function ownOf(fault: CheckedFault): Partial<FaultReport> {
-  switch (fault.fault) {
-    case "partition":
-      if ("lost" in fault) return { lost: fault.lost };
-      return sidesOf(fault.partition);
-    case "network":
-      return { network: fault.network };
-    case "clock-step":
-      return { stepMs: fault.stepMs };
-    case "crash":
-    case "pause":
-    case "restart":
-    case "reload":
-      return {};
-    default:
-      if (fault.losesUs > 0) return { losesMs: fault.losesUs / 1_000 };
-      return fault.forgets ? { forgets: true } : {};
-  }
+  if ("partition" in fault) return sidesOf(fault.partition);
+  if ("lost" in fault) return { lost: fault.lost };
+  if ("network" in fault) return { network: fault.network };
+  if ("stepMs" in fault) return { stepMs: fault.stepMs };
+  if ("losesUs" in fault && fault.losesUs > 0) return { losesMs: fault.losesUs / 1_000 };
+  return "forgets" in fault && fault.forgets ? { forgets: true } : {};
 }
 
 /** Lists the nodes of each side, counted from 1. */

@@ -3,6 +3,7 @@
 import type { Source } from "../decision.ts";
 import type { CoordinationName } from "../policy/policy.ts";
 import type { NetworkOptions } from "./scenario.ts";
+import type { MessageCounts } from "./simulated-network.ts";
 
 /** The result of `simulate`. */
 export interface Report {
@@ -100,12 +101,7 @@ export interface Verdict {
 }
 
 /** Messages between nodes. A message that the network duplicates counts once as sent and twice as arrived. */
-export interface MessageReport {
-  readonly sent: number;
-  readonly sentBytes: number;
-  readonly arrived: number;
-  readonly arrivedBytes: number;
-}
+export type MessageReport = Readonly<MessageCounts>;
 
 /** One second of the traffic, compared with the ideal. */
 export interface WorstSecond {

@@ -4,16 +4,18 @@
 import { TidegateError } from "../errors.ts";
 import type { Random } from "../ports/random.ts";
 import { Checkers } from "./checks/checkers.ts";
+import type { Subject } from "./checks/subject.ts";
 import { EnvoyRun } from "./envoys/envoy-run.ts";
 import { planFaults } from "./fault-plan.ts";
 import { Meter } from "./meter.ts";
-import type { ConfigurationReport, MessageReport, Report } from "./report.ts";
+import type { ConfigurationReport, Report } from "./report.ts";
 import { reportFault } from "./report-fault.ts";
 import type { Scenario } from "./scenario.ts";
 import { createSeededRandom } from "./seeded-random.ts";
-import { type MessageCounts, SimulatedNetwork } from "./simulated-network.ts";
+import { SimulatedNetwork } from "./simulated-network.ts";
 import { SimulatedNode } from "./simulated-node.ts";
 import { SimulatedStore } from "./simulated-store.ts";
+import { addTo } from "./sums.ts";
 import { createRequests, type Request } from "./traffic.ts";
 import type { CheckedConfiguration } from "./validate-configurations.ts";
 import { failoversOf } from "./validate-faults.ts";
@@ -49,21 +51,20 @@ const REST_US = 5_000_000;
 export async function simulate(scenario: Scenario, options: SimulateOptions = {}): Promise<Report> {
   const result = validateScenario(scenario);
   if ("problems" in result) {
-    const [{ field, message }] = result.problems as [(typeof result.problems)[number]];
+    const { field, message } = result.problems[0]!;
     throw new TidegateError("INVALID_OPTION", message, { field });
   }
   const { checked } = result;
   const configurations: ConfigurationReport[] = [];
   for (const [index, configuration] of checked.configurations.entries()) {
-    const run = configuration.envoys
-      ? new EnvoyRun({ scenario: checked, configuration, startUs: START_US })
-      : new Run(checked, configuration);
-    const tell = (done: number) => {
+    const subject = { scenario: checked, configuration, startUs: START_US };
+    const run = configuration.envoys ? new EnvoyRun(subject) : new Run(subject);
+    const progress = (done: number) => {
       options.signal?.throwIfAborted();
       const all = (index + done) / checked.configurations.length;
       options.progress?.({ configuration: configuration.name, done: all });
     };
-    configurations.push(await run.report(tell));
+    configurations.push(await run.report(progress));
   }
   return {
     scenario: checked.name,
@@ -81,23 +82,6 @@ function joiningUs({ gossip }: CheckedConfiguration): number {
   return 1_000 * Math.max(2_000, 5 * gossip.intervalMs, 3 * gossip.regionIntervalMs);
 }
 
-function lessMessages(after: MessageCounts, before: MessageCounts): MessageReport {
-  return {
-    sent: after.sent - before.sent,
-    sentBytes: after.sentBytes - before.sentBytes,
-    arrived: after.arrived - before.arrived,
-    arrivedBytes: after.arrivedBytes - before.arrivedBytes,
-  };
-}
-
-function sumByKey(maps: readonly ReadonlyMap<string, number>[]): ReadonlyMap<string, number> {
-  const sums = new Map<string, number>();
-  for (const [key, units] of maps.flatMap((map) => [...map])) {
-    sums.set(key, (sums.get(key) ?? 0) + units);
-  }
-  return sums;
-}
-
 /** The run of one configuration. */
 class Run {
   readonly #scenario: CheckedScenario;
@@ -112,32 +96,18 @@ class Run {
   readonly #meter: Meter;
   readonly #checkers: Checkers;
 
-  constructor(scenario: CheckedScenario, configuration: CheckedConfiguration) {
-    const { seed, durationUs, traffic, network, regions } = scenario;
+  constructor(subject: Subject) {
+    const { scenario, configuration } = subject;
+    const { seed, network, regions } = scenario;
     this.#time = new VirtualTime(START_US - joiningUs(configuration));
     this.#scenario = scenario;
     this.#configuration = configuration;
-    this.#meter = new Meter({
-      time: this.#time,
-      startUs: START_US,
-      durationUs,
-      policy: configuration.policy,
-      seed,
-      streams: traffic.map(({ name }) => name),
-    });
+    this.#meter = new Meter(subject, this.#time);
     this.#network = new SimulatedNetwork({ ...network, time: this.#time, seed, regions });
     this.#network.sent = (bytes) => this.#meter.sent(bytes);
-    this.#checkers = new Checkers(
-      { scenario, configuration, startUs: START_US },
-      this.#time,
-      () => {
-        return this.#meter.units();
-      },
-    );
+    this.#checkers = new Checkers(subject, this.#time, () => this.#meter.units());
     const skew = createSeededRandom(seed, 4);
-    this.#nodes = Array.from({ length: scenario.nodes }, (_, index) => {
-      return this.#createNode(index, skew);
-    });
+    this.#nodes = regions.map((_, index) => this.#createNode(index, skew));
     const stores = [...this.#stores.values()];
     const victims = { time: this.#time, network: this.#network, stores, nodes: this.#nodes };
     planFaults(scenario.faults, victims, START_US);
@@ -147,9 +117,9 @@ class Run {
     const { seed, nodes, clockSkewMs, regions } = this.#scenario;
     const region = regions[index]!;
     const isRegional = this.#configuration.options.regions !== undefined;
-    const place = isRegional ? region : "";
-    const store = this.#stores.get(place) ?? this.#createStore(isRegional);
-    this.#stores.set(place, store);
+    const storeName = isRegional ? region : "";
+    const store = this.#stores.get(storeName) ?? this.#createStore(isRegional);
+    this.#stores.set(storeName, store);
     return new SimulatedNode({
       index,
       nodes,
@@ -165,42 +135,43 @@ class Run {
           this.#checkers.answered(answer);
         },
         lost: (request) => this.#meter.lost(request),
-        undebited: (key, units) => {
-          this.#undebited.set(key, (this.#undebited.get(key) ?? 0) + units);
-        },
+        undebited: (key, units) => addTo(this.#undebited, key, units),
       },
     });
   }
 
   #createStore(isNear: boolean): SimulatedStore {
     const { seed, faults } = this.#scenario;
-    const lossesUs = failoversOf(faults).map(({ losesUs }) => losesUs);
+    const failovers = failoversOf(faults, START_US);
     return new SimulatedStore({
       time: this.#time,
       network: this.#network,
       seed,
       isNear,
-      lossesUs,
+      failovers,
     });
   }
 
-  async report(tell: (done: number) => void): Promise<ConfigurationReport> {
+  async report(progress: (done: number) => void): Promise<ConfigurationReport> {
     const { durationUs } = this.#scenario;
     const { messages } = this.#network;
     await this.#time.runUntil(START_US);
-    const before = { ...messages };
-    await this.#ask(tell);
-    const messagesInTraffic = lessMessages(messages, before);
+    // Only the messages during the traffic count.
+    Object.assign(messages, { sent: 0, sentBytes: 0, arrived: 0, arrivedBytes: 0 });
+    await this.#sendTraffic(progress);
+    const messagesInTraffic = { ...messages };
     await this.#time.runUntil(START_US + durationUs + REST_US);
     const unansweredRequests = this.#nodes.reduce((sum, { pending }) => sum + pending, 0);
     const stores = [...this.#stores.values()];
     const storeCalls = stores.reduce((sum, { calls }) => sum + calls, 0);
     const keyUpdates = stores.reduce((sum, store) => sum + store.keyUpdates, 0);
     await this.#time.runUntil(START_US + durationUs + Math.max(this.#checkers.idleUs, REST_US));
-    tell(1);
+    progress(1);
     const { name, coordination } = this.#configuration;
     const measured = this.#meter.measured();
-    const lostUnits = sumByKey([...stores.map((store) => store.lostUnits), this.#undebited]);
+    const lostUnits = new Map(this.#undebited);
+    for (const [key, units] of stores.flatMap((store) => [...store.lostUnits]))
+      addTo(lostUnits, key, units);
     const totals = { ...measured, lostUnits };
     return {
       name,
@@ -216,20 +187,20 @@ class Run {
     };
   }
 
-  async #ask(tell: (done: number) => void): Promise<void> {
+  async #sendTraffic(progress: (done: number) => void): Promise<void> {
     const { traffic, nodes, seed, durationUs } = this.#scenario;
     const time = this.#time;
     const stepUs = Math.max(durationUs / 100, 1);
-    let told = 0;
+    let nextStep = 0;
     let isUnsettled = true;
     for (const request of createRequests(traffic, nodes, seed)) {
       const nowUs = START_US + request.atUs;
       // Most decisions in memory need no turn of the real event loop. Those turns would take most of the run time.
       if (isUnsettled || time.nextUs <= nowUs) await time.runUntil(nowUs);
       else time.nowUs = nowUs;
-      if (request.atUs >= told * stepUs) {
-        tell(request.atUs / durationUs);
-        told = Math.floor(request.atUs / stepUs) + 1;
+      if (request.atUs >= nextStep * stepUs) {
+        progress(request.atUs / durationUs);
+        nextStep = Math.floor(request.atUs / stepUs) + 1;
       }
       isUnsettled = this.#send(request);
     }

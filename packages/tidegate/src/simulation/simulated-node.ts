@@ -2,12 +2,13 @@
 
 import { createLimiter } from "../create-limiter.ts";
 import type { Decision } from "../decision.ts";
-import { type Gossip, gossip } from "../gossip/index.ts";
+import { gossip } from "../gossip/index.ts";
 import type { Limiter } from "../limiter.ts";
 import type { Random } from "../ports/random.ts";
 import type { GossipStatus } from "../ports/telemetry.ts";
 import { type ConnectedStore, connect, type SimulatedStore } from "./simulated-store.ts";
 import { SimulatedTransport } from "./simulated-transport.ts";
+import { addTo, sum } from "./sums.ts";
 import type { Request } from "./traffic.ts";
 import { type CheckedConfiguration, POLICY } from "./validate-configurations.ts";
 import { createLoop } from "./virtual-time.ts";
@@ -65,7 +66,7 @@ export class SimulatedNode {
   #crashedLife = -1;
   /** One connection for each running limiter, including those that are closing. */
   readonly #connections = new Set<ConnectedStore>();
-  /** Work that waits for the end of a pause; undefined if the node is not paused. */
+  /** Callbacks that wait for the end of a pause; undefined if the node is not paused. */
   #paused: (() => void)[] | undefined;
   #skewUs: number;
   #answer: Decision | undefined;
@@ -98,8 +99,7 @@ export class SimulatedNode {
 
   /** Units that the node holds in leases. */
   unitsHeld(): number {
-    const held = [...(this.#unitsHeld?.() ?? [])].at(-1)?.values() ?? [];
-    return [...held].reduce((sum, units) => sum + units, 0);
+    return sum([...(this.#unitsHeld?.() ?? [])].at(-1)?.values() ?? []);
   }
 
   /** Number of limiters that are still closing. */
@@ -167,7 +167,7 @@ export class SimulatedNode {
     const waiting = this.#paused ?? [];
     this.#paused = undefined;
     const { time } = this.#options.store;
-    for (const work of waiting) time.at(time.nowUs, work);
+    for (const callback of waiting) time.at(time.nowUs, callback);
   }
 
   /** Changes the date by `stepUs`, which may be negative. */
@@ -189,7 +189,7 @@ export class SimulatedNode {
     this.isUnsettled = true;
     void checked.then((decision) => {
       if (life <= this.#crashedLife) return;
-      const decidedUs = connection?.workedUs() ?? this.#options.store.time.nowUs;
+      const decidedUs = connection?.executedUs() ?? this.#options.store.time.nowUs;
       this.#answered(request, decision, decidedUs, connection);
     });
   }
@@ -202,8 +202,7 @@ export class SimulatedNode {
   ): void {
     this.#pending.delete(request);
     if (connection !== undefined && decision.allowed && decision.source === "lease") {
-      const { key, cost } = request;
-      connection.undebited.set(key, (connection.undebited.get(key) ?? 0) + cost);
+      addTo(connection.undebited, request.key, request.cost);
     }
     this.#options.witness.answered({ request, decision, node: this, decidedUs });
   }
@@ -215,10 +214,10 @@ export class SimulatedNode {
     }
   }
 
-  #run(life: number, work: () => void): void {
+  #run(life: number, callback: () => void): void {
     if (life <= this.#crashedLife) return;
-    if (this.#paused === undefined) work();
-    else this.#paused.push(() => this.#run(life, work));
+    if (this.#paused === undefined) callback();
+    else this.#paused.push(() => this.#run(life, callback));
   }
 
   #start(): Limiter {
@@ -226,21 +225,20 @@ export class SimulatedNode {
     const { options: policy, coordination } = configuration;
     const { time } = store;
     const life = this.#life;
-    const run = (work: () => void) => this.#run(life, work);
+    const run = (callback: () => void) => this.#run(life, callback);
     const loop = createLoop(time, run);
     const isShared = coordination === "central" || coordination === "hybrid";
     this.#connection = isShared ? connect(store, index, run) : undefined;
-    this.#transport = this.#connect(run);
+    const transport = configuration.gossip && this.#createTransport(run);
+    this.#transport = transport;
     if (this.#connection !== undefined) this.#connections.add(this.#connection);
     this.#unitsHeld = undefined;
     this.#status = undefined;
     return createLimiter({
       policies: { [POLICY]: policy },
       region,
-      ...(this.#connection === undefined
-        ? {}
-        : { store: this.#connection, expectedNodes: sharing }),
-      ...(this.#transport === undefined ? {} : { gossip: this.#gossipOver(this.#transport) }),
+      ...(this.#connection && { store: this.#connection, expectedNodes: sharing }),
+      ...(transport && { gossip: gossip({ ...configuration.gossip!.options, transport }) }),
       clock: {
         now: () => this.clockUs,
         steady: () => time.nowUs,
@@ -262,21 +260,11 @@ export class SimulatedNode {
     });
   }
 
-  /** Creates the transport for gossip; undefined without gossip. */
-  #connect(run: (work: () => void) => void): SimulatedTransport | undefined {
-    const { index, nodes, configuration, store } = this.#options;
-    if (configuration.gossip === undefined) return undefined;
-    const addresses = Array.from({ length: nodes }, (_, node) => addressOf(node));
+  #createTransport(run: (callback: () => void) => void): SimulatedTransport {
+    const { index, nodes, store } = this.#options;
+    const addresses = Array.from({ length: nodes }, (_, node) => `node-${node + 1}`);
     const { network } = store;
-    const address = addressOf(index);
+    const address = addresses[index]!;
     return new SimulatedTransport({ network, node: index, address, members: () => addresses, run });
   }
-
-  #gossipOver(transport: SimulatedTransport): Gossip {
-    return gossip({ ...this.#options.configuration.gossip!.options, transport });
-  }
-}
-
-function addressOf(node: number): string {
-  return `node-${node + 1}`;
 }

@@ -7,8 +7,8 @@ import type { Policy } from "../policy/policy.ts";
 import type { Command, Outcome, Part, Store } from "../ports/store.ts";
 import { shareStore } from "../stores/share-store.ts";
 import type { SimulatedNetwork } from "./simulated-network.ts";
-import { StoreReplicas, type Taken } from "./store-replicas.ts";
 import { StoreState } from "./store-state.ts";
+import { addTo } from "./sums.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
 /** How the store treats calls during an outage: rejects them, ignores them, or executes them after its end. */
@@ -29,8 +29,22 @@ export interface SimulatedStoreOptions {
   readonly seed: number;
   /** True if each region has its own store; false if a single store is in the region of the first node. */
   readonly isNear: boolean;
-  /** For each planned failover, in order of time: how many microseconds of writes it loses. */
-  readonly lossesUs: readonly number[];
+  /** For each planned failover, in order: the time of the last write that its replica receives. */
+  readonly failovers: readonly { readonly keptUs: number }[];
+}
+
+/** Units that the store debited from a key. */
+interface Taken {
+  readonly key: string;
+  readonly units: number;
+}
+
+/** The server that a planned failover promotes. */
+interface Replica {
+  readonly keptUs: number;
+  readonly state: StoreState;
+  /** By key, units that the server before it debited after `keptUs`. */
+  readonly lostUnits: Map<string, number>;
 }
 
 const NOTHING: Taken = { key: "", units: 0 };
@@ -48,61 +62,62 @@ export class SimulatedStore {
   readonly time: VirtualTime;
   readonly network: SimulatedNetwork;
   readonly isNear: boolean;
-  readonly #create: () => StoreState;
-  readonly #replicas: StoreReplicas;
+  readonly #seed: number;
+  /** A chain: the first replica follows the store, each other one the replica before it. */
+  #replicas: Replica[];
   #state: StoreState;
   #absence: Absence | undefined;
-  #leftUs = 0;
   #frozen: (() => void)[] = [];
 
-  constructor({ time, network, seed, isNear, lossesUs }: SimulatedStoreOptions) {
+  constructor({ time, network, seed, isNear, failovers }: SimulatedStoreOptions) {
     this.time = time;
     this.network = network;
     this.isNear = isNear;
-    this.#create = () => new StoreState(seed);
-    this.#replicas = new StoreReplicas(lossesUs, this.#create);
-    this.#state = this.#create();
+    this.#seed = seed;
+    this.#replicas = failovers.map(({ keptUs }) => this.#createReplica(keptUs));
+    this.#state = new StoreState(this.time, this.#seed);
   }
 
   /** Starts an outage. */
   leave(absence: Absence): void {
     this.#absence = absence;
-    this.#leftUs = this.time.nowUs;
   }
 
   /** Ends the outage. */
   comeBack(as: Return): void {
     this.#absence = undefined;
     if (as === "empty") {
-      this.#state = this.#create();
-      this.#replicas.forget();
+      this.#state = new StoreState(this.time, this.#seed);
+      this.#replicas = this.#replicas.map(({ keptUs }) => this.#createReplica(keptUs));
     } else if (as === "replica") {
-      const { state, lost } = this.#replicas.promote(this.#leftUs);
+      const { state, lostUnits } = this.#replicas.shift()!;
       this.#state = state;
-      for (const { key, units } of lost) {
-        if (units > 0) this.lostUnits.set(key, (this.lostUnits.get(key) ?? 0) + units);
-      }
+      for (const [key, units] of lostUnits) addTo(this.lostUnits, key, units);
     }
     if (as !== "whole") this.hasScripts = false;
-    for (const work of this.#frozen.splice(0)) work();
+    runAll(this.#frozen.splice(0));
   }
 
   /**
-   * Executes work at once, and records it for the replicas.
-   * @param takenBy returns the units that the work debited, given its result.
+   * Executes an operation at once, in the store and in the replicas that still receive writes.
+   * @param takenBy returns the units that the operation debited, given its result.
    */
-  do<T>(work: (state: StoreState) => T, takenBy: (value: T) => Taken): T {
-    const { nowUs } = this.time;
-    this.#state.nowUs = nowUs;
-    const value = work(this.#state);
-    this.#replicas.follow({ atUs: nowUs, work, taken: takenBy(value) });
+  do<T>(operation: (state: StoreState) => T, takenBy: (value: T) => Taken = () => NOTHING): T {
+    const value = operation(this.#state);
+    for (const { keptUs, state, lostUnits } of this.#replicas) {
+      if (this.time.nowUs > keptUs) {
+        const { key, units } = takenBy(value);
+        if (units > 0) addTo(lostUnits, key, units);
+        break;
+      }
+      operation(state);
+    }
     return value;
   }
 
   /** Returns the remaining units of a key. */
   remaining(policy: Policy, key: string): number {
-    const look = ({ memory }: StoreState) => memory.decide(policy, key, 0, false).remaining;
-    return this.do(look, () => NOTHING);
+    return this.do(({ memory }) => memory.decide(policy, key, 0, false).remaining);
   }
 
   /** "answers" in normal operation, else the kind of outage. */
@@ -110,9 +125,13 @@ export class SimulatedStore {
     return this.#absence ?? "answers";
   }
 
-  /** Queues work until the outage ends. */
-  whenBack(work: () => void): void {
-    this.#frozen.push(work);
+  /** Queues a callback until the outage ends. */
+  whenBack(callback: () => void): void {
+    this.#frozen.push(callback);
+  }
+
+  #createReplica(keptUs: number): Replica {
+    return { keptUs, state: new StoreState(this.time, this.#seed), lostUnits: new Map() };
   }
 }
 
@@ -121,14 +140,14 @@ interface Message {
   readonly atUs: number;
   /** Whether the batch calls a Lua script. */
   isScripted: boolean;
-  readonly works: (() => void)[];
+  readonly operations: (() => void)[];
   readonly refusals: (() => void)[];
 }
 
 /** A node's connection to the store. */
 export interface ConnectedStore extends Store {
   /** Time at which the store executed the call that it answered last. */
-  workedUs(): number;
+  executedUs(): number;
   /** By key, units that the node admitted from leases, minus those that the store has debited for its leases. */
   readonly undebited: Map<string, number>;
 }
@@ -140,31 +159,30 @@ export interface ConnectedStore extends Store {
 export function connect(
   store: SimulatedStore,
   node: number,
-  run: (work: () => void) => void,
+  run: (callback: () => void) => void,
 ): ConnectedStore {
   const connection = new Connection(store, node, run);
-  const call = <T>(work: (state: StoreState) => T) => {
-    return connection.call(() => store.do(work, () => NOTHING));
-  };
+  const call = <T>(operation: (state: StoreState) => T) =>
+    connection.call(() => store.do(operation));
   const undebited = new Map<string, number>();
   return shareStore({
-    workedUs: () => connection.workedUs,
+    executedUs: () => connection.executedUs,
     undebited,
     decide: (policy, key, cost, consume) => {
       const decide = ({ memory }: StoreState) => memory.decide(policy, key, cost, consume);
       const taken = ({ allowed }: Decision) => ({ key, units: allowed && consume ? cost : 0 });
-      return connection.callScript(() => toldByStore(store.do(decide, taken)));
+      return connection.callScript(() => fromStore(store.do(decide, taken)));
     },
-    run: (asked) => {
+    run: (command) => {
       return connection.callScript(() => {
-        const run = ({ memory }: StoreState) => memory.run(asked);
-        const outcome = store.do(run, (value) => takenBy(asked, value));
-        if (asked.kind === "lease") {
-          const { key, units } = takenBy(asked, outcome);
-          const back = asked.ask.backs.reduce((sum, one) => sum + one.units, 0);
-          undebited.set(key, (undebited.get(key) ?? 0) + back - units);
+        const run = ({ memory }: StoreState) => memory.run(command);
+        const outcome = store.do(run, (value) => takenBy(command, value));
+        if (command.kind === "lease") {
+          const { key, units } = takenBy(command, outcome);
+          const back = command.ask.backs.reduce((sum, one) => sum + one.units, 0);
+          addTo(undebited, key, back - units);
         }
-        return { ...outcome, decision: toldByStore(outcome.decision) };
+        return { ...outcome, decision: fromStore(outcome.decision) };
       });
     },
     split: (parts) => [parts],
@@ -187,17 +205,17 @@ function takenBy(command: Command, { done, lease }: Outcome): Taken {
 
 /** Batches a node's operations into messages, and delivers the answers. */
 class Connection {
-  workedUs = 0;
+  executedUs = 0;
   readonly #store: SimulatedStore;
   readonly #node: number;
-  readonly #run: (work: () => void) => void;
+  readonly #run: (callback: () => void) => void;
   #message: Message | undefined;
   /** Callbacks that deliver the results of the message in progress. */
   #settlements: (() => void)[] = [];
   #arrivesUs = 0;
   #answeredUs = 0;
 
-  constructor(store: SimulatedStore, node: number, run: (work: () => void) => void) {
+  constructor(store: SimulatedStore, node: number, run: (callback: () => void) => void) {
     this.#store = store;
     this.#node = node;
     this.#run = run;
@@ -217,12 +235,12 @@ class Connection {
   call<T>(decide: () => T): Promise<T> {
     const { time } = this.#store;
     const last = this.#message;
-    const joins = last?.atUs === time.nowUs && last.works.length < MAX_BATCH;
+    const joins = last?.atUs === time.nowUs && last.operations.length < MAX_BATCH;
     const message = joins ? last : this.#send();
     this.#message = message;
     this.#store.keyUpdates += 1;
     return new Promise((resolve, reject) => {
-      message.works.push(() => {
+      message.operations.push(() => {
         const value = decide();
         this.#settlements.push(() => resolve(value));
       });
@@ -234,7 +252,7 @@ class Connection {
 
   #send(): Message {
     const { nowUs } = this.#store.time;
-    const message: Message = { atUs: nowUs, isScripted: false, works: [], refusals: [] };
+    const message: Message = { atUs: nowUs, isScripted: false, operations: [], refusals: [] };
     this.#carry(message, () => this.#arrive(message));
     return message;
   }
@@ -263,15 +281,15 @@ class Connection {
   #arrive(message: Message): void {
     const { state, hasScripts } = this.#store;
     if (state === "answers" && message.isScripted && !hasScripts) this.#sendText(message);
-    else if (state === "answers") this.#work(message);
+    else if (state === "answers") this.#execute(message);
     else if (state === "refuses") this.#answer(message, message.refusals);
     else this.#giveUp(message);
-    if (state === "freezes") this.#store.whenBack(() => this.#work(message));
+    if (state === "freezes") this.#store.whenBack(() => this.#execute(message));
   }
 
-  #work(message: Message): void {
+  #execute(message: Message): void {
     this.#settlements = [];
-    runAll(message.works);
+    runAll(message.operations);
     this.#answer(message, this.#settlements);
   }
 
@@ -282,13 +300,13 @@ class Connection {
       this.#giveUp(message);
       return;
     }
-    const workedUs = time.nowUs;
-    const tell = () => {
-      this.workedUs = workedUs;
+    const executedUs = time.nowUs;
+    const deliver = () => {
+      this.executedUs = executedUs;
       runAll(answers);
     };
-    this.#answeredUs = Math.max(workedUs + travelUs, this.#answeredUs);
-    time.at(this.#answeredUs, () => this.#run(tell));
+    this.#answeredUs = Math.max(executedUs + travelUs, this.#answeredUs);
+    time.at(this.#answeredUs, () => this.#run(deliver));
   }
 
   #giveUp({ atUs, refusals }: Message): void {
@@ -296,10 +314,10 @@ class Connection {
   }
 }
 
-function toldByStore(decision: Decision): Decision {
+function fromStore(decision: Decision): Decision {
   return { ...decision, source: "store" };
 }
 
-function runAll(works: readonly (() => void)[]): void {
-  for (const work of works) work();
+function runAll(callbacks: readonly (() => void)[]): void {
+  for (const callback of callbacks) callback();
 }

@@ -12,7 +12,7 @@ export interface SimulatedTransportOptions {
   /** Returns the addresses of all nodes, including those that are down. */
   readonly members: () => readonly string[];
   /** Runs the handler of a message: later if the node is paused, never if it has crashed. Default: at once. */
-  readonly run?: (work: () => void) => void;
+  readonly run?: (callback: () => void) => void;
 }
 
 /** A `Transport` over a `SimulatedNetwork`. */
@@ -21,7 +21,7 @@ export class SimulatedTransport implements Transport {
   readonly #options: SimulatedTransportOptions;
   #receive: ((message: Uint8Array) => void) | undefined;
   readonly #arrived = (message: Uint8Array) => {
-    const { run = (work: () => void) => work() } = this.#options;
+    const { run = (callback: () => void) => callback() } = this.#options;
     run(() => this.#receive?.(message));
   };
 

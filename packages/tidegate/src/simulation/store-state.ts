@@ -1,19 +1,19 @@
-// The data of a simulated store: the library's memory store, and the limiters that have announced themselves. The clock
-// is set for each operation, so that a replica that replays it later gets the same result.
+// The data of a simulated store: the library's memory store, and the limiters that have announced themselves.
 
 import { type MemoryStore, memoryStore } from "../stores/memory.ts";
 import { createSeededRandom } from "./seeded-random.ts";
+import type { VirtualTime } from "./virtual-time.ts";
 
 /** The state of a store or of one of its replicas. */
 export class StoreState {
   readonly memory: MemoryStore;
-  /** Time of the current operation. */
-  nowUs = 0;
+  readonly #time: VirtualTime;
   readonly #limiters = new Map<string, number>();
 
-  constructor(seed: number) {
+  constructor(time: VirtualTime, seed: number) {
+    this.#time = time;
     const random = createSeededRandom(seed, 1);
-    this.memory = memoryStore({ clock: { now: () => this.nowUs }, random });
+    this.memory = memoryStore({ clock: { now: () => time.nowUs }, random });
   }
 
   /**
@@ -21,7 +21,7 @@ export class StoreState {
    * `announce` of a `Store`.
    */
   announce(limiter: string, ttlMs: number): number {
-    const now = this.nowUs;
+    const now = this.#time.nowUs;
     if (ttlMs === 0) this.#limiters.delete(limiter);
     else this.#limiters.set(limiter, now + ttlMs * 1_000);
     for (const [name, untilUs] of this.#limiters) {

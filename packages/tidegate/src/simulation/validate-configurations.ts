@@ -1,6 +1,7 @@
 // Checks the configurations that a scenario compares.
 
 import { validateGossip } from "../gossip/gossip-options.ts";
+import { compilePolicy } from "../policy/compile-policy.ts";
 import type { OptionReader } from "../policy/option-reader.ts";
 import {
   COORDINATIONS,
@@ -45,24 +46,10 @@ const CONFIGURATION_OPTIONS = [
 const GOSSIP_OPTIONS = ["interval", "fanout", "regionInterval", "maxMessageBytes"];
 const MAX_CONFIGURATIONS = 8;
 
-/** Options that apply only to some coordinations. */
-const OWNED: readonly (readonly [
-  owners: readonly CoordinationName[],
-  options: readonly string[],
-])[] = [
-  [["hybrid"], ["syncInterval", "leaseFraction", "maxOvershoot"]],
-  [["gossip"], ["partition", "gossip"]],
-  [["central", "hybrid", "gossip"], ["regions"]],
-  [
-    ["central", "hybrid"],
-    ["deadline", "onStoreFailure"],
-  ],
-];
-
 export function validateConfigurations(
   reader: OptionReader,
   configurations: Scenario["configurations"],
-  placed: Surroundings,
+  surroundings: Surroundings,
 ): CheckedConfiguration[] {
   const isMap =
     typeof configurations === "object" && configurations !== null && !Array.isArray(configurations);
@@ -73,7 +60,7 @@ export function validateConfigurations(
     return [];
   }
   return entries.flatMap(
-    ([name, options]) => validateConfiguration(reader, name, options, placed) ?? [],
+    ([name, options]) => validateConfiguration(reader, name, options, surroundings) ?? [],
   );
 }
 
@@ -81,29 +68,25 @@ function validateConfiguration(
   reader: OptionReader,
   name: string,
   options: ConfigurationOptions,
-  placed: Surroundings,
+  surroundings: Surroundings,
 ): CheckedConfiguration | undefined {
   const field = `configurations.${name}`;
   if (name === "" || name.length > 60) {
     reader.report(field, "must have a name of 1 to 60 letters");
   }
   if (!reader.isObject(field, options, CONFIGURATION_OPTIONS)) return undefined;
-  const coordination = reader.word(
-    `${field}.coordination`,
-    options.coordination,
-    "central",
-    COORDINATIONS,
-  );
-  const isKnown = coordination === (options.coordination ?? coordination);
-  if (isKnown) refuseOthers(reader, field, options, coordination);
-  const { coordination: _, gossip, envoys, ...others } = options;
-  const policy = validatePolicy(reader, field, others, placed);
+  const { coordination = "central", gossip, envoys, ...others } = options;
+  reader.word(`${field}.coordination`, coordination, "central", COORDINATIONS);
+  if (gossip !== undefined && coordination !== "gossip" && COORDINATIONS.includes(coordination)) {
+    reader.report(
+      `${field}.gossip`,
+      `must be left out unless coordination is gossip, got ${coordination}`,
+    );
+  }
+  const policy = validatePolicy(reader, field, { ...others, coordination }, surroundings);
   if (policy === undefined) return undefined;
   if (policy.hasPermits) {
     reader.report(`${field}.limits`, "must have no concurrency limit: permits are not simulated");
-  } else if ((coordination === "hybrid" || coordination === "gossip") && !isLeasable(policy)) {
-    const expected = "token buckets, fixed, sliding or calendar windows, and not soft";
-    reader.report(`${field}.limits`, `must be ${expected}, for coordination ${coordination}`);
   }
   return {
     name,
@@ -111,25 +94,8 @@ function validateConfiguration(
     options: { ...others, coordination },
     policy,
     gossip: coordination === "gossip" ? validateSettings(reader, field, gossip) : undefined,
-    envoys: validateEnvoys(reader, field, options, { ...placed, policy }),
+    envoys: validateEnvoys(reader, field, options, { ...surroundings, policy }),
   };
-}
-
-/** Reports options that do not apply to the coordination, instead of ignoring them. */
-function refuseOthers(
-  reader: OptionReader,
-  field: string,
-  options: ConfigurationOptions,
-  coordination: CoordinationName,
-): void {
-  for (const [owners, owned] of OWNED) {
-    if (owners.includes(coordination)) continue;
-    for (const option of owned) {
-      if (options[option as keyof ConfigurationOptions] === undefined) continue;
-      const unless = `unless coordination is ${owners.join(" or ")}, got ${coordination}`;
-      reader.report(`${field}.${option}`, `must be left out ${unless}`);
-    }
-  }
 }
 
 /** Checks the gossip options with the same code as a limiter. */
@@ -153,30 +119,28 @@ function validateSettings(
   return { options, intervalMs, regionIntervalMs };
 }
 
-function isLeasable({ leasable, limits }: Policy): boolean {
-  return leasable && limits.every(({ soft }) => !soft);
-}
-
 /** Checks the policy with the same code as a limiter, and its part for each region. */
 function validatePolicy(
   reader: OptionReader,
   field: string,
-  { regions: weights, ...others }: ConfigurationOptions,
-  { regions }: Pick<CheckedNodes, "regions">,
+  { regions: weights, ...others }: PolicyOptions & { readonly coordination: CoordinationName },
+  { regions }: Surroundings,
 ): Policy | undefined {
+  const { coordination, limits } = others;
   const known = Object.entries(others).filter(([name]) => CONFIGURATION_OPTIONS.includes(name));
   const paths = { inner: `policies.${POLICY}`, outer: field };
   const create = (options: object, region = "") => {
-    return reader.create(
-      (one) => createPolicy(POLICY, one as unknown as PolicyOptions, region),
-      { ...options },
-      paths,
-    );
+    // A misspelt coordination has no rules to check.
+    const compile = (one: object) =>
+      COORDINATIONS.includes(coordination)
+        ? compilePolicy(POLICY, one as PolicyOptions, { coordination, region }).policy
+        : createPolicy(POLICY, one as PolicyOptions, region);
+    return reader.create(compile, { ...options }, paths);
   };
   const policy = create(Object.fromEntries(known));
   if (policy === undefined || weights === undefined) return policy;
-  const { limits } = others;
-  const parts = [...new Set(regions)];
-  const isRight = parts.every((region) => create({ limits, regions: weights }, region));
-  return isRight ? policy : undefined;
+  const isValid = [...new Set(regions)].every((region) =>
+    create({ limits, regions: weights }, region),
+  );
+  return isValid ? policy : undefined;
 }

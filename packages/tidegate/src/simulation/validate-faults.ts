@@ -36,27 +36,23 @@ export type CheckedFault = CheckedTime &
 
 type StoreOptions = Extract<FaultOptions, { readonly fault: StoreFault["fault"] }>;
 
-const FAULTS: readonly FaultOptions["fault"][] = [
-  ...(["store-refuses", "store-hangs", "store-freezes", "crash", "pause"] as const),
-  ...(["partition", "network", "restart", "reload", "clock-step"] as const),
-];
-const STORE_OPTIONS = ["forgets", "loses"];
-const NODE_OPTIONS = ["nodes"];
-/** Faults without a duration, which have no `for`. */
-const INSTANTS: readonly unknown[] = ["restart", "reload", "clock-step"];
+const STORE_OPTIONS = ["for", "forgets", "loses"];
+/** The options of each fault, except `fault` and `at`. A fault without `for` has no duration. */
 const OWN_OPTIONS: Readonly<Record<FaultOptions["fault"], readonly string[]>> = {
   "store-refuses": STORE_OPTIONS,
   "store-hangs": STORE_OPTIONS,
   "store-freezes": STORE_OPTIONS,
-  crash: NODE_OPTIONS,
-  pause: NODE_OPTIONS,
-  restart: NODE_OPTIONS,
-  reload: NODE_OPTIONS,
-  partition: ["nodes", "lost"],
-  network: NETWORK_OPTIONS,
+  crash: ["for", "nodes"],
+  pause: ["for", "nodes"],
+  partition: ["for", "nodes", "lost"],
+  network: ["for", ...NETWORK_OPTIONS],
+  restart: ["nodes"],
+  reload: ["nodes"],
   "clock-step": ["nodes", "stepMs"],
 };
-const SIDES_OPTIONS = ["sides", "lost", "store"];
+const SIDES_OPTIONS = ["for", "sides", "lost", "store"];
+const FAULTS = Object.keys(OWN_OPTIONS);
+const CUTS: readonly Cut[] = ["both", "questions", "answers"];
 const MAX_FAULTS = 1_000;
 const DAY_MS = 86_400_000;
 
@@ -90,15 +86,11 @@ function validateFault(
   surroundings: FaultSurroundings,
 ): CheckedFault | undefined {
   const { durationUs, nodes: count } = surroundings;
-  const given = options as { readonly fault?: FaultOptions["fault"] } | null;
-  const own = ownOptions(options);
-  const times = INSTANTS.includes(given?.fault) ? ["at"] : ["at", "for"];
-  if (given?.fault !== undefined && !FAULTS.includes(given.fault)) {
-    reader.word(`${field}.fault`, given.fault, "crash", FAULTS);
-    return undefined;
-  }
-  if (!reader.isObject(field, options, ["fault", ...times, ...own])) return undefined;
-  if (given?.fault === undefined) {
+  const fault = options?.fault ?? "crash";
+  if (reader.word(`${field}.fault`, fault, "crash", FAULTS) !== fault) return undefined;
+  const own = fault === "partition" && "sides" in options ? SIDES_OPTIONS : OWN_OPTIONS[fault];
+  if (!reader.isObject(field, options, ["fault", "at", ...own])) return undefined;
+  if (options.fault !== fault) {
     const expected = `one of ${FAULTS.join(", ")}`;
     reader.refuse(`${field}.fault`, expected, undefined);
     return undefined;
@@ -108,10 +100,9 @@ function validateFault(
     const expected = `before the end of the scenario at ${durationUs / 1_000} ms`;
     reader.refuse(`${field}.at`, expected, options.at);
   }
-  const lastsUs =
-    "for" in options || !INSTANTS.includes(options.fault)
-      ? reader.durationUs(`${field}.for`, (options as FaultTime).for)
-      : 0;
+  const lastsUs = own.includes("for")
+    ? reader.durationUs(`${field}.for`, (options as FaultTime).for)
+    : 0;
   const time = { atUs, untilUs: atUs + lastsUs };
   if (options.fault === "partition" && "sides" in options) {
     return { fault: "partition", ...time, ...validateSides(reader, field, options, surroundings) };
@@ -120,13 +111,6 @@ function validateFault(
     ? validateNodes(reader, `${field}.nodes`, (options as { nodes?: unknown }).nodes, count)
     : [];
   return { ...time, nodes, ...validateOwn(reader, field, options) };
-}
-
-/** Returns the names of a fault's options, except `fault`, `at` and `for`. */
-function ownOptions(options: FaultOptions): readonly string[] {
-  const given = options as { readonly fault?: FaultOptions["fault"] } | null;
-  if (given?.fault === "partition" && "sides" in given) return SIDES_OPTIONS;
-  return OWN_OPTIONS[given?.fault ?? "crash"] ?? [];
 }
 
 function validateOwn(reader: OptionReader, field: string, options: FaultOptions) {
@@ -138,12 +122,7 @@ function validateOwn(reader: OptionReader, field: string, options: FaultOptions)
     case "reload":
       return { fault };
     case "partition":
-      return {
-        fault,
-        lost: reader.word<Cut>(`${field}.lost`, options.lost as Cut, "both", [
-          ...(["both", "questions", "answers"] as const),
-        ]),
-      };
+      return { fault, lost: reader.word(`${field}.lost`, options.lost, "both", CUTS) };
     case "network":
       return { fault, network: validateNetworkOptions(reader, field, options) };
     case "clock-step": {
@@ -163,10 +142,7 @@ function validateReturn(
 ): Pick<StoreFault, "forgets" | "losesUs"> {
   const isEmpty = reader.flag(`${field}.forgets`, forgets);
   const losesUs = reader.durationUs(`${field}.loses`, loses, 0);
-  const refuse = (why: string) => {
-    const expected = `left out ${why}`;
-    reader.refuse(`${field}.loses`, expected, loses);
-  };
+  const refuse = (why: string) => reader.refuse(`${field}.loses`, `left out ${why}`, loses);
   if (loses !== undefined && isEmpty) refuse("if forgets is true, because all data is lost");
   else if (loses !== undefined && fault === "store-freezes") {
     refuse("for store-freezes, because a frozen store loses no data");
@@ -174,10 +150,12 @@ function validateReturn(
   return { forgets: isEmpty, losesUs };
 }
 
-/** Returns the store's failovers in order of time. */
-export function failoversOf(faults: readonly CheckedFault[]): readonly StoreFault[] {
-  const failovers = faults.filter((fault) => "losesUs" in fault && fault.losesUs > 0);
-  return (failovers as StoreFault[]).sort((one, other) => one.atUs - other.atUs);
+/** Returns the store's failovers in order. Each loses the writes after `keptUs`, up to `atUs`, in virtual time. */
+export function failoversOf(faults: readonly CheckedFault[], startUs: number) {
+  return faults
+    .filter((fault): fault is StoreFault => "losesUs" in fault && fault.losesUs > 0)
+    .map(({ atUs, losesUs }) => ({ atUs: startUs + atUs, keptUs: startUs + atUs - losesUs }))
+    .sort((one, other) => one.atUs - other.atUs);
 }
 
 function validateNodes(

@@ -21,28 +21,28 @@ export function validateNodes(reader: OptionReader, options: NodesOptions): Chec
   const skewBounds = { least: 0, most: DAY_MS };
   const clockSkewMs = reader.number("nodes.clockSkewMs", options.clockSkewMs, 0, skewBounds);
   const before = reader.problems.length;
-  const regions = validatePlaces(reader, options);
+  const regions = assignRegions(reader, options);
   if (reader.problems.length > before) return unknown;
   return { nodes: regions.length, regions, clockSkewMs };
 }
 
 /** Returns the region of each node. */
-function validatePlaces(reader: OptionReader, { count, regions }: NodesOptions): readonly string[] {
+function assignRegions(reader: OptionReader, { count, regions }: NodesOptions): readonly string[] {
   if (regions === undefined) {
     const bounds = { least: 1, most: MAX_NODES, whole: true };
     return new Array<string>(reader.number("nodes.count", count, undefined, bounds)).fill("");
   }
   const before = reader.problems.length;
-  const places = validateRegions(reader, regions);
-  if (reader.problems.length > before) return places;
-  if (places.length > MAX_NODES) {
-    const wrong = `must have ${MAX_NODES} nodes at most in all, got ${places.length}`;
+  const assigned = validateRegions(reader, regions);
+  if (reader.problems.length > before) return assigned;
+  if (assigned.length > MAX_NODES) {
+    const wrong = `must have ${MAX_NODES} nodes at most in all, got ${assigned.length}`;
     reader.report("nodes.regions", wrong);
-  } else if (count !== undefined && count !== places.length) {
-    const expected = `left out or ${places.length}, the number of nodes in all regions`;
+  } else if (count !== undefined && count !== assigned.length) {
+    const expected = `left out or ${assigned.length}, the number of nodes in all regions`;
     reader.refuse("nodes.count", expected, count);
   }
-  return places;
+  return assigned;
 }
 
 function validateRegions(

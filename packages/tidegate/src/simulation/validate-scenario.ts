@@ -11,18 +11,14 @@ import {
   NETWORK_OPTIONS,
   validateNetworkOptions,
 } from "./validate-network.ts";
-import { validateNodes } from "./validate-nodes.ts";
+import { type CheckedNodes, validateNodes } from "./validate-nodes.ts";
 import { type CheckedTraffic, validateTraffic } from "./validate-traffic.ts";
 
 /** A valid scenario with all defaults filled in. */
-export interface CheckedScenario {
+export interface CheckedScenario extends CheckedNodes {
   readonly name: string;
   readonly seed: number;
   readonly durationUs: number;
-  readonly nodes: number;
-  /** Region of each node; "" if the scenario has no regions. */
-  readonly regions: readonly string[];
-  readonly clockSkewMs: number;
   readonly network: CheckedNetwork;
   readonly traffic: readonly CheckedTraffic[];
   readonly configurations: readonly CheckedConfiguration[];

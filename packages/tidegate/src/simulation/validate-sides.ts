@@ -8,14 +8,14 @@ import type { CheckedNodes } from "./validate-nodes.ts";
 type SidesOptions = Extract<FaultOptions, { readonly sides: unknown }>;
 
 /** Number and regions of the nodes. */
-type Placed = Pick<CheckedNodes, "nodes" | "regions">;
+type Nodes = Pick<CheckedNodes, "nodes" | "regions">;
 
 /** Checks the sides. Returns the partition, and all nodes that are on a side, counted from 0. */
 export function validateSides(
   reader: OptionReader,
   field: string,
   { sides, lost, store }: SidesOptions,
-  surroundings: Placed,
+  surroundings: Nodes,
 ): { readonly nodes: readonly number[]; readonly partition: Partition } {
   const lists = Array.isArray(sides) ? sides.map((side) => nodesOf(side, surroundings)) : [];
   const listed = lists.flatMap((nodes) => nodes ?? []);
@@ -40,7 +40,7 @@ export function validateSides(
 }
 
 /** Returns the nodes of a side, counted from 0, or undefined if the side is invalid. */
-function nodesOf(side: unknown, { nodes: count, regions }: Placed): readonly number[] | undefined {
+function nodesOf(side: unknown, { nodes: count, regions }: Nodes): readonly number[] | undefined {
   if (typeof side === "string") {
     const nodes = [...regions.keys()].filter((node) => regions[node] === side);
     const isKnown = nodes.length > 0 || !Number.isFinite(count);

@@ -8,7 +8,7 @@ import { settled } from "../runtime/settled.ts";
 interface Event {
   readonly atUs: number;
   readonly order: number;
-  readonly work: () => void;
+  readonly callback: () => void;
   cancelled: boolean;
 }
 
@@ -22,9 +22,14 @@ export class VirtualTime {
     this.nowUs = startUs;
   }
 
-  /** Schedules `work` for a time, or for now if that has passed. Returns a function that cancels it. */
-  at(atUs: number, work: () => void): () => void {
-    const event = { atUs: Math.max(atUs, this.nowUs), order: this.#order, work, cancelled: false };
+  /** Schedules `callback` for a time, or for now if that has passed. Returns a function that cancels it. */
+  at(atUs: number, callback: () => void): () => void {
+    const event = {
+      atUs: Math.max(atUs, this.nowUs),
+      order: this.#order,
+      callback,
+      cancelled: false,
+    };
     this.#order += 1;
     this.#push(event);
     return () => {
@@ -45,7 +50,7 @@ export class VirtualTime {
       const event = this.#pop();
       if (event.cancelled) continue;
       this.nowUs = event.atUs;
-      event.work();
+      event.callback();
       await settled();
     }
     this.nowUs = Math.max(this.nowUs, endUs);
@@ -92,13 +97,16 @@ function isBefore(one: Event, other: Event): boolean {
  * Creates the timer and the scheduler of a simulated process.
  * @param run runs the callbacks: later if the process is paused, never if it has crashed.
  */
-export function createLoop(time: VirtualTime, run: (work: () => void) => void): Timer & Scheduler {
+export function createLoop(
+  time: VirtualTime,
+  run: (callback: () => void) => void,
+): Timer & Scheduler {
   return {
-    after: (delayMs, work) => {
+    after: (delayMs, callback) => {
       let isCancelled = false;
       // A callback that is due during a pause can still be cancelled before the pause ends.
       const ifWanted = () => {
-        if (!isCancelled) work();
+        if (!isCancelled) callback();
       };
       const cancel = time.at(time.nowUs + Math.ceil(delayMs * 1_000), () => run(ifWanted));
       return () => {
@@ -106,6 +114,6 @@ export function createLoop(time: VirtualTime, run: (work: () => void) => void): 
         cancel();
       };
     },
-    afterTurn: (work) => void time.at(time.nowUs, () => run(work)),
+    afterTurn: (callback) => void time.at(time.nowUs, () => run(callback)),
   };
 }

@@ -131,7 +131,7 @@ const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
   [
     { configurations: { a: { limits, coordination: "gossip", deadline: "50ms" } } },
     "configurations.a.deadline",
-    /must be left out unless coordination is central or hybrid, got gossip/,
+    /must be left out for coordination "gossip", which uses no store/,
   ],
   [
     {
@@ -155,12 +155,12 @@ const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
       configurations: { a: { limits, coordination: "local", regions: { eu: 1 } } },
     },
     "configurations.a.regions",
-    /must be left out unless coordination is central or hybrid or gossip, got local/,
+    /must be left out for coordination "local", which gives each node the whole limit/,
   ],
   [
     { configurations: { a: { limits, syncInterval: "1s" } } },
     "configurations.a.syncInterval",
-    /must be left out unless coordination is hybrid, got central/,
+    /must be left out: it applies to coordination "hybrid", not to "central"/,
   ],
   [
     { configurations: { a: { limits, deadline: "2s" } } },
@@ -184,7 +184,7 @@ const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
       },
     },
     "configurations.a.limits",
-    /for coordination hybrid/,
+    /for coordination "hybrid"/,
   ],
   [
     { faults: [{ at: "1s" }] },

@@ -27,18 +27,18 @@ interface Fixture {
   readonly store: SimulatedStore;
 }
 
-function storeOf(lossesMs: readonly number[]): Fixture {
+/** @param keptMs for each failover, the time of the last write that it keeps. */
+function storeOf(keptMs: readonly number[]): Fixture {
   const time = new VirtualTime(START_US);
   const network = new SimulatedNetwork({ time, latencyMs: 1, jitterMs: 0 });
-  const lossesUs = lossesMs.map((ms) => 1_000 * ms);
-  const store = new SimulatedStore({ time, network, seed: 1, isNear: false, lossesUs });
+  const failovers = keptMs.map((ms) => ({ keptUs: START_US + 1_000 * ms }));
+  const store = new SimulatedStore({ time, network, seed: 1, isNear: false, failovers });
   return { time, network, store };
 }
 
 const bucket = createPolicy("bucket", {
   limits: [tokenBucket({ capacity: 1_000, refill: "7/s" })],
 });
-const NOTHING = () => ({ key: "", units: 0 });
 
 /** Takes a unit of a key, and records the remaining units of the store. */
 function take({ time, store }: Fixture, atMs: number, key = "a"): void {
@@ -50,7 +50,7 @@ function take({ time, store }: Fixture, atMs: number, key = "a"): void {
 /** Returns the state of a key. */
 function look({ time, store }: Fixture, atMs: number, key = "a") {
   time.nowUs = START_US + 1_000 * atMs;
-  return store.do(({ memory }: StoreState) => memory.decide(bucket, key, 0, false), NOTHING);
+  return store.do(({ memory }: StoreState) => memory.decide(bucket, key, 0, false));
 }
 
 function failOver(fixture: Fixture, atMs: number): void {
@@ -60,7 +60,7 @@ function failOver(fixture: Fixture, atMs: number): void {
 }
 
 test("the promoted replica has all writes up to an instant, and none after it", () => {
-  const failing = storeOf([500]);
+  const failing = storeOf([2_500]);
   const whole = storeOf([]);
   for (let atMs = 0; atMs <= 3_000; atMs += 10) {
     take(failing, atMs, atMs % 20 === 0 ? "a" : "b");
@@ -80,7 +80,7 @@ test("the promoted replica has all writes up to an instant, and none after it", 
 });
 
 test("several failovers lose the right writes, even after the store lost all its data", () => {
-  const failing = storeOf([200, 1_000, 100, 300]);
+  const failing = storeOf([1_800, 1_100, 2_200, 2_100]);
   const whole = storeOf([]);
   for (const atMs of [100, 900, 1_000, 1_700, 1_900]) take(failing, atMs);
   failOver(failing, 2_000);
@@ -109,7 +109,7 @@ test("registrations of nodes are lost in a failover too", () => {
   const { store, time } = failing;
   const announce = (atMs: number, name: string) => {
     time.nowUs = START_US + 1_000 * atMs;
-    return store.do((state) => state.announce(name, 5_000), NOTHING);
+    return store.do((state) => state.announce(name, 5_000));
   };
   announce(0, "first");
   assert.equal(announce(800, "second"), 2);

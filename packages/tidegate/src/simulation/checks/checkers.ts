@@ -1,14 +1,15 @@
 // Runs the checks of a simulation. They compare its results with the guarantees of the coordination. The report has
 // their verdicts.
 
+import type { Units } from "../meter.ts";
 import type { Verdict } from "../report.ts";
 import type { Answer, SimulatedNode } from "../simulated-node.ts";
 import type { CheckedFault } from "../validate-faults.ts";
 import type { VirtualTime } from "../virtual-time.ts";
-import { createBoundCheck } from "./bound-check.ts";
-import { ConvergenceCheck, type Units } from "./convergence-check.ts";
+import { BoundCheck, type Totals } from "./bound-check.ts";
+import { ConvergenceCheck } from "./convergence-check.ts";
 import { FairnessCheck } from "./fairness-check.ts";
-import type { BoundCheck, Totals } from "./judge.ts";
+import { leaseUs } from "./lease-allowance.ts";
 import { type Subject, sayCount, sayUnits } from "./subject.ts";
 
 /** Estimates of the time until gossip drops an idle key, and of the number of keys that it checks per round. */
@@ -30,7 +31,7 @@ export class Checkers {
     this.#subject = subject;
     this.#time = time;
     this.#convergence = new ConvergenceCheck(subject, time, count);
-    this.#bound = createBoundCheck(subject);
+    this.#bound = new BoundCheck(subject);
     this.#fairness = new FairnessCheck(subject);
   }
 
@@ -47,7 +48,7 @@ export class Checkers {
     if (coordination === "gossip") return this.#forgettingUs();
     if (coordination !== "hybrid") return 0;
     // A lease can be idle until it expires, and returning its units can take as long again.
-    return 2 * Math.max(1_000_000, 2_000 * policy.syncIntervalMs) + 5_000_000;
+    return 2 * leaseUs(policy) + 5_000_000;
   }
 
   /**
@@ -59,32 +60,29 @@ export class Checkers {
     totals: Totals,
     remaining: (key: string) => number,
   ): Verdict[] {
+    const up = nodes.filter((node) => this.#isUp(node));
     const verdicts = [
       this.#bound.verdict(totals),
       this.#convergence.verdict(),
       this.#fairness.verdict(),
-      this.#memory(nodes, remaining),
-      this.#answers(nodes),
+      this.#memory(up, remaining),
+      this.#answers(up),
     ];
     return verdicts.filter((verdict) => verdict !== undefined);
   }
 
   /** Checks that idle nodes hold no leases and no keys, and that leased units are back in the store. */
-  #memory(
-    nodes: readonly SimulatedNode[],
-    remaining: (key: string) => number,
-  ): Verdict | undefined {
+  #memory(up: readonly SimulatedNode[], remaining: (key: string) => number): Verdict | undefined {
     if (this.idleUs === 0) return undefined;
-    const up = nodes.filter((node) => this.#isUp(node));
     const units = up.reduce((sum, node) => sum + node.unitsHeld(), 0);
     const keys = up.reduce((sum, node) => sum + (node.gossip()?.keys ?? 0), 0);
     const isGossip = this.#subject.configuration.gossip !== undefined;
-    const what = isGossip ? `store ${sayCount(keys, "key")}` : `hold ${sayUnits(units)} in leases`;
+    const kept = isGossip ? `store ${sayCount(keys, "key")}` : `hold ${sayUnits(units)} in leases`;
     const after = `${Math.round(this.idleUs / 1_000_000)} s after the last request`;
-    const missing = this.#bound.missingUnits?.(remaining, this.#time.nowUs) ?? 0;
+    const missing = this.#bound.missingUnits(remaining, this.#time.nowUs);
     const lack = missing > 0 ? `, ${sayUnits(missing)} missing in the store` : "";
     const held = units + keys + missing === 0;
-    return { check: "memory", held, detail: `nodes ${what}${lack}, ${after}` };
+    return { check: "memory", held, detail: `nodes ${kept}${lack}, ${after}` };
   }
 
   /**
@@ -105,8 +103,7 @@ export class Checkers {
   }
 
   /** Checks that every request was answered, every denial has a retry time, and every closed limiter has ended. */
-  #answers(nodes: readonly SimulatedNode[]): Verdict {
-    const up = nodes.filter((node) => this.#isUp(node));
+  #answers(up: readonly SimulatedNode[]): Verdict {
     const pending = up.reduce((sum, node) => sum + node.pending, 0);
     const closing = up.reduce((sum, node) => sum + node.closing, 0);
     const denials = this.#denialsWithoutWait;

@@ -1,21 +1,15 @@
 // The "convergence" check: soon after a partition has healed, gossip with token buckets admits as much as the ideal.
 // Before that, the nodes repay the overshoot of the partition, which takes at most the time to fill a bucket.
 
+import type { Units } from "../meter.ts";
 import type { Verdict } from "../report.ts";
 import type { CheckedFault } from "../validate-faults.ts";
 import type { VirtualTime } from "../virtual-time.ts";
 import type { Subject } from "./subject.ts";
 
-/** Units requested, admitted, and admitted by the ideal since the start. */
-export interface Units {
-  readonly units: number;
-  readonly admittedUnits: number;
-  readonly idealUnits: number;
-}
-
 /** Gossip rounds until the nodes have converged, and the number of rounds that are measured after that. */
 const ROUNDS = 5;
-const LOOKED_AT = 10;
+const MEASURED_ROUNDS = 10;
 /** Largest relative difference from the ideal. */
 const TOLERANCE = 0.02;
 /** Fewer units are not checked: the result would be mostly chance. */
@@ -85,7 +79,7 @@ function spansOf({ scenario, configuration }: Subject): Span[] {
   return faults.flatMap((fault): Span[] => {
     if (!("partition" in fault) || fault.untilUs >= durationUs) return [];
     const fromUs = fault.untilUs + ROUNDS * roundUs + repaidUs;
-    const untilUs = fromUs + Math.max(LOOKED_AT * roundUs, 2_000_000);
+    const untilUs = fromUs + Math.max(MEASURED_ROUNDS * roundUs, 2_000_000);
     const isQuiet = faults.every((other) => {
       return other === fault || other.atUs >= untilUs || other.untilUs <= fault.atUs;
     });

@@ -3,6 +3,7 @@
 
 import type { Verdict } from "../report.ts";
 import type { Answer } from "../simulated-node.ts";
+import { sum } from "../sums.ts";
 import type { Subject } from "./subject.ts";
 
 /** Lowest index that passes. 1 means equal shares; 1 / n means that one of n nodes gets everything. */
@@ -61,11 +62,7 @@ export class FairnessCheck {
     const isEven = traffic.every(({ spread, weights }) => {
       return spread !== "by-key" && weights.every((weight) => weight === weights[0]);
     });
-    const isOnePlace = regions.every((region) => region === regions[0]);
-    return nodes > 1 && faults.length === 0 && isEven && isOnePlace;
+    const isOneRegion = regions.every((region) => region === regions[0]);
+    return nodes > 1 && faults.length === 0 && isEven && isOneRegion;
   }
-}
-
-function sum(numbers: readonly number[]): number {
-  return numbers.reduce((total, number) => total + number, 0);
 }

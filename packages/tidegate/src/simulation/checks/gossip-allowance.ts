@@ -5,7 +5,6 @@ import type { Limit } from "../../algorithms/dispatch.ts";
 import type { CheckedFault } from "../validate-faults.ts";
 import type { CheckedNetwork } from "../validate-network.ts";
 import { completeNetwork } from "../validate-network.ts";
-import type { Allowance } from "./limit-account.ts";
 import type { Subject } from "./subject.ts";
 
 /** Gossip rounds until an update has reached all nodes, for up to 200 nodes. */
@@ -17,27 +16,23 @@ const MAX_LOSS = 0.5;
 /** With partition "share", each side estimates its share of the limit. The shares can add up to this much over 1. */
 const SHARE_ERROR = 0.05;
 
-/** Returns a function from the index of a limit to its allowance, for all nodes together and at any time. */
-export function gossipAllowance(subject: Subject): (limit: number) => Allowance {
-  const { scenario, configuration } = subject;
-  const { limits } = configuration.policy;
-  const spreadUs = newsUs(subject);
-  return (index) => {
-    const limit = limits[index]!;
-    const whole = (spanUs: number) => limit.limit + cameBack(limit, spanUs);
-    // During a fault, and until updates have spread after it, some nodes may apply the whole limit alone.
-    const alone = scenario.faults.reduce((sum, fault) => {
-      const lastsUs = Math.min(fault.untilUs, scenario.durationUs) - fault.atUs;
-      return sum + soloNodes(fault, subject) * whole(lastsUs + spreadUs);
-    }, 0);
-    const shifted = isBucket(limit) ? 0 : shiftedWindows(subject, limit) * limit.limit;
-    const largest = Math.max(...scenario.traffic.map(costOf));
-    const rounded = scenario.nodes * largest;
-    // If a window ends before updates have spread, each node applies the whole limit alone.
-    const isTooShort = !isBucket(limit) && spreadUs >= limit.windowUs;
-    const unknown = isTooShort ? (scenario.nodes - 1) * limit.limit : burst(limit, spreadUs);
-    return { beyond: unknown + alone + shifted + rounded, holdUs: 0 };
-  };
+/** Returns the units by which all nodes together may exceed a limit at any time. */
+export function gossipAllowance(subject: Subject, limit: Limit): number {
+  const { scenario } = subject;
+  const spreadUs = spreadTimeUs(subject);
+  const whole = (spanUs: number) => limit.limit + refilled(limit, spanUs);
+  // During a fault, and until updates have spread after it, some nodes may apply the whole limit alone.
+  const alone = scenario.faults.reduce((sum, fault) => {
+    const lastsUs = Math.min(fault.untilUs, scenario.durationUs) - fault.atUs;
+    return sum + soloNodes(fault, subject) * whole(lastsUs + spreadUs);
+  }, 0);
+  const shifted = isBucket(limit) ? 0 : shiftedWindows(subject, limit) * limit.limit;
+  const largest = Math.max(...scenario.traffic.map(costOf));
+  const rounded = scenario.nodes * largest;
+  // If a window ends before updates have spread, each node applies the whole limit alone.
+  const isTooShort = !isBucket(limit) && spreadUs >= limit.windowUs;
+  const unknown = isTooShort ? (scenario.nodes - 1) * limit.limit : burst(limit, spreadUs);
+  return unknown + alone + shifted + rounded;
 }
 
 /**
@@ -51,7 +46,7 @@ function shiftedWindows({ scenario }: Subject, { windowUs }: Limit): number {
 }
 
 /** Returns the longest time until an admission has reached all connected nodes. */
-export function newsUs({ scenario, configuration }: Subject): number {
+function spreadTimeUs({ scenario, configuration }: Subject): number {
   const { intervalMs, regionIntervalMs } = configuration.gossip!;
   const hasRegions = new Set(scenario.regions).size > 1;
   const networks = scenario.faults.flatMap((fault) => {
@@ -99,11 +94,11 @@ function soloNodes(fault: CheckedFault, { scenario, configuration }: Subject): n
  * the limit of a whole window.
  */
 function burst(limit: Limit, spreadUs: number): number {
-  return isBucket(limit) ? limit.limit / 2 + cameBack(limit, spreadUs) : limit.limit;
+  return isBucket(limit) ? limit.limit / 2 + refilled(limit, spreadUs) : limit.limit;
 }
 
 /** Returns the units that a bucket refills in `spanUs`; 0 for windows. */
-function cameBack(limit: Limit, spanUs: number): number {
+function refilled(limit: Limit, spanUs: number): number {
   return isBucket(limit) ? (limit.limit * spanUs) / limit.windowUs : 0;
 }
 

@@ -16,13 +16,10 @@ export interface Allowance {
   /** Extra units at any time. */
   readonly beyond: number;
   /** For buckets: refilled units may be held this long, as in a lease, and spent together with newer ones. */
-  readonly holdUs: number;
+  readonly holdUs?: number;
   /** Time of the key's first request, from which on its bucket refills. Default: its first admission. */
   readonly sinceUs?: number;
 }
-
-/** The limit applies exactly. */
-export const NO_ALLOWANCE: Allowance = { beyond: 0, holdUs: 0 };
 
 /** The largest excess over limit and allowance, and the virtual time of the first one. */
 export interface Excess {
@@ -38,7 +35,7 @@ export function excessOf(
 ): Excess {
   let units = 0;
   let trueUs = 0;
-  const { sinceUs = Number.POSITIVE_INFINITY, holdUs } = allowance;
+  const { sinceUs = Number.POSITIVE_INFINITY, holdUs = 0 } = allowance;
   const used = usedOf(limit, Math.min(admissions[0]?.atUs ?? 0, sinceUs), holdUs);
   for (const admission of admissions) {
     const beyond = used(admission) - limit.limit - allowance.beyond;

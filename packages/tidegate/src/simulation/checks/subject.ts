@@ -11,12 +11,11 @@ export interface Subject {
 }
 
 /** Formats a count: "0 keys", "1 key", "12,727 keys". */
-export function sayCount(count: number, what: string): string {
-  return `${count.toLocaleString("en-US")} ${what}${count === 1 ? "" : "s"}`;
+export function sayCount(count: number, noun: string): string {
+  return `${count.toLocaleString("en-US")} ${noun}${count === 1 ? "" : "s"}`;
 }
 
 /** Formats units: "1 unit", "2.5 units". */
 export function sayUnits(units: number): string {
-  const rounded = Number(units.toFixed(2));
-  return `${rounded.toLocaleString("en-US")} unit${rounded === 1 ? "" : "s"}`;
+  return sayCount(Number(units.toFixed(2)), "unit");
 }

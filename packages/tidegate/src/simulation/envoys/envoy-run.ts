@@ -38,8 +38,8 @@ export class EnvoyRun {
     const { seed, regions, faults } = scenario;
     const time = new VirtualTime(startUs - 1e6);
     const network = new SimulatedNetwork({ ...scenario.network, time, seed, regions });
-    const lossesUs = failoversOf(faults).map(({ losesUs }) => losesUs);
-    const store = new SimulatedStore({ time, network, seed, isNear: false, lossesUs });
+    const failovers = failoversOf(faults, startUs);
+    const store = new SimulatedStore({ time, network, seed, isNear: false, failovers });
     const limit = quotaLimits(POLICY, configuration.options)("", 0);
     [this.#subject, this.#time, this.#store, this.#limit] = [subject, time, store, limit];
     const createLog = () => memoryClaimLog(() => time.nowUs / 1_000);
@@ -64,10 +64,9 @@ export class EnvoyRun {
   async report(tell: (done: number) => void): Promise<ConfigurationReport> {
     const { scenario, configuration, startUs } = this.#subject;
     const { seed, traffic, durationUs, nodes } = scenario;
-    const { name, coordination, policy, envoys } = configuration;
+    const { name, coordination, envoys } = configuration;
     const time = this.#time;
-    const streams = traffic.map((stream) => stream.name);
-    const meter = new Meter({ time, startUs, durationUs, policy, seed, streams });
+    const meter = new Meter(this.#subject, time);
     const draw = createWeighted(envoys!.weights, createSeededRandom(seed, 6));
     let percent = 0;
     for (const request of createRequests(traffic, nodes, seed)) {

@@ -1,0 +1,103 @@
+// Checks a policy against the rules of its coordination. Limiters, configuration files and scenarios all use it.
+
+import { TidegateError } from "../errors.ts";
+import { optionError, validateWord } from "./options.ts";
+import { createOverrides } from "./overrides.ts";
+import {
+  COORDINATIONS,
+  type CoordinationName,
+  createCandidate,
+  createPolicy,
+  type Policy,
+  type PolicyOptions,
+} from "./policy.ts";
+
+/**
+ * Returns the policy with its overrides and its candidate, as a node in `region` applies them.
+ * @throws TidegateError INVALID_OPTION
+ */
+export function compilePolicy(
+  name: string,
+  options: PolicyOptions,
+  { coordination, region }: { readonly coordination: CoordinationName; readonly region: string },
+) {
+  validateWord(`policies.${name}.coordination`, coordination, COORDINATIONS);
+  const policy = createPolicy(name, options, region);
+  const overrides =
+    options.overrides === undefined
+      ? undefined
+      : createOverrides(policy, options.overrides, options, region);
+  const candidate = createCandidate(policy, options, region);
+  refuseUnused(name, options);
+  refuseOthers(name, options, coordination);
+  if (coordination === "hybrid" || coordination === "gossip") {
+    requireLeasable(policy, coordination, `policies.${name}.limits`);
+    if (candidate) requireLeasable(candidate, coordination, `policies.${name}.candidate`);
+  }
+  // With "hybrid", the store decides the keys of such an override. Gossip has no store.
+  if (coordination === "gossip") {
+    for (const [index, one] of (overrides?.all ?? []).entries()) {
+      if (one.kind !== "limits") continue;
+      requireLeasable(one.policy, coordination, `policies.${name}.overrides[${index}].limits`);
+    }
+  }
+  return { policy, overrides, candidate };
+}
+
+/** Rejects options that only other coordinations support, instead of ignoring them. */
+function refuseOthers(name: string, options: PolicyOptions, coordination: CoordinationName): void {
+  if (coordination === "local" && options.regions !== undefined) {
+    const expected = 'left out for coordination "local", which gives each node the whole limit';
+    throw optionError(`policies.${name}.regions`, expected, options.regions);
+  }
+  for (const [owners, owned] of OWNED_OPTIONS) {
+    if (owners.includes(coordination)) continue;
+    for (const option of owned) {
+      if (options[option] === undefined) continue;
+      const field = `policies.${name}.${option}`;
+      const names = owners.map((owner) => `"${owner}"`).join(" and ");
+      const expected = `left out: it applies to coordination ${names}, not to "${coordination}"`;
+      throw optionError(field, expected, options[option]);
+    }
+  }
+}
+
+const OWNED_OPTIONS: readonly (readonly [
+  owners: readonly CoordinationName[],
+  options: readonly (keyof PolicyOptions)[],
+])[] = [
+  [["hybrid"], ["syncInterval", "leaseFraction", "maxOvershoot"]],
+  [["gossip"], ["partition"]],
+  // Elsewhere a node also denies units that other nodes hold. That must not block a caller who keeps the limit.
+  [["central", "local"], ["blockFor"]],
+];
+
+/**
+ * Rejects store options if the policy itself sets a coordination without a store. If it inherits the coordination from
+ * the limiter, they are accepted, so that the same policies can be tried in memory.
+ */
+function refuseUnused(name: string, options: PolicyOptions): void {
+  const { coordination } = options;
+  if (coordination !== "local" && coordination !== "gossip") return;
+  for (const option of ["deadline", "onStoreFailure"] as const) {
+    if (options[option] === undefined) continue;
+    const expected = `left out for coordination "${coordination}", which uses no store`;
+    throw optionError(`policies.${name}.${option}`, expected, options[option]);
+  }
+}
+
+const LEASABLE = new Set(["token-bucket", "fixed-window", "sliding-window", "calendar-window"]);
+
+/** @throws TidegateError INVALID_OPTION if a limit needs a store for every decision. */
+function requireLeasable(policy: Policy, coordination: CoordinationName, field: string): void {
+  const { limits, leasable } = policy;
+  if (leasable) return;
+  const other = limits.find(({ soft, algorithm }) => soft || !LEASABLE.has(algorithm));
+  const kind = other?.soft === true ? "a soft limit" : `a ${other?.algorithm} limit`;
+  throw new TidegateError(
+    "INVALID_OPTION",
+    `${field} must be token buckets, fixed, sliding or calendar windows, and not soft, for ` +
+      `coordination "${coordination}", got ${kind}; use coordination "central" for it`,
+    { field },
+  );
+}
