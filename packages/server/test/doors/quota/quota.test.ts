@@ -31,7 +31,7 @@ const limits = (rate: number) =>
 const fileOf = (
   policy = limits(100),
   rule = "domain: edge, bucket: { name: api }, policy: api, key: user",
-) => `policies: { api: { ${policy} } }\nenvoy: { quotas: [{ ${rule} }] }`;
+) => `policies: { api: { ${policy} }, other: { ${limits(1)} } }\nenvoy: { quotas: [{ ${rule} }] }`;
 
 async function configure(
   policy?: string,
@@ -143,10 +143,9 @@ for (const [option, ...expected] of [
   }, async (context) => {
     const redis = await startRedis();
     for (const [index, region] of ["eu", "us"].entries()) {
-      const file = `${store}region: ${region}\n${fileOf(`${limits(100)}, ${option}`)}`;
+      const file = `store: ${redis.url}\nregion: ${region}\n${fileOf(`${limits(100)}, ${option}`)}`;
       const { service } = await startTestService(context, {
         ...accepted(await load(file)),
-        store: redis.url,
         ...PORTS,
       });
       const envoy = connect(context, service);
