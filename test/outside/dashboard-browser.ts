@@ -16,7 +16,7 @@ policies:
     limits: [{ algorithm: token-bucket, capacity: 3, refill: 1/d }]
 `;
 
-const browser = await chromium.launch({
+export const browser = await chromium.launch({
   executablePath: execFileSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).trim(),
 });
 after(() => browser.close());

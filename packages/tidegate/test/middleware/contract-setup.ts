@@ -162,11 +162,11 @@ export function get(
 
 /** Sends several requests at once over one connection, without waiting for responses. */
 export async function pipeline(server: RunningServer, count: number): Promise<Socket> {
-  const { hostname, port } = new URL(server.url);
+  const { host, hostname, port } = new URL(server.url);
   const socket = connect(Number(port), hostname);
   await once(socket, "connect");
   const request =
-    "POST / HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\nContent-Length: 2\r\n\r\n{}";
+    `POST / HTTP/1.1\r\nHost: ${host}\r\nContent-Type: text/plain\r\nContent-Length: 2\r\n\r\n{}`;
   socket.write(request.repeat(count));
   return socket;
 }

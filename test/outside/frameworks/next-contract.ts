@@ -1,0 +1,66 @@
+// Tests the built Next.js application in the working directory. frameworks.test.ts creates it and starts this file.
+
+import assert from "node:assert/strict";
+import { createRequire } from "node:module";
+import { resolve } from "node:path";
+import { after, test } from "node:test";
+import { withRateLimit } from "tidegate/next";
+import { listen } from "../../../packages/tidegate/test/middleware/adapter.ts";
+import { createSetup, get } from "../../../packages/tidegate/test/middleware/contract-setup.ts";
+import { testMiddleware } from "../../../packages/tidegate/test/middleware/middleware-contract.ts";
+import { createHandler, type Handler } from "../../../packages/tidegate/test/middleware/web-adapter.ts";
+
+const require = createRequire(resolve("package.json"));
+const app = require("next")({ dev: false, quiet: true });
+await app.prepare();
+const { NextResponse } = require("next/server");
+
+/** The application's catch-all route calls the handler for its Host header. */
+const handlers = new Map<string, Handler>();
+Object.assign(globalThis, { handlers });
+
+async function serve(handler: Handler) {
+  const server = await listen(app.getRequestHandler());
+  handlers.set(new URL(server.url).host, handler);
+  return server;
+}
+
+testMiddleware({
+  name: "Next.js",
+  proxySetting: /trustProxy: 1/,
+  countsProxies: true,
+  hidesAddress: true,
+  serve: (options) => serve(createHandler(withRateLimit, { ...options, trustProxy: 1 })),
+});
+
+for (const path of ["/api/hello", "/shop"]) {
+  test(`the start page limits ${path}`, async () => {
+    const server = await serve(async () => new Response("Hello"));
+    after(server.close);
+    const client = { "x-forwarded-for": path === "/shop" ? "192.0.2.1" : "192.0.2.2" };
+    for (const left of [2, 1, 0]) {
+      const { status, headers } = await get(server, client, path);
+      assert.deepEqual([status, headers.get("ratelimit")?.split(";")[1]], [200, `r=${left}`]);
+    }
+    assert.equal((await get(server, client, path)).status, 429);
+  });
+}
+
+test("refundWhen receives the status of redirect() and notFound()", async () => {
+  const { redirect, notFound } = require("next/navigation");
+  const statuses: number[] = [];
+  for (const handler of [() => redirect("/new"), notFound]) {
+    const limited: Handler = withRateLimit(handler, {
+      limiter: createSetup().limiter, policy: "api", key: () => "k", refundWhen: (_request, { status }) => statuses.push(status) > 0,
+    });
+    await assert.rejects(limited(new Request("http://shop.example")));
+  }
+  assert.deepEqual(statuses, [307, 404]);
+});
+
+test("rejects a permit in a proxy, and options without a source for the key", async () => {
+  const options = { limiter: createSetup().limiter, policy: "exports" };
+  const proxy = () => NextResponse.next();
+  assert.throws(() => withRateLimit(proxy, options), { field: "trustProxy" });
+  await assert.rejects(withRateLimit(proxy, { ...options, key: () => "k" })(new Request("http://shop.example")), /wrap the route handler/);
+});
