@@ -32,11 +32,19 @@ io.use((socket, next) => {
   next(isText(socket.data.name, 20) ? undefined : new Error("A name has 1 to 20 characters."));
 });
 
-io.on("connection", limitMessages({ limiter, policy: ["user", "address"], key: { user: ({ socket }) => socket.data.name } }));
+io.on(
+  "connection",
+  limitMessages({
+    limiter,
+    policy: ["user", "address"],
+    key: { user: ({ socket }) => socket.data.name },
+  }),
+);
 io.on("connection", (socket) => {
   socket.on("say", (text, reply) => {
     if (typeof reply !== "function") return;
-    if (!isText(text, 500)) return reply({ error: { detail: "A message has 1 to 500 characters." } });
+    if (!isText(text, 500))
+      return reply({ error: { detail: "A message has 1 to 500 characters." } });
     io.emit("said", { name: socket.data.name, text });
     reply({});
   });

@@ -29,7 +29,7 @@ const MISTAKES = (
 });
 
 const pages = allFiles()
-  .filter((path) => path.endsWith(".md") && path !== "docs/express.md")
+  .filter((path) => path.endsWith(".md"))
   .map((page) => ({ page, blocks: codeBlocks(page) }))
   .filter(({ blocks }) => blocks.length > 0);
 const programs = [...pages, ...MISTAKES].flatMap(({ page, blocks }) => programsOf(page, blocks));

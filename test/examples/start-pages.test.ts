@@ -11,9 +11,19 @@ import { ROOT } from "../tidy/repository-files.ts";
 for (const name of ["express", "fastify", "hono", "koa", "fetch"]) {
   test(`the start page for ${name} denies the fourth request`, async (t) => {
     const port = String(await freePort());
-    const code = codeBlocks(`docs/start/${name}.md`).find(({ language }) => language === "js")!.code;
-    const args = ["--conditions=@tidegate/source", "--input-type=module", "-e", code.replace("3000", port)];
-    const server = spawn(process.execPath, args, { cwd: ROOT, stdio: ["ignore", "ignore", "inherit"] });
+    const code = codeBlocks(`docs/start/${name}.md`).find(
+      ({ language }) => language === "js",
+    )!.code;
+    const args = [
+      "--conditions=@tidegate/source",
+      "--input-type=module",
+      "-e",
+      code.replace("3000", port),
+    ];
+    const server = spawn(process.execPath, args, {
+      cwd: ROOT,
+      stdio: ["ignore", "ignore", "inherit"],
+    });
     t.after(() => server.kill("SIGKILL"));
     for (const expected of [200, 200, 200, 429]) {
       const { status, headers } = await eventually(() => fetch(`http://localhost:${port}`));

@@ -12,7 +12,13 @@ import { browser, see } from "./dashboard-browser.ts";
 const STOPPED_CLOCK = "data:text/javascript,performance.now = () => 0";
 
 test("the tabs of a user share a limit, and only the sender sees a refusal", async (t) => {
-  const args = ["--conditions=@tidegate/source", "--import", STOPPED_CLOCK, "examples/chat/server.ts", "0"];
+  const args = [
+    "--conditions=@tidegate/source",
+    "--import",
+    STOPPED_CLOCK,
+    "examples/chat/server.ts",
+    "0",
+  ];
   const server = spawn(process.execPath, args, { cwd: ROOT, stdio: ["ignore", "pipe", "inherit"] });
   t.after(() => server.kill("SIGKILL"));
   const url = String(await once(server.stdout, "data")).trim();

@@ -8,7 +8,10 @@ import { withRateLimit } from "tidegate/next";
 import { listen } from "../../../packages/tidegate/test/middleware/adapter.ts";
 import { createSetup, get } from "../../../packages/tidegate/test/middleware/contract-setup.ts";
 import { testMiddleware } from "../../../packages/tidegate/test/middleware/middleware-contract.ts";
-import { createHandler, type Handler } from "../../../packages/tidegate/test/middleware/web-adapter.ts";
+import {
+  createHandler,
+  type Handler,
+} from "../../../packages/tidegate/test/middleware/web-adapter.ts";
 
 const require = createRequire(resolve("package.json"));
 const app = require("next")({ dev: false, quiet: true });
@@ -51,7 +54,10 @@ test("refundWhen receives the status of redirect() and notFound()", async () => 
   const statuses: number[] = [];
   for (const handler of [() => redirect("/new"), notFound]) {
     const limited: Handler = withRateLimit(handler, {
-      limiter: createSetup().limiter, policy: "api", key: () => "k", refundWhen: (_request, { status }) => statuses.push(status) > 0,
+      limiter: createSetup().limiter,
+      policy: "api",
+      key: () => "k",
+      refundWhen: (_request, { status }) => statuses.push(status) > 0,
     });
     await assert.rejects(limited(new Request("http://shop.example")));
   }
@@ -62,5 +68,8 @@ test("rejects a permit in a proxy, and options without a source for the key", as
   const options = { limiter: createSetup().limiter, policy: "exports" };
   const proxy = () => NextResponse.next();
   assert.throws(() => withRateLimit(proxy, options), { field: "trustProxy" });
-  await assert.rejects(withRateLimit(proxy, { ...options, key: () => "k" })(new Request("http://shop.example")), /wrap the route handler/);
+  await assert.rejects(
+    withRateLimit(proxy, { ...options, key: () => "k" })(new Request("http://shop.example")),
+    /wrap the route handler/,
+  );
 });

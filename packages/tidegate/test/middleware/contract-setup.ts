@@ -165,8 +165,7 @@ export async function pipeline(server: RunningServer, count: number): Promise<So
   const { host, hostname, port } = new URL(server.url);
   const socket = connect(Number(port), hostname);
   await once(socket, "connect");
-  const request =
-    `POST / HTTP/1.1\r\nHost: ${host}\r\nContent-Type: text/plain\r\nContent-Length: 2\r\n\r\n{}`;
+  const request = `POST / HTTP/1.1\r\nHost: ${host}\r\nContent-Type: text/plain\r\nContent-Length: 2\r\n\r\n{}`;
   socket.write(request.repeat(count));
   return socket;
 }
