@@ -225,6 +225,8 @@ test("durations are recorded for each route, and only POST is supported", async 
       ["check", 0],
       ["check-all", 0],
       ["status", 0],
+      ["gate", 0],
+      ["batch", 0],
       ...METHODS.map(([method]) => [method, 1] as const),
     ]),
   );
