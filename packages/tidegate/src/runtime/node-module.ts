@@ -3,6 +3,7 @@
 interface NodeModules {
   readonly crypto: typeof import("node:crypto");
   readonly os: typeof import("node:os");
+  readonly timers: typeof import("node:timers");
   readonly v8: typeof import("node:v8");
 }
 

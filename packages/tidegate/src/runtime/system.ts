@@ -25,8 +25,8 @@ export const systemTimer: Timer = {
 
 /** Runs work in the event loop's check phase: after all I/O callbacks of the turn, before it waits again. */
 export const systemScheduler: Scheduler = {
-  // Browsers have no setImmediate.
-  afterTurn: (globalThis.setImmediate ?? setTimeout).bind(globalThis),
+  // While this file loads, the global function may be the fake of a test. Browsers have none.
+  afterTurn: ((nodeModule("timers") ?? globalThis).setImmediate ?? setTimeout).bind(globalThis),
 };
 
 /** The platform's random numbers; good for sampling and jitter, not for secrets. */

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { systemTimer } from "../../src/runtime/system.ts";
+import { settled } from "../support/manual-timer.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -43,4 +44,16 @@ test("supports delays longer than the maximum of setTimeout, 25 days", (t) => {
   assert.deepEqual(runs, ["25"]);
   t.mock.timers.tick(1);
   assert.deepEqual(runs, ["25", "90"]);
+});
+
+test("turns still end if the library was loaded under the fake timers of a test", async (t) => {
+  const fake = t.mock.method(globalThis, "setImmediate", () => undefined);
+  const { systemScheduler } = await import(
+    `${import.meta.resolve("../../src/runtime/system.ts")}?again`
+  );
+  fake.mock.restore();
+  const work = t.mock.fn();
+  systemScheduler.afterTurn(work);
+  await settled();
+  assert.equal(work.mock.callCount(), 1);
 });
