@@ -24,6 +24,11 @@ export class TidegateError extends Error {
   }
 }
 
+/** Creates the error for an option whose value must not be shown, or is not the problem. Else use optionError(). */
+export function invalidOption(field: string, message: string, cause?: unknown): TidegateError {
+  return new TidegateError("INVALID_OPTION", message, { field, cause });
+}
+
 /** Returns the message of an error, or the text of any other value that was thrown. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);

@@ -1,7 +1,7 @@
 // The Redis clients that Tidegate supports, described by the few methods it calls. The application passes its own
 // client, so nothing of ioredis or redis is imported here.
 
-import { TidegateError } from "../../errors.ts";
+import { invalidOption } from "../../errors.ts";
 
 /** State of a client's connection: `status` in ioredis, `isReady` in redis. Both emit the same events. */
 interface Connecting {
@@ -127,11 +127,8 @@ function adapt(client: RedisClient): RedisCommands {
     const ordered = !("execute" in client);
     return { cluster: false, ordered, send: (_key, args) => single.sendCommand(args) };
   }
-  throw new TidegateError(
-    "INVALID_OPTION",
-    `client must be a client of the package ioredis or redis, got ${kindOf(client)}`,
-    { field: "client" },
-  );
+  const message = `client must be a client of the package ioredis or redis, got ${kindOf(client)}`;
+  throw invalidOption("client", message);
 }
 
 /** Describes a value by its type alone: its content may be a password. */

@@ -22,14 +22,6 @@ function remedyOf(reason: string, cluster: boolean): string | undefined {
   return undefined;
 }
 
-/** Creates the error for a check that exceeds the maximum in flight. */
-export function tooManyWaiting(waiting: string): TidegateError {
-  return new TidegateError(
-    "STORE_UNAVAILABLE",
-    `Redis gave no answer: ${waiting} are in flight already`,
-  );
-}
-
 /** Whether Redis refused a write because it is a replica. Redis 6 reports that inside the script's error. */
 export function isReadOnly(error: Error): boolean {
   return /\bREADONLY\b/.test(error.message);

@@ -3,19 +3,19 @@
 // again.
 
 import type { Decision } from "../../decision.ts";
-import { messageOf, TidegateError } from "../../errors.ts";
+import { invalidOption, messageOf, type TidegateError } from "../../errors.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { Listeners } from "../../ports/listeners.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import type { Command, Outcome, Part, Store, Thenable } from "../../ports/store.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import type { Timer } from "../../ports/timer.ts";
+import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import { ANNOUNCE } from "./announce.ts";
 import { Batch } from "./batch.ts";
 import type { RedisCommands } from "./client.ts";
 import { type Pending, type PendingCheck, partsOf } from "./command.ts";
-import { storeUnavailable, tooManyWaiting } from "./faults.ts";
+import { storeUnavailable } from "./faults.ts";
 import { type KeyNames, slotOf } from "./key.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
 import { Probe } from "./probe.ts";
@@ -93,7 +93,7 @@ export class InRedis implements Store {
     this.#script = script;
     this.#options = options;
     if (commands.cluster && commands.nodeOf !== undefined) {
-      this.nodeOf = (policy, key) => this.#nodeOf(policy, key);
+      this.nodeOf = (policy, key) => this.#sample(options.nameOf(policy.name, key));
     }
   }
 
@@ -132,10 +132,10 @@ export class InRedis implements Store {
    */
   #add(policy: Policy, key: string, pending: Pending): void {
     if (this.#waitingCommands >= MAX_WAITING_COMMANDS) {
-      throw tooManyWaiting(`${MAX_WAITING_COMMANDS} checks`);
+      throw this.#fault(`${MAX_WAITING_COMMANDS} checks are in flight already`);
     }
     if (this.#waitingCalls >= MAX_WAITING_CALLS) {
-      throw tooManyWaiting(`${MAX_WAITING_CALLS} calls`);
+      throw this.#fault(`${MAX_WAITING_CALLS} calls are in flight already`);
     }
     const { nameOf, maxBatch, scheduler } = this.#options;
     const slot = this.#commands.cluster ? slotOf(nameOf(policy.name, key)) : ANY_SLOT;
@@ -182,6 +182,8 @@ export class InRedis implements Store {
       }
       batch.resolve(reply);
     } catch (error) {
+      // If write() has thrown, the check that filled the batch has not got its callbacks yet.
+      await Promise.resolve();
       batch.reject(this.#fault(error));
     }
     this.#waitingCommands -= batch.size;
@@ -263,10 +265,6 @@ export class InRedis implements Store {
   }
 
   /** Returns the name of a key's server, and keeps the key as a sample to probe that server with. */
-  #nodeOf(policy: Policy, key: string): string {
-    return this.#sample(this.#options.nameOf(policy.name, key));
-  }
-
   #sample(name: string): string {
     const node = this.#serverOf(name);
     if (this.#samples.has(node)) return node;
@@ -293,10 +291,7 @@ export class InRedis implements Store {
       failure = error;
     });
     // Begins after the ping's own timeout, whose error has the reason.
-    const timeout = Promise.withResolvers<void>();
-    const cancel = this.#options.timer.after(CALL_TIMEOUT_MS, timeout.resolve);
-    await Promise.race([opened, timeout.promise]);
-    cancel();
+    await waitAtMost(CALL_TIMEOUT_MS, this.#options.timer, opened);
     this.#hasConnected = true;
     if (failure !== undefined) throw this.#fault(failure);
   }
@@ -334,10 +329,9 @@ export class InRedis implements Store {
   /** @throws TidegateError INVALID_OPTION if the store has closed its connection. */
   attach(telemetry: Telemetry | undefined): void {
     if (this.#closed) {
-      throw new TidegateError(
-        "INVALID_OPTION",
+      throw invalidOption(
+        "store",
         "store must be an open store, got one that was closed with its last limiter; create one with redisStore()",
-        { field: "store" },
       );
     }
     this.#users += 1;
@@ -348,24 +342,16 @@ export class InRedis implements Store {
 
   async detach(telemetry: Telemetry | undefined): Promise<void> {
     this.#flush();
-    await this.#settled();
+    if (this.#waitingCalls > 0) {
+      // A client may wait for ever.
+      const idle = new Promise<void>((resolve) => this.#whenIdle.push(resolve));
+      await waitAtMost(CALL_TIMEOUT_MS, this.#options.timer, idle);
+    }
     this.#listeners.remove(telemetry);
     this.#users -= 1;
     if (this.#users > 0 || this.#commands.close === undefined) return;
     this.#closed = true;
     this.#commands.close();
-  }
-
-  /** Resolves when nothing is in flight, or after CALL_TIMEOUT_MS, since a client may wait forever. */
-  #settled(): Promise<void> {
-    if (this.#waitingCalls === 0) return Promise.resolve();
-    return new Promise((resolve) => {
-      const cancel = this.#options.timer.after(CALL_TIMEOUT_MS, resolve);
-      this.#whenIdle.push(() => {
-        cancel();
-        resolve();
-      });
-    });
   }
 }
 

@@ -1,11 +1,13 @@
-// Creates ioredis clients, with the settings that all connections opened by Tidegate share.
+// Loads ioredis, and creates the client for a connection that Tidegate opens.
 
 // Renamed, because applications bundled by esbuild often declare `createRequire` themselves, at the top of the bundle.
 import { createRequire as createRequireHere } from "node:module";
 import type { ConnectionOptions } from "node:tls";
-import { TidegateError } from "../../errors.ts";
+import type * as Ioredis from "ioredis";
+import { invalidOption } from "../../errors.ts";
 import type { RedisAddress } from "../../policy/redis-url.ts";
 import type { Random } from "../../ports/random.ts";
+import { isReadOnly } from "./faults.ts";
 
 /** Time limit of one call, from request to reply, in milliseconds. */
 export const CALL_TIMEOUT_MS = 1_000;
@@ -16,30 +18,21 @@ const RECONNECT_MS_MAX = 300;
 /** Retries after TRYAGAIN and CLUSTERDOWN. They take 100 ms each, so they end before the deadline. */
 const MAX_REDIRECTIONS = 8;
 
-/** The parts of ioredis that Tidegate uses. `Client` is the caller's view of a client. */
-export interface IoredisPackage<Client> {
-  readonly Redis: new (options: object) => Client;
-  readonly Cluster: new (nodes: object[], options: object) => Client;
-}
-
 /**
  * Loads ioredis, which the application must install.
  * @throws TidegateError INVALID_OPTION if that fails.
  */
-export function loadIoredis<Package>(): Package {
+export function loadIoredis(): typeof Ioredis {
   try {
-    return requireIoredis() as Package;
+    return requireIoredis();
   } catch (cause) {
     const [reason] = (cause as Error).message.split("\n");
-    throw new TidegateError(
-      "INVALID_OPTION",
-      `url needs the package ioredis: run \`npm install ioredis\`, or pass a client (${reason})`,
-      { field: "url", cause },
-    );
+    const message = `url needs the package ioredis: run \`npm install ioredis\`, or pass a client (${reason})`;
+    throw invalidOption("url", message, cause);
   }
 }
 
-function requireIoredis(): unknown {
+function requireIoredis(): typeof Ioredis {
   try {
     return createRequireHere(import.meta.url)("ioredis");
   } catch (cause) {
@@ -50,21 +43,12 @@ function requireIoredis(): unknown {
   }
 }
 
-/** The options of openIoredis(). */
-export interface OpenOptions {
-  readonly random: Random;
-  /** Options of TLS connections, used if the address asks for TLS. */
-  readonly tls: ConnectionOptions;
-  /** ioredis options for each connection, added to the shared ones. */
-  readonly connection: object;
-}
-
-/** Creates a client. It reconnects by itself, with jitter, and never repeats a command. */
-export function openIoredis<Client>(
-  { Redis, Cluster }: IoredisPackage<Client>,
-  address: RedisAddress,
-  { random, tls, connection }: OpenOptions,
-): Client {
+/**
+ * Creates a client. It reconnects by itself, with jitter, and never repeats a command.
+ * @param tls used if the address asks for TLS.
+ */
+export function openIoredis(address: RedisAddress, tls: ConnectionOptions, random: Random) {
+  const { Redis, Cluster } = loadIoredis();
   const retryStrategy = (times: number) => {
     const ceiling = Math.min(RECONNECT_MS_MIN * 2 ** Math.min(times, 10), RECONNECT_MS_MAX);
     return Math.ceil(ceiling * (0.5 + 0.5 * random.next()));
@@ -76,7 +60,10 @@ export function openIoredis<Client>(
     disableClientInfo: true,
     ...{ sentinelCommandTimeout: CALL_TIMEOUT_MS, autoResendUnfulfilledCommands: false },
     ...(address.tls ? { tls } : {}),
-    ...connection,
+    disconnectTimeout: CALL_TIMEOUT_MS,
+    // After a failover, the host name or the Sentinels lead to the new master. `true` only reconnects; 2 would also
+    // send the call again.
+    reconnectOnError: isReadOnly,
   };
   if (address.kind !== "cluster") {
     return new Redis({ ...shared, ...serverOf(address, tls), db, retryStrategy });
@@ -92,7 +79,7 @@ export function openIoredis<Client>(
   });
 }
 
-function serverOf(address: RedisAddress, tls: ConnectionOptions) {
+function serverOf(address: RedisAddress, tls: ConnectionOptions): object {
   const { kind, nodes, path, masterName: name } = address;
   if (kind === "socket") return { path };
   if (kind === "single") return nodes[0]!;

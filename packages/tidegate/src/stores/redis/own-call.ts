@@ -1,25 +1,11 @@
 // A command that can be abandoned: ioredis then never sends it, whichever queue it is in. By itself, ioredis sends
 // commands from its offline queue even after they have timed out. Only for connections that Tidegate opens.
 
-/** The members of ioredis' `Command` that Tidegate uses. */
-export interface IoredisCommand {
-  args: unknown[];
-  /** Slot that selects the node of a Cluster. By default, ioredis derives it from the command's keys. */
-  slot?: number | null;
-  readonly promise: Promise<unknown>;
-  reject(error: Error): void;
-  /** Returns the bytes to write to `stream`. */
-  toWritable(stream: object): string | Uint8Array;
-}
-
-export type IoredisCommandClass = new (
-  name: string,
-  args: string[],
-  options: { replyEncoding: "utf8" },
-) => IoredisCommand;
+import type { Command } from "ioredis";
+import { loadIoredis } from "./open-ioredis.ts";
 
 /** A command that can be abandoned. */
-export interface OwnCall extends IoredisCommand {
+export interface OwnCall extends Command {
   /** Set to false after the command was sent or queued. While it is true, a write happens without delay. */
   atOnce: boolean;
   /**
@@ -33,17 +19,15 @@ export interface OwnCall extends IoredisCommand {
 const NOTHING = "*1\r\n$4\r\nPING\r\n";
 
 /** Creates the class of such commands from ioredis' `Command`. */
-export function createOwnCallClass(
-  Command: IoredisCommandClass,
-): new (
-  ...args: ConstructorParameters<IoredisCommandClass>
+export function createOwnCallClass(): new (
+  ...args: ConstructorParameters<typeof Command>
 ) => OwnCall {
-  return class extends Command implements OwnCall {
+  return class extends loadIoredis().Command {
     atOnce = true;
     #abandoned = false;
     #stream: { destroy?(error: Error): unknown } | undefined;
 
-    override toWritable(stream: object): string | Uint8Array {
+    override toWritable(stream: object): string | Buffer {
       if (this.#abandoned) return NOTHING;
       // If a Cluster has moved the slot, the command is written again. The first connection has answered by then.
       this.#stream = this.atOnce ? stream : undefined;

@@ -1,89 +1,59 @@
 // A connection that Tidegate opens with ioredis for a URL. Every call settles within a deadline, and is never sent
 // after it. A call that Redis may have executed is never sent again.
 
-import { parseRedisUrl, type RedisAddress } from "../../policy/redis-url.ts";
-import type { Random } from "../../ports/random.ts";
-import type { Timer } from "../../ports/timer.ts";
+import type { Cluster, Redis } from "ioredis";
+import { parseRedisUrl } from "../../policy/redis-url.ts";
+import { systemRandom, systemTimer } from "../../runtime/system.ts";
 import type { RedisCommands } from "./client.ts";
-import { isReadOnly } from "./faults.ts";
 import { slotOf } from "./key.ts";
-import { CALL_TIMEOUT_MS, type IoredisPackage, loadIoredis, openIoredis } from "./open-ioredis.ts";
-import { createOwnCallClass, type IoredisCommandClass, type OwnCall } from "./own-call.ts";
-import { type OwnLink, watchSetUp } from "./own-set-up.ts";
+import { CALL_TIMEOUT_MS, openIoredis } from "./open-ioredis.ts";
+import { createOwnCallClass, type OwnCall } from "./own-call.ts";
+import { watchSetUp } from "./own-set-up.ts";
 import { type RedisTls, readTls } from "./redis-tls.ts";
 
-export interface OwnConnectionOptions {
-  readonly tls: RedisTls | undefined;
-  readonly random: Random;
-  readonly timer: Timer;
-}
-
-/**
- * Opens a connection with ioredis, which the application must install. It reconnects by itself, with jitter.
- * @throws TidegateError INVALID_OPTION if the URL or a certificate is malformed, or ioredis is not installed.
- */
-export function openUrl(url: string, options: OwnConnectionOptions): RedisCommands {
-  const { random, timer } = options;
-  const address = parseRedisUrl(url);
-  const tls = readTls(options.tls, address);
-  const ioredis = loadIoredis<OwnPackage>();
-  const connection = {
-    disconnectTimeout: CALL_TIMEOUT_MS,
-    // After a failover, the host name or the Sentinels lead to the new master. `true` only reconnects; 2 would also
-    // send the call again.
-    reconnectOnError: isReadOnly,
-  };
-  const client = openIoredis(ioredis, address, { random, tls, connection });
-  return new OwnConnection(client, ioredis.Command, address, timer);
-}
-
-class OwnConnection implements RedisCommands {
+export class OwnConnection implements RedisCommands {
   readonly cluster: boolean;
   readonly ordered = true;
-  readonly #client: OwnClient;
+  readonly #client: Redis | Cluster;
   readonly #Call: ReturnType<typeof createOwnCallClass>;
-  readonly #timer: Timer;
   /** Calls that wait for a connection. ioredis' own queues ignore deadlines, and that of its Cluster has no bound. */
   readonly #waiting = new Set<OwnCall>();
   /** Last connection error. ioredis rejects waiting commands with an error that has only the number of attempts. */
   #lastError: unknown;
   #closed = false;
 
-  constructor(
-    client: OwnClient,
-    Command: IoredisCommandClass,
-    address: RedisAddress,
-    timer: Timer,
-  ) {
+  /** @throws TidegateError INVALID_OPTION if the URL or a certificate is malformed, or ioredis is not installed. */
+  constructor(url: string, tls: RedisTls | undefined, random = systemRandom) {
+    const address = parseRedisUrl(url);
+    const client = openIoredis(address, readTls(tls, address), random);
     this.cluster = address.kind === "cluster";
     this.#client = client;
-    this.#Call = createOwnCallClass(Command);
-    this.#timer = timer;
+    this.#Call = createOwnCallClass();
     // Without a listener, ioredis prints each error.
     client.on("error", (error) => {
       this.#lastError = error;
     });
-    if (this.cluster) client.on("+node", (link) => watchSetUp(link, timer));
-    else watchSetUp(client, timer);
+    if (this.cluster) client.on("+node", (link) => watchSetUp(link, systemTimer));
+    else watchSetUp(client, systemTimer);
     client.on("ready", () => this.#sendWaiting());
     client.on("close", () => this.#rejectWaiting());
   }
 
   nodeOf(slot: number): string {
-    return this.#client.slots?.[slot]?.[0] ?? "";
+    return (this.#client as Cluster).slots?.[slot]?.[0] ?? "";
   }
 
   async send(key: string, args: string[], waitMs: number): Promise<unknown> {
     if (this.#closed) throw new Error("the connection is closed");
     const call = new this.#Call(args[0]!, args.slice(1), { replyEncoding: "utf8" });
     // A command without a key, such as WAIT, would go to any node.
-    if (this.cluster) call.slot = slotOf(key);
-    let cancel = this.#timer.after(Math.min(waitMs, CALL_TIMEOUT_MS), () => {
+    if (this.cluster) call.getSlot = () => slotOf(key);
+    let cancel = systemTimer.after(Math.min(waitMs, CALL_TIMEOUT_MS), () => {
       // A call that was sent gets the full CALL_TIMEOUT_MS, even if its caller gives up earlier: a slow reply must not
       // cost the connection. The second timer also lets data be read that arrived while this process was busy.
       if (this.#waiting.has(call)) this.#abandon(call, waitMs);
       else {
-        cancel = this.#timer.after(Math.max(CALL_TIMEOUT_MS - waitMs, 0), () => {
+        cancel = systemTimer.after(Math.max(CALL_TIMEOUT_MS - waitMs, 0), () => {
           this.#abandon(call, CALL_TIMEOUT_MS);
         });
       }
@@ -123,10 +93,9 @@ class OwnConnection implements RedisCommands {
   }
 
   #rejectWaiting(): void {
-    const calls = [...this.#waiting];
-    this.#waiting.clear();
     const error = connectionError(this.#lastError ?? new Error("the connection is closed"));
-    for (const call of calls) call.reject(error);
+    for (const call of this.#waiting) call.reject(error);
+    this.#waiting.clear();
   }
 }
 
@@ -146,17 +115,4 @@ function connectionError(cause: unknown): Error {
   // A host with several addresses fails with an AggregateError, which has a code but no message.
   const { message, code } = error as { message?: string; code?: string };
   return new Error(`no connection (${message || code || String(error)})`, { cause });
-}
-
-interface OwnClient extends OwnLink {
-  readonly status: string;
-  readonly slots?: readonly (readonly string[] | undefined)[];
-  on(event: "error" | "connect" | "ready" | "close", listener: (error: Error) => void): unknown;
-  on(event: "+node", listener: (link: OwnLink) => void): unknown;
-  sendCommand(command: OwnCall): unknown;
-  disconnect(): void;
-}
-
-interface OwnPackage extends IoredisPackage<OwnClient> {
-  readonly Command: IoredisCommandClass;
 }

@@ -1,6 +1,6 @@
 // Creates the Redis store: checks the options and opens the connection. in-redis.ts has the store itself.
 
-import { TidegateError } from "../../errors.ts";
+import { invalidOption } from "../../errors.ts";
 import {
   optionError,
   positiveInteger,
@@ -11,13 +11,13 @@ import { validateKeyPrefix } from "../../policy/redis-url.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import type { Store } from "../../ports/store.ts";
-import { systemRandom, systemScheduler, systemTimer } from "../../runtime/system.ts";
+import { systemScheduler, systemTimer } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import { shareStore } from "../share-store.ts";
 import { adaptClient, type RedisClient, type RedisCommands } from "./client.ts";
 import { InRedis } from "./in-redis.ts";
 import { createKeyNames, type HashTag } from "./key.ts";
-import { openUrl } from "./own-connection.ts";
+import { OwnConnection } from "./own-connection.ts";
 import type { RedisTls } from "./redis-tls.ts";
 import { ReplicatedCommands } from "./replicas.ts";
 import { SCRIPT } from "./script.ts";
@@ -81,11 +81,8 @@ export function redisStore(options: RedisStoreOptions): Store {
   ]);
   const { url, tls, client, random, scheduler, hashTag, prefix = "tidegate" } = options;
   if ((url === undefined) === (client === undefined)) {
-    throw new TidegateError(
-      "INVALID_OPTION",
-      `redisStore must be given either url or client, got ${url === undefined ? "neither" : "both"}`,
-      { field: "url" },
-    );
+    const got = url === undefined ? "neither" : "both";
+    throw invalidOption("url", `redisStore must be given either url or client, got ${got}`);
   }
   validateKeyPrefix("prefix", prefix);
   if (hashTag !== undefined && typeof hashTag !== "function") {
@@ -96,19 +93,16 @@ export function redisStore(options: RedisStoreOptions): Store {
     for (const [field, value] of Object.entries({ tls, random })) {
       if (value === undefined) continue;
       const message = `${field} must be left out with a client: it is only for the connections of a url`;
-      throw new TidegateError("INVALID_OPTION", message, { field });
+      throw invalidOption(field, message);
     }
   }
   validatePort("scheduler", scheduler, "afterTurn");
-  const { maxBatch = DEFAULT_MAX_BATCH } = options;
+  const { replicas, maxBatch = DEFAULT_MAX_BATCH } = options;
   positiveInteger("maxBatch", maxBatch, 1_000);
-  if (options.replicas !== undefined) positiveInteger("replicas", options.replicas, MAX_REPLICAS);
+  if (replicas !== undefined) positiveInteger("replicas", replicas, MAX_REPLICAS);
   const commands =
-    client === undefined
-      ? openUrl(url!, { tls, random: random ?? systemRandom, timer: systemTimer })
-      : adaptClient(client);
-  const replicated =
-    options.replicas === undefined ? undefined : waitForReplicas(commands, options.replicas);
+    client === undefined ? new OwnConnection(url!, tls, random) : adaptClient(client);
+  const replicated = replicas === undefined ? undefined : waitForReplicas(commands, replicas);
   const afterTurn = scheduler ?? systemScheduler;
   const store = new InRedis(replicated ?? commands, SCRIPT, {
     prefix,
@@ -127,7 +121,7 @@ function waitForReplicas(commands: RedisCommands, replicas: number): ReplicatedC
   const message =
     "replicas needs a client with one connection, got a client of a Cluster, of Sentinels or with a pool; " +
     "pass a url instead";
-  throw new TidegateError("INVALID_OPTION", message, { field: "replicas" });
+  throw invalidOption("replicas", message);
 }
 
 /**
@@ -135,5 +129,5 @@ function waitForReplicas(commands: RedisCommands, replicas: number): ReplicatedC
  * @throws TidegateError INVALID_OPTION if the URL or a certificate is malformed.
  */
 export function connectRedis(url: string, tls?: RedisTls): RedisCommands {
-  return openUrl(url, { tls, random: systemRandom, timer: systemTimer });
+  return new OwnConnection(url, tls);
 }

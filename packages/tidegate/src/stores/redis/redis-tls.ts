@@ -2,7 +2,7 @@
 
 import { X509Certificate } from "node:crypto";
 import { type ConnectionOptions, createSecureContext } from "node:tls";
-import { TidegateError } from "../../errors.ts";
+import { invalidOption } from "../../errors.ts";
 import { optionError, validateOptions } from "../../policy/options.ts";
 import type { RedisAddress } from "../../policy/redis-url.ts";
 
@@ -25,13 +25,17 @@ export function readTls(tls: RedisTls | undefined, address: RedisAddress): Conne
   if (tls === undefined) return {};
   validateOptions("tls", tls, ["ca", "cert", "key", "name"]);
   if (!address.tls) {
-    throw tlsError(
+    throw invalidOption(
+      "tls",
       "tls must be left out unless the url starts with rediss://, got a url without TLS",
     );
   }
   const { ca, cert, key, name } = tls;
   if ((cert === undefined) !== (key === undefined)) {
-    throw tlsError(`tls must have cert and key, or neither, got only ${key ? "key" : "cert"}`);
+    throw invalidOption(
+      "tls",
+      `tls must have cert and key, or neither, got only ${key ? "key" : "cert"}`,
+    );
   }
   if (name !== undefined && (typeof name !== "string" || name === "")) {
     throw optionError("tls.name", "the host name in the certificate of Redis", name);
@@ -44,10 +48,6 @@ export function readTls(tls: RedisTls | undefined, address: RedisAddress): Conne
   } catch (cause) {
     const expected =
       'certificates and keys as texts in PEM, such as readFileSync("ca.pem", "utf8")';
-    throw tlsError(`tls must have ${expected} (${(cause as Error).message})`, cause);
+    throw invalidOption("tls", `tls must have ${expected} (${(cause as Error).message})`, cause);
   }
-}
-
-function tlsError(message: string, cause?: unknown): TidegateError {
-  return new TidegateError("INVALID_OPTION", message, { field: "tls", cause });
 }

@@ -135,3 +135,19 @@ for (const cluster of [false, true]) {
     }
   });
 }
+
+test("if a call cannot be written, the check that filled it is rejected too", async () => {
+  const { store, calls } = createHung({ hashTag: ({ key }) => (key === "untagged" ? "" : "tag") });
+  const connected = store.connecting()!;
+  calls[0]!(new Error("gone"));
+  await assert.rejects(connected);
+  const part = { policy: bucket, key: "k", cost: 1 };
+  const undoes = { first: { ...part, key: "untagged" }, id: "id", deniedUs: 1 };
+  const errors: unknown[] = [];
+  const collect = (error: unknown) => errors.push(error);
+  store.run({ kind: "give", part, takenAt: 0, undoes }).catch(collect);
+  for (let index = 1; index < 128; index += 1)
+    store.decide(bucket, "k", 1, true).then(() => undefined, collect);
+  await settled();
+  assert.equal(errors.length, 128);
+});

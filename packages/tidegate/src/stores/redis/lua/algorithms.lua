@@ -11,8 +11,6 @@
 --   give(limit, s, at, units, mark)       gives back units; a bucket returns by how many us later units return earlier
 --   consumed(limit, s, at)                units in use
 --   reset(limit, s, at)                   us until the state is as if never used
---   lasting(limit, s, at)                 units in use that another algorithm can take over; reads the numbers alone
---   assume(limit, s, at, units)           sets the state to `units` taken now
 --   mark                                  offset of the number that identifies units just taken; 0 if left out
 -- Each kind is created on first use: a call needs only a few.
 local MAX_EXACT = 2 ^ 52
@@ -122,17 +120,6 @@ function MAKE.tb()
       if s[at + 1] % limit.units > 0 then return untilFullUs + 1 end
       return untilFullUs
     end,
-    lasting = function(limit, s, at)
-      KINDS.tb.advance(limit, s, at)
-      return KINDS.tb.consumed(limit, s, at)
-    end,
-    assume = function(limit, s, at, units)
-      local used = min(units, limit.unitsMax)
-      local product = used * limit.part
-      local part = product % limit.units
-      s[at] = now + used * limit.whole + (product - part) / limit.units
-      s[at + 1] = max(limit.capacity, used) * limit.units + part
-    end,
   }
 end
 
@@ -173,11 +160,6 @@ function MAKE.fw()
       if s[at + 1] > 0 then return s[at] + limit.window - now end
       return 0
     end,
-    lasting = function(limit, s, at)
-      KINDS.fw.advance(limit, s, at)
-      return s[at + 1]
-    end,
-    assume = function(limit, s, at, units) s[at], s[at + 1] = now - now % limit.window, units end,
   }
 end
 
@@ -208,11 +190,6 @@ function MAKE.cw()
       if s[at + 1] > 0 then return s[at + 2] - now end
       return 0
     end,
-    lasting = function(_, s, at)
-      if now < s[at + 2] then return s[at + 1] end
-      return 0
-    end,
-    assume = function(limit, s, at, units) s[at], s[at + 1], s[at + 2] = limit.start, units, limit.finish end,
   }
 end
 
@@ -278,10 +255,5 @@ function MAKE.sw()
       if s[at + 2] > 0 then return s[at] + limit.window - now end
       return 0
     end,
-    lasting = function(limit, s, at)
-      KINDS.sw.advance(limit, s, at)
-      return KINDS.sw.consumed(limit, s, at)
-    end,
-    assume = function(limit, s, at, units) s[at], s[at + 1], s[at + 2] = now - now % limit.window, units, 0 end,
   }
 end

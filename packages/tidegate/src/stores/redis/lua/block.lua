@@ -12,7 +12,6 @@ function MAKE.bl()
     charge = unchanged,
     give = unchanged,
     reset = left,
-    assume = unchanged,
   }
 end
 

@@ -14,7 +14,19 @@ end
 local function lastingOf(limit, s, at)
   if limit.kind == 'sl' then return now - s[at + 1] < limit.window and s[at] or 0 end
   if limit.kind == 'cc' or limit.kind == 'bl' or not limit.kind then return 0 end
-  return KINDS[limit.kind].lasting(limit, s, at)
+  if limit.kind == 'cw' then return now < s[at + 2] and s[at + 1] or 0 end
+  KINDS[limit.kind].advance(limit, s, at)
+  return KINDS[limit.kind].consumed(limit, s, at)
+end
+
+-- Takes `units` from a limit whose numbers are 0, even if they exceed its capacity.
+local function assume(limit, s, at, units)
+  if limit.entries then drop(limit.entries) end
+  if units == 0 or limit.kind == 'cc' then return end
+  KINDS[limit.kind].advance(limit, s, at)
+  if limit.kind ~= 'tb' then return KINDS[limit.kind].take(limit, s, at, units) end
+  local used = min(units, limit.unitsMax)
+  pushBucket(limit, s, at, used, max(limit.capacity, used))
 end
 
 local function isSameRule(limit, old) return not limit.name and not old.name and limit.rule == old.rule end
@@ -65,8 +77,7 @@ local function carryOver(value, limits, key)
         call('RENAME', entries, limit.entries)
       end
     else
-      local units = old and lastingOf(old, numbers, starts[from]) or 0
-      if units > 0 or limit.entries then kind.assume(limit, s, at, units) end
+      assume(limit, s, at, old and lastingOf(old, numbers, starts[from]) or 0)
     end
     at = at + kind.width
   end

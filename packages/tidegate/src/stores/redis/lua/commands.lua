@@ -1,5 +1,5 @@
--- The last level: all commands, for any policy and value. Twin of algorithms/key-state.ts and stores/memory-work.ts: a
--- differential test keeps them equal, so change both sides.
+-- The last level: all commands, for any policy and value. Twin of algorithms/key-state.ts and memory-commands.ts:
+-- a differential test keeps them equal, so change both sides.
 
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000

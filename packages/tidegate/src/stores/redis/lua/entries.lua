@@ -24,21 +24,17 @@ end
 -- Entries read at a time.
 local CHUNK = 32
 
-local function readEntry(text)
-  local instant, units = unpackNumbers('<dd', text)
-  return instant, units
-end
-
+local function readEntry(text) return unpackNumbers('<dd', text) end
 local function writeEntry(instant, units) return pack('<dd', instant, units) end
 
--- Calls work(instant, units, index) for each entry, from the oldest on, until it returns true.
+-- Calls work(instant, units) for each entry, from the oldest on, until it returns true.
 local function eachOldest(key, work)
   local from = 0
   while true do
     local list = call('LRANGE', key, from, from + CHUNK - 1)
     for i = 1, #list do
       local instant, units = readEntry(list[i])
-      if work(instant, units, from + i - 1) then return end
+      if work(instant, units) then return end
     end
     if #list < CHUNK then return end
     from = from + CHUNK
@@ -158,7 +154,6 @@ function MAKE.sl()
       if s[at] > 0 then return s[at + 1] + limit.window - now end
       return 0
     end,
-    assume = function(limit, s, at, units) clearLog(limit, s, at, now, units) end,
   }
 end
 
@@ -245,10 +240,6 @@ function MAKE.cc()
     reset = function(_, s, at)
       if s[at] > 0 then return s[at + 2] - now end
       return 0
-    end,
-    assume = function(limit, s, at)
-      drop(limit.entries)
-      s[at], s[at + 1], s[at + 2], s[at + 3] = 0, 0, 0, 0
     end,
     find = function(limit, s, at, id)
       local member = memberOf(limit, s, at, id)

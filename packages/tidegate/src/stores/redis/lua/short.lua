@@ -87,7 +87,7 @@ local function readShortPolicy(rules, capacity)
   period, units = tonumber(period), tonumber(units) or 1
   if period % units ~= 0 then return nil end
   return {
-    isShort = true, isWindow = kind == 'fw', decide = kind == 'fw' and decideWindow or decideBucket,
+    isWindow = kind == 'fw', decide = kind == 'fw' and decideWindow or decideBucket,
     capacity = capacity, whole = period / units,
     rules = rules, header = rules .. '|', offset = #rules + 2, length = #rules + 17,
     format = '<c' .. #rules .. 'c1dd',
