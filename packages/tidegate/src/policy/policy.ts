@@ -261,20 +261,27 @@ function policyOf(
   });
 }
 
+/** The last share of each policy. */
+const shares = new WeakMap<Policy, { readonly nodes: number; readonly share: Policy }>();
+
 /** Returns the policy for a node that decides alone: each limit is divided by the number of nodes. */
 export function shareOfPolicy(policy: Policy, nodes: number): Policy {
   if (nodes === 1) return policy;
+  const last = shares.get(policy);
+  if (last?.nodes === nodes) return last.share;
   const limits = policy.limits.map((limit) => {
     return limit.algorithm === "block" ? limit : partOfLimit(limit, 1, nodes);
   });
   const rules = rulesOf(limits);
-  return Object.freeze({
+  const share = Object.freeze({
     ...policy,
     limits: Object.freeze(limits),
     rules,
     identity: JSON.stringify([policy.identity, rules, limits.map(variantOf)]),
     nearRemaining: policy.nearRemaining.map((near) => Math.floor(near / nodes)),
   });
+  shares.set(policy, { nodes, share });
+  return share;
 }
 
 /** Whether `cost` exceeds a hard limit, so that no wait would admit it. */

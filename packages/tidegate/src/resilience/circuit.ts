@@ -49,11 +49,6 @@ export interface CircuitOptions extends Timing {
   readonly random: Random;
 }
 
-interface Calls {
-  good: number;
-  bad: number;
-}
-
 /** The circuit to one node, for one deadline. */
 export class Circuit implements ResultCounter {
   /** The node is called only if the state is "closed". */
@@ -64,12 +59,12 @@ export class Circuit implements ResultCounter {
   reason = "";
   /** Deadline of all calls to the node. */
   readonly deadline: Deadline;
-  readonly #node: string;
-  readonly #deadlineMs: number;
+  readonly node: string;
+  readonly deadlineMs: number;
   readonly #options: CircuitOptions;
   #consecutive = 0;
-  #span: Calls = { good: 0, bad: 0 };
-  #spanBefore: Calls = { good: 0, bad: 0 };
+  #span = { good: 0, bad: 0 };
+  #spanBefore = { good: 0, bad: 0 };
   #spanStartUs = 0;
   /** Probes since the last successful call. The delay grows with each, up to PROBE_MS_MAX. */
   #probes = 0;
@@ -87,8 +82,8 @@ export class Circuit implements ResultCounter {
   #warnAt = Number.NEGATIVE_INFINITY;
 
   constructor(node: string, deadlineMs: number, options: CircuitOptions) {
-    this.#node = node;
-    this.#deadlineMs = deadlineMs;
+    this.node = node;
+    this.deadlineMs = deadlineMs;
     this.#options = options;
     this.deadline = new Deadline(deadlineMs, options, this);
   }
@@ -103,7 +98,7 @@ export class Circuit implements ResultCounter {
 
   /** Creates the error for a call that is not sent, because the node is unavailable. */
   awayError(): TidegateError {
-    const where = this.#node === "" ? "the store" : `the store's node ${this.#node}`;
+    const where = this.node === "" ? "the store" : `the store's node ${this.node}`;
     const next =
       this.state === "open" ? `next probe in at most ${this.untilProbeMs} ms` : "probe in flight";
     const message = `${where} is unavailable (${this.reason}); ${next}`;
@@ -160,7 +155,7 @@ export class Circuit implements ResultCounter {
     this.#warnAt = isClosed ? now + WARN_EVERY_US : Number.POSITIVE_INFINITY;
     const enoughMs = Math.min(Math.ceil(tookMs / 5) * 10, MAX_DEADLINE_MS);
     const message =
-      `The shared store answered after ${tookMs} ms. The deadline is ${this.#deadlineMs} ms, so onStoreFailure ` +
+      `The shared store answered after ${tookMs} ms. The deadline is ${this.deadlineMs} ms, so onStoreFailure ` +
       `decides instead. If the store is always that slow, set the policy's deadline to "${enoughMs}ms", or use a ` +
       "closer store.";
     telemetry?.warned?.({ code: "TIDEGATE_STORE_SLOW", message });
@@ -202,7 +197,7 @@ export class Circuit implements ResultCounter {
         throw new Error(`no answer to ${this.#unanswered} probes yet`);
       }
       this.#skipped = 0;
-      this.#probe = within(this.#deadlineMs, this.#options, () => this.#ping());
+      this.#probe = within(this.deadlineMs, this.#options, () => this.#ping());
       await this.#probe.answer;
     } catch (error) {
       // The ping goes on after the deadline, and sets the reason when it ends.
@@ -225,7 +220,7 @@ export class Circuit implements ResultCounter {
     const startedAt = clock.now();
     this.#unanswered += 1;
     try {
-      await store.ping(this.#node);
+      await store.ping(this.node);
     } catch (error) {
       this.reason = messageOf(error);
       throw error;
@@ -234,13 +229,13 @@ export class Circuit implements ResultCounter {
     }
     const tookUs = clock.now() - startedAt;
     const tookMs = Math.ceil(tookUs / 1_000);
-    this.reason = `an answer after ${tookMs} ms, and the deadline is ${this.#deadlineMs} ms`;
-    if (tookUs > this.#deadlineMs * 1_000) this.answeredLate(startedAt);
+    this.reason = `an answer after ${tookMs} ms, and the deadline is ${this.deadlineMs} ms`;
+    if (tookUs > this.deadlineMs * 1_000) this.answeredLate(startedAt);
   }
 
   #change(state: CircuitState, reason: string | undefined): void {
     this.state = state;
-    const change = { node: this.#node, deadlineMs: this.#deadlineMs, state, reason };
+    const change = { node: this.node, deadlineMs: this.deadlineMs, state, reason };
     this.#options.telemetry?.circuitChanged?.(change);
   }
 }
@@ -248,11 +243,10 @@ export class Circuit implements ResultCounter {
 /** The circuits of a store. */
 export class Circuits {
   readonly #options: CircuitOptions;
-  readonly #byDeadline = new Map<number, Map<string, Circuit>>();
+  #all: Circuit[] = [];
+  #byNode = new Map<string, Circuit[]>();
   /** The circuit of the last look-up, if the store has a single node. */
   #last: Circuit | undefined;
-  #lastDeadlineMs = 0;
-  #size = 0;
   #stopped = false;
 
   constructor(options: CircuitOptions) {
@@ -261,61 +255,42 @@ export class Circuits {
 
   /** Any circuit, if none is closed: the whole store is unavailable. Undefined otherwise. */
   get away(): Circuit | undefined {
-    const all = this.#all();
-    return all.some(({ circuit }) => circuit.state === "closed") ? undefined : all.at(-1)?.circuit;
+    return this.#all.some(({ state }) => state === "closed") ? undefined : this.#all.at(-1);
   }
 
   /** Returns the circuit for calls about a key. */
   of(policy: Policy, key: string, deadlineMs = policy.deadlineMs): Circuit {
     const { store } = this.#options;
     if (store.nodeOf !== undefined) return this.#find(store.nodeOf(policy, key), deadlineMs);
-    if (this.#last === undefined || deadlineMs !== this.#lastDeadlineMs) {
-      this.#last = this.#find("", deadlineMs);
-      this.#lastDeadlineMs = deadlineMs;
-    }
+    if (this.#last?.deadlineMs !== deadlineMs) this.#last = this.#find("", deadlineMs);
     return this.#last;
   }
 
   /** Stops all probes for good. */
   stop(): void {
     this.#stopped = true;
-    for (const { circuit } of this.#all()) circuit.stop();
-  }
-
-  #all() {
-    return [...this.#byDeadline.values()].flatMap((circuits) => {
-      return [...circuits].map(([node, circuit]) => ({ circuits, node, circuit }));
-    });
+    for (const circuit of this.#all) circuit.stop();
   }
 
   #find(node: string, deadlineMs: number): Circuit {
-    let circuits = this.#byDeadline.get(deadlineMs);
-    if (circuits === undefined) {
-      circuits = new Map();
-      this.#byDeadline.set(deadlineMs, circuits);
-    }
-    let circuit = circuits.get(node);
-    if (circuit === undefined) {
-      if (this.#size >= MAX_CIRCUITS) this.#forget();
-      circuit = new Circuit(node, deadlineMs, this.#options);
-      if (this.#stopped) circuit.stop();
-      circuits.set(node, circuit);
-      this.#size += 1;
-    }
+    const known = this.#byNode.get(node)?.find((one) => one.deadlineMs === deadlineMs);
+    if (known !== undefined) return known;
+    if (this.#all.length >= MAX_CIRCUITS) this.#forget();
+    const circuit = new Circuit(node, deadlineMs, this.#options);
+    if (this.#stopped) circuit.stop();
+    this.#all.push(circuit);
+    this.#byNode.set(node, [...(this.#byNode.get(node) ?? []), circuit]);
     return circuit;
   }
 
   /** Drops all closed circuits, to make room for nodes under new addresses. */
   #forget(): void {
-    this.#last = undefined;
-    const all = this.#all();
-    const closed = all.filter(({ circuit }) => circuit.state === "closed");
+    const closed = this.#all.filter(({ state }) => state === "closed");
     // If none is closed, drop an old one. Its node is most likely gone for good.
-    for (const { circuits, node, circuit } of closed.length > 0 ? closed : all.slice(0, 1)) {
-      circuits.delete(node);
-      // Its last calls may still fail, and would start probes that nobody stops.
-      circuit.stop();
-      this.#size -= 1;
-    }
+    const dropped = new Set(closed.length > 0 ? closed : this.#all.slice(0, 1));
+    // Their last calls may still fail, and would start probes that nobody stops.
+    for (const circuit of dropped) circuit.stop();
+    this.#all = this.#all.filter((circuit) => !dropped.has(circuit));
+    this.#byNode = Map.groupBy(this.#all, ({ node }) => node);
   }
 }

@@ -11,16 +11,10 @@ const RETRY_MS = 1_000;
 /** A command that changes a key, or units and permits that were taken earlier. */
 export type Change = Exclude<Command, TakeCommand | LeaseCommand>;
 
-interface Share {
-  readonly nodes: number;
-  readonly policy: Policy;
-}
-
 export class FailureAnswers {
   readonly #memory: Store;
   readonly #clock: Clock;
   readonly #nodes: () => number;
-  readonly #shares = new WeakMap<Policy, Share>();
   /** Receipts for units taken in memory, which must be returned there. */
   readonly #receipts = new WeakSet<object>();
 
@@ -44,7 +38,6 @@ export class FailureAnswers {
   /** Admits all parts or none. Parts of `local` policies are counted in memory, the others are not counted. */
   take(take: TakeCommand, retryMs: number): Outcome {
     const now = this.#clock.now();
-    const receipts = take.parts.map(() => undefined) as Outcome["receipts"][number][];
     const uncounted = take.parts.filter(({ policy }) => policy.onStoreFailure !== "local");
     const answers = uncounted.map(({ policy, key, cost }) => {
       return this.#answer(policy, key, cost, retryMs);
@@ -54,42 +47,18 @@ export class FailureAnswers {
       .filter(({ policy, cost }) => isNever(policy, cost))
       .map(({ policy, key, cost }) => this.decide(policy, key, cost, false, retryMs));
     const denied = [...answers, ...nevers].filter(({ allowed }) => !allowed);
-    if (denied.length > 0) {
-      return {
-        decision: combineDecisions(denied),
-        decisions: denied,
-        done: false,
-        receipts,
-        at: now,
-      };
-    }
-    if (uncounted.length === take.parts.length) {
-      return {
-        decision: combineDecisions(answers),
-        decisions: answers,
-        done: true,
-        receipts,
-        at: now,
-      };
-    }
+    if (denied.length > 0) return uncountedOutcome(take, denied, now);
+    if (own.length === 0) return uncountedOutcome(take, answers, now);
     const outcome = this.#inMemory({ ...take, parts: own }, retryMs);
     const decisions = [
       ...(outcome.decisions ?? []).map((one) => asFallback(one, retryMs)),
       ...answers,
     ];
+    const receipts = take.parts.map((part) => outcome.receipts[own.indexOf(part)]);
     if (!outcome.decision.allowed) return { ...outcome, decisions, receipts };
-    for (const [index, part] of own.entries()) {
-      const receipt = outcome.receipts[index];
-      if (receipt === undefined) continue;
-      this.#receipts.add(receipt);
-      receipts[take.parts.indexOf(part)] = receipt;
-    }
-    return {
-      ...outcome,
-      decision: combineDecisions([outcome.decision, ...answers]),
-      decisions,
-      receipts,
-    };
+    for (const receipt of receipts) if (receipt !== undefined) this.#receipts.add(receipt);
+    const decision = combineDecisions([outcome.decision, ...answers]);
+    return { ...outcome, decision, decisions, receipts };
   }
 
   /** Changes units or permits that were taken in memory. Undefined if they were not. */
@@ -127,13 +96,15 @@ export class FailureAnswers {
   }
 
   #shareOf(policy: Policy): Policy {
-    const nodes = this.#nodes();
-    const known = this.#shares.get(policy);
-    if (known?.nodes === nodes) return known.policy;
-    const share = shareOfPolicy(policy, nodes);
-    this.#shares.set(policy, { nodes, policy: share });
-    return share;
+    return shareOfPolicy(policy, this.#nodes());
   }
+}
+
+/** Returns the outcome of a take that no store has counted. */
+export function uncountedOutcome(take: TakeCommand, decisions: Decision[], at: number): Outcome {
+  const decision = combineDecisions(decisions);
+  const receipts = take.parts.map(() => undefined);
+  return { decision, decisions, done: decision.allowed, receipts, at };
 }
 
 /**

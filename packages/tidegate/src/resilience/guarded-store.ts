@@ -1,7 +1,7 @@
 // Wraps the store that nodes share, so that every call ends in time. If the store misses a check's deadline, the
 // policy's `onStoreFailure` answers. An unavailable store is not asked, and recent denials come from a cache.
 
-import { combineDecisions, type Decision } from "../decision.ts";
+import type { Decision } from "../decision.ts";
 import { isUnavailable, TidegateError } from "../errors.ts";
 import { isNever, type Policy } from "../policy/policy.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -18,7 +18,7 @@ import type { Telemetry } from "../ports/telemetry.ts";
 import { type Circuit, Circuits } from "./circuit.ts";
 import { type CallKind, DeadlineError, PendingCall, type TimedCall, within } from "./deadline.ts";
 import { DenialCache } from "./denial-cache.ts";
-import { type Change, FailureAnswers } from "./failure-answers.ts";
+import { type Change, FailureAnswers, uncountedOutcome } from "./failure-answers.ts";
 import { type CertainNodes, LiveNodes } from "./live-nodes.ts";
 
 /** Timeout of a ping, because a client that the application provides may wait for ever. */
@@ -43,7 +43,6 @@ export class GuardedStore implements Store {
   readonly #options: GuardOptions;
   readonly #store: Store;
   readonly #clock: Clock;
-  readonly #telemetry: Telemetry | undefined;
   readonly #denials = new DenialCache();
   readonly #circuits: Circuits;
   readonly #nodes: LiveNodes;
@@ -53,11 +52,10 @@ export class GuardedStore implements Store {
   #ping: TimedCall<void> | undefined;
 
   constructor(options: GuardOptions) {
-    const { store, memory, clock, telemetry } = options;
+    const { store, memory, clock } = options;
     this.#options = options;
     this.#store = store;
     this.#clock = clock;
-    this.#telemetry = telemetry;
     this.#circuits = new Circuits(options);
     this.#nodes = new LiveNodes({
       ...options,
@@ -80,26 +78,21 @@ export class GuardedStore implements Store {
     consume: boolean,
   ): Decision | Promise<Decision> {
     const circuit = this.#circuits.of(policy, key);
-    const known = this.#decideKnown(circuit, policy, key, cost, consume);
-    if (known !== undefined) return known;
     const check = { policy, key, cost, consume, circuit };
+    const known = this.#decideKnown(check, circuit.state !== "closed");
+    if (known !== undefined) return known;
     const answer = this.#store.decide(policy, key, cost, consume);
     return new PendingCall(circuit.deadline, this.#checks, check).wait(answer);
   }
 
   decideNow(policy: Policy, key: string, cost: number): Decision | undefined {
-    return this.#decideKnown(this.#circuits.of(policy, key), policy, key, cost, true);
+    const circuit = this.#circuits.of(policy, key);
+    const check = { policy, key, cost, consume: true, circuit };
+    return this.#decideKnown(check, circuit.state !== "closed");
   }
 
   /** Decides without the store: by a recent denial, or by the policy's `onStoreFailure` while the store is away. */
-  #decideKnown(
-    circuit: Circuit,
-    policy: Policy,
-    key: string,
-    cost: number,
-    consume: boolean,
-  ): Decision | undefined {
-    const away = circuit.state !== "closed";
+  #decideKnown({ policy, key, cost, consume, circuit }: Check, away: boolean) {
     // While the store is away, a peek must return the same as a check, so it uses the cache too.
     if ((consume || away) && !this.#denials.isEmpty) {
       const denial = this.#denials.find(policy, key, cost, this.#clock.now(), away);
@@ -110,18 +103,15 @@ export class GuardedStore implements Store {
   }
 
   readonly #checks: CallKind<Check, Decision> = {
-    fallback: ({ policy, key, cost, consume, circuit }) => {
-      // While the store does not answer, cached denials hold until their time to retry.
-      const denial = this.#denials.find(policy, key, cost, this.#clock.now(), true);
-      return denial ?? this.#answers.decide(policy, key, cost, consume, circuit.untilProbeMs);
-    },
+    // While the store does not answer, cached denials hold until their time to retry.
+    fallback: (check) => this.#decideKnown(check, true)!,
     arrived: ({ policy, key, cost, consume }, decision, startedAt) => {
       if (consume && !decision.allowed) this.#denials.add(policy, key, cost, decision, startedAt);
     },
     late: ({ cost, consume }, decision) => {
       // Beyond its limits, a shadow policy allows requests but takes nothing.
       const taken = consume && decision.allowed && !decision.shadow && cost > 0;
-      if (taken) this.#telemetry?.answeredLate?.(decision);
+      if (taken) this.#options.telemetry?.answeredLate?.(decision);
     },
   };
 
@@ -222,7 +212,7 @@ export class GuardedStore implements Store {
     },
     late: ({ take }, { decision, done }) => {
       if (!done || take.parts.every(({ cost }) => cost === 0)) return;
-      this.#telemetry?.answeredLate?.(decision);
+      this.#options.telemetry?.answeredLate?.(decision);
       const { parts, permit, freshPermit } = take;
       // Under the caller's own id, the permit may have been acquired again since.
       if (permit === undefined || freshPermit !== true) return;
@@ -243,15 +233,7 @@ export class GuardedStore implements Store {
       // This part can never be admitted, so it decides the answer. Its numbers are not cached: ask the store.
       else if (isNever(policy, cost)) return undefined;
     }
-    if (denials.length === 0) return undefined;
-    const receipts = take.parts.map(() => undefined);
-    return {
-      decision: combineDecisions(denials),
-      decisions: denials,
-      done: false,
-      receipts,
-      at: now,
-    };
+    return denials.length === 0 ? undefined : uncountedOutcome(take, denials, now);
   }
 
   /** Requests a lease. Rejects with STORE_UNAVAILABLE within the policy's deadline; `onStoreFailure` does not apply. */

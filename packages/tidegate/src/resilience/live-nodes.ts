@@ -115,18 +115,11 @@ export class LiveNodes {
     this.#cancelNext = timer.after(delayMs, () => void this.#announce());
   }
 
-  #update(count: number): void {
+  #update(answer: number): void {
     // Also rejects NaN.
-    if (!(count >= 1)) return;
-    if (count >= this.count) {
-      this.#set(count);
-      return;
-    }
-    if (this.#lower.push(count) < LOWER_ANSWERS) return;
-    this.#set(Math.max(...this.#lower));
-  }
-
-  #set(count: number): void {
+    if (!(answer >= 1)) return;
+    if (answer < this.count && this.#lower.push(answer) < LOWER_ANSWERS) return;
+    const count = Math.max(answer, ...this.#lower);
     if (count !== this.count) this.#since = this.#options.clock.now();
     this.count = count;
     this.#lower = [];
