@@ -54,7 +54,12 @@ export const LAYERS: readonly Layer[] = [
     packages: [],
   },
   { files: ["gossip/http/"], may: [...DOWN, "runtime/"], packages: ["node:"] },
-  { files: ["gossip/"], may: [...DOWN, "gossip/counting-store.ts"], packages: [] },
+  { files: ["gossip/signed-transport.ts"], may: [...DOWN, "gossip/"], packages: ["node:"] },
+  {
+    files: ["gossip/"],
+    may: [...DOWN, "gossip/counting-store.ts", "gossip/signed-transport.ts"],
+    packages: [],
+  },
   { files: ["quota/"], may: DOWN, packages: [] },
   { files: ["calls/"], may: [...DOWN, "limiter.ts", "runtime/"], packages: [] },
   {

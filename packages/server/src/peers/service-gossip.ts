@@ -1,6 +1,6 @@
 // The gossip of a service: its transport, its counters and log lines, and its state for /readyz.
 
-import type { GossipStatus, PeerChange, PeerState, TidegateError } from "tidegate";
+import type { GossipStatus, Peer, PeerChange, PeerState, TidegateError } from "tidegate";
 import { type Gossip, gossip, type HttpTransport, httpTransport } from "tidegate/gossip";
 import { formatPeerAddress } from "tidegate/validation";
 import type { GossipConfiguration, PeersConfiguration } from "../configuration.ts";
@@ -9,7 +9,6 @@ import type { Timers } from "../runtime/timers.ts";
 import { GossipCounts } from "../telemetry/gossip-counts.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import { createPeersLog, type PeersLog } from "../telemetry/peers-log.ts";
-import { PeerTimes } from "./peer-times.ts";
 
 /** Interval at which the node checks whether it has joined. `limiter.ping()` is not enough: it also needs the store. */
 const CHECK_EVERY_MS = 1_000;
@@ -76,19 +75,26 @@ export async function openGossip(
   transport = await openTransport(configuration.peers, timers, counts, log);
   const { intervalMs, fanout, regionIntervalMs, maxMessageBytes } = configuration;
   const { secret } = configuration.peers;
-  const signed = secret === undefined ? {} : { secret };
-  const times = new PeerTimes(timers);
+  // The library reports the age of a peer's state. A time computed from it differs in each call, so the first is kept.
+  const times = new Map<string, string>();
+  const sinceOf = ({ address, sinceMs }: Peer) => {
+    if (!times.has(address)) times.set(address, timers.timestamp(sinceMs));
+    return times.get(address)!;
+  };
   let endWait = (): void => undefined;
   let hasJoined = false;
   return {
     gossip: gossip({
-      ...{ transport, fanout, maxMessageBytes, ...signed },
+      ...{ transport, fanout, maxMessageBytes, secret },
       interval: intervalMs,
       regionInterval: regionIntervalMs,
     }),
     transport,
     counts,
-    changed: log.changed,
+    changed(change) {
+      times.delete(change.peer.address);
+      log.changed(change);
+    },
     get hasJoined() {
       return hasJoined;
     },
@@ -108,7 +114,7 @@ export async function openGossip(
     },
     readiness() {
       const status = counts.status();
-      if (status !== undefined) return readinessOf(status, times, whyAway);
+      if (status !== undefined) return readinessOf(status, sinceOf, whyAway);
       const { address } = transport;
       return { joined: false, address, region: "", reachable: 1, nodes: 1, lagMs: 0, peers: [] };
     },
@@ -126,8 +132,8 @@ async function openTransport(
     return await httpTransport({
       listen: formatPeerAddress({ host, port }),
       members: members ?? { dns: dns! },
-      ...(advertise === undefined ? {} : { advertise }),
-      ...(tls === undefined ? {} : { tls }),
+      advertise,
+      tls,
       timer,
       telemetry: {
         lost: (reason) => {
@@ -145,15 +151,14 @@ async function openTransport(
 
 function readinessOf(
   { joined, address, region, lagMs, peers }: GossipStatus,
-  times: PeerTimes,
+  sinceOf: (peer: Peer) => string,
   whyAway: HttpTransport["whyAway"],
 ): GossipReadiness {
-  const timestamps = times.timestamps(peers);
-  const shown = peers.map((peer, index): PeerReadiness => {
+  const shown = peers.map((peer): PeerReadiness => {
     const reason = joined && peer.state === "away" ? whyAway(peer.address) : undefined;
     return {
       ...{ address: peer.address, region: peer.region, state: peer.state },
-      since: timestamps[index]!,
+      since: sinceOf(peer),
       lagMs: peer.lagMs ?? null,
       ...(reason === undefined ? {} : { reason }),
     };

@@ -100,6 +100,21 @@ test("a service joins and is ready even if the store of other policies is away",
   assert.equal((check.json as { allowed: boolean }).allowed, true);
 });
 
+test("the time of a peer's last change stays the same until its next change", async (context) => {
+  const ports = [await freePort(), await freePort()];
+  const members = ports.map((port) => `127.0.0.1:${port}`);
+  const start = (port: number) =>
+    startTestService(context, { ...GOSSIP, ...gossipWith({ members, port }) });
+  const { http } = await start(ports[0]!);
+  const peer = async () =>
+    (await ready(http)).gossip.peers.find(({ address }) => address === members[1])!;
+  const away = await peer();
+  for (let call = 0; call < 30; call += 1) assert.equal((await peer()).since, away.since);
+  await start(ports[1]!);
+  await eventually(async () => assert.equal((await peer()).state, "reachable"));
+  assert.ok((await peer()).since > away.since);
+});
+
 test("mutual TLS needs no secret and rejects other certificates", async (context) => {
   const ports = [await freePort(), await freePort(), await freePort()];
   const members = ports.map((port) => `127.0.0.1:${port}`);

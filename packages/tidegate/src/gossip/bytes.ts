@@ -82,7 +82,7 @@ export class ByteWriter {
 
   #grow(least: number): void {
     const bytes = new Uint8Array(Math.max(2 * this.#bytes.length, this.length + least));
-    bytes.set(this.#bytes.subarray(0, this.length));
+    bytes.set(this.written);
     this.#bytes = bytes;
   }
 }
@@ -90,11 +90,10 @@ export class ByteWriter {
 /** Reads values one after another. All methods throw MalformedMessage if a value is missing or invalid. */
 export class ByteReader {
   readonly #bytes: Uint8Array;
-  #at: number;
+  #at = 0;
 
-  constructor(bytes: Uint8Array, at = 0) {
+  constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
-    this.#at = at;
   }
 
   /** Number of bytes that remain. */

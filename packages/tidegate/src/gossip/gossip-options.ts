@@ -1,7 +1,12 @@
 // The options of `gossip()`, and their validation.
 
-import { parseDuration } from "../policy/duration.ts";
-import { optionError, positiveInteger, validateOptions } from "../policy/options.ts";
+import { validateDuration } from "../policy/duration.ts";
+import {
+  optionError,
+  positiveInteger,
+  validateNumber,
+  validateOptions,
+} from "../policy/options.ts";
 import type { Transport } from "../ports/transport.ts";
 import { MAX_ADDRESS } from "./message.ts";
 
@@ -19,29 +24,21 @@ export interface GossipOptions {
    * A text of at least 16 characters that all nodes share. It signs all messages, and unsigned ones are refused. If
    * left out, every message is accepted, which is safe only in a private network.
    */
-  readonly secret?: string;
+  readonly secret?: string | undefined;
   /** The largest message in bytes, 1,024 to 4,000,000; default 1,048,576. Later messages carry the rest. */
   readonly maxMessageBytes?: number;
 }
 
 /** The validated options. */
-export interface CheckedGossip {
-  readonly transport: Transport;
-  readonly intervalMs: number;
-  readonly fanout: number;
-  readonly regionIntervalMs: number;
-  readonly secret: string | undefined;
-  readonly maxMessageBytes: number;
-}
+export type CheckedGossip = Readonly<ReturnType<typeof validateGossip>>;
 
-const OPTIONS = [
-  ...["transport", "interval", "fanout", "regionInterval", "secret", "maxMessageBytes"],
-];
+const OPTIONS = ["transport", "interval", "fanout", "regionInterval", "secret", "maxMessageBytes"];
+const MESSAGE_BYTES = { least: 1_024, most: 4_000_000, whole: true };
 
 /** @throws TidegateError INVALID_OPTION naming the option. */
-export function validateGossip(options: GossipOptions): CheckedGossip {
+export function validateGossip(options: GossipOptions) {
   validateOptions("gossip", options, OPTIONS);
-  const { transport, fanout = 2, maxMessageBytes = 1_048_576, secret } = options;
+  const { transport, interval = 100, fanout = 2, maxMessageBytes = 1_048_576, secret } = options;
   validateTransport(transport);
   if (secret !== undefined && (typeof secret !== "string" || secret.length < 16)) {
     // The error must not contain the secret.
@@ -51,23 +48,16 @@ export function validateGossip(options: GossipOptions): CheckedGossip {
       `${String(secret).length} characters`,
     );
   }
-  const intervalMs = validateInterval("gossip.interval", options.interval, 100, 10);
-  if (!Number.isInteger(maxMessageBytes) || maxMessageBytes < 1_024) {
-    throw optionError("gossip.maxMessageBytes", "a whole number of at least 1024", maxMessageBytes);
-  }
-  return {
-    transport,
-    intervalMs,
-    fanout: positiveInteger("gossip.fanout", fanout, 16),
-    regionIntervalMs: validateInterval(
-      "gossip.regionInterval",
-      options.regionInterval,
-      Math.max(1_000, intervalMs),
-      intervalMs,
-    ),
-    secret,
-    maxMessageBytes: positiveInteger("gossip.maxMessageBytes", maxMessageBytes, 4_000_000),
-  };
+  const intervalMs = validateDuration("gossip.interval", interval, upToMinute(10));
+  const { regionInterval = Math.max(1_000, intervalMs) } = options;
+  const regionIntervalMs = validateDuration(
+    "gossip.regionInterval",
+    regionInterval,
+    upToMinute(intervalMs),
+  );
+  positiveInteger("gossip.fanout", fanout, 16);
+  validateNumber("gossip.maxMessageBytes", maxMessageBytes, MESSAGE_BYTES);
+  return { transport, intervalMs, fanout, regionIntervalMs, secret, maxMessageBytes };
 }
 
 function validateTransport(transport: Transport): void {
@@ -83,16 +73,6 @@ function validateTransport(transport: Transport): void {
   }
 }
 
-function validateInterval(
-  field: string,
-  value: unknown,
-  standardMs: number,
-  leastMs: number,
-): number {
-  if (value === undefined) return standardMs;
-  const milliseconds = parseDuration(field, value);
-  if (milliseconds < leastMs || milliseconds > 60_000) {
-    throw optionError(field, `a duration from ${leastMs}ms to 1m`, value);
-  }
-  return milliseconds;
+function upToMinute(leastMs: number) {
+  return { range: `from ${leastMs}ms to 1m`, leastMs, mostMs: 60_000 };
 }

@@ -1,13 +1,13 @@
 // Runs the gossip rounds of a node: chooses the peers to ask, answers their messages, joins the cluster and leaves it.
 
-import type { Timer } from "../ports/timer.ts";
+import { type Timer, waitAtMost } from "../ports/timer.ts";
 import { ByteWriter } from "./bytes.ts";
 import type { CheckedGossip } from "./gossip-options.ts";
 import { type Header, MAX_VERSION, type MessageKind, MessageWriter } from "./message.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { Peers } from "./peers.ts";
 import type { Publisher } from "./publisher.ts";
-import type { NodeState, Register } from "./register.ts";
+import type { Register } from "./register.ts";
 import type { ReceivedMessage, Replica } from "./replica.ts";
 import { RequestQueue } from "./request-queue.ts";
 import type { SignedTransport } from "./signed-transport.ts";
@@ -66,8 +66,11 @@ export class Gossiper {
   #joinUntil = Number.POSITIVE_INFINITY;
   /** Addresses that have sent all their counts since this node began to join. */
   readonly #received = new Set<string>();
-  #waitingToJoin: (() => void)[] = [];
-  #endLeave: (() => void) | undefined;
+  readonly #joining = Promise.withResolvers<void>();
+  /** Resolves when the node has received the existing counts, or has waited long enough. */
+  readonly joined = this.#joining.promise;
+  /** Resolves when a peer confirms that this node has left. */
+  readonly #departure = Promise.withResolvers<void>();
   /** While the node leaves: time of the last request or answer, by address. */
   readonly #contactedAt = new Map<string, number>();
   /** Follow-up requests in the present round, by address. */
@@ -101,18 +104,12 @@ export class Gossiper {
       this.#setJoined();
       throw error;
     }
-    if (this.#isClosed || this.#isLeaving) return;
+    if (this.#isLeaving) return;
     this.#isOpen = true;
     const joinMs = Math.max(JOIN_MS, 10 * this.#options.gossip.intervalMs);
     this.#joinUntil = this.#context.steady() + 1_000 * joinMs;
     this.#cancel?.();
     this.#round();
-  }
-
-  /** Resolves when the node has received the existing counts, or has waited long enough. */
-  whenJoined(): Promise<void> {
-    if (this.#context.cluster.hasJoined || this.#isClosed) return Promise.resolve();
-    return new Promise((resolve) => this.#waitingToJoin.push(resolve));
   }
 
   /** Sends the remaining counts to a peer, and closes the transport. */
@@ -130,7 +127,7 @@ export class Gossiper {
   #round(): void {
     const { steady, cluster, random } = this.#context;
     const { gossip, publisher, peers, eachRound, timer, replica } = this.#options;
-    if (this.#isClosed || this.#isLeaving) return;
+    if (this.#isLeaving) return;
     const now = steady();
     // Vary the interval, so that nodes that started together do not stay in step.
     const nextMs = gossip.intervalMs * (0.9 + 0.2 * random.next());
@@ -184,7 +181,6 @@ export class Gossiper {
 
   #request(address: string): void {
     const writer = this.#startMessage("syn", address);
-    writer.digest(this.#digest());
     writer.end(false);
     this.#options.transport.send(address, writer.bytes);
   }
@@ -232,7 +228,7 @@ export class Gossiper {
     else this.#followUp(header.address);
     if (!this.#isLeaving) return;
     this.#contactedAt.set(header.askedAddress, this.#context.steady());
-    if ((versions.get(own.instance) ?? 0) >= own.version) this.#endLeave?.();
+    if ((versions.get(own.instance) ?? 0) >= own.version) this.#departure.resolve();
     else if (!isPushed) this.#followUp(header.address);
   }
 
@@ -265,7 +261,6 @@ export class Gossiper {
       this.#requests.expectAnswer(header.address);
     }
     const writer = this.#startMessage(kind, header.address, header, declinesPush);
-    writer.digest(kind === "ack" ? this.#digest() : []);
     const emptyLength = writer.bytes.length + 1;
     const isComplete = replica.writeDeltas(writer, versions, (node, register) => {
       // A region has the latest counts of its own nodes, and needs none for limits that are split by region.
@@ -290,17 +285,19 @@ export class Gossiper {
     answered?: Header,
     declinesPush = false,
   ): MessageWriter {
-    const { own } = this.#options.replica;
-    const { instance, address, region } = own;
+    const { replica, gossip } = this.#options;
+    const { instance, address, region } = replica.own;
     const now = this.#context.steady();
-    own.asOf = now;
+    replica.own.asOf = now;
     const header = {
       ...{ kind, instance, address, region, to, hasJoined: this.#context.cluster.hasJoined },
       ...{ askedAddress: answered?.to ?? "", declinesPush },
       timestamp: Math.floor(now - this.#timestampZero),
       echo: answered?.timestamp ?? 0,
     };
-    return new MessageWriter(this.#writer, header, now, this.#options.gossip.maxMessageBytes);
+    const writer = new MessageWriter(this.#writer, header, now, gossip.maxMessageBytes);
+    writer.digest(kind === "push" ? [] : [...replica.nodes()].filter(({ version }) => version > 0));
+    return writer;
   }
 
   /**
@@ -314,14 +311,10 @@ export class Gossiper {
     return isValid ? time : Number.NEGATIVE_INFINITY;
   }
 
-  #digest(): NodeState[] {
-    return [...this.#options.replica.nodes()].filter(({ version }) => version > 0);
-  }
-
   #setJoined(): void {
     this.#context.cluster.hasJoined = true;
     this.#received.clear();
-    for (const resolve of this.#waitingToJoin.splice(0)) resolve();
+    this.#joining.resolve();
   }
 
   /** Sends all counts and the departure to up to three nodes, and waits until one of them confirms. */
@@ -347,17 +340,13 @@ export class Gossiper {
         this.#ask(address);
       }
     };
-    await new Promise<void>((resolve) => {
-      const cancels = [timer.after(LEAVE_MS, () => this.#endLeave?.())];
-      for (let ms = LEAVE_STEP_MS; ms < LEAVE_MS; ms += LEAVE_STEP_MS) {
-        cancels.push(timer.after(ms, ask));
-      }
-      this.#endLeave = () => {
-        for (const cancel of cancels) cancel();
-        resolve();
-      };
-      ask();
-    });
+    const cancels: (() => void)[] = [];
+    for (let ms = LEAVE_STEP_MS; ms < LEAVE_MS; ms += LEAVE_STEP_MS) {
+      cancels.push(timer.after(ms, ask));
+    }
+    ask();
+    await waitAtMost(LEAVE_MS, timer, this.#departure.promise);
+    for (const cancel of cancels) cancel();
   }
 }
 

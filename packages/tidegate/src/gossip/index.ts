@@ -2,7 +2,6 @@
 
 import type { Gossip } from "../ports/gossip-context.ts";
 import type { Random } from "../ports/random.ts";
-import { createHmacSigner } from "../runtime/hmac-signer.ts";
 import { defaultMaxBytes } from "../stores/memory.ts";
 import { countingStore } from "./counting-store.ts";
 import { type GossipOptions, validateGossip } from "./gossip-options.ts";
@@ -28,14 +27,13 @@ const BYTES_OF_KEY = 128;
  */
 export function gossip(options: GossipOptions): Gossip {
   const checked = validateGossip(options);
-  const signer = checked.secret === undefined ? undefined : createHmacSigner(checked.secret);
   return {
     open: (context) => {
       const { clock, random, maxBytes = defaultMaxBytes() } = context;
       const store = countingStore({ clock, random, maxBytes });
       const instance = createInstance(random);
       const maxKeys = Math.ceil(maxBytes / BYTES_OF_KEY);
-      return new GossipingStore({ ...context, store, instance, gossip: checked, signer, maxKeys });
+      return new GossipingStore({ ...context, store, instance, gossip: checked, maxKeys });
     },
   };
 }

@@ -33,24 +33,13 @@ export class Levelling {
    * @param now steady clock, in microseconds.
    */
   level(key: CountedKey, policy: Policy, now: number): boolean {
-    const { store, random } = this.#context;
     const { own } = key;
     if (own === undefined || !this.#isRecent(own, now)) return false;
-    let isChanged = false;
-    for (let index = 0; index < policy.limits.length; index += 1) {
-      const limit = policy.limits[index]!;
-      this.#units.present[index] = 0;
-      if (isWindow(limit)) continue;
+    return this.#charge(key, policy, (limit, index) => {
       const mean = this.#meanLevel(own, index, now, this.#usedUpLevel(limit));
       const distance = ((mean - own.levelOf(index)) * limit.limit) / 100;
-      const units = Math.floor(STEP * distance + random.next());
-      this.#units.present[index] = units;
-      if (units === 0) continue;
-      isChanged = true;
-      key.expectedRemaining -= units;
-    }
-    if (isChanged) store.addRemoteUnits(policy, key, this.#units);
-    return isChanged;
+      return Math.floor(STEP * distance + this.#context.random.next());
+    });
   }
 
   /**
@@ -64,22 +53,25 @@ export class Levelling {
       return false;
     }
     key.inDebtSince = Math.min(key.inDebtSince, now);
-    const { store } = this.#context;
-    const state = store.stateOf(policy, key);
+    const state = this.#context.store.stateOf(policy, key);
     if (state === undefined) return false;
+    return this.#charge(key, policy, (limit, index) => {
+      if (now - key.inDebtSince <= Math.max(limit.windowUs, 10 * lagUs)) return 0;
+      return Math.min(limit.limit - consumed(limit, stateOfLimit(policy.limits, state, index)), 0);
+    });
+  }
+
+  /** Charges units to each bucket of a key, or gives them back if they are below 0. Returns whether there were any. */
+  #charge(key: CountedKey, policy: Policy, unitsOf: (limit: Limit, index: number) => number) {
     let isChanged = false;
     for (let index = 0; index < policy.limits.length; index += 1) {
       const limit = policy.limits[index]!;
-      this.#units.present[index] = 0;
-      if (isWindow(limit) || now - key.inDebtSince <= Math.max(limit.windowUs, 10 * lagUs))
-        continue;
-      const debt = consumed(limit, stateOfLimit(policy.limits, state, index)) - limit.limit;
-      if (debt <= 0) continue;
-      this.#units.present[index] = -debt;
-      key.expectedRemaining += debt;
-      isChanged = true;
+      const units = isWindow(limit) ? 0 : unitsOf(limit, index);
+      this.#units.present[index] = units;
+      key.expectedRemaining -= units;
+      isChanged ||= units !== 0;
     }
-    if (isChanged) store.addRemoteUnits(policy, key, this.#units);
+    if (isChanged) this.#context.store.addRemoteUnits(policy, key, this.#units);
     return isChanged;
   }
 

@@ -213,17 +213,14 @@ export class Peers {
       // Counts are stale at twice the usual age, and after four rounds at least.
       const staleAfterUs = Math.max(this.#awayAfterUs(node) / 2, 2 * cluster.lagUs);
       node.isStale = node.isAway || now - node.asOf > staleAfterUs;
-      node.isObsolete = node.hasLeft;
-      const other = latest.get(node.address);
-      if (other === undefined || isLater(node, other)) {
-        if (other !== undefined) other.isObsolete = true;
-        latest.set(node.address, node);
-      } else node.isObsolete = true;
       // An earlier run of this node.
-      if (this.#ownAddresses.has(node.address)) {
-        node.isObsolete = true;
-        latest.delete(node.address);
-      }
+      const isOwn = this.#ownAddresses.has(node.address);
+      const other = latest.get(node.address);
+      const isLatest = !isOwn && (other === undefined || isLater(node, other));
+      node.isObsolete = node.hasLeft || !isLatest;
+      if (!isLatest) continue;
+      if (other !== undefined) other.isObsolete = true;
+      latest.set(node.address, node);
     }
     return latest;
   }

@@ -20,10 +20,11 @@ const MAX_REGISTER_UNITS = MAX_UNITS / 2;
 export class Publisher {
   /** Changed keys that the last round had no room for. */
   waiting = 0;
+  /** Keys that are in use. */
+  readonly active: CountedKey[] = [];
   readonly #context: NodeContext;
   readonly #own: NodeState;
   readonly #maxKeys: number;
-  readonly #active: CountedKey[] = [];
   #ids = 0;
   #publishedAt: number | undefined;
 
@@ -38,12 +39,7 @@ export class Publisher {
   activate(key: CountedKey, now: number): void {
     if (key.activeSince !== Number.POSITIVE_INFINITY) return;
     key.activeSince = now;
-    this.#active.push(key);
-  }
-
-  /** Keys that are in use. */
-  get active(): readonly CountedKey[] {
-    return this.#active;
+    this.active.push(key);
   }
 
   /** Publishes changed keys. */
@@ -52,7 +48,7 @@ export class Publisher {
     this.#publishedAt = now;
     const kept = Math.exp(-elapsedUs / this.#context.horizonUs);
     const changed: CountedKey[] = [];
-    const active = this.#active;
+    const { active } = this;
     let remain = 0;
     for (let index = 0; index < active.length; index += 1) {
       const key = active[index]!;

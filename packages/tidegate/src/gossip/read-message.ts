@@ -2,7 +2,7 @@
 // size before memory is allocated for it.
 
 import { MAX_COUNTED } from "../policy/counted-key.ts";
-import { CANDIDATE } from "../policy/policy.ts";
+import { CANDIDATE, MAX_LIMITS } from "../policy/policy.ts";
 import { ByteReader, MalformedMessage } from "./bytes.ts";
 import {
   type Header,
@@ -22,7 +22,6 @@ import {
 
 /** No cluster has more nodes than this. */
 const MAX_NODES = 10_000;
-const MAX_LIMITS = 8;
 const MAX_POLICY = 64 + CANDIDATE.length;
 
 /**
@@ -132,13 +131,9 @@ function readNames(reader: ByteReader, policies: string[]): ReceivedNames {
 
 function readPolicy(reader: ByteReader, policies: string[]): string {
   const number = reader.number();
-  if (number > 0) {
-    const known = policies[number - 1];
-    if (known === undefined) throw new MalformedMessage("unknown policy number");
-    return known;
-  }
-  const name = reader.text(MAX_POLICY);
-  policies.push(name);
+  if (number === 0) policies.push(reader.text(MAX_POLICY));
+  const name = number === 0 ? policies.at(-1) : policies[number - 1];
+  if (name === undefined) throw new MalformedMessage("unknown policy number");
   return name;
 }
 

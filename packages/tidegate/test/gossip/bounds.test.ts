@@ -28,7 +28,7 @@ function createNode() {
     gossip: validateGossip({ transport: transport(["b:1", "c:1", "d:1", "e:1"]) }),
     store: countingStore({ clock, random }),
     ...{ clock: withSteady(clock), timer, random, instance: "00000000000000aa", region: "" },
-    ...{ signer: undefined, maxKeys: 3 },
+    maxKeys: 3,
     telemetry: {
       gossipWatched: (given) => {
         status = given;

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { SignedTransport } from "../../src/gossip/signed-transport.ts";
+import { validateGossip } from "../../src/gossip/gossip-options.ts";
+import { withSignatures } from "../../src/gossip/signed-transport.ts";
 import type { GossipMessage } from "../../src/index.ts";
-import { createHmacSigner } from "../../src/runtime/hmac-signer.ts";
 import { messageOf, nodeStateOf, readWhole, writeRegister } from "./messages.ts";
 
 const SECRET = "a secret of all nodes";
@@ -15,7 +15,7 @@ function createTransport(secret?: string, take: (message: Uint8Array) => void = 
   const accepted: Uint8Array[] = [];
   const events: GossipMessage[] = [];
   let receive!: (message: Uint8Array) => void;
-  const transport = new SignedTransport({
+  const gossip = validateGossip({
     transport: {
       address: "a",
       open: (given) => {
@@ -25,10 +25,10 @@ function createTransport(secret?: string, take: (message: Uint8Array) => void = 
       members: () => [],
       close() {},
     },
-    signer: secret === undefined ? undefined : createHmacSigner(secret),
-    telemetry: { gossiped: (event) => void events.push(event) },
-    maxBytes: 1_024,
+    secret,
+    maxMessageBytes: 1_024,
   });
+  const transport = withSignatures(gossip, { gossiped: (event) => void events.push(event) });
   void transport.open((message) => {
     take(message);
     accepted.push(message.slice());

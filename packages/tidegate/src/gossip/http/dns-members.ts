@@ -2,7 +2,7 @@
 
 import { lookup } from "node:dns/promises";
 import { formatPeerAddress, type PeerAddress } from "../../policy/peer-address.ts";
-import type { Timer } from "../../ports/timer.ts";
+import { type Timer, waitAtMost } from "../../ports/timer.ts";
 
 /** Time between two lookups. */
 export const LOOKUP_INTERVAL_MS = 5_000;
@@ -49,13 +49,7 @@ export async function watchDns(options: DnsMembersOptions): Promise<DnsMembers> 
     isFailing = !isFailing;
     resolved(error, members);
   };
-  await new Promise<void>((done) => {
-    const stopWaiting = timer.after(FIRST_ANSWER_MS, done);
-    look().then(() => {
-      stopWaiting();
-      done();
-    });
-  });
+  await waitAtMost(FIRST_ANSWER_MS, timer, look());
   return {
     members: () => members,
     close() {

@@ -9,7 +9,7 @@ import {
   parseListenAddress,
   parsePeerAddress,
 } from "../../policy/peer-address.ts";
-import type { Timer } from "../../ports/timer.ts";
+import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import type { Transport } from "../../ports/transport.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import { watchDns } from "./dns-members.ts";
@@ -63,9 +63,9 @@ export interface HttpTransportOptions {
    * The address under which other nodes reach this one, with or without a port. Default: the host of `listen`, or if
    * that is 0.0.0.0 or "::", the first address of this machine that is not a loopback address.
    */
-  readonly advertise?: string;
+  readonly advertise?: string | undefined;
   /** Mutual TLS between nodes: each accepts only certificates that `ca` signed. */
-  readonly tls?: PeerTls;
+  readonly tls?: PeerTls | undefined;
   readonly telemetry?: HttpTransportTelemetry;
   readonly timer?: Timer;
 }
@@ -111,12 +111,13 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
   const { port } = server;
   const host = isAnyHost(listen.host) ? findOwnHost() : listen.host;
   const address = formatPeerAddress(parsePeerAddress(advertise ?? "", port) ?? { host, port });
-  const resolved = (error: Error | undefined, found: readonly string[]) => {
-    telemetry?.resolved?.(error, found);
-  };
   const known = Array.isArray(members)
     ? { members: () => members, close: () => undefined }
-    : await watchDns({ name: members, timer, resolved });
+    : await watchDns({
+        name: members,
+        timer,
+        resolved: (...result) => telemetry?.resolved?.(...result),
+      });
   const links = new PeerLinks(tls, timer, (reason) => telemetry?.lost?.(reason));
   const close = async () => {
     known.close();
@@ -153,11 +154,7 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
   };
 }
 
-function validateAddress(
-  field: string,
-  value: unknown,
-  parse: typeof parsePeerAddress = parsePeerAddress,
-): PeerAddress {
+function validateAddress(field: string, value: unknown, parse = parsePeerAddress): PeerAddress {
   const address = typeof value === "string" ? parse(value) : undefined;
   if (address !== undefined) return address;
   throw optionError(field, 'an address such as "10.0.0.1:8083"', value);
@@ -179,20 +176,20 @@ function validateMembers(members: HttpTransportOptions["members"]): string[] | P
 /** The links to all peers, by address. The link that was used last is last. */
 class PeerLinks {
   readonly #links = new Map<string, PeerLink>();
-  readonly #client: ReturnType<typeof createClient>;
+  readonly #agent: Agent;
   readonly #timer: Timer;
   readonly #lost: (reason: LossReason) => void;
   #isClosed = false;
 
   constructor(tls: PeerTls | undefined, timer: Timer, lost: (reason: LossReason) => void) {
-    this.#client = createClient(tls);
+    this.#agent = createAgent(tls);
     this.#timer = timer;
     this.#lost = lost;
   }
 
   /** The agent pools connections by these options, so the old ones become idle and close. */
   setTls({ cert, key, ca }: PeerTls): void {
-    Object.assign((this.#client.agent as SecureAgent).options, { cert, key, ca });
+    Object.assign((this.#agent as SecureAgent).options, { cert, key, ca });
   }
 
   send(address: string, message: Uint8Array): void {
@@ -204,8 +201,7 @@ class PeerLinks {
   async request(address: string, body: Uint8Array): Promise<Uint8Array> {
     const target = validateAddress("address", address);
     if (this.#isClosed) throw new Error("the transport is closed");
-    const { agent, request } = this.#client;
-    const sent = request({ ...target, agent, method: "POST", path: REQUEST_PATH }).end(body);
+    const sent = this.#post(target, REQUEST_PATH).end(body);
     const cancel = this.#timer.after(DEADLINE_MS, () => {
       sent.destroy(new Error(`no answer within ${DEADLINE_MS} ms`));
     });
@@ -228,17 +224,16 @@ class PeerLinks {
     this.#isClosed = true;
     const links = [...this.#links.values()];
     const idle = Promise.all(links.map((link) => link.idle()));
-    await new Promise<void>((resolve) => {
-      const cancel = this.#timer.after(FLUSH_MS, resolve);
-      idle.then(() => {
-        cancel();
-        resolve();
-      });
-    });
+    await waitAtMost(FLUSH_MS, this.#timer, idle);
     for (const link of links) link.close();
     // Ends the requests that are still in flight.
-    this.#client.agent.destroy();
+    this.#agent.destroy();
     await idle;
+  }
+
+  #post(target: PeerAddress, path: string) {
+    const send = this.#agent instanceof SecureAgent ? requestSecurely : request;
+    return send({ ...target, agent: this.#agent, method: "POST", path });
   }
 
   #linkTo(address: string): PeerLink | undefined {
@@ -247,8 +242,7 @@ class PeerLinks {
       // The address may come from a message, and be anything.
       const target = parsePeerAddress(address);
       if (target === undefined) return undefined;
-      const { agent, request } = this.#client;
-      const post = () => request({ ...target, agent, method: "POST", path: PATH });
+      const post = () => this.#post(target, PATH);
       link = new PeerLink({ post, timer: this.#timer, lost: this.#lost });
     }
     this.#links.delete(address);
@@ -259,12 +253,10 @@ class PeerLinks {
   }
 }
 
-function createClient(tls: PeerTls | undefined) {
+function createAgent(tls: PeerTls | undefined): Agent {
   const settings = { keepAlive: true, timeout: IDLE_MS };
-  if (tls === undefined) return { agent: new Agent(settings), request };
+  if (tls === undefined) return new Agent(settings);
   const { cert, key, ca, name } = tls;
   const servername = name === undefined ? {} : { servername: name };
-  const identity = { cert, key, ca, ...servername, rejectUnauthorized: true };
-  const agent = new SecureAgent({ ...settings, ...identity });
-  return { agent, request: requestSecurely };
+  return new SecureAgent({ ...settings, cert, key, ca, ...servername, rejectUnauthorized: true });
 }

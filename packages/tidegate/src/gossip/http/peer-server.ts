@@ -3,7 +3,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { createServer as createSecureServer, Server as SecureServer } from "node:https";
 import type { AddressInfo } from "node:net";
-import { TidegateError } from "../../errors.ts";
+import { invalidOption, messageOf } from "../../errors.ts";
 import type { PeerAddress } from "../../policy/peer-address.ts";
 
 /** The paths of gossip, and of the application's own requests. */
@@ -58,38 +58,32 @@ export interface PeerServerOptions {
   readonly refused: (reason: RefusalReason, bytes: number) => void;
 }
 
-/** A server that listens. */
-export interface PeerServer {
-  readonly port: number;
-  /** @throws TidegateError INVALID_OPTION, field "tls". */
-  setTls(tls: PeerTls): void;
-  /** Closes the port and all connections. */
-  close(): void;
-}
-
 /**
  * Starts to listen.
  * @throws TidegateError INVALID_OPTION, field "listen" or "tls".
  */
-export async function startPeerServer(options: PeerServerOptions): Promise<PeerServer> {
+export async function startPeerServer(options: PeerServerOptions) {
   const { listen } = options;
   const server = openServer(options);
   server.maxConnections = MAX_CONNECTIONS;
   await new Promise<void>((resolve, reject) => {
     // Stays: without a listener, a later error would end the process.
     server.on("error", (error) => {
-      reject(wrongOption("listen", `a free address of this machine: ${error.message}`, error));
+      const message = `listen must be a free address of this machine: ${error.message}`;
+      reject(invalidOption("listen", message, error));
     });
     server.listen({ ...listen }, resolve);
   });
   return {
     port: (server.address() as AddressInfo).port,
-    setTls(tls) {
+    /** @throws TidegateError INVALID_OPTION, field "tls". */
+    setTls(tls: PeerTls) {
       useTls(tls, (identity) => {
         if (!(server instanceof SecureServer)) throw new Error("the transport has no TLS to renew");
         server.setSecureContext(identity);
       });
     },
+    /** Closes the port and all connections. */
     close() {
       server.close();
       server.closeAllConnections();
@@ -113,12 +107,8 @@ function useTls<T>({ cert, key, ca }: PeerTls, use: (identity: PeerTls) => T): T
     return use(identity);
   } catch (error) {
     // The message does not show the texts: one is the key.
-    throw wrongOption("tls", `cert, key and ca in PEM: ${(error as Error).message}`, error);
+    throw invalidOption("tls", `tls must be cert, key and ca in PEM: ${messageOf(error)}`, error);
   }
-}
-
-function wrongOption(field: string, expected: string, cause: unknown): TidegateError {
-  return new TidegateError("INVALID_OPTION", `${field} must be ${expected}`, { field, cause });
 }
 
 function createListener({ receiver, handler, refused }: PeerServerOptions) {
