@@ -23,7 +23,8 @@ export const middlewareBenchmark: Benchmark = {
           how:
             "From the call of the middleware until it passes the request on, with the framework's own request and " +
             "response, and without a socket. A fixed window in memory, 1,000 IPv4 clients, no denials. Each has its " +
-            "default key and headers: two RateLimit fields in Tidegate, three X-RateLimit fields in the other.",
+            "default key and headers: two RateLimit fields in Tidegate, three X-RateLimit fields in the other. " +
+            "Tidegate is slower with skip, a list of policies, a policy function or an async key, which need promises.",
           measurements: contenders.map(({ name }, index) => ({
             contender: name,
             unit: "µs",

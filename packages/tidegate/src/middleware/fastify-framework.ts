@@ -24,7 +24,16 @@ export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, Fastif
   exchange: (request, reply) => watchExchange(request.raw, reply.raw),
   publish(request, reply, decision, headers) {
     request.rateLimit = decision;
-    reply.headers(headers as Record<string, string>);
+    // Fastify converts names to lower case. For the two usual ones, that took a tenth of the middleware's time.
+    for (const name in headers) {
+      const lower =
+        name === "RateLimit"
+          ? "ratelimit"
+          : name === "RateLimit-Policy"
+            ? "ratelimit-policy"
+            : name;
+      reply.header(lower, headers[name as keyof typeof headers]);
+    }
   },
   fingerprint: (request) => fingerprintOf(request.raw),
 };

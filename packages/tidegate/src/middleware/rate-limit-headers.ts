@@ -39,9 +39,19 @@ export function rateLimitHeaders(
   description: PolicyDescription,
   version: HeaderVersion | "legacy" = "draft-11",
 ): RateLimitHeaders {
+  return version === "draft-11"
+    ? writeDraft11(decision, description)
+    : writeOlder(decision, description, version);
+}
+
+/** The older formats describe one limit. Their reset is in seconds from now, and equals Retry-After in a denial. */
+function writeOlder(
+  decision: Decision,
+  description: PolicyDescription,
+  version: HeaderVersion | "legacy",
+): RateLimitHeaders {
   const newest = writeDraft11(decision, description);
-  if (version === "draft-11" || newest.RateLimit === undefined) return newest;
-  // The older formats describe one limit. Their reset is in seconds from now, and equals Retry-After in a denial.
+  if (newest.RateLimit === undefined) return newest;
   const { RateLimit: _item, "RateLimit-Policy": _policies, ...retry } = newest;
   const limit = String(decision.limit);
   const remaining = String(decision.remaining);
@@ -78,38 +88,51 @@ export function rateLimitHeaders(
  */
 function writeDraft11(decision: Decision, description: PolicyDescription): RateLimitHeaders {
   if (description.shadow) return {};
-  const seconds = secondsUntilMore(decision, description);
-  const policies = policyField(description, decision);
+  const { field, limits } = prepare(description);
+  const bound = limits.get(decision.limitName);
+  const name = bound?.quotedName ?? structuredString(decision.limitName);
+  const seconds = secondsUntilMore(decision, bound?.limit);
+  const policies = decision.limit > 0 ? field : `${field}${field && ", "}${name};q=0`;
   const quota =
-    policies === undefined
+    policies === ""
       ? {}
-      : { "RateLimit-Policy": policies, RateLimit: limitItem(decision, seconds) };
+      : { "RateLimit-Policy": policies, RateLimit: limitItem(name, decision.remaining, seconds) };
   if (decision.allowed || decision.retryAfterMs === null) return quota;
   const retryAfter = Math.max(wholeSeconds(decision.retryAfterMs), seconds ?? 0);
   return { ...quota, "Retry-After": String(structuredInteger(retryAfter)) };
 }
 
-function limitItem({ limitName, remaining }: Decision, seconds: number | undefined): string {
-  const item = `${structuredString(limitName)};r=${structuredInteger(remaining)}`;
+function limitItem(name: string, remaining: number, seconds: number | undefined): string {
+  const item = `${name};r=${structuredInteger(remaining)}`;
   return seconds === undefined ? item : `${item};t=${structuredInteger(seconds)}`;
 }
 
-// A limiter returns the same frozen description of a policy every time, so its field is formatted once.
-const policyFields = new WeakMap<PolicyDescription, string>();
+/** The parts of the headers that do not depend on a decision. */
+interface Prepared {
+  /** RateLimit-Policy; "" for a key without a limit. */
+  readonly field: string;
+  readonly limits: ReadonlyMap<
+    string,
+    { readonly limit: LimitDescription; readonly quotedName: string }
+  >;
+}
 
-/** Returns undefined for a key without a limit. */
-function policyField(
-  description: PolicyDescription,
-  { limit, limitName }: Decision,
-): string | undefined {
-  let field = policyFields.get(description);
-  if (field === undefined) {
-    field = description.limits.map(policyItem).join(", ");
-    policyFields.set(description, field);
+// A limiter returns the same frozen description of a policy every time, so it is prepared once.
+const preparedByDescription = new WeakMap<PolicyDescription, Prepared>();
+
+function prepare(description: PolicyDescription): Prepared {
+  let prepared = preparedByDescription.get(description);
+  if (prepared === undefined) {
+    const { limits } = description;
+    prepared = {
+      field: limits.map(policyItem).join(", "),
+      limits: new Map(
+        limits.map((limit) => [limit.name, { limit, quotedName: structuredString(limit.name) }]),
+      ),
+    };
+    preparedByDescription.set(description, prepared);
   }
-  if (limit > 0) return field || undefined;
-  const blocked = `${structuredString(limitName)};q=0`;
-  return field === "" ? blocked : `${field}, ${blocked}`;
+  return prepared;
 }
 
 function policyItem(limit: LimitDescription): string {
@@ -133,11 +156,13 @@ function windowSeconds({ algorithm, windowMs }: LimitDescription): number {
 }
 
 /** Returns the whole seconds until the most restrictive limit has more units, or undefined if that is unknown. */
-function secondsUntilMore(decision: Decision, description: PolicyDescription): number | undefined {
-  const { limit, limitName, remaining, resetAfterMs, retryAfterMs } = decision;
+function secondsUntilMore(
+  decision: Decision,
+  bound: LimitDescription | undefined,
+): number | undefined {
+  const { limit, remaining, resetAfterMs, retryAfterMs } = decision;
   const unused = remaining > 0 && remaining >= limit;
   if (unused || resetAfterMs <= 0) return undefined;
-  const bound = description.limits.find(({ name }) => name === limitName);
   if (bound?.algorithm === "concurrency") return undefined;
   const waitMs = bound === undefined ? resetAfterMs : untilMoreMs(bound, decision);
   // A denied request needs at least one more unit, so its time to retry is an upper bound.

@@ -18,7 +18,7 @@ export interface Visit {
   checks: readonly Check[];
 }
 
-// A property of the request: an entry in a WeakMap takes longer than the decision.
+// A property of the request, because a WeakMap with an entry for each request burdens the garbage collector.
 const VISIT = Symbol("tidegate");
 type Visited = { [VISIT]?: Visit | undefined };
 

@@ -18,7 +18,7 @@ export function checkIpv6Prefix(field: string, value: unknown): number {
   return value;
 }
 
-/** An IPv4 address that is its own key. Parsing and formatting it would take longer than the decision. */
+/** An IPv4 address that is its own key. It needs no parsing and formatting. */
 const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)\.){3}(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)$/;
 
 /**
@@ -28,8 +28,8 @@ const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)\.){3}(?:25[0-5]|2[0-4]\d|1
  * Brackets, ports and zone ids are dropped.
  */
 export function addressKey(address: string, ipv6Prefix: number): string | undefined {
-  const plain = address.startsWith("::ffff:") ? address.slice(7) : address;
-  if (IPV4.test(plain)) return plain;
+  if (IPV4.test(address)) return address;
+  if (address.startsWith("::ffff:") && IPV4.test(address.slice(7))) return address.slice(7);
   const parsed = parseAddress(bareAddress(address));
   if (parsed === undefined) return undefined;
   const client = unwrapIpv4(parsed);

@@ -63,7 +63,7 @@ describe("rateLimitHeaders", () => {
         "Retry-After": "2",
       },
     );
-    assert.deepEqual(HEADER_VERSIONS, ["draft-11"]);
+    assert.deepEqual(HEADER_VERSIONS, ["draft-6", "draft-7", "draft-11"]);
     assert.deepEqual(
       rateLimitHeaders(decisionOf(), API, "draft-11"),
       rateLimitHeaders(decisionOf(), API),
