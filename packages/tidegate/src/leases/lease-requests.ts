@@ -5,7 +5,7 @@ import type { Scheduler } from "../ports/scheduler.ts";
 import type { Timer } from "../ports/timer.ts";
 import type { Lease } from "./lease.ts";
 
-/** Milliseconds between two batches, so a node sends about 200 a second at most. */
+/** Longest wait for a batch, in milliseconds. A busy node sends 200 to 250 batches a second. */
 const GAP_MS = 5;
 /** Share of its deadline that a check may wait for its batch, if that is less than GAP_MS. */
 const GAP_SHARE = 0.25;
@@ -62,7 +62,8 @@ export class LeaseRequests {
 
   #after(leftUs: number): () => void {
     const { timer, scheduler } = this.#options;
-    if (leftUs > 0) return timer.after(Math.ceil(leftUs / 1_000), () => this.flush());
+    // Rounded down, because timers count whole milliseconds and fire late.
+    if (leftUs >= 1_000) return timer.after(Math.floor(leftUs / 1_000), () => this.flush());
     let isOff = false;
     scheduler.afterTurn(() => {
       if (!isOff) this.flush();

@@ -116,6 +116,7 @@ export interface OverrideOptions {
 /** A checked policy. `limitNames[i]` names `limits[i]`. With `blockFor`, the last limit is the block. */
 export interface Policy {
   readonly name: string;
+  /** Not frozen: V8 reads frozen arrays slowly. */
   readonly limits: readonly Limit[];
   readonly limitNames: readonly string[];
   /** Equal for two policies if and only if they make the same decisions and describe them alike. */
@@ -244,7 +245,7 @@ function policyOf(
   const plain = limits.every(isPlain);
   return Object.freeze({
     name,
-    limits: Object.freeze(limits),
+    limits,
     limitNames,
     rules,
     identity: JSON.stringify([name, rules, limitNames, limits.map(variantOf), near, shadow]),
@@ -275,7 +276,7 @@ export function shareOfPolicy(policy: Policy, nodes: number): Policy {
   const rules = rulesOf(limits);
   const share = Object.freeze({
     ...policy,
-    limits: Object.freeze(limits),
+    limits,
     rules,
     identity: JSON.stringify([policy.identity, rules, limits.map(variantOf)]),
     nearRemaining: policy.nearRemaining.map((near) => Math.floor(near / nodes)),

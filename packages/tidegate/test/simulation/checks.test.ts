@@ -365,3 +365,12 @@ test("a node that gets an unfairly small part is detected", () => {
   assert.equal(fairness(999, 999), undefined, "where all is admitted nothing is shared");
   assert.equal(fairness(20, 1), undefined, "so few units say nothing");
 });
+
+test("hybrid: leases do not excuse more than a full bucket at the start", () => {
+  const bucket = [tokenBucket({ capacity: 3, refill: "10/s" })];
+  const holds = (cost: number) => {
+    const verdicts = judge({ limits: bucket, coordination: "hybrid" }, [[0, "lease", cost]]);
+    return verdictOf(verdicts, "bound")!.held;
+  };
+  assert.deepEqual([holds(3), holds(4)], [true, false]);
+});

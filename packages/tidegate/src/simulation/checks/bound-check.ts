@@ -41,7 +41,8 @@ export class BoundCheck {
   answered({ request, decision, node, decidedUs }: Answer): void {
     const { key, cost } = request;
     const { coordination } = this.#subject.configuration;
-    this.#sinceUs.set(key, Math.min(request.atUs, this.#sinceUs.get(key) ?? request.atUs));
+    const askedUs = this.#subject.startUs + request.atUs;
+    this.#sinceUs.set(key, Math.min(askedUs, this.#sinceUs.get(key) ?? askedUs));
     if (!decision.allowed) return;
     const admitted = { key, cost, group: "", atUs: decidedUs, trueUs: decidedUs };
     if (coordination === "local") {
