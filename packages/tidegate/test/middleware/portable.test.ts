@@ -1,0 +1,20 @@
+// The entry points for standard requests import no package and no module of Node.
+
+import assert from "node:assert/strict";
+import { registerHooks } from "node:module";
+import { it } from "node:test";
+
+it("tidegate/fetch, /hono and /next import only files of the library", async (t) => {
+  const names = ["tidegate/fetch", "tidegate/hono", "tidegate/next"];
+  const imported: string[] = [];
+  const hooks = registerHooks({
+    resolve(specifier, context, next) {
+      const isLibrary = context.parentURL?.includes("/packages/tidegate/");
+      if (isLibrary && !specifier.startsWith(".")) imported.push(specifier);
+      return next(specifier, context);
+    },
+  });
+  t.after(() => hooks.deregister());
+  for (const name of names) await import(name);
+  assert.deepEqual(imported, names);
+});
