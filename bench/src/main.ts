@@ -20,6 +20,7 @@ import { measurementsTable, sectionToMarkdown } from "./report/markdown.ts";
 import { replaceTables } from "./report/page.ts";
 import { judge } from "./report/section.ts";
 import { wrapProse } from "./report/wrap.ts";
+import { respBenchmark } from "./resp/benchmark.ts";
 import { serviceBenchmark } from "./service/benchmark.ts";
 import { startBenchmark } from "./start/benchmark.ts";
 
@@ -32,6 +33,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   gossipBenchmark,
   quotaBenchmark,
   serviceBenchmark,
+  respBenchmark,
   changesBenchmark,
   startBenchmark,
   exactnessBenchmark,

@@ -58,7 +58,7 @@ resources:
   requests: { cpu: 250m, memory: 512Mi }
   limits: { memory: 512Mi }
 
-# Clients that may use the HTTP and gRPC ports, as `from` of a NetworkPolicy. The default is every pod of the cluster.
+# Clients that may use HTTP, gRPC and resp.port, as `from` of a NetworkPolicy. The default is every pod of the cluster.
 # An empty list allows all addresses, such as those outside of the cluster.
 clients:
   - namespaceSelector: {}

@@ -1,4 +1,4 @@
-// Installs other rate limit services, to compare with in the benchmark "service", and load generators.
+// Installs other rate limit services, to compare with in benchmarks, and load generators.
 
 import { join } from "node:path";
 import { buildCargoProgram, cargoDirectory } from "./cargo-programs.mjs";
@@ -9,20 +9,32 @@ const THROTTLECRAB = "throttlecrab-server@0.4.40";
 const GHZ = "github.com/bojand/ghz/cmd/ghz@v0.93.0";
 const GUBERNATOR = "github.com/gubernator-io/gubernator/v2/cmd/gubernator@v2.13.0";
 
-/**
- * Installs each program that this machine can install.
- * @returns for each program its path, or the reason why it is missing.
- */
-export function installPeers() {
-  const inDebian = downloadPrograms({ h2load: "nghttp2-client", protoc: "protobuf-compiler" });
+/** Installs the programs of the benchmark "resp", like installPeers(). */
+export function installRespPeers() {
+  const inDebian = downloadPrograms({
+    "redis-benchmark": "redis-tools",
+    protoc: "protobuf-compiler",
+  });
   return {
-    h2load: found(inDebian, DEBIAN_BIN, "h2load"),
-    ghz: found(buildGoProgram(GHZ), goDirectory(GHZ), "ghz"),
+    redisBenchmark: found(inDebian, DEBIAN_BIN, "redis-benchmark"),
     throttlecrab: found(
       inDebian ?? buildCargoProgram(THROTTLECRAB),
       cargoDirectory(THROTTLECRAB),
       "throttlecrab-server",
     ),
+  };
+}
+
+/**
+ * Installs each program that this machine can install.
+ * @returns for each program its path, or the reason why it is missing.
+ */
+export function installPeers() {
+  const inDebian = downloadPrograms({ h2load: "nghttp2-client" });
+  return {
+    h2load: found(inDebian, DEBIAN_BIN, "h2load"),
+    ghz: found(buildGoProgram(GHZ), goDirectory(GHZ), "ghz"),
+    ...installRespPeers(),
     gubernator: found(buildGoProgram(GUBERNATOR), goDirectory(GUBERNATOR), "gubernator"),
   };
 }

@@ -79,6 +79,7 @@ test("docs/benchmarks.md has a place for each benchmark, and no process warning"
     "algorithms",
     "central",
     "service",
+    "resp",
     "changes",
     "start",
     "exactness",

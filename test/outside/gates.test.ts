@@ -14,6 +14,7 @@ import { promisify } from "node:util";
 import { hashToken } from "../../packages/server/src/access/token.ts";
 import { accepted, load } from "../../packages/server/test/config/support.ts";
 import { startTestService } from "../../packages/server/test/service-support.ts";
+import { parseCodeBlocks } from "../support/code-blocks.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePort } from "../support/free-port.ts";
 
@@ -28,7 +29,7 @@ const PROXIES = [
 
 function blocksOf(heading: string): string[] {
   const section = PAGE.split(/^## /m).find((one) => one.startsWith(`${heading}\n`))!;
-  return [...section.matchAll(/^```\w[^\n]*\n(.*?)^```$/gms)].map(([, block]) => block!);
+  return parseCodeBlocks(section).map(({ code }) => code);
 }
 
 const [YAML, FOUR_REQUESTS] = blocksOf("Start a gate") as [string, string];

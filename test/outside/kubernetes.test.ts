@@ -34,6 +34,7 @@ const OPTIONS: Readonly<Record<string, readonly string[]>> = {
   gossip: ["--set", "counts.gossipSecret=my-peers"],
   "a trial Valkey": ["--set", "counts.trialValkey=true"],
   "tokens, mutual TLS and a volume for changes": SECURE,
+  "the Redis protocol": [...REDIS, ...config("resp: { port: 8084 }")],
   "no autoscaling": [...REDIS, "--set", "autoscaling.enabled=false"],
   "all monitoring": [
     ...REDIS,
@@ -96,6 +97,12 @@ function environmentOf(objects: readonly KubernetesObject[]): Record<string, str
   );
   return { TIDEGATE_HOST: "0.0.0.0", ...(envFrom && { SHOP_TOKEN: secrets.secret }), ...own };
 }
+
+test("clients reach resp.port through the Service and the NetworkPolicy", () => {
+  const objects = objectsOf(render(OPTIONS["the Redis protocol"]!));
+  assert.match(JSON.stringify(find(objects, "Service")), /"port":8084,"targetPort":"resp"/);
+  assert.match(JSON.stringify(find(objects, "NetworkPolicy")), /"port":"resp"/);
+});
 
 test("helm lint has no complaint", () => {
   const { status, stdout, stderr } = run("helm", ["lint", "--strict", "deploy/helm"]);

@@ -19,6 +19,7 @@ export interface GrpcPeer {
 /** The programs of scripts/shared/peers.mjs: a path, or the reason why it is missing. */
 export interface PeerPrograms {
   readonly h2load: PeerProgram;
+  readonly redisBenchmark: PeerProgram;
   readonly ghz: PeerProgram;
   readonly throttlecrab: PeerProgram;
   readonly gubernator: PeerProgram;
@@ -33,7 +34,13 @@ export function readPeerPrograms(): PeerPrograms {
   const missing = { problem: "the benchmark was not started by `npm run bench`" };
   const text = process.env.TIDEGATE_BENCH_PEERS;
   if (text !== undefined) return JSON.parse(text) as PeerPrograms;
-  return { h2load: missing, ghz: missing, throttlecrab: missing, gubernator: missing };
+  return {
+    h2load: missing,
+    redisBenchmark: missing,
+    ghz: missing,
+    throttlecrab: missing,
+    gubernator: missing,
+  };
 }
 
 const KEY = "user:1000000";
@@ -69,11 +76,18 @@ export async function startGubernator(program: string): Promise<GrpcPeer> {
   });
 }
 
-async function start(
+/** Starts throttlecrab with its Redis protocol. */
+export async function startThrottlecrabResp(program: string) {
+  const port = await freePort();
+  const args = ["--redis", "--redis-host", "127.0.0.1", "--redis-port", String(port)];
+  return start(spawn(program, args, { stdio: "ignore" }), port, {});
+}
+
+async function start<Call>(
   child: ChildProcess,
   port: number,
-  call: Pick<GrpcPeer, "path" | "message">,
-): Promise<GrpcPeer> {
+  call: Call,
+): Promise<Call & Pick<GrpcPeer, "port" | "stop">> {
   const kill = () => child.kill("SIGKILL");
   process.on("exit", kill);
   await eventually(async () => {

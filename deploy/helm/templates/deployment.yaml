@@ -97,6 +97,9 @@ spec:
             - { name: http, containerPort: 8080 }
             - { name: grpc, containerPort: 8081 }
             - { name: metrics, containerPort: 8082 }
+            {{- with ($fixed.resp).port }}
+            - { name: resp, containerPort: {{ . }} }
+            {{- end }}
             {{- if $counts.gossipSecret }}
             - { name: peers, containerPort: 8083 }
             {{- end }}

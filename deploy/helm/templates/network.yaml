@@ -1,4 +1,5 @@
 {{- $name := include "tidegate.name" . -}}
+{{- $resp := ((fromYaml .Values.config).resp).port -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -17,6 +18,9 @@ spec:
   ports:
     - { name: http, port: 8080, targetPort: http }
     - { name: grpc, port: 8081, targetPort: grpc }
+    {{- with $resp }}
+    - { name: resp, port: {{ . }}, targetPort: resp }
+    {{- end }}
 ---
 # Has the addresses of all ready pods. A gRPC client keeps one connection for all its calls, so it uses a single pod
 # unless it balances them itself: dns:///{{ $name }}-headless:8081 with the policy round_robin.
@@ -57,7 +61,7 @@ spec:
     matchLabels: {{- include "tidegate.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    - ports: [{ port: http }, { port: grpc }]
+    - ports: [{ port: http }, { port: grpc }{{ if $resp }}, { port: resp }{{ end }}]
       {{- with .Values.clients }}
       from: {{- toYaml . | nindent 8 }}
       {{- end }}

@@ -79,6 +79,10 @@ export interface Configuration {
   readonly httpPort: number;
   readonly grpcPort: number;
   readonly adminPort: number;
+  /** The port of the Redis protocol. Default: off. */
+  readonly respPort?: number;
+  /** The policy that CL.THROTTLE counts under. Default: the command is off. */
+  readonly throttlePolicy?: string;
   /** Default: every caller may check and hold, and callers on the loopback are admins. */
   readonly access?: AccessConfiguration;
   /** The gates under /gate/, by name. */

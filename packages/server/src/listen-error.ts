@@ -5,7 +5,7 @@ import { messageOf } from "tidegate/validation";
 
 /** Creates the error, naming the option, the address and the cause. */
 export function listenError(
-  field: "httpPort" | "grpcPort" | "adminPort" | "peersPort",
+  field: "httpPort" | "grpcPort" | "adminPort" | "peersPort" | "respPort",
   host: string,
   port: number,
   cause: unknown,

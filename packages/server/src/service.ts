@@ -17,6 +17,7 @@ import type { HttpOptions } from "./http/routes.ts";
 import type { ServiceGossip } from "./peers/service-gossip.ts";
 import { createReadiness, type Readiness } from "./readiness.ts";
 import { systemTimers, type Timers, within } from "./runtime/timers.ts";
+import type { TcpServer } from "./tcp-server.ts";
 import { type CircuitLog, createCircuitLog } from "./telemetry/circuit-log.ts";
 import { ROTATE_EVERY_MS } from "./telemetry/distinct-keys.ts";
 import { createFaultLog } from "./telemetry/fault-log.ts";
@@ -43,6 +44,8 @@ export interface Service {
     readonly http: Address;
     readonly grpc: Address;
     readonly admin: Address;
+    /** Set only if the Redis protocol is on. */
+    readonly resp?: Address;
     /** Set only if a policy has coordination "gossip". */
     readonly peers?: Address;
   };
@@ -213,10 +216,16 @@ async function openDoors(
   const { httpPort, socket } = configuration;
   parts.http = await startHttpServer({ ...doors, port: httpPort, socket });
   parts.admin = await startAdminServer({ ...doors, certificates, port: configuration.adminPort });
+  const { respPort, throttlePolicy } = configuration;
+  if (respPort !== undefined) {
+    const { startRespServer } = await import("./doors/resp/resp-server.ts");
+    parts.resp = await startRespServer({ ...doors, port: respPort, throttlePolicy });
+  }
   return {
     http: { host, port: parts.http.port },
     grpc: { host, port: parts.grpc.port },
     admin: { host, port: parts.admin.port },
+    ...(parts.resp && { resp: { host, port: parts.resp.port } }),
     ...peersAddress(configuration, parts.gossip),
   };
 }
@@ -267,6 +276,7 @@ interface Parts {
   tracing?: Tracing;
   grpc?: GrpcServer;
   http?: HttpServer;
+  resp?: TcpServer;
   admin?: AdminServer;
 }
 
@@ -341,7 +351,7 @@ async function drain(
   const finished = await within(
     timeoutMs,
     timers,
-    Promise.all([parts.grpc?.drain(timeoutMs), parts.http?.drain(timeoutMs)]).catch(
+    Promise.all([parts.grpc, parts.http, parts.resp].map((door) => door?.drain(timeoutMs))).catch(
       () => undefined,
     ),
   );
@@ -356,7 +366,12 @@ async function closeAll(parts: Parts, timers: Timers): Promise<void> {
   parts.circuitLog.stop();
   parts.gossip?.stop();
   parts.stopRotating();
-  await Promise.all([parts.http?.close(), parts.grpc?.drain(0), parts.node?.close()]);
+  await Promise.all([
+    parts.http?.close(),
+    parts.grpc?.drain(0),
+    parts.resp?.drain(0),
+    parts.node?.close(),
+  ]);
   // A store that hangs must not keep the process alive.
   await within(
     CLOSE_TIMEOUT_MS,

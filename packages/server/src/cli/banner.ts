@@ -11,6 +11,7 @@ import {
   sayGates,
   sayPeers,
   sayPolicies,
+  sayResp,
   sayStore,
   writeTable,
 } from "./summary.ts";
@@ -51,6 +52,7 @@ export function writeBanner(facts: BannerFacts): string {
       [paint("cyan", url), ...(configuration.socket ? [`unix:${configuration.socket}`] : [])],
     ],
     ["gRPC", [authority(grpc)]],
+    ["RESP", sayResp(configuration, addresses.resp && authority(addresses.resp))],
     ["Admin", [`${scheme}://${authority(admin)} (dashboard)`]],
     ["Metrics", [`${scheme}://${authority(admin)}/metrics`]],
     ["Store", [`${sayStore(configuration)}${away}`]],

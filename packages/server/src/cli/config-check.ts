@@ -10,6 +10,7 @@ import {
   sayGates,
   sayPeers,
   sayPolicies,
+  sayResp,
   sayStore,
   writeTable,
 } from "./summary.ts";
@@ -33,6 +34,7 @@ export async function checkConfig(file: string, context: Context): Promise<numbe
         [`${host}, ports ${httpPort} (HTTP), ${grpcPort} (gRPC), ${adminPort} (metrics)`],
       ],
       ...(configuration.socket ? [["Socket", [configuration.socket]] as const] : []),
+      ["RESP", sayResp(configuration)],
       ["Store", [sayStore(configuration)]],
       ...sayAccess(configuration),
       ...sayPeers(configuration),

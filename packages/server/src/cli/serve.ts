@@ -73,6 +73,7 @@ const PORTS: Readonly<
   httpPort: ["HTTP", "TIDEGATE_HTTP_PORT", "ports.http", HOST],
   grpcPort: ["gRPC", "TIDEGATE_GRPC_PORT", "ports.grpc", HOST],
   adminPort: ["metrics", "TIDEGATE_ADMIN_PORT", "ports.admin", HOST],
+  respPort: ["the Redis protocol", "TIDEGATE_RESP_PORT", "resp.port", HOST],
   peersPort: [
     "peers",
     "TIDEGATE_PEERS_PORT",
@@ -98,5 +99,5 @@ function describeStartError(error: unknown, configuration: Configuration): strin
 function listenedOn(field: string, configuration: Configuration) {
   const { host, gossip } = configuration;
   if (field === "peersPort") return { host: gossip!.peers.host, port: gossip!.peers.port };
-  return { host, port: configuration[field as "httpPort" | "grpcPort" | "adminPort"] };
+  return { host, port: configuration[field as "httpPort" | "grpcPort" | "adminPort" | "respPort"] };
 }

@@ -71,6 +71,15 @@ export function sayDomains({ envoy }: Configuration): string[] {
     : [`rate limit service on the gRPC port, for ${sayMembers(names)}`];
 }
 
+/** Returns a line about the Redis protocol; none if it is off. */
+export function sayResp(
+  { respPort, throttlePolicy }: Configuration,
+  address = `port ${respPort}`,
+): string[] {
+  const throttle = throttlePolicy === undefined ? "is off" : `counts under ${throttlePolicy}`;
+  return respPort === undefined ? [] : [`${address} (for Redis clients; CL.THROTTLE ${throttle})`];
+}
+
 function sayMembers(members: readonly string[]): string {
   const shown = members.slice(0, MAX_MEMBERS).join(", ");
   return members.length > MAX_MEMBERS ? `${shown} and ${members.length - MAX_MEMBERS} more` : shown;

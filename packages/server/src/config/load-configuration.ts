@@ -97,7 +97,7 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
   const peersPort = isGossiping ? (settings.peersPort?.value ?? DEFAULT_PEERS_PORT) : 0;
   const clashes = validateTogether({
     settings,
-    ports: { ...values, peersPort },
+    ports: { respPort: 0, ...values, peersPort },
     policies,
     placeOf,
     policyNames: file?.names ?? [...policies.keys()],

@@ -33,6 +33,7 @@ const EXAMPLE = `{ policies: { api: { limits: [${LIMIT_EXAMPLE}] } } }`;
 const SECTIONS: Readonly<Record<string, string>> = {
   "": EXAMPLE,
   ports: "{ http: 8080, grpc: 8081, admin: 8082 }",
+  resp: "{ port: 8084 }",
   tls: "{ cert: server.pem, key: server-key.pem }",
   tracing: "{ url: http://collector:4318 }",
   log: "{ level: info }",
@@ -45,7 +46,13 @@ const SECTIONS: Readonly<Record<string, string>> = {
   gossip: "{ interval: 100ms, fanout: 2 }",
 };
 /** Settings that may look like numbers. */
-const TEXTS = new Set<SettingName>(["defaultPolicy", "region", "redisPrefix", "peersSecret"]);
+const TEXTS = new Set<SettingName>([
+  "defaultPolicy",
+  "throttlePolicy",
+  "region",
+  "redisPrefix",
+  "peersSecret",
+]);
 const PATHS = [
   "policies",
   ...SETTING_NAMES.map((name) => SETTINGS[name].path),

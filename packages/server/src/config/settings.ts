@@ -68,6 +68,8 @@ export const SETTINGS = {
   httpPort: rule("ports.http", "TIDEGATE_HTTP_PORT", validatePort, toNumber),
   grpcPort: rule("ports.grpc", "TIDEGATE_GRPC_PORT", validatePort, toNumber),
   adminPort: rule("ports.admin", "TIDEGATE_ADMIN_PORT", validatePort, toNumber),
+  respPort: rule("resp.port", "TIDEGATE_RESP_PORT", validatePort, toNumber),
+  throttlePolicy: rule("resp.throttlePolicy", "TIDEGATE_RESP_THROTTLE_POLICY", validatePolicyName),
   ownTlsCert: rule("tls.cert", "TIDEGATE_TLS_CERT", validateFileName),
   ownTlsKey: rule("tls.key", "TIDEGATE_TLS_KEY", validateFileName),
   ownTlsCa: rule("tls.clientCa", "TIDEGATE_TLS_CLIENT_CA", validateFileName),

@@ -8,7 +8,7 @@ import { from, SETTING_NAMES, SETTINGS, type SettingName, type Settings } from "
 import { isOfPeers, validatePeers } from "./validate-peers.ts";
 import { validateRedis } from "./validate-redis.ts";
 
-const PORTS = ["httpPort", "grpcPort", "adminPort", "peersPort"] as const;
+const PORTS = ["httpPort", "grpcPort", "adminPort", "peersPort", "respPort"] as const;
 
 /** Most policies to list in an error message. */
 const MAX_NAMES = 12;
@@ -38,7 +38,9 @@ export function validateTogether(together: Together): Problem[] {
     ...validatePeers({ ...together, gossiping: findGossip(together) }),
     ...validateRedis(together.settings, together.wrong),
     ...validateExpectedNodes(together),
-    ...validateDefaultPolicy(together),
+    ...validatePolicyExists("defaultPolicy", together),
+    ...validatePolicyExists("throttlePolicy", together),
+    ...validateThrottlePolicy(together),
   ];
 }
 
@@ -151,17 +153,36 @@ function validateExpectedNodes({ settings, wrong }: Together): Problem[] {
   return [{ message, place: expectedNodes.place }];
 }
 
-function validateDefaultPolicy({ settings, policyNames }: Together): Problem[] {
-  const { defaultPolicy } = settings;
+function validateThrottlePolicy({ settings, policies, wrong }: Together): Problem[] {
+  const { throttlePolicy: setting, respPort } = settings;
+  const policy = setting && policies.get(setting.value);
+  if (setting === undefined || policy === undefined) return [];
+  const refuse = (rule: string) => [
+    { message: `resp.throttlePolicy${from(setting)} ${rule}`, place: setting.place },
+  ];
+  if (respPort === undefined && !wrong.has("respPort"))
+    return refuse("needs resp.port, such as 8084");
+  const hasPermits = policy.limits.some(({ algorithm }) => algorithm === "concurrency");
+  if (!hasPermits && coordinationOf(settings, policy) !== "gossip") return [];
+  return refuse(
+    `must be a policy without gossip and without a concurrency limit, got ${show(setting.value)}`,
+  );
+}
+
+function validatePolicyExists(
+  name: "defaultPolicy" | "throttlePolicy",
+  { settings, policyNames }: Together,
+): Problem[] {
+  const setting = settings[name];
   // A file without policies is reported already.
-  if (defaultPolicy === undefined || policyNames.length === 0) return [];
-  const { value, place } = defaultPolicy;
+  if (setting === undefined || policyNames.length === 0) return [];
+  const { value, place } = setting;
   if (policyNames.includes(value)) return [];
   const meant = didYouMean(value, policyNames);
   const right =
     meant === "" && policyNames.length <= MAX_NAMES
       ? `; there are ${policyNames.join(", ")}`
       : meant;
-  const message = `defaultPolicy must be the name of a policy, got ${show(value)}${from(defaultPolicy)}${right}`;
+  const message = `${SETTINGS[name].path} must be the name of a policy, got ${show(value)}${from(setting)}${right}`;
   return [{ message, place }];
 }

@@ -96,10 +96,11 @@ export class LivePolicies {
    * @throws TidegateError INVALID_OPTION if one does not fit the running service. Nothing is changed then.
    */
   setFile(policies: Configuration["policies"]): string[] {
-    const { defaultPolicy } = this.#options.configuration;
     const file = new Map(Object.entries(policies));
-    if (defaultPolicy !== undefined && !file.has(defaultPolicy)) {
-      const expected = `kept with the defaultPolicy "${defaultPolicy}" until a restart`;
+    for (const setting of ["defaultPolicy", "throttlePolicy"] as const) {
+      const name = this.#options.configuration[setting];
+      if (name === undefined || file.has(name)) continue;
+      const expected = `kept with the ${setting} "${name}" until a restart`;
       throw optionError("policies", expected, [...file.keys()]);
     }
     for (const [name, options] of file) {

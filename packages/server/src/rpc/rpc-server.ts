@@ -1,99 +1,19 @@
 // Listens for gRPC, in clear text or with TLS.
 
-import { createServer, type Server, type Socket } from "node:net";
-import { createServer as createTlsServer } from "node:tls";
-import type { Secure } from "../access/certificates.ts";
-import type { Timers } from "../runtime/timers.ts";
+import { startTcpServer, type TcpServer, type TcpServerOptions } from "../tcp-server.ts";
 import { Connection } from "./connection.ts";
 import { Memory } from "./memory.ts";
 import type { Methods } from "./method.ts";
 
-export interface RpcServerOptions {
-  readonly host: string;
-  readonly port: number;
+export interface RpcServerOptions extends Omit<TcpServerOptions, "alpn"> {
   readonly methods: Methods;
-  readonly timers: Timers;
   /** Receives errors that handlers throw. The caller gets INTERNAL. */
   readonly unexpected: (error: unknown) => void;
-  /** Provides the certificate. Without it, the server speaks clear text. */
-  readonly secure?: Secure | undefined;
-  /** Limits the number of connections. */
-  readonly limitConnections?: (server: Server) => void;
 }
-
-export interface RpcServer {
-  readonly port: number;
-  /**
-   * Accepts no new calls, ends streaming calls, and cancels the others after `graceMs`. Resolves when all connections
-   * have closed.
-   */
-  drain(graceMs: number): Promise<void>;
-}
-
-const TICK_MS = 1_000;
-const HANDSHAKE_MS = 10_000;
 
 /** Starts the server. Rejects with the system's error if the port is not available. */
-export async function startRpcServer(options: RpcServerOptions): Promise<RpcServer> {
-  const { host, port, methods, timers, unexpected, secure } = options;
-  const sockets = new Set<Socket>();
-  const connections = new Set<Connection>();
+export function startRpcServer(options: RpcServerOptions): Promise<TcpServer> {
+  const { methods, timers, unexpected } = options;
   const shared = { methods, timers, unexpected, memory: new Memory() };
-  let stopped: Promise<void> | undefined;
-  const accept = (socket: Socket) => {
-    const connection = new Connection(socket, shared);
-    connections.add(connection);
-    socket.on("close", () => connections.delete(connection));
-  };
-  const server =
-    secure === undefined
-      ? createServer(accept)
-      : secure((tls) =>
-          createTlsServer(
-            { ...tls, ALPNProtocols: ["h2"], handshakeTimeout: HANDSHAKE_MS },
-            accept,
-          ),
-        );
-  // After the timeout of a handshake, node:tls only reports it.
-  server.on("tlsClientError", (_, socket: Socket) => socket.destroy());
-  // With TLS, a socket is open before its connection is.
-  server.on("connection", (socket: Socket) => {
-    socket.setNoDelay(true);
-    sockets.add(socket);
-    socket.on("close", () => sockets.delete(socket));
-  });
-  options.limitConnections?.(server);
-  await listen(server, host, port);
-  const stopTicks = timers.every(TICK_MS, () => {
-    const nowMs = timers.now();
-    for (const connection of connections) connection.tick(nowMs);
-  });
-  const cut = () => {
-    for (const socket of sockets) socket.destroy();
-  };
-  return {
-    port: (server.address() as { port: number }).port,
-    drain(graceMs) {
-      stopped ??= new Promise<void>((resolve) => {
-        server.close(() => resolve());
-        for (const connection of connections) connection.shutDown();
-      }).finally(stopTicks);
-      if (graceMs === 0) cut();
-      else {
-        const cancel = timers.after(graceMs, cut);
-        stopped.finally(cancel);
-      }
-      return stopped;
-    },
-  };
-}
-
-function listen(server: Server, host: string, port: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once("error", reject);
-    server.listen({ host, port }, () => {
-      server.off("error", reject);
-      resolve();
-    });
-  });
+  return startTcpServer({ ...options, alpn: ["h2"] }, (socket) => new Connection(socket, shared));
 }

@@ -11,6 +11,7 @@ import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { credentials } from "@grpc/grpc-js";
+import { Redis } from "ioredis";
 import { httpTransport } from "tidegate/gossip";
 import { eventually } from "../../../../test/support/eventually.ts";
 import { hashToken } from "../../src/access/token.ts";
@@ -84,6 +85,16 @@ function connectGrpc(
   context.after(client.close);
   return client;
 }
+
+test("the Redis protocol uses TLS, and identifies a client by its certificate", async (context) => {
+  const { resp } = await start(context, `resp: { port: 0 }\n${mutual()}${ACCESS}`);
+  const check = (own: object) => {
+    const redis = new Redis({ ...resp!, tls: { ...own, ca: OLD.ca } });
+    return redis.call("TIDEGATE.CHECK", "api", "k").finally(() => redis.disconnect());
+  };
+  assert.match(String(await check(NEW)), /^1,1,0,/);
+  await assert.rejects(check({}), /NOAUTH.*client certificate/);
+});
 
 const SETTINGS = {
   "required certificates": mutual() + ACCESS,

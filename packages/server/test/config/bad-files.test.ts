@@ -37,7 +37,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     `${POLICIES}metrics: true\n`,
     "2:1: unknown key metrics; known are policies, store, redis, coordination, defaultPolicy, expectedNodes, " +
       "region, maxMemory, host, socket, " +
-      "ports, tls, tracing, log, drain, changes, peers, gossip, access, gates, envoy",
+      "ports, resp, tls, tracing, log, drain, changes, peers, gossip, access, gates, envoy",
   ],
   ["key twice", `${POLICIES}host: a\nhost: b\n`, "3:1: host is written twice, first in line 2"],
   [

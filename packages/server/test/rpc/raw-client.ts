@@ -6,12 +6,13 @@ import type { TestContext } from "node:test";
 import { FLAG, FRAME, HEAD_BYTES, PREFACE } from "../../src/rpc/frames.ts";
 import { literal } from "../../src/rpc/hpack.ts";
 import type { Method } from "../../src/rpc/method.ts";
-import { type RpcServer, type RpcServerOptions, startRpcServer } from "../../src/rpc/rpc-server.ts";
+import { type RpcServerOptions, startRpcServer } from "../../src/rpc/rpc-server.ts";
 import { systemTimers } from "../../src/runtime/timers.ts";
+import type { TcpServer } from "../../src/tcp-server.ts";
 
 const NOTHING = Buffer.alloc(0);
 
-export interface TestServer extends RpcServer {
+export interface TestServer extends TcpServer {
   /** Calls that /test/Hang has not answered. */
   readonly hanging: (() => void)[];
   /** Messages that a handler has received. */

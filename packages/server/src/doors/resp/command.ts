@@ -1,0 +1,20 @@
+// The interface between a command of the Redis protocol and the connection that runs it.
+
+import type { Requests } from "../../access/access.ts";
+import type { Right } from "../../access/caller.ts";
+import type { Reply } from "./replies.ts";
+
+/** The state of one connection. */
+export interface Client {
+  protocol: 2 | 3;
+  /** Uses the token from now on. Returns false, and changes nothing, if the service rejects it. */
+  authenticate(token: string): boolean;
+  /** @throws ProblemError if the client lacks the right. */
+  require(right: Right, requests: Requests): void;
+}
+
+/**
+ * Runs a command. The connection turns its errors into replies.
+ * @param parts the name of the command, then its arguments.
+ */
+export type Command = (parts: readonly string[], client: Client) => Reply;

@@ -1,0 +1,179 @@
+// One connection of a Redis client. It runs commands in batches and sends their replies in order. While a batch waits
+// for the store, or the client does not read, it receives nothing more: that bounds its memory.
+
+import type { Socket } from "node:net";
+import { show } from "tidegate/validation";
+import type { Access, Requests } from "../../access/access.ts";
+import type { Right } from "../../access/caller.ts";
+import { SINGLES } from "../../call-queue.ts";
+import { ARRIVAL_MS } from "../../connection-limits.ts";
+import type { Timers } from "../../runtime/timers.ts";
+import type { TcpConnection } from "../../tcp-server.ts";
+import type { Client, Command } from "./command.ts";
+import { CommandReader, type ProtocolError } from "./command-reader.ts";
+import { failure, failureOf, type Reply } from "./replies.ts";
+import { Transaction } from "./transaction.ts";
+
+/** Shared by all connections of the port. */
+export interface RespContext {
+  /** By name in upper case. */
+  readonly commands: ReadonlyMap<string, Command>;
+  readonly access: Access;
+  readonly timers: Timers;
+  readonly unexpected: (error: unknown) => void;
+  /** Number of commands that wait for the store. */
+  inFlight: number;
+}
+
+/** Other connections get their turn after this number of commands. */
+const MAX_BATCH = 128;
+/** Beyond this number, each connection runs one command at a time. So a long pipeline waits, and is not refused. */
+const MAX_IN_FLIGHT = SINGLES.maxInFlight / 2;
+const KEEP_ALIVE_MS = 60_000;
+/** Time for a client to read its last replies and close its side. */
+const LINGER_MS = 200;
+
+export class RespConnection implements Client, TcpConnection {
+  protocol: 2 | 3 = 2;
+  readonly #socket: Socket;
+  readonly #context: RespContext;
+  readonly #reader = new CommandReader();
+  readonly #transaction = new Transaction();
+  #credentials: { readonly authorization?: string } = {};
+  /** A command that was read, and starts the next batch. */
+  #deferred: string[] | undefined;
+  #isWaiting = false;
+  #isDraining = false;
+  /** Set after QUIT or a protocol error. */
+  #isOver = false;
+  #stalledSinceMs: number | undefined;
+
+  constructor(socket: Socket, context: RespContext) {
+    this.#socket = socket;
+    this.#context = context;
+    // Pools keep idle connections for ever, so only TCP can detect a dead client.
+    socket.setKeepAlive(true, KEEP_ALIVE_MS);
+    socket.on("error", () => socket.destroy());
+    socket.on("data", (chunk: Buffer) => {
+      if (!socket.writable || this.#isDraining) return;
+      this.#reader.add(chunk);
+      if (this.#isWaiting) socket.pause();
+      else this.#runBatch();
+    });
+  }
+
+  authenticate(token: string): boolean {
+    const credentials = { authorization: `Bearer ${token}` };
+    try {
+      this.#context.access.identify(this.#socket, credentials);
+    } catch {
+      return false;
+    }
+    this.#credentials = credentials;
+    return true;
+  }
+
+  require(right: Right, requests: Requests): void {
+    const { access } = this.#context;
+    access.require(access.identify(this.#socket, this.#credentials), right, requests);
+  }
+
+  /** Closes the connection if the client does not finish its command, or does not read its replies. */
+  tick(nowMs: number): void {
+    const isStalled = this.#socket.writableLength > 0 || !(this.#isWaiting || this.#reader.isEmpty);
+    this.#stalledSinceMs = isStalled ? (this.#stalledSinceMs ?? nowMs) : undefined;
+    if (nowMs - (this.#stalledSinceMs ?? nowMs) >= ARRIVAL_MS) this.#socket.destroy();
+  }
+
+  shutDown(): void {
+    this.#isDraining = true;
+    if (!this.#isWaiting) this.#end();
+  }
+
+  #runBatch(): void {
+    if (!this.#socket.writable) return;
+    const replies: Reply[] = [];
+    /** The name of the commands in flight. Another command waits for them, so that it sees their effect. */
+    let pending: string | undefined;
+    while (!this.#isOver) {
+      const parts = this.#next(replies);
+      if (parts === undefined) break;
+      const mustWait =
+        pending !== undefined && (pending !== parts[0] || this.#context.inFlight >= MAX_IN_FLIGHT);
+      if (mustWait || replies.length === MAX_BATCH) {
+        this.#deferred = parts;
+        break;
+      }
+      const reply = this.#run(parts);
+      if (typeof reply !== "string") pending = parts[0];
+      replies.push(reply);
+    }
+    this.#isWaiting = true;
+    if (pending === undefined) this.#send(replies.join(""), this.#deferred !== undefined);
+    else Promise.all(replies).then((all) => this.#send(all.join(""), true));
+  }
+
+  /** Returns the next command. Adds a last reply if the input is not valid. */
+  #next(replies: Reply[]): string[] | undefined {
+    const deferred = this.#deferred;
+    this.#deferred = undefined;
+    try {
+      return deferred ?? this.#transaction.released.shift() ?? this.#reader.next();
+    } catch (error) {
+      replies.push(failure(`ERR Protocol error: ${(error as ProtocolError).message}`));
+      this.#isOver = true;
+      return undefined;
+    }
+  }
+
+  /** Neither throws nor rejects. */
+  #run(parts: string[]): Reply {
+    const context = this.#context;
+    const name = parts[0]!.toUpperCase();
+    const command = context.commands.get(name);
+    const refusal = command
+      ? undefined
+      : failure(`ERR unknown command ${show(name)}; this is Tidegate, a rate limiter`);
+    this.#isOver = name === "QUIT";
+    try {
+      const reply = this.#transaction.intercept(name, parts, refusal) ?? command!(parts, this);
+      if (typeof reply === "string") return reply;
+      context.inFlight += 1;
+      const finish = (text: string) => {
+        context.inFlight -= 1;
+        return text;
+      };
+      return reply.then(finish, (error) => finish(failureOf(error, context.unexpected)));
+    } catch (error) {
+      return failureOf(error, context.unexpected);
+    }
+  }
+
+  /** @param mayHaveMore whether further commands may have arrived. */
+  #send(text: string, mayHaveMore: boolean): void {
+    const socket = this.#socket;
+    if (text !== "") {
+      this.#stalledSinceMs = undefined;
+      socket.write(text);
+    }
+    if (this.#isOver) this.#end();
+    else if (socket.writableNeedDrain) socket.once("drain", () => this.#runBatch());
+    else if (mayHaveMore) this.#context.timers.afterTurn(() => this.#runBatch());
+    else if (this.#isDraining) this.#end();
+    else {
+      this.#isWaiting = false;
+      socket.resume();
+    }
+  }
+
+  /** Discards further input: closing with unread input would reset the connection, and lose replies. */
+  #end(): void {
+    const socket = this.#socket;
+    socket.resume().end(() =>
+      socket.once(
+        "close",
+        this.#context.timers.after(LINGER_MS, () => socket.destroy()),
+      ),
+    );
+  }
+}

@@ -1,0 +1,72 @@
+// CL.THROTTLE, with the arguments, replies and error texts of redis-cell 0.5.0 (github.com/brandur/redis-cell).
+
+import { type Decision, type Limit, type Limiter, tokenBucket } from "tidegate";
+import { MAX_UNITS, messageOf } from "tidegate/validation";
+import { ProblemError } from "../../http/problem.ts";
+import { ownLimitsOf } from "../own-limits.ts";
+import type { Command } from "./command.ts";
+import { failure } from "./replies.ts";
+
+const USAGE = "Usage: cl.throttle <key> <max_burst> <count per period> <period> [<quantity>]";
+/** Redis allows an empty key, and the limiter does not. No other key decodes to this text. */
+const EMPTY_KEY = "\udc00";
+
+/** @param policy the policy that all calls count under. Without it, the command is off. */
+export function createThrottleCommand(limiter: Limiter, policy: string | undefined): Command {
+  if (policy === undefined)
+    return () =>
+      failure("ERR CL.THROTTLE is off; set resp.throttlePolicy in the configuration of Tidegate.");
+  return (parts, client) => {
+    if (parts.length < 5 || parts.length > 6) return cellError(USAGE);
+    const wrong = parts.find((part, index) => index >= 2 && !isInteger(part));
+    if (wrong !== undefined) return cellError(`Couldn't parse as integer: ${wrong}`);
+    const key = parts[1] || EMPTY_KEY;
+    const capacity = Number(parts[2]) + 1;
+    const count = Number(parts[3]);
+    const seconds = Number(parts[4]);
+    const quantity = Number(parts[5] ?? 1);
+    if (count === 0 || seconds === 0) return cellError("Zero rates are not supported");
+    client.require(quantity < 0 ? "hold" : "check", { policy, key });
+    // Callers write a limit of 0 as a max_burst of -1. No bucket is that small.
+    if (capacity === 0) return `*5\r\n:${quantity > 0 ? 1 : 0}\r\n:0\r\n:0\r\n:-1\r\n:0\r\n`;
+    const cost = Math.min(Math.abs(quantity), MAX_UNITS);
+    const request = { policy, key, cost, ownLimits: bucketOf(capacity, count, seconds) };
+    const reply = (decision: Decision) => throttleReply(decision, count / seconds);
+    if (quantity < 0) return limiter.refund(request).then(reply);
+    const decision = limiter.checkNow(request);
+    return decision ? reply(decision) : limiter.check(request).then(reply);
+  };
+}
+
+function bucketOf(capacity: number, count: number, seconds: number): readonly Limit[] {
+  try {
+    return ownLimitsOf(`cell ${capacity} ${count} ${seconds}`, () => [
+      tokenBucket({ capacity, refill: `${count}/${seconds}s` }),
+    ]);
+  } catch (error) {
+    throw new ProblemError(
+      "invalid-request",
+      `max_burst, count and period must describe a token bucket: ${messageOf(error)}`,
+    );
+  }
+}
+
+function throttleReply(
+  { allowed, limit, remaining, retryAfterMs, resetAfterMs }: Decision,
+  perSecond: number,
+): string {
+  // redis-cell drops fractions of a millisecond, and a decision rounds them up. That shows only at high rates.
+  const excessMs = perSecond > 1_000 ? 1 : 0;
+  const retry =
+    allowed || retryAfterMs === null ? -1 : Math.ceil((retryAfterMs - excessMs) / 1_000);
+  const reset = Math.ceil((resetAfterMs - excessMs) / 1_000);
+  return `*5\r\n:${allowed ? 0 : 1}\r\n:${limit}\r\n:${remaining}\r\n:${retry}\r\n:${reset}\r\n`;
+}
+
+function isInteger(text: string): boolean {
+  return /^[+-]?\d{1,19}$/.test(text);
+}
+
+function cellError(message: string): string {
+  return failure(`Cell error: Store error: ${message}`);
+}

@@ -1,0 +1,126 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { concurrency, manualClock, memoryStore } from "tidegate";
+import { hashToken } from "../../../src/access/token.ts";
+import { accepted, POLICIES as FILE, load, refused } from "../../config/support.ts";
+import { createHttpClient, POLICIES } from "../../service-support.ts";
+import { encode, startResp } from "./support.ts";
+
+test("CL.THROTTLE gives the recorded replies of redis-cell", async (context) => {
+  const store = memoryStore({ clock: manualClock() });
+  const call = (await startResp(context, { throttlePolicy: "api" }, { store })).open();
+  const recorded = readFileSync(
+    new URL("../../../../../test/fixtures/redis-cell.txt", import.meta.url),
+    "utf8",
+  );
+  const lines = recorded.trim().split("\n").slice(2);
+  const wrong = [];
+  for (const line of lines) {
+    const [args, expected] = line.replace("! ", "").split(" => ");
+    const reply = await call(`cl.throttle ${args}`);
+    if ((reply !== expected) !== line.startsWith("!")) wrong.push(`${line}, got ${reply}`);
+  }
+  assert.deepEqual(wrong, []);
+});
+
+test("each command calls the limiter, or explains its mistake", async (context) => {
+  const policies = { ...POLICIES, jobs: { limits: [concurrency({ limit: 1, lease: "1h" })] } };
+  const { open, service } = await startResp(context, { policies });
+  const call = open();
+  for (const [line, reply] of [
+    ["CHECK api a", /^1,100,99,0,\d+,0,local,api$/],
+    ["CHECK api a 9 ID once", /^1,100,90,/],
+    ["check api a 9 id once", /^1,100,90,/],
+    ["CHECK api a 91", /^0,100,90,[1-9]/],
+    ["CHECK api a 101", /^0,100,90,-1,/],
+    ["CHECKEVERY api a 5 login a 3", /^0,2,2,-1,.*short$/],
+    ["CHECKEVERY api a 5 login a 1 ID both", /^1,2,1,/],
+    ["CHECKEVERY api a 5 login a 1 ID both", /^1,2,1,/],
+    ["PEEK api a", /^1,100,85,/],
+    ["REFUND api a 5", /^1,100,90,/],
+    ["RESERVE api b 50 ID r TTL 900000", /^1,100,50,.*,r,900000$/],
+    ["SETTLE api b r 20", /^1,100,80,.*,1$/],
+    ["ACQUIRE jobs a ID p", /^1,1,0,.*,p,3600000$/],
+    ["ACQUIRE jobs a", /^0,.*,,0$/],
+    ["EXTEND jobs a p", /^1$/],
+    ["RELEASE jobs a p", /^1$/],
+    ["RELEASE jobs a p", /^0$/],
+    ["CHECK api", /ERR usage: TIDEGATE.CHECK policy key \[cost\] \[ID id\]/],
+    ["CHECK api a TTL 5", /ERR usage/],
+    ["CHECKEVERY api a", /ERR usage/],
+    ["SETTLE api b r", /ERR usage/],
+    ['CHECK api a ""', /ERR cost must be a whole number/],
+    ["PEEK other a", /ERR unknown policy/],
+    ["RESET\r\n+OK", /ERR unknown command/],
+  ] as const) {
+    assert.match(await call(`TIDEGATE.${line}`), reply, line);
+  }
+  assert.match(await call("CL.THROTTLE a 1 1 1"), /is off; set resp.throttlePolicy/);
+  const metrics = await createHttpClient(service.addresses.admin.port)("GET", "/metrics");
+  assert.match(metrics.text, /_count\{transport="resp",method="TIDEGATE.RELEASE"\} 2/);
+});
+
+test("HELLO returns a map in RESP3, and an array in RESP2", async (context) => {
+  const { exchange } = await startResp(context);
+  const replies = await exchange(
+    encode("HELLO", "HELLO 3 SETNAME a", "HELLO 4", "HELLO", "SELECT 1", "QUIT", "PING"),
+  );
+  assert.match(
+    replies,
+    /^\*14\r.*proto\r\n:2.*%7\r.*proto\r\n:3.*-NOPROTO.*%7\r.*only database 0.\r\n\+OK\r\n$/s,
+  );
+});
+
+test("commands need the rights of a token, until it is revoked", async (context) => {
+  const shop = {
+    tokenHashes: [hashToken("secret")],
+    rights: ["check"],
+    policies: ["api"],
+  } as const;
+  const { open, service } = await startResp(context, {
+    throttlePolicy: "api",
+    access: { callers: { shop } },
+  });
+  assert.match(await open({ password: "secret" })("TIDEGATE.CHECK api a"), /^1,/);
+  const call = open();
+  for (const [line, reply] of [
+    ["AUTH wrong", /WRONGPASS/],
+    ["HELLO 3 AUTH default wrong", /WRONGPASS/],
+    ["TIDEGATE.CHECK api a", /NOAUTH.*AUTH TOKEN/],
+    ["CL.THROTTLE b 1 1 1", /NOAUTH/],
+    ["AUTH secret", /^OK$/],
+    ["CL.THROTTLE b 1 1 1", /^0,2,/],
+    ["CL.THROTTLE b 1 1 1 -1", /NOPERM/],
+    ["TIDEGATE.CHECKEVERY api a 1 login a 1", /NOPERM/],
+    ...[
+      "REFUND api a",
+      "RESERVE api a",
+      "SETTLE api a r 1",
+      "ACQUIRE api a",
+      "RELEASE api a p",
+      "EXTEND api a p",
+    ].map((line) => [`TIDEGATE.${line}`, /NOPERM/] as const),
+  ] as const) {
+    assert.match(await call(line), reply, line);
+  }
+  service.reload({ configuration: accepted(await load(`${FILE}access: { callers: {} }`)) });
+  assert.match(await call("TIDEGATE.CHECK api a"), /NOAUTH.*revoked/);
+});
+
+test("a reload may not remove the policy of CL.THROTTLE", async (context) => {
+  const { service, log } = await startResp(context, { throttlePolicy: "login" });
+  service.reload({ configuration: accepted(await load(FILE)) });
+  assert.match(JSON.stringify(log.lines), /not applied.*throttlePolicy/);
+});
+
+for (const [settings, problem] of [
+  ["resp: { port: 8080 }", /resp.port must differ from ports.http/],
+  ["resp: { throttlePolicy: api }", /needs resp.port/],
+  ["resp: { port: 8084, throttlePolicy: apj }", /resp.throttlePolicy must be the name of a policy/],
+  ["resp: { port: 8084, throttlePolicy: api }\ncoordination: gossip", /a policy without gossip/],
+] as const) {
+  test(`the file may not have ${JSON.stringify(settings)}`, async () => {
+    assert.match(refused(await load(FILE + settings)).join("\n"), problem);
+  });
+}

@@ -1,0 +1,97 @@
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { connect } from "node:net";
+import { test } from "node:test";
+import { eventually } from "../../../../../test/support/eventually.ts";
+import { extendDeadlines } from "../../../../../test/support/patient.ts";
+import {
+  createManualStore,
+  createManualTimers,
+  PATIENT_POLICIES,
+  until,
+} from "../../service-support.ts";
+import { encode, startResp } from "./support.ts";
+
+extendDeadlines();
+
+test("replies keep their order, and another command waits for those before it", async (context) => {
+  const store = createManualStore();
+  const { exchange } = await startResp(context, { policies: PATIENT_POLICIES }, { store });
+  const replies = exchange(
+    encode("TIDEGATE.CHECK api a 1", "TIDEGATE.CHECK api b 2", "TIDEGATE.PEEK api a 3", "QUIT"),
+  );
+  await until(() => store.waiting.length >= 2);
+  assert.equal(store.waiting.length, 2);
+  for (const { admit } of store.waiting.splice(0).reverse()) admit();
+  await until(() => store.waiting.length === 1);
+  store.waiting[0]!.admit();
+  assert.match(await replies, /:99\r.*:98\r.*:97\r.*\+OK/s);
+});
+
+test("long pipelines wait for the store, and are not refused as overload", async (context) => {
+  const store = createManualStore();
+  const { exchange } = await startResp(context, { policies: PATIENT_POLICIES }, { store });
+  const keys = [..."abcdefgh"];
+  const replies = keys.map((key) =>
+    exchange(encode(`TIDEGATE.CHECK api ${key}`).repeat(2_000) + encode("QUIT")),
+  );
+  await until(() => keys.every((key) => store.waiting.some((call) => call.key === key)));
+  let admitted = 0;
+  await until(() => {
+    admitted += store.waiting.splice(0).map(({ admit }) => admit()).length;
+    return admitted === 16_000;
+  });
+  assert.equal((await Promise.all(replies)).join("").match(/\+store/g)?.length, 16_000);
+});
+
+test("only EXEC runs the commands after MULTI", async (context) => {
+  const { exchange } = await startResp(context);
+  const check = "TIDEGATE.CHECK api a";
+  const run = (...commands: string[]) => exchange(encode("MULTI", ...commands, "QUIT"));
+  assert.match(await run(check, "DISCARD", "EXEC"), /EXEC without MULTI/);
+  assert.match(await run(check, "GET a", "EXEC"), /unknown command.*EXECABORT/s);
+  assert.match(await run(...Array(3_000).fill(check), "EXEC"), /too large.*EXECABORT/s);
+  assert.match(
+    await run(check, "PING", "EXEC"),
+    /QUEUED\r\n\*2\r\n\*8\r\n:1\r\n:100\r\n:99\r.*PONG/s,
+  );
+});
+
+test("a protocol error closes the connection after the earlier replies", async (context) => {
+  const { exchange } = await startResp(context);
+  assert.match(
+    await exchange(`${encode("PING")}?${encode("PING")}`),
+    /^\+PONG\r\n-ERR Protocol error.*\r\n$/,
+  );
+});
+
+test("a drain answers the commands in flight, and closes idle connections", async (context) => {
+  const store = createManualStore();
+  const { exchange, service } = await startResp(context, { policies: PATIENT_POLICIES }, { store });
+  const [idle, busy] = [exchange(""), exchange(encode("TIDEGATE.CHECK api a", "PING"))];
+  await until(() => store.waiting.length === 1);
+  void service.drain();
+  assert.equal(await idle, "");
+  store.waiting[0]!.admit();
+  assert.match(await busy, /\+store.*PONG/s);
+});
+
+for (const [fault, input] of [
+  ["does not finish its command", "*1\r\n$4\r\nPI"],
+  ["does not read its replies", encode(`PING ${"a".repeat(16_000)}`).repeat(4_000)],
+] as const) {
+  test(`a client that ${fault} is disconnected, and an idle one is not`, async (context) => {
+    const timers = createManualTimers();
+    const { address, open } = await startResp(context, {}, { timers });
+    const idle = open();
+    await idle("PING");
+    const socket = connect(address).on("error", () => undefined);
+    await once(socket, "connect");
+    socket.write(input);
+    await eventually(() => {
+      timers.advance(11_000);
+      assert.ok(socket.destroyed);
+    });
+    assert.equal(await idle("PING"), "PONG");
+  });
+}
