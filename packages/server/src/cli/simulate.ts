@@ -82,6 +82,6 @@ function load(named: string, context: Context): Scenario | undefined {
     for (const note of read.notes) stderr.write(`${note}\n`);
     return read.scenario;
   }
-  reportProblems(read, context, "docs/simulation.md explains every key.");
+  reportProblems(read, context, "docs/scenarios.md explains every key.");
   return undefined;
 }

@@ -5,6 +5,7 @@ import { escapeHtml } from "./escape-html.ts";
 import { sayFault } from "./fault-marks.ts";
 import { drawChart, highestRate } from "./report-chart.ts";
 import { createRows } from "./report-rows.ts";
+import { summarize, summarizeConfiguration } from "./report-summary.ts";
 
 const STYLE = `
 :root { color-scheme: light dark; --ink: #1c2430; --soft: #5d6878; --paper: #ffffff; --panel: #f6f7f9; --rule: #dde1e7;
@@ -19,6 +20,8 @@ body { margin: 0 auto; max-width: 1160px; padding: 32px 24px 64px; background: v
 h1 { font-size: 24px; line-height: 1.25; margin: 0 0 4px; }
 h2 { font-size: 16px; margin: 32px 0 8px; }
 p { margin: 0 0 12px; }
+h1::first-letter { text-transform: uppercase; }
+.summary { font-size: 18px; margin-top: 12px; }
 .soft { color: var(--soft); }
 .foot { margin-top: 24px; }
 .scroll { overflow-x: auto; }
@@ -58,16 +61,16 @@ const LINE = (name: string) => `<path class="${name}" d="M0 6H26"/>`;
 const AREA = (name: string) => `<rect class="${name}" width="26" height="12"/>`;
 const KEY = [
   [LINE("admitted"), "admitted"],
-  [LINE("ideal"), "allowed by one limiter that receives every request"],
+  [LINE("ideal"), "ideal: one limiter that receives every request"],
   [LINE("asked"), "requested"],
-  [AREA("over"), "admitted above the allowed units"],
-  [AREA("under"), "admitted below the allowed units"],
+  [AREA("over"), "above the ideal"],
+  [AREA("under"), "below the ideal"],
   [AREA("fault"), "a fault"],
 ] as const;
 
 /** Returns the HTML of the page. */
 export function writePage(report: Report): string {
-  const { scenario, seed, durationMs, nodes, faults, configurations } = report;
+  const { scenario, seed, faults, configurations } = report;
   const most = highestRate(report);
   const title = escapeHtml(scenario);
   const shownFaults = faults.map((fault) => {
@@ -92,16 +95,19 @@ export function writePage(report: Report): string {
 </head>
 <body>
 <h1>${title}</h1>
-<p class="soft">Simulated by tidegate: ${nodes} node${nodes === 1 ? "" : "s"}, ${durationMs / 1_000} s, seed ${seed}.
+<p class="summary">${escapeHtml(summarize(report))}</p>
+<p class="soft">Simulated by tidegate with seed ${seed}.
 ${shownFaults.length === 0 ? "No faults." : `Faults: ${shownFaults.join("; ")}.`}</p>
-<div class="scroll">${writeTable(report)}</div>
 <ul class="key">${key.join("")}</ul>
 ${configurations
   .map((configuration, index) => {
     const chart = drawChart(report, configuration, index, most);
-    return `<h2>${escapeHtml(configuration.name)}</h2>\n<figure>${chart}</figure>`;
+    const summary = `<p class="soft">${summarizeConfiguration(configuration)}</p>`;
+    return `<h2>${escapeHtml(configuration.name)}</h2>\n${summary}\n<figure>${chart}</figure>`;
   })
   .join("\n")}
+<h2>Numbers</h2>
+<div class="scroll">${writeTable(report)}</div>
 <h2>Checks</h2>
 <ul class="verdicts">
 ${writeVerdicts(report)}

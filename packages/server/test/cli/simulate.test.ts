@@ -72,7 +72,7 @@ test("problems of a scenario have line and column", async () => {
     stdout: "",
     stderr:
       "wrong.yaml:3:17: nodes.count must be a whole number from 1 to 200, got 0\n\n" +
-      "1 problem. docs/simulation.md explains every key.\n",
+      "1 problem. docs/scenarios.md explains every key.\n",
   });
 });
 

@@ -1,4 +1,4 @@
-// docs/simulation.md matches the simulator.
+// docs/simulation.md and docs/scenarios.md match the simulator.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -8,10 +8,8 @@ import { sayReport } from "../../src/cli/simulate-report.ts";
 import { readScenario } from "../../src/simulation/read-scenario.ts";
 import { listScenarios } from "../../src/simulation/shipped-scenarios.ts";
 
-const documentation = readFileSync(
-  new URL("../../../../docs/simulation.md", import.meta.url),
-  "utf8",
-);
+const documentation = ["simulation.md", "scenarios.md"]
+.map((page) => readFileSync(new URL(`../../../../docs/${page}`, import.meta.url), "utf8")).join("");
 const blockOf = (kind: string) => {
   return new RegExp(`^\`\`\`${kind}[^\n]*\n(.*?)^\`\`\`$`, "ms").exec(documentation)![1]!;
 };
@@ -23,12 +21,12 @@ test("the example of the docs prints the table below it", async () => {
   assert.equal(
     said.trim(),
     blockOf("text").trim(),
-    "run the example, and put what `tidegate simulate` says of it into the document",
+    "run the example, and copy its output into the page",
   );
 });
 
 test("the docs list exactly the scenarios of the package", () => {
-  const section = documentation.split("## The scenarios that are shipped")[1]!.split("\n## ")[0]!;
+  const section = documentation.split("## Included scenarios")[1]!.split("\n## ")[0]!;
   const listed = [...section.matchAll(/^\| `([\w-]+)` \|/gm)].map(([, name]) => name!);
   assert.deepEqual(listed.sort(), listScenarios());
 });

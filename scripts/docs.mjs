@@ -1,0 +1,20 @@
+// `npm run docs`: builds the documentation site into site/dist/html, and serves it on this machine. `-- --build` only
+// builds it.
+
+import { join } from "node:path";
+import { ensurePackages, root } from "./shared/packages.mjs";
+import { endWithNpm, runNode } from "./shared/test-runner.mjs";
+
+const given = process.argv.slice(2).join(" ");
+if (given !== "" && given !== "--build") {
+  console.error(`usage: npm run docs [-- --build]; got ${given}`);
+  process.exit(2);
+}
+const site = join(root, "site");
+ensurePackages();
+ensurePackages(site);
+endWithNpm();
+const program = join(site, "node_modules", "@rspress", "core", "bin", "rspress.js");
+const rspress = (...args) => runNode([program, ...args, "--config", join(site, "rspress.config.mjs")], process.env);
+const status = await rspress("build");
+process.exit(status !== 0 || given === "--build" ? status : await rspress("preview", "--host", "127.0.0.1"));

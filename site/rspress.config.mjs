@@ -1,0 +1,19 @@
+// Settings of the documentation site: `npm run docs`. The build fails on a dead link or anchor.
+
+import { join } from "node:path";
+import { copyPages, readSidebar } from "./pages.mjs";
+
+const root = join(import.meta.dirname, "dist", "pages");
+copyPages(root);
+
+// biome-ignore lint/style/noDefaultExport: Rspress reads the default export.
+export default {
+  root,
+  outDir: join(import.meta.dirname, "dist", "html"),
+  title: "Tidegate",
+  description: "A distributed rate limiter: a library for JavaScript, and a service for every language and proxy.",
+  icon: new URL("icon.svg", import.meta.url),
+  globalStyles: join(import.meta.dirname, "style.css"),
+  markdown: { shiki: { fallbackLanguage: "text" } },
+  themeConfig: { sidebar: { "/": readSidebar() } },
+};
