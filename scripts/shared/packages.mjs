@@ -10,13 +10,13 @@ import { fileURLToPath } from "node:url";
 export const root = fileURLToPath(new URL("../..", import.meta.url));
 
 /** Installs the packages of package-lock.json unless they are installed. Ends the process with a message on failure. */
-export function ensurePackages() {
-  if (isInstalled(root)) return;
+export function ensurePackages(directory = root) {
+  if (isInstalled(directory)) return;
   console.error(
     "Installing packages (npm ci): once per clone, and again when package-lock.json changes ...",
   );
-  const result = runNpm(["ci", "--include=dev", "--loglevel=error", "--no-progress"]);
-  if (result.status === 0 && isInstalled(root)) return;
+  const result = runNpm(directory, ["ci", "--include=dev", "--loglevel=error", "--no-progress"]);
+  if (result.status === 0 && isInstalled(directory)) return;
   if (result.signal === "SIGINT" || result.signal === "SIGTERM") process.exit(130);
   const cause =
     result.error === undefined
@@ -26,7 +26,7 @@ export function ensurePackages() {
     [
       `The packages could not be installed: ${cause}.`,
       "Look at npm's own lines above. What it needs: the package registry (npm ping), room on the disk, and a",
-      "package-lock.json that fits package.json. `npm ci` in this directory shows the whole of it; then try again.",
+      `package-lock.json that fits package.json. For details, run \`npm ci\` in ${directory}.`,
     ].join("\n"),
   );
   process.exit(1);
@@ -63,8 +63,8 @@ function readPackages(file) {
   }
 }
 
-function runNpm(args) {
-  const options = { cwd: root, stdio: ["ignore", 2, 2] };
+function runNpm(cwd, args) {
+  const options = { cwd, stdio: ["ignore", 2, 2] };
   const cli = process.env.npm_execpath;
   if (cli?.endsWith("npm-cli.js")) {
     return spawnSync(process.execPath, [cli, ...args], options);
