@@ -15,6 +15,9 @@ ensurePackages();
 ensurePackages(site);
 endWithNpm();
 const program = join(site, "node_modules", "@rspress", "core", "bin", "rspress.js");
-const rspress = (...args) => runNode([program, ...args, "--config", join(site, "rspress.config.mjs")], process.env);
+const rspress = (...args) =>
+  runNode([program, ...args, "--config", join(site, "rspress.config.mjs")], process.env);
 const status = await rspress("build");
-process.exit(status !== 0 || given === "--build" ? status : await rspress("preview", "--host", "127.0.0.1"));
+process.exit(
+  status !== 0 || given === "--build" ? status : await rspress("preview", "--host", "127.0.0.1"),
+);

@@ -1,12 +1,21 @@
 // Copies the pages for the generator: docs/README.md, and all files that its links lead to. The pages are written to
 // be read in the repository, so they link to source files and folders too. Each of these becomes a page.
 
-import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { dirname, join, posix } from "node:path";
 import { root } from "../scripts/shared/packages.mjs";
 
 const CONTENTS = "docs/README.md";
-const CODE_OR_LINK = /^( *```\w*)([^\n]*)(\n.*?^ *```$)|\[([^[\]]*)\]\((?![a-z]+:)([^)#\s]+)(#[^)]*)?\)/gms;
+const CODE_OR_LINK =
+  /^( *```\w*)([^\n]*)(\n.*?^ *```$)|\[([^[\]]*)\]\((?![a-z]+:)([^)#\s]+)(#[^)]*)?\)/gms;
 const PICTURE = /\.(svg|png)$/;
 
 const read = (path) => readFileSync(join(root, path), "utf8");
@@ -19,7 +28,10 @@ export function readSidebar() {
     collapsible: true,
     collapsed: index > 0,
     items: [...section.matchAll(/^- \[(.+?)\]\((.+?)\)/gm)].map(([, text, target]) => {
-      return { text, link: `/${sitePath(posix.join("docs", target)).replace(/(index)?\.md$/, "")}` };
+      return {
+        text,
+        link: `/${sitePath(posix.join("docs", target)).replace(/(index)?\.md$/, "")}`,
+      };
     }),
   }));
 }
@@ -33,7 +45,8 @@ export function copyPages(directory) {
     mkdirSync(dirname(file), { recursive: true });
     if (PICTURE.test(path)) copyFileSync(join(root, path), file);
     else if (path.endsWith(".md")) writeFileSync(file, convert(path, read(path), paths));
-    else if (statSync(join(root, path)).isDirectory()) writeFileSync(file, convert(path, listFolder(path), paths));
+    else if (statSync(join(root, path)).isDirectory())
+      writeFileSync(file, convert(path, listFolder(path), paths));
     else writeFileSync(file, showSource(path));
   }
 }
@@ -41,7 +54,11 @@ export function copyPages(directory) {
 function sitePath(path) {
   const place = path.startsWith("docs/") ? path.slice("docs/".length) : `repository/${path}`;
   if (PICTURE.test(place)) return place;
-  return `${place.replace(/README\.md$/, "index").replace(/\.md$/, "").replaceAll(".", "-").toLowerCase()}.md`;
+  return `${place
+    .replace(/README\.md$/, "index")
+    .replace(/\.md$/, "")
+    .replaceAll(".", "-")
+    .toLowerCase()}.md`;
 }
 
 /** Rewrites links, and adds their targets to `paths`. Of the flags of a code block, only the file name is shown. */

@@ -11,9 +11,13 @@ export default {
   root,
   outDir: join(import.meta.dirname, "dist", "html"),
   title: "Tidegate",
-  description: "A distributed rate limiter: a library for JavaScript, and a service for every language and proxy.",
+  description:
+    "A distributed rate limiter: a library for JavaScript, and a service for every language and proxy.",
   icon: new URL("icon.svg", import.meta.url),
   globalStyles: join(import.meta.dirname, "style.css"),
+  llms: false,
+  // A sitemap needs a public address.
+  sitemap: false,
   markdown: { shiki: { fallbackLanguage: "text" } },
   themeConfig: { sidebar: { "/": readSidebar() } },
 };

@@ -5,7 +5,12 @@ import { test } from "node:test";
 import { allFiles, read } from "../tidy/repository-files.ts";
 
 test("docs/README.md lists every page", () => {
-const listed = [...read("docs/README.md").matchAll(/^- \[.+?\]\((.+?)\)/gm)].map(([, page]) => `docs/${page}`);
-const pages = allFiles().filter((path) => /^docs\/(?!decisions\/|README).*\.md$/.test(path));
-assert.deepEqual(pages.filter((page) => !listed.includes(page)), []);
+  const listed = [...read("docs/README.md").matchAll(/^- \[.+?\]\((.+?)\)/gm)].map(
+    ([, page]) => `docs/${page}`,
+  );
+  const pages = allFiles().filter((path) => /^docs\/(?!decisions\/|README).*\.md$/.test(path));
+  assert.deepEqual(
+    pages.filter((page) => !listed.includes(page)),
+    [],
+  );
 });

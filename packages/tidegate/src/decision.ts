@@ -31,6 +31,7 @@ export type Source =
 
 /** The result of a check. All numbers describe one limit, the most restrictive one, at the same instant. */
 export interface Decision {
+  /** Whether the request may proceed. Always test it: a denial does not throw. */
   readonly allowed: boolean;
   readonly policy: string;
   /** The key as it is counted. If it has more than 200 characters: `sha256:` and its hash. */
@@ -58,6 +59,7 @@ export interface Decision {
   readonly nearLimit: boolean;
   /** Whether the limits denied the request and only shadow mode admitted it. It took nothing. */
   readonly shadow: boolean;
+  /** Origin of the decision. "fail-open", "fail-closed" and "fallback" mean that the store did not answer. */
   readonly source: Source;
   /** Only from `peek`: the numbers of every limit of the policy. See LimitStatus. */
   readonly limits?: readonly LimitStatus[];

@@ -24,7 +24,8 @@ function conclude(configurations: readonly ConfigurationReport[]): string {
   }
   const ranked = configurations.toSorted((a, b) => distance(a) - distance(b));
   const [best, worst] = [ranked[0]!, ranked.at(-1)!];
-  if (best === worst) return `“${best.name}” admitted ${difference(best)}, compared with an ideal limiter`;
+  if (best === worst)
+    return `“${best.name}” admitted ${difference(best)}, compared with an ideal limiter`;
   if (distance(worst) > 0.01) {
     const closest = `“${best.name}” came closest to the total of an ideal limiter (${difference(best)})`;
     return `${closest}, and “${worst.name}” was furthest from it (${difference(worst)})`;
@@ -43,7 +44,9 @@ function distance({ admittedUnits, idealUnits }: ConfigurationReport): number {
 function difference(configuration: ConfigurationReport): string {
   const { admittedUnits, idealUnits } = configuration;
   if (admittedUnits === idealUnits) return "the same amount";
-  const percent = (100 * distance(configuration)).toLocaleString("en-US", { maximumSignificantDigits: 2 });
+  const percent = (100 * distance(configuration)).toLocaleString("en-US", {
+    maximumSignificantDigits: 2,
+  });
   return `${percent} % ${admittedUnits > idealUnits ? "more" : "less"}`;
 }
 

@@ -9,7 +9,8 @@ import { readScenario } from "../../src/simulation/read-scenario.ts";
 import { listScenarios } from "../../src/simulation/shipped-scenarios.ts";
 
 const documentation = ["simulation.md", "scenarios.md"]
-.map((page) => readFileSync(new URL(`../../../../docs/${page}`, import.meta.url), "utf8")).join("");
+  .map((page) => readFileSync(new URL(`../../../../docs/${page}`, import.meta.url), "utf8"))
+  .join("");
 const blockOf = (kind: string) => {
   return new RegExp(`^\`\`\`${kind}[^\n]*\n(.*?)^\`\`\`$`, "ms").exec(documentation)![1]!;
 };
@@ -26,11 +27,11 @@ test("the example of the docs prints the table below it", async () => {
 });
 
 test("the example with access logs is valid", () => {
-const traffic = /^traffic:\n {2}- \{ log:[^`]*/m.exec(documentation)![0];
-const yaml = blockOf("yaml").replace(/^traffic:\n.*\n/m, traffic);
-const log = Buffer.from('{"ts":1700000000,"key":"a","user":{"id":"a"},"tokens":2}\n');
-const read = readScenario("example.yaml", Buffer.from(yaml), () => log);
-assert.ok("scenario" in read, JSON.stringify(read));
+  const traffic = /^traffic:\n {2}- \{ log:[^`]*/m.exec(documentation)![0];
+  const yaml = blockOf("yaml").replace(/^traffic:\n.*\n/m, traffic);
+  const log = Buffer.from('{"ts":1700000000,"key":"a","user":{"id":"a"},"tokens":2}\n');
+  const read = readScenario("example.yaml", Buffer.from(yaml), () => log);
+  assert.ok("scenario" in read, JSON.stringify(read));
 });
 
 test("the docs list exactly the scenarios of the package", () => {

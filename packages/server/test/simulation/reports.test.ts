@@ -141,17 +141,33 @@ test("the table and the page show each check and its failures", async () => {
 });
 
 test("the page has the conclusion first, then charts, then numbers", async () => {
-const report = await run();
-assert.match(writePage(report), /With \d+ requests to 2 nodes in 3 s and 3 faults, .*<figure>.*<table>/s);
-assert.match(writePage(fail(report)), /failed the check “bound”/);
-const pageOf = (...admitted: number[]) => {
-const configurations = admitted.map((units) => ({ ...report.configurations[0]!, name: `c${units}`, admittedUnits: units, idealUnits: 1_000, storeCalls: units, requests: 2_000 }));
-return writePage({ ...report, configurations });
-};
-assert.match(pageOf(500, 1_020, 1_300), /“c1020” came closest .*\(2 % more\), and “c500” .*\(50 % less\)/);
-assert.match(pageOf(1_000, 995), /within 1 % .* “c995” needed the fewest store calls/);
-assert.doesNotMatch(pageOf(1_000, 1_000), /fewest/);
-assert.match(pageOf(1_000), /“c1000” admitted the same amount.* 50 store calls per 100 requests/s);
+  const report = await run();
+  assert.match(
+    writePage(report),
+    /With \d+ requests to 2 nodes in 3 s and 3 faults, .*<figure>.*<table>/s,
+  );
+  assert.match(writePage(fail(report)), /failed the check “bound”/);
+  const pageOf = (...admitted: number[]) => {
+    const configurations = admitted.map((units) => ({
+      ...report.configurations[0]!,
+      name: `c${units}`,
+      admittedUnits: units,
+      idealUnits: 1_000,
+      storeCalls: units,
+      requests: 2_000,
+    }));
+    return writePage({ ...report, configurations });
+  };
+  assert.match(
+    pageOf(500, 1_020, 1_300),
+    /“c1020” came closest .*\(2 % more\), and “c500” .*\(50 % less\)/,
+  );
+  assert.match(pageOf(1_000, 995), /within 1 % .* “c995” needed the fewest store calls/);
+  assert.doesNotMatch(pageOf(1_000, 1_000), /fewest/);
+  assert.match(
+    pageOf(1_000),
+    /“c1000” admitted the same amount.* 50 store calls per 100 requests/s,
+  );
 });
 
 test("a failed check sets the exit code", async () => {

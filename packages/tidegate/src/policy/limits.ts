@@ -67,13 +67,17 @@ interface SoftOptions extends NamedOptions {
 
 /** A bucket of `capacity` units, refilled at the rate `refill`, e.g. "10/s". */
 export interface TokenBucketOptions extends SoftOptions {
+  /** The largest burst, in units. A new key starts with all of them. */
   readonly capacity: number;
+  /** Rate at which units come back, such as "10/s" or "100/15m". */
   readonly refill: string;
 }
 
 /** At most `limit` units per `window`, e.g. "1m" or a number of milliseconds. */
 export interface WindowOptions extends SoftOptions {
+  /** Units per window. */
   readonly limit: number;
+  /** A duration such as "60s" or "15m". A number means milliseconds. */
   readonly window: string | number;
 }
 
@@ -86,12 +90,15 @@ export type SlidingLogOptions = WindowOptions;
 
 /** Lets units pass at `rate`, e.g. "10/s", while up to `queue` units wait. */
 export interface LeakyBucketOptions extends NamedOptions {
+  /** Steady rate at which units pass, such as "10/s". */
   readonly rate: string;
+  /** Units that may wait for their turn. Further requests are denied. */
   readonly queue: number;
 }
 
 /** At most `limit` units per day, week, month or year. */
 export interface CalendarWindowOptions extends SoftOptions {
+  /** Units per window. */
   readonly limit: number;
   readonly per: CalendarPeriod;
   /**
@@ -105,14 +112,19 @@ export interface CalendarWindowOptions extends SoftOptions {
 
 /** At most `limit` units held at once. A permit expires after `lease`, e.g. "30s", unless it is extended. */
 export interface ConcurrencyOptions extends NamedOptions {
+  /** Units that may be held at once, up to 1,000,000. */
   readonly limit: number;
+  /** Time until a permit expires unless it is extended, such as "30s". A number means milliseconds. */
   readonly lease: string | number;
 }
 
 /** `rate` in the long run, and bursts at `upTo` for the time `for`: `{ rate: "100/s", upTo: "150/s", for: "5s" }`. */
 export interface BurstOptions {
+  /** Rate in the long run, such as "100/s". */
   readonly rate: string;
+  /** Rate during a burst, such as "150/s". */
   readonly upTo: string;
+  /** Length of a burst, such as "5s". A number means milliseconds. */
   readonly for: string | number;
   /** Prefix of the two limits' names; by default, their names are derived from the policy's. */
   readonly name?: string;

@@ -1,4 +1,4 @@
-// The "bound" check: no key may exceed its limits by more than docs/coordination.md allows for the coordination.
+// The "bound" check: no key may exceed its limits by more than docs/coordination/bounds.md allows.
 // Requests that the failure policy admits during an outage of the store have no bound and are not counted.
 
 import type { Verdict } from "../report.ts";

@@ -1,5 +1,5 @@
 // The units by which gossip may exceed a limit: admissions that have not reached the other nodes yet, and the whole
-// limit again for each group of nodes that is cut off. docs/coordination.md explains this.
+// limit again for each group of nodes that is cut off. docs/coordination/bounds.md explains this.
 
 import type { Limit } from "../../algorithms/dispatch.ts";
 import type { CheckedFault } from "../validate-faults.ts";
