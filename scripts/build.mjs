@@ -2,7 +2,7 @@
 // npm publish call it (prepack). A failed build leaves no dist/ behind.
 
 import { spawnSync } from "node:child_process";
-import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { ensurePackages, root } from "./shared/packages.mjs";
 import { pinnedNode } from "./shared/pinned-node.mjs";
@@ -22,6 +22,9 @@ if (!Object.hasOwn(ORDER, target) || process.argv.length > 3) {
 }
 ensurePackages();
 for (const name of ORDER[target]) build(join(root, "packages", name));
+// The READMEs of all packages refer to this copy. The container image is built without the pages.
+const docs = join(root, "docs");
+if (existsSync(docs)) copyAssets(docs, join(root, "packages", "tidegate", "dist", "docs"));
 
 function build(directory) {
   const dist = join(directory, "dist");
