@@ -2,7 +2,15 @@
 // npm publish call it (prepack). A failed build leaves no dist/ behind.
 
 import { spawnSync } from "node:child_process";
-import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { dirname, join } from "node:path";
 import { ensurePackages, root } from "./shared/packages.mjs";
 import { pinnedNode } from "./shared/pinned-node.mjs";

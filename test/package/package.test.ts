@@ -60,9 +60,12 @@ for (const name of PACKAGE_NAMES) {
       [],
     );
     const readme = readFileSync(join(root, "packages", name, "README.md"), "utf8");
-const page = /node_modules\/tidegate\/([^`]+)/.exec(readme)![1]!;
-assert.ok((await filesIn(tarballs.get("tidegate")!)).includes(page), `the README names ${page}`);
-const maps = files.filter((file) => file.endsWith(".js.map"));
+    const page = /node_modules\/tidegate\/([^`]+)/.exec(readme)![1]!;
+    assert.ok(
+      (await filesIn(tarballs.get("tidegate")!)).includes(page),
+      `the README names ${page}`,
+    );
+    const maps = files.filter((file) => file.endsWith(".js.map"));
     for (const map of maps) {
       const source = map.replace(/^dist\//, "src/").replace(/\.js\.map$/, ".ts");
       assert.ok(files.includes(source), `${map} points at ${source}`);

@@ -50,7 +50,8 @@ export async function startTidegate(
       return await startOnce(yaml, pollMs, [...nodeOptions, command]);
     } catch (error) {
       // Another test may have taken the free port by now.
-      if (tried === 3 || !String(error).includes("something else listens there")) throw error;
+      if (tried === 3 || !String(error).includes("another program already listens there"))
+        throw error;
     }
   }
 }
