@@ -88,11 +88,11 @@ const OPTIONS = [
 const MAX_NODES = 10_000;
 
 /**
- * Creates a limiter. Call it once, when the application starts.
+ * Creates a limiter. Call it once, when the application starts. The compiler rejects a literal policy name that is not
+ * in `policies`. To add policies later, write `createLimiter<string>(…)`.
  * @example
  * const limiter = createLimiter({ policies: { api: { limits: [tokenBucket({ capacity: 100, refill: "10/s" })] } } });
- * const { allowed, retryAfterMs } = await limiter.check({ policy: "api", key: "user:42" }); The compiler rejects a literal policy name that is not in `policies`. To add policies later, write
- * `createLimiter<string>(…)`.
+ * const { allowed, retryAfterMs } = await limiter.check({ policy: "api", key: "user:42" });
  * @throws TidegateError INVALID_OPTION naming the option, its value and the expected value.
  */
 export function createLimiter<Name extends string>(options: LimiterOptions<Name>): Limiter<Name> {
