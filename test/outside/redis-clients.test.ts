@@ -34,7 +34,7 @@ before(async () => {
   assert.equal(programs.length, CLIENTS.length);
   writeFileSync(
     join(cwd, "go.mod"),
-    "module check\ngo 1.24\nrequire github.com/redis/go-redis/v9 v9.24.0\n",
+    "module check\ngo 1.24\nrequire github.com/redis/go-redis/v9 v9.24.1\n",
   );
   await run("npm", "install", "--prefix", cwd, "--no-audit", "ioredis@6.2.0", "redis@6.4.0");
 });

@@ -16,6 +16,8 @@ export function createThrottleCommand(limiter: Limiter, policy: string | undefin
   if (policy === undefined)
     return () =>
       failure("ERR CL.THROTTLE is off; set resp.throttlePolicy in the configuration of Tidegate.");
+  // Most calls repeat the limit of the call before. Its lookup by name took 4 % of the time in a profile.
+  let last = { capacity: 0, count: 0, seconds: 0, limits: [] as readonly Limit[] };
   return (parts, client) => {
     if (parts.length < 5 || parts.length > 6) return cellError(USAGE);
     const wrong = parts.find((part, index) => index >= 2 && !isInteger(part));
@@ -30,7 +32,9 @@ export function createThrottleCommand(limiter: Limiter, policy: string | undefin
     // Callers write a limit of 0 as a max_burst of -1. No bucket is that small.
     if (capacity === 0) return `*5\r\n:${quantity > 0 ? 1 : 0}\r\n:0\r\n:0\r\n:-1\r\n:0\r\n`;
     const cost = Math.min(Math.abs(quantity), MAX_UNITS);
-    const request = { policy, key, cost, ownLimits: bucketOf(capacity, count, seconds) };
+    if (capacity !== last.capacity || count !== last.count || seconds !== last.seconds)
+      last = { capacity, count, seconds, limits: bucketOf(capacity, count, seconds) };
+    const request = { policy, key, cost, ownLimits: last.limits };
     const reply = (decision: Decision) => throttleReply(decision, count / seconds);
     if (quantity < 0) return limiter.refund(request).then(reply);
     const decision = limiter.checkNow(request);
