@@ -15,6 +15,8 @@ export default {
     "A distributed rate limiter: a library for JavaScript, and a service for every language and proxy.",
   icon: new URL("icon.svg", import.meta.url),
   globalStyles: join(import.meta.dirname, "style.css"),
+  // Links end in .html, so that any file server can serve the site.
+  route: { cleanUrls: false },
   llms: false,
   // A sitemap needs a public address.
   sitemap: false,

@@ -14,6 +14,28 @@ import { AGES, AWKWARD, limitsOf, type OpenLimiter, policiesOf } from "./contrac
 export function permitsContract(open: OpenLimiter, suite: number): void {
   const limiterOf = policiesOf(open, `permits${suite}`);
 
+  const permitsNamed = (name?: string) =>
+    concurrency({ limit: 5, lease: "1h", ...(name && { name }) });
+  const log = slidingLog({ limit: 100, window: AGES });
+
+  test("the permits of a removed limit do not return with its name", async () => {
+    const { limiter, policy, request } = limiterOf([permitsNamed("jobs")]);
+    const old = await limiter.acquire(request);
+    for (const limits of [[log, permitsNamed()], [permitsNamed()], [permitsNamed("jobs")]]) {
+      limiter.setPolicy(policy, { limits, deadline: "1s" });
+      await limiter.peek(request);
+    }
+    await limiter.acquire(request);
+    assert.equal(await limiter.release(old), false);
+  });
+
+  test("permits stay held if another concurrency limit is put before theirs", async () => {
+    const { limiter, policy, request } = limiterOf([log, permitsNamed()]);
+    const permit = await limiter.acquire(request);
+    limiter.setPolicy(policy, { limits: [permitsNamed(), permitsNamed()], deadline: "1s" });
+    assert.equal(await limiter.release(permit), true);
+  });
+
   test("permits never exceed their limit and are released once, whatever their ids", async () => {
     const limits = [
       concurrency({ limit: 5, lease: "1h" }),

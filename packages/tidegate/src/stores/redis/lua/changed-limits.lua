@@ -21,7 +21,6 @@ end
 
 -- Takes `units` from a limit whose numbers are 0, even if they exceed its capacity.
 local function assume(limit, s, at, units)
-  if limit.entries then drop(limit.entries) end
   if units == 0 or limit.kind == 'cc' then return end
   KINDS[limit.kind].advance(limit, s, at)
   if limit.kind ~= 'tb' then return KINDS[limit.kind].take(limit, s, at, units) end
@@ -55,6 +54,22 @@ local function continuedLimits(before, limits)
   return from
 end
 
+-- Gives each limit the log or the permits of the limit that it continues, or none. Its Redis key may still hold those
+-- of a removed limit, or of one that moves too. So they move in two steps.
+local function moveEntries(key, before, limits, continued)
+  local changed = {}
+  for i, limit in ipairs(limits) do
+    local from = continued[i]
+    local old = limit.entries and from and before[from].rule == limit.rule and key .. ':' .. entriesName(before, from)
+    if limit.entries and limit.entries ~= old then
+      changed[limit.entries] = old and call('EXISTS', old) == 1 and call('RENAME', old, limit.entries .. '~') or false
+    end
+  end
+  for entries, isMoving in pairs(changed) do
+    if isMoving then call('RENAME', entries .. '~', entries) else drop(entries) end
+  end
+end
+
 -- Converts a value written under other rules to the numbers of a key. Units in use stay in use. Returns nil if the
 -- value is malformed, and the position after its numbers.
 local function carryOver(value, limits, key)
@@ -66,16 +81,13 @@ local function carryOver(value, limits, key)
   local numbers = #value >= position - 1 + 8 * width and readNumbers(width, value, position)
   if not numbers then return nil end
   local s, at, continued = {}, 1, continuedLimits(before, limits)
+  moveEntries(key, before, limits, continued)
   for i = 1, #limits do
     local limit, from = limits[i], continued[i]
     local kind, old = KINDS[limit.kind], before[from]
     for n = 0, kind.width - 1 do s[at + n] = 0 end
     if old and old.rule == limit.rule then
       for n = 0, kind.width - 1 do s[at + n] = numbers[starts[from] + n] end
-      local entries = key .. ':' .. entriesName(before, from)
-      if limit.entries and limit.entries ~= entries and call('EXISTS', entries) == 1 then
-        call('RENAME', entries, limit.entries)
-      end
     else
       assume(limit, s, at, old and lastingOf(old, numbers, starts[from]) or 0)
     end
