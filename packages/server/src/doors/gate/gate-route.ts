@@ -84,8 +84,8 @@ async function answer(
   } catch (error) {
     // Overload has its own log line and metric.
     if (!(error instanceof OverloadError)) unexpected(error);
-    const onStoreFailure = telemetry.policies.get(policy)?.facts.onStoreFailure ?? "allow";
-    if (onStoreFailure === "allow") sendJson(response, readiness, 200, "");
+    const { onStoreFailure = "allow", shadow } = telemetry.policies.get(policy)?.facts ?? {};
+    if (onStoreFailure === "allow" || shadow) sendJson(response, readiness, 200, "");
     else sendProblem(response, readiness, NOT_DECIDED);
     return undefined;
   }

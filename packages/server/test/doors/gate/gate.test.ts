@@ -113,11 +113,19 @@ test("a gate needs the right for its policy, and reads the token from Tidegate-T
   assert.equal((await ask("login", { "tidegate-token": "secret" })).status, 403);
 });
 
-test("a gate answers by policy if the store hangs", async (context) => {
-  const policies = { ...POLICIES, login: { ...POLICIES.login!, onStoreFailure: "deny" as const } };
-  const { ask } = await start(context, { policies }, { store: createManualStore() });
-  assert.deepEqual([(await ask("web")).status, (await ask("login")).status], [200, 503]);
-});
+for (const shadow of [false, true]) {
+  test("a gate answers by policy if the store hangs", async (context) => {
+    const policies = {
+      ...POLICIES,
+      login: { ...POLICIES.login!, onStoreFailure: "deny" as const, shadow },
+    };
+    const { ask } = await start(context, { policies }, { store: createManualStore() });
+    assert.deepEqual(
+      [(await ask("web")).status, (await ask("login")).status],
+      [200, shadow ? 200 : 503],
+    );
+  });
+}
 
 test("a gate answers by policy if the service is overloaded", async (context) => {
   context.after(extendDeadlines());
