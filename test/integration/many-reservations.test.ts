@@ -32,7 +32,8 @@ test("memory and Redis give back the same for 300 reservations, more than are tr
     const both = async (work: Command) => {
       await setRedisClock(server, clock.now());
       const ask = async (store: Store) => {
-        const { decision, ...rest } = await store.run(work);
+        // Stores need not return `decisions` for a command with a record.
+        const { decision, decisions: _, ...rest } = await store.run(work);
         return { ...rest, decision: { ...decision, source: undefined } };
       };
       const [actual, expected] = await Promise.all([ask(redis), ask(memory)]);
