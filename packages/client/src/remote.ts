@@ -60,12 +60,15 @@ export class Remote {
 
   constructor(settings: Settings) {
     const timing = createTiming();
-    const telemetry =
+    // One for each address: after its first warning, it is silent until the outage ends.
+    const createTelemetry = () =>
       settings.telemetry ?? createWarningTelemetry(this.#clock, emitWarning, WARNINGS);
-    const endpoints = settings.urls.map((url) => new Endpoint(url, settings, timing, telemetry));
+    const endpoints = settings.urls.map(
+      (url) => new Endpoint(url, settings, timing, createTelemetry()),
+    );
     this.#settings = settings;
-    this.telemetry = telemetry;
-    this.mirror = new Mirror(settings, telemetry);
+    this.telemetry = createTelemetry();
+    this.mirror = new Mirror(settings, this.telemetry);
     this.#batches = new Batches(endpoints, this.mirror, timing, settings.deadlineMs);
   }
 

@@ -74,6 +74,11 @@ function nodeTransport(url: string, options: import("node:http").RequestOptions)
 /** Whether an error of post() proves that the request was not sent. Bun has a name of its own for ECONNREFUSED. */
 export function isUnsent(error: unknown): boolean {
   const { code, cause } = Object(error) as { code?: string; cause?: { code?: string } };
+  // If a name has several addresses, Node reports one error for each.
+  const failure = cause ?? error;
+  const attempts: unknown[] =
+    Object(failure).errors?.length > 0 ? Object(failure).errors : [failure];
+  if (attempts.every((attempt) => Object(attempt).syscall === "connect")) return true;
   // Deno sets no code.
   if (String(cause).includes("client error (Connect)")) return true;
   return /^(ECONNREFUSED|ConnectionRefused|ENOENT|ENOTFOUND|EAI_AGAIN)$/.test(

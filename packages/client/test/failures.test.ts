@@ -147,6 +147,38 @@ test("trap 24: a wrong token causes a warning at the first call", async (t) => {
   );
 });
 
+test("each address has its own warning, so the loss of the last one is reported", async (t) => {
+  const warn = t.mock.method(process, "emitWarning", () => {});
+  const client = createClient({
+    url: [`unix:${socketPath(t)}`, `unix:${socketPath(t)}`],
+    deadline: "1m",
+  });
+  t.after(() => client.close());
+  await client.check(API);
+  assert.equal(warn.mock.callCount(), 2);
+});
+
+test("any failure to connect sends the call to the next address", async (t) => {
+  const { url } = await serve(t);
+  assert.equal(
+    await decide(connect(t, { url: ["unix:/dev/null/http.sock", url] })),
+    "local admits",
+  );
+  const unreachable = { code: "EHOSTUNREACH", syscall: "connect" };
+  for (const [cause, expected] of [
+    [unreachable, "local admits"],
+    [new AggregateError([unreachable, unreachable]), "local admits"],
+    [{ ...unreachable, syscall: "read" }, "fail-open admits"],
+  ]) {
+    const client = connect(t, {
+      url: ["http://gone", url],
+      fetch: (to, init) =>
+        to.includes("gone") ? Promise.reject(new Error("failed", { cause })) : fetch(to, init),
+    });
+    assert.equal(await decide(client), expected);
+  }
+});
+
 test("a response of another server is a failure", async (t) => {
   for (const body of ["<html>", "null", '{"answers":[]}']) {
     const client = connect(t, { url: "http://other", fetch: async () => new Response(body) });
