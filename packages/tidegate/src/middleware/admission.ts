@@ -4,7 +4,7 @@
 import type { Decision } from "../decision.ts";
 import { logError } from "../runtime/warnings.ts";
 import type { ManualExchange, Outcome } from "./exchange.ts";
-import { Guard } from "./guard.ts";
+import { Guard, PROCEED } from "./guard.ts";
 import type { CommonOptions, ProxyOptions } from "./options.ts";
 import { denialProblem } from "./problem-details.ts";
 
@@ -21,10 +21,11 @@ export interface Refusal {
 export interface AdmissionOptions<Request, Answer, Result, Name extends string = string>
   extends CommonOptions<Request, Name>,
     ProxyOptions {
-  /** Called for a denial. Return an answer to replace the default one, nothing to send that, or true to proceed. */
+  /** Called for a denial. Return an answer, or `next()` to proceed. Any other result sends the default answer. */
   readonly onDenied?: (
     request: Request,
     decision: Decision,
+    next: () => symbol,
   ) => Choice<Answer> | Promise<Choice<Answer>>;
   /** Called once, when the connection, message or call is over. Return true to refund it. */
   readonly refundWhen?: (request: Request, outcome: Result) => boolean;
@@ -33,7 +34,7 @@ export interface AdmissionOptions<Request, Answer, Result, Name extends string =
 }
 
 // biome-ignore lint/suspicious/noConfusingVoidType: a function without a return statement must fit.
-type Choice<Answer> = Answer | true | void;
+type Choice<Answer> = Answer | symbol | void;
 
 /** A request that must not proceed. */
 export interface Refused<Answer> {
@@ -44,13 +45,29 @@ export interface Refused<Answer> {
 
 export type Admission<Answer> = "proceed" | "gone" | Refused<Answer>;
 
+/** Passes an error to `onError`. Never rejects, because that would end the process. */
+export async function reportError<Request>(
+  { onError = logError }: { readonly onError?: (error: unknown, request: Request) => unknown },
+  error: unknown,
+  request: Request,
+): Promise<void> {
+  try {
+    await onError(error, request);
+  } catch (failure) {
+    logError(failure);
+  }
+}
+
 /**
- * Creates a function that decides requests. It rejects only if `onError` throws.
+ * Creates a function that decides requests. It never rejects.
+ * @param isAnswer whether a result of `onDenied` can be sent. An arrow function may return any value by accident, such
+ * as the socket from `socket.disconnect()`.
  * @param own names of further options.
  */
 export function createAdmission<Request extends object, Answer, Result extends Outcome>(
   options: AdmissionOptions<Request, Answer, Result>,
   clientAddress: (request: Request) => string,
+  isAnswer: (result: unknown) => boolean,
   own: readonly string[] = [],
 ): (request: Request, exchange: ManualExchange<Result>) => Promise<Admission<Answer>> {
   const guard = new Guard<Request, ManualExchange<Result>>(
@@ -66,15 +83,15 @@ export function createAdmission<Request extends object, Answer, Result extends O
     try {
       const verdict = await guard.decide(request, exchange);
       if (typeof verdict === "string") return verdict;
-      const answer = await options.onDenied?.(request, verdict);
-      if (answer === true) return "proceed";
+      const answer = await options.onDenied?.(request, verdict, () => PROCEED);
+      if (answer === PROCEED) return "proceed";
       const { status, detail } = denialProblem(verdict);
       return {
         refusal: { status, detail, retryAfterMs: verdict.retryAfterMs },
-        answer: answer ?? undefined,
+        answer: isAnswer(answer) ? (answer as Answer) : undefined,
       };
     } catch (error) {
-      (options.onError ?? logError)(error, request);
+      void reportError(options, error, request);
       return { refusal: { status: 500, detail: "The rate limiter failed.", retryAfterMs: null } };
     }
   };

@@ -60,7 +60,12 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
   if (wrong !== undefined)
     throw optionError("methods", 'keyed by paths such as "/shop.Orders/Create"', wrong);
   const admissionOf = createNamedRoutes(defaults, methods, (one: MethodOptions) =>
-    createAdmission(one, clientAddress, HEADER_OPTIONS),
+    createAdmission(
+      one,
+      clientAddress,
+      (result) => Number.isInteger(Object(result).code),
+      HEADER_OPTIONS,
+    ),
   );
   return ({ path }, transport) => {
     const admit = admissionOf(path);

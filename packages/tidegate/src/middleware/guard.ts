@@ -45,6 +45,9 @@ export interface Framework<Request, Response> {
 /** The request may proceed; or its client is gone, so it must neither proceed nor be answered; or it is denied. */
 export type Verdict = "proceed" | "gone" | Decision;
 
+/** The result of `next()` in an `onDenied` of Nest, sockets or gRPC. Not `true`, which `socket.emit()` returns too. */
+export const PROCEED = Symbol("proceed");
+
 type Later<Value> = Value | Promise<Value>;
 
 const NO_CHECKS: readonly Check[] = [];

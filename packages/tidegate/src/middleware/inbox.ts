@@ -5,6 +5,14 @@ import { ManualExchange, type Outcome } from "./exchange.ts";
 
 /** Maximum number of messages of one socket that wait for a decision, their turn or the end of their handler. */
 const MAX_OPEN = 10_000;
+/** Maximum size of the messages that wait behind the first. The server's own setting bounds a single message. */
+const MAX_WAITING_BYTES = 32 * 2 ** 20;
+
+/** A message that waits. `deliver` is set once it is admitted. */
+interface Place {
+  readonly bytes: number;
+  deliver?: () => void;
+}
 
 /** The steps for one message. */
 interface Steps<Answer, Result extends Outcome> {
@@ -16,8 +24,10 @@ interface Steps<Answer, Result extends Outcome> {
 
 export class Inbox<Result extends Outcome> {
   readonly #open = new Set<ManualExchange<Result>>();
-  /** Messages in the order of their arrival. `deliver` is set once a message is admitted. */
-  readonly #waiting = new Set<{ deliver?: () => void }>();
+  /** Messages in the order of their arrival. */
+  readonly #waiting = new Set<Place>();
+  #waitingBytes = 0;
+  #hasOverflowed = false;
   readonly #unanswered: Result;
 
   /** @param unanswered the outcome of a message whose handler has not finished. */
@@ -25,14 +35,19 @@ export class Inbox<Result extends Outcome> {
     this.#unanswered = unanswered;
   }
 
-  /** Whether the socket must be closed, to bound its memory. */
-  get isFull(): boolean {
-    return this.#open.size >= MAX_OPEN;
+  /** Whether there is room for a message. If not, close the socket: no later message may follow a dropped one. */
+  accepts(): boolean {
+    this.#hasOverflowed ||= this.#open.size >= MAX_OPEN || this.#waitingBytes >= MAX_WAITING_BYTES;
+    return !this.#hasOverflowed;
   }
 
-  async receive<Answer>({ admit, deliver, refuse }: Steps<Answer, Result>): Promise<void> {
+  async receive<Answer>(
+    data: unknown,
+    { admit, deliver, refuse }: Steps<Answer, Result>,
+  ): Promise<void> {
     const exchange = new ManualExchange<Result>();
-    const place: { deliver?: () => void } = {};
+    const place: Place = { bytes: this.#waiting.size === 0 ? 0 : sizeOf(data) };
+    this.#waitingBytes += place.bytes;
     this.#open.add(exchange);
     this.#waiting.add(place);
     const admission = await admit(exchange);
@@ -44,6 +59,7 @@ export class Inbox<Result extends Outcome> {
       };
     } else {
       this.#waiting.delete(place);
+      this.#waitingBytes -= place.bytes;
       this.#open.delete(exchange);
       exchange.end(this.#unanswered);
       if (admission !== "gone") refuse(admission);
@@ -51,6 +67,7 @@ export class Inbox<Result extends Outcome> {
     for (const first of this.#waiting) {
       if (first.deliver === undefined) break;
       this.#waiting.delete(first);
+      this.#waitingBytes -= first.bytes;
       first.deliver();
     }
   }
@@ -59,4 +76,21 @@ export class Inbox<Result extends Outcome> {
   close(): void {
     for (const exchange of this.#open) exchange.end(this.#unanswered);
   }
+}
+
+/** Estimates the memory of a message, in bytes. Without recursion, because the client chooses the depth. */
+function sizeOf(data: unknown): number {
+  let bytes = 0;
+  // A set, because an earlier middleware may have added an object with cycles.
+  const objects = new Set<object>([[data]]);
+  for (const object of objects) {
+    for (const [name, value] of Object.entries(object)) {
+      bytes += 8 + name.length;
+      if (typeof value === "string") bytes += value.length;
+      else if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) bytes += value.byteLength;
+      else if (value instanceof Blob) bytes += value.size;
+      else if (typeof value === "object" && value !== null) objects.add(value);
+    }
+  }
+  return bytes;
 }

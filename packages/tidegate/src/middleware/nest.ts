@@ -17,7 +17,7 @@ import { validateFlag, validateOptions } from "../policy/options.ts";
 import { emitWarning } from "../runtime/warnings.ts";
 import { EXPRESS } from "./express-framework.ts";
 import { FASTIFY } from "./fastify-framework.ts";
-import { type Framework, Guard } from "./guard.ts";
+import { type Framework, Guard, PROCEED } from "./guard.ts";
 import { reportOnce } from "./misuse.ts";
 import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./options.ts";
 import { denialProblem } from "./problem-details.ts";
@@ -31,8 +31,8 @@ type PlatformObject = any;
 export interface RateLimitOptions<Name extends string = string>
   extends CommonOptions<PlatformObject, Name>,
     HeaderOptions {
-  /** Called for a denied request. Throw an HttpException to replace the 429 or 503, or return true to proceed. */
-  readonly onDenied?: (request: PlatformObject, decision: Decision) => unknown;
+  /** Called for a denied request. Throw an HttpException to replace the 429 or 503, or return `next()` to proceed. */
+  readonly onDenied?: (request: PlatformObject, decision: Decision, next: () => symbol) => unknown;
   /** Called once, when the response has been sent or its connection has closed. Return true to refund the request. */
   readonly refundWhen?: (request: PlatformObject, response: PlatformObject) => boolean;
 }
@@ -170,7 +170,7 @@ function createLimit(options: RateLimitOptions): (context: ExecutionContext) => 
     const [request, response] = context.getArgs();
     const verdict = await guard.decide(request, response);
     if (typeof verdict === "string") return verdict === "proceed";
-    if ((await options.onDenied?.(request, verdict)) === true) return true;
+    if ((await options.onDenied?.(request, verdict, () => PROCEED)) === PROCEED) return true;
     // No Content-Type: an exception filter may replace the body.
     response.header("Cache-Control", "no-store");
     const problem = denialProblem(verdict);

@@ -58,7 +58,7 @@ const MAX_UNSENT = 10_000;
 export function limitConnections<Name extends string>(
   options: ConnectionOptions<Name>,
 ): (socket: Socket, next: (error?: Error) => void) => void {
-  const admit = createAdmission<Socket, object | string, Outcome>(options, clientAddress);
+  const admit = createAdmission<Socket, object | string, Outcome>(options, clientAddress, isAnswer);
   return async (socket, next) => {
     const exchange = new ManualExchange();
     const end = (sent: boolean) => {
@@ -91,7 +91,7 @@ export function limitMessages<Name extends string>(
 ): (socket: Socket, next?: never) => void {
   const { events, ...defaults } = { ...options };
   const admissionOf = createNamedRoutes(defaults, events, (one: EventOptions) =>
-    createAdmission(one, clientAddress),
+    createAdmission(one, clientAddress, isAnswer),
   );
   return (socket, misplaced?: (error: Error) => void) => {
     // Socket.IO skips io.use() for a recovered connection.
@@ -99,11 +99,11 @@ export function limitMessages<Name extends string>(
     const inbox = new Inbox<MessageOutcome>({ sent: false });
     socket.once("disconnect", () => inbox.close());
     socket.use((packet, next) => {
-      if (inbox.isFull || socket.disconnected) return void socket.disconnect(true);
+      if (!inbox.accepts() || socket.disconnected) return void socket.disconnect(true);
       const [name, ...args] = packet;
       const event = String(name);
       const acknowledge = typeof args.at(-1) === "function" ? args.pop() : undefined;
-      void inbox.receive({
+      void inbox.receive(packet, {
         admit: (exchange) => admissionOf(event)?.({ socket, event, args }, exchange) ?? "proceed",
         deliver(exchange) {
           if (exchange.isWatched) endOnAcknowledgement(packet, exchange);
@@ -118,6 +118,13 @@ export function limitMessages<Name extends string>(
       });
     });
   };
+}
+
+/** Accepts a text, an array or a plain object. Under Jest, plain objects may have another `Object.prototype`. */
+function isAnswer(result: unknown): boolean {
+  return (
+    typeof result === "string" || Array.isArray(result) || result?.constructor?.name === "Object"
+  );
 }
 
 /** Acknowledgements that do not reach the client, because it asked for none. */

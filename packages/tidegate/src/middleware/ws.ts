@@ -3,8 +3,7 @@
 import type { IncomingMessage } from "node:http";
 import type { RawData, VerifyClientCallbackAsync, WebSocket } from "ws";
 import type { Decision } from "../decision.ts";
-import { logError } from "../runtime/warnings.ts";
-import { type AdmissionOptions, createAdmission } from "./admission.ts";
+import { type AdmissionOptions, createAdmission, reportError } from "./admission.ts";
 import { forwardedKey } from "./client.ts";
 import { ManualExchange, type Outcome } from "./exchange.ts";
 import { headersOf } from "./guard.ts";
@@ -64,6 +63,7 @@ export function limitConnections<Name extends string>(
   const admit = createAdmission<IncomingMessage, UpgradeAnswer, Outcome>(
     options,
     clientAddress,
+    (result) => Number.isInteger(Object(result).status),
     HEADER_OPTIONS,
   );
   return async ({ req }, done) => {
@@ -101,6 +101,7 @@ export function limitMessages<Name extends string>(
   const admit = createAdmission<Message, string | Uint8Array, MessageOutcome>(
     options,
     clientAddress,
+    (result) => typeof result === "string" || ArrayBuffer.isView(result),
   );
   async function deliver(message: Message, exchange: ManualExchange<MessageOutcome>) {
     try {
@@ -108,16 +109,16 @@ export function limitMessages<Name extends string>(
       exchange.end({ sent: true, failed: false });
     } catch (error) {
       exchange.end({ sent: true, failed: true });
-      (options.onError ?? logError)(error, message);
+      await reportError(options, error, message);
     }
   }
   return (socket, request) => {
     const inbox = new Inbox<MessageOutcome>({ sent: false, failed: false });
     socket.once("close", () => inbox.close());
     socket.on("message", (data, isBinary) => {
-      if (inbox.isFull) return socket.close(1013, "Too many messages in progress");
+      if (!inbox.accepts()) return socket.close(1013, "Too many messages in progress");
       const message = { socket, request, data, isBinary };
-      void inbox.receive({
+      void inbox.receive(data, {
         admit: (exchange) => admit(message, exchange),
         deliver: (exchange) => deliver(message, exchange),
         refuse({ refusal, answer = JSON.stringify({ error: refusal }) }) {

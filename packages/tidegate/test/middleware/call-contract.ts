@@ -117,6 +117,12 @@ export function testCalls(name: string, serve: ServeCalls): void {
       });
     }
 
+    it("replies 500 and writes to the console if onError throws", async (t) => {
+      const warn = t.mock.method(console, "warn", () => {});
+      const { status } = await start(t, { key: fail, onError: fail });
+      assert.deepEqual([await status(), warn.mock.callCount()], [500, 1]);
+    });
+
     it("waits in a queue, and leaves it if the client disconnects", async (t) => {
       const { call, status, timer, handled } = await start(t, { policy: "mail" });
       await status();
@@ -165,5 +171,5 @@ export function testCalls(name: string, serve: ServeCalls): void {
 /** The part of a translation that these servers share. */
 export const CALLBACKS = {
   response: (_request: unknown, { sent }: { sent: boolean }) => ({ sent, status: 200 }),
-  pass: () => true as const,
+  pass: (_request: unknown, _decision: unknown, next: () => symbol) => next(),
 };

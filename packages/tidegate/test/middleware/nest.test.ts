@@ -32,7 +32,7 @@ const optionsOf = translator<RateLimitOptions>({
   answer(_request, decision) {
     throw new HttpException(decision.limitName, 418);
   },
-  pass: () => true,
+  pass: (_request, _decision, next) => next(),
 });
 
 async function serve(

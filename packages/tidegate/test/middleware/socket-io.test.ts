@@ -11,6 +11,7 @@ import {
   type EventOptions,
   limitConnections,
   limitMessages,
+  type Message,
   type Refusal,
 } from "tidegate/socket.io";
 import { listen, seenInNode, translator } from "./adapter.ts";
@@ -105,6 +106,32 @@ describe("Socket.IO", () => {
       "rate-limited",
     );
     assert.deepEqual([event, error.status, error.retryAfterMs], ["constructor", 429, null]);
+  });
+
+  for (const [result, onDenied] of [
+    ["true, from emit()", ({ socket }: Message) => socket.emit("slow down")],
+    ["the socket", ({ socket }: Message) => socket.compress(false)],
+  ] as const) {
+    it(`sends the default refusal if onDenied returns ${result}`, async (t) => {
+      const { io, open } = await start(t);
+      const { limiter } = createSetup();
+      io.on(
+        "connection",
+        limitMessages({ limiter, policy: "api", cost: 4, onDenied: onDenied as never }),
+      );
+      io.on("connection", (socket) => socket.on("say", (reply) => reply({})));
+      assert.equal((await open().emitWithAck("say")).error?.status, 429);
+    });
+  }
+
+  it("disconnects a socket whose waiting messages exceed 32 MiB", async (t) => {
+    const { io, open } = await start(t);
+    const key = () => new Promise<string>(() => {});
+    io.on("connection", limitMessages({ limiter: createSetup().limiter, policy: "api", key }));
+    const client = open();
+    const part = { text: "x".repeat(2 ** 19), files: [Buffer.alloc(2 ** 19)] };
+    for (let sent = 0; sent < 34; sent += 1) client.emit("upload", part);
+    assert.equal(await received(client, "disconnect"), "io server disconnect");
   });
 
   it("holds a permit also if the client asks for no acknowledgement", async (t) => {

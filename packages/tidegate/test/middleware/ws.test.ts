@@ -1,7 +1,7 @@
 // "tidegate/ws" on a plain Node server: the contract for connections and messages, and the order of messages.
 
 import assert from "node:assert/strict";
-import { once } from "node:events";
+import { EventEmitter, once } from "node:events";
 import { createServer } from "node:http";
 import { json } from "node:stream/consumers";
 import { describe, it, type TestContext } from "node:test";
@@ -119,6 +119,36 @@ describe("ws", () => {
     open({}, "hello");
     await store.untilAsked("settle", 1);
     assert.equal(onError.mock.callCount(), 1);
+  });
+
+  it("sends the default refusal if onDenied returns no message", async (t) => {
+    const { sockets, open } = await start(t);
+    const { limiter } = createSetup();
+    const onDenied = () => false as never;
+    sockets.on("connection", limitMessages(fail, { limiter, policy: "api", cost: 4, onDenied }));
+    assert.match(String(await once(open({}, "hello"), "message")), /429/);
+  });
+
+  it("closes a socket whose waiting messages exceed 32 MiB, and delivers none after the gap", async (t) => {
+    const socket = Object.assign(new EventEmitter(), { close: t.mock.fn() });
+    const sizes: number[] = [];
+    const { limiter } = createSetup();
+    const handler = ({ data }: Message) => sizes.push((data as Buffer).length);
+    limitMessages(handler, { limiter, policy: "api", skip: () => true })(
+      socket as never,
+      {} as never,
+    );
+    const large = 2 ** 25;
+    for (const [burst, closes] of [
+      [[large, 1], false],
+      [[2, large, 3], true],
+      [[4], true],
+    ] as const) {
+      for (const size of burst) socket.emit("message", Buffer.alloc(size), true);
+      await new Promise(setImmediate);
+      assert.equal(socket.close.mock.callCount() > 0, closes);
+    }
+    assert.deepEqual(sizes, [large, 1, 2, large]);
   });
 
   it("closes a socket with more than 10,000 undecided messages", async (t) => {
