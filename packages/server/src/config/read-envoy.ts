@@ -2,6 +2,7 @@
 
 import type { PolicyOptions } from "tidegate";
 import { createPolicy, OptionReader, show } from "tidegate/validation";
+import { validateForProxy } from "../doors/door-policies.ts";
 import type { EnvoyConfiguration } from "../doors/envoy/envoy-configuration.ts";
 import { readRatelimitFiles } from "./ratelimit-files.ts";
 import { readAll } from "./read-access.ts";
@@ -40,6 +41,10 @@ export function readEnvoy(
   if (defaultsField && !files)
     file.report(defaultsField.key, `${defaultsField.path} needs envoy.files`);
   const defaults = defaultsField && readDefaults(file, defaultsField);
+  for (const name of own.names.filter((one) => imported.policies.has(one))) {
+    const field = "a policy that replaces one of envoy.files";
+    file.readValue(files!, () => validateForProxy(field, name, own.policies.get(name)), name);
+  }
   const added = Array.from(imported.policies)
     .filter(([name]) => !own.names.includes(name))
     .map(([name, options]) => [name, { ...defaults, ...options }] as const);

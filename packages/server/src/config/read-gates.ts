@@ -1,6 +1,7 @@
 // Reads the section `gates` of a file.
 
 import { MAX_UNITS, optionError, validateNumber, validateWord } from "tidegate/validation";
+import { validateForProxy } from "../doors/door-policies.ts";
 import type { Gate, KeyPart } from "../doors/gate/gate.ts";
 import { readAll } from "./read-access.ts";
 import type { ReadPolicies } from "./read-policies.ts";
@@ -52,16 +53,8 @@ export function validatePolicy(
   { names, policies }: ReadPolicies,
 ): string {
   const name = validateWord(field, value, names);
-  const { limits = [], overrides = [] } = policies.get(name) ?? {};
-  const all = [...limits, ...overrides.flatMap((override) => override.limits ?? [])];
-  if (all.every(({ algorithm }) => algorithm !== "concurrency" && algorithm !== "leaky-bucket"))
-    return name;
-  const reason = "a proxy can neither release a permit nor delay a request";
-  throw optionError(
-    field,
-    `a policy without concurrency and leaky-bucket limits (${reason})`,
-    name,
-  );
+  validateForProxy(field, name, policies.get(name));
+  return name;
 }
 
 function validateKeyPart(field: string, value: unknown): KeyPart {

@@ -3,6 +3,7 @@
 
 import type { CoordinationName, PolicyOptions } from "tidegate";
 import { compilePolicy, didYouMean, OptionReader, show } from "tidegate/validation";
+import { suitsThrottle, THROTTLE_POLICY } from "../doors/door-policies.ts";
 import type { Place, Problem } from "./problem.ts";
 import { from, SETTING_NAMES, SETTINGS, type SettingName, type Settings } from "./settings.ts";
 import { isOfPeers, validatePeers } from "./validate-peers.ts";
@@ -162,11 +163,8 @@ function validateThrottlePolicy({ settings, policies, wrong }: Together): Proble
   ];
   if (respPort === undefined && !wrong.has("respPort"))
     return refuse("needs resp.port, such as 8084");
-  const hasPermits = policy.limits.some(({ algorithm }) => algorithm === "concurrency");
-  if (!hasPermits && coordinationOf(settings, policy) !== "gossip") return [];
-  return refuse(
-    `must be a policy without gossip and without a concurrency limit, got ${show(setting.value)}`,
-  );
+  if (suitsThrottle(policy, coordinationOf(settings, policy))) return [];
+  return refuse(`must be ${THROTTLE_POLICY}, got ${show(setting.value)}`);
 }
 
 function validatePolicyExists(

@@ -61,7 +61,7 @@ export async function openControl(options: ControlOptions): Promise<Control> {
       if (isStopped) return false;
       if ("problems" in loaded) return refuse(loaded.problems.map(formatProblem));
       try {
-        const names = policies.setFile(loaded.configuration.policies);
+        const names = policies.setFile(loaded.configuration);
         if (names.length > 0)
           logger.info({ policies: names, fileHash: policies.fileHash }, "reloaded the policies");
       } catch (error) {

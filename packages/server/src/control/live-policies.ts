@@ -6,6 +6,12 @@ import type { CoordinationName, Limiter, OverrideOptions, PolicyOptions } from "
 import { canonicalKey, compilePolicy, messageOf, optionError } from "tidegate/validation";
 import type { OverrideDefinition, PolicyDefinition } from "../admin/resources.ts";
 import type { Configuration } from "../configuration.ts";
+import {
+  proxyPolicies,
+  suitsThrottle,
+  THROTTLE_POLICY,
+  validateForProxy,
+} from "../doors/door-policies.ts";
 import type { PolicySet } from "../http/catalog.ts";
 import { toMs } from "../runtime/dates.ts";
 import type { Timers } from "../runtime/timers.ts";
@@ -51,6 +57,7 @@ export class LivePolicies {
   revision = 0;
   #fileHash: string | undefined;
   #inForce: PolicySet | undefined;
+  #proxyPolicies: ReadonlySet<string>;
   #changes: readonly Change[] = [];
   #nextEndMs = Number.POSITIVE_INFINITY;
   readonly #builds = new Map<string, Build>();
@@ -58,6 +65,7 @@ export class LivePolicies {
 
   constructor(options: LivePoliciesOptions) {
     this.#options = options;
+    this.#proxyPolicies = proxyPolicies(options.configuration);
     this.file = new Map(Object.entries(options.configuration.policies));
     for (const [name, base] of this.file) {
       this.byName.set(name, { options: base, changes: [] });
@@ -95,8 +103,8 @@ export class LivePolicies {
    * Replaces the policies of the file, and returns the names of those that differ.
    * @throws TidegateError INVALID_OPTION if one does not fit the running service. Nothing is changed then.
    */
-  setFile(policies: Configuration["policies"]): string[] {
-    const file = new Map(Object.entries(policies));
+  setFile(configuration: Configuration): string[] {
+    const file = new Map(Object.entries(configuration.policies));
     for (const setting of ["defaultPolicy", "throttlePolicy"] as const) {
       const name = this.#options.configuration[setting];
       if (name === undefined || file.has(name)) continue;
@@ -112,6 +120,11 @@ export class LivePolicies {
     }
     const names = [...new Set([...this.file.keys(), ...file.keys()])];
     const changed = names.filter((name) => file.get(name) !== this.file.get(name));
+    const used = proxyPolicies(configuration);
+    // A change may no longer fit, or fit again, if a proxy starts or stops using its policy.
+    for (const { policy } of this.#changes)
+      if (used.has(policy) !== this.#proxyPolicies.has(policy)) this.#builds.delete(policy);
+    this.#proxyPolicies = used;
     this.file = file;
     this.#fileHash = undefined;
     this.#apply();
@@ -140,7 +153,17 @@ export class LivePolicies {
   /** @throws TidegateError INVALID_OPTION if the policy does not work with these changes. */
   validate(name: string, changes: readonly Change[], base = this.file.get(name)): void {
     const options = combine(base, changes);
-    if (options !== undefined) this.#validateOptions(name, options);
+    if (options === undefined) return;
+    this.#validateOptions(name, options);
+    this.#validateForDoors(name, options);
+  }
+
+  #validateForDoors(name: string, options: PolicyOptions): void {
+    if (this.#proxyPolicies.has(name))
+      validateForProxy("the policy of a gate or of Envoy", name, options);
+    const { throttlePolicy } = this.#options.configuration;
+    if (name === throttlePolicy && !suitsThrottle(options, this.coordinationOf(options)))
+      throw optionError("resp.throttlePolicy", THROTTLE_POLICY, name);
   }
 
   #validateOptions(name: string, options: PolicyOptions): void {
@@ -183,10 +206,12 @@ export class LivePolicies {
   /** Puts a policy in force, without the changes that do not fit this node's file. Returns the problems. */
   #build(name: string, changes: readonly Change[]): string[] {
     const problems = changes.flatMap((change) => this.#findHidden(change));
+    const base = this.file.get(name);
     try {
+      const options = combine(base, changes);
+      if (options !== undefined) this.#validateForDoors(name, options);
       this.#set(name, changes);
     } catch {
-      const base = this.file.get(name);
       // Overrides do not depend on each other, so each is tried without those of the file.
       const bare = base && { ...base, overrides: [] };
       const fits = (change: Change, others: readonly Change[]) => {

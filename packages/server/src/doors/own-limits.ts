@@ -1,6 +1,6 @@
 // Caches the limits that callers choose. The limiter checks a list of `ownLimits` once, and then finds it by reference.
 
-import type { Limit } from "tidegate";
+import type { CheckRequest, Limit, Limiter } from "tidegate";
 
 /** Beyond this number, the oldest list is dropped. That loses no count: the next request creates the list again. */
 const MAX_LISTS = 1_000;
@@ -20,4 +20,16 @@ export function ownLimitsOf(name: string, create: () => readonly Limit[]): reado
     lists.set(name, limits);
   }
   return limits;
+}
+
+/**
+ * Whether the `ownLimits` of a request can deny it: the policy is no shadow, and the key has no override.
+ * @throws TidegateError if the policy does not accept these limits.
+ */
+export function enforcesOwnLimits(
+  limiter: Limiter,
+  { policy, key, ownLimits }: CheckRequest & { readonly policy: string },
+): boolean {
+  const own = limiter.describe(policy, undefined, ownLimits);
+  return !own.shadow && own === limiter.describe(policy, key, ownLimits);
 }

@@ -97,7 +97,10 @@ function targetsOf(
     const entry = entryFor(entryOf(name), ownLimits);
     // Unique, because a policy's name has no colon.
     const own = `${entry.policy.name}:${countedKey(key)}`;
-    sums.set(own, { entry, key, cost: (sums.get(own)?.cost ?? 0) + cost });
+    const earlier = sums.get(own);
+    if (earlier !== undefined && earlier.entry.policy.identity !== entry.policy.identity)
+      throw requestError("ownLimits", "equal for the same policy and key", ownLimits);
+    sums.set(own, { entry, key, cost: (earlier?.cost ?? 0) + cost });
   }
   const parts: StorePart[] = [];
   const fixedDecisions: Decision[] = [];

@@ -175,7 +175,7 @@ export class KeySpace {
     return false;
   }
 
-  /** Evicts other keys than the `located` ones, if their logs or permits have outgrown the store. */
+  /** Evicts other keys than the `located` ones, if their logs, permits or limits have outgrown the store. */
   trim(policy: Policy, located: readonly { readonly place: Place }[], now: number): void {
     if (this.#usage.bytes <= this.#maxBytes) return;
     const kept = new Map<KeyTable, Set<number>>();

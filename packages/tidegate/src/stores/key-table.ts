@@ -21,6 +21,8 @@ export const NO_SLOT = 0;
 
 /** Size of a key in memory, in bytes, as measured: without its text, its numbers, its log and its permits. */
 const KEY_BYTES = 64;
+/** Size of a limit in a list, in bytes, as measured. With `ownLimits`, each key may have its own list. */
+const LIMIT_BYTES = 400;
 
 /** The name of a count: a key, or a number if keys share the count for lack of room. */
 export type CountName = string | number;
@@ -38,6 +40,8 @@ export class KeyTable {
   #limits: readonly Limit[];
   /** Limits by slot, if `mixed`. */
   #definitions: (readonly Limit[])[] = [];
+  /** Number of slots with each list of limits other than #limits. */
+  readonly #holders = new Map<readonly Limit[], number>();
   /** Logs and permits by slot; undefined until there are any. */
   #entries: (KeyEntries | undefined)[] | undefined;
   /** Size of the entries by slot, as counted in #usage. */
@@ -108,13 +112,30 @@ export class KeyTable {
     }
   }
 
-  /** Converts the state of a slot to `limits`. Units in use stay in use. */
-  adopt(slot: number, limits: readonly Limit[], now: number): void {
+  /** Converts the state of a slot to `limits`. Units in use stay in use. Returns whether the list has changed. */
+  adopt(slot: number, limits: readonly Limit[], now: number): boolean {
     const before = this.#definitions[slot]!;
-    if (before === limits) return;
+    if (before === limits) return false;
+    this.#define(slot, limits);
+    if (!sameRules(before, limits))
+      this.#write(slot, carryOver(before, this.stateOf(slot, now), limits));
+    return true;
+  }
+
+  #define(slot: number, limits: readonly Limit[]): void {
+    this.#countHolder(this.#definitions[slot] ?? this.#limits, -1);
+    this.#countHolder(limits, 1);
     this.#definitions[slot] = limits;
-    if (sameRules(before, limits)) return;
-    this.#write(slot, carryOver(before, this.stateOf(slot, now), limits));
+  }
+
+  /** The size of a list counts once, for as long as any slot has it. */
+  #countHolder(limits: readonly Limit[], change: 1 | -1): void {
+    if (limits === this.#limits) return;
+    const before = this.#holders.get(limits) ?? 0;
+    const after = before + change;
+    if (after === 0) this.#holders.delete(limits);
+    else this.#holders.set(limits, after);
+    if (before === 0 || after === 0) this.#usage.bytes += change * LIMIT_BYTES * limits.length;
   }
 
   /** Copies a state that has its numbers for itself to a slot. */
@@ -144,7 +165,7 @@ export class KeyTable {
     }
     this.#slots.set(key, slot);
     this.#usage.bytes += this.#bytesOf(key);
-    if (this.mixed) this.#definitions[slot] = limits;
+    if (this.mixed) this.#define(slot, limits);
     this.#write(slot, state);
     return slot;
   }
@@ -157,6 +178,7 @@ export class KeyTable {
     this.#slots.delete(key);
     this.#usage.bytes -= this.#bytesOf(key);
     this.#keys[slot] = undefined;
+    if (this.mixed) this.#define(slot, this.#limits);
     this.#setEntries(slot, undefined);
     this.#free.push(slot);
   }
@@ -201,8 +223,9 @@ export class KeyTable {
       const { numbers, at, entries } = this.stateOf(slot, 0);
       const denied = this.#denied[slot >> CHUNK_BITS]![slot & CHUNK_MASK] === 1;
       const state = createState(numbers.slice(at, at + this.#stride), 0, entries);
+      const limits = this.limitsOf(slot);
       this.remove(slot);
-      return { name, limits: this.limitsOf(slot), state, denied };
+      return { name, limits, state, denied };
     });
     for (const list of [this.#keys, this.#chunks, this.#denied]) list.length = 1;
     for (const list of [this.#free, this.#entryBytes, this.#definitions]) list.length = 0;

@@ -145,7 +145,8 @@ export class InMemory implements MemoryStore {
     const table = policy === keys.lastPolicy ? keys.lastTable! : keys.tableOf(policy);
     const slot = table.find(key);
     if (slot === undefined) return this.#decideNew(policy, key, cost, now);
-    if (table.mixed) table.adopt(slot, policy.limits, now);
+    if (table.mixed && table.adopt(slot, policy.limits, now))
+      keys.trim(policy, [{ place: { table, slot } }], now);
     const state = table.stateOf(slot, now);
     const wait = decide(policy.limits, state, cost, true);
     if (cost > 0 && wait !== Number.POSITIVE_INFINITY) table.markDenied(slot, wait > 0);

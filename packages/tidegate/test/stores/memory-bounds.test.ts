@@ -282,3 +282,29 @@ for (const limits of [
     assert.equal(store.size, 2_002);
   });
 }
+
+for (const areKeysKnown of [false, true]) {
+  test(`ownLimits of ${areKeysKnown ? "known" : "new"} keys count towards maxBytes`, async () => {
+    const { limiter, store } = create({ api: { limits: hour(10) } }, 100_000);
+    const fill = async (limitsOf: (index: number) => PolicyOptions["limits"]) => {
+      for (let index = 0; index < 1_000; index += 1)
+        await limiter.check({ policy: "api", key: `k${index}`, ownLimits: limitsOf(index) });
+    };
+    const plan = hour(20);
+    if (areKeysKnown) await fill(() => plan);
+    await fill((index) => hour(100 + index));
+    assert.ok(store.size < 300, `${store.size} keys`);
+    for (let round = 0; round < 3; round += 1) await fill(() => plan);
+    assert.equal(store.size, 1_000, "a shared list counts once, and an unused one not at all");
+  });
+}
+
+test("checkEvery rejects different ownLimits for one count", async () => {
+  const { limiter } = create({ api: { limits: hour(10) } }, 100_000);
+  const check = (...limits: number[]) =>
+    limiter.checkEvery(
+      limits.map((limit) => ({ policy: "api", key: "a", ownLimits: hour(limit) })),
+    );
+  await assert.rejects(check(1, 100), { code: "INVALID_REQUEST", field: "ownLimits" });
+  assert.equal((await check(5, 5)).remaining, 3);
+});

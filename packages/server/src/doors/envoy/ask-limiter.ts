@@ -6,7 +6,7 @@ import { countedKey } from "tidegate/validation";
 /** One descriptor that has a policy, and later its answer. */
 export interface Question {
   readonly kind: "check" | "peek" | "refund";
-  readonly request: CheckRequest & { readonly policy: string; readonly cost: number };
+  request: CheckRequest & { readonly policy: string; readonly cost: number };
   /** Undefined after an error, and possibly if another descriptor was denied. */
   decision: Decision | undefined;
   isDenied: boolean;

@@ -1,8 +1,8 @@
 // Turns the descriptors of a request into questions for the limiter, by the rules of their domain.
 
-import { fixedWindow } from "tidegate";
+import { fixedWindow, type Limiter } from "tidegate";
 import { messageOf, requestError } from "tidegate/validation";
-import { ownLimitsOf } from "../own-limits.ts";
+import { enforcesOwnLimits, ownLimitsOf } from "../own-limits.ts";
 import type { Question } from "./ask-limiter.ts";
 import { keyOf } from "./descriptor-key.ts";
 import type { Domain } from "./envoy-configuration.ts";
@@ -10,8 +10,7 @@ import type { Descriptor, RateLimitRequest } from "./read-request.ts";
 import { findRule, type RuleTree } from "./rule-tree.ts";
 import { UNITS, windowOf } from "./units.ts";
 
-export interface IndexedDomain extends Omit<Domain, "overridePolicy"> {
-  readonly overridePolicy: string | undefined;
+export interface IndexedDomain extends Domain {
   readonly tree: RuleTree;
 }
 
@@ -26,12 +25,13 @@ export function questionsOf(
   request: RateLimitRequest,
   domain: IndexedDomain,
   misses: Misses,
+  limiter: Limiter,
 ): (Question | undefined)[] {
   const replaced: string[] = [];
   const questions = request.descriptors.map((descriptor) => {
     descriptor.cost ??= request.cost;
     try {
-      if (descriptor.limit !== undefined) return overrideOf(descriptor, domain);
+      if (descriptor.limit !== undefined) return overrideOf(descriptor, domain, limiter);
     } catch (error) {
       misses.ignoredOverride(messageOf(error));
     }
@@ -44,7 +44,20 @@ export function questionsOf(
     if (alternative === true) question.alternative = "open";
     return question;
   });
+  useLowestOverrides(
+    questions.filter((one): one is Question => one?.request.ownLimits !== undefined),
+  );
   return questions.map((one) => (one && replaced.includes(one.request.policy) ? undefined : one));
+}
+
+/** Overrides with the same key share a count, so they need the same limit. */
+function useLowestOverrides(overrides: readonly Question[]): void {
+  if (overrides.length < 2) return;
+  for (const same of Map.groupBy(overrides, ({ request }) => request.key).values()) {
+    const lists = same.map(({ request }) => request.ownLimits!);
+    const ownLimits = lists.reduce((a, b) => (a[0]!.limit <= b[0]!.limit ? a : b));
+    for (const one of same) one.request = { ...one.request, ownLimits };
+  }
 }
 
 function questionOf({ cost, isRefund }: Descriptor, policy: string, key: string): Question {
@@ -54,8 +67,12 @@ function questionOf({ cost, isRefund }: Descriptor, policy: string, key: string)
   return { kind, request, decision: undefined, isDenied: false, alternative: undefined };
 }
 
-/** @throws TidegateError if the domain accepts no overrides, or if the limit is invalid. */
-function overrideOf(descriptor: Descriptor, { overridePolicy }: IndexedDomain): Question {
+/** @throws TidegateError if the domain or its policy accepts no overrides, or if the limit is invalid. */
+function overrideOf(
+  descriptor: Descriptor,
+  { overridePolicy }: Domain,
+  limiter: Limiter,
+): Question {
   const { requests, unit: code, multiplier } = descriptor.limit!;
   const unit = UNITS.find((one) => one.code === code);
   if (overridePolicy === undefined)
@@ -69,10 +86,13 @@ function overrideOf(descriptor: Descriptor, { overridePolicy }: IndexedDomain): 
   // With the window, so that equal entries can have one limit per second and another per day.
   const key = keyOf([...descriptor.entries.flatMap(({ key, value }) => [key, value]), window]);
   const question = questionOf(descriptor, overridePolicy, key);
-  // The limiter has no limit of 0. A peek that is denied already never reaches it.
-  if (requests === 0) return { ...question, kind: "peek", isDenied: true };
   const ownLimits = ownLimitsOf(`envoy ${requests} ${window}`, () => [
-    fixedWindow({ limit: requests, window }),
+    fixedWindow({ limit: requests || 1, window }),
   ]);
-  return { ...question, request: { ...question.request, ownLimits } };
+  const request = { ...question.request, ownLimits };
+  const isEnforced = enforcesOwnLimits(limiter, request);
+  // The limiter has no limit of 0. A peek that is already denied never reaches it.
+  if (requests === 0 && isEnforced && !descriptor.isRefund)
+    return { ...question, kind: "peek", isDenied: true };
+  return { ...question, request };
 }

@@ -2,6 +2,7 @@
 // status, Envoy admits the request by default.
 
 import { messageOf, show } from "tidegate/validation";
+import type { Configuration } from "../../configuration.ts";
 import type { ServerCall } from "../../rpc/method.ts";
 import { STATUS } from "../../rpc/status.ts";
 import { seldom } from "../../telemetry/fault-log.ts";
@@ -25,7 +26,7 @@ export function createRateLimitDoor(options: GrpcDoorOptions): GrpcDoor {
     protoFile: "envoy/service/ratelimit/v3/rls.proto",
     methods: [[`/${SERVICE}/${METHOD}`, { kind: "unary", handle: service.handle }]],
     update(configuration) {
-      service.domains = indexDomains({ ...options, configuration });
+      service.domains = indexDomains(configuration);
     },
   };
 }
@@ -37,7 +38,7 @@ class RateLimitService {
   readonly #observe: (durationMs: number) => void;
 
   constructor(options: GrpcDoorOptions) {
-    this.domains = indexDomains(options);
+    this.domains = indexDomains(options.configuration);
     this.#options = options;
     this.#misses = createMisses(options);
     this.#observe = options.telemetry.timer("grpc", METHOD);
@@ -69,7 +70,7 @@ class RateLimitService {
         false,
       );
     }
-    const questions = questionsOf(request, domain, this.#misses);
+    const questions = questionsOf(request, domain, this.#misses, limiter);
     const asked = this.#authorize(
       call,
       questions.filter((one) => one !== undefined),
@@ -126,24 +127,16 @@ class RateLimitService {
   };
 }
 
-function indexDomains({
-  configuration: { envoy },
-  policies,
-}: GrpcDoorOptions): Map<string, IndexedDomain> {
+function indexDomains({ envoy }: Configuration): Map<string, IndexedDomain> {
   return new Map(
-    Object.entries(envoy?.domains ?? {}).map(([name, domain]) => {
-      const policy = policies.byName.get(domain.overridePolicy ?? "");
-      const isGossiping = policy && policies.coordinationOf(policy.options) === "gossip";
-      const overridePolicy = isGossiping ? undefined : domain.overridePolicy;
-      return [
-        toBytes(name),
-        { ...domain, overridePolicy, tree: createRuleTree(domain.descriptors) },
-      ];
-    }),
+    Object.entries(envoy?.domains ?? {}).map(([name, domain]) => [
+      toBytes(name),
+      { ...domain, tree: createRuleTree(domain.descriptors) },
+    ]),
   );
 }
 
-/** Counts and logs the cases in which no limit, or another one, decides. */
+/** Counts and logs the calls that are not limited as Envoy asks. */
 function createMisses({ telemetry: { envoyMisses: counts }, timers, logger }: GrpcDoorOptions) {
   const counter = (label: string) => {
     counts.set(label, 0);

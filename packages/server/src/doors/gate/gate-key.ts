@@ -31,7 +31,7 @@ function clientAddress(headers: IncomingHttpHeaders, trustedHops: number): strin
   return addressKey(address, DEFAULT_IPV6_PREFIX) ?? "unknown";
 }
 
-/** Returns one spelling for all that applications commonly treat alike: "/a/..//%4Cogin/?x=1" becomes "/login". */
+/** Normalizes spellings that applications commonly treat as one path: "/a/..//%4Cogin/?x=1" becomes "/login". */
 function normalPath(uri: string): string {
   return posix.resolve("/", percentDecode(uri.split(/[?#]/, 1)[0]!)).toLowerCase();
 }

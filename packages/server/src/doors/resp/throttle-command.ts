@@ -3,7 +3,7 @@
 import { type Decision, type Limit, type Limiter, tokenBucket } from "tidegate";
 import { MAX_UNITS, messageOf } from "tidegate/validation";
 import { ProblemError } from "../../http/problem.ts";
-import { ownLimitsOf } from "../own-limits.ts";
+import { enforcesOwnLimits, ownLimitsOf } from "../own-limits.ts";
 import type { Command } from "./command.ts";
 import { failure } from "./replies.ts";
 
@@ -29,12 +29,13 @@ export function createThrottleCommand(limiter: Limiter, policy: string | undefin
     const quantity = Number(parts[5] ?? 1);
     if (count === 0 || seconds === 0) return cellError("Zero rates are not supported");
     client.require(quantity < 0 ? "hold" : "check", { policy, key });
-    // Callers write a limit of 0 as a max_burst of -1. No bucket is that small.
-    if (capacity === 0) return `*5\r\n:${quantity > 0 ? 1 : 0}\r\n:0\r\n:0\r\n:-1\r\n:0\r\n`;
     const cost = Math.min(Math.abs(quantity), MAX_UNITS);
     if (capacity !== last.capacity || count !== last.count || seconds !== last.seconds)
-      last = { capacity, count, seconds, limits: bucketOf(capacity, count, seconds) };
+      last = { capacity, count, seconds, limits: bucketOf(capacity || 1, count, seconds) };
     const request = { policy, key, cost, ownLimits: last.limits };
+    // Callers write a limit of 0 as a max_burst of -1. No bucket is that small.
+    if (capacity === 0 && enforcesOwnLimits(limiter, request))
+      return `*5\r\n:${quantity > 0 ? 1 : 0}\r\n:0\r\n:0\r\n:-1\r\n:0\r\n`;
     const reply = (decision: Decision) => throttleReply(decision, count / seconds);
     if (quantity < 0) return limiter.refund(request).then(reply);
     const decision = limiter.checkNow(request);

@@ -40,7 +40,12 @@ export async function serveFiles(context: TestContext, files: Record<string, str
   const source = { directory: writeFiles(context, files), environment: {} };
   const loaded = await loadConfiguration(source);
   if ("problems" in loaded) assert.fail(loaded.problems.map(formatProblem).join("\n"));
-  const anyPorts = { httpPort: 0, grpcPort: 0, adminPort: 0 };
+  const anyPorts = {
+    httpPort: 0,
+    grpcPort: 0,
+    adminPort: 0,
+    ...(loaded.configuration.respPort && { respPort: 0 }),
+  };
   const started = await startTestService(context, { ...loaded.configuration, ...anyPorts });
   const call = (request: object, token?: string) =>
     shouldRateLimit(started.grpc.channel, request, token);

@@ -1,0 +1,94 @@
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import { loadConfiguration } from "../../src/config/load-configuration.ts";
+import { createHttpClient } from "../service-support.ts";
+import { descriptor, serveFiles, writeFiles } from "./envoy/support.ts";
+import { startResp } from "./resp/support.ts";
+
+const ONE = [{ algorithm: "fixed-window", limit: 1, window: "36500d" }];
+const QUEUE = [{ algorithm: "leaky-bucket", rate: "1/h", queue: 100 }];
+const PERMITS = [{ algorithm: "concurrency", limit: 1, lease: "1m" }];
+const GATES = { gates: { web: { policy: "api", key: "address" } } };
+const PEERS = {
+  policies: { api: { limits: ONE }, other: { limits: ONE, coordination: "gossip" } },
+  peers: { members: ["127.0.0.1:1"], port: 0, secret: "a-secret-for-this-test" },
+};
+const edge = (domain: object) => ({ envoy: { domains: { edge: domain } } });
+const override = (user: string, requestsPerUnit: number, more = {}) =>
+  descriptor(`user=${user}`, { limit: { requestsPerUnit, unit: "YEAR" }, ...more });
+
+async function serve(context: TestContext, sections: object, policy = {}) {
+  const file = { policies: { api: { limits: ONE, ...policy } }, ...sections };
+  const started = await serveFiles(context, { "tidegate.yaml": JSON.stringify(file) });
+  const admin = createHttpClient(started.service.addresses.admin.port);
+  const put = (path: string, fields: object) =>
+    admin("PUT", `/admin/v1/policies/${path}`, { author: "ann", reason: "a test", ...fields });
+  return { ...started, put };
+}
+
+for (const [name, sections] of Object.entries({
+  "a gate": GATES,
+  Envoy: edge({ descriptors: [{ key: "a", descriptors: [{ key: "b", policy: "api" }] }] }),
+})) {
+  test(`a change at run time cannot give ${name} a queue or permits`, async (context) => {
+    const { put } = await serve(context, sections);
+    for (const limits of [QUEUE, PERMITS])
+      assert.match((await put("api", { definition: { limits } })).text, /a proxy can neither/);
+    const { text } = await put("api/overrides", { key: "ann", limits: QUEUE });
+    assert.match(text, /a proxy can neither/);
+    assert.equal((await put("other", { definition: { limits: QUEUE } })).status, 200);
+  });
+}
+
+test("a new gate suspends an earlier change that it cannot enforce", async (context) => {
+  const { put, service, configuration, http, log } = await serve(context, {});
+  await put("api", { definition: { limits: PERMITS } });
+  const gate = { policy: "api", key: ["address" as const], cost: 2, trustedHops: 0 };
+  service.reload({ configuration: { ...configuration, gates: new Map([["web", gate]]) } });
+  const headers = { "x-forwarded-for": "192.0.2.1" };
+  assert.equal((await http("GET", "/gate/web", undefined, { headers })).status, 429);
+  assert.match(JSON.stringify(log.lines), /is not in force.*a proxy can neither/);
+});
+
+test("a policy that replaces one of envoy.files must suit a proxy", async (context) => {
+  const file = { policies: { "edge.user": { limits: PERMITS } }, envoy: { files: "edge.yaml" } };
+  const directory = writeFiles(context, {
+    "tidegate.yaml": JSON.stringify(file),
+    "edge.yaml": "{ domain: edge, descriptors: [{ key: user, rate_limit: { unit: day } }] }",
+  });
+  const loaded = await loadConfiguration({ directory, environment: {} });
+  assert.match(JSON.stringify(loaded), /a proxy can neither.*edge\.user/);
+});
+
+test("a change at run time cannot break CL.THROTTLE", async (context) => {
+  const { put } = await serve(context, { ...PEERS, resp: { port: 8084, throttlePolicy: "api" } });
+  for (const definition of [{ limits: PERMITS }, { limits: ONE, coordination: "gossip" }])
+    assert.match((await put("api", { definition })).text, /resp.throttlePolicy must be/);
+});
+
+test("the rules decide after the overridePolicy has changed to gossip", async (context) => {
+  const domain = edge({ overridePolicy: "api", descriptors: [{ key: "user", policy: "api" }] });
+  const { put, ask } = await serve(context, { ...PEERS, ...domain });
+  await put("api", { definition: { limits: ONE, coordination: "gossip" } });
+  assert.match(await ask(override("ann", 5, { hitsAddend: { value: 2 } })), /^OVER_LIMIT/);
+});
+
+test("of two overrides for one count, the lower one applies", async (context) => {
+  const { ask } = await serve(context, edge({ overridePolicy: "api" }));
+  assert.equal(await ask(override("ann", 3), override("ann", 100)), "OK 1, OK 1");
+  assert.equal(await ask(override("bob", 100), override("bob", 3)), "OK 1, OK 1");
+});
+
+for (const shadow of [false, true]) {
+  test(`a caller's limit of 0 respects overrides and shadow: ${shadow}`, async (context) => {
+    const policy = { shadow, overrides: [{ key: "user|vip*", unlimited: true }] };
+    const { ask, configuration } = await serve(context, edge({ overridePolicy: "api" }), policy);
+    assert.match(await ask(override("ann", 0)), shadow ? /^OK/ : /^OVER_LIMIT/);
+    assert.match(await ask(override("vip", 0)), /^OK/);
+    assert.match(await ask(override("ann", 0, { isNegativeHits: true })), /^OK/);
+    const { policies } = configuration;
+    const send = (await startResp(context, { policies, throttlePolicy: "api" })).open();
+    assert.match(await send("CL.THROTTLE ann -1 1 60"), shadow ? /^0,/ : /^1,/);
+    assert.match(await send("CL.THROTTLE user|vip -1 1 60"), /^0,/);
+  });
+}
