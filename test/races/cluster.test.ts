@@ -6,9 +6,9 @@ import { once } from "node:events";
 import { after, before, describe, test } from "node:test";
 import { Cluster } from "ioredis";
 import { askFor, checkAccounts, readAccount } from "../support/account.ts";
-import { FLEET_SIZE, type Fleet, insist, startFleet } from "../support/fleet.ts";
+import { type Fleet, startFleet } from "../support/fleet.ts";
 import { type Entry, Ledger } from "../support/ledger.ts";
-import { type Round, race, runRounds } from "../support/race.ts";
+import { askSeveral, type Round, race, runRounds } from "../support/race.ts";
 import { type RedisCluster, startRedisCluster, withoutRedis } from "../support/redis-server.ts";
 import type { SeededRandom } from "../support/seeded-random.ts";
 import { LIMITS, type PolicyName } from "./policies.ts";
@@ -34,18 +34,9 @@ describe("checkEvery over the slots of a Cluster, in 8 processes at once", {
     await cluster.stop();
   });
 
-  /**
-   * Sends a group to two workers at once under one id, and retries on others if they are killed. Both decisions must be
-   * equal.
-   */
-  async function askTwice(place: number, entries: readonly Entry[], id: string) {
-    const [first, second] = await Promise.all(
-      [place, (place + 3) % FLEET_SIZE].map((one) => {
-        return insist(one, (at) => fleet.call(at, "checkEvery", entries, { id }));
-      }),
-    );
-    assert.deepEqual(second, first);
-    return first!;
+  /** Sends a group to two workers at once under one id. */
+  function askTwice(place: number, entries: readonly Entry[], id: string) {
+    return askSeveral([place, place + 3], (at) => fleet.call(at, "checkEvery", entries, { id }));
   }
 
   /**

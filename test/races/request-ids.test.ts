@@ -4,9 +4,9 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { askFor, checkAccounts } from "../support/account.ts";
-import { FLEET_SIZE, type Fleet, insist, startFleet } from "../support/fleet.ts";
+import { FLEET_SIZE, type Fleet, startFleet } from "../support/fleet.ts";
 import { type Entry, Ledger } from "../support/ledger.ts";
-import { race, runRounds } from "../support/race.ts";
+import { askSeveral, race, runRounds } from "../support/race.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../support/redis-server.ts";
 import type { SeededRandom } from "../support/seeded-random.ts";
 import { unitsInRedis } from "../support/units-in-redis.ts";
@@ -27,17 +27,11 @@ describe("request ids, in 8 processes at once", { skip: withoutRedis }, () => {
     await redis.stop();
   });
 
-  /**
-   * Sends a request to 2 to 5 processes at once, and retries on others if they are killed. All decisions must be equal.
-   */
-  async function askAlike<T>(random: SeededRandom, ask: (place: number) => Promise<T>): Promise<T> {
+  /** Sends a request to 2 to 5 processes at once. */
+  function askAlike<T>(random: SeededRandom, ask: (place: number) => Promise<T>): Promise<T> {
     const from = random.below(FLEET_SIZE);
-    const asks = Array.from({ length: random.between(2, 5) }, (_, index) => {
-      return insist((from + index) % FLEET_SIZE, ask);
-    });
-    const [first, ...others] = await Promise.all(asks);
-    for (const other of others) assert.deepEqual(other, first);
-    return first!;
+    const places = Array.from({ length: random.between(2, 5) }, (_, index) => from + index);
+    return askSeveral(places, ask);
   }
 
   test("trap 4: an id sent by several processes at once is charged once, with the same decision for all", async () => {

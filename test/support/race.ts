@@ -1,7 +1,8 @@
 // Runs a race: many concurrent calls of a fleet, chosen by a seed. Some workers are killed in the middle.
 
+import assert from "node:assert/strict";
 import { randomInt } from "node:crypto";
-import { FLEET_SIZE, type Fleet, Unanswered } from "./fleet.ts";
+import { FLEET_SIZE, type Fleet, insist, Unanswered } from "./fleet.ts";
 import type { RedisServer } from "./redis-server.ts";
 import { createSeededRandom, type SeededRandom } from "./seeded-random.ts";
 
@@ -90,4 +91,23 @@ export async function race(
   await fleet.ready();
   for (const one of ended) if (one.status === "rejected") throw one.reason;
   return unanswered.reduce((sum, count) => sum + count, 0);
+}
+
+/** The store keeps the denial of a request with an id for this time at most. */
+const DENIAL_TTL_MS = 10_000;
+
+/**
+ * Sends a request with an id to several workers at once, and retries on others if they are killed. All answers must be
+ * equal, except for denials that may have expired: on a busy machine, a new worker can take that long to start.
+ */
+export async function askSeveral<T>(
+  places: readonly number[],
+  ask: (place: number) => Promise<T>,
+): Promise<T> {
+  const startMs = performance.now();
+  const answers = await Promise.all(places.map((place) => insist(place, ask)));
+  const mayHaveExpired = performance.now() - startMs >= DENIAL_TTL_MS;
+  const kept = answers.filter((answer) => !mayHaveExpired || Object(answer).allowed !== false);
+  for (const answer of kept) assert.deepEqual(answer, kept[0]);
+  return kept[0] ?? answers[0]!;
 }
