@@ -154,7 +154,10 @@ export class RespConnection implements Client, TcpConnection {
     const socket = this.#socket;
     if (text !== "") {
       this.#stalledSinceMs = undefined;
+      // Like Redis, read from all connections before writing to any. Clients then wake up less often.
+      socket.cork();
       socket.write(text);
+      this.#context.timers.afterTurn(() => socket.uncork());
     }
     if (this.#isOver) this.#end();
     else if (socket.writableNeedDrain) socket.once("drain", () => this.#runBatch());
