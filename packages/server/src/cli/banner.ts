@@ -2,19 +2,9 @@
 
 import { ANONYMOUS, createCaller, type Right } from "../access/caller.ts";
 import type { Configuration } from "../configuration.ts";
-import { sayQuotas } from "../doors/quota/quota-rules.ts";
 import type { Service } from "../service.ts";
 import type { Paint } from "./paint.ts";
-import {
-  sayAccess,
-  sayDomains,
-  sayGates,
-  sayPeers,
-  sayPolicies,
-  sayResp,
-  sayStore,
-  writeTable,
-} from "./summary.ts";
+import { sayAccess, sayPeers, sayResp, sayRules, sayStore, writeTable } from "./summary.ts";
 
 /** The contents of a banner. */
 export interface BannerFacts {
@@ -58,10 +48,7 @@ export function writeBanner(facts: BannerFacts): string {
     ["Store", [`${sayStore(configuration)}${away}`]],
     ...sayAccess(configuration),
     ...sayPeers(configuration, addresses.peers?.port),
-    ["Envoy", sayDomains(configuration)],
-    ["Quotas", sayQuotas(configuration)],
-    ["Policies", sayPolicies(configuration)],
-    ["Gates", sayGates(configuration)],
+    ...sayRules(configuration),
     ["From", [file ?? "no file: example policies"]],
   ]);
   const plain = configuration.tls ? "" : " -plaintext";

@@ -1,19 +1,9 @@
 // `tidegate config check FILE`: prints all problems of a file, or a summary of the service it configures.
 
 import { loadConfiguration } from "../config/load-configuration.ts";
-import { sayQuotas } from "../doors/quota/quota-rules.ts";
 import { type Context, EXIT } from "./context.ts";
 import { reportProblems, reportWarnings } from "./report-problems.ts";
-import {
-  sayAccess,
-  sayDomains,
-  sayGates,
-  sayPeers,
-  sayPolicies,
-  sayResp,
-  sayStore,
-  writeTable,
-} from "./summary.ts";
+import { sayAccess, sayPeers, sayResp, sayRules, sayStore, writeTable } from "./summary.ts";
 
 /** Checks the file together with the environment variables, as `serve` does. Returns 0, or 2 if there are problems. */
 export async function checkConfig(file: string, context: Context): Promise<number> {
@@ -38,10 +28,7 @@ export async function checkConfig(file: string, context: Context): Promise<numbe
       ["Store", [sayStore(configuration)]],
       ...sayAccess(configuration),
       ...sayPeers(configuration),
-      ["Envoy", sayDomains(configuration)],
-      ["Quotas", sayQuotas(configuration)],
-      ["Policies", sayPolicies(configuration)],
-      ["Gates", sayGates(configuration)],
+      ...sayRules(configuration),
       ...(variables.length === 0 ? [] : [["Set by", [variables.join(", ")]] as const]),
     ]),
   );

@@ -3,6 +3,7 @@
 import type { PolicyOptions } from "tidegate";
 import { formatPeerAddress, parseDuration, redactRedisUrl } from "tidegate/validation";
 import type { Configuration } from "../configuration.ts";
+import { sayQuotas } from "../doors/quota/quota-rules.ts";
 import { sayDuration, sayLimit, sayNumber, sayPercent } from "../words.ts";
 
 const MAX_POLICIES = 12;
@@ -54,6 +55,16 @@ export function sayAccess({
   ];
 }
 
+/** Returns the rows about the policies, and about the rules that apply them for proxies. */
+export function sayRules(configuration: Configuration): (readonly [string, readonly string[]])[] {
+  return [
+    ["Envoy", sayDomains(configuration)],
+    ["Quotas", sayQuotas(configuration)],
+    ["Policies", sayPolicies(configuration)],
+    ["Gates", sayGates(configuration)],
+  ];
+}
+
 /** Returns a line for each gate: "/gate/web: api by address and path". */
 export function sayGates({ gates }: Configuration): string[] {
   const lines = [...(gates ?? [])].map(
@@ -64,7 +75,7 @@ export function sayGates({ gates }: Configuration): string[] {
 }
 
 /** Returns a line with the domains of Envoy's rate limit service, if there are any. */
-export function sayDomains({ envoy }: Configuration): string[] {
+function sayDomains({ envoy }: Configuration): string[] {
   const names = Object.keys(envoy?.domains ?? {});
   return names.length === 0
     ? []

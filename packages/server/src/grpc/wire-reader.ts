@@ -11,6 +11,8 @@ export const WIRE = { varint: 0, fixed64: 1, bytes: 2, startGroup: 3, endGroup: 
 
 /** Returns the tag of a field. */
 export const tag = (field: number, wireType: number): number => (field << 3) | wireType;
+export const bytesTag = (field: number): number => tag(field, WIRE.bytes);
+export const varintTag = (field: number): number => tag(field, WIRE.varint);
 
 const MAX_GROUP_DEPTH = 64;
 const SHORT = 12;

@@ -6,6 +6,7 @@ import type { Configuration } from "../../configuration.ts";
 import type { ServerCall } from "../../rpc/method.ts";
 import { STATUS } from "../../rpc/status.ts";
 import { seldom } from "../../telemetry/fault-log.ts";
+import { admitsUndecided } from "../door-policies.ts";
 import type { GrpcDoor, GrpcDoorOptions } from "../grpc-door.ts";
 import { askLimiter, chargeDenied, type Fail, type Question } from "./ask-limiter.ts";
 import { toBytes } from "./descriptor-key.ts";
@@ -108,8 +109,7 @@ class RateLimitService {
     this.#misses.error(messageOf(error));
     for (const question of questions) {
       const policy = this.#options.policies.byName.get(question.request.policy);
-      const { onStoreFailure = "allow", shadow = false } = policy?.options ?? {};
-      question.isDenied ||= onStoreFailure !== "allow" && !shadow && question.kind !== "refund";
+      question.isDenied ||= !admitsUndecided(policy?.options) && question.kind !== "refund";
     }
   };
 

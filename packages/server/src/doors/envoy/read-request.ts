@@ -1,7 +1,7 @@
 // Decodes the RateLimitRequest of proto/envoy/service/ratelimit/v3/rls.proto. Texts are Latin-1: see descriptor-key.ts.
 
 import { MAX_UNITS } from "tidegate/validation";
-import { tag, WIRE, WireError, WireReader } from "../../grpc/wire-reader.ts";
+import { bytesTag, varintTag, WireError, WireReader } from "../../grpc/wire-reader.ts";
 
 export interface RateLimitRequest {
   domain: string;
@@ -34,9 +34,6 @@ const MAX_ITEMS = 4_096;
 /** The limiter adds up the costs of up to 64 equal descriptors. */
 const MAX_COST = Math.floor(MAX_UNITS / 64);
 
-const bytes = (field: number) => tag(field, WIRE.bytes);
-const varint = (field: number) => tag(field, WIRE.varint);
-
 /** @throws WireError */
 export function readRequest(message: Buffer): RateLimitRequest {
   const reader = new WireReader(message);
@@ -49,9 +46,9 @@ export function readRequest(message: Buffer): RateLimitRequest {
   };
   while (reader.position < reader.end) {
     const field = reader.uint32();
-    if (field === bytes(1)) request.domain = reader.latin1();
-    else if (field === bytes(2)) request.descriptors.push(readDescriptor(reader, count));
-    else if (field === varint(3)) request.cost = reader.uint32() || 1;
+    if (field === bytesTag(1)) request.domain = reader.latin1();
+    else if (field === bytesTag(2)) request.descriptors.push(readDescriptor(reader, count));
+    else if (field === varintTag(3)) request.cost = reader.uint32() || 1;
     else reader.skip(field & 7);
   }
   return request;
@@ -66,12 +63,12 @@ function readDescriptor(reader: WireReader, count: () => void): Descriptor {
   };
   count();
   readFields(reader, (field) => {
-    if (field === bytes(1)) {
+    if (field === bytesTag(1)) {
       count();
       descriptor.entries.push(readEntry(reader));
-    } else if (field === bytes(2)) descriptor.limit = readOverride(reader);
-    else if (field === bytes(3)) descriptor.cost = readNumber(reader);
-    else if (field === varint(4)) descriptor.isRefund = reader.int64() !== 0;
+    } else if (field === bytesTag(2)) descriptor.limit = readOverride(reader);
+    else if (field === bytesTag(3)) descriptor.cost = readNumber(reader);
+    else if (field === varintTag(4)) descriptor.isRefund = reader.int64() !== 0;
     else reader.skip(field & 7);
   });
   return descriptor;
@@ -80,8 +77,8 @@ function readDescriptor(reader: WireReader, count: () => void): Descriptor {
 function readEntry(reader: WireReader): Entry {
   const entry = { key: "", value: "" };
   readFields(reader, (field) => {
-    if (field === bytes(1)) entry.key = reader.latin1();
-    else if (field === bytes(2)) entry.value = reader.latin1();
+    if (field === bytesTag(1)) entry.key = reader.latin1();
+    else if (field === bytesTag(2)) entry.value = reader.latin1();
     else reader.skip(field & 7);
   });
   return entry;
@@ -90,9 +87,9 @@ function readEntry(reader: WireReader): Entry {
 function readOverride(reader: WireReader): LimitOverride {
   const limit = { requests: 0, unit: 0, multiplier: 1 };
   readFields(reader, (field) => {
-    if (field === varint(1)) limit.requests = reader.uint32();
-    else if (field === varint(2)) limit.unit = reader.uint32();
-    else if (field === bytes(3)) limit.multiplier = readNumber(reader) || 1;
+    if (field === varintTag(1)) limit.requests = reader.uint32();
+    else if (field === varintTag(2)) limit.unit = reader.uint32();
+    else if (field === bytesTag(3)) limit.multiplier = readNumber(reader) || 1;
     else reader.skip(field & 7);
   });
   return limit;
@@ -102,7 +99,7 @@ function readOverride(reader: WireReader): LimitOverride {
 function readNumber(reader: WireReader): number {
   let value = 0;
   readFields(reader, (field) => {
-    if (field === varint(1)) value = reader.int64();
+    if (field === varintTag(1)) value = reader.int64();
     else reader.skip(field & 7);
   });
   return value < 0 ? MAX_COST : Math.min(value, MAX_COST);

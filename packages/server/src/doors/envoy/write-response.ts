@@ -6,7 +6,7 @@ import {
   type PolicyDescription,
   rateLimitHeaders,
 } from "tidegate";
-import { tag, WIRE } from "../../grpc/wire-reader.ts";
+import { bytesTag, varintTag } from "../../grpc/wire-reader.ts";
 import { WireWriter } from "../../grpc/wire-writer.ts";
 import { MAX_UINT32, UNITS } from "./units.ts";
 
@@ -24,8 +24,6 @@ const OVER_LIMIT = 2;
 const ITEM_BYTES = 256;
 const DAY_SECONDS = 86_400;
 
-const bytes = (field: number) => tag(field, WIRE.bytes);
-const varint = (field: number) => tag(field, WIRE.varint);
 const writer = new WireWriter();
 
 /** @param hasHeaders whether to send `RateLimit` and `RateLimit-Policy`. `Retry-After` does not depend on it. */
@@ -33,16 +31,16 @@ export function writeResponse(statuses: readonly Status[], hasHeaders: boolean):
   const denied = statuses.filter(({ isDenied }) => isDenied);
   writer.begin();
   writer.reserve(ITEM_BYTES * statuses.length);
-  writer.int64(varint(1), denied.length > 0 ? OVER_LIMIT : OK);
+  writer.int64(varintTag(1), denied.length > 0 ? OVER_LIMIT : OK);
   for (const status of statuses) writeStatus(status);
   const bound = denied.length > 0 ? strictest(denied) : hasHeaders && strictest(statuses);
   const headers = bound ? rateLimitHeaders(bound.decision, bound.description) : {};
   for (const [name, value] of Object.entries(headers)) {
     if (name === "Retry-After" ? denied.length === 0 : !hasHeaders) continue;
     writer.reserve(ITEM_BYTES + value.length);
-    const header = writer.startMessage(bytes(3));
-    writer.string(bytes(1), name);
-    writer.string(bytes(2), value);
+    const header = writer.startMessage(bytesTag(3));
+    writer.string(bytesTag(1), name);
+    writer.string(bytesTag(2), value);
     writer.endMessage(header);
   }
   return writer.finish();
@@ -59,16 +57,16 @@ function strictest(statuses: readonly Status[]): Required<Status> | undefined {
 }
 
 function writeStatus({ isDenied, decision, description }: Status): void {
-  const status = writer.startMessage(bytes(2));
-  writer.int64(varint(1), isDenied ? OVER_LIMIT : OK);
+  const status = writer.startMessage(bytesTag(2));
+  writer.int64(varintTag(1), isDenied ? OVER_LIMIT : OK);
   const limit = description?.limits.find(({ name }) => name === decision?.limitName);
   // A blocked key has a limit of 0 without a window. An unlimited key has no numbers.
   if (decision !== undefined && (limit !== undefined || decision.limit === 0)) {
-    const current = writer.startMessage(bytes(2));
-    writer.int64(varint(1), Math.min(decision.limit, MAX_UINT32));
+    const current = writer.startMessage(bytesTag(2));
+    writer.int64(varintTag(1), Math.min(decision.limit, MAX_UINT32));
     if (limit !== undefined) writeWindow(limit, decision.policy);
     writer.endMessage(current);
-    writer.int64(varint(3), Math.min(decision.remaining, MAX_UINT32));
+    writer.int64(varintTag(3), Math.min(decision.remaining, MAX_UINT32));
     // Envoy would round a fraction down.
     writeNumber(4, Math.ceil(decision.resetAfterMs / 1_000));
   }
@@ -80,14 +78,14 @@ function writeWindow({ name, algorithm, windowMs }: LimitDescription, policy: st
   // A calendar month is described by its shortest length.
   if (algorithm === "calendar-window" && seconds === 28 * DAY_SECONDS) seconds = 30 * DAY_SECONDS;
   const unit = UNITS.find((one) => seconds % one.seconds === 0)!;
-  writer.int64(varint(2), unit.code);
-  if (name !== policy) writer.string(bytes(3), name);
+  writer.int64(varintTag(2), unit.code);
+  if (name !== policy) writer.string(bytesTag(3), name);
   if (seconds > unit.seconds) writeNumber(4, seconds / unit.seconds);
 }
 
 /** Writes a message with a number in its first field. */
 function writeNumber(field: number, value: number): void {
-  const start = writer.startMessage(bytes(field));
-  writer.int64(varint(1), value);
+  const start = writer.startMessage(bytesTag(field));
+  writer.int64(varintTag(1), value);
   writer.endMessage(start);
 }

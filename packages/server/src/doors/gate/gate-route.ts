@@ -7,6 +7,7 @@ import { OverloadError } from "../../call-queue.ts";
 import { sendJson, sendProblem } from "../../http/answer.ts";
 import { createProblem, PROBLEM_TYPE, ProblemError } from "../../http/problem.ts";
 import type { HttpOptions } from "../../http/routes.ts";
+import { admitsUndecided } from "../door-policies.ts";
 import { GATE_PREFIX, type Gate } from "./gate.ts";
 import { gateKey } from "./gate-key.ts";
 
@@ -84,8 +85,8 @@ async function answer(
   } catch (error) {
     // Overload has its own log line and metric.
     if (!(error instanceof OverloadError)) unexpected(error);
-    const { onStoreFailure = "allow", shadow } = telemetry.policies.get(policy)?.facts ?? {};
-    if (onStoreFailure === "allow" || shadow) sendJson(response, readiness, 200, "");
+    if (admitsUndecided(telemetry.policies.get(policy)?.facts))
+      sendJson(response, readiness, 200, "");
     else sendProblem(response, readiness, NOT_DECIDED);
     return undefined;
   }

@@ -3,8 +3,7 @@
 import { type ClaimLog, QuotaNode, type Usage } from "tidegate/quota";
 import { messageOf, show } from "tidegate/validation";
 import type { Configuration } from "../../configuration.ts";
-import { invalidArgument, statusOf } from "../../grpc/status.ts";
-import { WireError } from "../../grpc/wire-reader.ts";
+import { statusOf } from "../../grpc/status.ts";
 import type { Method, ServerCall, StreamHandler } from "../../rpc/method.ts";
 import { STATUS } from "../../rpc/status.ts";
 import { drawBytes } from "../../runtime/random.ts";
@@ -98,10 +97,7 @@ export class QuotaDoor implements GrpcDoor {
       work();
       return true;
     } catch (error) {
-      const status =
-        error instanceof WireError
-          ? invalidArgument(error.message)
-          : statusOf(error, this.#options.unexpected);
+      const status = statusOf(error, this.#options.unexpected);
       this.#telemetry.problem(
         "rejected",
         `a quota stream was rejected, so its Envoy gets no limits: ${messageOf(error)}`,

@@ -1,8 +1,9 @@
 // Reads and writes the messages of proto/envoy/service/quota/v3/rlqs.proto.
 
 import type { Assignment } from "tidegate/quota";
-import { tag, WIRE, WireError, WireReader } from "../../grpc/wire-reader.ts";
+import { bytesTag, varintTag, WireError, WireReader } from "../../grpc/wire-reader.ts";
 import { WireWriter } from "../../grpc/wire-writer.ts";
+import { MAX_UINT32 } from "../envoy/units.ts";
 
 /** The entries of a bucket's id. */
 export type BucketId = ReadonlyMap<string, string>;
@@ -15,9 +16,6 @@ export interface BucketReport {
   denied: number;
 }
 
-const bytes = (field: number) => tag(field, WIRE.bytes);
-const number = (field: number) => tag(field, WIRE.varint);
-const MAX_UINT32 = 2 ** 32 - 1;
 const DAY_SECONDS = 86_400;
 const [ALLOW_ALL, DENY_ALL] = [0, 1];
 
@@ -27,8 +25,8 @@ export function readReports(message: Buffer): { domain: string; reports: BucketR
   const reports: BucketReport[] = [];
   let domain = "";
   for (const field of fieldsOf(reader, reader.end)) {
-    if (field === bytes(1)) domain = reader.string("domain", "");
-    if (field === bytes(2)) reports.push(readReport(reader));
+    if (field === bytesTag(1)) domain = reader.string("domain", "");
+    if (field === bytesTag(2)) reports.push(readReport(reader));
   }
   return { domain, reports };
 }
@@ -48,11 +46,11 @@ function readReport(reader: WireReader): BucketReport {
   const report: BucketReport = { id: undefined, seconds: 0, allowed: 0, denied: 0 };
   const count = () => Math.max(0, reader.int64());
   for (const field of fieldsOf(reader)) {
-    if (field === bytes(1)) report.id = readId(reader);
-    if (field === number(3)) report.allowed = count();
-    if (field === number(4)) report.denied = count();
-    if (field !== bytes(2)) continue;
-    for (const part of fieldsOf(reader)) if (part === number(1)) report.seconds = count();
+    if (field === bytesTag(1)) report.id = readId(reader);
+    if (field === varintTag(3)) report.allowed = count();
+    if (field === varintTag(4)) report.denied = count();
+    if (field !== bytesTag(2)) continue;
+    for (const part of fieldsOf(reader)) if (part === varintTag(1)) report.seconds = count();
   }
   return report;
 }
@@ -61,7 +59,8 @@ function readId(reader: WireReader): BucketId | undefined {
   const end = reader.lengthDelimitedEnd();
   const id = new Map<string, string>();
   try {
-    for (const field of fieldsOf(reader, end)) if (field === bytes(1)) id.set(...readEntry(reader));
+    for (const field of fieldsOf(reader, end))
+      if (field === bytesTag(1)) id.set(...readEntry(reader));
     return id.size > 0 ? id : undefined;
   } catch {
     reader.position = end;
@@ -72,8 +71,8 @@ function readId(reader: WireReader): BucketId | undefined {
 function readEntry(reader: WireReader): [string, string] {
   const entry: [string, string] = ["", ""];
   for (const field of fieldsOf(reader)) {
-    if (field === bytes(1)) entry[0] = reader.string("key", "");
-    if (field === bytes(2)) entry[1] = reader.string("value", "");
+    if (field === bytesTag(1)) entry[0] = reader.string("key", "");
+    if (field === bytesTag(2)) entry[1] = reader.string("value", "");
   }
   return entry;
 }
@@ -100,32 +99,32 @@ export function writeActions(assignments: ReadonlyMap<string, Assignment | undef
 }
 
 function nested(field: number, write: () => void): void {
-  const start = writer.startMessage(bytes(field));
+  const start = writer.startMessage(bytesTag(field));
   write();
   writer.endMessage(start);
 }
 
 function wrapped(field: number, value: number): void {
-  nested(field, () => writer.int64(number(1), value));
+  nested(field, () => writer.int64(varintTag(1), value));
 }
 
 function writeEntry([key, value]: [string, string]): void {
   nested(1, () => {
-    writer.string(bytes(1), key);
-    writer.string(bytes(2), value);
+    writer.string(bytesTag(1), key);
+    writer.string(bytesTag(2), value);
   });
 }
 
 function writeAssignment({ capacity, perSecond, seconds }: Assignment): void {
   wrapped(2, seconds);
   if (perSecond === 0 || perSecond > MAX_UINT32) {
-    nested(3, () => writer.presentInt64(number(1), perSecond === 0 ? DENY_ALL : ALLOW_ALL));
+    nested(3, () => writer.presentInt64(varintTag(1), perSecond === 0 ? DENY_ALL : ALLOW_ALL));
     return;
   }
   // Envoy refills evenly, so a long interval only makes the rate exact. It ignores a change of the interval alone.
   const interval = perSecond * DAY_SECONDS <= MAX_UINT32 ? DAY_SECONDS : 1;
   const writeBucket = () => {
-    writer.int64(number(1), Math.min(capacity, MAX_UINT32));
+    writer.int64(varintTag(1), Math.min(capacity, MAX_UINT32));
     wrapped(2, Math.max(1, Math.round(perSecond * interval)));
     wrapped(3, interval);
   };

@@ -2,7 +2,7 @@
 
 import type { QuotaNode } from "tidegate/quota";
 import { messageOf } from "tidegate/validation";
-import type { Metric } from "../../telemetry/exposition.ts";
+import { by, type Metric } from "../../telemetry/exposition.ts";
 import type { GrpcDoorOptions } from "../grpc-door.ts";
 
 /** A problem has ended if it has not recurred for this long. */
@@ -75,16 +75,13 @@ export class QuotaTelemetry {
       name: "rate_limiter_quota_messages_total",
       help: "Messages of the quota service: reports received, and assignments sent.",
       type: "counter",
-      samples: Object.entries(this.messages).map(([direction, value]) => ({
-        labels: { direction },
-        value,
-      })),
+      samples: by("direction", this.messages),
     };
     yield {
       name: "rate_limiter_quota_buckets",
       help: "Buckets of Envoys that hold a share from this node.",
       type: "gauge",
-      samples: [{ value: node?.buckets ?? 0 }],
+      samples: node?.buckets ?? 0,
     };
   }
 }
