@@ -4,8 +4,8 @@ import type { Decision } from "./decision.ts";
 import type { PolicyOptions } from "./policy/policy.ts";
 
 /**
- * One of the policies in `Name`, or a value of the type `string`, which is checked at run time. Any other literal, such
- * as "apo" for "api", does not compile. `Given` is the inferred type of the argument.
+ * A policy name that the compiler checks against `Name`: "apo" for "api" does not compile. A plain `string` is checked
+ * at run time. `Given` is the inferred type of the argument.
  */
 export type PolicyName<Name extends string, Given extends string> =
   | Name
