@@ -35,8 +35,8 @@ export interface PendingCheck extends Answered, Thenable<Decision> {
 
 export interface PendingCommand<Kind = Command> extends Answered {
   readonly command: Kind;
-  readonly resolve: (outcome: Outcome) => void;
-  readonly reject: (error: unknown) => void;
+  resolve: ((outcome: Outcome) => void) | undefined;
+  reject: ((error: unknown) => void) | undefined;
 }
 
 /** Returns the parts of a command. */

@@ -21,14 +21,9 @@ local reply, filled = { now }, 1
 -- Expiries as text. redis.call would format each number itself, in ten times the time of a look-up.
 local texts = {}
 
--- Returns the expiry, in seconds, of a value that is of no use from microsecond `unused` on.
-local function expiryOf(unused)
-  return ceil(unused / 1000000 + EXPIRY_SLACK_MS / 1000)
-end
-
--- Returns the same in milliseconds, as text for PEXPIREAT.
+-- Returns the expiry of a value that is of no use from microsecond `unused` on: a whole second, as text for PEXPIREAT.
 local function expiryText(unused)
-  local expiry = expiryOf(unused)
+  local expiry = ceil(unused / 1000000) + EXPIRY_SLACK_MS / 1000
   local text = texts[expiry]
   if not text then
     text = string.format('%.0f000', expiry)
@@ -43,6 +38,7 @@ end
 -- any. Together that takes longer than the rest of the call.
 local function write(key, value, unused, before)
   call('SET', key, value, 'KEEPTTL')
-  if before and expiryOf(before) == expiryOf(unused) then return end
+  -- Rounds both up to a second. Operators are faster than calls of ceil.
+  if before and before + -before % 1000000 == unused + -unused % 1000000 then return end
   call('PEXPIREAT', key, expiryText(unused))
 end

@@ -7,8 +7,10 @@ local function leaseShort(key, value, text, policy)
   local ends, resetAt, from, to = 0, 0, 1, 1
   local passed, refunds = 0, ''
   if value then
-    if #value < policy.length or find(value, policy.header, 1, true) ~= 1 then return false end
-    first, second = unpackNumbers('<dd', value, policy.offset)
+    if #value < policy.length then return false end
+    local header
+    header, first, second = unpackNumbers(policy.format, value)
+    if header ~= policy.header then return false end
     if not (first >= 0 and first < LARGEST and second >= 0 and second < LARGEST) then return false end
     if not isWindow then before = first elseif second > 0 then before = first + whole end
     if #value > policy.length then
@@ -48,7 +50,7 @@ local function leaseShort(key, value, text, policy)
   end
   local unused = first
   if isWindow then unused = second > 0 and first + whole or now end
-  local written = pack(policy.format, policy.rules, '|', first, second)
+  local written = pack(policy.format, policy.header, first, second)
   ends = historyEnd(ends, request, granted)
   if now < ends then written = written .. historyText(ends, resetAt, demands, refunds) end
   if written ~= value and (value or now < ends) then write(key, written, max(unused, now, ends), before) end

@@ -9,9 +9,10 @@ local copyHistory
 local function decideBucket(key, value, cost, policy)
   local tat, ceiling, ends, history = 0, 0, 0, ''
   if value then
-    if #value < policy.length or find(value, policy.header, 1, true) ~= 1 then return false end
-    tat, ceiling = unpackNumbers('<dd', value, policy.offset)
-    if not (tat < LARGEST and ceiling < LARGEST) then return false end
+    if #value < policy.length then return false end
+    local header
+    header, tat, ceiling = unpackNumbers(policy.format, value)
+    if not (header == policy.header and tat < LARGEST and ceiling < LARGEST) then return false end
     if #value > policy.length then
       if not copyHistory then return false end
       ends, history = copyHistory(value, policy.length + 1)
@@ -33,7 +34,7 @@ local function decideBucket(key, value, cost, policy)
   end
   if changed then
     local unused = now + untilFullUs
-    local written, before = pack(policy.format, policy.rules, '|', unused, ceiling), value and tat
+    local written, before = pack(policy.format, policy.header, unused, ceiling), value and tat
     if ends > 0 then written, unused, before = written .. history, max(unused, ends), max(tat, ends) end
     write(key, written, unused, before)
   end
@@ -46,9 +47,10 @@ end
 local function decideWindow(key, value, cost, policy)
   local start, count, ends, history = 0, 0, 0, ''
   if value then
-    if #value < policy.length or find(value, policy.header, 1, true) ~= 1 then return false end
-    start, count = unpackNumbers('<dd', value, policy.offset)
-    if not (start < LARGEST and count >= 0 and count < LARGEST) then return false end
+    if #value < policy.length then return false end
+    local header
+    header, start, count = unpackNumbers(policy.format, value)
+    if not (header == policy.header and start < LARGEST and count >= 0 and count < LARGEST) then return false end
     if #value > policy.length then
       if not copyHistory then return false end
       ends, history = copyHistory(value, policy.length + 1)
@@ -70,7 +72,7 @@ local function decideWindow(key, value, cost, policy)
   if changed then
     local unused = now
     if count > 0 then unused = start + window end
-    local written = pack(policy.format, policy.rules, '|', start, count)
+    local written = pack(policy.format, policy.header, start, count)
     if ends > 0 then written, unused, before = written .. history, max(unused, ends), before and max(before, ends) end
     write(key, written, unused, before)
   end
@@ -89,14 +91,13 @@ local function readShortPolicy(rules, capacity)
   return {
     isWindow = kind == 'fw', decide = kind == 'fw' and decideWindow or decideBucket,
     capacity = capacity, whole = period / units,
-    rules = rules, header = rules .. '|', offset = #rules + 2, length = #rules + 17,
-    format = '<c' .. #rules .. 'c1dd',
+    rules = rules, header = rules .. '|', length = #rules + 17, format = '<c' .. #rules + 1 .. 'dd',
   }
 end
 
 -- Runs one check of a key.
 local function runShortCheck(policy, key, value, text)
-  local cost = tonumber(text)
+  local cost = text == '1' and 1 or tonumber(text)
   if not cost then return false end
   return policy.decide(key, value, cost, policy)
 end
