@@ -84,7 +84,7 @@ export interface Verdict {
   /** Whether the state includes the cost. Default: false, as for a peek. */
   readonly taken?: boolean;
   /** By limit, the wait before anything was taken. Optional if all limits are plain. */
-  readonly waits?: Float64Array | undefined;
+  readonly waits?: ArrayLike<number> | undefined;
   readonly source: Source;
 }
 
@@ -278,7 +278,7 @@ function boundIndex({ limits }: Policy, key: State, { cost, wait, waits }: Verdi
   return Math.max(bound, 0);
 }
 
-function isBeyondSoft(policy: Policy, waits: Float64Array): boolean {
+function isBeyondSoft(policy: Policy, waits: ArrayLike<number>): boolean {
   return policy.limits.some((limit, index) => limit.soft && waits[index]! > 0);
 }
 

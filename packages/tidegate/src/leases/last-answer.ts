@@ -2,7 +2,7 @@
 
 import { longestReset } from "../algorithms/decide.ts";
 import { waitFor } from "../algorithms/dispatch.ts";
-import { createState, type State, stateOfLimit } from "../algorithms/state.ts";
+import { createState, mapLimits, type State } from "../algorithms/state.ts";
 import { createDecision, type Decision } from "../decision.ts";
 import type { Policy } from "../policy/policy.ts";
 import type { Outcome } from "../ports/store.ts";
@@ -28,7 +28,8 @@ export class LastAnswer {
   /** Microseconds until all limits are as if never used. */
   readonly resetUs: number;
   readonly #policy: Policy;
-  readonly #state: State;
+  /** Kept only for the denials of a back-off. */
+  readonly #state: State | undefined;
   readonly #key: string;
   // The key's numbers after the grant, copied here so that an admission needs no look-up.
   readonly #limitName: string;
@@ -50,10 +51,11 @@ export class LastAnswer {
     this.#remaining = decision.remaining;
     this.#resetAfterMs = decision.resetAfterMs;
     this.receivedAt = now;
-    this.#state = createState(lease!.numbers, at);
+    const state = createState(lease!.numbers, at);
     this.#nearRemaining = policy.nearRemaining[policy.limitNames.indexOf(decision.limitName)]!;
-    this.resetUs = longestReset(policy.limits, this.#state);
+    this.resetUs = longestReset(policy.limits, state);
     if (backOff === 0) return;
+    this.#state = state;
     const leastUs = policy.syncIntervalMs * 1_000;
     const { waitUs } = this.#costStateFor(1, 1);
     this.#backOffUs = backOff * Math.max(leastUs, Math.min(waitUs, BACK_OFF_US_MAX));
@@ -132,8 +134,7 @@ export class LastAnswer {
 
   #costStateOf(cost: number, missing: number): CostState {
     const { limits } = this.#policy;
-    const waits = Float64Array.from(limits, (limit, index) => {
-      const state = stateOfLimit(limits, this.#state, index);
+    const waits = mapLimits(limits, this.#state!, (limit, state) => {
       const waitUs = waitFor(limit, state, missing);
       if (waitUs === 0 || limit.algorithm !== "sliding-window") return waitUs;
       // The held units may be returned by then. In the previous window they weigh less, so they free less room.
@@ -141,7 +142,7 @@ export class LastAnswer {
     });
     const waitUs = Math.max(...waits);
     const verdict = { cost: missing, wait: waitUs, waits, source: "lease" } as const;
-    const decision = createDecision(this.#policy, this.#key, this.#state, verdict);
+    const decision = createDecision(this.#policy, this.#key, this.#state!, verdict);
     return { cost, missing, waitUs, decision };
   }
 }

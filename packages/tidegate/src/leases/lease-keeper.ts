@@ -219,7 +219,7 @@ export class LeaseKeeper {
       }
       lease.dropAnswered();
       const request = lease.createRequest(this.#options.id, now);
-      this.#reportLost(lease);
+      this.#reportLost(lease, now);
       const { want, owed, backs } = request.ask;
       if (want === 0 && owed === 0 && backs.length === 0 && !lease.isDebtUnknown) {
         lease.isRequested = false;
@@ -285,7 +285,7 @@ export class LeaseKeeper {
       const isIdle = lease.takeIdle(now) || lease.isDropped;
       if (isIdle) lease.held.setAside();
       const hasReport = lease.hasReport(now) || lease.isDebtUnknown;
-      this.#reportLost(lease);
+      this.#reportLost(lease, now);
       if (hasReport && !lease.isRequested && !this.#isAway(lease)) this.#request(lease);
       const isNeeded = !isIdle || hasReport || lease.isRequested || lease.mustStay(now);
       if (isNeeded) this.#leases.watch(lease, now);

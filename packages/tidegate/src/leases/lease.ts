@@ -124,9 +124,9 @@ export class Lease {
     this.#waiting.push(check);
   }
 
-  /** Removes the checks that have been answered already. */
+  /** Removes the checks that have been answered already. The oldest one reaches its deadline first. */
   dropAnswered(): void {
-    if (this.#waiting.length > 0) this.#waiting = this.#waiting.filter(({ isOver }) => !isOver);
+    if (this.#waiting[0]?.isOver) this.#waiting = this.#waiting.filter(({ isOver }) => !isOver);
   }
 
   /** Whether there are units to return or debt to report. */
@@ -233,9 +233,9 @@ export class Lease {
     // Keys with hardly any demand are not renewed ahead.
     const isAhead = !yields && !this.isBackingOff(now) && (soon >= 1 || this.#unreported > 0);
     if (waiting === 0 && !isAhead) return 0;
-    const most = Math.min(...this.policy.limits.map(({ limit }) => limit));
+    const smallest = this.policy.limits.reduce((least, { limit }) => Math.min(least, limit), Infinity);
     const ahead = isAhead ? Math.ceil(soon) : 0;
-    return Math.min(Math.max(waiting - this.held.unitsAt(now), ahead, 1), most);
+    return Math.min(Math.max(waiting - this.held.unitsAt(now), ahead, 1), smallest);
   }
 
   /**

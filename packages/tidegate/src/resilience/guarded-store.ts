@@ -237,10 +237,10 @@ export class GuardedStore implements Store {
   }
 
   /** Requests a lease. Rejects with STORE_UNAVAILABLE within the policy's deadline; `onStoreFailure` does not apply. */
-  async #lease(command: LeaseCommand): Promise<Outcome> {
+  #lease(command: LeaseCommand): Promise<Outcome> {
     const { policy, key } = command.part;
     const circuit = this.#circuits.of(policy, key);
-    if (circuit.state !== "closed") throw circuit.awayError();
+    if (circuit.state !== "closed") return Promise.reject(circuit.awayError());
     const answer = this.#store.run(command);
     return new PendingCall(circuit.deadline, this.#leases, command).wait(answer);
   }

@@ -1,11 +1,24 @@
 -- The second level: also grants leases of short policies.
 
+-- Returns the total of one limit's stored refunds, and the place of the last one; nil if they need the general path.
+local function sumRefunds(text, policy)
+  if #text < 24 then return nil end
+  local id, total, count = unpackNumbers('<c8dd', text)
+  if id ~= idOf(policy) or count % 1 ~= 0 or #text ~= 24 + 16 * count then return nil end
+  local place, size = 0, 0
+  for at = 25, #text, 16 do
+    place, size = unpackNumbers('<dd', text, at)
+    total = total + size
+  end
+  if total > 0 and total < LARGEST then return total, place end
+end
+
 -- Grants a lease of a short policy. Returns false if the stored value needs the general path.
 local function leaseShort(key, value, text, policy)
   local isWindow, whole, capacity = policy.isWindow, policy.whole, policy.capacity
   local first, second, before = 0, 0, nil
   local ends, resetAt, from, to = 0, 0, 1, 1
-  local passed, refunds = 0, ''
+  local refunds, refunded, lastPlace = '', 0, 0
   if value then
     if #value < policy.length then return false end
     local header
@@ -19,13 +32,10 @@ local function leaseShort(key, value, text, policy)
       before = max(before or 0, ended)
       if now < ended then
         ends, resetAt, from, to = ended, reset, demandsAt, refundsAt
-        -- Most of the time only the sum of the refunds is left, and this path can use that.
         if to <= #value then
-          if #value - to + 1 ~= 24 then return false end
-          local id, sum, count = unpackNumbers('<c8dd', value, to)
-          if id ~= idOf(policy) or count ~= 0 or not (sum > 0 and sum < LARGEST) then return false end
-          passed = sum
           refunds = sub(value, to)
+          refunded, lastPlace = sumRefunds(refunds, policy)
+          if not refunded then return false end
         end
       end
     end
@@ -48,18 +58,20 @@ local function leaseShort(key, value, text, policy)
   if granted > 0 then
     if isWindow then second = second + granted else first, second = max(first, now) + granted * whole, capacity end
   end
+  -- The refunds must be merged: see placeTaken in refunds.lua.
+  if granted > 0 and lastPlace > first + refunded then return false end
   local unused = first
   if isWindow then unused = second > 0 and first + whole or now end
   local written = pack(policy.format, policy.header, first, second)
   ends = historyEnd(ends, request, granted)
   if now < ends then written = written .. historyText(ends, resetAt, demands, refunds) end
   if written ~= value and (value or now < ends) then write(key, written, max(unused, now, ends), before) end
-  local isMoved = granted > 0 and passed > 0
+  local isMoved = granted > 0 and refunded > 0
   reply[filled + 1], reply[filled + 2], reply[filled + 3] = 2 * granted + (isMoved and 1 or 0), first - now, second
   filled = filled + 3
   if isMoved then
     filled = filled + 1
-    reply[filled] = isWindow and 0 or passed
+    reply[filled] = isWindow and 0 or refunded
   end
   return true
 end
