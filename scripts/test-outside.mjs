@@ -24,7 +24,13 @@ const DEBIAN = {
   bwrap: "bubblewrap",
   "systemd-nspawn": "systemd-container",
 };
-const CONDA = ["caddy=2.11.2", "traefik=3.7.1"];
+const CONDA = [
+  "caddy=2.11.2",
+  "traefik=3.7.1",
+  "etcd=3.4.16",
+  "kubernetes-server=1.34.3",
+  "kubernetes-client=1.34.3",
+];
 const GO = [
   "github.com/yannh/kubeconform/cmd/kubeconform@v0.8.0",
   "helm.sh/helm/v4/cmd/helm@v4.3.2",

@@ -7,29 +7,43 @@ import { createProgram } from "../../packages/server/src/cli/program.ts";
 import { accepted, load, POLICIES } from "../../packages/server/test/config/support.ts";
 import type { CodeBlock } from "../support/code-blocks.ts";
 import { ROOT, read } from "../tidy/repository-files.ts";
+import { isExempt } from "./programs.ts";
 
-const FLAGS = ["continued", "file", "run", "output", "test", "from", "untested"];
-const COMPILED = ["ts", "js"];
-const NOT_CODE = ["text", "console", "http"];
+const FLAGS = ["continued", "file", "output", "test", "from", "untested"];
+/** code-blocks.test.ts compiles or runs these languages. */
+const CODE = ["ts", "js", "sh"];
 /** A call of the `tidegate` command in a shell script, with its arguments. */
 const COMMAND =
   /(?:^ *(?:\w+=\S+ )*|\$\()(?:npm run tidegate --|(?:npx (?:-p \S+ )?)?tidegate) ([^#|&;>)\n]*)/gm;
 
 /** Rejects if the block is wrong, or if no test covers it. */
-export async function checkBlock(page: string, { language, flags, code }: CodeBlock) {
+export async function checkBlock(page: string, block: CodeBlock, previous?: CodeBlock) {
+  const { language, flags, code } = block;
   for (const flag of Object.keys(flags)) assert.ok(FLAGS.includes(flag), `unknown flag ${flag}`);
+  if (language === "sh") checkScript(code);
   if (flags.test !== undefined) {
     assert.ok(read(flags.test).includes(basename(page)), `${flags.test} does not read this page`);
   } else if (flags.from !== undefined) {
     const unindented = (text: string) => text.replace(/^[ \t]+/gm, "");
     assert.ok(unindented(read(flags.from)).includes(unindented(code)), `not in ${flags.from}`);
   } else if ("untested" in flags) {
-    const prose = read(page).replace(/^ *```.*$/gm, "");
-    assert.ok(/untested|not\s+tested/.test(prose), "the page must state that this is untested");
+    const notes = read(page)
+      .split("\n\n")
+      .filter((text) => /not\s+tested,\s+because/.test(text));
+    const isQuoted = [...notes.join().matchAll(/`(.+?)`/g)].some(([, name]) =>
+      code.includes(name!),
+    );
+    assert.ok(isQuoted, 'the page must quote the command, and say "not tested, because"');
+  } else if ("output" in flags) {
+    const runs = previous && CODE.includes(previous.language) && !isExempt(previous);
+    assert.ok(runs, "the block above this output does not run");
   } else if (language === "json") JSON.parse(code);
   else if (language === "yaml") await checkConfiguration(code);
-  else if (language === "sh") checkScript(code);
-  else assert.ok([...COMPILED, ...NOT_CODE].includes(language), `no test for "${language}"`);
+  else {
+    assert.ok(CODE.includes(language), `no test for "${language}"`);
+    // It would change the packages of this repository.
+    assert.ok(!/^npm (i|install|ci)\b/m.test(code), "an installation needs a test in test/outside");
+  }
 }
 
 async function checkConfiguration(code: string): Promise<void> {

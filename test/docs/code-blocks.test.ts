@@ -1,4 +1,4 @@
-// Runs, compiles or parses every code block of every Markdown file. CONTRIBUTING.md has the rules.
+// Runs or compiles every code block of every Markdown file. CONTRIBUTING.md has the rules.
 
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -21,7 +21,10 @@ const MISTAKES = (
     ["a wrong output", fence("js", "console.log(1);") + fence("text output", "2"), /equal/],
     ["a wrong setting", fence("yaml", "stor: memory"), /stor/],
     ["a wrong option", fence("sh", "tidegate serve --nope"), /--nope/],
-    ["a wrong path", fence("sh run", "curl localhost:8080/nope"), /404/],
+    ["a wrong path", fence("sh", "curl localhost:8080/nope"), /404/],
+    ["a wrong command", fence("sh", "false | cat\ntrue"), /false \| cat/],
+    ["an unchecked transcript", fence("http", "HTTP/1.1 200 OK"), /no test for "http"/],
+    ["an output of nothing", fence("text output", "1"), /does not run/],
     ["an outdated copy", fence("go from=LICENSE", "nope()"), /not in LICENSE/],
   ] as const
 ).map(([name, markdown, message], index) => {
@@ -39,13 +42,13 @@ const typeErrors = compile(directory, programs);
 
 async function checkPage(page: string, blocks: readonly CodeBlock[]): Promise<void> {
   const problems = typeErrors.filter((error) => error.startsWith(`${page}/`));
-  for (const block of blocks) {
-    await checkBlock(page, block).catch(({ message }) => {
+  for (const [index, block] of blocks.entries()) {
+    await checkBlock(page, block, blocks[index - 1]).catch(({ message }) => {
       problems.push(`${page}:${block.line}: ${message}`);
     });
   }
   if (problems.length > 0) throw new Error(problems.join("\n"));
-  await runExamples(directory, page, blocks);
+  await runExamples(page, blocks);
 }
 
 for (const { page, blocks } of pages) {
@@ -56,3 +59,8 @@ for (const { page, blocks } of pages) {
 for (const { name, page, blocks, message } of MISTAKES) {
   test(`a page with ${name} fails`, () => assert.rejects(checkPage(page, blocks), message));
 }
+
+test("an untested command fails if its page gives no reason for it", async () => {
+  const [block] = parseCodeBlocks(fence("sh untested", "reboot"));
+  await assert.rejects(checkBlock("docs/kubernetes.md", block!), /not tested, because/);
+});

@@ -41,7 +41,7 @@ export function programsOf(page: string, blocks: readonly CodeBlock[]): Program[
   return programs;
 }
 
-export function writePrograms(directory: string, programs: readonly Program[]): void {
+function writePrograms(directory: string, programs: readonly Program[]): void {
   for (const { file, code } of programs) {
     mkdirSync(dirname(join(directory, file)), { recursive: true });
     writeFileSync(join(directory, file), code);

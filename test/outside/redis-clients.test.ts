@@ -26,7 +26,7 @@ const CLIENTS = [
 const FIRST_DECISION = /\[\s*1\W+100\W+99\W+0\W+100\W+0\W/g;
 
 const blocks = codeBlocks("docs/redis-protocol.md");
-const programs = blocks.filter(({ flags }) => flags.test !== undefined);
+const programs = blocks.filter(({ flags }) => flags.test?.includes("redis-clients"));
 const cwd = mkdtempSync(join(tmpdir(), "tidegate-redis-clients-"));
 const run = (program: string, ...args: string[]) => promisify(execFile)(program, args, { cwd });
 

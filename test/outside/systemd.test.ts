@@ -1,11 +1,10 @@
 // The systemd unit, in a container that is booted by the systemd of this machine. Tidegate is installed there from its
-// packed tarballs, as docs/operations.md describes it.
+// packed tarballs, by the commands of docs/operations.md.
 
 import assert from "node:assert/strict";
-import { execFileSync, spawnSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import {
   chmodSync,
-  copyFileSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -19,7 +18,8 @@ import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { codeBlocks } from "../support/code-blocks.ts";
-import { userEnvironment as env, packPackages } from "../support/packed.ts";
+import { Terminal } from "../support/terminal.ts";
+import { ROOT } from "../tidy/repository-files.ts";
 
 const UNIT = fileURLToPath(new URL("../../deploy/tidegate.service", import.meta.url));
 const withoutSystemd = !existsSync("/usr/lib/systemd/systemd") && "this machine has no systemd";
@@ -52,23 +52,42 @@ SuccessAction=exit-force
 FailureAction=exit-force
 [Service]
 Type=oneshot
-Environment=PATH=/node:/usr/bin
+Environment=HOME=/admin
 ExecStart=/bin/sh -eux /steps.sh
 StandardOutput=file:/output
 StandardError=file:/output
 `;
 
+const [PACK, ...ON_SERVER] = codeBlocks("docs/operations.md")
+  .filter(({ language, flags }) => language === "sh" && flags.test?.includes("systemd"))
+  // The steps run as root. The check is repeated, because Redis may miss its deadline on a busy machine.
+  .map(({ code }) =>
+    code.replaceAll("sudo ", "").replace(/^tidegate check.*/m, "until $&; do :; done"),
+  );
+const FIND_OUTAGE = ON_SERVER.pop();
+
 const STEPS = `
 trap 'journalctl --unit=tidegate --no-pager' EXIT
 fails() { if "$@"; then exit 1; fi; }
-PATH=$PATH:/opt/tidegate/current/node_modules/.bin
+
+: The commands of the page install, start and upgrade the service, and find an outage of Redis
+/debian/bin/redis-server --user tidegate on '>PASSWORD' '~*' +@all &
+cd /admin
+for name in tidegate tidegate-server; do cp $name-0.1.0.tgz $name-0.2.0.tgz; done
+${ON_SERVER.join("")}
+kill -KILL $!
+until ${FIND_OUTAGE} do fails tidegate check login user:1; done
+systemctl stop tidegate
+echo '${CONFIGURATION}' > /etc/tidegate/tidegate.yaml
+echo TIDEGATE_PEERS_SECRET=at-least-16-characters > /etc/tidegate/secrets.env
 
 : The service reads a file through a group, as it would read a key
 echo tidegate-keys:x:4242: >> /etc/group
 chgrp 4242 /etc/tidegate/tidegate.yaml
 chmod 640 /etc/tidegate/tidegate.yaml
+mkdir /etc/systemd/system/tidegate.service.d
 echo '${codeBlocks("docs/operations.md").find(({ language }) => language === "ini")!.code}' \
-  >> /etc/systemd/system/tidegate.service.d/node.conf
+  > /etc/systemd/system/tidegate.service.d/override.conf
 systemctl daemon-reload
 
 systemd-analyze verify tidegate.service
@@ -120,23 +139,31 @@ test("the service runs under systemd", { skip: withoutSystemd || withoutRoot }, 
   write("etc/systemd/system/steps.service", STEPS_UNIT);
   write("steps.sh", STEPS);
 
-  const version = join(root, "opt", "tidegate", "0.1.0");
-  mkdirSync(version, { recursive: true });
-  const tarballs = [...(await packPackages(version)).values()];
-  const install = ["install", "--ignore-scripts", "--no-audit", "--no-fund", "--prefer-offline"];
-  execFileSync("npm", [...install, "--prefix", version, ...tarballs], { env, stdio: "pipe" });
-  symlinkSync("0.1.0", join(root, "opt", "tidegate", "current"));
-  write("etc/tidegate/tidegate.yaml", CONFIGURATION);
-  write("etc/tidegate/secrets.env", "TIDEGATE_PEERS_SECRET=at-least-16-characters\n");
-  copyFileSync(UNIT, join(root, "etc", "systemd", "system", "tidegate.service"));
-  const nodePath = "[Service]\nEnvironment=PATH=/node:/usr/bin\n";
-  write("etc/systemd/system/tidegate.service.d/node.conf", nodePath);
+  const clone = new Terminal();
+  context.after(() => clone.close());
+  clone.linkRepository();
+  await clone.run(PACK!);
+  // The container has no network. A first installation fills the cache of its npm.
+  await clone.run(`
+    mkdir -p ${root}/admin ${root}/local/bin
+    cp *.tgz deploy/tidegate.service ${root}/admin
+    npm install --prefix first --ignore-scripts --cache ${root}/admin/.npm ./*.tgz
+    (umask 077; printf 'offline=true\\nregistry=%s' "$(npm config get registry)" > ${root}/admin/.npmrc)
+    ln -s /node/node ${root}/local/bin/node
+    ln -s /npm/bin/npm-cli.js ${root}/local/bin/npm`);
+  write("etc/hosts", "127.0.0.1 localhost redis.example.com\n");
 
-  // The container has the programs of this machine, and the Node that runs this test.
-  const node = `--bind-ro=${dirname(process.execPath)}:/node`;
+  // The container has the programs of this machine, and the Node, npm and Redis of this test.
+  const programs = [
+    "--bind-ro=/usr",
+    `--bind=${root}/local:/usr/local`,
+    `--bind-ro=${dirname(process.execPath)}:/node`,
+    `--bind-ro=${join(process.env.npm_execpath!, "../..")}:/npm`,
+    `--bind-ro=${ROOT}node_modules/.cache/debian:/debian`,
+  ];
   const settings = ["--quiet", "--register=no", "--keep-unit", "--private-network"];
   const boot = ["--boot", `--directory=${root}`, "--", "--unit=steps.service", "--show-status=no"];
-  const args = [...settings, "--bind-ro=/usr", node, ...boot];
+  const args = [...settings, ...programs, ...boot];
   const { stdout } = spawnSync("systemd-nspawn", args, { encoding: "utf8", timeout: 240_000 });
   const output = join(root, "output");
   const steps = existsSync(output) ? readFileSync(output, "utf8") : "";

@@ -12,7 +12,9 @@ const documentation = readFileSync(
   "utf8",
 );
 const example = readFileSync(new URL("../../tidegate.example.yaml", import.meta.url), "utf8");
-const blocks = [...documentation.matchAll(/^```yaml\n(.*?)^```$/gms)].map(([, text]) => text!);
+const blocks = [...documentation.matchAll(/^```yaml[^\n]*\n(.*?)^```$/gms)].map(
+  ([, text]) => text!,
+);
 
 test("every example of docs/configuration.md is valid", async () => {
   assert.ok(blocks.length >= 5, `found ${blocks.length}`);

@@ -1,0 +1,108 @@
+// Runs the commands of a page in Bash, in a temporary folder. Free ports replace the usual ones.
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { connect } from "node:net";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { ROOT } from "../tidy/repository-files.ts";
+import { eventually } from "./eventually.ts";
+import { freePort } from "./free-port.ts";
+import { userEnvironment } from "./packed.ts";
+
+/** The number in `--rate 3000` is no port. */
+const PORT = /(?<!--\w+ )\b(3000|6379|80[89][0-4]|810[0-3])\b/g;
+const SETUP = `set -eo pipefail
+export PORT=3000 TIDEGATE_HTTP_PORT=8080 TIDEGATE_GRPC_PORT=8081 TIDEGATE_ADMIN_PORT=8082
+export TIDEGATE_ADMIN_URL=http://127.0.0.1:8082
+`;
+const env = {
+  ...userEnvironment,
+  PATH: `${ROOT}node_modules/.bin:${process.env.PATH}`,
+  TIDEGATE_REDIS_SERVER: process.env.TIDEGATE_REDIS_SERVER,
+  npm_config_audit: "false",
+  npm_config_prefer_offline: "true",
+  // npx must not download a missing command.
+  npm_config_yes: "false",
+};
+
+export class Terminal {
+  readonly directory = mkdtempSync(join(tmpdir(), "tidegate-page-"));
+  /** Real ports, by the ports of the page. */
+  readonly ports: Record<string, number> = {};
+  readonly #stops = new Set<() => Promise<unknown>>();
+
+  async withPorts(text: string): Promise<string> {
+    for (const [port] of text.matchAll(PORT)) {
+      while (this.ports[port] === undefined) {
+        const free = await freePort();
+        if (!Object.values(this.ports).includes(free)) this.ports[port] = free;
+      }
+    }
+    return text.replace(PORT, (port) => String(this.ports[port]));
+  }
+
+  async write(file: string, text: string): Promise<void> {
+    mkdirSync(dirname(join(this.directory, file)), { recursive: true });
+    writeFileSync(join(this.directory, file), await this.withPorts(text));
+  }
+
+  /** Makes the folder work like a clone. New files stay out of the repository. */
+  linkRepository(): void {
+    for (const name of ["package.json", "scripts", "packages", "deploy", "findings"])
+      symlinkSync(join(ROOT, name), join(this.directory, name));
+  }
+
+  /** Returns the standard output. Rejects if a command fails. */
+  async run(code: string): Promise<string> {
+    const { closed, output } = await this.#spawn(code);
+    assert.equal(await closed, 0, `${code}\n${output.all}`);
+    return output.standard;
+  }
+
+  /** Starts a server, and waits until its port is open. Returns a function that returns its output. */
+  async start(code: string, port = "8080"): Promise<() => string> {
+    const { child, output } = await this.#spawn(`${code}\nwait`);
+    await eventually(async () => {
+      if (child.exitCode !== null) return;
+      const socket = connect(this.ports[port] ?? Number(port), "localhost");
+      await once(socket, "connect").catch(() => assert.fail(`${code}\n${output.all}`));
+      socket.destroy();
+    });
+    assert.equal(child.exitCode, null, `${code}\n${output.all}`);
+    return () => output.all;
+  }
+
+  /** Kills all commands that still run. */
+  async stop(): Promise<void> {
+    await Promise.all([...this.#stops].map((stop) => stop()));
+  }
+
+  async close(): Promise<void> {
+    await this.stop();
+    rmSync(this.directory, { recursive: true });
+  }
+
+  async #spawn(code: string) {
+    // The reader kills the whole process group when its input ends, so also if the test is killed.
+    const reader = "({ read; kill -KILL 0; } <&3 &>/dev/null &) 3<&0; exec </dev/null\n";
+    const script = reader + (await this.withPorts(SETUP + code));
+    const child = spawn("bash", ["--norc", "-c", script], {
+      cwd: this.directory,
+      env,
+      detached: true,
+    });
+    const output = { standard: "", all: "" };
+    child.stdout.on("data", (text) => (output.standard += text));
+    for (const stream of [child.stdout, child.stderr])
+      stream.setEncoding("utf8").on("data", (text) => (output.all += text));
+    const closed = once(child, "close").then(([status]) => status);
+    this.#stops.add(() => {
+      child.stdin.destroy();
+      return closed;
+    });
+    return { child, closed, output };
+  }
+}
