@@ -2,7 +2,7 @@
 // Lua twin: stores/redis/lua/leases.lua.
 
 import { consumed, type Limit, windowEnd } from "./dispatch.ts";
-import { mapLimits, type State } from "./state.ts";
+import { type State, stateOfLimit } from "./state.ts";
 
 /** How long the demand of a node counts, in microseconds. */
 export const DEMAND_US = 1_000_000;
@@ -39,12 +39,16 @@ export function noteDemand(
 
 /** Returns the units that all limits of a leasable policy have left; below 0 in debt. */
 export function leftOf(limits: readonly Limit[], key: State): number {
-  return Math.min(...mapLimits(limits, key, (one, state) => one.limit - consumed(one, state)));
+  return limits.reduce((least, one, index) => {
+    return Math.min(least, one.limit - consumed(one, stateOfLimit(limits, key, index)));
+  }, Number.POSITIVE_INFINITY);
 }
 
 /** Returns the microseconds until the first window of a limit ends; Infinity if none does. */
 export function windowLeft(limits: readonly Limit[], key: State): number {
-  return Math.min(...mapLimits(limits, key, windowEnd)) - key.now;
+  return limits.reduce((least, one, index) => {
+    return Math.min(least, windowEnd(one, stateOfLimit(limits, key, index)) - key.now);
+  }, Number.POSITIVE_INFINITY);
 }
 
 /** The size of the lease that a node asks for. */

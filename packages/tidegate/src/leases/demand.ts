@@ -8,10 +8,12 @@ export class Demand {
   requested = 0;
   #perSecond = 0;
   #readAt: number;
-  #isIdle = true;
+  /** End of the last measurement that had requests. */
+  #requestedAt: number;
 
   constructor(now: number) {
     this.#readAt = now;
+    this.#requestedAt = now;
   }
 
   /** Returns the average demand in units per second, and begins a new measurement. */
@@ -21,16 +23,14 @@ export class Demand {
     const weight = seconds > 0 ? (1 - kept) / seconds : 1 / MEMORY_S;
     this.#perSecond = this.#perSecond * kept + this.requested * weight;
     this.#readAt = now;
-    if (this.requested > 0) this.#isIdle = false;
+    if (this.requested > 0) this.#requestedAt = now;
     this.requested = 0;
     return this.#perSecond;
   }
 
-  /** Whether there was no demand since the last call. */
-  takeIdle(now: number): boolean {
+  /** Returns a lower bound of the microseconds since the last request. */
+  idleUs(now: number): number {
     if (this.requested > 0) this.rateAt(now);
-    const isIdle = this.#isIdle;
-    this.#isIdle = true;
-    return isIdle;
+    return now - this.#requestedAt;
   }
 }

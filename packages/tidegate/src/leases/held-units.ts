@@ -4,7 +4,7 @@
 import type { LeaseBack } from "../ports/store.ts";
 
 /** The unspent units of one grant. */
-export interface HeldGrant {
+export interface HeldGrant extends LeaseBack {
   units: number;
   /**
    * When the lease was requested, in microseconds of this node's clock. Later than now if the clock was stepped back.
@@ -16,8 +16,6 @@ export interface HeldGrant {
   readonly renewUs: number;
   /** Microseconds after `from` until returning the units is pointless: the limit has regained them, or nearly so. */
   readonly returnsUs: number;
-  /** Time and receipt of the grant, which the store needs to take the units back. */
-  readonly back: Omit<LeaseBack, "units">;
 }
 
 /** Frozen placeholder for a grant without units. */
@@ -27,11 +25,11 @@ const SPENT: HeldGrant = Object.freeze({
   lastsUs: 0,
   renewUs: Number.POSITIVE_INFINITY,
   returnsUs: 0,
-  back: { takenAt: 0, receipt: { cost: 0, units: [], marks: [] } },
+  takenAt: 0,
+  receipt: { cost: 0, units: [], marks: [] },
 });
 
 /** Shared by most keys, which have nothing to return and nothing lost. */
-const NO_UNITS: readonly number[] = [];
 const NO_GRANTS: readonly HeldGrant[] = [];
 
 export class HeldUnits {
@@ -40,10 +38,8 @@ export class HeldUnits {
   /** The older grant, which is spent first, and the newer one. */
   #first = SPENT;
   #second = SPENT;
-  /** Set aside, to be returned to the store. */
+  /** Set aside, to be returned to the store or reported as lost. */
   #aside = NO_GRANTS;
-  /** Units of each grant that were neither spent nor returned, since the last `takeLost()`. */
-  #lost = NO_UNITS;
 
   /** Returns the number of units that may be spent. */
   unitsAt(now: number): number {
@@ -111,8 +107,8 @@ export class HeldUnits {
   /** Counts all units as lost, after a reset or if they cannot be returned. */
   forfeit(): void {
     this.setAside();
-    this.#lose(this.#aside);
-    this.#aside = NO_GRANTS;
+    // A grant of this age is never returned.
+    this.#aside = this.#aside.map((grant) => ({ ...grant, from: Number.NEGATIVE_INFINITY }));
   }
 
   /** Whether there are units worth returning. */
@@ -122,31 +118,20 @@ export class HeldUnits {
 
   /** Removes and returns the units to give back to the store. */
   takeReturns(now: number): readonly LeaseBack[] {
-    this.#loseRegained(now);
-    const backs = this.#aside.map(({ units, back }) => ({ units, ...back }));
-    this.#aside = NO_GRANTS;
-    return backs;
+    return this.#takeAside(true, now);
   }
 
-  /** Returns the units of each grant that was lost since the last call. */
-  takeLost(now: number): readonly number[] {
-    this.#loseRegained(now);
-    const lost = this.#lost;
-    this.#lost = NO_UNITS;
-    return lost;
+  /** Removes and returns the units that are not worth returning, because the limit has regained them by itself. */
+  takeLost(now: number): readonly LeaseBack[] {
+    return this.#takeAside(false, now);
   }
 
-  /** Counts units as lost that the limit has regained by itself. */
-  #loseRegained(now: number): void {
-    if (this.#aside.length === 0) return;
-    const regained = this.#aside.filter((grant) => !isReturnable(grant, now));
-    if (regained.length === 0) return;
-    this.#lose(regained);
-    this.#aside = this.#aside.filter((grant) => isReturnable(grant, now));
-  }
-
-  #lose(grants: readonly HeldGrant[]): void {
-    if (grants.length > 0) this.#lost = [...this.#lost, ...grants.map(({ units }) => units)];
+  #takeAside(returnable: boolean, now: number): readonly HeldGrant[] {
+    const all = this.#aside;
+    if (all.length === 0) return all;
+    const isTaken = (grant: HeldGrant) => isReturnable(grant, now) === returnable;
+    this.#aside = all.filter((grant) => !isTaken(grant));
+    return this.#aside.length === 0 ? all : all.filter(isTaken);
   }
 
   #moveUp(): void {

@@ -282,7 +282,7 @@ export class LeaseKeeper {
     const now = this.#options.clock.now();
     for (const lease of this.#leases.takeDue(now)) {
       lease.held.expire(now);
-      const isIdle = lease.takeIdle(now) || lease.isDropped;
+      const isIdle = lease.isIdle(now) || lease.isDropped;
       if (isIdle) lease.held.setAside();
       const hasReport = lease.hasReport(now) || lease.isDebtUnknown;
       this.#reportLost(lease, now);
@@ -294,7 +294,7 @@ export class LeaseKeeper {
   }
 
   #reportLost({ policy, held }: Lease, now = this.#options.clock.now()): void {
-    for (const units of held.takeLost(now)) this.#report(policy.name, "expired", units);
+    for (const { units } of held.takeLost(now)) this.#report(policy.name, "expired", units);
   }
 
   /** Sums the held units by policy. Yields the running sums every 1,000 leases, and the totals at the end. */

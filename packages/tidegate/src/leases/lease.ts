@@ -56,6 +56,9 @@ export interface SentLeaseRequest {
   readonly lastsUs: number;
 }
 
+/** Shared by all leases without waiting checks. Do not write to it. */
+const NO_CHECKS: PendingCall<WaitingCheck, Decision>[] = [];
+
 export class Lease {
   readonly policy: Policy;
   readonly key: string;
@@ -71,14 +74,12 @@ export class Lease {
   debtEndsAt = 0;
   /** Whether demand was high when the last answer arrived. */
   #isBusy = false;
-  /** Last sweep that found demand. */
-  #lastDemandAt: number;
   /** When the request for the store's last answer was sent, on this node's clock. */
   requestedAt = Number.NEGATIVE_INFINITY;
   readonly #debt: Debt;
   /** Whether a newer lease of this key reports the debt. */
   #isReplaced = false;
-  #waiting: PendingCall<WaitingCheck, Decision>[] = [];
+  #waiting = NO_CHECKS;
   #answer: LastAnswer | undefined;
 
   /** @param before the lease that this one replaces. Both share one debt. */
@@ -88,7 +89,6 @@ export class Lease {
     this.#debt = before === undefined ? new Debt() : before.#debt;
     if (before !== undefined) before.#isReplaced = true;
     this.demand = new Demand(now);
-    this.#lastDemandAt = now;
   }
 
   /** Units admitted without a lease that the store has not confirmed yet. */
@@ -101,10 +101,9 @@ export class Lease {
     return this.#isBusy || this.demand.requested >= BUSY_UNITS;
   }
 
-  /** Ends a measurement of demand. Returns whether there was none for the lifetime of a lease. */
-  takeIdle(now: number): boolean {
-    if (!this.demand.takeIdle(now)) this.#lastDemandAt = now;
-    const age = now - this.#lastDemandAt;
+  /** Whether there was no demand for the lifetime of a lease. */
+  isIdle(now: number): boolean {
+    const age = this.demand.idleUs(now);
     return age < 0 || age >= leaseUs(this.policy);
   }
 
@@ -121,7 +120,8 @@ export class Lease {
 
   /** Queues a check for the next grant. */
   wait(check: PendingCall<WaitingCheck, Decision>): void {
-    this.#waiting.push(check);
+    if (this.#waiting.length === 0) this.#waiting = [check];
+    else this.#waiting.push(check);
   }
 
   /** Removes the checks that have been answered already. The oldest one reaches its deadline first. */
@@ -233,9 +233,8 @@ export class Lease {
     // Keys with hardly any demand are not renewed ahead.
     const isAhead = !yields && !this.isBackingOff(now) && (soon >= 1 || this.#unreported > 0);
     if (waiting === 0 && !isAhead) return 0;
-    const smallest = this.policy.limits.reduce((least, { limit }) => Math.min(least, limit), Infinity);
     const ahead = isAhead ? Math.ceil(soon) : 0;
-    return Math.min(Math.max(waiting - this.held.unitsAt(now), ahead, 1), smallest);
+    return Math.min(Math.max(waiting - this.held.unitsAt(now), ahead, 1), this.policy.maxCost);
   }
 
   /**
@@ -264,14 +263,14 @@ export class Lease {
   #serve(isShort: boolean, now: number): void {
     const checks = this.#waiting;
     if (checks.length === 0) return;
-    this.#waiting = [];
+    this.#waiting = NO_CHECKS;
     for (const check of checks) {
       if (check.isOver) continue;
       const { cost } = check.request;
       if (this.held.spend(cost, now)) check.resolve(this.admitted(now));
       else if (isShort) check.resolve(this.deny(cost, now)!);
       // The check arrived while the request was in flight, or the grant expired before it arrived.
-      else this.#waiting.push(check);
+      else this.wait(check);
     }
   }
 
@@ -289,7 +288,7 @@ export class Lease {
   fail({ ask }: SentLeaseRequest): readonly PendingCall<WaitingCheck, Decision>[] {
     this.#debt.endReport(ask.owed, false);
     const checks = this.#waiting;
-    this.#waiting = [];
+    this.#waiting = NO_CHECKS;
     return checks;
   }
 }
@@ -308,7 +307,8 @@ function grantOf(
     // If the lease ends with a window, so would the next one: do not renew it early.
     renewUs: windowLeftUs > lastsUs ? lastsUs * RENEW_SHARE : Number.POSITIVE_INFINITY,
     returnsUs: Math.min(resetUs, 3 * lastsUs),
-    back: { takenAt: outcome.at, receipt: outcome.receipts[0]! },
+    takenAt: outcome.at,
+    receipt: outcome.receipts[0]!,
   };
 }
 

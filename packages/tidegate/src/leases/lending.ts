@@ -37,8 +37,7 @@ export class Lending {
     const { policy, key } = lease;
     const nodes = this.#store.certainNodes;
     if (nodes === undefined || lease.debtEndsAt > 0) return false;
-    const least = Math.min(...policy.limits.map(({ limit }) => limit));
-    const mostOwed = Math.floor((policy.maxOvershoot * least) / nodes.count);
+    const mostOwed = Math.floor((policy.maxOvershoot * policy.maxCost) / nodes.count);
     if (lease.owed + cost > mostOwed || !this.#isPaid(lease, nodes.since, now)) return false;
     return !this.#store.isAway(policy, key);
   }

@@ -125,6 +125,8 @@ export interface Policy {
   readonly rules: string;
   /** Length of a key's state, in numbers. */
   readonly width: number;
+  /** The largest cost that can ever be admitted: the smallest hard limit. */
+  readonly maxCost: number;
   /** Whether decide() can decide it: all limits are hard and have plain numbers as their state. */
   readonly plain: boolean;
   /** Whether nodes can lease its units and spend them from memory: it is plain and has no leaky bucket. */
@@ -250,6 +252,7 @@ function policyOf(
     rules,
     identity: JSON.stringify([name, rules, limitNames, limits.map(variantOf), near, shadow]),
     width: limits.reduce((sum, { width }) => sum + width, 0),
+    maxCost: maxCostOf(limits),
     plain,
     // A leaky bucket returns the delay of each request, and a single node cannot compute it.
     leasable: plain && limits.every(({ algorithm }) => algorithm !== "leaky-bucket"),
@@ -278,6 +281,7 @@ export function shareOfPolicy(policy: Policy, nodes: number): Policy {
     ...policy,
     limits,
     rules,
+    maxCost: maxCostOf(limits),
     identity: JSON.stringify([policy.identity, rules, limits.map(variantOf)]),
     nearRemaining: policy.nearRemaining.map((near) => Math.floor(near / nodes)),
   });
@@ -285,9 +289,13 @@ export function shareOfPolicy(policy: Policy, nodes: number): Policy {
   return share;
 }
 
+function maxCostOf(limits: readonly Limit[]): number {
+  return Math.min(...limits.filter(({ soft }) => !soft).map(({ limit }) => limit));
+}
+
 /** Whether `cost` exceeds a hard limit, so that no wait would admit it. */
-export function isNever({ limits }: Policy, cost: number): boolean {
-  return limits.some(({ soft, limit }) => !soft && cost > limit);
+export function isNever({ maxCost }: Policy, cost: number): boolean {
+  return cost > maxCost;
 }
 
 /** Returns the properties that can differ between limits of the same rule. */

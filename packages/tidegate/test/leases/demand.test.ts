@@ -32,14 +32,13 @@ test("a clock that is stepped back makes no rate negative or infinite", () => {
   assert.ok(Number.isFinite(demand.rateAt(1)));
 });
 
-test("a key is idle if it had no requests since the last sweep, read or not", () => {
+test("a key is idle since the last measurement that had requests", () => {
   const demand = new Demand(0);
-  assert.equal(demand.takeIdle(0), true);
   demand.requested += 1;
-  assert.equal(demand.takeIdle(1), false);
-  assert.equal(demand.takeIdle(2), true);
+  assert.equal(demand.idleUs(10), 0);
+  assert.equal(demand.idleUs(25), 15);
   demand.requested += 1;
-  demand.rateAt(3);
-  assert.equal(demand.takeIdle(4), false);
-  assert.equal(demand.takeIdle(5), true);
+  demand.rateAt(30);
+  demand.rateAt(40);
+  assert.equal(demand.idleUs(50), 20);
 });

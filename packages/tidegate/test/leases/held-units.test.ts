@@ -8,7 +8,7 @@ import { type HeldGrant, HeldUnits } from "../../src/leases/held-units.ts";
 function grant(units: number, from: number, lastsUs = 1_000, returnsUs = 5_000): HeldGrant {
   const receipt = { cost: units, units: [units], marks: [from] };
   const renewUs = 0.8 * lastsUs;
-  return { units, from, lastsUs, renewUs, returnsUs, back: { takenAt: from, receipt } };
+  return { units, from, lastsUs, renewUs, returnsUs, takenAt: from, receipt };
 }
 
 test("a grant is valid from its request until its end, and worth returning for longer", () => {
@@ -60,7 +60,10 @@ test("expired units are not used, and are returned unless they have returned by 
     held.takeReturns(5_200).map(({ units }) => units),
     [1],
   );
-  assert.deepEqual(held.takeLost(5_200), [5]);
+  assert.deepEqual(
+    held.takeLost(5_200).map(({ units }) => units),
+    [5],
+  );
   assert.deepEqual(held.takeLost(5_200), []);
 });
 
@@ -121,11 +124,11 @@ test("every unit is used, held, returned or expired, for random histories", () =
         else if (what === "room") held.makeRoom();
         else if (what === "away") held.setAside();
         else given += held.takeReturns(now).reduce((sum, back) => sum + back.units, 0);
-        for (const lost of held.takeLost(now)) expired += lost;
+        for (const lost of held.takeLost(now)) expired += lost.units;
       }
       held.setAside();
       given += held.takeReturns(now).reduce((sum, back) => sum + back.units, 0);
-      for (const lost of held.takeLost(now)) expired += lost;
+      for (const lost of held.takeLost(now)) expired += lost.units;
       assert.equal(spent + given + expired, added);
     }),
     { numRuns: 1_000 },

@@ -111,10 +111,12 @@ function readGrant({ policy, key, cost }: Part, reply: Reply): Outcome {
   const units = Math.floor(head / 2);
   const numbers = new Float64Array(policy.width);
   const state = createState(numbers, now);
-  const firsts = mapLimits(limits, state, ({ width }, { at }) => {
-    numbers[at] = now + next(reply);
-    for (let n = 1; n < width; n += 1) numbers[at + n] = next(reply);
-    return numbers[at];
+  let at = 0;
+  const firsts = limits.map(({ width }) => {
+    const first = now + next(reply);
+    for (let n = 0; n < width; n += 1) numbers[at + n] = n === 0 ? first : next(reply);
+    at += width;
+    return first;
   });
   const marks = head % 2 === 0 ? firsts : firsts.map((first) => first + next(reply));
   const wait = longestWait(limits, state, cost);
