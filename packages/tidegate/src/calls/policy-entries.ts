@@ -5,6 +5,7 @@ import { TidegateError } from "../errors.ts";
 import type { CheckRequest, LimitDescription, PolicyDescription } from "../limiter.ts";
 import { compilePolicy } from "../policy/compile-policy.ts";
 import { countedKey } from "../policy/counted-key.ts";
+import { memoize } from "../policy/memoize.ts";
 import { optionError, unknownName, validateWord } from "../policy/options.ts";
 import { couldAdmit, type Overrides } from "../policy/overrides.ts";
 import {
@@ -60,7 +61,7 @@ export class PolicyEntries {
   /** By the name under which they are counted. */
   readonly #candidates = new Map<string, Entry>();
   readonly #options: PolicyEntriesOptions;
-  readonly #descriptions = new WeakMap<Policy, PolicyDescription>();
+  readonly #describe = memoize(describe);
   /** Increases whenever the result of `find` may have changed. */
   generation = 0;
   hasCandidates = false;
@@ -203,12 +204,7 @@ export class PolicyEntries {
     if (target.fixed !== undefined) {
       return { name: entry.policy.name, limits: [], shadow: entry.policy.shadow };
     }
-    let description = this.#descriptions.get(target.policy);
-    if (description === undefined) {
-      description = describe(target.policy);
-      this.#descriptions.set(target.policy, description);
-    }
-    return description;
+    return this.#describe(target.policy);
   }
 
   #unknown(name: unknown): TidegateError {

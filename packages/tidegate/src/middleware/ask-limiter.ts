@@ -3,6 +3,7 @@
 
 import { combineDecisions, type Decision } from "../decision.ts";
 import type { CheckRequest, Held, Limiter, PolicyDescription } from "../limiter.ts";
+import { memoize } from "../policy/memoize.ts";
 import { createSystemId } from "../runtime/system.ts";
 import type { Exchange } from "./exchange.ts";
 
@@ -23,7 +24,13 @@ export function holdsPermits({ limits }: PolicyDescription): boolean {
 }
 
 // Descriptions are frozen, and V8 searches frozen arrays slowly.
-const callsByDescription = new WeakMap<PolicyDescription, Question["call"]>();
+const callFor = memoize(
+  ({ name, limits }: PolicyDescription, limiter: Limiter): Question["call"] => {
+    // A policy with permits needs them even if an override gives the key no limits.
+    if (holdsPermits(limiter.describe(name))) return "withPermit";
+    return limits.some(({ algorithm }) => algorithm === "leaky-bucket") ? "schedule" : "check";
+  },
+);
 
 /** Finds the limits of a key, and the call that they need. A cost of 0 neither waits nor holds a permit. */
 export function createQuestion(
@@ -35,13 +42,7 @@ export function createQuestion(
   const description = limiter.describe(name, key);
   // The default policy, if there is none of the requested name.
   const policy = description.name;
-  let call = callsByDescription.get(description);
-  if (call === undefined) {
-    const queues = description.limits.some(({ algorithm }) => algorithm === "leaky-bucket");
-    // A policy with permits needs them even if an override gives the key no limits.
-    call = holdsPermits(limiter.describe(policy)) ? "withPermit" : queues ? "schedule" : "check";
-    callsByDescription.set(description, call);
-  }
+  let call = callFor(description, limiter);
   if (cost === 0) call = call === "withPermit" ? "peek" : "check";
   return { request: { policy, key, cost }, description, call };
 }
@@ -50,10 +51,10 @@ export function createQuestion(
 export function askAtOnce(
   limiter: Limiter,
   questions: readonly Question[],
-): Decision | Promise<Decision> | undefined {
+): Promise<Decision> | undefined {
   if (questions.length === 1) {
     const { call, request } = questions[0]!;
-    return call === "check" ? (limiter.checkNow(request) ?? limiter.check(request)) : undefined;
+    return call === "check" ? limiter.check(request) : undefined;
   }
   // checkEvery() could return the numbers of a shadow policy, which clients must not see.
   const arePlain = questions.every(

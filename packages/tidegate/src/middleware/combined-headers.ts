@@ -15,6 +15,7 @@ export function combineDescriptions(
   descriptions: readonly PolicyDescription[],
   decision: Decision,
 ): PolicyDescription {
+  if (descriptions.length === 1) return descriptions[0]!;
   const enforced = descriptions.filter(({ shadow }) => !shadow);
   const limits = enforced.flatMap((policy) =>
     policy.limits.filter(

@@ -11,6 +11,8 @@ export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, Fastif
   clientAddress(request) {
     const address = request.ip;
     const isForwarded = request.raw.headers["x-forwarded-for"] !== undefined;
+    // The IPv4 address of a socket is its own key. Parsing it took 5 % of the middleware's time.
+    if (!isForwarded && address && !address.includes(":")) return address;
     return clientKey(request, {
       address,
       trustsAll: isForwarded && trustsAll(request),
@@ -24,16 +26,12 @@ export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, Fastif
   exchange: (request, reply) => watchExchange(request.raw, reply.raw),
   publish(request, reply, decision, headers) {
     request.rateLimit = decision;
-    // Fastify converts names to lower case. For the two usual ones, that took a tenth of the middleware's time.
-    for (const name in headers) {
-      const lower =
-        name === "RateLimit"
-          ? "ratelimit"
-          : name === "RateLimit-Policy"
-            ? "ratelimit-policy"
-            : name;
-      reply.header(lower, headers[name as keyof typeof headers]);
-    }
+    const { RateLimit: item, "RateLimit-Policy": policies } = headers;
+    const hasMore =
+      "Retry-After" in headers || "RateLimit-Limit" in headers || "X-RateLimit-Limit" in headers;
+    if (hasMore || item === undefined || policies === undefined) reply.headers({ ...headers });
+    // The usual fields, in lower case: Fastify's conversion took a tenth of the middleware's time.
+    else reply.header("ratelimit-policy", policies).header("ratelimit", item);
   },
   fingerprint: (request) => fingerprintOf(request.raw),
 };

@@ -2,7 +2,7 @@
 
 import type { Decision } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
-import type { Held } from "../limiter.ts";
+import type { Held, PolicyDescription } from "../limiter.ts";
 import { show } from "../policy/options.ts";
 import { validateCost } from "../policy/request.ts";
 import { systemTimer } from "../runtime/system.ts";
@@ -20,7 +20,7 @@ import {
 } from "./options.ts";
 import { type RateLimitHeaders, rateLimitHeaders } from "./rate-limit-headers.ts";
 import { refundIf } from "./refund-when.ts";
-import { type Check, setVisit, visitOf } from "./visit.ts";
+import { type Check, setVisit, type Visit, visitOf } from "./visit.ts";
 
 /** Translates the objects of one framework. */
 export interface Framework<Request, Response> {
@@ -49,15 +49,17 @@ export type Verdict = "proceed" | "gone" | Decision;
 export const PROCEED = Symbol("proceed");
 
 type Later<Value> = Value | Promise<Value>;
+type Decide<Request, Response> = (request: Request, response: Response) => Later<Verdict>;
 
 const NO_CHECKS: readonly Check[] = [];
 
 /** Decides the requests of one middleware. */
 export class Guard<Request extends object, Response> {
+  /** Decides a request. Never throws: an error is a rejected promise. */
+  readonly decide: Decide<Request, Response>;
   readonly #framework: Framework<Request, Response>;
   readonly #options: AnyOptions<Request>;
   readonly #settings: Settings;
-  readonly #isSimple: boolean;
   readonly #watch: (request: Request) => void;
 
   /** @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY. */
@@ -69,53 +71,58 @@ export class Guard<Request extends object, Response> {
     const { limiter, policy, key, skip } = options;
     for (const name of typeof policy === "function" ? [] : policyList(policy))
       validatePolicy(options, name);
-    this.#isSimple =
-      typeof policy === "string" && typeof key !== "object" && !skip && !limiter.connecting;
-  }
-
-  /** Decides a request. Never throws: an error is a rejected promise. */
-  decide(request: Request, response: Response): Later<Verdict> {
-    try {
-      this.#watch(request);
-      setVisit(request, {
-        settings: this.#settings,
-        checks: visitOf(request)?.checks ?? NO_CHECKS,
-      });
-      const verdict = this.#isSimple
-        ? this.#decideSimple(request, response)
-        : this.#decideAny(request, response);
-      return isPromise(verdict)
-        ? verdict.catch((error) => this.#fail(request, response, error))
-        : verdict;
-    } catch (error) {
-      return this.#fail(request, response, error);
-    }
+    const isSimple =
+      typeof policy === "string" && typeof key !== "object" && !skip && !options.refundWhen;
+    this.decide =
+      isSimple && !limiter.connecting
+        ? this.#createFastPath(policy, key ?? framework.clientAddress)
+        : (request, response) =>
+            this.#orFail(request, response, this.#decideAny(request, response));
   }
 
   /**
-   * The fast path for one fixed policy: no promise if the key is synchronous and memory decides. In the benchmark
-   * "middleware", it takes a fifth less time than a synchronous path for all options.
+   * Creates `decide` for one fixed policy: no promise if the key is synchronous and memory decides. In the benchmark
+   * "middleware", it takes over a fifth less time than a synchronous path for all options.
    */
-  #decideSimple(request: Request, response: Response): Later<Verdict> {
-    const { policy, key = this.#framework.clientAddress } = this.#options;
-    const found = (key as KeyFunction<Request>)(request);
-    if (typeof found !== "string")
-      return this.#count(request, response, [policy as string], [found]);
-    const questions = [
-      createQuestion(
-        this.#options.limiter,
-        policy as string,
-        validateKey(found),
-        this.#costOf(request),
-      ),
-    ];
-    const decision = this.#ask(request, response, questions);
-    return isPromise(decision)
-      ? this.#concludeLater(request, response, questions, decision)
-      : this.#conclude(request, response, questions, decision);
+  #createFastPath(policy: string, keyOf: KeyFunction<Request>): Decide<Request, Response> {
+    const { limiter } = this.#options;
+    const { publish } = this.#framework;
+    const settings = this.#settings;
+    return (request, response) => {
+      try {
+        const visit = this.#begin(request);
+        const key = keyOf(request);
+        if (typeof key !== "string")
+          return this.#orFail(request, response, this.#count(request, response, [policy], [key]));
+        const question = createQuestion(limiter, policy, validateKey(key), this.#costOf(request));
+        const questions = [question];
+        const decision = question.call === "check" ? limiter.checkNow(question.request) : undefined;
+        if (decision === undefined)
+          return this.#orFail(request, response, this.#decideLater(request, response, questions));
+        if (visit.checks.length > 0) return this.#conclude(request, response, questions, decision);
+        const headers = formatHeaders(settings, question.description, decision);
+        visit.checks = [{ limiter, questions, decision, headers }];
+        publish?.(request, response, decision, headers);
+        return decision.allowed ? "proceed" : decision;
+      } catch (error) {
+        return this.#fail(request, response, error);
+      }
+    };
+  }
+
+  #begin(request: Request): Visit {
+    this.#watch(request);
+    const visit = { settings: this.#settings, checks: visitOf(request)?.checks ?? NO_CHECKS };
+    setVisit(request, visit);
+    return visit;
+  }
+
+  #orFail(request: Request, response: Response, verdict: Promise<Verdict>): Promise<Verdict> {
+    return verdict.catch((error) => this.#fail(request, response, error));
   }
 
   async #decideAny(request: Request, response: Response): Promise<Verdict> {
+    this.#begin(request);
     const { clientAddress } = this.#framework;
     const { limiter, skip, policy, key = clientAddress } = this.#options;
     if (await skip?.(request)) return "proceed";
@@ -141,12 +148,7 @@ export class Guard<Request extends object, Response> {
     const questions = policies.map((policy, index) =>
       createQuestion(this.#options.limiter, policy, found[index]!, cost),
     );
-    return this.#concludeLater(
-      request,
-      response,
-      questions,
-      this.#ask(request, response, questions),
-    );
+    return this.#decideLater(request, response, questions);
   }
 
   #costOf(request: Request): number {
@@ -160,7 +162,7 @@ export class Guard<Request extends object, Response> {
     request: Request,
     response: Response,
     questions: readonly Question[],
-  ): Decision | Promise<Decision | undefined> {
+  ): Promise<Decision | undefined> {
     const { limiter, refundWhen } = this.#options;
     const framework = this.#framework;
     if (typeof refundWhen !== "function") {
@@ -179,13 +181,12 @@ export class Guard<Request extends object, Response> {
     return askInTurn(limiter, questions, exchange, onCharged);
   }
 
-  async #concludeLater(
+  async #decideLater(
     request: Request,
     response: Response,
     asked: readonly Question[],
-    pending: Later<Decision | undefined>,
   ): Promise<Verdict> {
-    const decision = await pending;
+    const decision = await this.#ask(request, response, asked);
     if (decision === undefined) return "gone";
     if (this.#options.limiter.connecting === undefined)
       return this.#conclude(request, response, asked, decision);
@@ -208,7 +209,12 @@ export class Guard<Request extends object, Response> {
     questions: readonly Question[],
     decision: Decision,
   ): Verdict {
-    const headers = formatHeaders(this.#settings, questions, decision);
+    const descriptions = questions.map(({ description }) => description);
+    const headers = formatHeaders(
+      this.#settings,
+      combineDescriptions(descriptions, decision),
+      decision,
+    );
     const check = { limiter: this.#options.limiter, questions, decision, headers };
     const visit = visitOf(request)!;
     for (const earlier of visit.checks) {
@@ -249,16 +255,9 @@ export function headersOf(request: object): Record<string, string> {
 
 function formatHeaders(
   { version, legacyHeaders }: Settings,
-  questions: readonly Question[],
+  description: PolicyDescription,
   decision: Decision,
 ): RateLimitHeaders {
-  const description =
-    questions.length === 1
-      ? questions[0]!.description
-      : combineDescriptions(
-          questions.map((question) => question.description),
-          decision,
-        );
   const headers = version === undefined ? {} : rateLimitHeaders(decision, description, version);
   return legacyHeaders
     ? { ...headers, ...rateLimitHeaders(decision, description, "legacy") }
@@ -291,8 +290,4 @@ function errorFor(thrown: unknown): Error {
   return new Error(`rateLimit() failed: ${show(thrown)} was thrown, which is not an error`, {
     cause: thrown,
   });
-}
-
-function isPromise(value: unknown): value is Promise<unknown> {
-  return typeof value === "object" && "then" in value!;
 }

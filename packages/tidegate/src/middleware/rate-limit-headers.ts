@@ -4,6 +4,7 @@
 import type { Decision } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
 import type { LimitDescription, PolicyDescription } from "../limiter.ts";
+import { memoize } from "../policy/memoize.ts";
 
 /** Version of draft-ietf-httpapi-ratelimit-headers to follow. */
 export type HeaderVersion = "draft-6" | "draft-7" | "draft-11";
@@ -89,51 +90,50 @@ function writeOlder(
 function writeDraft11(decision: Decision, description: PolicyDescription): RateLimitHeaders {
   if (description.shadow) return {};
   const { field, limits } = prepare(description);
-  const bound = limits.get(decision.limitName);
-  const name = bound?.quotedName ?? structuredString(decision.limitName);
+  const bound = limits.find(({ limit }) => limit.name === decision.limitName);
+  const start = bound?.itemStart ?? itemStartOf(decision.limitName);
   const seconds = secondsUntilMore(decision, bound?.limit);
-  const policies = decision.limit > 0 ? field : `${field}${field && ", "}${name};q=0`;
+  const policies =
+    decision.limit > 0
+      ? field
+      : `${field}${field && ", "}${structuredString(decision.limitName)};q=0`;
   const quota =
     policies === ""
       ? {}
-      : { "RateLimit-Policy": policies, RateLimit: limitItem(name, decision.remaining, seconds) };
+      : { "RateLimit-Policy": policies, RateLimit: limitItem(start, decision.remaining, seconds) };
   if (decision.allowed || decision.retryAfterMs === null) return quota;
   const retryAfter = Math.max(wholeSeconds(decision.retryAfterMs), seconds ?? 0);
   return { ...quota, "Retry-After": String(structuredInteger(retryAfter)) };
 }
 
-function limitItem(name: string, remaining: number, seconds: number | undefined): string {
-  const item = `${name};r=${structuredInteger(remaining)}`;
-  return seconds === undefined ? item : `${item};t=${structuredInteger(seconds)}`;
+function itemStartOf(name: string): string {
+  return `${structuredString(name)};r=`;
+}
+
+/** The most frequent times as parameters. A look-up is faster than formatting. */
+const TIMES = Array.from({ length: 61 }, (_, seconds) => `;t=${seconds}`);
+
+function limitItem(start: string, remaining: number, seconds: number | undefined): string {
+  const item = start + structuredInteger(remaining);
+  return seconds === undefined
+    ? item
+    : item + (TIMES[seconds] ?? `;t=${structuredInteger(seconds)}`);
 }
 
 /** The parts of the headers that do not depend on a decision. */
 interface Prepared {
   /** RateLimit-Policy; "" for a key without a limit. */
   readonly field: string;
-  readonly limits: ReadonlyMap<
-    string,
-    { readonly limit: LimitDescription; readonly quotedName: string }
-  >;
+  readonly limits: readonly { readonly limit: LimitDescription; readonly itemStart: string }[];
 }
 
 // A limiter returns the same frozen description of a policy every time, so it is prepared once.
-const preparedByDescription = new WeakMap<PolicyDescription, Prepared>();
-
-function prepare(description: PolicyDescription): Prepared {
-  let prepared = preparedByDescription.get(description);
-  if (prepared === undefined) {
-    const { limits } = description;
-    prepared = {
-      field: limits.map(policyItem).join(", "),
-      limits: new Map(
-        limits.map((limit) => [limit.name, { limit, quotedName: structuredString(limit.name) }]),
-      ),
-    };
-    preparedByDescription.set(description, prepared);
-  }
-  return prepared;
-}
+const prepare = memoize(
+  ({ limits }: PolicyDescription): Prepared => ({
+    field: limits.map(policyItem).join(", "),
+    limits: limits.map((limit) => ({ limit, itemStart: itemStartOf(limit.name) })),
+  }),
+);
 
 function policyItem(limit: LimitDescription): string {
   const item = `${structuredString(limit.name)};q=${structuredInteger(limit.limit)}`;

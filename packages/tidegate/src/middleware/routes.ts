@@ -1,5 +1,6 @@
 // Options per route, for frameworks that have one middleware for all routes, methods or events.
 
+import { memoize } from "../policy/memoize.ts";
 import { optionError } from "../policy/options.ts";
 
 /** Options that replace the defaults for one route. False exempts the route. */
@@ -21,7 +22,7 @@ export function createRoutes<Options extends { readonly policy: unknown }, Middl
     create({ ...defaults, ...override } as unknown as Options);
   // Also without a policy, so that the other defaults are checked at start.
   const standard = middlewareOf({ policy: defaults.policy ?? (() => []) });
-  const middlewares = new WeakMap<object, Middleware>();
+  const find = memoize(middlewareOf);
   return (override) => {
     if (override === undefined) return defaults.policy === undefined ? undefined : standard;
     if (override === false) return undefined;
@@ -32,8 +33,7 @@ export function createRoutes<Options extends { readonly policy: unknown }, Middl
         override,
       );
     }
-    if (!middlewares.has(override)) middlewares.set(override, middlewareOf(override));
-    return middlewares.get(override);
+    return find(override);
   };
 }
 
