@@ -220,17 +220,10 @@ export class PolicyEntries {
 
 function acceptOwnLimits(entry: Entry, options: PolicyOptions, region: string): Entry {
   // Leases and cached denials compare policies by reference.
-  const known = new WeakMap<object, Entry>();
-  return {
-    ...entry,
-    withOwnLimits(limits) {
-      if (!known.has(limits)) {
-        const policy = withLimits(entry.policy, "ownLimits", limits, options, region);
-        known.set(limits, { ...entry, policy });
-      }
-      return known.get(limits)!;
-    },
-  };
+  const withOwnLimits = memoize((limits: PolicyOptions["limits"]) => {
+    return { ...entry, policy: withLimits(entry.policy, "ownLimits", limits, options, region) };
+  });
+  return { ...entry, withOwnLimits };
 }
 
 /**

@@ -64,10 +64,11 @@ export function rateLimit<Name extends string>(
   const hookOf = createRoutes(defaults, rateLimitHook<string>);
   const plugin: FastifyPluginCallback = (app, _options, ready) => {
     if (!app.hasRequestDecorator("rateLimit")) app.decorateRequest("rateLimit", undefined);
+    const configOf = createConfigReader();
     // Checks the options of each route at start.
     app.addHook("onRoute", ({ config }) => void hookOf(config?.tidegate));
     app.addHook(hook as "onRequest", (request, reply, done) => {
-      const limit = hookOf(request.routeOptions.config?.tidegate);
+      const limit = hookOf(configOf(request)?.tidegate);
       if (limit === undefined) done();
       else limit(request, reply, done);
     });
@@ -104,6 +105,24 @@ export function rateLimitHook<Name extends string>(
  */
 export function clientAddress(request: FastifyRequest): string {
   return FASTIFY.clientAddress(request);
+}
+
+type RouteConfig = FastifyRequest["routeOptions"]["config"];
+
+/**
+ * Creates a fast form of `request.routeOptions.config`, whose getter takes a tenth of the middleware's time. The first
+ * request shows under which symbol Fastify keeps the route. If there is none, the getter is used.
+ */
+function createConfigReader(): (request: FastifyRequest) => RouteConfig | undefined {
+  let route: symbol | undefined;
+  return (request) => {
+    const hidden = request as unknown as Record<symbol, { config: RouteConfig } | undefined>;
+    if (route !== undefined) return (hidden[route] ?? request.routeOptions).config;
+    const { config } = request.routeOptions;
+    route =
+      config && Object.getOwnPropertySymbols(request).find((key) => hidden[key]?.config === config);
+    return config;
+  };
 }
 
 function deny(_request: FastifyRequest, reply: FastifyReply, decision: Decision): void {
