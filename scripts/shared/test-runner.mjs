@@ -34,6 +34,7 @@ export function runTests({ parallel, args, env }) {
       "--test-timeout=300000",
       // A failed test may leave a connection open. Its file would never end.
       "--test-force-exit",
+      `--import=${new URL("blocking-output.mjs", import.meta.url)}`,
       ...args,
     ],
     env,

@@ -78,7 +78,7 @@ export class Endpoint {
     const reply = parse(text);
     if (status === 200 && reply?.answers?.length === calls.length) return reply as Reply;
     const message = `HTTP ${status}: ${reply?.detail ?? "the response is not from Tidegate"}`;
-    throw isRefusal(reply) ? new RefusedError(message) : new Error(message);
+    throw status === 401 || isRefusal(reply) ? new RefusedError(message) : new Error(message);
   }
 
   close(): void {

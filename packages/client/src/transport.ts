@@ -71,7 +71,11 @@ function nodeTransport(url: string, options: import("node:http").RequestOptions)
   };
 }
 
-/** Whether an error of post() proves that the request was not sent. Bun has a name of its own for ECONNREFUSED. */
+/** Bun has a name of its own for ECONNREFUSED. */
+const NO_CONNECTION = /^(ECONNREFUSED|ConnectionRefused|ENOENT|ENOTFOUND|EAI_AGAIN)$/;
+const BAD_CERTIFICATE = /^(CERT_|ERR_TLS_CERT_|UNABLE_TO_(VERIFY|GET_ISSUER)_)|SELF_SIGNED_CERT/;
+
+/** Whether an error of post() proves that the request was not sent. */
 export function isUnsent(error: unknown): boolean {
   const { code, cause } = Object(error) as { code?: string; cause?: { code?: string } };
   // If a name has several addresses, Node reports one error for each.
@@ -81,7 +85,5 @@ export function isUnsent(error: unknown): boolean {
   if (attempts.every((attempt) => Object(attempt).syscall === "connect")) return true;
   // Deno sets no code.
   if (String(cause).includes("client error (Connect)")) return true;
-  return /^(ECONNREFUSED|ConnectionRefused|ENOENT|ENOTFOUND|EAI_AGAIN)$/.test(
-    code ?? cause?.code ?? "",
-  );
+  return [NO_CONNECTION, BAD_CERTIFICATE].some((codes) => codes.test(code ?? cause?.code ?? ""));
 }

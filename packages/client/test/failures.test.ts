@@ -2,6 +2,9 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createServer } from "node:https";
+import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import type { CheckRequest, Limiter } from "tidegate";
 import { createClient } from "tidegate-client";
@@ -177,6 +180,28 @@ test("any failure to connect sends the call to the next address", async (t) => {
     });
     assert.equal(await decide(client), expected);
   }
+});
+
+test("an untrusted certificate sends the call to the next address", async (t) => {
+  const pem = (name: string) =>
+    readFileSync(new URL(`../../../test/fixtures/tls/nodes/${name}.pem`, import.meta.url));
+  const server = createServer({ key: pem("key"), cert: pem("certificate") }, () =>
+    assert.fail("the call was sent"),
+  );
+  t.after(() => server.close());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const url = [`https://127.0.0.1:${(server.address() as AddressInfo).port}`, (await serve(t)).url];
+  for (const options of [{ url }, { url, fetch }])
+    assert.equal(await decide(connect(t, options)), "local admits");
+});
+
+test("a rejected token sends the call to the next address", async (t) => {
+  const client = connect(t, {
+    url: ["http://other", (await serve(t)).url],
+    fetch: async (to, init) =>
+      to.includes("other") ? new Response("", { status: 401 }) : fetch(to, init),
+  });
+  assert.equal(await decide(client), "local admits");
 });
 
 test("a response of another server is a failure", async (t) => {

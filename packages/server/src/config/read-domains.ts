@@ -1,6 +1,6 @@
 // Reads `envoy.domains`: the rules that map Envoy's descriptors to policies and keys.
 
-import { validateNumber } from "tidegate/validation";
+import { validateIpv6Prefix } from "tidegate/validation";
 import type { Domain } from "../doors/envoy/envoy-configuration.ts";
 import { validatePolicy } from "./read-gates.ts";
 import type { ReadPolicies } from "./read-policies.ts";
@@ -42,7 +42,7 @@ export function readDomains(
           unused,
           `${unused.path} has no effect on a rule with a single count: leave it out`,
         );
-      const ipv6Prefix = prefix && file.readValue(prefix, validatePrefix);
+      const ipv6Prefix = prefix && file.readValue(prefix, validateIpv6Prefix);
       const alternative = reader.flag(fields.get("alternative"));
       return defined({ policy, alternative, replaces, shared: reader.flag(shared), ipv6Prefix });
     },
@@ -61,10 +61,6 @@ export function readDomains(
     });
   }
   return domains;
-}
-
-function validatePrefix(field: string, value: unknown): number {
-  return validateNumber(field, value, { least: 32, most: 128, whole: true });
 }
 
 /** Removes the properties that are undefined. */

@@ -86,10 +86,11 @@ export function createAdmission<Request extends object, Answer, Result extends O
       const answer = await options.onDenied?.(request, verdict, () => PROCEED);
       if (answer === PROCEED) return "proceed";
       const { status, detail } = denialProblem(verdict);
-      return {
-        refusal: { status, detail, retryAfterMs: verdict.retryAfterMs },
-        answer: isAnswer(answer) ? (answer as Answer) : undefined,
-      };
+      const refusal = { status, detail, retryAfterMs: verdict.retryAfterMs };
+      if (!isAnswer(answer)) return { refusal };
+      // Throws here, and not in the server, if the answer cannot be serialized.
+      if (!ArrayBuffer.isView(answer)) JSON.stringify(answer);
+      return { refusal, answer: answer as Answer };
     } catch (error) {
       void reportError(options, error, request);
       return { refusal: { status: 500, detail: "The rate limiter failed.", retryAfterMs: null } };

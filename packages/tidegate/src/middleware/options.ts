@@ -2,7 +2,7 @@
 
 import { TidegateError } from "../errors.ts";
 import type { Limiter } from "../limiter.ts";
-import { checkIpv6Prefix, DEFAULT_IPV6_PREFIX } from "../policy/client-address.ts";
+import { DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "../policy/client-address.ts";
 import {
   optionError,
   show,
@@ -116,7 +116,7 @@ export function validateSettings(
   return {
     version: validateHeaders(headers),
     legacyHeaders: validateFlag("legacyHeaders", options.legacyHeaders),
-    ipv6Prefix: checkIpv6Prefix("ipv6Prefix", options.ipv6Prefix ?? DEFAULT_IPV6_PREFIX),
+    ipv6Prefix: validateIpv6Prefix("ipv6Prefix", options.ipv6Prefix ?? DEFAULT_IPV6_PREFIX),
     trustProxy: validateNumber("trustProxy", trustProxy, { least: 0, most: 16, whole: true }),
     warn: options.onWarning ?? emitWarning,
   };

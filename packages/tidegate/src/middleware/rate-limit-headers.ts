@@ -111,7 +111,7 @@ function itemStartOf(name: string): string {
 }
 
 /** The most frequent times as parameters. A look-up is faster than formatting. */
-const TIMES = Array.from({ length: 61 }, (_, seconds) => `;t=${seconds}`);
+const TIMES = /* @__PURE__ */ Array.from({ length: 61 }, (_, seconds) => `;t=${seconds}`);
 
 function limitItem(start: string, remaining: number, seconds: number | undefined): string {
   const item = start + structuredInteger(remaining);
@@ -128,7 +128,7 @@ interface Prepared {
 }
 
 // A limiter returns the same frozen description of a policy every time, so it is prepared once.
-const prepare = memoize(
+const prepare = /* @__PURE__ */ memoize(
   ({ limits }: PolicyDescription): Prepared => ({
     field: limits.map(policyItem).join(", "),
     limits: limits.map((limit) => ({ limit, itemStart: itemStartOf(limit.name) })),

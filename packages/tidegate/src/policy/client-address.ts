@@ -2,7 +2,7 @@
 // would give an attacker 2^64 limits. IPv4 addresses are counted one by one.
 
 import { formatAddress, keepPrefix, parseAddress, unwrapIpv4 } from "./ip-address.ts";
-import { optionError } from "./options.ts";
+import { validateNumber } from "./options.ts";
 
 /** Default length of the IPv6 prefix that counts as one client. */
 export const DEFAULT_IPV6_PREFIX = 64;
@@ -11,11 +11,8 @@ export const DEFAULT_IPV6_PREFIX = 64;
  * Checks the length of an IPv6 prefix, and returns it.
  * @throws TidegateError INVALID_OPTION with `field`, unless it is a whole number from 32 to 128.
  */
-export function checkIpv6Prefix(field: string, value: unknown): number {
-  if (typeof value !== "number" || !Number.isInteger(value) || value < 32 || value > 128) {
-    throw optionError(field, "a whole number from 32 to 128", value);
-  }
-  return value;
+export function validateIpv6Prefix(field: string, value: unknown): number {
+  return validateNumber(field, value, { least: 32, most: 128, whole: true });
 }
 
 /** An IPv4 address that is its own key. It needs no parsing and formatting. */

@@ -12,7 +12,7 @@ export { MAX_UNITS };
  * Maximum length of a key, in UTF-16 code units. Long keys are counted by their hash, which takes 0.3 ms for the
  * longest.
  */
-const MAX_KEY_LENGTH = 65_536;
+export const MAX_KEY_LENGTH = 65_536;
 
 /** Throws if `request` is not an object. */
 export function validateRequest(request: unknown): void {

@@ -3,7 +3,7 @@
 
 export { messageOf } from "../errors.ts";
 export { canonicalKey } from "./address-ranges.ts";
-export { addressKey, DEFAULT_IPV6_PREFIX } from "./client-address.ts";
+export { addressKey, DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "./client-address.ts";
 export { compilePolicy } from "./compile-policy.ts";
 export { countedKey } from "./counted-key.ts";
 export { type DurationBounds, parseDuration, validateDuration } from "./duration.ts";
@@ -24,4 +24,4 @@ export { formatPeerAddress, type PeerAddress, parsePeerAddress } from "./peer-ad
 export { COORDINATIONS, createPolicy } from "./policy.ts";
 export { redactRedisUrl } from "./redact-redis-url.ts";
 export { parseRedisUrl, type RedisAddress, validateKeyPrefix } from "./redis-url.ts";
-export { MAX_UNITS, requestError } from "./request.ts";
+export { MAX_KEY_LENGTH, MAX_UNITS, requestError } from "./request.ts";

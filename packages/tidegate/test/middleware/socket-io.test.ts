@@ -124,6 +124,18 @@ describe("Socket.IO", () => {
     });
   }
 
+  it("reports an answer of onDenied that cannot be serialized, and refuses the event", async (t) => {
+    const { io, open } = await start(t);
+    const onError = t.mock.fn();
+    const onDenied = () => ({ toJSON: () => assert.fail("no JSON") });
+    io.on(
+      "connection",
+      limitMessages({ limiter: createSetup().limiter, policy: "api", cost: 4, onDenied, onError }),
+    );
+    assert.equal((await open().emitWithAck("say")).error.status, 500);
+    assert.match(onError.mock.calls[0]!.arguments[0].message, /no JSON/);
+  });
+
   it("disconnects a socket whose waiting messages exceed 32 MiB", async (t) => {
     const { io, open } = await start(t);
     const key = () => new Promise<string>(() => {});

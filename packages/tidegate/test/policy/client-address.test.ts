@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { isIPv6 } from "node:net";
 import { describe, it } from "node:test";
 import fc from "fast-check";
-import { addressKey, checkIpv6Prefix } from "../../src/policy/client-address.ts";
+import { addressKey, validateIpv6Prefix } from "../../src/policy/client-address.ts";
 
 describe("addressKey", () => {
   // [address, prefix, key]
@@ -141,11 +141,11 @@ describe("addressKey", () => {
   });
 });
 
-describe("checkIpv6Prefix", () => {
+describe("validateIpv6Prefix", () => {
   it("accepts 32 to 128", () => {
-    for (const prefix of [32, 64, 128]) assert.equal(checkIpv6Prefix("p", prefix), prefix);
+    for (const prefix of [32, 64, 128]) assert.equal(validateIpv6Prefix("p", prefix), prefix);
     for (const prefix of [31, 129, 64.5, Number.NaN, "64", null]) {
-      assert.throws(() => checkIpv6Prefix("p", prefix), { code: "INVALID_OPTION", field: "p" });
+      assert.throws(() => validateIpv6Prefix("p", prefix), { code: "INVALID_OPTION", field: "p" });
     }
   });
 });

@@ -2,12 +2,10 @@
 // UTF-8. So values are read as Latin-1, one character for each byte.
 
 import { isUtf8 } from "node:buffer";
-import { countedKey } from "tidegate/validation";
+import { countedKey, MAX_KEY_LENGTH } from "tidegate/validation";
 
 /** The key of a descriptor whose values are all fixed by its rules. */
 const EVERYBODY = "*";
-/** The limiter rejects longer keys. */
-const MAX_KEY_LENGTH = 65_536;
 
 /**
  * Joins values with "|". Different lists get different keys: "|", "%" and bytes that are not UTF-8 are
