@@ -1,6 +1,6 @@
 // Compares memory and Redis over many random histories, and prints its progress. Started by `npm run differential`.
 
-import { ALGORITHMS } from "../support/histories.ts";
+import { ALGORITHMS, historyArbitrary } from "../support/histories.ts";
 import { holdEqual } from "../support/hold-equal.ts";
 import { startRedis } from "../support/redis-server.ts";
 
@@ -22,7 +22,10 @@ try {
     for (let slice = 0; done < count; slice += 1) {
       const numRuns = Math.min(SLICE, count - done);
       const sliceSeed = Number(seed) + slice;
-      answers += await holdEqual(server, one, { numRuns, seed: sliceSeed }).catch((error) => {
+      answers += await holdEqual(server, historyArbitrary(one, true), {
+        numRuns,
+        seed: sliceSeed,
+      }).catch((error) => {
         console.error(`Replay: npm run differential -- ${numRuns} ${one} ${sliceSeed}`);
         throw error;
       });

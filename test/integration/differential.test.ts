@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 import type { Limit } from "tidegate";
-import { ALGORITHMS } from "../support/histories.ts";
+import { ALGORITHMS, BUSY_LEASES, historyArbitrary } from "../support/histories.ts";
 import { holdEqual } from "../support/hold-equal.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../support/redis-server.ts";
 
@@ -24,15 +24,23 @@ after(() => server?.stop());
 test("histories that differed in the past", { skip: withoutRedis }, async () => {
   assert.ok(SEEDS.length > 0);
   for (const { algorithm, seed, restarts } of SEEDS) {
-    await holdEqual(server, algorithm, { seed, numRuns: 60 }, restarts);
+    await holdEqual(server, historyArbitrary(algorithm, restarts), { seed, numRuns: 60 });
   }
+});
+
+test("memory and Redis grant the same leases after many refunds", {
+  skip: withoutRedis,
+}, async () => {
+  await holdEqual(server, BUSY_LEASES, { numRuns: 300 });
 });
 
 for (const algorithm of ALGORITHMS) {
   test(`memory and Redis return the same decisions, field by field: ${algorithm}`, {
     skip: withoutRedis,
   }, async () => {
-    const answers = await holdEqual(server, algorithm, { numRuns: HISTORIES });
+    const answers = await holdEqual(server, historyArbitrary(algorithm, true), {
+      numRuns: HISTORIES,
+    });
     assert.ok(answers > HISTORIES, `${answers} answers were compared`);
   });
 }

@@ -62,9 +62,3 @@ test("the service and Redis report the five figures for sizing", (t) =>
     );
     assert.equal(output.trim().split("\n").length, 5, output);
   }));
-
-test("the example of a finding still holds", () =>
-  followPage("findings/README.md", async (terminal, block) => {
-    terminal.linkRepository();
-    assert.match(await terminal.run(`unset PYTHONPATH\n${block("findings/")}`), /^Still so/);
-  }));

@@ -286,3 +286,36 @@ export function historyArbitrary(
       : stepsArbitrary(acts, costArbitrary),
   });
 }
+
+/** Many leases and refunds of one key, on the short path of the script. Other histories rarely have enough of them. */
+export const BUSY_LEASES: fc.Arbitrary<History> = fc
+  .tuple(
+    fc.constantFrom<Limit>(
+      tokenBucket({ capacity: 60, refill: "10/s" }),
+      tokenBucket({ capacity: 500, refill: "1/m" }),
+      fixedWindow({ limit: 60, window: "1s" }),
+    ),
+    fc.array(
+      fc.record({
+        gapUs: fc.nat(300_000),
+        act: fc.constantFrom<Act>(
+          "borrow",
+          "borrow",
+          "borrow",
+          "borrow",
+          "check",
+          "refund",
+          "reserve",
+          "settle",
+        ),
+        cost: fc.integer({ min: 1, max: 12 }),
+        id: fc.nat(3),
+      }),
+      { minLength: 30 },
+    ),
+  )
+  .map(([limit, steps]) => ({
+    policies: [createPolicy("api", { limits: [limit] })],
+    other: createPolicy("web", { limits: [limit] }),
+    steps: steps.map((step) => ({ ...step, key: "a", policy: 0, others: [] })),
+  }));

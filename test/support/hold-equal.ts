@@ -2,14 +2,14 @@
 
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { type Decision, type Limit, memoryStore, tokenBucket } from "tidegate";
+import { type Decision, memoryStore, tokenBucket } from "tidegate";
 import { createPolicy } from "../../packages/tidegate/src/policy/policy.ts";
 import type { Command, Outcome, Part } from "../../packages/tidegate/src/ports/store.ts";
 import {
   createManualClock,
   type ManualClock,
 } from "../../packages/tidegate/test/support/manual-clock.ts";
-import { type History, historyArbitrary, type Step } from "./histories.ts";
+import type { History, Step } from "./histories.ts";
 import { Side } from "./history-side.ts";
 import { openManualRedis, setRedisClock } from "./manual-redis.ts";
 import type { RedisServer } from "./redis-server.ts";
@@ -17,18 +17,17 @@ import type { RedisServer } from "./redis-server.ts";
 /** An operation that runs on both sides. */
 type Ask = (side: Side) => Promise<unknown>;
 
-/** Runs histories of an algorithm, and returns the number of compared results. */
+/** Runs histories, and returns the number of compared results. */
 export async function holdEqual(
   server: RedisServer,
-  algorithm: Limit["algorithm"],
+  histories: fc.Arbitrary<History>,
   parameters: fc.Parameters<[History]>,
-  restarts = true,
 ): Promise<number> {
   const clock = createManualClock();
   let answers = 0;
   await loadScripts(server, clock);
   await fc.assert(
-    fc.asyncProperty(historyArbitrary(algorithm, restarts), async (history) => {
+    fc.asyncProperty(histories, async (history) => {
       const kept = memoryStore({ clock, sweepSlots: 0 });
       const memory = new Side(history, clock, () => kept);
       const redis = new Side(history, clock, () => openManualRedis(server, clock, "differential"));

@@ -51,7 +51,7 @@ export class Terminal {
 
   /** Makes the folder work like a clone. New files stay out of the repository. */
   linkRepository(): void {
-    for (const name of ["package.json", "scripts", "packages", "deploy", "findings"])
+    for (const name of ["package.json", "scripts", "packages", "deploy"])
       symlinkSync(join(ROOT, name), join(this.directory, name));
   }
 

@@ -107,7 +107,7 @@ export class HeldUnits {
   /** Counts all units as lost, after a reset or if they cannot be returned. */
   forfeit(): void {
     this.setAside();
-    // A grant of this age is never returned.
+    // Makes the grants infinitely old, so that `takeLost()` takes them.
     this.#aside = this.#aside.map((grant) => ({ ...grant, from: Number.NEGATIVE_INFINITY }));
   }
 
@@ -121,7 +121,7 @@ export class HeldUnits {
     return this.#takeAside(true, now);
   }
 
-  /** Removes and returns the units that are not worth returning, because the limit has regained them by itself. */
+  /** Removes and returns the units that were forfeited, or that the limit has regained by itself. */
   takeLost(now: number): readonly LeaseBack[] {
     return this.#takeAside(false, now);
   }

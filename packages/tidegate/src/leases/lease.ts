@@ -124,7 +124,7 @@ export class Lease {
     else this.#waiting.push(check);
   }
 
-  /** Removes the checks that have been answered already. The oldest one reaches its deadline first. */
+  /** Removes answered checks. The oldest reaches its deadline first, so it is enough to test that one. */
   dropAnswered(): void {
     if (this.#waiting[0]?.isOver) this.#waiting = this.#waiting.filter(({ isOver }) => !isOver);
   }
@@ -134,10 +134,11 @@ export class Lease {
     return this.#unreported > 0 || this.held.hasReturns(now);
   }
 
-  /** Whether an idle lease must be kept: during its back-off, and while the key is in debt. */
+  /** Whether an idle lease must be kept: in its back-off, in debt, and for one more lifetime if it can deny a retry. */
   mustStay(now: number): boolean {
     if (this.isDropped) return false;
-    return this.isBackingOff(now) || this.debtEndsAt > now;
+    if (this.isBackingOff(now) || this.debtEndsAt > now) return true;
+    return this.deny(1, now) !== undefined && this.demand.idleUs(now) < 2 * leaseUs(this.policy);
   }
 
   /** Whether the lease is in its back-off time, in which the store is not asked. */

@@ -45,6 +45,12 @@ export interface Refused<Answer> {
 
 export type Admission<Answer> = "proceed" | "gone" | Refused<Answer>;
 
+/** For `isAnswer`. Throws if the value cannot be serialized, so that the error reaches `onError` and not the server. */
+export function requireJson(value: unknown): true {
+  JSON.stringify(value);
+  return true;
+}
+
 /** Passes an error to `onError`. Never rejects, because that would end the process. */
 export async function reportError<Request>(
   { onError = logError }: { readonly onError?: (error: unknown, request: Request) => unknown },
@@ -86,11 +92,10 @@ export function createAdmission<Request extends object, Answer, Result extends O
       const answer = await options.onDenied?.(request, verdict, () => PROCEED);
       if (answer === PROCEED) return "proceed";
       const { status, detail } = denialProblem(verdict);
-      const refusal = { status, detail, retryAfterMs: verdict.retryAfterMs };
-      if (!isAnswer(answer)) return { refusal };
-      // Throws here, and not in the server, if the answer cannot be serialized.
-      if (!ArrayBuffer.isView(answer)) JSON.stringify(answer);
-      return { refusal, answer: answer as Answer };
+      return {
+        refusal: { status, detail, retryAfterMs: verdict.retryAfterMs },
+        answer: isAnswer(answer) ? (answer as Answer) : undefined,
+      };
     } catch (error) {
       void reportError(options, error, request);
       return { refusal: { status: 500, detail: "The rate limiter failed.", retryAfterMs: null } };

@@ -11,15 +11,13 @@ export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, Fastif
   clientAddress(request) {
     const address = request.ip;
     const isForwarded = request.raw.headers["x-forwarded-for"] !== undefined;
+    const isOfSocket = address === request.raw.socket?.remoteAddress;
     // The IPv4 address of a socket is its own key. Parsing it took 5 % of the middleware's time.
-    if (!isForwarded && address && !address.includes(":")) return address;
+    if (isOfSocket && !isForwarded && address && !address.includes(":")) return address;
     return clientKey(request, {
       address,
       trustsAll: isForwarded && trustsAll(request),
-      ignoresProxy:
-        isForwarded &&
-        address === request.socket?.remoteAddress &&
-        (request.ips?.length ?? 1) === 1,
+      ignoresProxy: isForwarded && isOfSocket && (request.ips?.length ?? 1) === 1,
       example: 'Fastify({ trustProxy: "10.0.0.0/8" })',
     });
   },

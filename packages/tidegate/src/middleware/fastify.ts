@@ -111,7 +111,7 @@ type RouteConfig = FastifyRequest["routeOptions"]["config"];
 
 /**
  * Creates a fast form of `request.routeOptions.config`, whose getter takes a tenth of the middleware's time. The first
- * request shows under which symbol Fastify keeps the route. If there is none, the getter is used.
+ * request shows under which symbol Fastify keeps the route. If no symbol matches, the getter is used.
  */
 function createConfigReader(): (request: FastifyRequest) => RouteConfig | undefined {
   let route: symbol | undefined;

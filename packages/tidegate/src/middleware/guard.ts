@@ -82,7 +82,7 @@ export class Guard<Request extends object, Response> {
 
   /**
    * Creates `decide` for one fixed policy: no promise if the key is synchronous and memory decides. In the benchmark
-   * "middleware", it takes over a fifth less time than a synchronous path for all options.
+   * "middleware", it takes at least 20 % less time than a synchronous path for all options.
    */
   #createFastPath(policy: string, keyOf: KeyFunction<Request>): Decide<Request, Response> {
     const { limiter } = this.#options;

@@ -110,7 +110,7 @@ function itemStartOf(name: string): string {
   return `${structuredString(name)};r=`;
 }
 
-/** The most frequent times as parameters. A look-up is faster than formatting. */
+/** Preformatted `;t=0` to `;t=60`. A look-up is faster than formatting. */
 const TIMES = /* @__PURE__ */ Array.from({ length: 61 }, (_, seconds) => `;t=${seconds}`);
 
 function limitItem(start: string, remaining: number, seconds: number | undefined): string {

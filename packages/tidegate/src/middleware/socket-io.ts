@@ -2,7 +2,7 @@
 
 import type { Event, Socket } from "socket.io";
 import type { Decision } from "../decision.ts";
-import { type AdmissionOptions, createAdmission } from "./admission.ts";
+import { type AdmissionOptions, createAdmission, requireJson } from "./admission.ts";
 import { forwardedKey } from "./client.ts";
 import { ManualExchange, type Outcome } from "./exchange.ts";
 import { Inbox } from "./inbox.ts";
@@ -122,9 +122,8 @@ export function limitMessages<Name extends string>(
 
 /** Accepts a text, an array or a plain object. Under Jest, plain objects may have another `Object.prototype`. */
 function isAnswer(result: unknown): boolean {
-  return (
-    typeof result === "string" || Array.isArray(result) || result?.constructor?.name === "Object"
-  );
+  const isData = Array.isArray(result) || result?.constructor?.name === "Object";
+  return isData ? requireJson(result) : typeof result === "string";
 }
 
 /** Acknowledgements that do not reach the client, because it asked for none. */

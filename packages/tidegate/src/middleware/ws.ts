@@ -3,7 +3,7 @@
 import type { IncomingMessage } from "node:http";
 import type { RawData, VerifyClientCallbackAsync, WebSocket } from "ws";
 import type { Decision } from "../decision.ts";
-import { type AdmissionOptions, createAdmission, reportError } from "./admission.ts";
+import { type AdmissionOptions, createAdmission, reportError, requireJson } from "./admission.ts";
 import { forwardedKey } from "./client.ts";
 import { ManualExchange, type Outcome } from "./exchange.ts";
 import { headersOf } from "./guard.ts";
@@ -63,7 +63,7 @@ export function limitConnections<Name extends string>(
   const admit = createAdmission<IncomingMessage, UpgradeAnswer, Outcome>(
     options,
     clientAddress,
-    (result) => Number.isInteger(Object(result).status),
+    (result) => Number.isInteger(Object(result).status) && requireJson(Object(result).body),
     HEADER_OPTIONS,
   );
   return async ({ req }, done) => {

@@ -1,6 +1,6 @@
 /**
- * Caches the result of `compute` for each object, such as a policy, as long as that object lives. Further arguments
- * must not change the result. The last object is compared first, which is cheaper than a look-up.
+ * Caches the result of `compute` for each object, such as a policy. `extra` must not change the result. The cache is
+ * weak, except for the last object: that is compared first, which is cheaper than a look-up.
  */
 export function memoize<Key extends object, Value, Extra = void>(
   compute: (key: Key, extra: Extra) => Value,

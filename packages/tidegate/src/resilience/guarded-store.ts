@@ -238,11 +238,15 @@ export class GuardedStore implements Store {
 
   /** Requests a lease. Rejects with STORE_UNAVAILABLE within the policy's deadline; `onStoreFailure` does not apply. */
   #lease(command: LeaseCommand): Promise<Outcome> {
-    const { policy, key } = command.part;
-    const circuit = this.#circuits.of(policy, key);
-    if (circuit.state !== "closed") return Promise.reject(circuit.awayError());
-    const answer = this.#store.run(command);
-    return new PendingCall(circuit.deadline, this.#leases, command).wait(answer);
+    // Not async, which would cost each lease another promise.
+    try {
+      const circuit = this.#circuits.of(command.part.policy, command.part.key);
+      if (circuit.state !== "closed") throw circuit.awayError();
+      const answer = this.#store.run(command);
+      return new PendingCall(circuit.deadline, this.#leases, command).wait(answer);
+    } catch (error) {
+      return Promise.reject(error);
+    }
   }
 
   readonly #leases: CallKind<LeaseCommand, Outcome> = {

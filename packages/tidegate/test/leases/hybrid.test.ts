@@ -309,3 +309,23 @@ test("if windows are shorter than the round trip, each waiting check is answered
   }
   await close();
 });
+
+test("an exhausted key that retries every 1.5 s is denied from memory", async () => {
+  const { limiter, check, timer, close } = createHybridNodes([
+    tokenBucket({ capacity: 1, refill: "1/h" }),
+  ]);
+  await check("k");
+  await check("k");
+  for (let retry = 0; retry < 5; retry += 1) {
+    for (let step = 0; step < 30; step += 1) await timer.advanceMs(50);
+    assert.equal(limiter.checkNow({ policy: "api", key: "k" })?.allowed, false);
+  }
+  await close();
+});
+
+test("if a store throws at once, the check rejects and the limiter still closes", async (t) => {
+  const { limiter, store, close } = createHybridNodes();
+  t.mock.method(store, "run", () => assert.fail("a bug of the store"));
+  await assert.rejects(limiter.check({ policy: "api", key: "k" }), /a bug of the store/);
+  await close();
+});

@@ -74,6 +74,16 @@ describe("rateLimit on Fastify", () => {
     assert.equal(headers.ratelimit, '"api";r=2;t=10, "login";r=1;t=60');
   });
 
+  it("rejects an address that the application has set, if it is no IP address", async () => {
+    const app = Fastify();
+    app.addHook(
+      "onRequest",
+      async (request) => void Object.defineProperty(request, "ip", { value: "unknown" }),
+    );
+    app.register(rateLimit({ limiter: createSetup().limiter, policy: "api" }));
+    assert.match((await app.get("/", ok).inject("/")).body, /IPv4 or IPv6 address/);
+  });
+
   it("releases the permit of an injected request", async () => {
     const { limiter, store } = createSetup();
     const app = Fastify();

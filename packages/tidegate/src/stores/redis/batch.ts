@@ -181,8 +181,8 @@ export class Batch {
     if (reply.position !== numbers.length) {
       throw new Error(`the script returned ${numbers.length} numbers, not ${reply.position}`);
     }
-    // After a burst, V8 may allocate batches and commands in its old generation. There they keep young objects alive
-    // even after their own end, which doubled the time of garbage collection. So drop their references.
+    // After a burst, V8 may allocate batches and commands in its old generation. Dead objects there keep young ones
+    // alive, which doubled the time of garbage collection. So drop their references.
     for (const { keys } of this.#groups) keys.clear();
     for (const pending of this.#all.splice(0)) {
       const { command, answer, resolve, reject } = pending;

@@ -21,7 +21,8 @@ local reply, filled = { now }, 1
 -- Expiries as text. redis.call would format each number itself, in ten times the time of a look-up.
 local texts = {}
 
--- Returns the expiry of a value that is of no use from microsecond `unused` on: a whole second, as text for PEXPIREAT.
+-- Returns the expiry of a value that is of no use from microsecond `unused` on, as text for PEXPIREAT: in
+-- milliseconds, rounded up to a second, plus the slack.
 local function expiryText(unused)
   local expiry = ceil(unused / 1000000) + EXPIRY_SLACK_MS / 1000
   local text = texts[expiry]

@@ -58,7 +58,7 @@ local function leaseShort(key, value, text, policy)
   if granted > 0 then
     if isWindow then second = second + granted else first, second = max(first, now) + granted * whole, capacity end
   end
-  -- The refunds must be merged: see placeTaken in refunds.lua.
+  -- If the last refund lies after this grant, the general path must merge the refunds: see placeTaken.
   if granted > 0 and lastPlace > first + refunded then return false end
   local unused = first
   if isWindow then unused = second > 0 and first + whole or now end
