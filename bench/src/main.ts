@@ -12,6 +12,7 @@ import { changesBenchmark } from "./changes/benchmark.ts";
 import { exactnessBenchmark } from "./exactness/benchmark.ts";
 import { gossipBenchmark } from "./gossip/benchmark.ts";
 import { hybridBenchmark } from "./hybrid/benchmark.ts";
+import { rareKeysBenchmark } from "./hybrid/rare-keys.ts";
 import { memoryBenchmark } from "./memory/benchmark.ts";
 import { middlewareBenchmark } from "./middleware/benchmark.ts";
 import { quotaBenchmark } from "./quota/benchmark.ts";
@@ -30,6 +31,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   algorithmsBenchmark,
   centralBenchmark,
   hybridBenchmark,
+  rareKeysBenchmark,
   gossipBenchmark,
   quotaBenchmark,
   serviceBenchmark,

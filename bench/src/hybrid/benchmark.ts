@@ -20,8 +20,6 @@ const WARM_PER_SECOND = 50_000;
 const SETTLE_MS = 2_500;
 const FULL = { durationMs: 20_000, warmUpMs: 2_000, settleMs: SETTLE_MS, seed: 1 };
 const QUICK = { durationMs: 5_000, warmUpMs: 1_000, settleMs: SETTLE_MS, seed: 1 };
-/** By then V8 has optimized the code that runs only once for each call to Redis. */
-const COMPILED_MS = 30_000;
 /** After this time all frequent keys are warm. */
 const WARM_FROM_MS = 2_000;
 
@@ -44,23 +42,16 @@ export const hybridBenchmark: Benchmark = {
   page: "measurements/hybrid.md",
   async *run(effort) {
     for (const workload of WORKLOADS) yield await runContenders(workload, effort);
-    const rare = WORKLOADS.at(-1)!;
-    const title = `${rare.title}, after a warm-up of ${COMPILED_MS / 1_000} s`;
-    if (!effort.quick) yield await runContenders({ ...rare, title }, effort, COMPILED_MS);
     yield await runWarm(effort);
     yield await throughputSection(effort);
   },
 };
 
-async function runContenders(
-  workload: Workload,
-  effort: Effort,
-  warmUpMs?: number,
-): Promise<Section> {
+async function runContenders(workload: Workload, effort: Effort): Promise<Section> {
   const results = new Map<ContenderName, RunResult>();
   for (const contender of CONTENDERS) {
     const options = { contender, workload, nodes: NODES, perSecond: PER_SECOND, latencyFromMs: 0 };
-    results.set(contender, await runAnswered(options, effort, warmUpMs));
+    results.set(contender, await runAnswered(options, effort));
   }
   const { hybrid } = NAMES;
   const deciders = [...results].map(([name, result]) => `- ${NAMES[name]}: ${decidersOf(result)}.`);
@@ -110,9 +101,8 @@ function fewer(ratio: number): string {
 async function runAnswered(
   options: Omit<RunOptions, keyof typeof FULL>,
   effort: Effort,
-  warmUpMs = (effort.quick ? QUICK : FULL).warmUpMs,
 ): Promise<RunResult> {
-  const result = await runWorkload({ ...options, ...(effort.quick ? QUICK : FULL), warmUpMs });
+  const result = await runWorkload({ ...options, ...(effort.quick ? QUICK : FULL) });
   if (result.rejection === undefined) return result;
   throw new Error(`a check rejected: ${result.rejection}`);
 }

@@ -62,14 +62,18 @@ export class LeaseRequests {
 
   #after(leftUs: number): () => void {
     const { timer, scheduler } = this.#options;
-    // Rounded down, because timers count whole milliseconds and fire late.
-    if (leftUs >= 1_000) return timer.after(Math.floor(leftUs / 1_000), () => this.flush());
     let isOff = false;
-    scheduler.afterTurn(() => {
-      if (!isOff) this.flush();
-    });
+    // At the end of the turn: its later checks would otherwise just miss this batch, and wait longest for the next.
+    const flushSoon = () =>
+      scheduler.afterTurn(() => {
+        if (!isOff) this.flush();
+      });
+    // Rounded down, because timers count whole milliseconds and fire late.
+    const cancel = leftUs >= 1_000 ? timer.after(Math.floor(leftUs / 1_000), flushSoon) : undefined;
+    if (cancel === undefined) flushSoon();
     return () => {
       isOff = true;
+      cancel?.();
     };
   }
 

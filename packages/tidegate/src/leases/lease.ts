@@ -81,6 +81,8 @@ export class Lease {
   #isReplaced = false;
   #waiting = NO_CHECKS;
   #answer: LastAnswer | undefined;
+  /** Units held after the last grant or admission. If fewer are held now, some have expired or were returned. */
+  #unspent = 0;
 
   /** @param before the lease that this one replaces. Both share one debt. */
   constructor(policy: Policy, key: string, now: number, before?: Lease) {
@@ -170,12 +172,16 @@ export class Lease {
 
   /** Creates the decision for a cost that was just spent. */
   admitted(now: number): Decision {
-    return this.#answer!.admission(this.held.unitsAt(now), now);
+    this.#unspent = this.held.unitsAt(now);
+    return this.#answer!.admission(this.#unspent, now);
   }
 
   /** Creates a denial for a cost that exceeds the held units. Undefined if only the store can decide. */
   deny(cost: number, now: number): Decision | undefined {
-    return this.#answer?.denial(cost, this.held.unitsAt(now), now);
+    const held = this.held.unitsAt(now);
+    // The last answer counts returned units as taken, so its wait would be too long.
+    if (held < this.#unspent && !this.isBackingOff(now)) return undefined;
+    return this.#answer?.denial(cost, held, now);
   }
 
   /** Admits a cost without held units. The next request to the store charges it. */
@@ -258,6 +264,7 @@ export class Lease {
     this.#isBusy = soon >= 2;
     this.held.low = Math.max((soon / HORIZON_S) * LOW_S, units * LOW_SHARE);
     if (units > 0) this.held.add(grantOf(request, outcome, answer.resetUs));
+    if (ask.want > 0) this.#unspent = this.held.unitsAt(now);
     this.#serve(isShort, now);
   }
 

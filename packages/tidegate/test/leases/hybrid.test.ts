@@ -329,3 +329,18 @@ test("if a store throws at once, the check rejects and the limiter still closes"
   await assert.rejects(limiter.check({ policy: "api", key: "k" }), /a bug of the store/);
   await close();
 });
+
+test("retryAfterMs holds if the caller keeps retrying while its few held units expire", async () => {
+  const { check, timer, close } = createHybridNodes([
+    tokenBucket({ capacity: 3, refill: "1/10s" }),
+  ]);
+  await check("k", 2);
+  const { retryAfterMs } = await check("k", 2);
+  let isAdmitted = false;
+  for (let ms = 0; ms < retryAfterMs! && !isAdmitted; ms += 1_000) {
+    for (let step = 0; step < 20; step += 1) await timer.advanceMs(50);
+    isAdmitted = (await check("k", 2)).allowed;
+  }
+  assert.ok(isAdmitted, `still denied after ${retryAfterMs} ms`);
+  await close();
+});

@@ -33,9 +33,12 @@ test("requests of one turn are sent at its end, and those of the next 5 ms toget
   await timer.advanceMs(2);
   add("d");
   await timer.advanceMs(2);
+  scheduler.endTurn();
   assert.deepEqual(sent, ["a,b"]);
   await timer.advanceMs(1);
-  assert.deepEqual(sent, ["a,b", "c,d"]);
+  add("e");
+  scheduler.endTurn();
+  assert.deepEqual(sent, ["a,b", "c,d,e"]);
   assert.deepEqual([timer.size, scheduler.size], [0, 0]);
 });
 
@@ -76,6 +79,7 @@ for (const [deadlineMs, afterMs] of [
     add("b");
     add("c", deadlineMs);
     await timer.advanceMs(Math.max(afterMs - 1, 0));
+    if (afterMs > 0) scheduler.endTurn();
     assert.deepEqual(sent, ["a"]);
     if (afterMs > 0) await timer.advanceMs(1);
     scheduler.endTurn();
@@ -93,7 +97,9 @@ test("a check that starts to wait for a scheduled request makes it earlier", asy
   requests.hurry(10);
   requests.hurry(20);
   await timer.advanceMs(1);
+  scheduler.endTurn();
   assert.deepEqual(sent, ["a"]);
   await timer.advanceMs(1);
+  scheduler.endTurn();
   assert.deepEqual(sent, ["a", "b"]);
 });
