@@ -308,7 +308,7 @@ export const BUSY_LEASES: fc.Arbitrary<History> = fc
           "reserve",
           "settle",
         ),
-        cost: fc.integer({ min: 1, max: 12 }),
+        cost: fc.constantFrom(1, 1, 2, 5, 12, 40),
         id: fc.nat(3),
       }),
       { minLength: 30 },

@@ -77,7 +77,7 @@ function columnCell(section: Section, column: Column, comparator: string | undef
   return base === undefined ? shown : `${shown}, ${show(column.value / base.value, "ratio")} ×`;
 }
 
-function goalText(goal: Goal, unit: Unit | "ratio"): string {
+function goalText(goal: Goal, unit: Unit): string {
   const { against, atLeast, atMost } = goal;
   const contender = goal.contender + (goal.column === undefined ? "" : `, ${goal.column}`);
   const sign = atLeast === atMost ? "=" : atLeast === undefined ? "≤" : "≥";
@@ -87,7 +87,7 @@ function goalText(goal: Goal, unit: Unit | "ratio"): string {
     : `${contender} ${sign} ${bound} × ${against}`;
 }
 
-function show(value: number, unit: Unit | "ratio"): string {
+function show(value: number, unit: Unit): string {
   // This contender has no such figure.
   if (Number.isNaN(value)) return "–";
   if (unit === "ratio") return value.toFixed(2);

@@ -12,6 +12,7 @@ export type Unit =
   | "units"
   | "commands"
   | "%"
+  | "ratio"
   | "of ideal"
   | "per request";
 
@@ -74,7 +75,7 @@ export interface Section {
 export interface Verdict {
   readonly goal: Goal;
   readonly value: number;
-  readonly unit: Unit | "ratio";
+  readonly unit: Unit;
   readonly met: boolean;
 }
 
