@@ -297,7 +297,7 @@ export const BUSY_LEASES: fc.Arbitrary<History> = fc
     ),
     fc.array(
       fc.record({
-        gapUs: fc.nat(300_000),
+        gapUs: fc.oneof({ arbitrary: fc.nat(300_000), weight: 19 }, fc.constant(-5_000_000)),
         act: fc.constantFrom<Act>(
           "borrow",
           "borrow",
@@ -308,7 +308,7 @@ export const BUSY_LEASES: fc.Arbitrary<History> = fc
           "reserve",
           "settle",
         ),
-        cost: fc.constantFrom(1, 1, 2, 5, 12, 40),
+        cost: fc.integer({ min: 1, max: 12 }),
         id: fc.nat(3),
       }),
       { minLength: 30 },
