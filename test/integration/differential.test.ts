@@ -13,7 +13,7 @@ import { type RedisServer, startRedis, withoutRedis } from "../support/redis-ser
 const HISTORIES = 2_000;
 const SEEDS = JSON.parse(
   readFileSync(new URL("../fixtures/differential-seeds.json", import.meta.url), "utf8"),
-) as { algorithm: Limit["algorithm"]; seed: number; restarts: boolean }[];
+) as { algorithm: Limit["algorithm"]; seed: number; restarts: boolean; numRuns?: number }[];
 let server: RedisServer;
 
 before(async () => {
@@ -23,8 +23,8 @@ after(() => server?.stop());
 
 test("histories that differed in the past", { skip: withoutRedis }, async () => {
   assert.ok(SEEDS.length > 0);
-  for (const { algorithm, seed, restarts } of SEEDS) {
-    await holdEqual(server, historyArbitrary(algorithm, restarts), { seed, numRuns: 60 });
+  for (const { algorithm, seed, restarts, numRuns = 60 } of SEEDS) {
+    await holdEqual(server, historyArbitrary(algorithm, restarts), { seed, numRuns });
   }
 });
 

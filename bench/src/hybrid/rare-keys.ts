@@ -90,7 +90,9 @@ function compare(hybrid: readonly Costs[], central: readonly Costs[]): Section {
   ] as const;
   return {
     title: "Hybrid and central in turn",
-    how: `${WORKLOAD.title}. A warm-up of ${WARM_UP_MS / 1_000} s, then ${hybrid.length} rounds of ${ROUND_MS / 1_000} s.`,
+    how:
+      `${WORKLOAD.title}. A warm-up of ${WARM_UP_MS / 1_000} s, ` +
+      `then ${hybrid.length} rounds of ${ROUND_MS / 1_000} s.`,
     measurements: rows,
     goals: rows.map(({ contender, atMost }) => ({ contender, atMost })),
   };

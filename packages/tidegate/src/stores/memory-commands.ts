@@ -268,9 +268,7 @@ export class MemoryCommands {
     const units = ask.want > 0 ? grantOf(room, ask, least, demand) : 0;
     // The history lasts while granted units may be given back, or else while the demand counts.
     const keepUs = units > 0 ? ask.keepUs : ask.want > 0 ? DEMAND_US : 0;
-    if (keepUs > 0 || history.expiresAt > now) {
-      this.#histories.remember(policy, key, { ...history, demands }, keepUs, now);
-    }
+    this.#histories.remember(policy, key, { ...history, demands }, keepUs, now);
     const receipt =
       units > 0 ? takeFrom(policy.limits, state, { cost: units }, history.refunds) : undefined;
     // The decision shows the wait for the least useful amount, after the grant.

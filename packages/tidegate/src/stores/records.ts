@@ -58,9 +58,11 @@ export class Records<Value extends Remembered> {
     for (const value of this.values()) value.expiresAt += us;
   }
 
+  /** Stores a record. If it has expired, it only deletes the one before. */
   set(name: string, value: Value, now: number): void {
     const before = this.#links.get(name);
     if (before !== undefined) this.#drop(before);
+    if (value.expiresAt <= now) return;
     this.#sweep(value.bytes, now);
     const link: Link<Value> = { name: ownCopy(name), value, older: this.#newest, newer: undefined };
     if (this.#newest === undefined) this.#oldest = link;
