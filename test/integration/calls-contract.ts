@@ -170,17 +170,29 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     assert.ok(used.some((units) => units > 0));
   });
 
-  test("the largest request works: 64 keys of eight logs each, with an id", async () => {
+  test("the largest request works: 256 keys of eight logs each, with an id", async () => {
     const logs = Array.from({ length: 8 }, (_, index) => {
       return slidingLog({ limit: 3, window: `${36_500 - index}d`, name: `log${index}` });
     });
     const { limiter, policy, left } = limiterOf(logs);
-    const requests = Array.from({ length: 64 }, (_, index) => ({ policy, key: `k${index}` }));
+    const requests = Array.from({ length: 256 }, (_, index) => ({ policy, key: `k${index}` }));
     for (const id of ["1", "1", "2", "3"]) {
       assert.equal((await limiter.checkEvery(requests, { id })).allowed, true, id);
     }
     assert.equal((await limiter.checkEvery(requests)).allowed, false);
-    assert.deepEqual([await left("k0"), await left("k63")], [0, 0]);
+    assert.deepEqual([await left("k0"), await left("k255")], [0, 0]);
+  });
+
+  test("chargeDenied charges a denied cost in the same step, also after a cached denial", async () => {
+    for (const limit of limitsOf(1_000)) {
+      const { limiter, request, left } = limiterOf([limit]);
+      const charge = (cost: number) => limiter.check({ ...request, cost }, { chargeDenied: true });
+      assert.equal((await charge(900)).remaining, 100);
+      assert.equal((await limiter.check({ ...request, cost: 500 })).allowed, false);
+      const [charged, next] = await Promise.all([charge(500), limiter.check(request)]);
+      const results = [charged.allowed, charged.remaining, next.allowed, await left()];
+      assert.deepEqual(results, [false, 0, false, 0], limit.algorithm);
+    }
   });
 
   test("a reservation settles once, at a lower, equal or higher cost; and refunds", async () => {

@@ -110,7 +110,10 @@ function askOf(step: Step, index: number): Ask {
     case "check":
     case "peek":
       return async ({ store, policies }) => {
-        return store.decide(policies[step.policy]!, key, cost, step.act === "check");
+        const policy = policies[step.policy]!;
+        if (step.act === "check" && id === 3 && !policy.hasPermits)
+          return store.run({ kind: "take", parts: [{ policy, key, cost }], chargeDenied: true });
+        return store.decide(policy, key, cost, step.act === "check");
       };
     case "reset":
       return run((part) => ({ kind: "reset", part }));

@@ -67,6 +67,12 @@ export class Batches {
     await (this.#open ?? this.#begin()).reply;
   }
 
+  /** Until the service has answered for the first time: returns a promise for the end of the batches in flight. */
+  connecting(): Promise<void> | undefined {
+    if (this.#mirror.version !== undefined) return undefined;
+    return Promise.allSettled(this.#inFlight).then(() => undefined);
+  }
+
   async close(): Promise<void> {
     await Promise.allSettled(this.#inFlight);
     for (const endpoint of this.#endpoints) endpoint.close();

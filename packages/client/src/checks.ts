@@ -3,16 +3,16 @@
 import type { CheckRequest, Decision, Limiter, Timer } from "tidegate";
 import { abortable, Turns } from "tidegate/internal";
 import { requestError } from "tidegate/validation";
-import type { Remote } from "./remote.ts";
+import type { Local, Remote } from "./remote.ts";
 import { checkBodies, checkBody } from "./request-bodies.ts";
 
 type Checks = Pick<Limiter, "check" | "checkNow" | "checkAll" | "checkEvery" | "peek" | "schedule">;
 
 export function createChecks(remote: Remote, timer: Timer): Checks {
-  const { mirror, telemetry } = remote;
+  const { telemetry } = remote;
   const turns = new Turns(timer);
-  const checkAlone = async (request: CheckRequest) =>
-    remote.decideUnknown(request) ?? mirror.limiter.check(request);
+  const checkAlone = async (local: Local, request: CheckRequest) =>
+    remote.decideUnknown(request) ?? local().check(request);
   const reported = (decision: Decision, request: CheckRequest | undefined) => {
     telemetry.decided?.(decision, request?.cost ?? 1);
     return decision;
@@ -20,7 +20,8 @@ export function createChecks(remote: Remote, timer: Timer): Checks {
   const check: Limiter["check"] = (request, options) =>
     abortable(options?.signal, async () => {
       const body = checkBody(request);
-      const fallback = () => checkAlone(body);
+      if (options?.chargeDenied) throw requestError("chargeDenied", "left out for a client", true);
+      const fallback = (local: Local) => checkAlone(local, body);
       return reported(await remote.call({ method: "check", body }, { fallback }), body);
     });
   return {
@@ -33,7 +34,8 @@ export function createChecks(remote: Remote, timer: Timer): Checks {
     checkAll: (all, options) =>
       abortable(options?.signal, async () => {
         const requests = checkBodies(all);
-        const fallback = () => Promise.all(requests.map(checkAlone));
+        const fallback = (local: Local) =>
+          Promise.all(requests.map((one) => checkAlone(local, one)));
         const decisions = await remote.call(
           { method: "checkAll", body: { requests } },
           { fallback },
@@ -45,7 +47,7 @@ export function createChecks(remote: Remote, timer: Timer): Checks {
         if (options?.each !== undefined)
           throw requestError("each", "left out for a client", options.each);
         const body = { requests: checkBodies(all), id: options?.id };
-        const fallback = () => checkEveryAlone(remote, body.requests, options);
+        const fallback = (local: Local) => checkEveryAlone(remote, local, body.requests, options);
         const decision = await remote.call({ method: "checkEvery", body }, { fallback });
         return reported(
           decision,
@@ -55,9 +57,9 @@ export function createChecks(remote: Remote, timer: Timer): Checks {
     peek: (request, options) =>
       abortable(options?.signal, () => {
         const body = checkBody(request);
-        const fallback = async () => {
+        const fallback = async (local: Local) => {
           const unknown = remote.decideUnknown(body);
-          return unknown ? { ...unknown, limits: [] } : mirror.limiter.peek(body);
+          return unknown ? { ...unknown, limits: [] } : local().peek(body);
         };
         return remote.call({ method: "peek", body }, { fallback });
       }),
@@ -68,6 +70,7 @@ export function createChecks(remote: Remote, timer: Timer): Checks {
 
 async function checkEveryAlone(
   remote: Remote,
+  local: Local,
   requests: readonly CheckRequest[],
   options: Parameters<Limiter["checkEvery"]>[1],
 ): Promise<Decision> {
@@ -75,5 +78,5 @@ async function checkEveryAlone(
   const known = requests.filter(({ policy }) => !remote.mirror.lacks(policy));
   const decision =
     unknown.find(({ allowed }) => !allowed) ?? (known.length === 0 ? unknown[0] : undefined);
-  return decision ?? remote.mirror.limiter.checkEvery(known, options);
+  return decision ?? local().checkEvery(known, options);
 }

@@ -1,7 +1,8 @@
-// A store that decides as the library does while its shared store is unavailable: by `onStoreFailure`.
+// A store that decides as the library does while its shared store is unavailable: by `onStoreFailure`. And one that
+// denies the calls that are shed.
 
 import { memoryStore, type Store, TidegateError } from "tidegate";
-import { createSystemClock, FailureAnswers } from "tidegate/internal";
+import { createSystemClock, FailureAnswers, shedCheck, shedTake } from "tidegate/internal";
 
 /** Created once: after an outage, each release of a permit asks this store first. */
 const NOT_HELD = new TidegateError("STORE_UNAVAILABLE", "the fallback does not hold these units");
@@ -10,8 +11,7 @@ const NOT_HELD = new TidegateError("STORE_UNAVAILABLE", "the fallback does not h
 export function createFallbackStore(clients: number): Store {
   const clock = createSystemClock();
   const answers = new FailureAnswers(memoryStore({ clock }), clock, () => clients);
-  const store: Store = {
-    open: () => () => store,
+  return storeOf({
     decide: (policy, key, cost, consume) => answers.decide(policy, key, cost, consume, 0),
     run(command) {
       if (command.kind === "take") return answers.take(command, 0);
@@ -20,6 +20,24 @@ export function createFallbackStore(clients: number): Store {
       if (outcome === undefined) throw NOT_HELD;
       return outcome;
     },
+  });
+}
+
+export function createSheddingStore(): Store {
+  const clock = createSystemClock();
+  return storeOf({
+    decide: (policy, key, cost) => shedCheck({ policy, key, cost }, clock.now()),
+    run(command) {
+      if (command.kind !== "take") throw NOT_HELD;
+      return shedTake(command, clock.now());
+    },
+  });
+}
+
+function storeOf(calls: Pick<Store, "decide" | "run">): Store {
+  const store: Store = {
+    ...calls,
+    open: () => () => store,
     split: (parts) => [parts],
     ping() {},
     attach() {},

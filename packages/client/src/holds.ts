@@ -2,7 +2,7 @@
 
 import type { CheckRequest, Held, Limiter, Permit, Timer } from "tidegate";
 import { abortable, createSystemId, withPermit } from "tidegate/internal";
-import type { Call, Remote } from "./remote.ts";
+import type { Call, Local, Remote } from "./remote.ts";
 import { checkBody, heldBody } from "./request-bodies.ts";
 
 export function createReservations(remote: Remote): Pick<Limiter, "reserve" | "settle" | "refund"> {
@@ -12,9 +12,9 @@ export function createReservations(remote: Remote): Pick<Limiter, "reserve" | "s
         const check = checkBody(request);
         const { ttl } = request;
         const body = { ...check, ttl: typeof ttl === "number" ? `${ttl}ms` : ttl };
-        const fallback = async () => {
+        const fallback = async (local: Local) => {
           const unknown = holdUnknown(remote, check);
-          return unknown ? { ...unknown, ttlMs: 0 } : remote.mirror.limiter.reserve(request);
+          return unknown ? { ...unknown, ttlMs: 0 } : local().reserve(request);
         };
         const reservation = await remote.call({ method: "reserve", body }, { fallback });
         remote.telemetry.decided?.(reservation, reservation.cost);
@@ -39,9 +39,9 @@ export function createPermits(remote: Remote, timer: Timer): Permits {
     acquire: (request, options) =>
       abortable(options?.signal, async () => {
         const body = checkBody(request);
-        const fallback = async () => {
+        const fallback = async (local: Local) => {
           const unknown = holdUnknown(remote, body);
-          return unknown ? { ...unknown, leaseMs: 0 } : remote.mirror.limiter.acquire(body);
+          return unknown ? { ...unknown, leaseMs: 0 } : local().acquire(body);
         };
         // The caller never receives the new id of a late or aborted permit, so only this call can release it.
         const drop = (permit: Permit) => {

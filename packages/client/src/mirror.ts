@@ -21,7 +21,7 @@ import {
 } from "tidegate";
 import { countedKey, messageOf, validateWord } from "tidegate/validation";
 import type { Settings } from "./client-options.ts";
-import { createFallbackStore } from "./fallback-store.ts";
+import { createFallbackStore, createSheddingStore } from "./fallback-store.ts";
 import type { Answer, Catalog, PolicyDefinition } from "./protocol.ts";
 
 const FACTORIES: Readonly<Record<string, (options: never) => Limit>> = {
@@ -40,6 +40,8 @@ const MAX_OVERRIDES = 10_000;
 export class Mirror {
   /** Version of the catalog; undefined until the service has sent one. */
   version: string | undefined;
+  /** Denies the calls that are shed. Undefined without policies. */
+  shedding: Limiter | undefined;
   #limiter: Limiter | undefined;
   readonly #settings: Settings;
   readonly #telemetry: Telemetry;
@@ -113,12 +115,13 @@ export class Mirror {
       name,
       { ...one, ...(onStoreFailure && { onStoreFailure }) },
     ]);
-    this.#limiter = createLimiter<string>({
+    const options = {
       policies: Object.fromEntries(entries),
-      store: this.#store,
       region,
       ...(defaultPolicy && { defaultPolicy }),
-    });
+    };
+    this.#limiter = createLimiter<string>({ ...options, store: this.#store });
+    this.shedding = createLimiter<string>({ ...options, store: createSheddingStore() });
   }
 }
 

@@ -14,6 +14,7 @@ import {
   createWarningTelemetry,
   emitWarning,
   isUnavailable,
+  OVERLOADED,
 } from "tidegate/internal";
 import { countedKey } from "tidegate/validation";
 import { Batches } from "./batches.ts";
@@ -21,6 +22,7 @@ import type { Settings } from "./client-options.ts";
 import { Endpoint } from "./endpoint.ts";
 import { Mirror } from "./mirror.ts";
 import { type Answer, isRefusal, type Problem } from "./protocol.ts";
+import { QueuedCalls } from "./queued-calls.ts";
 import { createTiming } from "./runtime/platform.ts";
 
 /** A call of the method with this name. */
@@ -29,9 +31,12 @@ export interface Call {
   readonly body: CheckRequest | { readonly requests: readonly CheckRequest[] };
 }
 
+/** Returns the limiter that decides in place of the service. Throws if the client has no policies yet. */
+export type Local = () => Limiter;
+
 export interface CallHandlers<Result> {
-  /** Decides without the service. Without it, the call rejects with STORE_UNAVAILABLE. */
-  readonly fallback?: () => Promise<Result>;
+  /** Decides without the service, by a limiter in memory. Without it, the call rejects with STORE_UNAVAILABLE. */
+  readonly fallback?: (local: Local) => Promise<Result>;
   /** Receives a result that arrives after the deadline. */
   readonly late?: (result: Result) => void;
 }
@@ -54,6 +59,7 @@ export class Remote {
   hasFallenBack = false;
   readonly #settings: Settings;
   readonly #batches: Batches;
+  readonly #calls: QueuedCalls;
   readonly #clock = createSystemClock();
   #refreshAtUs = 0;
   #closing: Promise<void> | undefined;
@@ -70,6 +76,7 @@ export class Remote {
     this.telemetry = createTelemetry();
     this.mirror = new Mirror(settings, this.telemetry);
     this.#batches = new Batches(endpoints, this.mirror, timing, settings.deadlineMs);
+    this.#calls = new QueuedCalls(this.#batches, settings.deadlineMs, timing, this.telemetry);
   }
 
   requireOpen(): void {
@@ -83,12 +90,14 @@ export class Remote {
     const receiveLate = late && (({ result }: Answer) => result && late(result as Result));
     let answer: Answer;
     try {
-      answer = await this.#batches.send(call, requests.length, receiveLate);
+      answer = await this.#calls.send({ call, requests, isChange: !fallback, late: receiveLate });
       if (isRefusal(answer.problem)) throw errorOf(answer.problem!);
     } catch (error) {
       if (fallback === undefined || !isUnavailable(error)) throw error;
+      const { shedding } = this.mirror;
+      if (error === OVERLOADED && shedding !== undefined) return fallback(() => shedding);
       this.hasFallenBack = true;
-      return fallback();
+      return fallback(() => this.mirror.limiter);
     }
     if (answer.problem !== undefined) throw errorOf(answer.problem);
     this.mirror.remember(requests, answer);
@@ -122,7 +131,7 @@ export class Remote {
   }
 
   close(): Promise<void> {
-    this.#closing ??= this.#batches.close();
+    this.#closing ??= this.#calls.close();
     return this.#closing;
   }
 }

@@ -6,7 +6,6 @@ import { messageOf, redactRedisUrl } from "tidegate/validation";
 import { createAccess } from "./access/access.ts";
 import { type Certificates, watchCertificates } from "./access/certificates.ts";
 import { type AdminServer, startAdminServer } from "./admin/admin-server.ts";
-import { withCallQueue } from "./call-queue.ts";
 import { type AdminNode, createAdminNode } from "./cluster/admin-node.ts";
 import type { Configuration } from "./configuration.ts";
 import { openControl, type Reloaded } from "./control/control.ts";
@@ -311,9 +310,7 @@ async function openLimiter(
     ...(gossip === undefined ? {} : { gossip: gossip.gossip }),
   };
   try {
-    const limiter = createLimiter(options);
-    // Without a shared store, memory decides at once, and no call would ever wait.
-    return store === undefined ? limiter : withCallQueue(limiter, telemetry.refused);
+    return createLimiter(options);
   } catch (error) {
     await gossip?.transport.close();
     throw error;

@@ -19,6 +19,9 @@ import { BLOCKED, isNever, type Policy } from "./policy/policy.ts";
  * - "fail-open": the policy admits.
  * - "fail-closed": the policy denies.
  * - "fallback": this node's memory, by its share of the limits.
+ *
+ * If more calls arrive than the store can answer in time:
+ * - "overload": denied without a count.
  */
 export type Source =
   | "local"
@@ -27,7 +30,13 @@ export type Source =
   | "lease"
   | "fail-open"
   | "fail-closed"
-  | "fallback";
+  | "fallback"
+  | "overload";
+
+/** Whether a decision comes from a count or an override. If not, its numbers describe nothing. */
+export function isCounted({ source }: Pick<Decision, "source">): boolean {
+  return source !== "fail-open" && source !== "fail-closed" && source !== "overload";
+}
 
 /** The result of a check. All numbers describe one limit, the most restrictive one, at the same instant. */
 export interface Decision {

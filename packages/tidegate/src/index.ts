@@ -2,11 +2,12 @@
 
 export type { Receipt } from "./algorithms/key-state.ts";
 export { createLimiter, type LimiterOptions } from "./create-limiter.ts";
-export type { Decision, LimitStatus, Source } from "./decision.ts";
+export { type Decision, isCounted, type LimitStatus, type Source } from "./decision.ts";
 export { type ErrorCode, TidegateError } from "./errors.ts";
 export type {
   AlgorithmName,
   CallOptions,
+  CheckOptions,
   CheckRequest,
   Held,
   KeyExplanation,

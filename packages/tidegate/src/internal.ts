@@ -14,9 +14,10 @@ export {
   validateRequest,
   validateRequests,
 } from "./policy/request.ts";
+export { CallQueue, OVERLOADED, type QueuedKind } from "./resilience/call-queue.ts";
 export { Circuit } from "./resilience/circuit.ts";
 export { Deadline, PendingCall, type Timing } from "./resilience/deadline.ts";
-export { FailureAnswers } from "./resilience/failure-answers.ts";
+export { FailureAnswers, shedCheck, shedTake } from "./resilience/failure-answers.ts";
 export { IS_NODE } from "./runtime/node-module.ts";
 export { createSystemId, systemRandom, systemScheduler, systemTimer } from "./runtime/system.ts";
 export { createSystemClock } from "./runtime/system-clock.ts";

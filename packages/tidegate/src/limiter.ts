@@ -87,6 +87,14 @@ export interface CallOptions {
   readonly signal?: AbortSignal;
 }
 
+export interface CheckOptions extends CallOptions {
+  /**
+   * For work that is done already: a denied cost is charged too, in the same atomic step. That can put the key in debt,
+   * by at most its limit. Rejected together with an `id`, and by a client of the service.
+   */
+  readonly chargeDenied?: boolean;
+}
+
 /** A request that takes an estimate of `cost` units until `settle` sets the true cost. */
 export interface ReserveRequest<Name extends string = string> extends CheckRequest<Name> {
   /**
@@ -148,7 +156,7 @@ export interface Limiter<Name extends string = string> {
   /** Decides one request and takes its cost if admitted. If `delayMs` is above 0, wait that long before you proceed. */
   check<Given extends string>(
     request: CheckRequest<PolicyName<Name, Given>>,
-    options?: CallOptions,
+    options?: CheckOptions,
   ): Promise<Decision>;
   /**
    * Like `check`, but without a promise: decides if this node's memory can, as with `local`, `gossip` or a lease of
@@ -168,7 +176,7 @@ export interface Limiter<Name extends string = string> {
     options?: CallOptions,
   ): Promise<Decision[]>;
   /**
-   * Decides 1 to 64 requests, for several policies and keys, as one: if one is denied, nothing is taken from any. The
+   * Decides 1 to 256 requests, for several policies and keys, as one: if one is denied, nothing is taken from any. The
    * decision has the numbers of the most restrictive request.
    *
    * Atomic in memory, on one Redis, and in a Redis Cluster if all keys share a slot. Otherwise, units taken in one slot

@@ -94,9 +94,10 @@ function sayDenial({ at, node, revision, limitName, remaining, limit, source }: 
     limit === 0
       ? "the key was blocked"
       : `${limitName} had ${sayNumber(remaining)} of ${sayNumber(limit)} left`;
+  const reason = source === "overload" ? "the node was overloaded" : left;
   return [
     `at ${at}, by ${node} at revision ${revision}`,
-    source === "fail-closed" ? "the store did not answer" : left,
+    source === "fail-closed" ? "the store did not answer" : reason,
   ];
 }
 

@@ -99,6 +99,8 @@ function sayDenied(denied: string, answer: Answer, cost: number, kind: Question[
     return `${denied}, and no wait helps: ${above} (${of})`;
   }
   const retry = `retry in ${sayDuration(retryAfterMs)}`;
+  if (answer.source === "overload")
+    return `${denied}, because the service is overloaded, ${retry} (${of})`;
   if (answer.source === "fail-closed") {
     return `${denied}, because the store does not answer, ${retry} (${of})`;
   }

@@ -19,6 +19,8 @@ import { type Cluster, type OwnNode, singleNode } from "./cluster.ts";
 
 export interface NodeReport {
   readonly status: NodeStatus;
+  /** Whether the node has shed calls in the last minute. */
+  readonly isOverloaded: boolean;
   /** By policy, for those with traffic. */
   readonly traffic: Readonly<Record<string, TrafficReport>>;
 }
@@ -133,5 +135,5 @@ async function writeReport(
     ...{ ...identity, version: readVersion(), store: storeName, readiness: readiness.check() },
     ...{ leases, revision, fileHash, problems: control.problems.all() },
   };
-  return { status, traffic };
+  return { status, traffic, isOverloaded: telemetry.overloadedRotations > 0 };
 }

@@ -36,7 +36,7 @@ const MAX_LINES = 20;
 export async function openControl(options: ControlOptions): Promise<Control> {
   const { configuration, timers, logger } = options;
   const { changesFile: file } = configuration;
-  const problems = new Problems(logger);
+  const problems = new Problems(logger, timers);
   const policies = new LivePolicies({ ...options, problems });
   let isStopped = false;
   const changed = (log: ChangeLog, before: ChangeLog) => {
@@ -47,7 +47,10 @@ export async function openControl(options: ControlOptions): Promise<Control> {
   policies.setLog(changes.log);
   if (saved)
     logger.info({ file, revision: policies.revision }, "applied the saved changes of limits");
-  const stopExpiry = timers.every(POLL_MS, () => policies.expire());
+  const stopExpiry = timers.every(POLL_MS, () => {
+    policies.expire();
+    problems.expire();
+  });
   const refuse = (messages: readonly string[]) => {
     problems.set(
       "file",

@@ -1,16 +1,47 @@
 // The current problems of a node, for the dashboard. Each is logged once when it begins.
 
+import type { Timers } from "../runtime/timers.ts";
 import type { Logger } from "../telemetry/logger.ts";
 
-export const TOPICS = ["file", "restart", "changes", "sync", "save", "quota"] as const;
+export const TOPICS = ["file", "restart", "changes", "sync", "save", "quota", "envoy"] as const;
 type Topic = (typeof TOPICS)[number];
+
+/** A problem of requests has ended if it has not recurred for this long. */
+const RECUR_MS = 30_000;
 
 export class Problems {
   readonly #byTopic = new Map<Topic, readonly string[]>();
+  /** By topic and kind. */
+  readonly #recurring = new Map<string, { topic: Topic; text: string; atMs: number }>();
   readonly #logger: Logger;
+  readonly #timers: Pick<Timers, "now">;
 
-  constructor(logger: Logger) {
+  constructor(logger: Logger, timers: Pick<Timers, "now">) {
     this.#logger = logger;
+    this.#timers = timers;
+  }
+
+  /** Reports a problem of a request. Each kind keeps its first text while it recurs, so that it is logged once. */
+  recur(topic: Topic, kind: string, text: string): void {
+    const known = this.#recurring.get(`${topic} ${kind}`);
+    this.#recurring.set(`${topic} ${kind}`, {
+      topic,
+      text: known?.text ?? text,
+      atMs: this.#timers.now(),
+    });
+    if (known === undefined) this.set(topic, [...this.of(topic), text]);
+  }
+
+  /** Ends the problems that no longer recur. Call it every second, or more often. */
+  expire(): void {
+    for (const [name, { topic, text, atMs }] of this.#recurring) {
+      if (this.#timers.now() - atMs <= RECUR_MS) continue;
+      this.#recurring.delete(name);
+      this.set(
+        topic,
+        this.of(topic).filter((other) => other !== text),
+      );
+    }
   }
 
   /** Replaces the problems of a topic. */

@@ -39,14 +39,6 @@ export function validateForProxy(
   );
 }
 
-/** Whether a proxy's request is admitted if the limiter returns no decision, for example under overload. */
-export function admitsUndecided(
-  policy: Pick<PolicyOptions, "onStoreFailure" | "shadow"> = {},
-): boolean {
-  const { onStoreFailure = "allow", shadow = false } = policy;
-  return onStoreFailure === "allow" || shadow;
-}
-
 export const THROTTLE_POLICY = "a policy without gossip and without a concurrency limit";
 
 /** Whether CL.THROTTLE can replace the limits of a policy. */

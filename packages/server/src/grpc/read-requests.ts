@@ -3,7 +3,8 @@
 // the contract; a property test compares this decoder with it. Each decoder throws WireError for an invalid message.
 
 import type { CheckRequest, Held, ReserveRequest } from "tidegate";
-import { MAX_BATCH, MAX_EVERY } from "../max-batch.ts";
+import { MAX_EVERY } from "tidegate/validation";
+import { MAX_BATCH } from "../max-batch.ts";
 import { tag, WIRE, WireError, WireReader } from "./wire-reader.ts";
 
 /** Several requests that are decided together, with one id. */
@@ -78,8 +79,8 @@ export function decodeBatchRequest(bytes: Buffer): CheckRequest[] {
 }
 
 /**
- * Reads a CheckEveryRequest. It is rejected at the 65th request, without reading the rest, and if a request has its own
- * id: all requests are charged together or not at all.
+ * Reads a CheckEveryRequest. It is rejected at the 257th request, without reading the rest, and if a request has its
+ * own id: all requests are charged together or not at all.
  */
 export function decodeEveryRequest(bytes: Buffer): EveryRequest {
   const reader = new WireReader(bytes);

@@ -1,16 +1,10 @@
 // Converts errors to gRPC statuses, without internal details.
 
 import { TidegateError } from "tidegate";
-import { OverloadError } from "../call-queue.ts";
 import { ProblemError } from "../http/problem.ts";
 import { describeRequestError, isCallersError } from "../request-error.ts";
 import { type CallStatus, STATUS } from "../rpc/status.ts";
 import { WireError } from "./wire-reader.ts";
-
-const OVERLOADED: CallStatus = {
-  code: STATUS.unavailable,
-  details: "the service is overloaded; nothing was taken; try again in 1 s, or another node",
-};
 
 /** Codes for the errors of access, by HTTP status. */
 const CODES: Readonly<Record<number, number>> = {
@@ -40,7 +34,6 @@ export function statusOf(error: unknown, unexpected: (error: unknown) => void): 
     }
   }
   if (error instanceof WireError) return invalidArgument(error.message);
-  if (error instanceof OverloadError) return OVERLOADED;
   if (error instanceof ProblemError) {
     return { code: CODES[error.problem.status] ?? STATUS.internal, details: error.message };
   }

@@ -5,9 +5,7 @@ import type { CheckRequest, Limiter } from "tidegate";
 import { joinWords, requestError } from "tidegate/validation";
 import { type Access, listOf, type Requests } from "../access/access.ts";
 import type { Caller, Right } from "../access/caller.ts";
-import { createQueue } from "../call-queue.ts";
 import { MAX_BATCH } from "../max-batch.ts";
-import type { ServiceTelemetry } from "../telemetry/service-telemetry.ts";
 import { catalogOf, type PolicySet } from "./catalog.ts";
 import type { LimiterRoute } from "./limiter-routes.ts";
 import { problemOf } from "./problem.ts";
@@ -25,7 +23,6 @@ import {
 export interface BatchOptions {
   readonly limiter: Limiter;
   readonly access: Access;
-  readonly telemetry: ServiceTelemetry;
   /** Returns the policies in force: the same object until one changes. */
   readonly policySet: () => PolicySet;
   /** Receives errors that no request caused. */
@@ -35,8 +32,6 @@ export interface BatchOptions {
 const MAX_CALLS = 100;
 /** Enough for the longest key, even if JSON escapes each character. */
 const MAX_BYTES = 524_288;
-/** A burst of batches waits here. If all began at once, the limiter's queue of single calls would refuse most calls. */
-const QUEUE = { maxInFlight: 300, maxWaiting: 5_000 };
 
 const BATCH: Shape = {
   calls: { type: "list", expected: `a list of at most ${MAX_CALLS} calls`, needed: true },
@@ -87,16 +82,14 @@ const METHODS: Readonly<Record<string, Method>> = {
 };
 
 export function createBatchRoute(options: BatchOptions): LimiterRoute {
-  const enqueue = createQueue(QUEUE, options.telemetry.refused);
   return {
     method: "POST",
     path: "/v1/batch",
     name: "batch",
     maxBytes: MAX_BYTES,
     async answer(input, caller) {
-      const { calls, decisions, catalogVersion } = readBatch(input);
-      const runAll = () => Promise.all(calls.map((call) => run(options, caller, call)));
-      const answers = calls.length === 0 ? [] : await enqueue(runAll, decisions);
+      const { calls, catalogVersion } = readBatch(input);
+      const answers = await Promise.all(calls.map((call) => run(options, caller, call)));
       const catalog = catalogOf(options.policySet(), caller);
       const json = JSON.stringify(
         catalog.version === catalogVersion ? { answers } : { answers, catalog },
@@ -120,7 +113,7 @@ function readBatch(input: unknown) {
   }
   if (decisions > MAX_BATCH)
     throw requestError("calls", `at most ${MAX_BATCH} requests in total`, decisions);
-  return { calls, decisions, catalogVersion };
+  return { calls, catalogVersion };
 }
 
 async function run({ limiter, access, unexpected }: BatchOptions, caller: Caller, call: Call) {

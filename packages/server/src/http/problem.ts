@@ -1,7 +1,6 @@
 // Error responses over HTTP, as problem details (RFC 9457).
 
 import { TidegateError } from "tidegate";
-import { OverloadError } from "../call-queue.ts";
 import { describeRequestError, isCallersError } from "../request-error.ts";
 
 export const PROBLEM_TYPE = "application/problem+json";
@@ -73,9 +72,6 @@ export function createProblem(name: ProblemName, detail: string, field?: string)
 /** Converts an error to a problem. Internal errors and store failures also go to `unexpected`, with their details. */
 export function problemOf(error: unknown, unexpected: (error: unknown) => void): Problem {
   if (error instanceof ProblemError) return error.problem;
-  if (error instanceof OverloadError) {
-    return createProblem("overloaded", "Nothing was taken; try again in 1 s, or another node.");
-  }
   if (error instanceof TidegateError) {
     if (isCallersError(error)) {
       const name = error.code === "UNKNOWN_POLICY" ? "unknown-policy" : "invalid-request";

@@ -1,8 +1,8 @@
 // Reads the input of HTTP requests. The names and types of fields are checked here, their ranges by the limiter.
 
 import { type CheckRequest, type Held, type ReserveRequest, TidegateError } from "tidegate";
-import { requestError, unknownName } from "tidegate/validation";
-import { MAX_BATCH, MAX_EVERY } from "../max-batch.ts";
+import { MAX_EVERY, requestError, unknownName } from "tidegate/validation";
+import { MAX_BATCH } from "../max-batch.ts";
 import { ProblemError } from "./problem.ts";
 
 /** Several requests that are decided together, with one id. */

@@ -7,6 +7,7 @@ import type { Configuration } from "../configuration.ts";
 import { GATE_PREFIX } from "../doors/gate/gate.ts";
 import type { Readiness } from "../readiness.ts";
 import type { Timers } from "../runtime/timers.ts";
+import type { ServiceTelemetry } from "../telemetry/service-telemetry.ts";
 import type { Tracing } from "../telemetry/tracing.ts";
 import { sendJson, sendProblem } from "./answer.ts";
 import { type BatchOptions, createBatchRoute } from "./batch-route.ts";
@@ -17,6 +18,7 @@ import { receiveJson } from "./receive-json.ts";
 
 /** The parts of the service that HTTP uses. */
 export interface HttpOptions extends BatchOptions {
+  readonly telemetry: ServiceTelemetry;
   /** Returns the id by which `explain` finds a denial. */
   readonly denialId: (decision: Decision, cost: number) => string;
   /** Returns the current gates. A reload changes them. */

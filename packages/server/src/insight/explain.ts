@@ -1,6 +1,6 @@
 // Explains why a key is admitted or denied. Takes nothing.
 
-import type { CoordinationName, Decision, Limit } from "tidegate";
+import { type CoordinationName, type Decision, isCounted, type Limit } from "tidegate";
 import { definitionOfLimit } from "tidegate/validation";
 import type { Explanation, OverrideEntry, Verdict } from "../admin/resources.ts";
 import type { AdminNode } from "../cluster/admin-node.ts";
@@ -43,8 +43,6 @@ export async function explain(
   };
 }
 
-const isCounted = ({ source }: Decision) => source !== "fail-open" && source !== "fail-closed";
-
 function verdictOf(decision: Required<Decision>, limits: readonly Limit[]): Verdict {
   const { allowed, limitName, retryAfterMs } = decision;
   const isWhole = isCounted(decision) && decision.limits.length === limits.length;
@@ -73,6 +71,7 @@ function reasonOf(decision: Decision, cost: number, override: OverrideEntry | un
   const { limitName, limit, remaining, soft } = decision;
   if (override?.blocked) return "an override blocks the key";
   if (override?.unlimited) return "an override makes the key unlimited";
+  if (decision.source === "overload") return "this node has more calls than it can decide in time";
   if (!isCounted(decision)) return "the store does not answer, so onStoreFailure decides";
   if (limit === 0) return "an earlier denial has blocked the key (blockFor)";
   const left = `the ${soft ? "soft " : ""}limit "${limitName}" has ${sayNumber(remaining)} of ${sayNumber(limit)} left`;
@@ -80,7 +79,7 @@ function reasonOf(decision: Decision, cost: number, override: OverrideEntry | un
 }
 
 function freshnessOf(node: AdminNode, decision: Decision, coordination: CoordinationName): string {
-  if (!isCounted(decision)) return "The counts are unknown, because the store does not answer.";
+  if (!isCounted(decision)) return "The counts are unknown, because the store gave no answer.";
   if (decision.source === "fallback")
     return "Counted by this node alone, with its share of the limits, because the store does not answer.";
   if (decision.source === "cache")

@@ -31,6 +31,11 @@ export async function collectStatus(node: AdminNode): Promise<Omit<Status, "call
       "In the last minute, some requests were answered without the store, by onStoreFailure.",
     );
   }
+  for (const { status } of reports.filter(({ isOverloaded }) => isOverloaded)) {
+    degraded.push(
+      `Node ${status.name} is overloaded: in the last minute, it denied calls without a count.`,
+    );
+  }
   if (new Set(nodes.map(({ fileHash }) => fileHash)).size > 1) {
     degraded.push("The nodes have different policies in their files.");
   }

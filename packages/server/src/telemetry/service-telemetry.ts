@@ -15,6 +15,7 @@ import type {
   Telemetry,
   Warning,
 } from "tidegate";
+import { isCounted } from "tidegate";
 import { Traffic } from "../insight/traffic.ts";
 import { DistinctKeys, hashOf } from "./distinct-keys.ts";
 import type { Metric } from "./exposition.ts";
@@ -31,6 +32,7 @@ const SOURCE_INDEX: Readonly<Record<Source, number>> = {
   "fail-closed": 4,
   fallback: 5,
   lease: 6,
+  overload: 7,
 };
 /** All sources of decisions, in the order of the counters. */
 export const SOURCES = Object.keys(SOURCE_INDEX) as readonly Source[];
@@ -164,6 +166,8 @@ export class ServiceTelemetry implements Telemetry {
   readonly #others = createPolicyCounts(factsOf({ limits: [] }, "local"));
   /** Adds up the units of all leases, by policy. Yields the sums so far; the last ones are the total. */
   heldUnits: () => Iterable<ReadonlyMap<string, number>> = () => [];
+  /** Above 0 for about a minute after a call was shed. */
+  overloadedRotations = 0;
   #lastName = "";
   #lastCounts = this.#others;
 
@@ -202,6 +206,7 @@ export class ServiceTelemetry implements Telemetry {
   /** Call this every ten seconds. */
   rotate(): void {
     this.keys.rotate();
+    this.overloadedRotations = Math.max(this.overloadedRotations - 1, 0);
     for (const { traffic } of this.policies.values()) traffic?.rotate();
   }
 
@@ -236,8 +241,9 @@ export class ServiceTelemetry implements Telemetry {
     top.mostUsed.add(key, hashOf(key), cost);
   }
 
-  candidateDecided({ policy, key, allowed, source }: Decision): void {
-    if (allowed || source === "fail-closed") return;
+  candidateDecided(decision: Decision): void {
+    const { policy, key, allowed } = decision;
+    if (allowed || !isCounted(decision)) return;
     const counts = this.#countsOf(policy);
     const { outcomes, top } = trafficOf(counts);
     counts.candidateDenied += 1;
@@ -264,6 +270,11 @@ export class ServiceTelemetry implements Telemetry {
 
   circuitChanged(change: CircuitChange): void {
     this.circuits.change(change);
+  }
+
+  shed(): void {
+    this.refused.calls += 1;
+    this.overloadedRotations = 6;
   }
 
   answeredLate(decision: Decision): void {

@@ -28,7 +28,7 @@ function createPeers(secrets = ["s", "s", "s"]) {
   const handlers: ((bytes: Uint8Array) => Promise<Uint8Array>)[] = [];
   const network = { isCut: (_a: number, _b: number) => false };
   const logs = secrets.map((secret, own) => {
-    const problems = new Problems(createLogLines());
+    const problems = new Problems(createLogLines(), createManualTimers());
     const replica = new SharedLog({ file: undefined, timers, problems, changed() {} });
     const transport = {
       address: String(own),

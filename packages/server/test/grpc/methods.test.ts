@@ -199,10 +199,10 @@ test("errors have the same status for every method", async (context) => {
 
 test("an unreadable message gets a reason and does not reach the limiter", async (context) => {
   const { grpc, limiter } = await startDoors(context);
-  const more = Array.from({ length: 65 }, () => A);
+  const more = Array.from({ length: 257 }, () => A);
   const code = status.INVALID_ARGUMENT;
   const cases: readonly (readonly [string, object, string])[] = [
-    ["CheckEvery", { requests: more }, "requests must be at most 64, got more"],
+    ["CheckEvery", { requests: more }, "requests must be at most 256, got more"],
     ["Settle", { ...A, id: "i" }, "actual must be the units actually used, got nothing"],
   ];
   for (const [method, request, details] of cases) {

@@ -288,7 +288,7 @@ test("errors name the problem", () => {
 test("the largest batch is read, and one more request is rejected", () => {
   for (const [name, read, most] of [
     ["CheckLimitsRequest", decodeBatchRequest, 1_000],
-    ["CheckEveryRequest", decodeEveryRequest, 64],
+    ["CheckEveryRequest", decodeEveryRequest, 256],
   ] as const) {
     const requests = Array.from({ length: most }, (_, index) => ({ policy: "a", key: `${index}` }));
     const bytes = encode(name, { requests });

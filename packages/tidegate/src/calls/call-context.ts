@@ -2,7 +2,7 @@
 
 import type { Decision } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
-import type { CheckRequest, Held } from "../limiter.ts";
+import type { CheckOptions, CheckRequest, Held } from "../limiter.ts";
 import { show } from "../policy/options.ts";
 import {
   requestError,
@@ -33,7 +33,11 @@ export interface CallContext {
   readonly decided: Telemetry["decided"] | undefined;
   readonly alsoCharged?: Telemetry["alsoCharged"] | undefined;
   /** Repeats a `check` for the candidate of its policy, after its answer. */
-  readonly checked?: (request: CheckRequest, answer: Promise<unknown>) => void;
+  readonly checked?: (
+    request: CheckRequest,
+    answer: Promise<unknown>,
+    options?: CheckOptions,
+  ) => void;
   readonly timer: Timer;
 }
 

@@ -2,7 +2,7 @@
 // for a candidate, and its errors never reach them.
 
 import type { Decision } from "../decision.ts";
-import type { CheckRequest, Limiter } from "../limiter.ts";
+import type { CheckOptions, CheckRequest, Limiter } from "../limiter.ts";
 import { CANDIDATE } from "../policy/policy.ts";
 import type { CallContext } from "./call-context.ts";
 import type { PolicyEntries } from "./policy-entries.ts";
@@ -26,8 +26,9 @@ export function withCandidates(
   candidate: () => Calls,
 ): Calls {
   const { entries } = context;
-  const checked = (request: CheckRequest, answer: Promise<unknown>) => {
-    after(answer, () => repeat(request, candidate().check));
+  const checked = (request: CheckRequest, answer: Promise<unknown>, options?: CheckOptions) => {
+    const chargeDenied = options?.chargeDenied === true;
+    after(answer, () => repeat(request, () => candidate().check(request, { chargeDenied })));
   };
   const enforced = createCalls({ ...context, checked });
   const { repeat, after, both } = createRepeater(enforced, candidate, entries);

@@ -7,6 +7,7 @@ import type { CheckRequest, Limiter } from "../limiter.ts";
 import { countedKey } from "../policy/counted-key.ts";
 import { couldAdmit } from "../policy/overrides.ts";
 import {
+  MAX_EVERY,
   MAX_ID_LENGTH,
   requestError,
   validateCost,
@@ -23,9 +24,6 @@ import {
   validateCheck,
 } from "./call-context.ts";
 import { type Entry, entryFor } from "./policy-entries.ts";
-
-/** Maximum number of requests in one call. */
-const MAX_EVERY = 64;
 
 /** How long receipts are kept: longer than all groups take to answer. */
 const RECEIPT_US = 60_000_000;
@@ -160,12 +158,11 @@ async function takeEvery(
     for (const decision of outcome.decisions ?? []) each?.(decision);
     return outcome.decision;
   }
-  const own = record === undefined ? undefined : { ...record, whole: parts };
   // A repeated call may get the recorded answer until the record ends, and needs the receipts after that.
   const receiptUs = (record?.ttlUs ?? 0) + RECEIPT_US;
   const settled = await Promise.allSettled(
     groups.map(async (group) => {
-      return group.store.run({ ...takeOf(group.parts, own), receiptUs });
+      return group.store.run({ ...takeOf(group.parts, record), whole: parts, receiptUs });
     }),
   );
   const refused = settled.find(isRefused);

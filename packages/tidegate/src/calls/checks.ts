@@ -4,6 +4,7 @@ import { type Decision, ensureLimits } from "../decision.ts";
 import type { CheckRequest, Limiter } from "../limiter.ts";
 import { countedKey } from "../policy/counted-key.ts";
 import {
+  requestError,
   validateCost,
   validateId,
   validateKey,
@@ -50,15 +51,15 @@ export function createChecks(context: CallContext): Checks {
     check(request, options) {
       try {
         options?.signal?.throwIfAborted();
-        const answer = decide(request, true);
+        const answer = options?.chargeDenied ? charge(context, request) : decide(request, true);
         // Not isPromise(): this is the path of most checks.
         if (!("then" in answer)) {
           if (decided !== undefined) decided(answer, request.cost ?? 1);
-          if (entries.hasCandidates) checked?.(request, Promise.resolve());
+          if (entries.hasCandidates) checked?.(request, Promise.resolve(), options);
           return Promise.resolve(answer);
         }
         const later = Promise.resolve(answer);
-        if (entries.hasCandidates) checked?.(request, later);
+        if (entries.hasCandidates) checked?.(request, later, options);
         const decision =
           decided === undefined ? later : later.then((one) => reported(context, one, request.cost));
         const signal = options?.signal;
@@ -117,6 +118,19 @@ function decideNow(context: CallContext, request: CheckRequest): Decision | unde
   const decision =
     id === undefined ? target.store.decideNow!(target.policy, countedKey(key), cost) : undefined;
   return decision === undefined ? undefined : orLater(target, decision);
+}
+
+/** Decides a request, and charges its cost even if it is denied. */
+function charge(context: CallContext, request: CheckRequest): Decision | Promise<Decision> {
+  const entry = validateCheck(context, request);
+  refusePermits(entry);
+  const { id, key, cost = 1 } = request;
+  if (id !== undefined) throw requestError("id", "left out if chargeDenied is set", id);
+  const target = context.entries.target(entry, key, cost);
+  if (target.fixed !== undefined) return target.fixed;
+  const parts = [{ policy: target.policy, key: countedKey(key), cost }];
+  const outcome = target.store.run({ kind: "take", parts, chargeDenied: true });
+  return Promise.resolve(outcome).then(({ decision }) => orLater(target, decision));
 }
 
 /** Decides requests that involve overrides, permits or an id. */

@@ -1,5 +1,6 @@
 // acquire, release, extend and withPermit: the calls for policies with a concurrency limit.
 
+import { isCounted } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
 import type { CheckRequest, Held, Limiter } from "../limiter.ts";
 import { countedKey } from "../policy/counted-key.ts";
@@ -46,7 +47,7 @@ export function createPermits(context: CallContext): PermitCalls {
       // The caller never received the new id, so only this call can release the permit.
       await change("release", { policy: policy.name, key, id }).catch(() => false);
     }
-    const leaseMs = done && decision.source !== "fail-open" ? leaseMsOf(policy) : 0;
+    const leaseMs = done && isCounted(decision) ? leaseMsOf(policy) : 0;
     const own =
       held === undefined
         ? { id, cost, leaseMs }

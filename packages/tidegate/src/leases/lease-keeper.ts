@@ -17,7 +17,7 @@ const SWEEP_MS = 250;
 /** Leases summed per step, so that a count does not block the event loop. */
 const LEASES_PER_STEP = 1_000;
 
-/** Checks that may wait for a lease at once. Beyond that, the policy's `onStoreFailure` answers. */
+/** Checks that may wait for a lease at once. Further ones are shed. */
 const MAX_WAITING = 100_000;
 
 /** Keys in debt at which this node stops lending, see `maxOvershoot`. */
@@ -94,20 +94,20 @@ export class LeaseKeeper {
   }
 
   /**
-   * Makes a check wait for the next grant. If too many checks wait or the store is unavailable, the policy's
-   * `onStoreFailure` answers at once.
+   * Makes a check wait for the next grant. It is answered at once if the store is unavailable, or if too many
+   * checks wait.
    */
   wait(lease: Lease, cost: number): Decision | Promise<Decision> {
     const { policy, key } = lease;
     const { store, telemetry } = this.#options;
     let waiting = 0;
     for (const { pending } of this.#deadlines.values()) waiting += pending;
-    if (waiting >= MAX_WAITING || this.#isAway(lease)) {
-      return store.decideAlone(policy, key, cost);
-    }
-    telemetry?.leaseAwaited?.(policy.name);
     const check = { policy, key, cost, requests: 0 };
-    const call = new PendingCall(this.#deadlineOf(policy), this.#checks, check);
+    if (this.#isAway(lease)) return store.decideAlone(check);
+    const queue = store.queueOf(policy, key);
+    if (waiting >= MAX_WAITING) return store.decideAlone(check, queue.shed());
+    telemetry?.leaseAwaited?.(policy.name);
+    const call = new PendingCall(this.#deadlineOf(policy), this.#checks, check, queue);
     lease.wait(call);
     if (lease.isRequested) this.#requests.hurry(policy.deadlineMs);
     else this.#request(lease);
@@ -115,7 +115,7 @@ export class LeaseKeeper {
   }
 
   readonly #checks: CallKind<WaitingCheck, Decision> = {
-    fallback: ({ policy, key, cost }) => this.#options.store.decideAlone(policy, key, cost),
+    fallback: (check, error) => this.#options.store.decideAlone(check, error),
     late: (_check, decision) => {
       const isTaken = decision.allowed && decision.source === "store";
       if (isTaken) this.#options.telemetry?.answeredLate?.(decision);

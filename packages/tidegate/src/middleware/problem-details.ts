@@ -1,7 +1,7 @@
 // The body of a denial: a problem document (RFC 9457). It never contains the key, which may be secret or personal, nor
 // the address of the store.
 
-import type { Decision } from "../decision.ts";
+import { type Decision, isCounted } from "../decision.ts";
 
 export const PROBLEM_MEDIA_TYPE = "application/problem+json";
 
@@ -18,7 +18,7 @@ export interface QuotaExceededProblem {
   readonly "violated-policies": readonly string[];
 }
 
-/** A denial because the store did not answer, as registered by §5.2 of the draft. */
+/** A denial because the store did not answer or is overloaded, as registered by §5.2 of the draft. */
 export interface ReducedCapacityProblem {
   readonly type: "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity";
   readonly title: string;
@@ -26,10 +26,10 @@ export interface ReducedCapacityProblem {
   readonly detail: string;
 }
 
-/** Describes a denial: an exceeded quota, or reduced capacity if the store did not answer and a retry may succeed. */
+/** Describes a denial: an exceeded quota, or reduced capacity if nothing was counted and a retry may succeed. */
 export function denialProblem(decision: Decision): QuotaExceededProblem | ReducedCapacityProblem {
-  const { source, retryAfterMs } = decision;
-  return source === "fail-closed" && retryAfterMs !== null
+  const { retryAfterMs } = decision;
+  return !isCounted(decision) && retryAfterMs !== null
     ? reducedCapacityProblem(retryAfterMs)
     : quotaExceededProblem(decision);
 }

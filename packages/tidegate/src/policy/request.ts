@@ -8,6 +8,9 @@ import { show } from "./options.ts";
 
 export { MAX_UNITS };
 
+/** The most requests that are decided as one. Envoy Gateway allows 256 rules on a route. */
+export const MAX_EVERY = 256;
+
 /**
  * Maximum length of a key, in UTF-16 code units. Long keys are counted by their hash, which takes 0.3 ms for the
  * longest.

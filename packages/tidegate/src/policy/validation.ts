@@ -24,4 +24,4 @@ export { formatPeerAddress, type PeerAddress, parsePeerAddress } from "./peer-ad
 export { COORDINATIONS, createPolicy } from "./policy.ts";
 export { redactRedisUrl } from "./redact-redis-url.ts";
 export { parseRedisUrl, type RedisAddress, validateKeyPrefix } from "./redis-url.ts";
-export { MAX_KEY_LENGTH, MAX_UNITS, requestError } from "./request.ts";
+export { MAX_EVERY, MAX_KEY_LENGTH, MAX_UNITS, requestError } from "./request.ts";

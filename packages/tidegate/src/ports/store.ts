@@ -106,8 +106,6 @@ export interface RecordOptions {
   readonly ttlUs: number;
   /** Whether the id is new, so that no record can exist under it. */
   readonly fresh?: boolean;
-  /** All parts of the call, in any order, if this command has only one group of them. */
-  readonly whole?: readonly Part[];
 }
 
 /** A record whose units are given back. Retries under its id are denied for some time. */
@@ -125,6 +123,8 @@ export type Command =
   | {
       readonly kind: "take";
       readonly parts: readonly Part[];
+      /** All parts of the call, in any order, if this command has only one group of them. */
+      readonly whole?: readonly Part[];
       /** If the id has a record, its answer is returned and nothing is taken. */
       readonly record?: RecordOptions;
       /** Id of the permit that concurrency limits grant. */
@@ -133,6 +133,8 @@ export type Command =
       readonly freshPermit?: boolean;
       /** How long the receipts can be used to settle or to give back, in microseconds. Default: not at all. */
       readonly receiptUs?: number;
+      /** Only with one part and no record: if the part is denied, its cost is charged as a debt. */
+      readonly chargeDenied?: boolean;
       /**
        * Memory store only: denies for at least this long, in microseconds, because the units left belong to other
        * nodes.

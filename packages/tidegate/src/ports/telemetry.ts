@@ -34,6 +34,8 @@ export interface Telemetry {
   peerChanged?(change: PeerChange): void;
   /** Called once by each limiter that gossips. `status` returns its current state. */
   gossipWatched?(status: () => GossipStatus): void;
+  /** A call was shed, because more arrived than the store can answer in time. A check is then denied. */
+  shed?(): void;
   /** The store admitted a request after its deadline. The policy had already decided it; the units stay taken. */
   answeredLate?(decision: Decision): void;
   /**

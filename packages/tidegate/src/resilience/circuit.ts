@@ -7,6 +7,7 @@ import { MAX_DEADLINE_MS, type Policy } from "../policy/policy.ts";
 import type { Random } from "../ports/random.ts";
 import type { Store } from "../ports/store.ts";
 import type { CircuitState, Telemetry } from "../ports/telemetry.ts";
+import { CallQueue } from "./call-queue.ts";
 import {
   Deadline,
   DeadlineError,
@@ -47,6 +48,8 @@ export interface CircuitOptions extends Timing {
   readonly store: Pick<Store, "ping" | "nodeOf" | "connecting">;
   readonly telemetry: Telemetry | undefined;
   readonly random: Random;
+  /** Of all calls to the store. Default: the deadline of the circuit. */
+  readonly shortestDeadlineMs?: () => number;
 }
 
 /** The circuit to one node, for one deadline. */
@@ -59,6 +62,7 @@ export class Circuit implements ResultCounter {
   reason = "";
   /** Deadline of all calls to the node. */
   readonly deadline: Deadline;
+  readonly queue: CallQueue;
   readonly node: string;
   readonly deadlineMs: number;
   readonly #options: CircuitOptions;
@@ -86,6 +90,8 @@ export class Circuit implements ResultCounter {
     this.deadlineMs = deadlineMs;
     this.#options = options;
     this.deadline = new Deadline(deadlineMs, options, this);
+    const { shortestDeadlineMs = () => deadlineMs, telemetry } = options;
+    this.queue = new CallQueue({ shortestDeadlineMs, shed: () => telemetry?.shed?.() });
   }
 
   /** Milliseconds until the next probe; 0 if the circuit is closed or a probe is in flight. */
@@ -266,10 +272,13 @@ export class Circuits {
     return this.#last;
   }
 
-  /** Stops all probes for good. */
+  /** Stops all probes for good, and sends the calls that wait. */
   stop(): void {
     this.#stopped = true;
-    for (const circuit of this.#all) circuit.stop();
+    for (const circuit of this.#all) {
+      circuit.stop();
+      circuit.queue.sendWaiting(Number.POSITIVE_INFINITY);
+    }
   }
 
   #find(node: string, deadlineMs: number): Circuit {

@@ -36,6 +36,16 @@ export interface ResultCounter {
   unreachable(reason: string): void;
 }
 
+/** The load on a store, which tells overload from an outage. */
+export interface Load {
+  /** Number of answers that arrived in time while other calls waited for their turn. */
+  readonly busyAnswers: number;
+  /** Called at the end of a call that was sent with a weight. */
+  ended(weight: number, isAnswered: boolean): void;
+  /** Counts a call that overload leaves without an answer, and returns its error. */
+  shed(): Error;
+}
+
 /** A deadline begins when the store has its first connection. */
 export interface DeadlineOptions extends Timing {
   readonly store: Pick<Store, "connecting">;
@@ -56,6 +66,8 @@ interface Turn {
   pending: number;
   cancelTimer: (() => void) | undefined;
   isCounted: boolean;
+  /** Share of the deadline that has passed, in whole steps. */
+  age: number;
 }
 
 /** A deadline for many calls. */
@@ -91,6 +103,7 @@ export class Deadline {
       pending: 0,
       cancelTimer: undefined,
       isCounted: false,
+      age: 0,
     };
     this.#turn = turn;
     const connected = store.connecting?.()?.catch((error: Error) => {
@@ -111,6 +124,7 @@ export class Deadline {
     const steps = Math.min(STEPS, Math.ceil(this.#ms));
     turn.cancelTimer = timer.after(this.#ms / steps, () => {
       if (passed < steps) {
+        turn.age = passed / steps;
         this.#startTimer(turn, passed + 1);
         return;
       }
@@ -143,14 +157,21 @@ export class PendingCall<Request, Answer> {
   readonly answer: Promise<Answer>;
   /** Whether the call has been answered or rejected. */
   isOver: boolean;
+  /** Its part of the load; 0 until a queue sends it. */
+  weight = 0;
   readonly #kind: CallKind<Request, Answer>;
   readonly #deadline: Deadline;
   readonly #turn: Turn;
+  readonly #load: Load | undefined;
+  /** `busyAnswers` of the load when the call began. */
+  readonly #busyAnswers: number | undefined;
   #resolve!: (answer: Answer) => void;
   #reject!: (error: unknown) => void;
 
-  constructor(deadline: Deadline, kind: CallKind<Request, Answer>, request: Request) {
+  constructor(deadline: Deadline, kind: CallKind<Request, Answer>, request: Request, load?: Load) {
     this.request = request;
+    this.#load = load;
+    this.#busyAnswers = load?.busyAnswers;
     this.isOver = false;
     this.#kind = kind;
     this.#deadline = deadline;
@@ -160,6 +181,11 @@ export class PendingCall<Request, Answer> {
       this.#reject = reject;
     });
     this.#turn = deadline.add(this);
+  }
+
+  /** Share of its deadline that has passed, in whole steps. */
+  get age(): number {
+    return this.#turn.age;
   }
 
   /** Passes on the result of the store, and returns `this.answer`. */
@@ -180,7 +206,8 @@ export class PendingCall<Request, Answer> {
       this.#kind.late?.(this.request, answer);
       return;
     }
-    this.#end(undefined);
+    this.#end(true);
+    this.#count(undefined);
     this.#kind.arrived?.(this.request, answer, this.#turn.startedAt);
     this.#resolve(answer);
   }
@@ -190,33 +217,49 @@ export class PendingCall<Request, Answer> {
     if (isUnavailable(error)) {
       this.giveUp(error);
     } else if (!this.isOver) {
-      this.#end(undefined);
+      this.#end(true);
+      this.#count(undefined);
       this.#reject(error);
     }
   }
 
-  /** Answers with the fallback, unless the call is over. */
-  giveUp(error: Error): void {
+  /** Answers a call that was never sent. */
+  answerAlone(answer: Answer): void {
+    this.#end(false);
+    this.#resolve(answer);
+  }
+
+  /**
+   * Answers with the fallback, unless the call is over. If the store has answered other calls at full load meanwhile,
+   * it is not away: the call is shed, and does not count as a failure.
+   */
+  giveUp(error: Error, isShed = this.#load?.busyAnswers !== this.#busyAnswers): void {
     if (this.isOver) return;
-    this.#end(error);
+    this.#end(false);
+    if (!isShed) this.#count(error);
     try {
-      this.#resolve(this.#kind.fallback(this.request, error));
+      this.#resolve(this.#kind.fallback(this.request, isShed ? this.#load!.shed() : error));
     } catch (failure) {
       this.#reject(failure);
     }
   }
 
-  /** @param error undefined if the store answered, even with an error about the request. */
-  #end(error: Error | undefined): void {
+  #end(isAnswered: boolean): void {
     const turn = this.#turn;
-    const deadline = this.#deadline;
     this.isOver = true;
-    deadline.pending -= 1;
+    this.#deadline.pending -= 1;
     turn.pending -= 1;
     if (turn.pending === 0) {
       turn.cancelTimer?.();
       turn.calls.length = 0;
     }
+    if (this.weight > 0) this.#load!.ended(this.weight, isAnswered);
+  }
+
+  /** @param error undefined if the store answered, even with an error about the request. */
+  #count(error: Error | undefined): void {
+    const turn = this.#turn;
+    const deadline = this.#deadline;
     if (turn.isCounted) return;
     turn.isCounted = true;
     if (error === undefined) deadline.counter?.succeeded(turn.generation, turn.startedAt);

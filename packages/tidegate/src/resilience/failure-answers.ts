@@ -1,4 +1,4 @@
-// Decides requests by their policy's `onStoreFailure`, when the store does not answer.
+// Decides requests by their policy's `onStoreFailure`, when the store does not answer, and those that are shed.
 
 import { combineDecisions, createFailClosed, createFailOpen, type Decision } from "../decision.ts";
 import { isNever, type Policy, shareOfPolicy } from "../policy/policy.ts";
@@ -98,6 +98,17 @@ export class FailureAnswers {
   #shareOf(policy: Policy): Policy {
     return shareOfPolicy(policy, this.#nodes());
   }
+}
+
+/** Denies a check that was shed under overload, whatever the policy's `onStoreFailure` is. */
+export function shedCheck({ policy, key, cost }: Part, now: number): Decision {
+  return { ...createFailClosed(policy, key, cost, now, RETRY_MS), source: "overload" };
+}
+
+/** Like shedCheck(), for a take. */
+export function shedTake(take: TakeCommand, now: number): Outcome {
+  const decisions = take.parts.map((part) => shedCheck(part, now));
+  return uncountedOutcome(take, decisions, now);
 }
 
 /** Returns the outcome of a take that no store has counted. */

@@ -1,9 +1,10 @@
 // Wraps the store that nodes share, so that every call ends in time. If the store misses a check's deadline, the
-// policy's `onStoreFailure` answers. An unavailable store is not asked, and recent denials come from a cache.
+// policy's `onStoreFailure` answers. An unavailable store is not asked, and recent denials come from a cache. Overload
+// is no failure: calls wait in the queue of their server, and are denied if they find no turn.
 
 import type { Decision } from "../decision.ts";
 import { isUnavailable, TidegateError } from "../errors.ts";
-import { isNever, type Policy } from "../policy/policy.ts";
+import { isNever, MAX_DEADLINE_MS, type Policy } from "../policy/policy.ts";
 import type { Clock } from "../ports/clock.ts";
 import type {
   Command,
@@ -15,14 +16,23 @@ import type {
   TakeCommand,
 } from "../ports/store.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
+import { type CallQueue, OVERLOADED, type QueuedKind } from "./call-queue.ts";
 import { type Circuit, Circuits } from "./circuit.ts";
-import { type CallKind, DeadlineError, PendingCall, type TimedCall, within } from "./deadline.ts";
+import { DeadlineError, type TimedCall, within } from "./deadline.ts";
 import { DenialCache } from "./denial-cache.ts";
-import { type Change, FailureAnswers, uncountedOutcome } from "./failure-answers.ts";
+import {
+  type Change,
+  FailureAnswers,
+  shedCheck,
+  shedTake,
+  uncountedOutcome,
+} from "./failure-answers.ts";
 import { type CertainNodes, LiveNodes } from "./live-nodes.ts";
 
 /** Timeout of a ping, because a client that the application provides may wait for ever. */
 const PING_MS = 1_000;
+/** Weight of one key of a command, or of a check that is not plain. A plain check has 1. */
+const HEAVY = 2;
 
 export interface GuardOptions extends StoreContext {
   /** The store that all nodes share. */
@@ -39,6 +49,12 @@ interface Check extends Part {
   readonly circuit: Circuit;
 }
 
+/** A command with the circuit of its server. */
+interface Routed<Kind extends Command> {
+  readonly command: Kind;
+  readonly circuit: Circuit;
+}
+
 export class GuardedStore implements Store {
   readonly #options: GuardOptions;
   readonly #store: Store;
@@ -48,6 +64,7 @@ export class GuardedStore implements Store {
   readonly #nodes: LiveNodes;
   readonly #answers: FailureAnswers;
   #users = 0;
+  #shortestDeadlineMs = MAX_DEADLINE_MS;
   /** The ping in flight, which concurrent callers share. */
   #ping: TimedCall<void> | undefined;
 
@@ -56,7 +73,10 @@ export class GuardedStore implements Store {
     this.#options = options;
     this.#store = store;
     this.#clock = clock;
-    this.#circuits = new Circuits(options);
+    this.#circuits = new Circuits({
+      ...options,
+      shortestDeadlineMs: () => this.#shortestDeadlineMs,
+    });
     this.#nodes = new LiveNodes({
       ...options,
       clock: { now: clock.steady.bind(clock) },
@@ -68,6 +88,7 @@ export class GuardedStore implements Store {
   /** Registers a policy. Starts to count the nodes if the policy depends on their number. */
   use(policy: Policy): void {
     this.#store.use?.(policy);
+    this.#shortestDeadlineMs = Math.min(this.#shortestDeadlineMs, policy.deadlineMs);
     if (policy.onStoreFailure === "local" || policy.maxOvershoot > 0) this.#nodes.start();
   }
 
@@ -81,8 +102,7 @@ export class GuardedStore implements Store {
     const check = { policy, key, cost, consume, circuit };
     const known = this.#decideKnown(check, circuit.state !== "closed");
     if (known !== undefined) return known;
-    const answer = this.#store.decide(policy, key, cost, consume);
-    return new PendingCall(circuit.deadline, this.#checks, check).wait(answer);
+    return circuit.queue.add(circuit.deadline, this.#checks, check, policy.plain ? 1 : HEAVY);
   }
 
   decideNow(policy: Policy, key: string, cost: number): Decision | undefined {
@@ -102,9 +122,17 @@ export class GuardedStore implements Store {
     return this.#answers.decide(policy, key, cost, consume, circuit.untilProbeMs);
   }
 
-  readonly #checks: CallKind<Check, Decision> = {
-    // While the store does not answer, cached denials hold until their time to retry.
-    fallback: (check) => this.#decideKnown(check, true)!,
+  readonly #checks: QueuedKind<Check, Decision> = {
+    send: ({ policy, key, cost, consume }) => this.#store.decide(policy, key, cost, consume),
+    namesOf: (check) => [nameOf(check)],
+    known: (check) => this.#decideKnown(check, check.circuit.state !== "closed"),
+    // Without an answer of the store, cached denials hold until their time to retry.
+    fallback: (check, error) => {
+      if (error !== OVERLOADED) return this.#decideKnown(check, true)!;
+      const { policy, key, cost } = check;
+      const now = this.#clock.now();
+      return this.#denials.find(policy, key, cost, now, true) ?? shedCheck(check, now);
+    },
     arrived: ({ policy, key, cost, consume }, decision, startedAt) => {
       if (consume && !decision.allowed) this.#denials.add(policy, key, cost, decision, startedAt);
     },
@@ -136,8 +164,15 @@ export class GuardedStore implements Store {
     return this.#circuits.of(policy, key).state !== "closed";
   }
 
-  /** Decides a check without the store, by the policy's `onStoreFailure`. */
-  decideAlone(policy: Policy, key: string, cost: number): Decision {
+  /** Returns the queue of a key's server. */
+  queueOf(policy: Policy, key: string): CallQueue {
+    return this.#circuits.of(policy, key).queue;
+  }
+
+  /** Decides a check without the store: denies it if the error is OVERLOADED, else by `onStoreFailure`. */
+  decideAlone(check: Part, error?: Error): Decision {
+    if (error === OVERLOADED) return shedCheck(check, this.#clock.now());
+    const { policy, key, cost } = check;
     const { untilProbeMs } = this.#circuits.of(policy, key);
     return this.#answers.decide(policy, key, cost, true, untilProbeMs);
   }
@@ -189,20 +224,27 @@ export class GuardedStore implements Store {
     const [first] = take.parts as [Part];
     const deadlines = take.parts.map(({ policy }) => policy.deadlineMs);
     const circuit = this.#circuits.of(first.policy, first.key, Math.min(...deadlines));
-    const away = circuit.state !== "closed";
-    const denial = this.#denialOf(take, away);
-    if (denial !== undefined) return denial;
-    if (away) return this.#answers.take(take, circuit.untilProbeMs);
-    const answer = this.#store.run(take);
-    return new PendingCall(circuit.deadline, this.#takes, { take, circuit }).wait(answer);
+    const routed = { command: take, circuit };
+    const weight = HEAVY * take.parts.length;
+    const known = this.#takeKnown(routed, circuit.state !== "closed");
+    return known ?? circuit.queue.add(circuit.deadline, this.#takes, routed, weight);
   }
 
-  readonly #takes: CallKind<{ readonly take: TakeCommand; readonly circuit: Circuit }, Outcome> = {
-    fallback: ({ take, circuit }) => {
-      // While the store does not answer, cached denials hold until their time to retry.
-      return this.#denialOf(take, true) ?? this.#answers.take(take, circuit.untilProbeMs);
+  /** Like #decideKnown(), for a take. */
+  #takeKnown({ command, circuit }: Routed<TakeCommand>, away: boolean): Outcome | undefined {
+    const denial = this.#denialOf(command, away);
+    return denial ?? (away ? this.#answers.take(command, circuit.untilProbeMs) : undefined);
+  }
+
+  readonly #takes: QueuedKind<Routed<TakeCommand>, Outcome> = {
+    send: ({ command }) => this.#store.run(command),
+    namesOf: ({ command }) => (command.whole ?? command.parts).map(nameOf),
+    known: (routed) => this.#takeKnown(routed, routed.circuit.state !== "closed"),
+    fallback: (routed, error) => {
+      if (error !== OVERLOADED) return this.#takeKnown(routed, true)!;
+      return this.#denialOf(routed.command, true) ?? shedTake(routed.command, this.#clock.now());
     },
-    arrived: ({ take }, { decision }, startedAt) => {
+    arrived: ({ command: take }, { decision }, startedAt) => {
       if (decision.allowed || mayBeRecorded(take)) return;
       const denied = take.parts.find(({ policy, key }) => {
         return policy.name === decision.policy && key === decision.key;
@@ -210,7 +252,7 @@ export class GuardedStore implements Store {
       if (denied === undefined) return;
       this.#denials.add(denied.policy, denied.key, denied.cost, decision, startedAt);
     },
-    late: ({ take }, { decision, done }) => {
+    late: ({ command: take }, { decision, done }) => {
       if (!done || take.parts.every(({ cost }) => cost === 0)) return;
       this.#options.telemetry?.answeredLate?.(decision);
       const { parts, permit, freshPermit } = take;
@@ -222,9 +264,10 @@ export class GuardedStore implements Store {
     },
   };
 
-  /** Returns a cached denial of any part. Undefined if the store may have a recorded answer. */
+  /** Returns a cached denial of any part. Undefined if the store may have a recorded answer, or must charge. */
   #denialOf(take: TakeCommand, away: boolean): Outcome | undefined {
     if (this.#denials.isEmpty || mayBeRecorded(take)) return undefined;
+    if (take.chargeDenied && !away) return undefined;
     const now = this.#clock.now();
     const denials: Decision[] = [];
     for (const { policy, key, cost } of take.parts) {
@@ -241,18 +284,29 @@ export class GuardedStore implements Store {
     // Not async, which would cost each lease another promise.
     try {
       const circuit = this.#circuits.of(command.part.policy, command.part.key);
-      if (circuit.state !== "closed") throw circuit.awayError();
-      const answer = this.#store.run(command);
-      return new PendingCall(circuit.deadline, this.#leases, command).wait(answer);
+      return circuit.queue.add(circuit.deadline, this.#leases, { command, circuit }, 1);
     } catch (error) {
       return Promise.reject(error);
     }
   }
 
-  readonly #leases: CallKind<LeaseCommand, Outcome> = {
+  readonly #changes: QueuedKind<Routed<Change | LeaseCommand>, Outcome> = {
+    send: ({ command, circuit }) => {
+      if (circuit.state !== "closed") throw circuit.awayError();
+      return this.#store.run(command);
+    },
+    // Apart from the checks of the key: a flood of those must not keep its permits from being released.
+    namesOf: ({ command }) => [` ${nameOf(command.part)}`],
+    // These return units that the store has granted, so callers cannot make more of them than it answers.
+    isUrgent: ({ command }) =>
+      command.kind === "lease" ? command.ask.backs.length > 0 : "receipt" in command,
     fallback: throwUnavailable,
+  };
+
+  readonly #leases: QueuedKind<Routed<LeaseCommand>, Outcome> = {
+    ...this.#changes,
     // Undoes the request: returns its units, and refunds the debt, which is charged again.
-    late: ({ part, ask }, { lease, receipts, at }) => {
+    late: ({ command: { part, ask } }, { lease, receipts, at }) => {
       const [receipt] = receipts;
       if (lease !== undefined && receipt !== undefined) {
         const backs = [{ units: lease.units, takenAt: at, receipt }];
@@ -276,8 +330,12 @@ export class GuardedStore implements Store {
     const circuit = this.#circuits.of(policy, key);
     if (circuit.state !== "closed") throw circuit.awayError();
     try {
-      const answer = this.#store.run(command);
-      const outcome = await new PendingCall(circuit.deadline, CHANGES, command).wait(answer);
+      const outcome = await circuit.queue.add(
+        circuit.deadline,
+        this.#changes,
+        { command, circuit },
+        HEAVY,
+      );
       // Only after the store: if it fails, the caller gets the error and nothing is cleared.
       if (command.kind === "reset") this.#answers.reset(command);
       return outcome;
@@ -288,7 +346,10 @@ export class GuardedStore implements Store {
   }
 }
 
-const CHANGES: CallKind<Change, Outcome> = { fallback: throwUnavailable };
+/** Unique, because a policy's name has no colon. */
+function nameOf({ policy, key }: Part): string {
+  return `${policy.name}:${key}`;
+}
 
 /** Whether the store may have recorded an answer under this command's id. */
 function mayBeRecorded({ record }: TakeCommand): boolean {

@@ -10,6 +10,13 @@ export type { Warning };
 /** Shortest time between two reports of an unavailable store, for a store that fails again and again. */
 const QUIET_US = 10_000_000;
 
+const OVERLOADED: Warning = {
+  code: "TIDEGATE_OVERLOADED",
+  message:
+    'More calls arrive than can be decided within their deadline. Some are denied with the source "overload", those ' +
+    "of the busiest keys first. Make fewer calls at once, or raise the deadline.",
+};
+
 const TEXTS = {
   back: "The shared store answers again: limits are enforced.",
   unavailable(node: string, reason: string | undefined): string {
@@ -47,8 +54,14 @@ export function createWarningTelemetry(
   const open = new Set<string>();
   let isReported = false;
   let quietUntil = Number.NEGATIVE_INFINITY;
+  let shedQuietUntil = Number.NEGATIVE_INFINITY;
   return {
     warned: warn,
+    shed() {
+      if (clock.steady() < shedQuietUntil) return;
+      shedQuietUntil = clock.steady() + QUIET_US;
+      warn(OVERLOADED);
+    },
     circuitChanged({ node, deadlineMs, state, reason }) {
       const circuit = `${deadlineMs} ${node}`;
       if (state === "closed") {

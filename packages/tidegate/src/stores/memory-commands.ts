@@ -76,6 +76,7 @@ export class MemoryCommands {
     switch (command.kind) {
       case "take":
         for (const { policy } of command.parts) this.#keys.sweep(policy, now);
+        if (command.chargeDenied) return this.#takeOrCharge(command, now);
         return this.#recorded(command, now, (parts) => this.#take(parts, now, command));
       case "give":
         if (command.undoes !== undefined) this.#answers.undo(command.undoes, now);
@@ -134,7 +135,7 @@ export class MemoryCommands {
     const parts = kind === "take" ? command.parts : [command.part];
     if (record === undefined) return work(parts);
     const known = this.#answers.find(parts[0]!, record.id, now);
-    const asked = askedOf(kind, parts, record.whole);
+    const asked = askedOf(kind, parts, kind === "take" ? command.whole : undefined);
     if (known === undefined) {
       // The outcome has the key, and is stored.
       const { decisions: _, ...outcome } = work(
@@ -204,6 +205,17 @@ export class MemoryCommands {
     this.#keys.trim(parts[0]!.policy, located, now);
     const done = receipts.every((receipt) => receipt !== undefined);
     return { decision: combineDecisions(decisions, waits), decisions, done, receipts, at: now };
+  }
+
+  #takeOrCharge(command: TakeCommand, now: number): Outcome {
+    const outcome = this.#take(command.parts, now, command);
+    if (outcome.decision.allowed) return outcome;
+    const [part] = command.parts as [Part];
+    this.#charge(part, part.cost, now);
+    const after = this.#peek(part, now);
+    // With `deniedUs`, the limits themselves may still admit.
+    const decision = after.allowed ? outcome.decision : after;
+    return { ...outcome, decision, decisions: [decision] };
   }
 
   /**

@@ -2,13 +2,13 @@
 
 import { TidegateError } from "../errors.ts";
 import { show } from "../policy/options.ts";
-import type { Part, RecordOptions } from "../ports/store.ts";
+import type { Part, TakeCommand } from "../ports/store.ts";
 
 /** Returns a text that identifies a request. The first policy and key are missing: they are in the record's name. */
 export function askedOf(
   kind: "take" | "give",
   parts: readonly Part[],
-  whole: RecordOptions["whole"],
+  whole: TakeCommand["whole"],
 ): string {
   const [first, ...others] = parts;
   const all = whole === undefined ? "" : `/${whole.map(textOf).sort().join("")}`;

@@ -108,9 +108,9 @@ test("requests for the same key are merged, with the sum of their costs", async 
   assert.deepEqual([await left("user", "a:b"), await left("user", "a")], [4, 4]);
 });
 
-test("requests of 0 units take nothing, and 1 to 64 requests are accepted", async () => {
+test("requests of 0 units take nothing, and 1 to 256 requests are accepted", async () => {
   const { limiter, left } = create();
-  const requests = Array.from({ length: 64 }, (_, index) => ({
+  const requests = Array.from({ length: 256 }, (_, index) => ({
     policy: "endpoint",
     key: `e${index}`,
     cost: index % 2,
@@ -127,7 +127,7 @@ test("requests of 0 units take nothing, and 1 to 64 requests are accepted", asyn
     await assert.rejects(limiter.checkEvery(list), {
       code: "INVALID_REQUEST",
       field: "requests",
-      message: `requests must be a list of 1 to 64 requests, got ${list.length}`,
+      message: `requests must be a list of 1 to 256 requests, got ${list.length}`,
     });
   }
 });

@@ -7,54 +7,66 @@ import { countedKey } from "tidegate/validation";
 export interface Question {
   readonly kind: "check" | "peek" | "refund";
   request: CheckRequest & { readonly policy: string; readonly cost: number };
-  /** Undefined after an error, and possibly if another descriptor was denied. */
+  /** Undefined after a failed refund, and possibly if another descriptor was denied. */
   decision: Decision | undefined;
   isDenied: boolean;
   /** Set if its rule is an `alternative`; "exhausted" if it would be denied, and another alternative would not. */
   alternative: "open" | "exhausted" | undefined;
 }
 
-/** Answers questions that the limiter could not decide. */
-export type Fail = (questions: readonly Question[], error: unknown) => void;
+export interface AskOptions {
+  readonly limiter: Limiter;
+  /**
+   * Whether costs above 1 are charged even if the request is denied. Envoy may report a cost after the response, and
+   * that call looks like any other. If it took nothing, the last units of a limit would never be used up.
+   */
+  readonly chargeDenied: boolean;
+  /** Receives the error of a refund. The other questions are still decided. */
+  readonly refundFailed: (error: unknown) => void;
+}
 
-/** Writes the answers into the questions. Never rejects. */
+/**
+ * Writes the answers into the questions.
+ * @throws the limiter's error for a check or a peek.
+ */
 export async function askLimiter(
-  limiter: Limiter,
   questions: readonly Question[],
-  fail: Fail,
+  { limiter, chargeDenied, refundFailed }: AskOptions,
 ): Promise<void> {
-  const askOne = (question: Question) =>
-    limiter[question.kind](question.request).then(
-      (decision) => answer(question, decision),
-      (error: unknown) => fail([question], error),
-    );
+  const askEach = (some: readonly Question[], ask: (request: CheckRequest) => Promise<Decision>) =>
+    Promise.all(some.map(async (question) => answer(question, await ask(question.request))));
   const ofKind = (kind: Question["kind"]) =>
-    questions.filter(
-      (one) => one.kind === kind && !one.isDenied && one.alternative !== "exhausted",
-    );
+    questions.filter((one) => one.kind === kind && !one.isDenied);
   const alternatives = questions.filter(
     ({ kind, alternative }) => alternative && kind !== "refund",
   );
-  if (alternatives.length > 1)
-    await findExhausted(limiter, alternatives).catch((error: unknown) => fail([], error));
-  for (const earlier of [ofKind("refund"), ofKind("peek")]) {
-    if (earlier.length > 0) await Promise.all(earlier.map(askOne));
-  }
-  const checks = ofKind("check");
-  if (checks.length === 0 || questions.some(({ isDenied }) => isDenied)) return;
+  if (alternatives.length > 1) await findExhausted(limiter, alternatives);
+  const isOpen = ({ alternative }: Question) => alternative !== "exhausted";
+  const isCharged = ({ request }: Question) => chargeDenied && request.cost > 1;
+  const refunds = ofKind("refund");
+  if (refunds.length > 0) await askEach(refunds, limiter.refund).catch(refundFailed);
+  const peeks = ofKind("peek").filter(isOpen);
+  if (peeks.length > 0) await askEach(peeks, limiter.peek);
+  // These are charged whatever the others answer, so each is a step of its own.
+  const charged = ofKind("check").filter(isCharged);
+  if (charged.length > 0) await askEach(charged, (one) => limiter.check(one, { chargeDenied }));
+  const checks = ofKind("check").filter((one) => isOpen(one) && !isCharged(one));
+  if (checks.length === 0) return;
+  if (charged.some(({ isDenied }) => isDenied)) return void (await askEach(checks, limiter.peek));
+  if (questions.some(({ isDenied }) => isDenied)) return;
   // Unlike checkEvery, a single check can use a lease.
-  if (checks.length === 1) return askOne(checks[0]!);
+  if (checks.length === 1) return answer(checks[0]!, await limiter.check(checks[0]!.request));
+  const byKey = Map.groupBy(
+    checks,
+    ({ request }) => `${request.policy}:${countedKey(request.key)}`,
+  );
   const each = (decision: Decision) => {
-    for (const check of checks) {
-      const { policy, key } = check.request;
-      if (policy === decision.policy && countedKey(key) === decision.key) answer(check, decision);
-    }
+    for (const check of byKey.get(`${decision.policy}:${decision.key}`) ?? [])
+      answer(check, decision);
   };
   const requests = checks.map(({ request }) => request);
-  await limiter.checkEvery(requests, { each }).then(
-    (whole) => (whole.allowed ? undefined : each(whole)),
-    (error: unknown) => fail(checks, error),
-  );
+  const whole = await limiter.checkEvery(requests, { each });
+  if (!whole.allowed) each(whole);
 }
 
 async function findExhausted(limiter: Limiter, alternatives: readonly Question[]): Promise<void> {
@@ -69,27 +81,6 @@ async function findExhausted(limiter: Limiter, alternatives: readonly Question[]
 
 function answer(question: Question, decision: Decision): void {
   question.decision = decision;
-  question.isDenied = !decision.allowed && question.kind !== "refund";
-}
-
-/**
- * Takes the costs above 1 of a denied request, as far as units are left. Envoy may report a cost after the response,
- * and that call looks like any other. If it took nothing, the last units of a limit would never be used up.
- */
-export async function chargeDenied(
-  limiter: Limiter,
-  questions: readonly Question[],
-): Promise<void> {
-  const isDenied = questions.some((one) => one.isDenied);
-  const uncharged = questions.filter((one) => isDenied || one.alternative === "exhausted");
-  const costly = uncharged.filter(({ kind, request }) => kind === "check" && request.cost > 1);
-  const charges = costly.map(async (question) => {
-    const { request, decision = await limiter.peek(request) } = question;
-    const cost = Math.min(request.cost, decision.remaining);
-    if (cost === 0) return;
-    const { remaining, resetAfterMs } = await limiter.check({ ...request, cost });
-    if (question.decision !== undefined)
-      question.decision = { ...decision, remaining, resetAfterMs };
-  });
-  await Promise.all(charges);
+  question.isDenied =
+    !decision.allowed && question.kind !== "refund" && question.alternative !== "exhausted";
 }

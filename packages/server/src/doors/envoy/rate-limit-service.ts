@@ -1,14 +1,16 @@
-// envoy.service.ratelimit.v3.RateLimitService. It answers errors by policy, and never with a gRPC status: after such a
-// status, Envoy admits the request by default.
+// envoy.service.ratelimit.v3.RateLimitService. After a gRPC error, Envoy admits the request by default. So only a wrong
+// token or right gets one; any fault that Envoy's client could cause is answered with a denial.
 
-import { messageOf, show } from "tidegate/validation";
+import { MAX_EVERY, messageOf, requestError, show } from "tidegate/validation";
+import type { Caller } from "../../access/caller.ts";
 import type { Configuration } from "../../configuration.ts";
+import { statusOf } from "../../grpc/status.ts";
+import { ProblemError } from "../../http/problem.ts";
 import type { ServerCall } from "../../rpc/method.ts";
 import { STATUS } from "../../rpc/status.ts";
 import { seldom } from "../../telemetry/fault-log.ts";
-import { admitsUndecided } from "../door-policies.ts";
 import type { GrpcDoor, GrpcDoorOptions } from "../grpc-door.ts";
-import { askLimiter, chargeDenied, type Fail, type Question } from "./ask-limiter.ts";
+import { askLimiter, type Question } from "./ask-limiter.ts";
 import { toBytes } from "./descriptor-key.ts";
 import { type IndexedDomain, questionsOf } from "./questions.ts";
 import { readRequest } from "./read-request.ts";
@@ -48,20 +50,23 @@ class RateLimitService {
   readonly handle = async (message: Buffer, call: ServerCall): Promise<void> => {
     const { timers } = this.#options;
     const startedMs = timers.now();
-    let response: Buffer;
     try {
-      response = await this.#respond(message, call);
+      call.reply(await this.#respond(message, call));
     } catch (error) {
-      // A message that cannot be read has no policy.
-      this.#misses.error(messageOf(error));
-      response = writeResponse([DENIED], false);
+      if (error instanceof ProblemError) {
+        this.#misses.rejected(error.message);
+        call.end(statusOf(error, this.#options.unexpected));
+      } else {
+        this.#misses.error(messageOf(error));
+        call.reply(writeResponse([DENIED], false));
+      }
     }
     this.#observe(timers.now() - startedMs);
-    call.reply(response);
   };
 
   async #respond(message: Buffer, call: ServerCall): Promise<Buffer> {
-    const { limiter, tracing } = this.#options;
+    const { access, limiter, tracing } = this.#options;
+    const caller = access.identify(call.socket, call.head);
     const request = readRequest(message);
     const domain = this.domains.get(request.domain);
     if (domain === undefined) {
@@ -72,46 +77,36 @@ class RateLimitService {
       );
     }
     const questions = questionsOf(request, domain, this.#misses, limiter);
-    const asked = this.#authorize(
-      call,
-      questions.filter((one) => one !== undefined),
+    const asked = questions.filter(
+      (one): one is Question => one !== undefined && this.#mayAsk(caller, one),
     );
+    if (asked.length > MAX_EVERY)
+      throw requestError("descriptors", `at most ${MAX_EVERY} with a limit`, asked.length);
     if (asked.length > 0) {
       const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, call.metadata);
-      await askLimiter(limiter, asked, this.#fail);
-      if (domain.chargeDenied === true) {
-        await chargeDenied(limiter, asked).catch((error: unknown) => this.#fail([], error));
-      }
+      const chargeDenied = domain.chargeDenied === true;
+      await askLimiter(asked, { limiter, chargeDenied, refundFailed: this.#refundFailed });
       endSpan?.(STATUS.ok, (asked.find(({ isDenied }) => isDenied) ?? asked[0]!).decision);
     }
     return writeResponse(questions.map(this.#statusOf), domain.headers !== false);
   }
 
-  /** Returns the questions that the caller may ask, and answers the others. Returns none if that denies the request. */
-  #authorize({ socket, head }: ServerCall, questions: readonly Question[]): Question[] {
-    const { access } = this.#options;
-    let isDenied = false;
-    const permitted = questions.filter((question) => {
-      try {
-        const right = question.kind === "refund" ? "hold" : "check";
-        access.require(access.identify(socket, head), right, question.request);
-        return true;
-      } catch (error) {
-        this.#fail([question], error);
-        isDenied ||= question.isDenied;
-        return false;
-      }
-    });
-    return isDenied ? [] : permitted;
+  /**
+   * A refund without the right is left out, so that the checks beside it are still decided.
+   * @throws ProblemError if the caller may not check.
+   */
+  #mayAsk(caller: Caller, { kind, request }: Question): boolean {
+    try {
+      this.#options.access.require(caller, kind === "refund" ? "hold" : "check", request);
+      return true;
+    } catch (error) {
+      if (kind !== "refund") throw error;
+      this.#refundFailed(error);
+      return false;
+    }
   }
 
-  readonly #fail: Fail = (questions, error) => {
-    this.#misses.error(messageOf(error));
-    for (const question of questions) {
-      const policy = this.#options.policies.byName.get(question.request.policy);
-      question.isDenied ||= !admitsUndecided(policy?.options) && question.kind !== "refund";
-    }
-  };
+  readonly #refundFailed = (error: unknown) => this.#misses.refund(messageOf(error));
 
   readonly #statusOf = (question: Question | undefined): Status => {
     if (question === undefined) return ADMITTED;
@@ -137,10 +132,19 @@ function indexDomains({ envoy }: Configuration): Map<string, IndexedDomain> {
 }
 
 /** Counts and logs the calls that are not limited as Envoy asks. */
-function createMisses({ telemetry: { envoyMisses: counts }, timers, logger }: GrpcDoorOptions) {
+function createMisses({ telemetry, timers, logger, node }: GrpcDoorOptions) {
+  const counts = telemetry.envoyMisses;
   const counter = (label: string) => {
     counts.set(label, 0);
     return () => void counts.set(label, counts.get(label)! + 1);
+  };
+  /** A mistake in the configuration, which the dashboard shows. */
+  const problem = (label: string, message: string) => {
+    const count = counter(label);
+    return (reason: string) => {
+      count();
+      node.control.problems.recur("envoy", label, `${message}: ${reason}`);
+    };
   };
   const warning = (label: string, message: string) => {
     const count = counter(label);
@@ -154,7 +158,12 @@ function createMisses({ telemetry: { envoyMisses: counts }, timers, logger }: Gr
   };
   return {
     noRule: counter("no-rule"),
-    unknownDomain: warning(
+    rejected: problem(
+      "rejected",
+      "a call of Envoy was rejected, so Envoy admits the request unless it has failure_mode_deny",
+    ),
+    refund: warning("refund", "could not refund units for Envoy"),
+    unknownDomain: problem(
       "unknown-domain",
       "Envoy sent an unknown domain; its requests are not limited",
     ),
@@ -162,6 +171,6 @@ function createMisses({ telemetry: { envoyMisses: counts }, timers, logger }: Gr
       "ignored-override",
       "ignored a limit override of Envoy; the rules decide",
     ),
-    error: warning("error", "could not decide a call of Envoy"),
+    error: warning("error", "denied a call of Envoy that could not be decided"),
   };
 }

@@ -3,7 +3,7 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { posix } from "node:path";
 import { unescape as percentDecode } from "node:querystring";
-import { addressKey, DEFAULT_IPV6_PREFIX } from "tidegate/validation";
+import { addressKey, countedKey, DEFAULT_IPV6_PREFIX, MAX_KEY_LENGTH } from "tidegate/validation";
 import { ProblemError } from "../../http/problem.ts";
 import type { Gate } from "./gate.ts";
 
@@ -21,7 +21,9 @@ export function gateKey({ key, trustedHops }: Gate, headers: IncomingHttpHeaders
       headers[part.slice("header:".length)]?.toString() || ["", clientAddress(headers, trustedHops)]
     );
   });
-  return parts.map((part) => part.replace(/[%|]/g, encodeURIComponent)).join("|");
+  const whole = parts.map((part) => part.replace(/[%|]/g, encodeURIComponent)).join("|");
+  // The limiter rejects longer keys.
+  return whole.length > MAX_KEY_LENGTH ? countedKey(whole) : whole;
 }
 
 /** Counts from the end of the list, because the client may have written its start. */

@@ -3,18 +3,11 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Decision, denialProblem, rateLimitHeaders } from "tidegate";
 import { show } from "tidegate/validation";
-import { OverloadError } from "../../call-queue.ts";
-import { sendJson, sendProblem } from "../../http/answer.ts";
-import { createProblem, PROBLEM_TYPE, ProblemError } from "../../http/problem.ts";
+import { sendJson } from "../../http/answer.ts";
+import { PROBLEM_TYPE, ProblemError } from "../../http/problem.ts";
 import type { HttpOptions } from "../../http/routes.ts";
-import { admitsUndecided } from "../door-policies.ts";
 import { GATE_PREFIX, type Gate } from "./gate.ts";
 import { gateKey } from "./gate-key.ts";
-
-const NOT_DECIDED = createProblem(
-  "store-unavailable",
-  "The rate limiter is temporarily unavailable; try again in 1 second.",
-);
 
 /** Creates the handler of all gates. It rejects with a ProblemError if the proxy is configured wrongly. */
 export function createGateHandler(options: HttpOptions) {
@@ -62,32 +55,23 @@ function authorizedGate(
   }
 }
 
-/** Sends the decision and returns it. Without a decision, answers by the policy's `onStoreFailure`. */
+/** Sends the decision and returns it. */
 async function answer(
-  { limiter, readiness, telemetry, denialId, unexpected }: HttpOptions,
+  { limiter, readiness, denialId }: HttpOptions,
   { policy, cost }: Gate,
   key: string,
   response: ServerResponse,
-): Promise<Decision | undefined> {
-  try {
-    const decision = await limiter.check({ policy, key, cost });
-    const headers = rateLimitHeaders(decision, limiter.describe(decision.policy, key));
-    // Without a body, because nginx does not reuse a connection after a body that it has not read.
-    if (decision.allowed) sendJson(response, readiness, 200, "", { ...headers });
-    else {
-      const problem = { ...denialProblem(decision), instance: denialId(decision, cost) };
-      sendJson(response, readiness, problem.status, JSON.stringify(problem), {
-        ...headers,
-        "Content-Type": PROBLEM_TYPE,
-      });
-    }
-    return decision;
-  } catch (error) {
-    // Overload has its own log line and metric.
-    if (!(error instanceof OverloadError)) unexpected(error);
-    if (admitsUndecided(telemetry.policies.get(policy)?.facts))
-      sendJson(response, readiness, 200, "");
-    else sendProblem(response, readiness, NOT_DECIDED);
-    return undefined;
+): Promise<Decision> {
+  const decision = await limiter.check({ policy, key, cost });
+  const headers = rateLimitHeaders(decision, limiter.describe(decision.policy, key));
+  // Without a body, because nginx does not reuse a connection after a body that it has not read.
+  if (decision.allowed) sendJson(response, readiness, 200, "", { ...headers });
+  else {
+    const problem = { ...denialProblem(decision), instance: denialId(decision, cost) };
+    sendJson(response, readiness, problem.status, JSON.stringify(problem), {
+      ...headers,
+      "Content-Type": PROBLEM_TYPE,
+    });
   }
+  return decision;
 }

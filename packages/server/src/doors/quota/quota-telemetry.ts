@@ -5,9 +5,6 @@ import { messageOf } from "tidegate/validation";
 import { by, type Metric } from "../../telemetry/exposition.ts";
 import type { GrpcDoorOptions } from "../grpc-door.ts";
 
-/** A problem has ended if it has not recurred for this long. */
-const PROBLEM_MS = 30_000;
-
 type ProblemKind = "rejected" | "invalid" | "unmatched" | "full" | "log";
 type Requests = { allowed: number; denied: number };
 
@@ -15,7 +12,6 @@ export class QuotaTelemetry {
   readonly messages = { received: 0, sent: 0 };
   readonly stop: () => void;
   readonly #options: GrpcDoorOptions;
-  readonly #problems = new Map<ProblemKind, { readonly text: string; readonly atMs: number }>();
   #requests = new Map<string, Requests>();
   #overflows = 0;
 
@@ -37,12 +33,8 @@ export class QuotaTelemetry {
     total.denied += denied;
   }
 
-  /** Each kind keeps its first text while it lasts, so that it is logged once. */
   problem(kind: ProblemKind, text: string): void {
-    this.#problems.set(kind, {
-      text: this.#problems.get(kind)?.text ?? text,
-      atMs: this.#options.timers.now(),
-    });
+    this.#options.node.control.problems.recur("quota", kind, text);
   }
 
   #showProblems(node: QuotaNode | undefined): void {
@@ -52,12 +44,6 @@ export class QuotaTelemetry {
     if (overflows > this.#overflows)
       this.problem("full", "the memory for quota buckets is full; new ones get equal shares");
     this.#overflows = overflows;
-    const oldestMs = this.#options.timers.now() - PROBLEM_MS;
-    for (const [kind, { atMs }] of this.#problems) if (atMs < oldestMs) this.#problems.delete(kind);
-    this.#options.node.control.problems.set(
-      "quota",
-      Array.from(this.#problems.values(), ({ text }) => text),
-    );
   }
 
   *#metrics(node: QuotaNode | undefined): Generator<Metric> {

@@ -1,6 +1,5 @@
 // Encodes replies. These types are the same in RESP2 and RESP3.
 
-import { OverloadError } from "../../call-queue.ts";
 import { problemOf } from "../../http/problem.ts";
 
 /** An encoded reply; a promise if the command must wait. */
@@ -26,6 +25,5 @@ export function failureOf(error: unknown, unexpected: (error: unknown) => void):
   const { status, detail } = problemOf(error, unexpected);
   if (status === 401) return failure(`NOAUTH ${detail.replace("Authorization: Bearer", "AUTH")}`);
   if (status === 403) return failure(`NOPERM ${detail}`);
-  // Some clients repeat a command after TRYAGAIN. That is safe only if it took nothing.
-  return failure(`${error instanceof OverloadError ? "TRYAGAIN" : "ERR"} ${detail}`);
+  return failure(`ERR ${detail}`);
 }

@@ -5,7 +5,6 @@ import type { Socket } from "node:net";
 import { show } from "tidegate/validation";
 import type { Access, Requests } from "../../access/access.ts";
 import type { Right } from "../../access/caller.ts";
-import { SINGLES } from "../../call-queue.ts";
 import { ARRIVAL_MS } from "../../connection-limits.ts";
 import type { Timers } from "../../runtime/timers.ts";
 import type { TcpConnection } from "../../tcp-server.ts";
@@ -27,8 +26,8 @@ export interface RespContext {
 
 /** Other connections get their turn after this number of commands. */
 const MAX_BATCH = 128;
-/** Beyond this number, each connection runs one command at a time. So a long pipeline waits, and is not refused. */
-const MAX_IN_FLIGHT = SINGLES.maxInFlight / 2;
+/** Beyond this number, each connection runs one command at a time. So a long pipeline waits, and is not shed. */
+const MAX_IN_FLIGHT = 250;
 const KEEP_ALIVE_MS = 60_000;
 /** Time for a client to read its last replies and close its side. */
 const LINGER_MS = 200;

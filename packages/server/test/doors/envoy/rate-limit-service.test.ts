@@ -1,6 +1,10 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
+import { status } from "@grpc/grpc-js";
 import fc from "fast-check";
+import { freePort } from "../../../../../test/support/free-port.ts";
+import { extendDeadlines } from "../../../../../test/support/patient.ts";
+import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
 import { hashToken } from "../../../src/access/token.ts";
 import { keyOf, toBytes } from "../../../src/doors/envoy/descriptor-key.ts";
 import { createRuleTree, findRule } from "../../../src/doors/envoy/rule-tree.ts";
@@ -80,6 +84,34 @@ test("chargeDenied takes the costs above 1 of a denied request", async (context)
   assert.equal(await ask("user=ann", "team=a"), "OVER_LIMIT 0, OK 4");
 });
 
+const SHARED = {
+  memory: "",
+  central: "store: REDIS",
+  hybrid: "store: REDIS\ncoordination: hybrid",
+  gossip:
+    "coordination: gossip\npeers: { members: [127.0.0.1:PORT], port: PORT, secret: a-secret-for-this-test }",
+  "an outage": "store: redis://127.0.0.1:1",
+};
+for (const [name, settings] of Object.entries(SHARED)) {
+  const skip = settings.includes("REDIS") && withoutRedis;
+  test(`chargeDenied loses no charge beside another call: ${name}`, { skip }, async (context) => {
+    context.after(extendDeadlines());
+    const redis = settings.includes("REDIS") ? await startRedis() : undefined;
+    const failure = settings.includes("store") ? ", deadline: 1s, onStoreFailure: local" : "";
+    const yaml = `
+policies: { user: { ${limits(10_000)}${failure} } }
+envoy: { domains: { edge: { chargeDenied: true, descriptors: [{ key: user, policy: user }] } } }
+${settings.replace("REDIS", `${redis?.url}`).replaceAll("PORT", `${await freePort()}`)}`;
+    const { ask } = await serveFiles(context, { "tidegate.yaml": yaml });
+    context.after(() => redis?.stop());
+    for (let user = 0; user < 20; user += 1) {
+      await ask(costing(`user=${user}`, 9_000));
+      await Promise.all([ask(costing(`user=${user}`, 5_000)), ask(`user=${user}`)]);
+      assert.equal(await ask(`user=${user}`), "OVER_LIMIT 0");
+    }
+  });
+}
+
 test("an override keeps its count if its number changes, and has one for each window", async (context) => {
   const { ask } = await serve(context, "      overridePolicy: plans");
   assert.equal(await ask(override(5), override(7, 99), "user=ann"), "OK 4, OK 6, OK 2");
@@ -98,13 +130,13 @@ test("with gossip, the rule decides instead of an override", async (context) => 
 
 test("a status has a calendar month as MONTH, and at most 32 bits", async (context) => {
   const { call } = await serve(context);
-  const [status] = (await call(requestOf("month=a"))).statuses;
-  assert.deepEqual(status!.currentLimit, {
+  const [first] = (await call(requestOf("month=a"))).statuses;
+  assert.deepEqual(first!.currentLimit, {
     requestsPerUnit: 2 ** 32 - 1,
     unit: "MONTH",
     name: "quota",
   });
-  assert.equal(status!.limitRemaining, 2 ** 32 - 1);
+  assert.equal(first!.limitRemaining, 2 ** 32 - 1);
 });
 
 test("misses are answered, counted and logged", async (context) => {
@@ -116,22 +148,40 @@ test("misses are answered, counted and logged", async (context) => {
   assert.equal(text.match(/^rate_limiter_envoy_misses_total.* 1$/gm)?.length, 4);
   assert.match(text, /duration_seconds_count.*ShouldRateLimit.* 3$/m);
   assert.match(JSON.stringify(log.lines), /overridePolicy must be set.*egde.*cut off/);
-  assert.equal((await call(requestOf(...Array(3_000).fill("other=1")))).overallCode, "OVER_LIMIT");
+  assert.equal((await call(requestOf(...Array(5_000).fill("other=1")))).overallCode, "OVER_LIMIT");
 });
 
-test("the policy answers if the store is down, or the limiter rejects the call", async (context) => {
+test("the policy answers if the store is down", async (context) => {
   const { ask } = await serve(context, "store: redis://127.0.0.1:1");
   assert.equal(await ask("user=ann", refund("team=a")), "OK 3, OK");
   assert.equal(await ask("user=ann", "team=a"), "OK, OVER_LIMIT 0");
-  assert.match(await ask(...Array(64).fill("user=ann"), "team=a"), /^(OK, ){64}OVER_LIMIT$/);
 });
 
-test("a call without the right changes no count, and is answered by the policy", async (context) => {
-  const access = `access: { callers: { envoy: { tokenHash: "${hashToken("secret")}", rights: [check] } } }`;
-  const { ask, call, log } = await serve(context, access);
-  assert.equal(await ask("user=ann"), "OK");
-  assert.equal(await ask("team=a"), "OVER_LIMIT");
-  assert.match(JSON.stringify(log.lines), /has no token/);
+test("256 descriptors are decided as one, and a request with more is denied", async (context) => {
+  const { ask, log } = await serve(context);
+  const users = Array.from({ length: 255 }, (_, index) => `user=${index}`);
+  assert.match(await ask(...users, "user=bot"), /^(OK, ){255}OVER_LIMIT 0$/);
+  assert.match(await ask(...users, "user=ann"), /^(OK 2, ){255}OK 2$/);
+  assert.equal(await ask(...users, "user=ann", "user=bob"), "OVER_LIMIT");
+  assert.match(JSON.stringify(log.lines), /descriptors must be at most 256 with a limit, got 257/);
+});
+
+test("a wrong token or right is a gRPC error, and the dashboard shows it", async (context) => {
+  const caller = (token: string, grant: string) => `{ tokenHash: "${hashToken(token)}", ${grant} }`;
+  const envoy = caller("secret", "rights: [check], policies: [user]");
+  const access = `access: { callers: { envoy: ${envoy}, ops: ${caller("ops", "rights: [admin]")} } }`;
+  const { call, log, service } = await serve(context, access);
+  await assert.rejects(call(requestOf("user=bot"), "wrong"), { code: status.UNAUTHENTICATED });
+  await assert.rejects(call(requestOf("other=1")), { code: status.UNAUTHENTICATED });
+  await assert.rejects(call(requestOf("user=ann", "team=a"), "secret"), {
+    code: status.PERMISSION_DENIED,
+  });
+  const headers = { authorization: "Bearer ops" };
+  const admin = createHttpClient(service.addresses.admin.port);
+  const shown = /Envoy admits the request unless it has failure_mode_deny: The token is unknown/;
+  assert.match((await admin("GET", "/admin/v1/status", undefined, { headers })).text, shown);
+  assert.match(JSON.stringify(log.lines), shown);
+  // A refund without the right `hold` is left out, and the check beside it is decided.
   await call(requestOf("user=ann"), "secret");
   const { statuses } = await call(requestOf(refund("user=ann"), "user=ann"), "secret");
   assert.equal(statuses[1]!.limitRemaining, 1);

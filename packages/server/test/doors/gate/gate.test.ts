@@ -2,22 +2,14 @@ import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
-import { extendDeadlines } from "../../../../../test/support/patient.ts";
 import { hashToken } from "../../../src/access/token.ts";
-import { SINGLES } from "../../../src/call-queue.ts";
 import { sayGates } from "../../../src/cli/summary.ts";
 import type { Configuration } from "../../../src/configuration.ts";
 import type { Gate } from "../../../src/doors/gate/gate.ts";
 import { gateKey } from "../../../src/doors/gate/gate-key.ts";
 import type { ServicePorts } from "../../../src/service.ts";
 import { accepted, POLICIES as FILE, load, problemsOf } from "../../config/support.ts";
-import {
-  createManualStore,
-  PATIENT_POLICIES,
-  POLICIES,
-  startTestService,
-  until,
-} from "../../service-support.ts";
+import { createManualStore, POLICIES, startTestService } from "../../service-support.ts";
 
 const GATE: Gate = { policy: "api", key: ["address"], cost: 60, trustedHops: 0 };
 const FROM = { "x-forwarded-for": "192.0.2.1" };
@@ -127,20 +119,14 @@ for (const shadow of [false, true]) {
   });
 }
 
-test("a gate answers by policy if the service is overloaded", async (context) => {
-  context.after(extendDeadlines());
-  const store = createManualStore();
-  const policies = {
-    ...PATIENT_POLICIES,
-    login: { ...POLICIES.login!, onStoreFailure: "deny" as const },
-  };
-  const { ask } = await start(context, { policies }, { store });
-  const waiting = Array.from({ length: SINGLES.maxInFlight }, () => ask("web"));
-  await until(() => store.waiting.length === waiting.length);
-  assert.deepEqual([(await ask("web")).status, (await ask("login")).status], [200, 503]);
-  assert.equal(store.waiting.length, waiting.length);
-  for (const { admit } of store.waiting) admit();
-  await Promise.all(waiting);
+test("trap 31: a header too long for a key is counted by its hash", async (context) => {
+  const gates = new Map([["web", { ...GATE, key: Array(9).fill("header:x-user") }]]);
+  const { ask } = await start(context, { gates });
+  const headers = { "x-user": "%".repeat(3_000) };
+  assert.deepEqual(
+    [(await ask("web", headers)).status, (await ask("web", headers)).status],
+    [200, 429],
+  );
 });
 
 test("a reload replaces the gates", async (context) => {

@@ -8,7 +8,6 @@ import type {
   LeaseCommand,
   Outcome,
   Part,
-  RecordOptions,
   TakeCommand,
   Thenable,
 } from "../../ports/store.ts";
@@ -68,14 +67,15 @@ export function writeCommand(
   switch (command.kind) {
     case "take": {
       const [{ cost }] = command.parts as [Part];
-      const record = writeRecord("take", command.parts, command.record, name, keys);
+      if (command.chargeDenied) return ["c", cost, shadowOf(policy)];
+      const record = writeRecord(command, name, keys);
       const { permit = "", receiptUs = 0 } = command;
       return ["t", cost, shadowOf(policy), escapeText(permit), receiptUs, record];
     }
     case "give": {
       const { part, takenAt, receipt, undoes } = command;
       const at = Number.isFinite(takenAt) ? takenAt : -1;
-      const record = writeRecord("give", [part], command.record, name, keys);
+      const record = writeRecord(command, name, keys);
       const own = receipt === undefined ? false : [receipt.cost, receipt.units, receipt.marks];
       if (undoes === undefined) return ["g", part.cost, at, record, own];
       const undone = nameOf(undoes.first.policy.name, undoes.first.key);
@@ -107,14 +107,15 @@ export function writeCommand(
  * @param places by part: the Redis key and its position in KEYS.
  */
 export function writeTake(
-  { parts, record, permit = "", receiptUs = 0 }: TakeCommand,
+  command: TakeCommand,
   places: readonly { readonly name: string; readonly position: number }[],
   keys: string[],
 ): unknown[] {
+  const { parts, permit = "", receiptUs = 0 } = command;
   const list = parts.map(({ policy, cost }, index) => {
     return [places[index]!.position, cost, shadowOf(policy)];
   });
-  const own = writeRecord("take", parts, record, places[0]!.name, keys);
+  const own = writeRecord(command, places[0]!.name, keys);
   return [list, escapeText(permit), receiptUs, own];
 }
 
@@ -124,16 +125,17 @@ function shadowOf({ shadow }: Policy): 0 | 1 {
 
 /** Returns the record of a command as a JSON value, and appends its Redis key to `keys`. False if there is none. */
 function writeRecord(
-  kind: "take" | "give",
-  parts: readonly Part[],
-  record: RecordOptions | undefined,
+  command: Extract<Command, { kind: "take" | "give" }>,
   name: string,
   keys: string[],
 ): unknown[] | false {
+  const { kind, record } = command;
   if (record === undefined) return false;
-  const asked = askedOf(kind, parts, record.whole);
+  const parts = partsOf(command);
+  const whole = kind === "take" ? command.whole : undefined;
+  const asked = askedOf(kind, parts, whole);
   // A request for several keys contains their names. Its hash has only letters and digits.
-  const request = parts.length === 1 && record.whole === undefined ? asked : `m${hashOf(asked)}`;
+  const request = parts.length === 1 && whole === undefined ? asked : `m${hashOf(asked)}`;
   return [keys.push(recordKey(name, record.id)), record.ttlUs, request, hashOf(limitsOf(parts))];
 }
 

@@ -183,13 +183,11 @@ local function readRecord(key)
   local mark, asked, hash, rules, position = match(value, '^([RSU])([^ |]*) ([^ |]*) ([^ |]*)|()')
   if not mark then return nil end
   local count = (#value - position + 1) / 8
-  if count % 1 ~= 0 or count < 4 or count > MAX_NUMBERS then return nil end
-  local numbers = { unpackNumbers('<' .. string.rep('d', count), value, position) }
-  local ends = numbers[1]
-  local isAnswer = (numbers[2] == 0 or numbers[2] == 1) and numbers[3] >= 0 and numbers[3] < LARGEST
+  if count % 1 ~= 0 or count < 4 or count > 2 * MAX_NUMBERS then return nil end
+  local ends, answer = unpackNumbers('<d', value, position), {}
+  for i = 1, count - 1 do answer[i] = unpackNumbers('<d', value, position + 8 * i) end
+  local isAnswer = (answer[1] == 0 or answer[1] == 1) and answer[2] >= 0 and answer[2] < LARGEST
   if not (ends > now and isAnswer) then return nil end
-  local answer = {}
-  for i = 2, count do answer[i - 1] = numbers[i] end
   return {
     mark = mark, asked = asked, hash = hash, rules = rules, ends = ends, answer = answer, value = value, at = position,
   }
@@ -216,8 +214,13 @@ local function recorded(record, parts, work)
   if not known then
     local answer, wait = work()
     if wait then ttlUs = min(ttlUs, 1000 * ceil(wait / 1000), DENIAL_US) end
-    local head = 'R' .. asked .. ' ' .. hash .. ' ' .. parts[1][1].policy.header
-    call('SET', key, head .. pack('<' .. string.rep('d', #answer + 1), now + ttlUs, unpack(answer)), 'PX', ttlOf(ttlUs))
+    local value = 'R' .. asked .. ' ' .. hash .. ' ' .. parts[1][1].policy.header .. pack('<d', now + ttlUs)
+    -- The answer to 256 parts may have more numbers than Lua can unpack at once.
+    for first = 1, #answer, MAX_NUMBERS do
+      local last = min(first + MAX_NUMBERS - 1, #answer)
+      value = value .. pack('<' .. string.rep('d', last - first + 1), unpack(answer, first, last))
+    end
+    call('SET', key, value, 'PX', ttlOf(ttlUs))
     return answer
   end
   if known.asked ~= asked then return { 2, now } end
@@ -317,6 +320,13 @@ local COMMANDS = {
   t = function(entry, cost, isShadow, permit, receiptUs, record)
     local parts = { { entry, cost, isShadow == 1 } }
     return recorded(record, parts, function() return takeAll(parts, permit, receiptUs) end)
+  end,
+  c = function(entry, cost, isShadow)
+    local parts = { { entry, cost, isShadow == 1 } }
+    local answer, wait = takeAll(parts, '', 0)
+    if not wait then return answer end
+    charge(stateOf(entry), cost)
+    return peekAll(parts)
   end,
   p = function(entry, cost) return peekAll({ { entry, cost } }) end,
   g = function(entry, units, takenAt, record, receipt, undone, deniedUs)

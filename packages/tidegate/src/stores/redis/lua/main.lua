@@ -10,6 +10,7 @@
 --           "l…"           a lease request, see leases.lua;
 --           "[…]"          a JSON list of any commands. Optional fields are left out or false:
 --             t cost, 1 if shadow mode, permit id or "", us in which the units may be given back, record   takes units
+--             c cost, 1 if shadow mode                                         takes units, or charges them if denied
 --             p cost                                                                                       looks
 --             g units, taken at in us (-1: units taken last), record, [cost, units by limit, marks by limit] of a
 --               receipt, position in KEYS of a record that answers a denial from then on, for how many us  gives back

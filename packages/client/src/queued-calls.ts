@@ -1,0 +1,70 @@
+// Keeps a burst of calls from making the service seem unavailable: beyond some hundred in flight, calls wait here.
+
+import { type CheckRequest, type Telemetry, TidegateError } from "tidegate";
+import {
+  CallQueue,
+  Deadline,
+  isUnavailable,
+  type QueuedKind,
+  type Timing,
+} from "tidegate/internal";
+import type { Batches } from "./batches.ts";
+import { CONNECT_MS } from "./endpoint.ts";
+import type { Answer } from "./protocol.ts";
+import { IS_PROCESS } from "./runtime/platform.ts";
+
+/** The client's default deadline is five times that of a policy, and the service must not get more at once for that. */
+const DEADLINE_RATIO = 5;
+
+export interface QueuedCall {
+  readonly call: object;
+  readonly requests: readonly CheckRequest[];
+  /** Whether it changes units that were taken earlier. It then does not wait behind the checks of its key. */
+  readonly isChange: boolean;
+  /** Receives an answer that arrives after the deadline. */
+  readonly late: ((answer: Answer) => void) | undefined;
+}
+
+export class QueuedCalls {
+  readonly #batches: Batches;
+  readonly #queue: CallQueue;
+  /** For calls that wait. */
+  readonly #deadline: Deadline;
+  /** For the others. Their batch has a deadline, which is longer for a new address. */
+  readonly #backstop: Deadline;
+
+  constructor(batches: Batches, deadlineMs: number, timing: Timing, telemetry: Telemetry) {
+    this.#batches = batches;
+    this.#queue = new CallQueue({
+      shortestDeadlineMs: () => deadlineMs / DEADLINE_RATIO,
+      shed: () => telemetry.shed?.(),
+    });
+    const store = { connecting: () => batches.connecting() };
+    this.#deadline = new Deadline(deadlineMs, { ...timing, store });
+    this.#backstop = new Deadline(2 * (deadlineMs + CONNECT_MS), { ...timing, store: {} });
+  }
+
+  /** @throws like Batches.send(); OVERLOADED if the call is shed. */
+  async send(call: QueuedCall): Promise<Answer> {
+    // In an edge runtime, no request may wait for the calls of another.
+    if (!IS_PROCESS) return this.#kind.send(call);
+    const deadline = this.#queue.isFull ? this.#deadline : this.#backstop;
+    return this.#queue.add(deadline, this.#kind, call, Math.max(call.requests.length, 1));
+  }
+
+  close(): Promise<void> {
+    this.#queue.sendWaiting(Number.POSITIVE_INFINITY);
+    return this.#batches.close();
+  }
+
+  readonly #kind: QueuedKind<QueuedCall, Answer> = {
+    send: ({ call, requests, late }) => this.#batches.send(call, requests.length, late),
+    namesOf: ({ requests, isChange }) =>
+      requests.map(({ policy, key }) => `${isChange} ${policy}:${key}`),
+    late: ({ late }, answer) => late?.(answer),
+    fallback(_call, error) {
+      if (isUnavailable(error)) throw error;
+      throw new TidegateError("STORE_UNAVAILABLE", `the service gave ${error.message}`);
+    },
+  };
+}

@@ -1,0 +1,262 @@
+// One key floods each door, under each coordination and failure policy.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { connect } from "node:net";
+import { text } from "node:stream/consumers";
+import { type TestContext, test } from "node:test";
+import { fixedWindow, type PolicyOptions } from "tidegate";
+import { systemTimer } from "tidegate/internal";
+import { createClient } from "tidegate-client";
+import {
+  assertFloodIsLimited,
+  createPacedStore,
+  FLOOD_LIMIT,
+  FLOODER,
+} from "../../../test/support/flood.ts";
+import { freePort } from "../../../test/support/free-port.ts";
+import { settled } from "../../tidegate/test/support/manual-timer.ts";
+import { FRAME } from "../src/rpc/frames.ts";
+import { systemTimers } from "../src/runtime/timers.ts";
+import type { Service } from "../src/service.ts";
+import { encode } from "./doors/resp/support.ts";
+import { connectRaw, data, frame, head } from "./rpc/raw-client.ts";
+import {
+  createHttpClient,
+  createManualTimers,
+  startTestService,
+  until,
+} from "./service-support.ts";
+import { readSeries } from "./telemetry/read-series.ts";
+
+type Ask = (keys: readonly string[]) => Promise<readonly boolean[]>;
+type Door = (context: TestContext, addresses: Service["addresses"]) => Ask;
+
+/** Requests on one HTTP connection. */
+const PIPELINED = 25;
+const limits = [fixedWindow({ limit: FLOOD_LIMIT, window: "36500d" })];
+
+/** Encodes a field of protobuf with a short text or message. */
+function field(number: number, ...content: (string | Buffer)[]): Buffer {
+  const bytes = Buffer.concat(content.map((part) => Buffer.from(part)));
+  return Buffer.concat([Buffer.of((number << 3) | 2, bytes.length), bytes]);
+}
+
+/** Both protocols begin the response to an admitted request with a 1 in the first field. */
+function grpcDoor(path: string, messageOf: (key: string) => Buffer[]): Door {
+  return (context, { grpc }) =>
+    async (keys) => {
+      const { socket, frames } = await connectRaw(context, grpc.port);
+      const calls = keys.flatMap((key, index) => [
+        head(2 * index + 1, path),
+        data(2 * index + 1, Buffer.concat(messageOf(key))),
+      ]);
+      socket.write(
+        Buffer.concat([frame(FRAME.windowUpdate, 0, 0, Buffer.of(1, 0, 0, 0)), ...calls]),
+      );
+      const answers = () => frames.filter(({ type }) => type === FRAME.data);
+      while (answers().length < keys.length) await once(socket, "data");
+      socket.destroy();
+      return answers().map(({ payload }) => payload[5] === 8 && payload[6] === 1);
+    };
+}
+
+/** Pipelines the requests on one connection. The first group of `answer` matches if a request was admitted. */
+async function pipeline(port: number, requests: string, answer: RegExp): Promise<boolean[]> {
+  const socket = connect(port, "127.0.0.1");
+  socket.write(requests);
+  return Array.from((await text(socket)).matchAll(answer), (match) => match[1] !== undefined);
+}
+
+function httpDoor(requestOf: (key: string, head: string) => string, answer: RegExp): Door {
+  const headOf = (isLast: boolean) =>
+    `HTTP/1.1\r\nHost: a\r\n${isLast ? "Connection: close\r\n" : ""}`;
+  return (_context, { http }) =>
+    async (keys) => {
+      const connections = Map.groupBy(keys, (_, index) => Math.floor(index / PIPELINED));
+      const answers = Array.from(connections.values(), (own) => {
+        const requests = own.map((key, index) => requestOf(key, headOf(index === own.length - 1)));
+        return pipeline(http.port, requests.join(""), answer);
+      });
+      return (await Promise.all(answers)).flat();
+    };
+}
+
+const descriptor = (name: string, value: string) =>
+  field(2, field(1, field(1, name), field(2, value)));
+
+const DOORS: Record<string, Door> = {
+  gRPC: grpcDoor("/tidegate.v1.RateLimiter/CheckLimit", (key) => [field(1, "api"), field(2, key)]),
+  Envoy: grpcDoor("/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit", (key) => [
+    field(1, "edge"),
+    descriptor("site", "all"),
+    descriptor("user", key),
+  ]),
+  HTTP: httpDoor((key, head) => {
+    const body = JSON.stringify({ policy: "api", key });
+    return `POST /v1/check ${head}Content-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
+  }, /"allowed":(?:(true)|false)/g),
+  gate: httpDoor(
+    (key, head) => `GET /gate/web ${head}X-User: ${key}\r\n\r\n`,
+    /HTTP\/1.1 (?:(200)|429|503)/g,
+  ),
+  "Redis protocol":
+    (_context, { resp }) =>
+    (keys) => {
+      const commands = encode(...keys.map((key) => `TIDEGATE.CHECK api ${key}`), "QUIT");
+      return pipeline(resp!.port, commands, /\*8\r\n:(?:(1)|0)/g);
+    },
+};
+
+/** Starts a service whose store and deadlines run on virtual time. */
+async function start(context: TestContext, options: Partial<PolicyOptions>, timers = systemTimers) {
+  const paced = createPacedStore();
+  const { after } = systemTimer;
+  context.after(() => {
+    Object.assign(systemTimer, { after });
+    paced.stopPacing();
+  });
+  const gossips = options.coordination === "gossip";
+  const port = await freePort();
+  const peers = {
+    host: "127.0.0.1",
+    port,
+    members: [`127.0.0.1:${port}`],
+    secret: "a-secret-for-this-test",
+  };
+  const descriptors = [
+    { key: "user", policy: "api" },
+    { key: "site", policy: "site" },
+  ];
+  const started = await startTestService(
+    context,
+    {
+      policies: {
+        api: { limits, ...options },
+        site: {
+          limits: [fixedWindow({ limit: 1e9, window: "36500d" })],
+          coordination: options.coordination!,
+        },
+        other: { limits },
+      },
+      respPort: 0,
+      gates: new Map([["web", { policy: "api", key: ["header:x-user"], cost: 1, trustedHops: 0 }]]),
+      envoy: { domains: { edge: { descriptors } } },
+      ...(gossips && {
+        gossip: {
+          peers,
+          intervalMs: 100,
+          fanout: 2,
+          regionIntervalMs: 100,
+          maxMessageBytes: 65_536,
+        },
+      }),
+    },
+    { store: paced.store, timers },
+  );
+  Object.assign(systemTimer, { after: paced.timer.after });
+  return { ...started, paced };
+}
+
+const SETTINGS: Partial<PolicyOptions>[] = [
+  { coordination: "local" },
+  { coordination: "gossip" },
+  ...(["central", "hybrid"] as const).flatMap((coordination) =>
+    (["allow", "deny", "local"] as const).map((onStoreFailure) => ({
+      coordination,
+      onStoreFailure,
+    })),
+  ),
+];
+
+for (const [name, door] of Object.entries(DOORS)) {
+  for (const options of SETTINGS) {
+    const { coordination, onStoreFailure = "no store" } = options;
+    test(`trap 32: ${name}: a flooder gets its limit (${coordination}, ${onStoreFailure})`, async (context) => {
+      const { paced, service } = await start(context, options);
+      // The Redis protocol holds calls back, and without a store no key is seen. So the wait has an end.
+      const arrival = async (key: string) => {
+        for (let turns = 0; turns < 200 && !paced.seen.has(key); turns += 1) await settled();
+      };
+      await assertFloodIsLimited(paced, door(context, service.addresses), arrival);
+    });
+  }
+}
+
+for (const onStoreFailure of ["allow", "deny", "local"] as const) {
+  test(`trap 32: the client denies the calls of a burst that find no turn (${onStoreFailure})`, async (context) => {
+    const { paced, service } = await start(context, {
+      coordination: "local",
+    });
+    const url = `http://127.0.0.1:${service.addresses.http.port}`;
+    // Stands for a service that answers one batch of 100 in 25 ms.
+    const replies: (() => void)[] = [];
+    let isPaced = false;
+    let fetching = 0;
+    const client = createClient({
+      url,
+      onServiceFailure: onStoreFailure,
+      telemetry: {},
+      async fetch(to, init) {
+        fetching += 1;
+        const response = await fetch(to, init);
+        const copy = new Response(await response.text());
+        fetching -= 1;
+        if (isPaced) await new Promise<void>((resolve) => replies.push(resolve));
+        return copy;
+      },
+    });
+    context.after(() => client.close());
+    await client.ping();
+    isPaced = true;
+    const keys = [...Array(3_000).fill(FLOODER), "quiet"];
+    let isOver = false;
+    const decisions = Promise.all(keys.map((key) => client.check({ policy: "api", key })));
+    decisions.finally(() => (isOver = true));
+    await until(() => replies.length === 5);
+    while (!isOver) {
+      await until(() => fetching === 0);
+      replies.shift()?.();
+      await settled();
+      await paced.advanceMs(25);
+    }
+    isPaced = false;
+    for (const reply of replies) reply();
+    const all = await decisions;
+    assert.deepEqual(new Set(all.map(({ source }) => source)), new Set(["local", "overload"]));
+    assert.ok(all.filter(({ allowed }) => allowed).length <= FLOOD_LIMIT + 1);
+    assert.equal(all.at(-1)!.allowed, true);
+  });
+}
+
+test("trap 25: shed calls are denials with their own source, and are counted and logged", async (context) => {
+  const timers = createManualTimers();
+  const { paced, service, http, log } = await start(context, { coordination: "central" }, timers);
+  const requests = Array.from({ length: 1_000 }, (_, key) => ({ policy: "api", key: `${key}` }));
+  const answer = http("POST", "/v1/check-all", { requests });
+  await until(() => paced.calls.length === 500);
+  await paced.advanceMs(50, 2);
+  const { status, text: body } = await answer;
+  assert.equal(status, 200);
+  assert.equal(
+    body.match(/"allowed":false[^}]*"retryAfterMs":1000[^}]*"source":"overload"/g)?.length,
+    900,
+  );
+  const admin = createHttpClient(service.addresses.admin.port);
+  const series = readSeries((await admin("GET", "/metrics")).text);
+  assert.equal(series.get('rate_limiter_refused_total{kind="calls"}'), 900);
+  assert.equal(
+    series.get('rate_limiter_request_total{policy="api",allowed="false",source="overload"}'),
+    900,
+  );
+  assert.match((await admin("GET", "/admin/v1/status")).text, /is overloaded/);
+  for (let times = 0; times < 5; times += 1) timers.advance(10_000);
+  const lines = log.lines.filter(({ message }) => message.includes("overloaded"));
+  assert.deepEqual(
+    lines.map(({ level, fields }) => [level, fields]),
+    [
+      ["warn", { calls: 900, connections: 0 }],
+      ["info", {}],
+    ],
+  );
+});

@@ -1,0 +1,46 @@
+// check() with chargeDenied, beside the other features of a policy. The contract of stores has the plain case.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { createLimiter, type PolicyOptions, tokenBucket } from "tidegate";
+import { createManualClock } from "../support/manual-clock.ts";
+
+const upTo = (capacity: number) => [tokenBucket({ capacity, refill: "1/s" })];
+const request = { policy: "api", key: "ann" };
+
+function create(options: Partial<PolicyOptions> = {}) {
+  const policies = { api: { limits: upTo(10), ...options } };
+  const limiter = createLimiter({ policies, clock: createManualClock() });
+  const charge = (cost: number, more = {}) =>
+    limiter.check({ ...request, cost, ...more }, { chargeDenied: true });
+  return { limiter, charge };
+}
+
+test("the excess is a debt, of at most the limit", async () => {
+  const { limiter, charge } = create();
+  await charge(8);
+  await charge(5);
+  assert.equal((await limiter.check(request)).retryAfterMs, 4_000);
+  await charge(1_000);
+  assert.equal((await limiter.check(request)).retryAfterMs, 11_000);
+});
+
+test("a candidate is charged too", async () => {
+  const { limiter, charge } = create({ candidate: upTo(4) });
+  await charge(5);
+  const { decision, candidate } = await limiter.explain(request);
+  assert.deepEqual([decision.remaining, candidate?.remaining], [5, 0]);
+});
+
+test("an override and own limits apply, and a shadow policy takes nothing beyond its limit", async () => {
+  const { charge } = create({ overrides: [{ key: "bot", blocked: true }] });
+  assert.equal((await charge(5, { key: "bot" })).limit, 0);
+  const own = await charge(5, { ownLimits: upTo(3) });
+  assert.deepEqual([own.allowed, own.limit, own.remaining], [false, 3, 0]);
+  const shadow = await create({ shadow: true }).charge(11);
+  assert.deepEqual([shadow.allowed, shadow.shadow, shadow.remaining], [true, true, 10]);
+});
+
+test("an id is rejected, because a repeated denial would be charged again", async () => {
+  await assert.rejects(create().charge(1, { id: "1" }), { code: "INVALID_REQUEST", field: "id" });
+});

@@ -1,0 +1,99 @@
+// One key floods a store at twice its capacity, beside 1,000 quiet keys. The store and all deadlines run on virtual
+// time, so the result does not depend on the machine.
+
+import assert from "node:assert/strict";
+import { memoryStore, type Store } from "tidegate";
+import { shareStore } from "tidegate/redis";
+import { createManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
+import { createManualTimer, settled } from "../../packages/tidegate/test/support/manual-timer.ts";
+
+/** Calls that the store answers in a millisecond. */
+const CAPACITY = 20;
+const ROUNDS = 10;
+const ROUND_MS = 10;
+const QUIET_KEYS = 1_000;
+export const FLOODER = "flooder";
+/** Reached only after calls of the flooder were shed. From then on, a cached denial answers. */
+export const FLOOD_LIMIT = 800;
+
+export type PacedStore = ReturnType<typeof createPacedStore>;
+
+/**
+ * Creates a shared store that answers only while `advanceMs` runs, and the timer that moves with it.
+ * @param slots with 2, it decides the parts of a list apart, as a Cluster does, and is twice as fast.
+ */
+export function createPacedStore({ slots = 1 } = {}) {
+  const clock = createManualClock();
+  const timer = createManualTimer(clock);
+  const memory = memoryStore({ clock });
+  const calls: (() => void)[] = [];
+  const seen = new Set<string>();
+  let isPaced = true;
+  const later = <Answer>(work: () => Answer) =>
+    new Promise<Answer>((resolve) =>
+      isPaced ? calls.push(() => resolve(work())) : resolve(work()),
+    );
+  const store: Store = {
+    decide: (...check) => later(() => ({ ...memory.decide(...check), source: "store" as const })),
+    run: (command) => later(() => memory.run(command)),
+    split: (parts) => (slots === 1 ? [parts] : parts.map((part) => [part])),
+    // The limiter asks for the server of each call as soon as it arrives.
+    nodeOf: (_policy, key) => {
+      seen.add(key);
+      return "";
+    },
+    ping() {},
+    attach() {},
+    detach() {},
+  };
+  return {
+    store: shareStore(store),
+    clock,
+    timer,
+    calls,
+    /** The keys of all calls that have reached the limiter. */
+    seen,
+    /** Answers all calls at once, from now on. */
+    stopPacing(): void {
+      isPaced = false;
+      for (const answer of calls.splice(0)) answer();
+    },
+    async advanceMs(ms: number, capacity = slots * CAPACITY): Promise<void> {
+      for (let passed = 0; passed < ms; passed += 1) {
+        for (const answer of calls.splice(0, capacity)) answer();
+        await timer.advanceMs(1);
+      }
+    },
+  };
+}
+
+/**
+ * Sends the flood, and asserts that the flooder gets its limit, and at least 99 % of the quiet keys are admitted.
+ * @param ask sends a call for each key, and resolves to whether each was admitted.
+ * @param arrival resolves when the call of this key has reached the limiter.
+ */
+export async function assertFloodIsLimited(
+  paced: PacedStore,
+  ask: (keys: readonly string[]) => Promise<readonly boolean[]>,
+  arrival: (key: string) => Promise<unknown> = settled,
+): Promise<void> {
+  const admitted = { flood: 0, quiet: 0 };
+  let open = 0;
+  const send = async (kind: keyof typeof admitted, keys: readonly string[]) => {
+    open += 1;
+    const answers = await ask(keys).finally(() => (open -= 1));
+    assert.equal(answers.length, keys.length);
+    admitted[kind] += answers.filter(Boolean).length;
+  };
+  const sent: Promise<void>[] = [];
+  for (let round = 0; round < ROUNDS; round += 1) {
+    const quiet = Array.from({ length: QUIET_KEYS / ROUNDS }, (_, at) => `quiet-${round}-${at}`);
+    sent.push(send("flood", Array(2 * CAPACITY * ROUND_MS).fill(FLOODER)), send("quiet", quiet));
+    await arrival(quiet.at(-1)!);
+    await paced.advanceMs(ROUND_MS);
+  }
+  while (open > 0) await paced.advanceMs(1);
+  await Promise.all(sent);
+  assert.equal(admitted.flood, FLOOD_LIMIT);
+  assert.ok(admitted.quiet >= 0.99 * QUIET_KEYS, `${admitted.quiet} quiet keys were admitted`);
+}
