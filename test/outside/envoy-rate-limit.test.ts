@@ -24,7 +24,7 @@ const FILTER = "envoy.filters.http.ratelimit";
 
 const CONFIGURATION = `
 policies:
-  users: { limits: [{ algorithm: token-bucket, capacity: 3, refill: 1/1h }] }
+  users: { limits: [{ algorithm: token-bucket, capacity: 3, refill: 1/1h }], overrides: [{ key: bot, blocked: true }] }
   teams: { limits: [{ algorithm: token-bucket, capacity: 5, refill: 5/1d, name: daily }] }
   tokens: { limits: [{ algorithm: fixed-window, limit: 300, window: 36500d }] }
   plans: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] }
@@ -68,6 +68,7 @@ function startProxy(grpcPort: number, timeout = "60s"): Promise<EnvoyProcess> {
     ...typed("filters.http.ratelimit.v3.RateLimit"),
     ...{ domain: "edge", timeout, failure_mode_deny: true },
     enable_x_ratelimit_headers: "DRAFT_VERSION_03",
+    enable_retry_after_header: true,
     rate_limit_service: {
       transport_api_version: "V3",
       grpc_service: {
@@ -144,6 +145,14 @@ describe("with a running service", () => {
     assert.ok(
       retryAfterMs <= seconds * 1_000 && seconds <= 3_600,
       `${seconds} s for ${retryAfterMs} ms`,
+    );
+  });
+
+  test("trap 40: Envoy's own headers name no short wait for a blocked key", async () => {
+    const { headers } = await fetch(envoy.url, { headers: { "x-user": "bot" } });
+    assert.deepEqual(
+      ["retry-after", "x-ratelimit-reset", "x-should-retry"].map((name) => headers.get(name)),
+      ["1728000", "1728000", "false"],
     );
   });
 

@@ -30,6 +30,7 @@ async function serve(handler: Handler) {
 
 testMiddleware({
   name: "Next.js",
+  losesHeadersOfErrors: true,
   proxySetting: /trustProxy: 1/,
   countsProxies: true,
   hidesAddress: true,

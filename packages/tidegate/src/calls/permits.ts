@@ -1,5 +1,6 @@
 // acquire, release, extend and withPermit: the calls for policies with a concurrency limit.
 
+import type { Decision } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
 import type { CheckRequest, Held, Limiter } from "../limiter.ts";
 import { countedKey } from "../policy/counted-key.ts";
@@ -51,8 +52,9 @@ export function createPermits(context: CallContext): PermitCalls {
       held === undefined
         ? { id, cost, leaseMs }
         : { id, cost: held.units, leaseMs: Math.max(Math.floor(held.leftUs / 1_000), 1) };
+    const answer = orLater(target, withRetryHint(policy, decision));
     return {
-      permit: { ...reported(context, orLater(target, decision), cost), key, ...own },
+      permit: { ...reported(context, answer, cost), key, ...own },
       leaseMs,
     };
   }
@@ -79,6 +81,18 @@ export function createPermits(context: CallContext): PermitCalls {
     },
   };
   return calls;
+}
+
+const RETRY_HINT_MS = 1_000;
+
+/** The store's wait ends with a lease. Most permits are released long before that, so a caller should retry sooner. */
+function withRetryHint({ limits, limitNames }: Policy, decision: Decision): Decision {
+  if ((decision.retryAfterMs ?? 0) <= RETRY_HINT_MS || decision.source === "fail-closed")
+    return decision;
+  const bound = limits[limitNames.indexOf(decision.limitName)];
+  return bound?.algorithm === "concurrency"
+    ? { ...decision, retryAfterMs: RETRY_HINT_MS }
+    : decision;
 }
 
 /** Returns the shortest lease among a policy's concurrency limits, in milliseconds. */

@@ -2,6 +2,7 @@
 // an error is logged and becomes a refusal.
 
 import type { Decision } from "../decision.ts";
+import { MAX_WAIT_MS } from "../policy/duration.ts";
 import { logError } from "../runtime/warnings.ts";
 import type { ManualExchange, Outcome } from "./exchange.ts";
 import { Guard, PROCEED } from "./guard.ts";
@@ -13,7 +14,7 @@ export interface Refusal {
   /** 429: over the limit. 503: the store did not answer and the policy denies. 500: an error in the server. */
   readonly status: 429 | 500 | 503;
   readonly detail: string;
-  /** Milliseconds until a retry can succeed; null if no wait helps. */
+  /** Milliseconds until a retry can succeed; null if no wait of up to 20 days helps. */
   readonly retryAfterMs: number | null;
 }
 
@@ -92,8 +93,9 @@ export function createAdmission<Request extends object, Answer, Result extends O
       const answer = await options.onDenied?.(request, verdict, () => PROCEED);
       if (answer === PROCEED) return "proceed";
       const { status, detail } = denialProblem(verdict);
+      const waitMs = verdict.retryAfterMs ?? Number.POSITIVE_INFINITY;
       return {
-        refusal: { status, detail, retryAfterMs: verdict.retryAfterMs },
+        refusal: { status, detail, retryAfterMs: waitMs > MAX_WAIT_MS ? null : waitMs },
         answer: isAnswer(answer) ? (answer as Answer) : undefined,
       };
     } catch (error) {

@@ -26,7 +26,7 @@ export const FASTIFY: Framework<FastifyRequest & { rateLimit?: unknown }, Fastif
     request.rateLimit = decision;
     const { RateLimit: item, "RateLimit-Policy": policies } = headers;
     const hasMore =
-      "Retry-After" in headers || "RateLimit-Limit" in headers || "X-RateLimit-Limit" in headers;
+      !decision.allowed || "RateLimit-Limit" in headers || "X-RateLimit-Limit" in headers;
     if (hasMore || item === undefined || policies === undefined) reply.headers({ ...headers });
     // The usual fields, in lower case: Fastify's conversion took a tenth of the middleware's time.
     else reply.header("ratelimit-policy", policies).header("ratelimit", item);

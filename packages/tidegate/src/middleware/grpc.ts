@@ -3,7 +3,8 @@
 import { Metadata, ServerInterceptingCall, type ServerInterceptor, status } from "@grpc/grpc-js";
 import type { Decision } from "../decision.ts";
 import { optionError } from "../policy/options.ts";
-import { type AdmissionOptions, createAdmission } from "./admission.ts";
+import { dateAfter } from "../runtime/system-clock.ts";
+import { type AdmissionOptions, createAdmission, type Refusal } from "./admission.ts";
 import { forwardedKey } from "./client.ts";
 import { ManualExchange, type Outcome } from "./exchange.ts";
 import { headersOf } from "./guard.ts";
@@ -81,8 +82,10 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
         const { refusal, answer = { code: CODES[refusal.status], details: refusal.detail } } =
           admission;
         const trailers = new Metadata();
-        // A client with a retry policy waits that long. A negative value stops its retries (gRFC A6).
-        trailers.set("grpc-retry-pushback-ms", String(refusal.retryAfterMs ?? -1));
+        trailers.set(
+          "grpc-retry-pushback-ms",
+          String(pushbackMs(refusal, transport.getDeadline())),
+        );
         intercepted.sendStatus({ ...answer, metadata: trailers });
       }
     };
@@ -99,6 +102,14 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
     });
     return intercepted;
   };
+}
+
+/**
+ * Returns the wait for a client with a retry policy, or -1, which stops its retries (gRFC A6). A client would also wait
+ * beyond its deadline, and then report DEADLINE_EXCEEDED instead of the denial.
+ */
+function pushbackMs({ retryAfterMs }: Refusal, deadline: Date | number): number {
+  return retryAfterMs !== null && dateAfter(retryAfterMs) < deadline ? retryAfterMs : -1;
 }
 
 /**

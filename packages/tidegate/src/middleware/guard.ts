@@ -6,6 +6,7 @@ import type { Held, PolicyDescription } from "../limiter.ts";
 import { show } from "../policy/options.ts";
 import { validateCost } from "../policy/request.ts";
 import { systemTimer } from "../runtime/system.ts";
+import { dateAfter } from "../runtime/system-clock.ts";
 import { askAtOnce, askInTurn, createQuestion, type Question } from "./ask-limiter.ts";
 import { combineDescriptions, combineHeaders } from "./combined-headers.ts";
 import type { Exchange } from "./exchange.ts";
@@ -18,7 +19,7 @@ import {
   validatePolicy,
   validateSettings,
 } from "./options.ts";
-import { type RateLimitHeaders, rateLimitHeaders } from "./rate-limit-headers.ts";
+import { type RateLimitHeaders, rateLimitHeaders, retryHeaders } from "./rate-limit-headers.ts";
 import { refundIf } from "./refund-when.ts";
 import { type Check, setVisit, type Visit, visitOf } from "./visit.ts";
 
@@ -258,10 +259,18 @@ function formatHeaders(
   description: PolicyDescription,
   decision: Decision,
 ): RateLimitHeaders {
-  const headers = version === undefined ? {} : rateLimitHeaders(decision, description, version);
-  return legacyHeaders
-    ? { ...headers, ...rateLimitHeaders(decision, description, "legacy") }
-    : headers;
+  const headers =
+    version === undefined
+      ? retryHeaders(decision, description)
+      : rateLimitHeaders(decision, description, version);
+  if (!legacyHeaders) return headers;
+  const all = { ...headers, ...rateLimitHeaders(decision, description, "legacy") };
+  const seconds = all["X-RateLimit-Reset"];
+  if (legacyHeaders === "unix-time" && seconds !== undefined)
+    all["X-RateLimit-Reset"] = String(
+      Math.ceil(dateAfter(1_000 * Number(seconds)).getTime() / 1_000),
+    );
+  return all;
 }
 
 /** Returns a policy that both checks have charged under the same key. */

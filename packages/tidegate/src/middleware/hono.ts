@@ -73,6 +73,8 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
       if (response !== c.res) c.res = response;
     } catch (error) {
       exchange.end({ status: 500, sent: true });
+      // For the response of app.onError.
+      for (const [name, value] of Object.entries(headersOf(c))) c.header(name, value);
       throw error;
     }
   };

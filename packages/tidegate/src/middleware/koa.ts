@@ -3,7 +3,7 @@
 import type { ParameterizedContext as Context, Middleware, Next } from "koa";
 import type { Decision } from "../decision.ts";
 import { clientKey } from "./client.ts";
-import { type Framework, Guard } from "./guard.ts";
+import { type Framework, Guard, headersOf } from "./guard.ts";
 import { fingerprintOf, setHeaders, watchExchange } from "./node-exchange.ts";
 import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./options.ts";
 import { denialProblem, PROBLEM_HEADERS } from "./problem-details.ts";
@@ -41,8 +41,24 @@ export function rateLimit<Name extends string>(
   const onDenied: RateLimitOptions["onDenied"] = options.onDenied ?? deny;
   return async function rateLimited(ctx, next) {
     const verdict = await guard.decide(ctx, undefined);
-    if (verdict === "proceed") await next();
-    else if (verdict !== "gone") await onDenied(ctx, verdict, next);
+    try {
+      if (verdict === "proceed") await next();
+      else if (verdict !== "gone") await onDenied(ctx, verdict, next);
+    } catch (error) {
+      restoreHeadersAtEnd(ctx);
+      throw error;
+    }
+  };
+}
+
+/** Koa's error handler removes all headers. `error.headers` would survive, but requests may share one error. */
+function restoreHeadersAtEnd(ctx: Context): void {
+  const { res } = ctx;
+  const { end } = res;
+  res.end = (...args: unknown[]) => {
+    const lost = Object.entries(headersOf(ctx)).filter(([name]) => !res.hasHeader(name));
+    setHeaders(res, Object.fromEntries(lost));
+    return Reflect.apply(end, res, args);
   };
 }
 

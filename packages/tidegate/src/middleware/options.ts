@@ -3,13 +3,7 @@
 import { TidegateError } from "../errors.ts";
 import type { Limiter } from "../limiter.ts";
 import { DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "../policy/client-address.ts";
-import {
-  optionError,
-  show,
-  validateFlag,
-  validateNumber,
-  validateOptions,
-} from "../policy/options.ts";
+import { optionError, show, validateNumber, validateOptions } from "../policy/options.ts";
 import { MAX_UNITS } from "../policy/request.ts";
 import { emitWarning, type Warning } from "../runtime/warnings.ts";
 import { holdsPermits } from "./ask-limiter.ts";
@@ -51,10 +45,10 @@ export interface CommonOptions<Request, Name extends string = string> {
 
 /** Options of the middlewares that can send headers. */
 export interface HeaderOptions {
-  /** Version of the RateLimit, RateLimit-Policy and Retry-After headers. Default true: the newest. False: none. */
+  /** Version of RateLimit and RateLimit-Policy. Default true: the newest. False: none; a denial keeps Retry-After. */
   readonly headers?: boolean | HeaderVersion;
-  /** Sends X-RateLimit-Limit, -Remaining and -Reset (seconds from now), and Retry-After. Default false. */
-  readonly legacyHeaders?: boolean;
+  /** Sends X-RateLimit-Limit, -Remaining and -Reset: in seconds from now, or as a Unix time. Default false. */
+  readonly legacyHeaders?: boolean | "unix-time";
 }
 
 export const HEADER_OPTIONS = ["headers", "legacyHeaders"];
@@ -76,7 +70,7 @@ export interface AnyOptions<Request> extends CommonOptions<Request>, HeaderOptio
 /** The checked options that have defaults. */
 export interface Settings {
   readonly version: HeaderVersion | undefined;
-  readonly legacyHeaders: boolean;
+  readonly legacyHeaders: boolean | "unix-time";
   readonly ipv6Prefix: number;
   readonly trustProxy: number;
   readonly warn: (warning: Warning) => void;
@@ -113,9 +107,10 @@ export function validateSettings(
       validateFunction(`key.${policy}`, keyOf);
     }
   }
+  const version = validateSwitch("headers", headers, HEADER_VERSIONS);
   return {
-    version: validateHeaders(headers),
-    legacyHeaders: validateFlag("legacyHeaders", options.legacyHeaders),
+    version: version === true ? HEADER_VERSIONS.at(-1) : version || undefined,
+    legacyHeaders: validateSwitch("legacyHeaders", options.legacyHeaders, ["unix-time"]),
     ipv6Prefix: validateIpv6Prefix("ipv6Prefix", options.ipv6Prefix ?? DEFAULT_IPV6_PREFIX),
     trustProxy: validateNumber("trustProxy", trustProxy, { least: 0, most: 16, whole: true }),
     warn: options.onWarning ?? emitWarning,
@@ -153,9 +148,13 @@ export function requireFunction(field: string, value: unknown): void {
   if (typeof value !== "function") throw optionError(field, "a function", value);
 }
 
-function validateHeaders(value: boolean | HeaderVersion): HeaderVersion | undefined {
-  if (typeof value === "boolean") return value ? HEADER_VERSIONS.at(-1) : undefined;
-  if (HEADER_VERSIONS.includes(value)) return value;
-  const names = HEADER_VERSIONS.map((version) => `"${version}"`);
-  throw optionError("headers", ["true", "false", ...names].join(" or "), value);
+/** Checks an option that is true, false or one of some words. Default false. */
+function validateSwitch<Word extends string>(
+  field: string,
+  value: boolean | Word | undefined,
+  words: readonly Word[],
+): boolean | Word {
+  if (value === undefined) return false;
+  if (typeof value === "boolean" || words.includes(value)) return value;
+  throw optionError(field, [true, false, ...words].map(show).join(" or "), value);
 }

@@ -4,6 +4,7 @@
 import type { Decision } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
 import type { LimitDescription, PolicyDescription } from "../limiter.ts";
+import { MAX_WAIT_MS } from "../policy/duration.ts";
 import { memoize } from "../policy/memoize.ts";
 
 /** Version of draft-ietf-httpapi-ratelimit-headers to follow. */
@@ -13,13 +14,15 @@ export type HeaderVersion = "draft-6" | "draft-7" | "draft-11";
 export const HEADER_VERSIONS: readonly HeaderVersion[] = ["draft-6", "draft-7", "draft-11"];
 
 /**
- * Header fields by name. `Retry-After` is present only on denials for which a retry can succeed. The others are absent
+ * Header fields by name. `Retry-After` is present only on denials for which a retry can succeed. The limits are absent
  * for keys without a limit and for shadow policies.
  */
 export interface RateLimitHeaders {
   readonly "RateLimit-Policy"?: string;
   readonly RateLimit?: string;
   readonly "Retry-After"?: string;
+  /** On denials for which no wait of up to 20 days helps. The clients of OpenAI and Anthropic obey it. */
+  readonly "X-Should-Retry"?: "false";
   /** Only in draft 6. */
   readonly "RateLimit-Limit"?: string;
   readonly "RateLimit-Remaining"?: string;
@@ -45,15 +48,32 @@ export function rateLimitHeaders(
     : writeOlder(decision, description, version);
 }
 
-/** The older formats describe one limit. Their reset is in seconds from now, and equals Retry-After in a denial. */
+/** Returns only the fields that tell a denied client when to retry, or not to retry. */
+export function retryHeaders(decision: Decision, description: PolicyDescription): RateLimitHeaders {
+  if (decision.allowed) return {};
+  const {
+    RateLimit: _item,
+    "RateLimit-Policy": _policies,
+    ...retry
+  } = writeDraft11(decision, description);
+  return retry;
+}
+
+/**
+ * The older formats describe one limit. Their reset is in seconds from now, and equals Retry-After in a denial. They are
+ * left out if no wait helps: they require a reset, and clients would retry then.
+ */
 function writeOlder(
   decision: Decision,
   description: PolicyDescription,
   version: HeaderVersion | "legacy",
 ): RateLimitHeaders {
-  const newest = writeDraft11(decision, description);
-  if (newest.RateLimit === undefined) return newest;
-  const { RateLimit: _item, "RateLimit-Policy": _policies, ...retry } = newest;
+  const {
+    RateLimit: item,
+    "RateLimit-Policy": _policies,
+    ...retry
+  } = writeDraft11(decision, description);
+  if (item === undefined || decision.retryAfterMs === null) return retry;
   const limit = String(decision.limit);
   const remaining = String(decision.remaining);
   const reset = retry["Retry-After"] ?? String(Math.ceil(decision.resetAfterMs / 1_000));
@@ -83,6 +103,7 @@ function writeOlder(
  * - `r` is the number of units left. `t` is the time until there are more, at least 1: until a bucket's next unit or a
  *   window's end. `t` is absent if the whole limit is left, and for permits, which return when their holders finish.
  * - `Retry-After` is the time until this request would be admitted, never less than `t`.
+ * - Clients take both as the time to retry. So a denial has neither if no wait helps, and at most MAX_WAIT_MS in each.
  *
  * Shadow policies send no headers, because they deny nothing. A key without a limit has no quota to send; a blocked key
  * has a quota of 0.
@@ -101,10 +122,18 @@ function writeDraft11(decision: Decision, description: PolicyDescription): RateL
     policies === ""
       ? {}
       : { "RateLimit-Policy": policies, RateLimit: limitItem(start, decision.remaining, seconds) };
-  if (decision.allowed || decision.retryAfterMs === null) return quota;
-  const retryAfter = Math.max(wholeSeconds(decision.retryAfterMs), seconds ?? 0);
-  return { ...quota, "Retry-After": String(structuredInteger(retryAfter)) };
+  const { allowed, retryAfterMs } = decision;
+  if (allowed) return quota;
+  if (retryAfterMs === null) return { ...quota, ...NO_RETRY };
+  const retryAfter = Math.max(wholeSeconds(Math.min(retryAfterMs, MAX_WAIT_MS)), seconds ?? 0);
+  return {
+    ...quota,
+    "Retry-After": String(retryAfter),
+    ...(retryAfterMs > MAX_WAIT_MS && NO_RETRY),
+  };
 }
+
+const NO_RETRY = { "X-Should-Retry": "false" } as const;
 
 function itemStartOf(name: string): string {
   return `${structuredString(name)};r=`;
@@ -162,11 +191,11 @@ function secondsUntilMore(
 ): number | undefined {
   const { limit, remaining, resetAfterMs, retryAfterMs } = decision;
   const unused = remaining > 0 && remaining >= limit;
-  if (unused || resetAfterMs <= 0) return undefined;
+  if (unused || resetAfterMs <= 0 || retryAfterMs === null) return undefined;
   if (bound?.algorithm === "concurrency") return undefined;
   const waitMs = bound === undefined ? resetAfterMs : untilMoreMs(bound, decision);
   // A denied request needs at least one more unit, so its time to retry is an upper bound.
-  return wholeSeconds(retryAfterMs ? Math.min(waitMs, retryAfterMs) : waitMs);
+  return wholeSeconds(retryAfterMs ? Math.min(waitMs, retryAfterMs, MAX_WAIT_MS) : waitMs);
 }
 
 /** Returns the milliseconds until the limit has one more unit; the longest, if the decision leaves several possible. */

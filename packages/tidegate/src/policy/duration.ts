@@ -6,6 +6,12 @@ import { optionError, show } from "./options.ts";
 /** The longest duration: 100 years of 365 days, in milliseconds. Its microseconds are still exact in a double. */
 export const MAX_DURATION_MS = 36_500 * 86_400_000;
 
+/**
+ * The longest wait that is sent to a client: 20 days. JavaScript runs a timer of 2^31 ms or more at once, and some
+ * clients add a fifth as jitter.
+ */
+export const MAX_WAIT_MS = 1_728_000_000;
+
 /** The longest text that is parsed. Error messages show it whole, and even the worst input takes little time. */
 export const MAX_TEXT_LENGTH = 80;
 

@@ -6,7 +6,7 @@ export { canonicalKey } from "./address-ranges.ts";
 export { addressKey, DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "./client-address.ts";
 export { compilePolicy } from "./compile-policy.ts";
 export { countedKey } from "./counted-key.ts";
-export { type DurationBounds, parseDuration, validateDuration } from "./duration.ts";
+export { type DurationBounds, MAX_WAIT_MS, parseDuration, validateDuration } from "./duration.ts";
 export { definitionOfLimit, validateName } from "./limits.ts";
 export { type OptionProblem, OptionReader } from "./option-reader.ts";
 export {

@@ -2,7 +2,14 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { concurrency, fixedWindow, type Held, memoryStore, slidingLog } from "tidegate";
+import {
+  concurrency,
+  fixedWindow,
+  type Held,
+  memoryStore,
+  slidingLog,
+  tokenBucket,
+} from "tidegate";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSharedStore } from "../support/shared-store.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
@@ -26,7 +33,8 @@ test("permits are held until they are released, each once", async () => {
   const second = await limiter.acquire(job);
   assert.notEqual(first.id, second.id);
   const denied = await limiter.acquire(job);
-  assert.deepEqual([denied.allowed, denied.retryAfterMs], [false, 10_000]);
+  assert.deepEqual([denied.allowed, denied.retryAfterMs], [false, 1_000]);
+  assert.equal((await limiter.peek(job)).retryAfterMs, 10_000, "a peek has the end of the lease");
   assert.equal(await limiter.release(first), true);
   assert.equal(await limiter.release(first), false, "it is held no more");
   assert.equal(await limiter.release(denied), false, "it never was");
@@ -230,7 +238,7 @@ test("changed limits and leases apply to new permits", async () => {
   limiter.setPolicy("job", { limits: [concurrency({ limit: 1, lease: "2s" })] });
   const denied = await limiter.acquire(job);
   assert.deepEqual([denied.allowed, denied.remaining, denied.leaseMs], [false, 0, 0]);
-  assert.equal(denied.retryAfterMs, 10_000);
+  assert.deepEqual([denied.retryAfterMs, denied.resetAfterMs], [1_000, 10_000]);
   assert.equal(await limiter.release(old), true);
   const permit = await limiter.acquire(job);
   assert.deepEqual([permit.allowed, permit.leaseMs], [true, 2_000]);
@@ -326,4 +334,18 @@ test("a permit of a key that shared a count is found by its id, even after the k
   assert.equal(await limiter.release(second), false, "it was held once");
   const fresh = await acquire("second");
   assert.deepEqual([fresh.remaining, fresh.leaseMs, store.size], [1, 10_000, 1]);
+});
+
+test("trap 40: only a denial for lack of permits has a short hint instead of its wait", async () => {
+  const { limiter } = create();
+  const limits = [
+    concurrency({ limit: 1, lease: "1h" }),
+    tokenBucket({ capacity: 1, refill: "1/m" }),
+  ];
+  limiter.setPolicy("job", { limits });
+  const permit = await limiter.acquire(job);
+  assert.equal((await limiter.acquire(job)).retryAfterMs, 1_000);
+  await limiter.release(permit);
+  assert.equal((await limiter.acquire(job)).retryAfterMs, 60_000);
+  assert.equal((await limiter.acquire({ ...job, cost: 2 })).retryAfterMs, null);
 });

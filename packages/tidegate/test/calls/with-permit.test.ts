@@ -62,7 +62,7 @@ test("a denial is a value, and the callback is not called", async () => {
   await limiter.acquire(job);
   const result: PermitResult<never> = await limiter.withPermit(job, () => assert.fail("begun"));
   assert.equal(result.allowed, false);
-  assert.equal(result.permit.retryAfterMs, 9_000);
+  assert.equal(result.permit.retryAfterMs, 1_000);
 });
 
 test("if the callback throws, the permit is released and the error is passed on", async () => {

@@ -20,7 +20,11 @@ export function failingStore(fault: Error): Store {
   });
 }
 
-export function describeFaults(serve: Serve, problemType: string): void {
+export function describeFaults(
+  serve: Serve,
+  problemType: string,
+  losesHeadersOfErrors = false,
+): void {
   const failing: [string, Partial<GuardOptions>, Record<string, unknown>][] = [
     ["undefined", { key: () => undefined }, { code: "INVALID_REQUEST", field: "key" }],
     ["an empty text", { key: async () => "" }, { code: "INVALID_REQUEST", field: "key" }],
@@ -100,6 +104,7 @@ export function describeFaults(serve: Serve, problemType: string): void {
     const response = await get(server);
     assert.equal(response.status, 500);
     assert.equal(((await response.json()) as { message: string }).message, "broken on purpose");
+    if (!losesHeadersOfErrors) assert.equal(response.headers.get("x-should-retry"), "false");
   });
 
   it("passes on an error for an invalid cost or an unknown policy", async () => {

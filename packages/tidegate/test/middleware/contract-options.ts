@@ -5,6 +5,10 @@ import { it } from "node:test";
 import type { Decision } from "tidegate";
 import { byUser, createSetup, get, type Serve } from "./contract-setup.ts";
 
+function fieldsOf({ headers }: Response): Record<string, string> {
+  return Object.fromEntries([...headers].filter(([name]) => /ratelimit|retry/.test(name)));
+}
+
 export function describeOptions(serve: Serve): void {
   it("computes policy, key and cost from the request, with a sync or async key", async () => {
     const { limiter } = createSetup();
@@ -79,7 +83,7 @@ export function describeOptions(serve: Serve): void {
     assert.equal(((await response.json()) as Decision).allowed, false);
   });
 
-  it("sends no headers if they are turned off", async () => {
+  it("sends only Retry-After if the headers are turned off", async () => {
     const { limiter } = createSetup();
     const server = await serve({
       guards: [{ limiter, policy: "login", key: byUser, cost: 2, headers: false }],
@@ -87,9 +91,34 @@ export function describeOptions(serve: Serve): void {
     for (const status of [200, 429]) {
       const response = await get(server);
       assert.equal(response.status, status);
-      for (const name of ["ratelimit", "ratelimit-policy", "retry-after"]) {
-        assert.equal(response.headers.get(name), null);
-      }
+      assert.deepEqual(fieldsOf(response), status === 429 ? { "retry-after": "60" } : {});
+    }
+  });
+
+  it("trap 40: names no time if no wait helps, and tells the client not to retry", async () => {
+    const guard = { limiter: createSetup().limiter, policy: "api", key: byUser };
+    await guard.limiter.check({ policy: "api", key: "nobody" });
+    const newest = { "ratelimit-policy": '"api";q=3;w=30', ratelimit: '"api";r=2' };
+    for (const [options, expected] of [
+      [{ legacyHeaders: true }, newest],
+      [{ headers: "draft-6" }, {}],
+      [{ headers: "draft-7" }, {}],
+      [{ headers: false }, {}],
+    ] as const) {
+      const response = await get(await serve({ guards: [{ ...guard, cost: 4, ...options }] }));
+      assert.deepEqual(fieldsOf(response), { ...expected, "x-should-retry": "false" });
+    }
+  });
+
+  it("sends X-RateLimit-Reset as a Unix time on request", async () => {
+    const guard = { limiter: createSetup().limiter, policy: "login", key: byUser, cost: 2 };
+    const server = await serve({ guards: [{ ...guard, legacyHeaders: "unix-time" }] });
+    for (const status of [200, 429]) {
+      const beforeMs = Date.now();
+      const response = await get(server);
+      const sentMs = 1_000 * (Number(response.headers.get("x-ratelimit-reset")) - 60);
+      assert.equal(response.status, status);
+      assert.ok(sentMs >= beforeMs && sentMs < Date.now() + 1_000, `${sentMs}`);
     }
   });
 
@@ -114,10 +143,7 @@ export function describeOptions(serve: Serve): void {
       const server = await serve({
         guards: [{ limiter, policy: "login", key: byUser, cost: 2, ...options }],
       });
-      const fields = async () =>
-        Object.fromEntries(
-          [...(await get(server)).headers].filter(([name]) => /ratelimit|retry/.test(name)),
-        );
+      const fields = async () => fieldsOf(await get(server));
       assert.deepEqual(await fields(), expected);
       assert.deepEqual(await fields(), { ...expected, "retry-after": "60" });
     });

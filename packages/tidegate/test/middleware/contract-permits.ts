@@ -34,9 +34,10 @@ export function describePermits(serve: Serve): void {
     assert.equal(denied.status, 429);
     assert.equal(denied.headers.get("ratelimit-policy"), '"exports";q=2;qu="concurrent-requests"');
     assert.equal(denied.headers.get("ratelimit"), '"exports";r=0');
-    assert.equal(denied.headers.get("retry-after"), "30", "at latest when the first lease ends");
+    assert.equal(denied.headers.get("retry-after"), "1", "trap 40: not the end of a lease");
     const problem = (await denied.json()) as Record<string, unknown>;
     assert.deepEqual(problem["violated-policies"], ["exports"]);
+    assert.match(String(problem.detail), /try again in 1 second/);
     gate.open(0);
     const response = await first;
     assert.equal(response.status, 200);

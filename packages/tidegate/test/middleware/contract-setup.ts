@@ -46,7 +46,7 @@ export interface GuardOptions {
   readonly onDenied?: "answer" | "pass" | "throw";
   readonly refundWhen?: (response: SeenResponse) => boolean;
   readonly headers?: boolean | HeaderVersion;
-  readonly legacyHeaders?: boolean;
+  readonly legacyHeaders?: boolean | "unix-time";
   readonly ipv6Prefix?: number;
   readonly onWarning?: (warning: { code: string; message: string }) => void;
 }
@@ -79,6 +79,8 @@ export interface MiddlewareAdapter {
   readonly countsProxies?: boolean;
   /** Whether it hides the address of the connection, so that one proxy is always trusted. */
   readonly hidesAddress?: boolean;
+  /** Whether an error leaves the middleware without a response on which it could set headers. */
+  readonly losesHeadersOfErrors?: boolean;
   /** Content-Type of a denial. Default: application/problem+json. */
   readonly problemType?: string;
   serve(options: Required<ServerOptions>): Promise<Omit<RunningServer, "handled">>;

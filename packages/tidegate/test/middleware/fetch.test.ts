@@ -11,6 +11,7 @@ import { createHandler } from "./web-adapter.ts";
 
 testMiddleware({
   name: "fetch",
+  losesHeadersOfErrors: true,
   proxySetting: /trustProxy: 1/,
   countsProxies: true,
   serve: (options) =>

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { describe, it, type TestContext } from "node:test";
 import { promisify } from "node:util";
 import {
+  type CallOptions,
   Client,
   credentials,
   type handleServerStreamingCall,
@@ -14,6 +15,7 @@ import {
   type StatusObject,
   status,
 } from "@grpc/grpc-js";
+import { tokenBucket } from "tidegate";
 import {
   clientAddress,
   decisionOf,
@@ -59,13 +61,14 @@ async function start(
     client.close();
     server.forceShutdown();
   });
-  function call(path: string, headers = {}) {
+  function call(path: string, headers = {}, options: CallOptions = {}) {
     const running = client.makeUnaryRequest(
       path,
       encode,
       String,
       "hello",
       Metadata.fromHttp2Headers(headers),
+      options,
       () => {},
     );
     return {
@@ -110,6 +113,24 @@ describe("rateLimit on gRPC", () => {
     assert.equal(await trailer("/Shop/Get", "retry-after"), "60");
     assert.equal((await call("/Shop/Health").ended).code, status.OK);
     assert.throws(() => rateLimit({ ...common, methods: { Get: false } }), { field: "methods" });
+  });
+
+  it("trap 40: stops the retries of a client that cannot wait long enough", async (t) => {
+    const upTo = (refill: string) => ({ limits: [tokenBucket({ capacity: 1, refill })] });
+    const { limiter } = createSetup(undefined, { hourly: upTo("1/h"), monthly: upTo("1/30d") });
+    for (const [policy, deadline, pushback] of [
+      ["hourly", Date.now() + 7_200_000, "3600000"],
+      ["hourly", Date.now() + 1_800_000, "-1"],
+      ["monthly", Number.POSITIVE_INFINITY, "-1"],
+    ] as const) {
+      await limiter.check({ policy, key: "k" });
+      const { call } = await start(t, [{ limiter, policy, key: () => "k" }]);
+      const { code, metadata } = await call("/Shop/Get", {}, { deadline }).ended;
+      assert.deepEqual(
+        [code, metadata.get("grpc-retry-pushback-ms")],
+        [status.RESOURCE_EXHAUSTED, [pushback]],
+      );
+    }
   });
 
   it("holds a permit while a stream is open", async (t) => {

@@ -1,8 +1,11 @@
 // The middleware contract on Koa.
 
+import assert from "node:assert/strict";
+import { test } from "node:test";
 import Koa from "koa";
 import { type RateLimitOptions, rateLimit } from "tidegate/koa";
 import { errorBody, listen, seenInNode, translator } from "./adapter.ts";
+import { createSetup, get } from "./contract-setup.ts";
 import { testMiddleware } from "./middleware-contract.ts";
 
 const optionsOf = translator<RateLimitOptions>({
@@ -27,4 +30,20 @@ testMiddleware({
     });
     return listen(app.callback());
   },
+});
+
+test("Koa's own error handler keeps the headers", async (t) => {
+  const app = new Koa();
+  const onDenied = (ctx: Koa.Context) => ctx.throw(429);
+  app.use(rateLimit({ limiter: createSetup().limiter, policy: "login", cost: 2, onDenied }));
+  app.use((ctx) => ctx.throw(401));
+  const server = await listen(app.callback());
+  t.after(server.close);
+  for (const expected of [
+    [401, '"login";r=0;t=60', null],
+    [429, '"login";r=0;t=60', "60"],
+  ]) {
+    const { status, headers } = await get(server);
+    assert.deepEqual([status, headers.get("ratelimit"), headers.get("retry-after")], expected);
+  }
 });

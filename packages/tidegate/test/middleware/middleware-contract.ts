@@ -38,7 +38,7 @@ export function testMiddleware(adapter: MiddlewareAdapter): void {
     const { problemType = "application/problem+json" } = adapter;
     describeAnswers(serve, problemType);
     describeOptions(serve);
-    describeFaults(serve, problemType);
+    describeFaults(serve, problemType, adapter.losesHeadersOfErrors);
     describeAddresses(serve, adapter);
     describeKeys(serve);
     describeLists(serve);

@@ -206,11 +206,25 @@ function check(
   const [[name, parameters], ...others] = itemsOf(headers.RateLimit!) as [Parsed, ...Parsed[]];
   const { r, t, ...rest } = Object.fromEntries(parameters);
   assert.deepEqual([name, r, others, rest], [decision.limitName, decision.remaining, [], {}]);
+  const isFutile = (decision.retryAfterMs ?? Number.POSITIVE_INFINITY) > 20 * 86_400_000;
+  assert.equal(headers["X-Should-Retry"], isFutile ? "false" : undefined);
+  if (isFutile) {
+    const most = decision.retryAfterMs === null ? 0 : 20 * 86_400;
+    assert.equal(Number(headers["Retry-After"] ?? 0), most);
+    assert.ok(Number(t ?? 0) <= most);
+    return [];
+  }
   const looks = t === undefined ? [] : checkMore(description, decision, cost, t);
   const retryAfter = headers["Retry-After"];
   if (retryAfter === undefined) return looks;
   assert.match(retryAfter, /^[1-9]\d{0,14}$/);
   assert.ok(t === undefined || Number(retryAfter) >= Number(t), "Retry-After is never before t");
+  const bound = description.limits.find((limit) => limit.name === name);
+  // The wait of a denied permit is a hint. That of a peek is the end of a lease.
+  if (bound?.algorithm === "concurrency" && "leaseMs" in decision) {
+    assert.equal(retryAfter, "1");
+    return looks;
+  }
   const verify = (then: Decision) => {
     // When a block ends, the policy's own limits apply, and may deny as well.
     assert.ok(then.allowed || (isBlocked && then.limitName !== "blocked"), "at Retry-After");

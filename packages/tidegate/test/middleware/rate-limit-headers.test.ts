@@ -212,7 +212,11 @@ describe("rateLimitHeaders", () => {
     const blocked = { allowed: false, limitName: "blocked", limit: 0, remaining: 0 };
     assert.deepEqual(
       rateLimitHeaders(decisionOf({ ...blocked, retryAfterMs: null, resetAfterMs: 0 }), without),
-      { "RateLimit-Policy": '"blocked";q=0', RateLimit: '"blocked";r=0' },
+      {
+        "RateLimit-Policy": '"blocked";q=0',
+        RateLimit: '"blocked";r=0',
+        "X-Should-Retry": "false",
+      },
     );
     assert.deepEqual(
       rateLimitHeaders(
@@ -249,7 +253,37 @@ describe("rateLimitHeaders", () => {
   it("omits the time to retry if no wait helps", () => {
     const headers = rateLimitHeaders(decisionOf({ allowed: false, retryAfterMs: null }), API);
     assert.equal("Retry-After" in headers, false);
-    assert.deepEqual(only(headers.RateLimit), ["api", { r: 99, t: 1 }]);
+    assert.deepEqual(only(headers.RateLimit), ["api", { r: 99 }]);
+  });
+
+  it("trap 40: no wait of a denial overflows a JavaScript timer, even with a fifth more", () => {
+    const monthly = described({ algorithm: "calendar-window", windowMs: 28 * 86_400_000 });
+    for (const [days, seconds, shouldRetry] of [
+      [20, "1728000", undefined],
+      [31, "1728000", "false"],
+    ] as const) {
+      const waitMs = days * 86_400_000;
+      const denial = decisionOf({
+        allowed: false,
+        remaining: 0,
+        retryAfterMs: waitMs,
+        resetAfterMs: waitMs,
+      });
+      const headers = {
+        ...rateLimitHeaders(denial, monthly),
+        ...rateLimitHeaders(denial, monthly, "legacy"),
+      };
+      assert.deepEqual(
+        [
+          headers["Retry-After"],
+          headers["X-RateLimit-Reset"],
+          headers.RateLimit,
+          headers["X-Should-Retry"],
+        ],
+        [seconds, seconds, `"api";r=0;t=${seconds}`, shouldRetry],
+      );
+      assert.ok(1_200 * Number(headers["Retry-After"]) < 2 ** 31);
+    }
   });
 
   it("handles a limit that the description no longer has", () => {
@@ -282,14 +316,11 @@ describe("rateLimitHeaders", () => {
         limit: 1e18,
         remaining: -3,
         resetAfterMs: 1e21,
-        allowed: false,
-        retryAfterMs: 1e21,
       }),
       described({ algorithm: "fixed-window", limit: 1e18, windowMs: 1e21 }),
     );
     const most = 999_999_999_999_999;
     assert.deepEqual(only(headers["RateLimit-Policy"]), ["api", { q: most, w: most }]);
     assert.deepEqual(only(headers.RateLimit), ["api", { r: 0, t: most }]);
-    assert.equal(headers["Retry-After"], String(most));
   });
 });

@@ -10,6 +10,8 @@ export interface Question {
   /** Undefined after an error, and possibly if another descriptor was denied. */
   decision: Decision | undefined;
   isDenied: boolean;
+  /** Set if Envoy has sent a limit of 0. */
+  readonly hasNoUnits?: true;
   /** Set if its rule is an `alternative`; "exhausted" if it would be denied, and another alternative would not. */
   alternative: "open" | "exhausted" | undefined;
 }

@@ -93,6 +93,6 @@ function overrideOf(
   const isEnforced = enforcesOwnLimits(limiter, request);
   // The limiter has no limit of 0. A peek that is already denied never reaches it.
   if (requests === 0 && isEnforced && !descriptor.isRefund)
-    return { ...question, kind: "peek", isDenied: true };
+    return { ...question, kind: "peek", isDenied: true, hasNoUnits: true };
   return { ...question, request };
 }

@@ -116,9 +116,10 @@ class RateLimitService {
   readonly #statusOf = (question: Question | undefined): Status => {
     if (question === undefined) return ADMITTED;
     const { limiter, policies } = this.#options;
-    const { isDenied, decision, request } = question;
+    const { isDenied, decision, request, hasNoUnits = false } = question;
     // A reload may have removed the policy during the call.
-    if (decision === undefined || !policies.byName.has(request.policy)) return { isDenied };
+    if (decision === undefined || !policies.byName.has(request.policy))
+      return { isDenied, hasNoUnits };
     return {
       isDenied,
       decision,

@@ -4,8 +4,10 @@ import {
   type Decision,
   type LimitDescription,
   type PolicyDescription,
+  type RateLimitHeaders,
   rateLimitHeaders,
 } from "tidegate";
+import { MAX_WAIT_MS } from "tidegate/validation";
 import { bytesTag, varintTag } from "../../grpc/wire-reader.ts";
 import { WireWriter } from "../../grpc/wire-writer.ts";
 import { MAX_UINT32, UNITS } from "./units.ts";
@@ -16,6 +18,8 @@ export interface Status {
   /** Both are set if the limiter has decided the descriptor. */
   readonly decision?: Decision;
   readonly description?: PolicyDescription;
+  /** Whether Envoy has sent a limit of 0 for the descriptor. It then has no decision. */
+  readonly hasNoUnits?: boolean;
 }
 
 const OK = 1;
@@ -23,10 +27,11 @@ const OVER_LIMIT = 2;
 /** More than a status takes, and more than a header takes besides its value. */
 const ITEM_BYTES = 256;
 const DAY_SECONDS = 86_400;
+const NO_RETRY: RateLimitHeaders = { "X-Should-Retry": "false" };
 
 const writer = new WireWriter();
 
-/** @param hasHeaders whether to send `RateLimit` and `RateLimit-Policy`. `Retry-After` does not depend on it. */
+/** @param hasHeaders whether to send `RateLimit` and `RateLimit-Policy`. The advice to retry does not depend on it. */
 export function writeResponse(statuses: readonly Status[], hasHeaders: boolean): Buffer {
   const denied = statuses.filter(({ isDenied }) => isDenied);
   writer.begin();
@@ -34,9 +39,10 @@ export function writeResponse(statuses: readonly Status[], hasHeaders: boolean):
   writer.int64(varintTag(1), denied.length > 0 ? OVER_LIMIT : OK);
   for (const status of statuses) writeStatus(status);
   const bound = denied.length > 0 ? strictest(denied) : hasHeaders && strictest(statuses);
-  const headers = bound ? rateLimitHeaders(bound.decision, bound.description) : {};
+  const decided = bound ? rateLimitHeaders(bound.decision, bound.description) : {};
+  const headers = denied.some(({ hasNoUnits }) => hasNoUnits) ? NO_RETRY : decided;
   for (const [name, value] of Object.entries(headers)) {
-    if (name === "Retry-After" ? denied.length === 0 : !hasHeaders) continue;
+    if (name.startsWith("RateLimit") ? !hasHeaders : denied.length === 0) continue;
     writer.reserve(ITEM_BYTES + value.length);
     const header = writer.startMessage(bytesTag(3));
     writer.string(bytesTag(1), name);
@@ -56,10 +62,11 @@ function strictest(statuses: readonly Status[]): Required<Status> | undefined {
     )[0];
 }
 
-function writeStatus({ isDenied, decision, description }: Status): void {
+function writeStatus({ isDenied, decision, description, hasNoUnits }: Status): void {
   const status = writer.startMessage(bytesTag(2));
   writer.int64(varintTag(1), isDenied ? OVER_LIMIT : OK);
   const limit = description?.limits.find(({ name }) => name === decision?.limitName);
+  let resetMs: number | undefined;
   // A blocked key has a limit of 0 without a window. An unlimited key has no numbers.
   if (decision !== undefined && (limit !== undefined || decision.limit === 0)) {
     const current = writer.startMessage(bytesTag(2));
@@ -67,9 +74,12 @@ function writeStatus({ isDenied, decision, description }: Status): void {
     if (limit !== undefined) writeWindow(limit, decision.policy);
     writer.endMessage(current);
     writer.int64(varintTag(3), Math.min(decision.remaining, MAX_UINT32));
-    // Envoy would round a fraction down.
-    writeNumber(4, Math.ceil(decision.resetAfterMs / 1_000));
+    resetMs = decision.resetAfterMs;
   }
+  // Envoy's own headers turn the reset of a denial into a wait, and a missing one into a second.
+  if (isDenied && (hasNoUnits || decision?.retryAfterMs === null)) resetMs = MAX_WAIT_MS;
+  // Envoy would round a fraction down.
+  if (resetMs !== undefined) writeNumber(4, Math.ceil(resetMs / 1_000));
   writer.endMessage(status);
 }
 

@@ -89,6 +89,15 @@ test("an override keeps its count if its number changes, and has one for each wi
   assert.equal(await ask(override(50, 1_000)), "OK 1", "the rule decides an invalid override");
 });
 
+test("trap 40: a denial that no wait helps has no short reset, and tells the client not to retry", async (context) => {
+  const { call } = await serve(context, "      overridePolicy: plans\n      headers: false");
+  for (const denied of ["user=bot", override(0), costing("user=ann", 4)]) {
+    const { statuses, responseHeadersToAdd } = await call(requestOf(denied));
+    assert.deepEqual(statuses[0]!.durationUntilReset, { seconds: 20 * 86_400 });
+    assert.deepEqual(responseHeadersToAdd, [{ key: "X-Should-Retry", value: "false" }]);
+  }
+});
+
 test("with gossip, the rule decides instead of an override", async (context) => {
   const peers = "peers: { members: [127.0.0.1:1], port: 0, secret: a-secret-for-this-test }";
   const yaml = `${YAML.replace("plans: {", "plans: { coordination: gossip,")}      overridePolicy: plans\n${peers}`;

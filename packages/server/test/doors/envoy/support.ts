@@ -21,6 +21,7 @@ export interface Response {
   readonly statuses: {
     code: string;
     limitRemaining?: number;
+    durationUntilReset?: { seconds?: number };
     currentLimit?: Record<string, unknown>;
   }[];
   readonly responseHeadersToAdd?: { key: string; value: string }[];
