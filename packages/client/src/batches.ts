@@ -1,7 +1,7 @@
 // Sends the calls of one turn of the event loop together, to the first address that is available. Each call ends by
 // the deadline, and none is sent again if the service may have carried it out.
 
-import { TidegateError } from "tidegate";
+import { type CheckRequest, TidegateError } from "tidegate";
 import { Deadline, PendingCall, type Timing } from "tidegate/internal";
 import { messageOf, requestError } from "tidegate/validation";
 import { CONNECT_MS, type Endpoint, RefusedError } from "./endpoint.ts";
@@ -17,6 +17,23 @@ interface Batch {
   readonly reply: Promise<Reply>;
   /** Receive a reply that arrives after the deadline. */
   readonly late: ((reply: Reply) => void)[];
+}
+
+/** No address has answered a batch. */
+export class UnavailableError extends TidegateError {
+  readonly #rest: Batches | undefined;
+
+  constructor(reasons: readonly string[], rest?: Batches) {
+    super("STORE_UNAVAILABLE", `the service is unavailable (${reasons.join("; ")})`);
+    this.#rest = rest;
+  }
+
+  /** Sends a peek to the addresses that the batch has not tried. Returns undefined if none answers in time. */
+  async peek({ policy, key, cost }: CheckRequest): Promise<Answer | undefined> {
+    return this.#rest
+      ?.send({ method: "peek", body: { policy, key, cost } }, 1)
+      .catch(() => undefined);
+  }
 }
 
 export class Batches {
@@ -90,7 +107,7 @@ export class Batches {
     const { clock } = this.#timing;
     const reasons: string[] = [];
     let spentMs = 0;
-    for (const endpoint of this.#endpoints) {
+    for (const [index, endpoint] of this.#endpoints.entries()) {
       const leftMs = Math.max(this.#deadlineMs, endpoint.isNew ? CONNECT_MS : 0) - spentMs;
       if (leftMs <= 0) break;
       const { generation, reason } = endpoint.circuit;
@@ -107,14 +124,16 @@ export class Batches {
       } catch (error) {
         endpoint.failed(generation, messageOf(error));
         reasons.push(`${endpoint.url}: ${messageOf(error)}`);
-        if (!(error instanceof RefusedError) && batch.calls.length > 0) break;
         spentMs += Math.max(Math.ceil((clock.now() - startedAt) / 1_000), 0);
+        if (error instanceof RefusedError || batch.calls.length === 0) continue;
+        // The address may have carried the calls out, so they are not sent again.
+        const restMs = this.#deadlineMs - spentMs;
+        if (restMs <= 0) break;
+        const later = this.#endpoints.slice(index + 1);
+        throw new UnavailableError(reasons, new Batches(later, this.#mirror, this.#timing, restMs));
       }
     }
-    throw new TidegateError(
-      "STORE_UNAVAILABLE",
-      `the service is unavailable (${reasons.join("; ")})`,
-    );
+    throw new UnavailableError(reasons);
   }
 
   #post(endpoint: Endpoint, batch: Batch, deadlineMs: number): Promise<Reply> {

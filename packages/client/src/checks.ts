@@ -3,7 +3,7 @@
 import type { CheckRequest, Decision, Limiter, Timer } from "tidegate";
 import { abortable, Turns } from "tidegate/internal";
 import { requestError } from "tidegate/validation";
-import type { Remote } from "./remote.ts";
+import type { Denials, Remote } from "./remote.ts";
 import { checkBodies, checkBody } from "./request-bodies.ts";
 
 type Checks = Pick<Limiter, "check" | "checkNow" | "checkAll" | "checkEvery" | "peek" | "schedule">;
@@ -20,7 +20,7 @@ export function createChecks(remote: Remote, timer: Timer): Checks {
   const check: Limiter["check"] = (request, options) =>
     abortable(options?.signal, async () => {
       const body = checkBody(request);
-      const fallback = () => checkAlone(body);
+      const fallback = async ([denial]: Denials) => denial ?? checkAlone(body);
       return reported(await remote.call({ method: "check", body }, { fallback }), body);
     });
   return {
@@ -33,7 +33,8 @@ export function createChecks(remote: Remote, timer: Timer): Checks {
     checkAll: (all, options) =>
       abortable(options?.signal, async () => {
         const requests = checkBodies(all);
-        const fallback = () => Promise.all(requests.map(checkAlone));
+        const fallback = (denials: Denials) =>
+          Promise.all(requests.map((one, index) => denials[index] ?? checkAlone(one)));
         const decisions = await remote.call(
           { method: "checkAll", body: { requests } },
           { fallback },
@@ -45,7 +46,8 @@ export function createChecks(remote: Remote, timer: Timer): Checks {
         if (options?.each !== undefined)
           throw requestError("each", "left out for a client", options.each);
         const body = { requests: checkBodies(all), id: options?.id };
-        const fallback = () => checkEveryAlone(remote, body.requests, options);
+        const fallback = async (denials: Denials) =>
+          denials.find(Boolean) ?? checkEveryAlone(remote, body.requests, options);
         const decision = await remote.call({ method: "checkEvery", body }, { fallback });
         return reported(
           decision,
@@ -55,9 +57,9 @@ export function createChecks(remote: Remote, timer: Timer): Checks {
     peek: (request, options) =>
       abortable(options?.signal, () => {
         const body = checkBody(request);
-        const fallback = async () => {
-          const unknown = remote.decideUnknown(body);
-          return unknown ? { ...unknown, limits: [] } : mirror.limiter.peek(body);
+        const fallback = async ([denial]: Denials) => {
+          const decision = denial ?? remote.decideUnknown(body);
+          return decision ? { ...decision, limits: [] } : mirror.limiter.peek(body);
         };
         return remote.call({ method: "peek", body }, { fallback });
       }),

@@ -1,8 +1,8 @@
 // Reservations, refunds and permits over the network. Units that the fallback has granted return to the fallback.
 
-import type { CheckRequest, Held, Limiter, Permit, Timer } from "tidegate";
+import type { CheckRequest, Decision, Held, Limiter, Permit, Timer } from "tidegate";
 import { abortable, createSystemId, withPermit } from "tidegate/internal";
-import type { Call, Remote } from "./remote.ts";
+import type { Call, Denials, Remote } from "./remote.ts";
 import { checkBody, heldBody } from "./request-bodies.ts";
 
 export function createReservations(remote: Remote): Pick<Limiter, "reserve" | "settle" | "refund"> {
@@ -12,9 +12,9 @@ export function createReservations(remote: Remote): Pick<Limiter, "reserve" | "s
         const check = checkBody(request);
         const { ttl } = request;
         const body = { ...check, ttl: typeof ttl === "number" ? `${ttl}ms` : ttl };
-        const fallback = async () => {
-          const unknown = holdUnknown(remote, check);
-          return unknown ? { ...unknown, ttlMs: 0 } : remote.mirror.limiter.reserve(request);
+        const fallback = async ([denial]: Denials) => {
+          const empty = holdNothing(denial ?? remote.decideUnknown(check), check);
+          return empty ? { ...empty, ttlMs: 0 } : remote.mirror.limiter.reserve(request);
         };
         const reservation = await remote.call({ method: "reserve", body }, { fallback });
         remote.telemetry.decided?.(reservation, reservation.cost);
@@ -39,9 +39,9 @@ export function createPermits(remote: Remote, timer: Timer): Permits {
     acquire: (request, options) =>
       abortable(options?.signal, async () => {
         const body = checkBody(request);
-        const fallback = async () => {
-          const unknown = holdUnknown(remote, body);
-          return unknown ? { ...unknown, leaseMs: 0 } : remote.mirror.limiter.acquire(body);
+        const fallback = async ([denial]: Denials) => {
+          const empty = holdNothing(denial ?? remote.decideUnknown(body), body);
+          return empty ? { ...empty, leaseMs: 0 } : remote.mirror.limiter.acquire(body);
         };
         // The caller never receives the new id of a late or aborted permit, so only this call can release it.
         const drop = (permit: Permit) => {
@@ -75,8 +75,7 @@ export function createPermits(remote: Remote, timer: Timer): Permits {
   return permits;
 }
 
-function holdUnknown(remote: Remote, request: CheckRequest) {
-  const decision = remote.decideUnknown(request);
+function holdNothing(decision: Decision | undefined, request: CheckRequest) {
   const { key, id = createSystemId(), cost = 1 } = request;
   return decision && { ...decision, key, id, cost };
 }

@@ -16,7 +16,7 @@ import {
   isUnavailable,
 } from "tidegate/internal";
 import { countedKey } from "tidegate/validation";
-import { Batches } from "./batches.ts";
+import { Batches, UnavailableError } from "./batches.ts";
 import type { Settings } from "./client-options.ts";
 import { Endpoint } from "./endpoint.ts";
 import { Mirror } from "./mirror.ts";
@@ -29,9 +29,12 @@ export interface Call {
   readonly body: CheckRequest | { readonly requests: readonly CheckRequest[] };
 }
 
+/** By request, the denial that a peek at another address has found. */
+export type Denials = readonly (Decision | undefined)[];
+
 export interface CallHandlers<Result> {
   /** Decides without the service. Without it, the call rejects with STORE_UNAVAILABLE. */
-  readonly fallback?: () => Promise<Result>;
+  readonly fallback?: (denials: Denials) => Promise<Result>;
   /** Receives a result that arrives after the deadline. */
   readonly late?: (result: Result) => void;
 }
@@ -88,11 +91,20 @@ export class Remote {
     } catch (error) {
       if (fallback === undefined || !isUnavailable(error)) throw error;
       this.hasFallenBack = true;
-      return fallback();
+      return fallback(await Promise.all(requests.map((one) => this.#findDenial(one, error))));
     }
     if (answer.problem !== undefined) throw errorOf(answer.problem);
     this.mirror.remember(requests, answer);
     return answer.result as Result;
+  }
+
+  /** A call whose answer was lost is not sent again. A peek charges nothing, and still finds a key that is denied. */
+  async #findDenial(request: CheckRequest, error: unknown): Promise<Decision | undefined> {
+    const answer = error instanceof UnavailableError ? await error.peek(request) : undefined;
+    if (answer?.result === undefined) return undefined;
+    this.mirror.remember([request], answer);
+    const { limits: _all, ...decision } = answer.result as Decision;
+    return decision.allowed ? undefined : decision;
   }
 
   /** Decides a request whose policy the client has never received. Returns undefined for any other request. */

@@ -113,6 +113,33 @@ test("trap 4: a call whose answer was lost is not sent again", async (t) => {
   assert.equal((await client.check(API)).remaining, 2);
 });
 
+test("after a lost answer, the next address still denies blocked and exhausted keys", async (t) => {
+  const { url, port } = await serve(t);
+  const proxy = await startFaultProxy({ target: port });
+  t.after(() => proxy.stop());
+  await proxy.turn({ kind: "cut" });
+  // The circuit of a new client opens with its first failure.
+  const client = () => connect(t, { url: [`http://127.0.0.1:${proxy.port}`, url] });
+  const direct = connect(t, { url });
+  await Promise.all([direct.check({ ...API, cost: 4 }), direct.acquire(JOB)]);
+  const [blocked, fresh] = [
+    { ...API, key: "mallory" },
+    { ...API, key: "bob" },
+  ];
+  for (const request of [blocked, API]) {
+    for (const method of ["check", "peek", "reserve"] as const)
+      assert.equal((await client()[method](request)).allowed, false, method);
+    assert.equal((await client().checkEvery([fresh, request])).allowed, false);
+  }
+  assert.equal((await client().acquire(JOB)).allowed, false);
+  const all = await client().checkAll([fresh, blocked]);
+  assert.deepEqual(
+    all.map(({ allowed, source }) => `${source} ${allowed}`),
+    ["fail-open true", "local false"],
+  );
+  assert.equal((await direct.peek(fresh)).remaining, 3, "charged once, by the lost call");
+});
+
 test("trap 14: a call ends by its deadline, and a permit that arrives later is released", async (t) => {
   const { promise: answer, resolve } = Promise.withResolvers<Response>();
   const sent: string[] = [];
