@@ -12,7 +12,7 @@ const REMEDY = 'convert the log to lines such as {"time":"2026-01-31T12:00:00Z",
 const UNKNOWN_FORMAT =
   "is neither JSON nor in a format of Apache, nginx, Envoy, Istio, AWS load balancers or CloudFront; " +
   REMEDY;
-const TWO_ADDRESSES = `begins with two addresses, and either can be the client's; ${REMEDY}`;
+const SEVERAL_ADDRESSES = `begins with several addresses, and each can be the client's; ${REMEDY}`;
 
 const quoted = (name: string) => String.raw`"(?<${name}>(?:[^"\\]|\\.)*)"`;
 
@@ -106,7 +106,7 @@ function readServerLine(line: string): LineFields | undefined | string {
     const { caller, request, forwarded, remote, ...others } = found;
     const [method, target] = request!.split(" ");
     const client = caller === undefined ? {} : readCaller(caller);
-    if (client === undefined) return TWO_ADDRESSES;
+    if (client === undefined) return SEVERAL_ADDRESSES;
     const address = lastOf(isPresent(forwarded) ? forwarded : (remote ?? others.address));
     const fields = { address, ...others, ...client, method, path: target?.split("?", 1)[0] };
     return (name) => {
@@ -119,15 +119,22 @@ function readServerLine(line: string): LineFields | undefined | string {
 
 /**
  * Reads the text before the time: "192.0.2.1 - jane", or "example.org:80 192.0.2.1 - jane" in vhost_combined.
- * Returns undefined for two addresses, because either can be the client's.
+ * Returns undefined for several addresses, as in "10.0.0.1 [192.0.2.1] - -", because each can be the client's.
  */
 function readCaller(text: string): Record<string, string | undefined> | undefined {
   const words = text.split(" ");
   const [first = "", second = ""] = words;
-  const isClient = isIP(first) !== 0;
-  if (isIP(second) !== 0 && (isClient || first.endsWith(","))) return undefined;
-  const hasHost = !isClient && (isIP(second) !== 0 || (/:\d+$/.test(first) && second !== "-"));
-  const [address, identity, ...user] = hasHost ? words.slice(1) : words;
+  const hasHost =
+    isIP(first) === 0 &&
+    !first.includes(",") &&
+    (isIP(second) !== 0 || (/:\d+$/.test(first) && second !== "-"));
+  const own = hasHost ? words.slice(1) : words;
+  const parts = own.flatMap((word) => word.split(/[^\w.:]+/));
+  const addresses = parts.filter(
+    (part) => isIP(part) !== 0 || isIP(part.replace(/:\d+$/, "")) !== 0,
+  );
+  if (new Set(addresses).size > 1 || own[0]!.includes(",")) return undefined;
+  const [address, identity, ...user] = own;
   return { host: hasHost ? first : undefined, address, identity, user: user.join(" ") };
 }
 

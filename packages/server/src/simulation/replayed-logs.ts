@@ -12,6 +12,9 @@ export type LoadLog = (path: string) => Uint8Array;
 const FIELDS = ["time", "key", "cost"];
 /** A log with more requests than this usually has several callers. */
 const MANY = 100;
+/** A few private addresses are more likely to be proxies than all the callers. */
+const MOST_PROXIES = 16;
+const PRIVATE = /^(10\.|127\.|192\.168\.|172\.(1[6-9]|2\d|3[01])\.|f[cd]\w\w:)/;
 const LOG_OPTIONS = ["log", "fields"];
 
 /** A stream of traffic whose requests are in a log. */
@@ -23,7 +26,7 @@ export interface LogStream {
 /**
  * Returns the requests of the log.
  * @param path the path of the stream in the scenario.
- * @param note receives a remark if lines were skipped, or if all requests have one key.
+ * @param note receives a remark if lines were skipped, or if all requests seem to come from proxies.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
 export function readRequests(
@@ -48,10 +51,11 @@ export function readRequests(
     const left = `${read.unreadable} of ${read.lines} lines of ${show(log)} are skipped`;
     note(`${left} because they cannot be read; ${read.firstUnreadable}`);
   }
-  const [{ key }, ...others] = read.requests as [ReplayedRequest, ...ReplayedRequest[]];
-  if (others.length >= MANY && others.every((other) => other.key === key)) {
+  const keys = [...new Set(read.requests.map(({ key }) => key))];
+  const areProxies = keys.length <= MOST_PROXIES && keys.every((key) => PRIVATE.test(key));
+  if (read.requests.length > MANY && (keys.length === 1 || areProxies)) {
     const hint = "if that is a proxy, let the server log the address of its clients";
-    note(`all requests of ${show(log)} have the key ${show(key)}; ${hint}`);
+    note(`all requests of ${show(log)} have the key ${keys.map(show).join(" or ")}; ${hint}`);
   }
   return read.requests;
 }

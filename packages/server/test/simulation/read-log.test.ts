@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { parseInstant } from "../../src/simulation/parse-instant.ts";
 import { type LogFields, readLog } from "../../src/simulation/read-log.ts";
+import { readRequests } from "../../src/simulation/replayed-logs.ts";
 
 const COMBINED = `192.0.2.1 - - [31/Jan/2026:12:00:00 +0100] "GET /a?x=1 HTTP/1.1" 200 512 "-" "agent \\"x\\""
 192.0.2.2 - jane doe [31/Jan/2026:12:00:00 +0100] "POST /b HTTP/1.1" 201 - "https://example.org/" "-"
@@ -96,6 +97,7 @@ const servers: readonly (readonly [name: string, log: string])[] = [
     `[2026-01-31T12:00:00.736Z] ${REQUEST} 200 - via_upstream - "-" 0 605 4 3 "-" "curl/8" "200e" "httpbin:8000" ` +
       '"198.51.100.1:80" inbound|80|| 127.0.0.6:52027 198.51.100.1:80 192.0.2.1:35086 outbound_.8000 default',
   ],
+  ["nginx with the address twice", `192.0.2.1 - [192.0.2.1] - - ${AT} ${REQUEST} 200 5`],
   [
     "Istio JSON",
     '{"start_time":"2026-01-31T12:00:00.1Z","x_forwarded_for":null,"downstream_remote_address":"192.0.2.1:4"}',
@@ -122,6 +124,15 @@ test("rejects other formats with a remedy, not with a wrong caller", () => {
     // Two addresses: the proxy's and the client's, in an unknown order.
     `198.51.100.1 192.0.2.1 - - ${AT} ${REQUEST} 200 5`,
     `203.0.113.9, 192.0.2.1 - - ${AT} ${REQUEST} 200 5`,
+    ...[
+      "[192.0.2.1] - -",
+      "- [192.0.2.1] - -",
+      '"192.0.2.1" - -',
+      "(2001:db8::1) - -",
+      "- - 192.0.2.1:80",
+    ].map((rest) => `10.0.0.1 ${rest} ${AT} ${REQUEST} 200 5`),
+    `203.0.113.9,192.0.2.1 - - ${AT} ${REQUEST} 200 5`,
+    `unknown, 192.0.2.1 - - ${AT} ${REQUEST} 200 5`,
     // HAProxy, Amazon S3, syslog.
     `haproxy[1]: 192.0.2.1:333 [31/Jan/2026:12:00:00.655] http-in static/srv1 1/0/3/6/10 200 5 - - ---- ${REQUEST}`,
     `79a5 bucket ${AT} 192.0.2.1 - 3E57 REST.GET - ${REQUEST} 200 - 5 - 7 - "-" "curl/8" -`,
@@ -131,9 +142,27 @@ test("rejects other formats with a remedy, not with a wrong caller", () => {
     const log = readLog(new TextEncoder().encode(text));
     assert.match(
       "wrong" in log ? log.wrong : "read",
-      /line 1 (is neither JSON|begins with two addresses).*; convert the log to lines such as/,
+      /line 1 (is neither JSON|begins with several addresses).*; convert the log to lines such as/,
     );
   }
+});
+
+test("warns if all requests come from a few private addresses, as behind two proxies", () => {
+  const notesFor = (network: string, hosts: number) => {
+    const line = (index: number) =>
+      `${network}.${index % hosts} - - ${AT} ${REQUEST} 200 5 "-" "-" "192.0.2.${index}"`;
+    const log = Array.from({ length: 200 }, (_, index) => line(index)).join("\n");
+    const notes: string[] = [];
+    readRequests(
+      { log: "a.log" },
+      "traffic",
+      () => Buffer.from(log),
+      (note) => notes.push(note),
+    );
+    return notes.join();
+  };
+  assert.match(notesFor("10.0.0", 2), /have the key "10.0.0.0" or "10.0.0.1"; if that is a proxy/);
+  assert.equal(notesFor("10.0.0", 17) + notesFor("198.51.100", 2), "");
 });
 
 test("access log: other fields can be key and cost; the path has no query", () => {
