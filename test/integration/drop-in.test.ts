@@ -4,9 +4,10 @@ import assert from "node:assert/strict";
 import { after, before, describe, type TestContext, test } from "node:test";
 import fastifyRateLimit from "@fastify/rate-limit";
 import { APP_GUARD } from "@nestjs/core";
-import { ThrottlerGuard, ThrottlerModule } from "@nestjs/throttler";
+import { ThrottlerGuard, ThrottlerModule, ThrottlerStorageService } from "@nestjs/throttler";
 import express from "express";
-import { rateLimit } from "express-rate-limit";
+import { MemoryStore, type Options, rateLimit } from "express-rate-limit";
+import fc from "fast-check";
 import Fastify from "fastify";
 import { manualClock, memoryStore } from "tidegate";
 import {
@@ -110,6 +111,47 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
     });
   }
 
+  test("a Nest module starts again with the same storage, also beside another application", async (t) => {
+    t.after(extendDeadlines());
+    const storage = nestThrottlerStorage({
+      store: redisStore({ url: redis.url }),
+      prefix: "again",
+    });
+    const throttlers = [{ ttl: 3_600_000, limit: 2, blockDuration: Number.MAX_SAFE_INTEGER }];
+    const module = {
+      imports: [ThrottlerModule.forRoot({ throttlers, storage })],
+      controllers: [createController({ orders: [] })],
+      providers: [{ provide: APP_GUARD, useClass: ThrottlerGuard }],
+    };
+    const start = async () => (await createApplication(module)).init();
+    for (const expected of [200, 200, 429]) {
+      const [other, app] = [await start(), await start()];
+      await other.close();
+      const { url, close } = await listen(app.getHttpServer());
+      const { status } = await fetch(`${url}/orders`);
+      await close();
+      await app.close();
+      assert.equal(status, expected);
+    }
+  });
+
+  test("the first hit of a key starts its window, also after a refund and after a restart", async (t) => {
+    t.after(extendDeadlines());
+    const store = expressRateLimitStore({ store: redisStore({ url: redis.url }), prefix: "first" });
+    t.after(store.shutdown);
+    await store.shutdown();
+    store.init({ windowMs: CENTURY_MS });
+    const startMs = Date.now();
+    const first = await store.increment("k");
+    await store.increment("k");
+    await store.decrement("k");
+    for (const count of [first, await store.get("k"), await store.increment("other")]) {
+      assert.equal(count?.totalHits, 1);
+      // A window that is aligned to the clock would end decades earlier.
+      assert.ok(Number(count.resetTime) > startMs + 0.99 * CENTURY_MS);
+    }
+  });
+
   test("express-rate-limit removes successful hits, reads a count and resets it", async (t) => {
     t.after(extendDeadlines());
     const store = expressRateLimitStore({ store: redisStore({ url: redis.url }) });
@@ -147,6 +189,32 @@ test("express-rate-limit: middlewares with other numbers count apart", async (t)
   );
   assert.deepEqual([(await fetch(url)).status, (await fetch(url)).status], [200, 429]);
 });
+
+/** Runs hits at random times, with `Date` as the clock of a library's own store and of the drop-in. */
+function compareHits(
+  t: TestContext,
+  start: (options: DropInOptions) => () => Promise<[unknown, unknown]>,
+) {
+  t.mock.timers.enable({ apis: ["Date", "setInterval"], now: 1_234_567 });
+  const gaps = fc.array(fc.oneof(fc.nat(500), fc.nat(12_000)), { maxLength: 30, size: "max" });
+  return fc.assert(
+    fc.asyncProperty(gaps, async (gapsMs) => {
+      const hit = start({ store: memoryStore({ clock: { now: () => 1_000 * Date.now() } }) });
+      for (const gapMs of gapsMs) {
+        t.mock.timers.setTime(Date.now() + gapMs);
+        assert.deepEqual(...(await hit()));
+      }
+    }),
+    { numRuns: 30 },
+  );
+}
+
+test("express-rate-limit: counts and reset times equal those of its own store", (t) =>
+  compareHits(t, (options) => {
+    const [own, theirs] = [expressRateLimitStore(options), new MemoryStore()];
+    for (const store of [own, theirs]) store.init({ windowMs: 10_000 } as Options);
+    return async () => [await own.increment("k"), { ...(await theirs.increment("k")) }];
+  }));
 
 describe("@fastify/rate-limit", () => {
   async function create() {
@@ -210,6 +278,24 @@ describe("@nestjs/throttler", () => {
       clock.advanceMs(1);
       assert.equal((await hit()).isBlocked, false);
     });
+  }
+
+  for (const blockMs of [0, 3_000, 10_000, 25_000]) {
+    test(`with a blockDuration of ${blockMs}, the answers equal those of its own storage`, (t) =>
+      compareHits(t, (options) => {
+        const storages = [nestThrottlerStorage(options), new ThrottlerStorageService()] as const;
+        const hit = async (storage: (typeof storages)[number]) => {
+          const { isBlocked, totalHits, timeToExpire, timeToBlockExpire } = await storage.increment(
+            "k",
+            10_000,
+            3,
+            blockMs,
+            "default",
+          );
+          return isBlocked ? { timeToExpire, timeToBlockExpire } : { timeToExpire, totalHits };
+        };
+        return async () => [await hit(storages[0]), await hit(storages[1])];
+      }));
   }
 
   test("keeps a count through changing limits, and accepts any limit", async () => {

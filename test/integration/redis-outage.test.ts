@@ -326,19 +326,15 @@ describe("order", options, () => {
 });
 
 describe("a store", options, () => {
-  test("with its own connection reports that it was closed; one with a client can be reused", async () => {
+  test("serves another limiter after the last one was closed, with a url or a client", async () => {
     const server = await startRedis();
-    const store = redisStore({ url: server.url });
-    await createLimiter({ store, policies }).close();
-    assert.throws(() => createLimiter({ store, policies }), {
-      code: "INVALID_OPTION",
-      field: "store",
-      message: /closed with its last limiter; create one with redisStore\(\)/,
-    });
-    const kept = redisStore({ client: server.client });
-    await createLimiter({ store: kept, policies }).close();
-    const limiter = createLimiter({ store: kept, policies });
-    await check(limiter).finally(() => limiter.close());
+    for (const store of [redisStore({ url: server.url }), redisStore({ client: server.client })]) {
+      await createLimiter({ store, policies }).close();
+      const limiter = createLimiter({ store, policies });
+      await eventually(async () => assert.equal((await check(limiter)).source, "store")).finally(
+        () => limiter.close(),
+      );
+    }
     await server.stop();
   });
 

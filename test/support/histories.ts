@@ -15,6 +15,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { MAX_UNITS } from "../../packages/tidegate/src/algorithms/limit-base.ts";
+import { windowFromFirstRequest } from "../../packages/tidegate/src/policy/limits.ts";
 import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/policy.ts";
 
 /** One step of a history. */
@@ -138,7 +139,9 @@ function limitArbitraries(name: fc.Arbitrary<{ readonly name?: string }>, isLate
     "leaky-bucket": rate.map(({ capacity, units, per, ...rule }) => {
       return leakyBucket({ ...rule, queue: capacity - 1, rate: `${units}/${per}` });
     }),
-    "fixed-window": windowRule.map((rule) => fixedWindow(rule)),
+    "fixed-window": fc
+      .tuple(windowRule, fc.nat(3))
+      .map(([rule, kind]) => (kind === 3 ? windowFromFirstRequest(rule) : fixedWindow(rule))),
     "sliding-window": windowRule.map((rule) => slidingWindow(rule)),
     "sliding-log": named(windowRuleArbitrary).map((rule) => slidingLog(rule)),
     "calendar-window": named<CalendarWindowOptions>(

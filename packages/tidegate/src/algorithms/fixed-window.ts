@@ -7,14 +7,26 @@ import type { LimitBase, WindowRule } from "./limit-base.ts";
 import type { State } from "./state.ts";
 import { waitCount } from "./window-count.ts";
 
-/** At most `limit` units in each clock-aligned window of `windowUs` microseconds. */
+/** At most `limit` units in each window of `windowUs` microseconds. */
 export interface FixedWindowLimit extends LimitBase {
   readonly algorithm: "fixed-window";
+  /** Windows start at a multiple of this: `windowUs`, or 1 if a key's first request starts its window. */
+  readonly gridUs: number;
 }
 
-/** Creates the limit; the policy layer has checked the numbers. */
-export function createFixedWindowLimit(rule: WindowRule): FixedWindowLimit {
-  return { algorithm: "fixed-window", ...rule, rule: `fw,${rule.windowUs}`, width: 2 };
+/**
+ * Creates the limit; the policy layer has checked the numbers.
+ * @param isAligned false only for the drop-in stores. Leases and gossip need the same windows on all nodes.
+ */
+export function createFixedWindowLimit(rule: WindowRule, isAligned = true): FixedWindowLimit {
+  const [gridUs, suffix] = isAligned ? [rule.windowUs, ""] : [1, ",1"];
+  return {
+    algorithm: "fixed-window",
+    ...rule,
+    gridUs,
+    rule: `fw,${rule.windowUs}${suffix}`,
+    width: 2,
+  };
 }
 
 // State: numbers[at] = start of the window in microseconds, numbers[at + 1] = units taken in it.
@@ -27,13 +39,9 @@ export function createFixedWindowLimit(rule: WindowRule): FixedWindowLimit {
  */
 export function advanceFixedWindow(limit: FixedWindowLimit, { numbers, at, now }: State): void {
   const start = numbers[at]!;
-  if (now >= start) {
-    if (now - start < limit.windowUs) return;
-    numbers[at] = now - (now % limit.windowUs);
-    numbers[at + 1] = 0;
-  } else if (start - now > limit.windowUs || numbers[at + 1] === 0) {
-    numbers[at] = now - (now % limit.windowUs);
-  }
+  if (now - start >= limit.windowUs) numbers[at + 1] = 0;
+  if (numbers[at + 1] === 0 || start - now > limit.windowUs)
+    numbers[at] = now - (now % limit.gridUs);
 }
 
 /**

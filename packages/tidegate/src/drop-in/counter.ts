@@ -4,7 +4,13 @@ import { createLimiter } from "../create-limiter.ts";
 import type { Decision } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
 import type { CheckRequest, Limiter } from "../limiter.ts";
-import { fixedWindow, type LimitOption, slidingLog, slidingWindow } from "../policy/limits.ts";
+import { MAX_DURATION_MS } from "../policy/duration.ts";
+import {
+  type LimitOption,
+  slidingLog,
+  slidingWindow,
+  windowFromFirstRequest,
+} from "../policy/limits.ts";
 import { optionError, validateOptions, validateWord } from "../policy/options.ts";
 import type { PolicyOptions } from "../policy/policy.ts";
 import { MAX_UNITS } from "../policy/request.ts";
@@ -25,8 +31,12 @@ export interface DropInOptions {
 /** The numbers of one call. */
 export interface Rule {
   readonly windowMs: number;
-  /** Most hits in any window. Without it, all hits of a fixed window are counted, and none is denied. */
+  /** Most hits in a window. By default, all hits are counted, and none is denied. */
   readonly limit?: number;
+  /** Whether the window slides. By default, the first hit of a key starts it. */
+  readonly slides?: boolean;
+  /** Number of hits to add or remove. Default 1. */
+  readonly cost?: number;
   /** How long a denial blocks the key. Default 0. */
   readonly blockMs?: number;
 }
@@ -40,7 +50,8 @@ export class Counter {
   readonly #name: string;
   readonly #options: DropInOptions;
   readonly #policy: PolicyOptions;
-  readonly #limiter: Limiter;
+  #limiter!: Limiter;
+  #isOpen = false;
   readonly #limits = new Map<string, readonly LimitOption[]>();
   readonly #blockingPolicies = new Set<string>();
 
@@ -59,7 +70,18 @@ export class Counter {
     this.#name = name;
     this.#options = { store, prefix, onStoreFailure };
     this.#policy = { limits: [limitOf({ windowMs: 60_000 })], deadline };
-    this.#limiter = createLimiter({ store, policies: { [name]: this.#policy } });
+    this.open();
+  }
+
+  /** Opens the counter again after close(), because tests start one application several times. */
+  open(): void {
+    if (this.#isOpen) return;
+    this.#limiter = createLimiter({
+      store: this.#options.store,
+      policies: { [this.#name]: this.#policy },
+    });
+    this.#blockingPolicies.clear();
+    this.#isOpen = true;
   }
 
   /** Adds a hit, reads the count, or removes a hit. `key` has the parts that identify the count. */
@@ -84,6 +106,7 @@ export class Counter {
   }
 
   close(): Promise<void> {
+    this.#isOpen = false;
     return this.#limiter.close();
   }
 
@@ -92,28 +115,31 @@ export class Counter {
   }
 
   #requestOf(key: readonly unknown[], rule: Rule): CheckRequest {
-    const { windowMs, limit, blockMs = 0 } = rule;
+    const { windowMs, limit, slides, cost = 1, blockMs = 0 } = rule;
     if (this.#limits.size + this.#blockingPolicies.size >= MAX_RULES) {
       // The counts stay in the store.
       for (const name of this.#blockingPolicies) this.#limiter.deletePolicy(name);
       this.#blockingPolicies.clear();
       this.#limits.clear();
     }
-    const numbers = `${limit}/${windowMs}`;
+    const numbers = `${limit}/${windowMs}/${slides}`;
     if (!this.#limits.has(numbers)) this.#limits.set(numbers, [limitOf(rule)]);
-    const policy = blockMs > 0 ? `${this.#name}-${Math.ceil(blockMs)}` : this.#name;
+    const policy = blockMs > 0 ? `${this.#name}-${durationOf(blockMs)}` : this.#name;
     if (blockMs > 0 && !this.#blockingPolicies.has(policy)) {
-      this.#limiter.setPolicy(policy, { ...this.#policy, blockFor: Math.ceil(blockMs) });
+      this.#limiter.setPolicy(policy, { ...this.#policy, blockFor: durationOf(blockMs) });
       this.#blockingPolicies.add(policy);
     }
-    return { policy, key: this.#keyOf(key), ownLimits: this.#limits.get(numbers)! };
+    return { policy, key: this.#keyOf(key), cost, ownLimits: this.#limits.get(numbers)! };
   }
 }
 
-function limitOf({ limit = MAX_UNITS, windowMs }: Rule): LimitOption {
-  const create = limit <= MAX_LOGGED ? slidingLog : limit < MAX_UNITS ? slidingWindow : fixedWindow;
-  return create({
-    limit: Math.min(Math.floor(limit), MAX_UNITS),
-    window: Math.max(Math.ceil(windowMs), 1),
-  });
+function limitOf({ limit = MAX_UNITS, windowMs, slides }: Rule): LimitOption {
+  const options = { limit: Math.min(Math.floor(limit), MAX_UNITS), window: durationOf(windowMs) };
+  if (!slides || limit >= MAX_UNITS) return windowFromFirstRequest(options);
+  return limit <= MAX_LOGGED ? slidingLog(options) : slidingWindow(options);
+}
+
+/** The other libraries accept any number, such as Number.MAX_SAFE_INTEGER for "for ever". */
+function durationOf(milliseconds: number): number {
+  return Math.min(Math.max(Math.ceil(milliseconds), 1), MAX_DURATION_MS);
 }

@@ -23,7 +23,7 @@ export interface ExpressRateLimitStore {
 
 /**
  * Creates the option `store` of express-rate-limit; one for each middleware. Middlewares with the same `windowMs`,
- * `limit` and `prefix` share their counts. Windows are aligned to the clock.
+ * `limit` and `prefix` share their counts.
  * @throws TidegateError INVALID_OPTION
  */
 export function expressRateLimitStore(options: DropInOptions): ExpressRateLimitStore {
@@ -37,6 +37,7 @@ export function expressRateLimitStore(options: DropInOptions): ExpressRateLimitS
   return {
     prefix: "",
     init({ windowMs, limit }) {
+      counter.open();
       rule = { windowMs };
       numbers = `${typeof limit === "number" ? limit : ""}/${windowMs}`;
       this.prefix = `${options.prefix ?? ""}:${numbers}:`;

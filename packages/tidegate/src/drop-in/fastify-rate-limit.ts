@@ -35,7 +35,7 @@ interface Settings {
 
 /**
  * Creates the option `store` of @fastify/rate-limit. GET and HEAD of a route share a count, and so do the routes of a
- * `groupId`. Windows are aligned to the clock. `continueExceeding` and `exponentialBackoff` are rejected at start.
+ * `groupId`. `continueExceeding` and `exponentialBackoff` are rejected at start.
  * @throws TidegateError INVALID_OPTION
  */
 export function fastifyRateLimitStore(options: DropInOptions): FastifyRateLimitStore {
@@ -52,6 +52,7 @@ export function fastifyRateLimitStore(options: DropInOptions): FastifyRateLimitS
         const remedy = 'to prolong a denial, use blockFor with "tidegate/fastify"';
         if (settings[field]) throw optionError(field, "left out with this store", true, remedy);
       }
+      counter.open();
       this.#scope = scopeOf(settings);
     }
 

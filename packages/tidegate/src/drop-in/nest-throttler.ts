@@ -1,6 +1,7 @@
 // A storage for @nestjs/throttler. Like its own storage, it counts the admitted hits of a sliding window.
 
-import { Counter, type DropInOptions } from "./counter.ts";
+import { MAX_UNITS } from "../policy/request.ts";
+import { Counter, type DropInOptions, type Rule } from "./counter.ts";
 
 /** Times are in milliseconds. */
 type Hit = [key: string, ttl: number, limit: number, blockDuration: number, throttlerName: string];
@@ -14,7 +15,8 @@ export interface NestThrottlerStorage {
     isBlocked: boolean;
     timeToBlockExpire: number;
   }>;
-  /** Closes the connection, unless another limiter uses it. Nest calls it. */
+  /** Nest calls these. The connection closes with the last application, and opens again for the next one. */
+  onModuleInit(): void;
   onApplicationShutdown(): Promise<void>;
 }
 
@@ -24,20 +26,42 @@ export interface NestThrottlerStorage {
  */
 export function nestThrottlerStorage(options: DropInOptions): NestThrottlerStorage {
   const counter = new Counter("nest-throttler", options);
+  let applications = 0;
+
+  async function count(key: readonly string[], rule: Required<Omit<Rule, "cost">>) {
+    const { limit, windowMs, blockMs } = rule;
+    // A limit of 0 denies everything.
+    if (limit < 1) return { allowed: false, hits: 0, waitMs: blockMs > 0 ? blockMs : windowMs };
+    const { allowed, hits, retryAfterMs } = await counter.call("check", key, rule);
+    const waitMs = retryAfterMs ?? windowMs;
+    const startsShortBlock = !allowed && blockMs > 0 && blockMs < windowMs && waitMs >= blockMs;
+    if (!startsShortBlock) return { allowed, hits, waitMs };
+    // The throttler starts a new count after a block. The hits would outlast this one.
+    await counter.call("refund", key, { ...rule, cost: Math.min(Math.floor(limit), MAX_UNITS) });
+    return { allowed, hits, waitMs: blockMs };
+  }
+
   return {
     async increment(...[key, windowMs, limit, blockMs, throttlerName]) {
-      // A limit of 0 denies everything.
-      const { allowed, hits, resetAfterMs, retryAfterMs } =
-        limit < 1
-          ? { allowed: false, hits: 0, resetAfterMs: windowMs, retryAfterMs: null }
-          : await counter.call("check", [throttlerName, key], { windowMs, limit, blockMs });
+      const [{ allowed, hits, waitMs }, { resetAfterMs }] = await Promise.all([
+        count([throttlerName, key], { windowMs, limit, blockMs, slides: true }),
+        // The throttler's reset counts down from a first hit. After that hit, the cache of denials mostly answers.
+        counter.call("check", [throttlerName, key, "reset"], { windowMs, limit: 1 }),
+      ]);
       return {
         totalHits: allowed ? hits : limit + 1,
         timeToExpire: Math.ceil(resetAfterMs / 1_000),
         isBlocked: !allowed,
-        timeToBlockExpire: Math.ceil((retryAfterMs ?? windowMs) / 1_000),
+        timeToBlockExpire: Math.ceil(waitMs / 1_000),
       };
     },
-    onApplicationShutdown: () => counter.close(),
+    onModuleInit() {
+      applications += 1;
+      counter.open();
+    },
+    async onApplicationShutdown() {
+      applications = Math.max(applications - 1, 0);
+      if (applications === 0) await counter.close();
+    },
   };
 }

@@ -154,6 +154,11 @@ export function fixedWindow(options: FixedWindowOptions): LimitOption {
   return made(createFixedWindowLimit(readWindow("fixedWindow", options)), options);
 }
 
+/** Like fixedWindow(), but a key's first request starts its window. Only for the drop-in stores. */
+export function windowFromFirstRequest(options: FixedWindowOptions): LimitOption {
+  return made(createFixedWindowLimit(readWindow("fixedWindow", options), false), options);
+}
+
 /**
  * Creates a sliding window counter: at most `limit` units in the last window. The previous clock-aligned window counts
  * in proportion to its overlap, which is exact for evenly spread traffic. Any span of one window's length admits less

@@ -6,9 +6,15 @@ import { GuardedStore } from "../resilience/guarded-store.ts";
 import { createSystemId } from "../runtime/system.ts";
 import { memoryStore } from "./memory.ts";
 
-/** Adds `open` to a store that nodes share, for the option `store` of createLimiter(). Returns the same object. */
-export function shareStore<T extends Store>(store: T): T & Required<Pick<Store, "open">> {
-  return Object.assign(store, { open: (context: StoreContext) => openStore(store, context) });
+/**
+ * Adds `open` to a store that nodes share, for the option `store` of createLimiter(). Returns the same object.
+ * @param current returns the store for a new limiter, if that may be a replacement.
+ */
+export function shareStore<T extends Store>(
+  store: T,
+  current = (): Store => store,
+): T & Required<Pick<Store, "open">> {
+  return Object.assign(store, { open: (context: StoreContext) => openStore(current(), context) });
 }
 
 function openStore(store: Store, context: StoreContext): ReturnType<Required<Store>["open"]> {

@@ -3,7 +3,7 @@
 // again.
 
 import type { Decision } from "../../decision.ts";
-import { invalidOption, messageOf, type TidegateError } from "../../errors.ts";
+import { messageOf, type TidegateError } from "../../errors.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { Listeners } from "../../ports/listeners.ts";
@@ -81,7 +81,8 @@ export class InRedis implements Store {
   #aheadUs = 0;
   #waitingCommands = 0;
   #users = 0;
-  #closed = false;
+  /** Whether the last limiter has closed the connection. */
+  closed = false;
   #hasCheckedEviction = false;
   /** The first connection; undefined before it begins. */
   #connection: Promise<void> | undefined;
@@ -326,14 +327,7 @@ export class InRedis implements Store {
     }
   }
 
-  /** @throws TidegateError INVALID_OPTION if the store has closed its connection. */
   attach(telemetry: Telemetry | undefined): void {
-    if (this.#closed) {
-      throw invalidOption(
-        "store",
-        "store must be an open store, got one that was closed with its last limiter; create one with redisStore()",
-      );
-    }
     this.#users += 1;
     this.#listeners.add(telemetry);
     // A client of the application connects by itself, or with the first call.
@@ -350,7 +344,7 @@ export class InRedis implements Store {
     this.#listeners.remove(telemetry);
     this.#users -= 1;
     if (this.#users > 0 || this.#commands.close === undefined) return;
-    this.#closed = true;
+    this.closed = true;
     this.#commands.close();
   }
 }

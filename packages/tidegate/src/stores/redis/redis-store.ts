@@ -100,11 +100,22 @@ export function redisStore(options: RedisStoreOptions): Store {
   const { replicas, maxBatch = DEFAULT_MAX_BATCH } = options;
   positiveInteger("maxBatch", maxBatch, 1_000);
   if (replicas !== undefined) positiveInteger("replicas", replicas, MAX_REPLICAS);
+  const checked = { ...options, prefix, maxBatch };
+  let store = connect(checked);
+  // Its own connection closes with the last limiter. A later limiter, as in the next test, gets a new one.
+  return shareStore(store, () => {
+    if (store.closed) store = connect(checked);
+    return store;
+  });
+}
+
+function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number }): InRedis {
+  const { url, tls, client, random, scheduler, hashTag, prefix, replicas, maxBatch } = options;
   const commands =
     client === undefined ? new OwnConnection(url!, tls, random) : adaptClient(client);
   const replicated = replicas === undefined ? undefined : waitForReplicas(commands, replicas);
   const afterTurn = scheduler ?? systemScheduler;
-  const store = new InRedis(replicated ?? commands, SCRIPT, {
+  return new InRedis(replicated ?? commands, SCRIPT, {
     prefix,
     nameOf: createKeyNames(prefix, hashTag),
     maxBatch,
@@ -112,7 +123,6 @@ export function redisStore(options: RedisStoreOptions): Store {
     timer: systemTimer,
     clock: createSystemClock(),
   });
-  return shareStore(store);
 }
 
 /** @throws TidegateError INVALID_OPTION if the client may send a WAIT on another connection than the call before it. */

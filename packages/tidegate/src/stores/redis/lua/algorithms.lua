@@ -141,11 +141,8 @@ function MAKE.fw()
     width = 2,
     advance = function(limit, s, at)
       local start, window = s[at], limit.window
-      if now >= start then
-        if now - start >= window then s[at], s[at + 1] = now - now % window, 0 end
-      elseif start - now > window or s[at + 1] == 0 then
-        s[at] = now - now % window
-      end
+      if now - start >= window then s[at + 1] = 0 end
+      if s[at + 1] == 0 or start - now > window then s[at] = now - now % (limit.grid or window) end
     end,
     wait = function(limit, s, at, cost)
       if cost > limit.capacity then return NEVER end

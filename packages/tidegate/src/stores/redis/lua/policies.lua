@@ -19,8 +19,10 @@ local function limitOf(text, capacity)
     limit.queues = kind == 'lb'
   else
     kind, window = match(rule, '^([fs][wl]),(%d+)$')
+    local grid
+    if not kind then kind, window, grid = match(rule, '^(fw),(%d+),(1)$') end
     window = tonumber(window)
-    if kind and kind ~= 'fl' and isRuleNumber(window) then limit = { kind = kind, window = window }
+    if kind and kind ~= 'fl' and isRuleNumber(window) then limit = { kind = kind, window = window, grid = grid and 1 }
     elseif find(rule, '^cw,%l+,[%w/_+-]+$') then limit = { kind = 'cw' }
     elseif rule == 'cc' or rule == 'bl' then limit = { kind = rule }
     else

@@ -42,11 +42,8 @@ local function leaseShort(key, value, text, policy)
   end
   local room
   if isWindow then
-    if now >= first then
-      if now - first >= whole then first, second = now - now % whole, 0 end
-    elseif first - now > whole or second == 0 then
-      first = now - now % whole
-    end
+    if now - first >= whole then second = 0 end
+    if second == 0 or first - now > whole then first = now - now % policy.grid end
     room = capacity - second
   else
     if first > now and first - now > second * whole then first = now + second * whole end

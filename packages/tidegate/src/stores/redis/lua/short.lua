@@ -58,10 +58,10 @@ local function decideWindow(key, value, cost, policy)
   end
   local window, changed, before = policy.whole, false, nil
   if value and count > 0 then before = start + window end
-  if now >= start then
-    if now - start >= window then start, count, changed = now - now % window, 0, value end
-  elseif start - now > window or count == 0 then
-    start, changed = now - now % window, value
+  if now - start >= window then count = 0 end
+  if count == 0 or start - now > window then
+    local current = now - now % policy.grid
+    start, changed = current, current ~= start and value
   end
   local taken = 0
   if cost == 0 then
@@ -86,11 +86,13 @@ end
 local function readShortPolicy(rules, capacity)
   local kind, period, units = match(rules, '^[^;,]*([tlf][bw]),(%d+),?(%d*)$')
   if not kind then return nil end
+  -- The last number of a window is 1 if a key's first request starts it.
+  local grid = tonumber(units) or tonumber(period)
   period, units = tonumber(period), tonumber(units) or 1
   if period % units ~= 0 then return nil end
   return {
     isWindow = kind == 'fw', decide = kind == 'fw' and decideWindow or decideBucket,
-    capacity = capacity, whole = period / units,
+    capacity = capacity, whole = period / units, grid = grid,
     rules = rules, header = rules .. '|', length = #rules + 17, format = '<c' .. #rules + 1 .. 'dd',
   }
 end
