@@ -23,7 +23,7 @@ export function readGates(
 function readGate(file: YamlFile, gate: Field, policies: ReadPolicies): Gate {
   if (!/^[\w-]{1,64}$/.test(gate.name))
     file.report(gate.key, `the name of ${gate.path} must have 1 to 64 letters, digits, "_" or "-"`);
-  const fields = file.readMap(gate, ["policy", "key", "cost", "trustedHops"], GATE);
+  const fields = file.readMap(gate, ["policy", "key", "cost", "deniedStatus", "trustedHops"], GATE);
   for (const name of ["policy", "key"]) {
     if (fields?.has(name) === false)
       file.report(gate.key, `${gate.path}.${name} is missing: write a gate such as ${GATE}`);
@@ -39,6 +39,9 @@ function readGate(file: YamlFile, gate: Field, policies: ReadPolicies): Gate {
     // A repeated header could make the key too long.
     key: [...new Set(readAll(file, fields?.get("key"), validateKeyPart))],
     cost: read("cost", countTo(MAX_UNITS)) ?? 1,
+    deniedStatus: read("deniedStatus", (field, value) =>
+      validateNumber(field, value, { least: 400, most: 599, whole: true }),
+    ),
     trustedHops:
       read("trustedHops", (field, value) =>
         validateNumber(field, value, { least: 0, most: 16, whole: true }),

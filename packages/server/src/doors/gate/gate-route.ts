@@ -65,7 +65,7 @@ function authorizedGate(
 /** Sends the decision and returns it. Without a decision, answers by the policy's `onStoreFailure`. */
 async function answer(
   { limiter, readiness, telemetry, denialId, unexpected }: HttpOptions,
-  { policy, cost }: Gate,
+  { policy, cost, deniedStatus = 429 }: Gate,
   key: string,
   response: ServerResponse,
 ): Promise<Decision | undefined> {
@@ -76,7 +76,8 @@ async function answer(
     if (decision.allowed) sendJson(response, readiness, 200, "", { ...headers });
     else {
       const problem = { ...denialProblem(decision), instance: denialId(decision, cost) };
-      sendJson(response, readiness, problem.status, JSON.stringify(problem), {
+      const status = problem.status === 429 ? deniedStatus : problem.status;
+      sendJson(response, readiness, status, JSON.stringify({ ...problem, status }), {
         ...headers,
         "Content-Type": PROBLEM_TYPE,
       });

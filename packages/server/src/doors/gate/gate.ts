@@ -6,11 +6,13 @@ export const GATE_PREFIX = "/gate/";
 /** A part of a key. The name of a header is in lower case. */
 export type KeyPart = "address" | "path" | "method" | `header:${string}`;
 
-/** The settings of one gate, with every default filled in. */
+/** The settings of one gate. */
 export interface Gate {
   readonly policy: string;
   readonly key: readonly KeyPart[];
   readonly cost: number;
+  /** Status of a denial instead of 429, for a proxy that passes on only some. */
+  readonly deniedStatus?: number | undefined;
   /** Number of addresses at the end of X-Forwarded-For that belong to load balancers. */
   readonly trustedHops: number;
 }

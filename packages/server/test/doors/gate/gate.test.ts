@@ -50,6 +50,19 @@ test("a gate answers 200, then 429 with headers and problem details", async (con
   assert.equal((await ask("web", { "x-forwarded-for": "192.0.2.2" })).status, 200);
 });
 
+test("a gate chooses the status of its denials", async (context) => {
+  const file = (status: number) =>
+    `${FILE}gates: { web: { policy: api, key: address, deniedStatus: ${status} } }`;
+  const { deniedStatus } = accepted(await load(file(403))).gates!.get("web")!;
+  const { ask } = await start(context, { gates: new Map([["web", { ...GATE, deniedStatus }]]) });
+  const [allowed, denied] = [await ask("web"), await ask("web")];
+  assert.deepEqual(
+    [allowed.status, denied.status, JSON.parse(denied.text).status],
+    [200, 403, 403],
+  );
+  assert.match(String(await problemsOf(file(200))), /deniedStatus must be .*400 to 599.*got 200/);
+});
+
 test("trap 31: the client of a proxy chooses neither its key nor its cost", async (context) => {
   const { ask } = await start(context);
   await ask("web");
