@@ -138,7 +138,7 @@ inEveryWorld("holding", (world) => {
     assert.equal(other.allowed, true, "the lease of the second is over");
     const denied = await limiter.acquire(job);
     assert.deepEqual(
-      [denied.allowed, denied.retryAfterMs],
+      [denied.allowed, (await limiter.peek(job)).retryAfterMs],
       [false, 30_000],
       "one lease, from then",
     );

@@ -138,8 +138,8 @@ inEveryWorld("time", (world) => {
       await world.pass(-backMs);
       const denied = await limiter.acquire(job);
       assert.equal(denied.allowed, false, `${backMs} ms back`);
-      assert.ok(denied.retryAfterMs! <= 120_000, `${denied.retryAfterMs} ms`);
-      await world.pass(denied.retryAfterMs!);
+      assert.ok(denied.resetAfterMs <= 120_000, `${denied.resetAfterMs} ms`);
+      await world.pass(denied.resetAfterMs);
       assert.equal(await limiter.extend(permit), false, "its lease has ended");
       await world.pass(backMs);
     }

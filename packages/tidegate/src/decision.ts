@@ -44,8 +44,8 @@ export interface Decision {
   readonly remaining: number;
   /**
    * Milliseconds, rounded up, until the same request is admitted if no other request takes units. 0 if it was allowed;
-   * null if no wait helps, because the cost exceeds the limit or the key is blocked for good. For a denied permit it is only
-   * a hint of at most a second, because holders may release theirs at any time.
+   * null if no wait helps, because the cost exceeds the limit or the key is blocked for good. For a denied permit it is
+   * only a hint of at most a second, because holders may release theirs at any time.
    */
   readonly retryAfterMs: number | null;
   /** Milliseconds, rounded up, until the limit is unused again. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fixedWindow, TidegateError } from "tidegate";
+import { TidegateError, tokenBucket } from "tidegate";
 import {
   createManualStore,
   PATIENT_POLICIES,
@@ -35,7 +35,7 @@ test("POST /v1/check returns the decision with the rate-limit headers", async (c
 });
 
 test("a denial is a 200, with Retry-After if a wait helps", async (context) => {
-  const policies = { few: { limits: [fixedWindow({ limit: 1, window: "36500d" })] } };
+  const policies = { few: { limits: [tokenBucket({ capacity: 1, refill: "1/1d" })] } };
   const { http } = await startTestService(context, { policies });
   await http("POST", "/v1/check", { policy: "few", key: "a" });
   const denied = await http("POST", "/v1/check", { policy: "few", key: "a" });
@@ -46,7 +46,10 @@ test("a denial is a 200, with Retry-After if a wait helps", async (context) => {
   assert.equal(denied.headers["retry-after"], String(Math.ceil(decision.retryAfterMs / 1_000)));
   const never = await http("POST", "/v1/check", { policy: "few", key: "a", cost: 2 });
   assert.equal((never.json as { retryAfterMs: unknown }).retryAfterMs, null);
-  assert.equal(never.headers["retry-after"], undefined);
+  assert.deepEqual(
+    [never.headers["retry-after"], never.headers["x-should-retry"]],
+    [undefined, "false"],
+  );
 });
 
 test("any key is returned unchanged", async (context) => {

@@ -23,9 +23,9 @@ export function createFixedWindowLimit(rule: WindowRule, isAligned = true): Fixe
   return {
     algorithm: "fixed-window",
     ...rule,
-    gridUs,
     rule: `fw,${rule.windowUs}${suffix}`,
     width: 2,
+    gridUs,
   };
 }
 

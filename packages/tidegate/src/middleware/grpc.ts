@@ -1,6 +1,12 @@
 // "tidegate/grpc": a server interceptor for @grpc/grpc-js.
 
-import { Metadata, ServerInterceptingCall, type ServerInterceptor, status } from "@grpc/grpc-js";
+import {
+  type Deadline,
+  Metadata,
+  ServerInterceptingCall,
+  type ServerInterceptor,
+  status,
+} from "@grpc/grpc-js";
 import type { Decision } from "../decision.ts";
 import { optionError } from "../policy/options.ts";
 import { dateAfter } from "../runtime/system-clock.ts";
@@ -108,7 +114,7 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
  * Returns the wait for a client with a retry policy, or -1, which stops its retries (gRFC A6). A client would also wait
  * beyond its deadline, and then report DEADLINE_EXCEEDED instead of the denial.
  */
-function pushbackMs({ retryAfterMs }: Refusal, deadline: Date | number): number {
+function pushbackMs({ retryAfterMs }: Refusal, deadline: Deadline): number {
   return retryAfterMs !== null && dateAfter(retryAfterMs) < deadline ? retryAfterMs : -1;
 }
 

@@ -60,8 +60,8 @@ export function retryHeaders(decision: Decision, description: PolicyDescription)
 }
 
 /**
- * The older formats describe one limit. Their reset is in seconds from now, and equals Retry-After in a denial. They are
- * left out if no wait helps: they require a reset, and clients would retry then.
+ * The older formats describe one limit. Their reset is in seconds from now, and equals Retry-After in a denial. They
+ * are left out if no wait helps: they require a reset, and clients would retry then.
  */
 function writeOlder(
   decision: Decision,
