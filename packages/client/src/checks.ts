@@ -3,16 +3,16 @@
 import type { CheckRequest, Decision, Limiter, Timer } from "tidegate";
 import { abortable, Turns } from "tidegate/internal";
 import { requestError } from "tidegate/validation";
-import type { Local, Remote } from "./remote.ts";
+import type { Denials, Remote } from "./remote.ts";
 import { checkBodies, checkBody } from "./request-bodies.ts";
 
 type Checks = Pick<Limiter, "check" | "checkNow" | "checkAll" | "checkEvery" | "peek" | "schedule">;
 
 export function createChecks(remote: Remote, timer: Timer): Checks {
-  const { telemetry } = remote;
+  const { mirror, telemetry } = remote;
   const turns = new Turns(timer);
-  const checkAlone = async (local: Local, request: CheckRequest) =>
-    remote.decideUnknown(request) ?? local().check(request);
+  const checkAlone = async (request: CheckRequest) =>
+    remote.decideUnknown(request) ?? mirror.limiter.check(request);
   const reported = (decision: Decision, request: CheckRequest | undefined) => {
     telemetry.decided?.(decision, request?.cost ?? 1);
     return decision;
@@ -21,7 +21,7 @@ export function createChecks(remote: Remote, timer: Timer): Checks {
     abortable(options?.signal, async () => {
       const body = checkBody(request);
       if (options?.chargeDenied) throw requestError("chargeDenied", "left out for a client", true);
-      const fallback = (local: Local) => checkAlone(local, body);
+      const fallback = async ([denial]: Denials) => denial ?? checkAlone(body);
       return reported(await remote.call({ method: "check", body }, { fallback }), body);
     });
   return {
@@ -34,8 +34,8 @@ export function createChecks(remote: Remote, timer: Timer): Checks {
     checkAll: (all, options) =>
       abortable(options?.signal, async () => {
         const requests = checkBodies(all);
-        const fallback = (local: Local) =>
-          Promise.all(requests.map((one) => checkAlone(local, one)));
+        const fallback = (denials: Denials) =>
+          Promise.all(requests.map((one, index) => denials[index] ?? checkAlone(one)));
         const decisions = await remote.call(
           { method: "checkAll", body: { requests } },
           { fallback },
@@ -47,7 +47,8 @@ export function createChecks(remote: Remote, timer: Timer): Checks {
         if (options?.each !== undefined)
           throw requestError("each", "left out for a client", options.each);
         const body = { requests: checkBodies(all), id: options?.id };
-        const fallback = (local: Local) => checkEveryAlone(remote, local, body.requests, options);
+        const fallback = async (denials: Denials) =>
+          denials.find(Boolean) ?? checkEveryAlone(remote, body.requests, options);
         const decision = await remote.call({ method: "checkEvery", body }, { fallback });
         return reported(
           decision,
@@ -57,9 +58,9 @@ export function createChecks(remote: Remote, timer: Timer): Checks {
     peek: (request, options) =>
       abortable(options?.signal, () => {
         const body = checkBody(request);
-        const fallback = async (local: Local) => {
-          const unknown = remote.decideUnknown(body);
-          return unknown ? { ...unknown, limits: [] } : local().peek(body);
+        const fallback = async ([denial]: Denials) => {
+          const decision = denial ?? remote.decideUnknown(body);
+          return decision ? { ...decision, limits: [] } : mirror.limiter.peek(body);
         };
         return remote.call({ method: "peek", body }, { fallback });
       }),
@@ -70,7 +71,6 @@ export function createChecks(remote: Remote, timer: Timer): Checks {
 
 async function checkEveryAlone(
   remote: Remote,
-  local: Local,
   requests: readonly CheckRequest[],
   options: Parameters<Limiter["checkEvery"]>[1],
 ): Promise<Decision> {
@@ -78,5 +78,5 @@ async function checkEveryAlone(
   const known = requests.filter(({ policy }) => !remote.mirror.lacks(policy));
   const decision =
     unknown.find(({ allowed }) => !allowed) ?? (known.length === 0 ? unknown[0] : undefined);
-  return decision ?? local().checkEvery(known, options);
+  return decision ?? remote.mirror.limiter.checkEvery(known, options);
 }

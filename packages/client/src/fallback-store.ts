@@ -2,7 +2,7 @@
 // denies the calls that are shed.
 
 import { memoryStore, type Store, TidegateError } from "tidegate";
-import { createSystemClock, FailureAnswers, shedCheck, shedTake } from "tidegate/internal";
+import { createSystemClock, FailureAnswers, shedCheck } from "tidegate/internal";
 
 /** Created once: after an outage, each release of a permit asks this store first. */
 const NOT_HELD = new TidegateError("STORE_UNAVAILABLE", "the fallback does not hold these units");
@@ -27,9 +27,8 @@ export function createSheddingStore(): Store {
   const clock = createSystemClock();
   return storeOf({
     decide: (policy, key, cost) => shedCheck({ policy, key, cost }, clock.now()),
-    run(command) {
-      if (command.kind !== "take") throw NOT_HELD;
-      return shedTake(command, clock.now());
+    run() {
+      throw NOT_HELD;
     },
   });
 }

@@ -6,6 +6,7 @@ import {
   calendarWindow,
   concurrency,
   createLimiter,
+  type Decision,
   fixedWindow,
   type Limit,
   type Limiter,
@@ -40,8 +41,7 @@ const MAX_OVERRIDES = 10_000;
 export class Mirror {
   /** Version of the catalog; undefined until the service has sent one. */
   version: string | undefined;
-  /** Denies the calls that are shed. Undefined without policies. */
-  shedding: Limiter | undefined;
+  #shedding: Limiter | undefined;
   #limiter: Limiter | undefined;
   readonly #settings: Settings;
   readonly #telemetry: Telemetry;
@@ -61,6 +61,13 @@ export class Mirror {
     if (this.#limiter !== undefined) return this.#limiter;
     const message = "the service has sent no policy; check the rights of the client's token";
     throw new TidegateError("UNKNOWN_POLICY", message, { field: "policy" });
+  }
+
+  /** Returns the denial of a request that was shed. Undefined if it needs none, as under a shadow policy. */
+  async shed(request: CheckRequest): Promise<Decision | undefined> {
+    if (this.#shedding === undefined) return undefined;
+    const { limits: _all, ...decision } = await this.#shedding.peek(request);
+    return decision.allowed ? undefined : decision;
   }
 
   /** Whether the client has no information about this policy, not even that it does not exist. */
@@ -121,7 +128,7 @@ export class Mirror {
       ...(defaultPolicy && { defaultPolicy }),
     };
     this.#limiter = createLimiter<string>({ ...options, store: this.#store });
-    this.shedding = createLimiter<string>({ ...options, store: createSheddingStore() });
+    this.#shedding = createLimiter<string>({ ...options, store: createSheddingStore() });
   }
 }
 

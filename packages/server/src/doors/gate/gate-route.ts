@@ -58,7 +58,7 @@ function authorizedGate(
 /** Sends the decision and returns it. */
 async function answer(
   { limiter, readiness, denialId }: HttpOptions,
-  { policy, cost }: Gate,
+  { policy, cost, deniedStatus = 429 }: Gate,
   key: string,
   response: ServerResponse,
 ): Promise<Decision> {
@@ -68,7 +68,8 @@ async function answer(
   if (decision.allowed) sendJson(response, readiness, 200, "", { ...headers });
   else {
     const problem = { ...denialProblem(decision), instance: denialId(decision, cost) };
-    sendJson(response, readiness, problem.status, JSON.stringify(problem), {
+    const status = problem.status === 429 ? deniedStatus : problem.status;
+    sendJson(response, readiness, status, JSON.stringify({ ...problem, status }), {
       ...headers,
       "Content-Type": PROBLEM_TYPE,
     });
