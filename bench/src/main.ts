@@ -16,6 +16,7 @@ import { rareKeysBenchmark } from "./hybrid/rare-keys.ts";
 import { memoryBenchmark } from "./memory/benchmark.ts";
 import { middlewareBenchmark } from "./middleware/benchmark.ts";
 import { quotaBenchmark } from "./quota/benchmark.ts";
+import { quotaRestartBenchmark } from "./quota/rolling-restart.ts";
 import { describeMachine } from "./report/machine.ts";
 import { measurementsTable, sectionToMarkdown } from "./report/markdown.ts";
 import { replaceTables } from "./report/page.ts";
@@ -34,6 +35,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   rareKeysBenchmark,
   gossipBenchmark,
   quotaBenchmark,
+  quotaRestartBenchmark,
   serviceBenchmark,
   respBenchmark,
   changesBenchmark,

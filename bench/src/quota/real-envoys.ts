@@ -21,33 +21,46 @@ export interface Result {
   readonly messages: number;
 }
 
-export async function runRealEnvoys(
-  rate: number,
-  { faultSecond, endSecond }: Phases,
-): Promise<Result> {
+/** Starts two nodes with Redis, and a quota of this many requests a second. */
+export async function startQuotaNodes(rate: number) {
   const redis = await startRedis();
   const yaml = `
     store: ${redis.url}
     policies: { api: { limits: [{ algorithm: token-bucket, capacity: ${rate}, refill: ${rate}/s }] } }
     envoy: { quotas: [{ domain: edge, policy: api }] }`;
-  const [survivor, victim] = await Promise.all([startTidegate(yaml), startTidegate(yaml)]);
+  return { redis, nodes: await Promise.all([startTidegate(yaml), startTidegate(yaml)]) };
+}
+
+/** Calls `send` at random times, with the seconds since the start. */
+export async function sendAtRandom(
+  perSecond: number,
+  seconds: number,
+  send: (second: number) => Promise<void>,
+): Promise<void> {
+  const startMs = performance.now();
+  const requests: Promise<void>[] = [];
+  for (let second = 0; second < seconds; second += -Math.log(1 - Math.random()) / perSecond) {
+    const waitMs = startMs + 1_000 * second - performance.now();
+    if (waitMs > 0) await sleep(waitMs);
+    requests.push(send(second));
+  }
+  await Promise.all(requests);
+}
+
+export async function runRealEnvoys(
+  rate: number,
+  { faultSecond, endSecond }: Phases,
+): Promise<Result> {
+  const { redis, nodes } = await startQuotaNodes(rate);
+  const [survivor, victim] = nodes;
   const busy = await startQuotaEnvoy([survivor.grpcPort, victim.grpcPort]);
   const quiet = await startQuotaEnvoy([victim.grpcPort, survivor.grpcPort]);
   const used = new Array<number>(endSecond).fill(0);
-  const startMs = performance.now();
-  const drawGap = () => -Math.log(1 - Math.random()) / (DEMAND * rate);
-  const send = async (from: number, to: number, busyPart: number) => {
-    const requests: Promise<void>[] = [];
-    for (let second = from; second < to; second += drawGap()) {
-      const waitMs = startMs + 1_000 * second - performance.now();
-      if (waitMs > 0) await sleep(waitMs);
-      const count = ({ ok }: Response) => {
-        if (ok) used[Math.floor(second)]! += 1 / rate;
-      };
-      requests.push(fetch((Math.random() < busyPart ? busy : quiet).url).then(count));
-    }
-    await Promise.all(requests);
-  };
+  const send = (from: number, to: number, busyPart: number) =>
+    sendAtRandom(DEMAND * rate, to - from, async (second) => {
+      const { ok } = await fetch((Math.random() < busyPart ? busy : quiet).url);
+      if (ok) used[from + Math.floor(second)]! += 1 / rate;
+    });
   try {
     await send(0, faultSecond, 0.9);
     const ofVictim = await sumOfMetric(victim, MESSAGES);

@@ -47,7 +47,10 @@ export interface EnvoyLink {
 export interface QuotaStream {
   /** Takes one message of Envoy. */
   report(usages: readonly Usage[]): void;
-  /** The stream has ended. Its shares count until they expire, because Envoy may still use them. */
+  /**
+   * The stream has ended. Envoy has stopped, or goes on with its shares. They count until they expire if the demand
+   * exceeds the limit. Otherwise they are free at once: it does no harm if other Envoys have them too.
+   */
   close(): void;
 }
 
@@ -68,10 +71,16 @@ interface Bucket extends Member {
   readonly divided: DividedLimit;
   /** Time of the last report with requests. */
   usedMs: number;
+  /** Whether its last report shows that the demand of the key is within the limit. */
+  isWithinLimit: boolean;
+  /** Its largest share since that report. */
+  peakShare: number;
 }
 
 /** Time between messages that Envoy has not asked for. With reports and answers, that is below one a second. */
 const PUSH_MS = 2_000;
+/** Most requests for each admitted one. Shares follow demand, so if a key exceeds its limit, all its buckets deny. */
+const WITHIN_LIMIT = 1.02;
 /** Estimates the memory of a bucket, with its limit and its key. */
 const bytesOf = (name: string) => 1_200 + 3 * name.length;
 
@@ -111,7 +120,10 @@ export class EnvoyStream implements QuotaStream {
   close(): void {
     this.isClosed = true;
     this.#postponed = undefined;
-    for (const bucket of this.#byName.values()) this.#leave(bucket);
+    for (const bucket of this.#byName.values()) {
+      if (bucket.isWithinLimit) this.#delete(bucket);
+      else this.#leave(bucket);
+    }
   }
 
   /** Counts a postponed report if its time has come. */
@@ -166,6 +178,10 @@ export class EnvoyStream implements QuotaStream {
     if (usage.seconds > 0) {
       // Multiples of 1/16 are short in the log.
       bucket.demand = Math.ceil((16 * requests) / seconds) / 16;
+      // A large bucket denies nothing for a while, although the demand exceeds its rate.
+      const refilled = (seconds * bucket.divided.limit.perSecond * bucket.peakShare) / WHOLE;
+      bucket.isWithinLimit = requests <= WITHIN_LIMIT * Math.min(usage.allowed, refilled);
+      bucket.peakShare = bucket.share;
       if (known !== undefined) bucket.state = "settled";
     }
     if (requests > 0) bucket.usedMs = nowMs;
@@ -191,6 +207,8 @@ export class EnvoyStream implements QuotaStream {
       reportedMs: nowMs,
       changedMs: nowMs,
       usedMs: nowMs,
+      isWithinLimit: false,
+      peakShare: 0,
       isDue: true,
       mayPush: (atMs) => this.#outbox.size > 0 || atMs - this.#pushedMs >= PUSH_MS,
       send: (atMs) => this.#send(bucket, atMs),
@@ -204,6 +222,7 @@ export class EnvoyStream implements QuotaStream {
   #send(bucket: Bucket, nowMs: number): void {
     // Only a report extends the lifetime, so the share of an Envoy that has vanished ends in time.
     const leftMs = bucket.reportedMs + LIFETIME_MS - nowMs;
+    bucket.peakShare = Math.max(bucket.peakShare, bucket.share);
     this.#outbox.set(bucket.name, partOf(bucket.divided.limit, bucket.share, leftMs));
     this.#unconfirmed.add(bucket);
     if (!bucket.isDue) this.#pushedMs = nowMs;

@@ -10,6 +10,11 @@ const IN_FLIGHT = 500;
 /** A distant store needs more in flight for the same rate, and its callers have longer deadlines. */
 const IN_FLIGHT_PER_MS = 10;
 const MOST_IN_FLIGHT = 2_500;
+/**
+ * A burst of different keys may exceed the bound by this factor. The store then works while this process still reads
+ * the burst: 1,000 lists of two keys are answered in time, of which the queue alone would shed 400.
+ */
+const BURST_FACTOR = 8;
 /** Waiting calls for each unit of weight in flight. No more can have their turn within the deadline. */
 const WAITING_FACTOR = 20;
 /** Share of the waiting calls that stays if there are too many. Shedding them one by one would need a sort for each. */
@@ -57,6 +62,9 @@ export class CallQueue implements Load {
   #inFlight = 0;
   #waiting: Waiting[] = [];
   #willSend = false;
+  /** The keys of a burst: the calls from the moment that the queue is full until its next answer. */
+  readonly #burst = new Set<string>();
+  #isBurstOver = false;
 
   constructor(options: CallQueueOptions) {
     this.#options = options;
@@ -82,17 +90,13 @@ export class CallQueue implements Load {
     request: Request,
     weight: number,
   ): Promise<Answer> {
-    if (!this.isFull || kind.isUrgent?.(request)) {
+    const names = this.isFull && !kind.isUrgent?.(request) ? kind.namesOf(request) : undefined;
+    if (names === undefined || this.#joinBurst(names)) {
       const answer = kind.send(request);
       return this.#count(new PendingCall(deadline, kind, request, this), weight).wait(answer);
     }
     const call = new PendingCall(deadline, kind, request, this);
-    const count = this.#waiting.push({
-      call,
-      kind,
-      weight,
-      names: kind.namesOf(request),
-    } as Waiting);
+    const count = this.#waiting.push({ call, kind, weight, names } as Waiting);
     if (count > WAITING_FACTOR * this.#maxInFlight) {
       this.#sort();
       for (const last of this.#waiting.splice(KEPT_SHARE * count))
@@ -101,15 +105,25 @@ export class CallQueue implements Load {
     return call.answer;
   }
 
+  /** Returns whether a call may be sent as a part of a burst: it must bring a new key. */
+  #joinBurst(names: readonly string[]): boolean {
+    if (this.#isBurstOver || this.#inFlight >= BURST_FACTOR * this.#maxInFlight) return false;
+    const { size } = this.#burst;
+    for (const name of names) this.#burst.add(name);
+    return this.#burst.size > size;
+  }
+
   shed(): Error {
     this.#options.shed();
     return OVERLOADED;
   }
 
   ended(weight: number, isAnswered: boolean): void {
+    this.#isBurstOver = this.isFull;
+    if (this.#isBurstOver && isAnswered) this.busyAnswers += 1;
+    if (this.#burst.size > 0) this.#burst.clear();
     this.#inFlight -= weight;
     if (this.#waiting.length === 0) return;
-    if (isAnswered) this.busyAnswers += 1;
     // Each round sorts all waiting calls, so it must send many.
     if (this.#willSend || this.#inFlight > this.#maxInFlight / 2) return;
     this.#willSend = true;
@@ -133,6 +147,7 @@ export class CallQueue implements Load {
       }
     }
     this.#waiting.splice(0, sent);
+    this.#isBurstOver = this.isFull;
   }
 
   #count<Call extends { weight: number }>(call: Call, weight: number): Call {

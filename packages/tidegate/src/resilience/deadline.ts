@@ -38,7 +38,7 @@ export interface ResultCounter {
 
 /** The load on a store, which tells overload from an outage. */
 export interface Load {
-  /** Number of answers that arrived in time while other calls waited for their turn. */
+  /** Number of answers that arrived in time at full load. */
   readonly busyAnswers: number;
   /** Called at the end of a call that was sent with a weight. */
   ended(weight: number, isAnswered: boolean): void;

@@ -100,9 +100,9 @@ for (const coordination of ["central", "hybrid"] as const) {
 
   test(`if the store hangs, waiting calls are answered by onStoreFailure (${coordination})`, async () => {
     const { check, advanceMs, events } = createPaced({ coordination });
-    const answers = range(2_000).map((index) => check(`${index}`));
+    const answers = range(6_000).map((index) => check(`${index}`));
     await advanceMs(50, 0);
-    assert.deepEqual(await tally(answers), { "fail-open true": 2_000 });
+    assert.deepEqual(await tally(answers), { "fail-open true": 6_000 });
     assert.equal(events.shed, 0);
   });
 }
@@ -132,18 +132,26 @@ test("blocks and cached denials answer at once while calls wait", async () => {
   const spent = [FLOOD_LIMIT, 1].map((cost) => limiter.check({ policy: "api", key: "ann", cost }));
   await advanceMs(1);
   await Promise.all(spent);
-  for (const index of range(1_000)) check(`${index}`);
-  assert.equal(calls.length, 500);
+  for (const index of range(5_000)) check(`${index}`);
+  assert.equal(calls.length, 4_000);
   const every = (key: string) =>
     limiter.checkEvery(["all", "api"].map((policy) => ({ policy, key })));
   const answers = ["ann", "bot"].flatMap((key) => [check(key), every(key)]);
   assert.deepEqual(await tally(answers), { "cache false": 2, "local false": 2 });
 });
 
+test("a burst of different keys is sent at once; late answers to it are overload, and no outage", async () => {
+  const { check, calls, advanceMs } = createPaced();
+  const answers = range(2_000).flatMap((index) => [check(`${index}`), check("flooder")]);
+  assert.equal(calls.length, 2_000 + 250 + 1);
+  await advanceMs(50, 5);
+  assert.deepEqual(await tally(answers), { "store true": 250, "overload false": 3_750 });
+});
+
 test("if too many calls wait, those of the busiest key are denied at once", async () => {
   const { check } = createPaced();
   const shed: string[] = [];
-  for (const index of range(12_000)) {
+  for (const index of range(15_000)) {
     check(index % 4 === 0 ? `${index}` : "flooder").then(
       ({ key, source, allowed, retryAfterMs }) => {
         shed.push(`${key} ${source} ${allowed} ${retryAfterMs}`);
@@ -184,7 +192,7 @@ test("a change that is shed rejects, and names the overload", async () => {
 
 test("close() sends the calls that wait", async () => {
   const { check, limiter, advanceMs } = createPaced();
-  const answers = range(700).map((index) => check(`${index}`));
+  const answers = range(700).map(() => check("flooder"));
   await limiter.close();
   await advanceMs(1, 700);
   assert.deepEqual(await tally(answers), { "store true": 700 });

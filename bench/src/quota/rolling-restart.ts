@@ -1,0 +1,69 @@
+// Three real Envoys share a limit through the quota service, and are replaced one after the other.
+
+import { setTimeout as sleep } from "node:timers/promises";
+import { startQuotaEnvoy } from "../../../test/outside/quota-envoy.ts";
+import type { Benchmark } from "../benchmark.ts";
+import { sendAtRandom, startQuotaNodes } from "./real-envoys.ts";
+
+const RATE = 100;
+const DEMAND = 0.8;
+const FIRST_SECOND = 12;
+const EVERY_SECONDS = 10;
+const END_SECOND = FIRST_SECOND + 2 * EVERY_SECONDS + 15;
+const CONTENDER = "3 real Envoys, 100/s";
+const MOST = "most admitted in 5 s ÷ limit";
+
+export const quotaRestartBenchmark: Benchmark = {
+  name: "quota-restart",
+  page: "coordination.md",
+  async run() {
+    const { denied, most } = await measure();
+    const how =
+      `One key at ${DEMAND} × the limit, on two nodes with Redis. Every ${EVERY_SECONDS} s an Envoy is killed, and a ` +
+      "new one starts. The figures cover the 35 s from the first kill.";
+    const columns = [{ title: MOST, unit: "of ideal", value: most } as const];
+    return [
+      {
+        title: "A rolling restart of the Envoys",
+        how,
+        valuesTitle: "denied",
+        measurements: [{ contender: CONTENDER, unit: "%", values: [100 * denied], columns }],
+        goals: [
+          { contender: CONTENDER, atMost: 5 },
+          { contender: CONTENDER, column: MOST, atMost: 1.1 },
+        ],
+      },
+    ];
+  },
+};
+
+async function measure(): Promise<{ denied: number; most: number }> {
+  const { redis, nodes } = await startQuotaNodes(RATE);
+  const ports = nodes.map(({ grpcPort }) => grpcPort);
+  const start = (index: number) => startQuotaEnvoy(index % 2 === 0 ? ports : ports.toReversed());
+  const envoys = await Promise.all([0, 1, 2].map(start));
+  const admitted = new Array<number>(END_SECOND).fill(0);
+  const counts = { all: 0, denied: 0 };
+  const send = async (second: number) => {
+    // A request fails if its Envoy is killed under it.
+    const response = await fetch(envoys[Math.floor(Math.random() * envoys.length)]!.url).catch(
+      () => undefined,
+    );
+    if (response === undefined || second < FIRST_SECOND) return;
+    counts.all += 1;
+    if (response.ok) admitted[Math.floor(second)]! += 1;
+    else counts.denied += 1;
+  };
+  const replace = async (index: number) => {
+    await sleep(1_000 * (FIRST_SECOND + index * EVERY_SECONDS));
+    await envoys.shift()!.stop();
+    envoys.push(await start(index));
+  };
+  try {
+    await Promise.all([sendAtRandom(DEMAND * RATE, END_SECOND, send), ...[0, 1, 2].map(replace)]);
+  } finally {
+    await Promise.all([...envoys, ...nodes, redis].map((one) => one.stop()));
+  }
+  const sums = admitted.map((_, at) => admitted.slice(at, at + 5).reduce((a, b) => a + b));
+  return { denied: counts.denied / counts.all, most: Math.max(...sums) / (5 * RATE) };
+}
