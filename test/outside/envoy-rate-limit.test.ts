@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
+import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
@@ -205,6 +206,29 @@ test("limits apply again after the service was frozen or killed, and while Redis
   await until("ann", "/peek", "200 1");
   await redis.stop();
   await until("bob", "/peek", "429 0");
+});
+
+test("trap 32: a burst gets its limit, and Envoy's failure mode applies to a wrong token", async (context) => {
+  const redis = await startRedis();
+  const yaml = `${CONFIGURATION}store: ${redis.url}`.replace(
+    /(users|teams): \{/g,
+    "$1: { deadline: 1s,",
+  );
+  const service = await startTidegate(yaml);
+  const envoy = await startProxy(service.grpcPort);
+  context.after(() => Promise.all([envoy, service, redis].map((one) => one.stop())));
+  await eventually(async () => assert.equal(await send(envoy, "ann", "/two"), "429 1"));
+  for (const [user, limit] of [
+    ["eve", 3],
+    ["bot", 0],
+  ] as const) {
+    const answers = await Promise.all(
+      Array.from({ length: 1_000 }, () => send(envoy, user, "/", user)),
+    );
+    assert.equal(answers.filter((answer) => answer.startsWith("429")).length, 1_000 - limit);
+  }
+  writeFileSync(service.file, yaml.replace(hashToken("secret"), hashToken("another")));
+  await eventually(async () => assert.equal(await send(envoy, "bot", "/"), "500 -"));
 });
 
 test("a folder of envoyproxy/ratelimit limits requests", async (context) => {
