@@ -17,8 +17,10 @@ const WATCH_TTL_MS = 30_000;
 /** A node without a heartbeat stays on the list for this long. */
 const NODE_TTL_MS = 60_000;
 
+/** Redis may evict the log and keep its digest. A digest alone counts as no log. */
 const SWAP = `
-if (redis.call('MGET', KEYS[1])[1] or '') ~= ARGV[1] then return 0 end
+local digest = redis.call('EXISTS', KEYS[2]) == 1 and redis.call('MGET', KEYS[1])[1] or ''
+if digest ~= ARGV[1] then return 0 end
 redis.call('SET', KEYS[2], ARGV[3])
 redis.call('SET', KEYS[1], ARGV[2])
 return 1`;
@@ -72,12 +74,15 @@ export class ThroughRedis implements Cluster, Replica {
   next(): undefined {}
 
   async read(known: string): ReturnType<Replica["read"]> {
-    const [current, watched] = await this.#get("digest", "watched");
+    const [[current, watched], exists] = await Promise.all([
+      this.#get("digest", "watched"),
+      this.#send("EXISTS", this.#key("changes")),
+    ]);
     // If this fails, the other nodes show this one as silent.
     this.#announce(watched !== null).catch(() => undefined);
-    if (current === known) return { digest: known };
+    if (current === known && exists === 1) return { digest: known };
     const [digest, text] = await this.#get("digest", "changes");
-    return { digest: digest ?? "", text: text ?? undefined };
+    return { digest: (text && digest) ?? "", text: text ?? undefined };
   }
 
   async swap(...[expected, { digest, text }]: Parameters<Replica["swap"]>): Promise<boolean> {

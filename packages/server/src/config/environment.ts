@@ -52,10 +52,12 @@ function kubernetesHint(variable: string, text: string): string {
   );
 }
 
-/**
- * Returns warnings about variables that look misspelt. Other names with the prefix TIDEGATE_ are no mistake: Kubernetes
- * sets TIDEGATE_SERVICE_HOST and the like for a Service named "tidegate".
- */
+/** NAME=VALUE of other variables with the prefix: Kubernetes sets them for a Service named "tidegate". */
+const OF_KUBERNETES = /^\w+(_SERVICE_(HOST|PORT)|_PORT_\d|_PORT=(tcp|udp|sctp):)/;
+/** The variables of clients and commands, and those that `tokenVariable` may name. */
+const OF_CLIENTS = /TOKEN|^TIDEGATE_(URL|ADMIN_URL|CA|CERT|KEY)$/;
+
+/** Returns warnings about unknown variables with the prefix TIDEGATE_. */
 export function findSlips(environment: Environment): string[] {
   const known = VARIABLES.map((variable) => variable.slice(PREFIX.length));
   return Object.entries(environment).flatMap(([name, text]) => {
@@ -63,7 +65,11 @@ export function findSlips(environment: Environment): string[] {
     if (isForeign || text === undefined || text === "") return [];
     const rest = name.slice(PREFIX.length);
     const meant = nearest(rest, known, Math.min(2, Math.floor(rest.length / 3)));
-    if (meant === undefined) return [];
-    return [`${name} is not a variable of Tidegate; did you mean ${PREFIX}${meant}?`];
+    if (meant === undefined && (OF_KUBERNETES.test(`${name}=${text}`) || OF_CLIENTS.test(name)))
+      return [];
+    const remedy = meant
+      ? `did you mean ${PREFIX}${meant}?`
+      : "docs/configuration.md lists them all";
+    return [`${name} is not a variable of Tidegate; ${remedy}`];
   });
 }

@@ -9,7 +9,7 @@ import { DEFAULT_FILE, type LoadOptions, loadConfiguration } from "./load-config
 import { watchFiles } from "./watch-files.ts";
 
 /**
- * Starts to watch. `reload` also loads a file that has not changed.
+ * Starts to watch. `reload` also loads a file that has not changed, and takes it as complete.
  * @param options `file` is undefined if there is none yet.
  */
 export function followFile(
@@ -19,22 +19,26 @@ export function followFile(
 ): { readonly reload: () => void; readonly stop: () => void } {
   let { file } = options;
   const watched = [resolve(options.directory, file ?? DEFAULT_FILE)];
-  let last = Promise.resolve();
-  async function load(): Promise<Reloaded> {
+  let last: Promise<Reloaded> = Promise.resolve({ problems: [] });
+  async function load(isFresh: boolean): Promise<Reloaded> {
     const loaded = await loadConfiguration({ ...options, file });
     watched.splice(1, watched.length, ...(loaded.paths ?? []));
     if ("problems" in loaded) return loaded;
+    // The first file replaces the example policies at once.
+    const mayBeCut = isFresh && file !== undefined;
     // From now on, a missing file is a problem, and does not bring back the example policies.
     file = loaded.file;
-    return { configuration: withChangesFile(loaded.configuration, options) };
+    return { ...loaded, configuration: withChangesFile(loaded.configuration, options), mayBeCut };
   }
   const failed = (error: unknown) => ({ problems: [{ message: messageOf(error) }] });
-  const reload = () => {
-    last = last.then(load).catch(failed).then(apply);
+  const reload = (isFresh: boolean) => {
+    last = last.then(() => load(isFresh)).catch(failed);
+    last.then(apply);
   };
+  const settled = () => last.then((loaded) => apply({ ...loaded, mayBeCut: false }));
   return {
-    reload,
-    stop: watchFiles(watched, timers, reload),
+    reload: () => reload(false),
+    stop: watchFiles(watched, timers, () => reload(true), settled),
   };
 }
 

@@ -17,6 +17,7 @@ import { SETTING_NAMES, SETTINGS, type SettingName, type Settings } from "./sett
 import { DEFAULT_PEERS_PORT, findUnreachable, gossipOf, isOfPeers } from "./validate-peers.ts";
 import { findUnusedRedis } from "./validate-redis.ts";
 import { findGossip, findUnusedVariables, validateTogether } from "./validate-together.ts";
+import { findWithoutEffect } from "./without-effect.ts";
 
 /** The variable with the address of the pod, if the Kubernetes manifest sets it. */
 const POD_VARIABLE = "POD_IP";
@@ -129,6 +130,7 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
       ...unused.map(sayUnused),
       ...(file?.envoy?.warnings ?? []),
       ...findQuotaWarnings(configuration),
+      ...findWithoutEffect(configuration),
       ...findOddWindows(policies),
       ...(gossip === undefined ? [] : findUnreachable(gossip)),
     ],

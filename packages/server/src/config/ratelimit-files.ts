@@ -18,15 +18,23 @@ export interface RatelimitFiles {
   readonly paths: readonly string[];
 }
 
-/** Reads files, and the YAML files below folders. `names` are relative to `directory`. */
+/** Reads files, and all files below folders that are not hidden. `names` are relative to `directory`. */
 export function readRatelimitFiles(names: readonly string[], directory: string): RatelimitFiles {
   const imported = new RatelimitImport();
   const problems: Problem[] = [];
   const paths: string[] = [];
+  const skipped: string[] = [];
   const list = (name: string, isNamed: boolean): string[] => {
     const path = resolve(directory, name);
     paths.push(path);
-    if (!statSync(path).isDirectory()) return isNamed || /\.ya?ml$/.test(name) ? [name] : [];
+    const stats = statSync(path);
+    if (!stats.isDirectory()) {
+      // envoyproxy/ratelimit reads every file, whatever its name.
+      const hasDomain = () => stats.isFile() && /\bdomain["']? *:/.test(readFileSync(path, "utf8"));
+      if (isNamed || /\.ya?ml$/.test(name) || hasDomain()) return [name];
+      skipped.push(`${show(name)} is not read, because it has no domain`);
+      return [];
+    }
     // A ConfigMap of Kubernetes has each file again in a hidden folder.
     const visible = readdirSync(path).filter((entry) => !entry.startsWith("."));
     return visible.sort().flatMap((entry) => list(join(name, entry), false));
@@ -35,7 +43,7 @@ export function readRatelimitFiles(names: readonly string[], directory: string):
     try {
       const found = list(name, true);
       if (found.length === 0)
-        problems.push({ message: `the folder ${show(name)} has no .yaml or .yml file` });
+        problems.push({ message: `the folder ${show(name)} has no file with a domain` });
       for (const one of found) {
         const file = new YamlFile(one, readFileSync(resolve(directory, one)), "`domain`");
         imported.add(file);
@@ -45,5 +53,6 @@ export function readRatelimitFiles(names: readonly string[], directory: string):
       problems.push({ message: `${show(name)} cannot be read: ${messageOf(error)}` });
     }
   }
-  return { ...imported.finish(), problems, paths };
+  const { warnings, ...read } = imported.finish();
+  return { ...read, warnings: [...warnings, ...skipped], problems, paths };
 }

@@ -88,7 +88,11 @@ export class RatelimitImport {
         overridePolicy,
         headers: false,
         chargeDenied: true,
-        descriptors: resolveNames(rules, named),
+        descriptors: resolveNames(rules, (limit) => {
+          const warning = `replaces has no effect: the domain ${show(name)} has no limit with the name ${show(limit)}`;
+          if (!named.has(limit)) this.#warnings.set(warning, warning);
+          return named.get(limit) ?? [];
+        }),
       });
     }
     return { domains, policies: this.#policies, warnings: [...this.#warnings.values()] };
@@ -196,13 +200,16 @@ function readReplaces(reader: RuleReader, list: Field | undefined, ownName: stri
 }
 
 /** Turns the names of limits in `replaces` into those of their policies. */
-function resolveNames(rules: readonly DescriptorRule[], named: Draft["named"]): DescriptorRule[] {
+function resolveNames(
+  rules: readonly DescriptorRule[],
+  policiesOf: (name: string) => string[],
+): DescriptorRule[] {
   return rules.map(({ replaces: names = [], descriptors, ...rule }) => {
-    const replaces = names.flatMap((name) => named.get(name) ?? []);
+    const replaces = names.flatMap(policiesOf);
     return {
       ...rule,
       ...(replaces.length > 0 && { replaces }),
-      ...(descriptors && { descriptors: resolveNames(descriptors, named) }),
+      ...(descriptors && { descriptors: resolveNames(descriptors, policiesOf) }),
     };
   });
 }

@@ -44,6 +44,10 @@ export function readDomains(
         );
       const ipv6Prefix = prefix && file.readValue(prefix, validateIpv6Prefix);
       const alternative = reader.flag(fields.get("alternative"));
+      if (alternative && !fields.has("policy")) {
+        const field = fields.get("alternative")!;
+        file.report(field, `${field.path} has no effect on a rule without a policy: leave it out`);
+      }
       return defined({ policy, alternative, replaces, shared: reader.flag(shared), ipv6Prefix });
     },
   };

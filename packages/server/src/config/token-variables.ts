@@ -1,7 +1,7 @@
 // Reads tokens from environment variables. Only their hashes leave this file.
 
 import { TidegateError } from "tidegate";
-import { RIGHTS } from "../access/caller.ts";
+import { type Grant, RIGHTS } from "../access/caller.ts";
 import { hashToken } from "../access/token.ts";
 import type { AccessConfiguration } from "../configuration.ts";
 import { ADMIN_TOKEN_VARIABLE, type Environment } from "./environment.ts";
@@ -9,6 +9,13 @@ import type { Problem } from "./problem.ts";
 import { attempt } from "./validators.ts";
 
 const MIN_TOKEN = 16;
+/** The rights of anonymous callers if the file has no `access`. */
+const DEFAULT_GRANT: Grant = { rights: ["check", "hold"] };
+
+/** Whether the file has the section `access`. TIDEGATE_ADMIN_TOKEN alone does not count. */
+export function hasOwnAccess(access: AccessConfiguration | undefined): boolean {
+  return access !== undefined && access.anonymous !== DEFAULT_GRANT;
+}
 
 /**
  * Returns the hash of the token in a variable.
@@ -47,7 +54,7 @@ export function addAdminToken(
   }
   const callers = { ...access?.callers, admin: { tokenHashes: [hash], rights: RIGHTS } };
   return {
-    access: { ...(access ?? { anonymous: { rights: ["check", "hold"] } }), callers },
+    access: { ...(access ?? { anonymous: DEFAULT_GRANT }), callers },
     problems,
   };
 }

@@ -27,7 +27,7 @@ const MAX_SYNTAX_ERRORS = 5;
 /** Keys whose value is a duration, in policies, limits and scenarios. */
 const DURATIONS = new Set([
   ...["duration", "at", "for", "loses", "every", "from", "until", "window", "lease"],
-  ...["deadline", "syncInterval", "idTtl", "interval", "regionInterval"],
+  ...["deadline", "syncInterval", "idTtl", "blockFor", "interval", "regionInterval"],
 ]);
 
 /** A value in the file, with its key and its path, such as "policies.api.limits[0].capacity". */

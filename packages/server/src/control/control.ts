@@ -11,18 +11,21 @@ import { readChangeFile } from "./change-file.ts";
 import type { ChangeLog } from "./change-log.ts";
 import { LivePolicies, type LivePoliciesOptions } from "./live-policies.ts";
 import { Problems } from "./problems.ts";
+import { findRefusals } from "./removed-settings.ts";
 import { SharedLog } from "./shared-log.ts";
 
 /** The configuration file after a change: valid, or with its problems. */
-export type Reloaded =
-  | { readonly configuration: Configuration }
-  | { readonly problems: readonly Problem[] };
+export type Reloaded = {
+  readonly warnings?: readonly string[];
+  /** Whether the file has just changed, so that its writer may not have finished. */
+  readonly mayBeCut?: boolean;
+} & ({ readonly configuration: Configuration } | { readonly problems: readonly Problem[] });
 
 export interface Control {
   readonly policies: LivePolicies;
   readonly changes: SharedLog;
   readonly problems: Problems;
-  /** Applies the policies of a file. Returns false, and changes nothing, if the file is wrong. */
+  /** Applies the policies of a file. Returns false, and changes nothing, if the file is wrong or may be cut off. */
   reload(loaded: Reloaded): boolean;
   stop(): Promise<void>;
 }
@@ -39,6 +42,7 @@ export async function openControl(options: ControlOptions): Promise<Control> {
   const problems = new Problems(logger, timers);
   const policies = new LivePolicies({ ...options, problems });
   let isStopped = false;
+  let applied = configuration;
   const changed = (log: ChangeLog, before: ChangeLog) => {
     if (!isStopped) applyLog(options, policies, log, before);
   };
@@ -63,6 +67,8 @@ export async function openControl(options: ControlOptions): Promise<Control> {
     reload(loaded) {
       if (isStopped) return false;
       if ("problems" in loaded) return refuse(loaded.problems.map(formatProblem));
+      const refusals = findRefusals(applied, loaded.configuration, loaded.mayBeCut);
+      if (refusals.length > 0) return refuse(refusals);
       try {
         const names = policies.setFile(loaded.configuration);
         if (names.length > 0)
@@ -70,6 +76,10 @@ export async function openControl(options: ControlOptions): Promise<Control> {
       } catch (error) {
         return refuse([messageOf(error)]);
       }
+      if (!isDeepStrictEqual(applied, loaded.configuration))
+        for (const warning of loaded.warnings ?? [])
+          logger.warn({ warning }, "check the configuration");
+      applied = loaded.configuration;
       problems.set("file", []);
       problems.set("restart", findRestarts(configuration, loaded.configuration));
       return true;

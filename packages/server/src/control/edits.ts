@@ -53,9 +53,15 @@ export function applyEdit(
 ): ChangeLog {
   const { value, revision: _, ...fields } = edit;
   const id = drawBytes(6).toString("hex");
+  const caveat = policies.findCaveat(edit, value);
+  const but = caveat === undefined ? "" : `, but ${caveat}`;
   if (edit.kind === "reset") {
     const unchanged = { before: null, after: null, wasSet: false, isSet: false };
-    return appendChange(log, { id, ...unchanged, ...fields, summary: "counts cleared" }, nowMs);
+    return appendChange(
+      log,
+      { id, ...unchanged, ...fields, summary: `counts cleared${but}` },
+      nowMs,
+    );
   }
   const target = nameOfTarget(edit);
   const last = latestChanges(log).get(target);
@@ -68,7 +74,7 @@ export function applyEdit(
     throw new ProblemError("not-found", `${subjectOf(edit)} ${reason}.`);
   }
   const draft = {
-    ...{ id, ...fields, summary: summarize(edit, written), fileDigest: digestOf(written) },
+    ...{ id, ...fields, summary: summarize(edit, written) + but, fileDigest: digestOf(written) },
     ...{ before: wasSet ? last.after : written, after: value ?? written },
     ...{ wasSet, isSet: value !== null, replaces: last?.id },
   };

@@ -5,6 +5,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { CoordinationName, Limiter, OverrideOptions, PolicyOptions } from "tidegate";
 import { canonicalKey, compilePolicy, messageOf, optionError } from "tidegate/validation";
 import type { OverrideDefinition, PolicyDefinition } from "../admin/resources.ts";
+import { sayUnusedOptions } from "../config/without-effect.ts";
 import type { Configuration } from "../configuration.ts";
 import {
   proxyPolicies,
@@ -12,11 +13,19 @@ import {
   THROTTLE_POLICY,
   validateForProxy,
 } from "../doors/door-policies.ts";
+import { findMisfit, type KeyForm, keyFormsOf } from "../doors/key-forms.ts";
 import type { PolicySet } from "../http/catalog.ts";
 import { toMs } from "../runtime/dates.ts";
 import type { Timers } from "../runtime/timers.ts";
 import { factsOf, type ServiceTelemetry } from "../telemetry/service-telemetry.ts";
-import { type Change, type ChangeLog, endOf, latestChanges, revisionOf } from "./change-log.ts";
+import {
+  type Change,
+  type ChangeLog,
+  endOf,
+  latestChanges,
+  revisionOf,
+  type Target,
+} from "./change-log.ts";
 import {
   defineOverride,
   definePolicy,
@@ -58,6 +67,7 @@ export class LivePolicies {
   #fileHash: string | undefined;
   #inForce: PolicySet | undefined;
   #proxyPolicies: ReadonlySet<string>;
+  #keyForms: ReadonlyMap<string, readonly KeyForm[]>;
   #changes: readonly Change[] = [];
   #nextEndMs = Number.POSITIVE_INFINITY;
   readonly #builds = new Map<string, Build>();
@@ -66,6 +76,7 @@ export class LivePolicies {
   constructor(options: LivePoliciesOptions) {
     this.#options = options;
     this.#proxyPolicies = proxyPolicies(options.configuration);
+    this.#keyForms = keyFormsOf(options.configuration);
     this.file = new Map(Object.entries(options.configuration.policies));
     for (const [name, base] of this.file) {
       this.byName.set(name, { options: base, changes: [] });
@@ -125,6 +136,7 @@ export class LivePolicies {
     for (const { policy } of this.#changes)
       if (used.has(policy) !== this.#proxyPolicies.has(policy)) this.#builds.delete(policy);
     this.#proxyPolicies = used;
+    this.#keyForms = keyFormsOf(configuration);
     this.file = file;
     this.#fileHash = undefined;
     this.#apply();
@@ -156,6 +168,29 @@ export class LivePolicies {
     if (options === undefined) return;
     this.#validateOptions(name, options);
     this.#validateForDoors(name, options);
+  }
+
+  /** Describes the keys that gates and Envoy build for a policy, if `key` fits none of them. */
+  findMisfit(policy: string, key: string, isOverride: boolean): string | undefined {
+    return findMisfit(this.#keyForms.get(policy), key, isOverride);
+  }
+
+  /** Returns the reason why a new change does less than its author may expect. */
+  findCaveat({ kind, policy, key = "" }: Target, value: Change["after"]): string | undefined {
+    if (kind === "policy") {
+      const options = value && toPolicyOptions(value as PolicyDefinition);
+      return options ? sayUnusedOptions(options, this.coordinationOf(options)) : undefined;
+    }
+    if (kind === "override" && value === null) return undefined;
+    const form = this.#keyForms.get(policy)?.find((one) => !one.fits(key, kind === "override"));
+    if (form !== undefined) return `it has no effect on ${form.description}`;
+    if (kind === "reset")
+      return /.\*|\*./s.test(key)
+        ? "only for this exact key: a reset takes no patterns"
+        : undefined;
+    const isIgnored =
+      (value as OverrideDefinition).blocked && this.byName.get(policy)?.options.shadow;
+    return isIgnored ? "the policy has shadow: true, and admits blocked keys too" : undefined;
   }
 
   #validateForDoors(name: string, options: PolicyOptions): void {
@@ -200,7 +235,22 @@ export class LivePolicies {
       if (base === undefined && ids === "") this.#builds.delete(name);
     }
     const problems = [...this.#builds.values()].flatMap((build) => build.problems);
+    for (const [name, changes] of byPolicy) problems.push(...this.#findUnused(name, changes));
     this.#options.problems.set("changes", problems.slice(0, MAX_PROBLEMS));
+  }
+
+  /** Reports overrides whose policy is gone, or whose keys no gate or Envoy rule of the policy builds. */
+  #findUnused(name: string, changes: readonly Change[]): string[] {
+    const overrides = changes.filter(({ kind }) => kind === "override");
+    if (overrides.length > 0 && !this.byName.has(name))
+      return [
+        `policy ${name} no longer exists, so its blocks and overrides (${overrides.length}) have no effect; ` +
+          "restore it, or find them with `tidegate changes`, set them for its successor, and undo them",
+      ];
+    return overrides.flatMap(({ id, key }) => {
+      const misfit = this.findMisfit(name, key!, true);
+      return misfit === undefined ? [] : `change ${id} has no effect on ${misfit}`;
+    });
   }
 
   /** Puts a policy in force, without the changes that do not fit this node's file. Returns the problems. */

@@ -3,7 +3,16 @@
 import type { Timers } from "../runtime/timers.ts";
 import type { Logger } from "../telemetry/logger.ts";
 
-export const TOPICS = ["file", "restart", "changes", "sync", "save", "quota", "envoy"] as const;
+export const TOPICS = [
+  "file",
+  "restart",
+  "changes",
+  "sync",
+  "lost",
+  "save",
+  "quota",
+  "envoy",
+] as const;
 type Topic = (typeof TOPICS)[number];
 
 /** A problem of requests has ended if it has not recurred for this long. */

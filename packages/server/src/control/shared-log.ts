@@ -147,6 +147,8 @@ export class SharedLog implements Replica {
   /** Adds the changes of a copy to this one, and returns the digest of that copy. */
   async #pull(replica: Replica): Promise<string> {
     const { digest, text } = await replica.read(this.#version.digest);
+    if (digest === "" && this.log.changes.length > 0)
+      this.#options.problems.recur("lost", "", LOST);
     if (text !== undefined) this.#adopt(parseLog(text));
     return digest;
   }
@@ -180,6 +182,9 @@ export class SharedLog implements Replica {
   }
 }
 
+const LOST =
+  "Redis has lost the log of changes; this node writes its blocks and overrides back. " +
+  "Check that Redis has persistence and maxmemory-policy noeviction, or set changes.file";
 const UNCERTAIN = "The change may not be stored; look at the list of changes before you repeat it";
 
 function refuse(outcome: string): (error: unknown) => never {

@@ -27,9 +27,11 @@ export async function explain(
   const isFixed = applied !== undefined && applied.limits === undefined;
   const limits = applied?.limits ?? options.limits;
   const { retryAfterMs, source } = decision;
+  const misfit = policies.findMisfit(request.policy, request.key, false);
+  const note = misfit === undefined ? "" : ` This is no key of ${misfit}.`;
   return {
     ...request,
-    summary: summarize(decision, request.cost, override),
+    summary: summarize(decision, request.cost, override) + note,
     ...verdictOf(decision, isFixed ? [] : limits),
     admittedAt: retryAfterMs === null ? null : toIso(toMs(node.timers.timestamp()) + retryAfterMs),
     definitions: limits.map(definitionOfLimit),

@@ -138,3 +138,22 @@ test("while Redis is away, changes stay and new ones are refused; an empty Redis
   await node.service.drain();
   assert.ok(await isBlocked(await startNode(context, { policies, store: empty.url }), "a"));
 });
+
+test("if Redis evicts the log or its digest, a node writes it back and reports it", {
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis();
+  context.after(() => redis.stop());
+  const keys = ["tidegate:{admin}:changes", "tidegate:{admin}:digest"];
+  for (const key of keys) {
+    const node = await startNode(context, { policies, store: redis.url });
+    await node.override({ key, blocked: true });
+    assert.deepEqual((await node.status()).nodes.at(-1)!.problems, []);
+    await redis.client.del(key);
+    await eventually(async () => assert.equal(await redis.client.exists(...keys), 2));
+    assert.match(JSON.stringify(node.log.lines), /"warn".*Redis has lost the log of changes/);
+    await node.service.drain();
+  }
+  const restarted = await startNode(context, { policies, store: redis.url });
+  for (const key of keys) assert.ok(await isBlocked(restarted, key));
+});

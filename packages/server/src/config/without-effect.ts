@@ -1,0 +1,57 @@
+// Finds valid settings that have no effect. They are warnings: the same file may be used with another store, a policy
+// may be added at run time, and other callers may use the policy of a gate with keys of their own.
+
+import type { CoordinationName, PolicyOptions } from "tidegate";
+import { didYouMean, show } from "tidegate/validation";
+import { createCaller } from "../access/caller.ts";
+import type { Configuration } from "../configuration.ts";
+import { findMisfit, keyFormsOf } from "../doors/key-forms.ts";
+
+const MAX_WARNINGS = 20;
+
+/** Returns a sentence for each such setting. */
+export function findWithoutEffect(configuration: Configuration): string[] {
+  const { policies, store, coordination, region, gossip, gates } = configuration;
+  const forms = keyFormsOf(configuration);
+  const warnings = findUnusedGrants(configuration);
+  for (const [name, options] of Object.entries(policies)) {
+    const own = options.coordination ?? coordination ?? (store === "memory" ? "local" : "central");
+    const unused = sayUnusedOptions(options, own);
+    if (unused !== undefined) warnings.push(`policies.${name}: ${unused}`);
+    for (const [index, { key }] of (options.overrides ?? []).entries()) {
+      const misfit = findMisfit(forms.get(name), key, true);
+      if (misfit) warnings.push(`policies.${name}.overrides[${index}] has no effect on ${misfit}`);
+    }
+  }
+  for (const [name, { key, trustedHops }] of gates ?? []) {
+    if (trustedHops > 0 && key.every((part) => part === "path" || part === "method"))
+      warnings.push(`gates.${name}.trustedHops has no effect, because the key has no address`);
+  }
+  if (region !== undefined && !gossip && Object.values(policies).every(({ regions }) => !regions))
+    warnings.push("region has no effect, because no policy has regions or uses gossip");
+  const more = warnings.splice(MAX_WARNINGS).length;
+  return more === 0 ? warnings : [...warnings, `${more} more settings have no effect`];
+}
+
+/** Returns a sentence if a policy has options for a store, and its coordination uses none. */
+export function sayUnusedOptions(
+  options: PolicyOptions,
+  coordination: CoordinationName,
+): string | undefined {
+  const unused = (["deadline", "onStoreFailure"] as const).filter((name) => options[name]);
+  if (unused.length === 0 || coordination === "central" || coordination === "hybrid") return;
+  return `coordination "${coordination}" uses no store, and ignores ${unused.join(" and ")}`;
+}
+
+function findUnusedGrants({ access, policies }: Configuration): string[] {
+  const names = Object.keys(policies);
+  const grants = Object.entries({ ...access?.callers, anonymous: access?.anonymous });
+  return grants.flatMap(([name, grant]) =>
+    (grant?.policies ?? []).flatMap((pattern) => {
+      const caller = createCaller(name, [{ rights: ["check"], policies: [pattern] }]);
+      if (names.some((policy) => caller.may("check", policy))) return [];
+      const hint = didYouMean(pattern, names);
+      return `access: ${show(pattern)} in the policies of ${name} matches no policy of the file${hint}`;
+    }),
+  );
+}
