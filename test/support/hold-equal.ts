@@ -6,7 +6,7 @@ import { type Decision, memoryStore, tokenBucket } from "tidegate";
 import { createPolicy } from "../../packages/tidegate/src/policy/policy.ts";
 import type { Command, Outcome, Part } from "../../packages/tidegate/src/ports/store.ts";
 import {
-  createManualClock,
+  createServerClock,
   type ManualClock,
 } from "../../packages/tidegate/test/support/manual-clock.ts";
 import type { History, Step } from "./histories.ts";
@@ -23,7 +23,7 @@ export async function holdEqual(
   histories: fc.Arbitrary<History>,
   parameters: fc.Parameters<[History]>,
 ): Promise<number> {
-  const clock = createManualClock();
+  const clock = createServerClock();
   let answers = 0;
   await loadScripts(server, clock);
   await fc.assert(

@@ -20,7 +20,7 @@ import {
 import { shareStore } from "tidegate/redis";
 import { bareStore } from "../../packages/tidegate/test/support/bare-store.ts";
 import {
-  createManualClock,
+  createServerClock,
   type ManualClock,
 } from "../../packages/tidegate/test/support/manual-clock.ts";
 import { openManualRedis, setRedisClock } from "../support/manual-redis.ts";
@@ -41,12 +41,12 @@ export interface World {
 /** Runs the tests in memory and on Redis. */
 export function inEveryWorld(name: string, tests: (world: World) => void): void {
   describe(`${name}, in memory`, () => {
-    const clock = createManualClock();
+    const clock = createServerClock();
     const stores = () => memoryStore({ clock });
     tests(worldOf(clock, stores, async () => {}));
   });
   describe(`${name}, in Redis`, { skip: withoutRedis }, () => {
-    const clock = createManualClock();
+    const clock = createServerClock();
     let server: RedisServer;
     let opened = 0;
     before(async () => {

@@ -17,6 +17,7 @@ import { Permits } from "./permits.ts";
 import {
   advanceSlidingLog,
   chargeSlidingLog,
+  followDateSlidingLog,
   giveSlidingLog,
   lastingSlidingLog,
   resetAfterSlidingLog,
@@ -258,8 +259,8 @@ export function lasting(limit: Limit, state: State): number {
 }
 
 /**
- * Adapts the state after the date was changed by `us`: buckets, permits and blocks go by the time that passes.
- * Windows and logs keep to the date.
+ * Adapts the state after the date was changed by `us`: buckets, logs, permits and blocks go by the time that
+ * passes. Windows keep to the date.
  */
 export function followDate(limit: Limit, state: State, us: number): void {
   const { numbers, at } = state;
@@ -271,6 +272,9 @@ export function followDate(limit: Limit, state: State, us: number): void {
       break;
     case "concurrency":
       followDateConcurrency(state, us);
+      break;
+    case "sliding-log":
+      followDateSlidingLog(state, us);
       break;
   }
 }

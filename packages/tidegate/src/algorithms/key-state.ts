@@ -22,6 +22,7 @@ import {
 import { continuedLimits } from "./limit-base.ts";
 import type { PermitHeld } from "./permits.ts";
 import { addRefund, instantOf, placeOf, placeTaken, type Refunds } from "./refunds.ts";
+import { movedSlidingLog } from "./sliding-log.ts";
 import { createState, mapLimits, type State, stateOfLimit } from "./state.ts";
 
 /** Creates the state of an unused key. */
@@ -79,9 +80,14 @@ export function takeFrom(
   });
   const marks = mapLimits(limits, key, (limit, state) => {
     const given = limit.algorithm === "token-bucket" ? refunds?.[state.index] : undefined;
-    return given === undefined ? markOf(limit, state) : placeTaken(given, markOf(limit, state));
+    const mark = markOf(limit, state);
+    return given === undefined ? mark - movedOf(limit, state) : placeTaken(given, mark);
   });
   return { cost, units, marks };
+}
+
+function movedOf({ algorithm }: Limit, state: State): number {
+  return algorithm === "sliding-log" ? movedSlidingLog(state) : 0;
 }
 
 /** Units to give back. */
@@ -108,7 +114,7 @@ export function giveBack(
     if (own <= 0) return;
     const given = limit.algorithm === "token-bucket" ? refunds?.[index] : undefined;
     if (given === undefined) {
-      give(limit, state, own, mark ?? takenAt);
+      give(limit, state, own, mark === undefined ? takenAt : mark + movedOf(limit, state));
       return;
     }
     const last = placeOf(given, Math.max(markOf(limit, state), now));

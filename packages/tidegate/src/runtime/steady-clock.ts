@@ -23,8 +23,8 @@ export function validateClock(field: string, clock: Clock | undefined): void {
 }
 
 /**
- * Returns a clock with all parts. If `clock` has no steady(), it has no date apart from its time: then all time that
- * now() steps forward has passed.
+ * Returns a clock with all parts. If `clock` has no steady(), all time that now() steps forward has passed, and each
+ * step back is a change of the date.
  */
 export function withSteady(clock: Clock): SteadyClock {
   if ("steppedUs" in clock) return clock as SteadyClock;
@@ -35,17 +35,21 @@ export function withSteady(clock: Clock): SteadyClock {
 
 function withoutStepsBack(clock: Clock): SteadyClock {
   let last = clock.now();
-  let steady = 0;
-  return {
+  const startUs = last;
+  /** Sum of all steps back, below 0. */
+  let backUs = 0;
+  const own = {
     steppedUs: 0,
-    now: () => clock.now(),
-    steady() {
+    steady: () => own.now() - backUs - startUs,
+    now(): number {
       const now = clock.now();
-      steady += Math.max(now - last, 0);
+      if (now < last) backUs += now - last;
+      if (own.steppedUs - backUs > STEP_US) own.steppedUs = backUs;
       last = now;
-      return steady;
+      return now;
     },
   };
+  return own;
 }
 
 function withSteps(clock: Clock, steady: () => number): SteadyClock {

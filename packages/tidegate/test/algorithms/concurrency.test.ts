@@ -6,7 +6,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { concurrency, type Decision, type Limit, memoryStore } from "tidegate";
 import { createPolicy } from "../../src/policy/policy.ts";
-import { createManualClock } from "../support/manual-clock.ts";
+import { createServerClock } from "../support/manual-clock.ts";
 import { runPermitSteps } from "../support/step-table.ts";
 import { START_US } from "../support/traffic.ts";
 
@@ -118,7 +118,7 @@ interface Held {
 }
 
 function createHolders(limit: Limit) {
-  const clock = createManualClock(START_US);
+  const clock = createServerClock(START_US);
   const store = memoryStore({ clock });
   const policy = createPolicy("jobs", { limits: [limit] });
   const part = (cost: number) => ({ policy, key: "k", cost });

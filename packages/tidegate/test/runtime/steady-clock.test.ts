@@ -15,18 +15,19 @@ test("a clock without durations uses the date, without steps back", () => {
   const wall = manualClock();
   const clock = withSteady(wall);
   const began = clock.steady();
-  for (const [stepUs, passedUs] of [
-    [0, 0],
-    [1_000, 1_000],
-    [-3_600_000_000, 1_000],
-    [250, 1_250],
-    [0, 1_250],
-    [60_000_000, 60_001_250],
+  for (const [stepUs, passedUs, steppedUs] of [
+    [0, 0, 0],
+    [1_000, 1_000, 0],
+    [-50_000, 1_000, 0],
+    [-3_599_950_000, 1_000, -3_600_000_000],
+    [250, 1_250, -3_600_000_000],
+    [0, 1_250, -3_600_000_000],
+    [60_000_000, 60_001_250, -3_600_000_000],
   ] as const) {
     wall.setUs(wall.now() + stepUs);
     assert.equal(clock.steady() - began, passedUs, `after a step of ${stepUs} us`);
     assert.equal(clock.now(), wall.now());
-    assert.equal(clock.steppedUs, 0);
+    assert.equal(clock.steppedUs, steppedUs);
   }
 });
 

@@ -1,4 +1,5 @@
-// Trap 15, the date of the machine is changed, forward or back: buckets and permits go by the time that passes.
+// Trap 15, the date of the machine is changed, forward or back: buckets, logs and permits go by the time that
+// passes.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -8,6 +9,7 @@ import {
   fixedWindow,
   type LimiterOptions,
   leakyBucket,
+  manualClock,
   slidingLog,
   tokenBucket,
 } from "tidegate";
@@ -120,7 +122,43 @@ test("an id and a reservation last for their time after the date was changed", a
   }
 });
 
-test("windows and logs keep to the date", async () => {
+test("trap 15: a date that jumps by 11 s does not change what a log admits", async () => {
+  const { limiter, time } = create({ log: { limits: [slidingLog({ limit: 10, window: "10s" })] } });
+  let admitted = 0;
+  for (let step = 0; step < 200; step += 1) {
+    time.passedUs = step * 100_000;
+    if (step > 0 && step % 15 === 0) time.changedUs = time.changedUs === 0 ? 11 * SECOND_US : 0;
+    if ((await limiter.check({ policy: "log", key: "a" })).allowed) admitted += 1;
+  }
+  assert.equal(admitted, 20);
+});
+
+test("a reservation finds its entry of a log after the date was changed", async () => {
+  const { limiter, time } = create({ log: { limits: [slidingLog({ limit: 10, window: "1m" })] } });
+  const log = { policy: "log", key: "a" };
+  const first = await limiter.reserve({ ...log, cost: 5 });
+  Object.assign(time, { passedUs: SECOND_US, changedUs: -3_600 * SECOND_US });
+  const second = await limiter.reserve({ ...log, cost: 3 });
+  time.changedUs = 3_600 * SECOND_US;
+  assert.equal((await limiter.settle(first, 1)).remaining, 6);
+  const { remaining, resetAfterMs } = await limiter.settle(second, 0);
+  assert.deepEqual([remaining, resetAfterMs], [9, 59_000]);
+});
+
+test("trap 15: a clock without steady() that steps back changes no bucket and no log", async () => {
+  const bucket = tokenBucket({ capacity: 100, refill: "10/s" });
+  for (const limit of [bucket, slidingLog({ limit: 100, window: "100ms" })]) {
+    const clock = manualClock();
+    const limiter = createLimiter({ policies: { api: { limits: [limit] } }, clock });
+    const api = { policy: "api", key: "a" };
+    await limiter.check(api);
+    clock.advanceMs(-11_000);
+    const { remaining, resetAfterMs } = await limiter.peek(api);
+    assert.deepEqual([remaining, resetAfterMs], [99, 100]);
+  }
+});
+
+test("windows keep to the date, and logs do not", async () => {
   const { limiter, time } = create({
     window: { limits: [fixedWindow({ limit: 1, window: "1h" })] },
     log: { limits: [slidingLog({ limit: 1, window: "1h" })] },
@@ -128,6 +166,6 @@ test("windows and logs keep to the date", async () => {
   for (const policy of ["window", "log"]) await limiter.check({ policy, key: "a" });
   time.changedUs = 3_600 * SECOND_US;
   for (const policy of ["window", "log"]) {
-    assert.equal((await limiter.check({ policy, key: "a" })).allowed, true, policy);
+    assert.equal((await limiter.check({ policy, key: "a" })).allowed, policy === "window", policy);
   }
 });

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Limit, memoryStore } from "tidegate";
 import { createPolicy } from "../../src/policy/policy.ts";
-import { createManualClock } from "./manual-clock.ts";
+import { createServerClock } from "./manual-clock.ts";
 
 /** [at in ms, cost, allowed, remaining, retry after ms, reset after ms, delay in ms]; the delay is 0 if left out. */
 export type Step = [number, number, boolean, number, number | null, number, number?];
@@ -33,7 +33,7 @@ const isChange = (row: Step | PermitStep | Limit[]): row is Limit[] => typeof ro
 /** Runs a table of checks. A list of limits between two steps replaces those of the policy. */
 export function runSteps(name: string, limits: Limit[], rows: readonly (Step | Limit[])[]): void {
   test(name, () => {
-    const clock = createManualClock(TABLE_START_US);
+    const clock = createServerClock(TABLE_START_US);
     const store = memoryStore({ clock });
     let policy = createPolicy("api", { limits });
     for (const row of rows) {
@@ -59,7 +59,7 @@ export function runPermitSteps(
   rows: readonly (PermitStep | Limit[])[],
 ): void {
   test(name, () => {
-    const clock = createManualClock(TABLE_START_US);
+    const clock = createServerClock(TABLE_START_US);
     const store = memoryStore({ clock });
     let policy = createPolicy("jobs", { limits });
     for (const row of rows) {

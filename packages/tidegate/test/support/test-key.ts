@@ -7,7 +7,7 @@ import { consumed } from "../../src/algorithms/dispatch.ts";
 import type { EntryLog } from "../../src/algorithms/entry-log.ts";
 import { chargeTo, freshState, giveBack, takeFrom } from "../../src/algorithms/key-state.ts";
 import { createPolicy } from "../../src/policy/policy.ts";
-import { createManualClock, type ManualClock } from "./manual-clock.ts";
+import { createServerClock, type ManualClock } from "./manual-clock.ts";
 import { type Admission, type Burst, replay, START_US } from "./traffic.ts";
 
 /** A key in a store. */
@@ -29,7 +29,7 @@ export function createTestKey(
   limits: readonly Limit[],
   settings: Omit<PolicyOptions, "limits"> = {},
 ): TestKey {
-  const clock = createManualClock(START_US);
+  const clock = createServerClock(START_US);
   // Without the sweep the store keeps unused states until the clock steps back, like an open key.
   const store = memoryStore({ clock, sweepSlots: 0 });
   const policy = createPolicy("api", { ...settings, limits });
