@@ -89,6 +89,8 @@ describe("a store that fails on command", () => {
   test("trap 8: an outage of an hour with ever new keys costs one probe per back-off step, and no memory", async () => {
     const { limiter, store, timer, goAway } = createGuardedLimiter(POLICIES);
     await goAway();
+    // Until the report of the first failures is over.
+    await timer.advanceMs(1_500);
     store.calls.length = 0;
     for (let second = 0; second < 3_600; second += 1) {
       for (const policy of ANSWERS) await limiter.check({ policy, key: `k${second}` });

@@ -105,7 +105,7 @@ describe("a first check", { skip: withoutRedis }, () => {
 function collectWarnings(context: TestContext): Warning[] {
   const warnings: Warning[] = [];
   const add = ({ name, code = "", message }: Error & { code?: string }) => {
-    if (name !== "TidegateWarning" || code === "TIDEGATE_STORE_SLOW") return;
+    if (name !== "TidegateWarning" || /_(SLOW|FAILED)$/.test(code)) return;
     warnings.push({ code, message });
   };
   process.on("warning", add);

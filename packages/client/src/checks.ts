@@ -1,7 +1,7 @@
 // check, checkAll, checkEvery, peek and schedule over the network.
 
 import type { CheckRequest, Decision, Limiter, Timer } from "tidegate";
-import { abortable, Turns } from "tidegate/internal";
+import { abortable, Turns, withDegraded } from "tidegate/internal";
 import { requestError } from "tidegate/validation";
 import type { Denials, Remote } from "./remote.ts";
 import { checkBodies, checkBody } from "./request-bodies.ts";
@@ -78,5 +78,5 @@ async function checkEveryAlone(
   const known = requests.filter(({ policy }) => !remote.mirror.lacks(policy));
   const decision =
     unknown.find(({ allowed }) => !allowed) ?? (known.length === 0 ? unknown[0] : undefined);
-  return decision ?? remote.mirror.limiter.checkEvery(known, options);
+  return decision ?? withDegraded(await remote.mirror.limiter.checkEvery(known, options), unknown);
 }

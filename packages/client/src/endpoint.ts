@@ -63,6 +63,8 @@ export class Endpoint {
 
   /** Counts a batch that failed. If it is the first, the address is probably wrong: the circuit opens at once. */
   failed(generation: number, reason: string): void {
+    // An edge runtime would cancel the timer of the report.
+    if (IS_PROCESS) this.circuit.report(new Error(reason));
     if (this.isNew) this.circuit.unreachable(reason);
     else this.circuit.failed(generation, reason);
     this.isNew = false;
@@ -114,7 +116,10 @@ export class Endpoint {
       ...this.#timing,
       random: systemRandom,
       store: { ping: async () => void (await this.post([])) },
-      telemetry: { circuitChanged: (change) => this.#changed(change) },
+      telemetry: {
+        circuitChanged: (change) => this.#changed(change),
+        warned: (warning) => this.#telemetry.warned?.(warning),
+      },
     });
   }
 

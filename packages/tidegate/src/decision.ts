@@ -304,7 +304,7 @@ function delayOf({ limits }: Policy, taken: number, key: State): number {
 
 /**
  * Combines the decisions of parts that were decided as one. The numbers are those of the most restrictive part. If all
- * parts were admitted, the flags and the delay cover all of them.
+ * parts were admitted, the flags and the delay cover all of them. If one part is degraded, the whole is.
  * @param waits by part, the `wait` that createDecision received; by default, derived from the decisions.
  */
 export function combineDecisions(
@@ -321,17 +321,32 @@ export function combineDecisions(
       longest = waits[index]!;
     }
   }
-  if (!bound.allowed) return bound;
+  if (!bound.allowed) return withDegraded(bound, decisions);
   for (const decision of decisions) {
     if (decision.remaining < bound.remaining) bound = decision;
   }
   return {
-    ...bound,
+    ...withDegraded(bound, decisions),
     delayMs: Math.max(...decisions.map(({ delayMs }) => delayMs)),
     soft: decisions.some(({ soft }) => soft),
     nearLimit: decisions.some(({ nearLimit }) => nearLimit),
     shadow: decisions.some(({ shadow }) => shadow),
   };
+}
+
+/** The sources of decisions that the store did not make, the least limited first. */
+const DEGRADED: readonly Source[] = ["fail-open", "fallback", "fail-closed"];
+
+/** Gives a decision the degraded source of the other parts of its request, if they have one. */
+export function withDegraded(decision: Decision, parts: readonly Decision[]): Decision {
+  if (decision.source === "fallback" || !isCounted(decision)) return decision;
+  let least = DEGRADED.length;
+  for (const { source, allowed } of parts) {
+    // A shadow policy must not turn a denial by a limit into one for an outage.
+    const rank = DEGRADED.indexOf(source === "fail-closed" && allowed ? "fail-open" : source);
+    if (rank >= 0) least = Math.min(least, rank);
+  }
+  return least === DEGRADED.length ? decision : { ...decision, source: DEGRADED[least]! };
 }
 
 function waitOf({ retryAfterMs }: Decision): number {

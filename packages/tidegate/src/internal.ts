@@ -4,7 +4,7 @@
 export { abortable } from "./calls/call-context.ts";
 export { Turns } from "./calls/schedule.ts";
 export { withPermit } from "./calls/with-permit.ts";
-export { createUnlimited } from "./decision.ts";
+export { createUnlimited, withDegraded } from "./decision.ts";
 export { isUnavailable } from "./errors.ts";
 export { positiveInteger, validateOptions, validatePort } from "./policy/options.ts";
 export {

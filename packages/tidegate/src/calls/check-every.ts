@@ -1,7 +1,7 @@
 // Decides requests for several policies and keys as one, even across stores and Cluster slots. If one group denies, the
 // units taken in the others are given back. No limit is ever exceeded, but other requests may be denied meanwhile.
 
-import { combineDecisions, type Decision, denialTtlUs } from "../decision.ts";
+import { combineDecisions, type Decision, denialTtlUs, withDegraded } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
 import type { CheckRequest, Limiter } from "../limiter.ts";
 import { countedKey } from "../policy/counted-key.ts";
@@ -14,7 +14,13 @@ import {
   validateId,
   validateRequests,
 } from "../policy/request.ts";
-import type { Outcome, Part, RecordOptions, Store } from "../ports/store.ts";
+import {
+  type Outcome,
+  type Part,
+  type RecordOptions,
+  SPLIT_AGAIN,
+  type Store,
+} from "../ports/store.ts";
 import {
   abortable,
   type CallContext,
@@ -59,8 +65,14 @@ export function createCheckEvery(context: CallContext): Pick<Limiter, "checkEver
     // An id is stored with the first part. Sorting makes this the same part if a repeated call has another order.
     if (id !== undefined) parts.sort(inOrder);
     const record = id === undefined ? undefined : { id, ttlUs: longestIdTtl(parts) };
+    const again = (error: unknown) => {
+      if (error !== SPLIT_AGAIN) throw error;
+      return takeEvery(parts, record, each);
+    };
     const taken =
-      parts.length === 0 ? [] : [orLaterAll(parts, await takeEvery(parts, record, each))];
+      parts.length === 0
+        ? []
+        : [orLaterAll(parts, await takeEvery(parts, record, each).catch(again))];
     return reportedEvery(context, named, combineDecisions([...taken, ...fixedDecisions]));
   }
 
@@ -190,7 +202,8 @@ function combineOutcomes(outcomes: readonly Outcome[]): Decision {
     return !decision.allowed && receipts.length > 0;
   });
   const bind = denials.length > 0 ? denials : outcomes;
-  return combineDecisions(bind.map(({ decision }) => decision));
+  const all = outcomes.map(({ decision }) => decision);
+  return withDegraded(combineDecisions(bind.map(({ decision }) => decision)), all);
 }
 
 /** Whether a group rejected the id because another request has used it. Repeating the call is then useless. */

@@ -1,7 +1,7 @@
 // Decides a request with the calls that its policies need: `check`, `checkEvery`, `schedule` for a queue, or
 // `withPermit` for a concurrency limit. It is independent of the framework, and leaves the response to its caller.
 
-import { combineDecisions, type Decision } from "../decision.ts";
+import { combineDecisions, type Decision, withDegraded } from "../decision.ts";
 import type { CheckRequest, Held, Limiter, PolicyDescription } from "../limiter.ts";
 import { memoize } from "../policy/memoize.ts";
 import { createSystemId } from "../runtime/system.ts";
@@ -85,7 +85,7 @@ export async function askInTurn(
       // With an id, exactly this charge is given back, and only once.
       const charge = mayReturn && takes ? { ...request, id: createSystemId() } : undefined;
       const decision = await ask(limiter, call, charge ?? request, exchange);
-      if (!decision?.allowed) return decision;
+      if (!decision?.allowed) return decision && withDegraded(decision, decisions);
       decisions.push(decision);
       if (charge === undefined || decision.shadow) continue;
       // A client of the service receives the override of an unlimited key only with the decision.
@@ -98,7 +98,8 @@ export async function askInTurn(
   if (charges.length > 0) onCharged?.(charges);
   const enforced = decisions.filter((_, index) => !ordered[index]!.description.shadow);
   const shadow = decisions.some((decision) => decision.shadow);
-  return { ...combineDecisions(enforced.length > 0 ? enforced : decisions), shadow };
+  const whole = combineDecisions(enforced.length > 0 ? enforced : decisions);
+  return { ...withDegraded(whole, decisions), shadow };
 }
 
 function ask(limiter: Limiter, call: Question["call"], request: CheckRequest, exchange: Exchange) {

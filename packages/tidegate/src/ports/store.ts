@@ -42,15 +42,16 @@ export interface Store {
    * request before.
    */
   run(command: Command): Outcome | Promise<Outcome>;
-  /** Groups parts that `run` can take atomically: one group, or in a Redis Cluster one for each slot. */
+  /** Groups parts that `run` can take atomically: one group, or in a sharded Redis one for each slot or key. */
   split(parts: readonly Part[]): readonly (readonly Part[])[];
   /**
    * Names the server that holds a key. Optional, for stores with several servers: each gets its own circuit breaker.
    */
   nodeOf?(policy: Policy, key: string): string;
   /**
-   * Returns a promise until the first connection is open or has failed, a second at most. Calls wait for it, and their
-   * deadline begins after it. Begins to connect if that has not happened yet. Optional.
+   * Returns a promise until the first connection is open or has failed, a second at most; also after a routine loss of
+   * the connection, or a pause of the process. Calls wait for it, and their deadline begins after it. Begins to connect
+   * if that has not happened yet. Optional.
    */
   connecting?(): Promise<void> | undefined;
   /**
@@ -71,6 +72,9 @@ export interface Store {
    */
   detach(telemetry: Telemetry | undefined): void | Promise<void>;
 }
+
+/** Rejects a take whose parts turn out to be on different servers. Nothing was taken; `split` now separates them. */
+export const SPLIT_AGAIN = new Error("the keys of the request are on different servers");
 
 /** A minimal promise that `await` accepts. Call `then` once, in the same turn. */
 export interface Thenable<T> {

@@ -16,6 +16,7 @@ import {
   type Timing,
   within,
 } from "./deadline.ts";
+import { FailureReport } from "./failure-report.ts";
 
 /** Consecutive failures that open the circuit, and late answers that are worth a warning. */
 const CONSECUTIVE = 5;
@@ -66,6 +67,7 @@ export class Circuit implements ResultCounter {
   readonly node: string;
   readonly deadlineMs: number;
   readonly #options: CircuitOptions;
+  readonly #failures: FailureReport;
   #consecutive = 0;
   #span = { good: 0, bad: 0 };
   #spanBefore = { good: 0, bad: 0 };
@@ -89,6 +91,7 @@ export class Circuit implements ResultCounter {
     this.node = node;
     this.deadlineMs = deadlineMs;
     this.#options = options;
+    this.#failures = new FailureReport(node, options);
     this.deadline = new Deadline(deadlineMs, options, this);
     const { shortestDeadlineMs = () => deadlineMs, telemetry } = options;
     this.queue = new CallQueue({ shortestDeadlineMs, shed: () => telemetry?.shed?.() });
@@ -130,7 +133,15 @@ export class Circuit implements ResultCounter {
     const age = this.#options.clock.now() - this.#spanStartUs;
     if (age >= SPAN_US || age < 0) this.#beginSpan(age);
     this.#span.bad += 1;
-    if (this.#consecutive >= CONSECUTIVE || this.#hasFailed(SHARE)) this.#open(reason);
+    if (this.#consecutive >= CONSECUTIVE || this.#hasFailed(SHARE))
+      this.#open(this.#failures.reason ?? reason);
+  }
+
+  /** Logs the reason of a degraded answer. While the circuit is open, its changes do that. */
+  report(error: Error, isLate = false): void {
+    if (this.state !== "closed" || this.#stopped) return;
+    if (isLate) this.#failures.explain(error.message);
+    else this.#failures.add(error.message, error instanceof DeadlineError);
   }
 
   /** Whether at least this share of the last calls has failed. */
@@ -170,6 +181,7 @@ export class Circuit implements ResultCounter {
   /** Stops the probes, including one in flight. */
   stop(): void {
     this.#stopped = true;
+    this.#failures.flush();
     this.#cancelProbe?.();
     this.#probe?.end(new Error("the circuit was stopped"));
   }
@@ -185,6 +197,7 @@ export class Circuit implements ResultCounter {
   #open(reason: string): void {
     if (this.#stopped) return;
     this.generation += 1;
+    this.#failures.opened(reason);
     this.reason = reason;
     const { clock, random, timer } = this.#options;
     const ceiling = Math.min(PROBE_MS_MIN * 2 ** Math.min(this.#probes, 8), PROBE_MS_MAX);
@@ -203,6 +216,8 @@ export class Circuit implements ResultCounter {
         throw new Error(`no answer to ${this.#unanswered} probes yet`);
       }
       this.#skipped = 0;
+      const connecting = this.#options.store.connecting?.();
+      if (connecting !== undefined) await connecting;
       this.#probe = within(this.deadlineMs, this.#options, () => this.#ping());
       await this.#probe.answer;
     } catch (error) {

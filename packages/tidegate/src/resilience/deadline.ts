@@ -30,9 +30,11 @@ export interface ResultCounter {
   readonly generation: number;
   succeeded(generation: number, startedAt: number): void;
   failed(generation: number, reason: string): void;
+  /** Called for each call that fails, and again if its own error arrives after the deadline. */
+  report(error: Error, isLate: boolean): void;
   /** Called for each answer that arrives after the deadline. */
   answeredLate(startedAt: number): void;
-  /** Called if the first connection to the store fails. */
+  /** Called if a connection that calls wait for fails. */
   unreachable(reason: string): void;
 }
 
@@ -46,7 +48,7 @@ export interface Load {
   shed(): Error;
 }
 
-/** A deadline begins when the store has its first connection. */
+/** A deadline begins when the store has a connection. */
 export interface DeadlineOptions extends Timing {
   readonly store: Pick<Store, "connecting">;
 }
@@ -106,12 +108,17 @@ export class Deadline {
       age: 0,
     };
     this.#turn = turn;
-    const connected = store.connecting?.()?.catch((error: Error) => {
-      this.counter?.unreachable(error.message);
-    });
+    const connect = () => {
+      return store
+        .connecting?.()
+        ?.catch((error: Error) => this.counter?.unreachable(error.message));
+    };
+    const first = connect();
     // The store receives the calls at the end of the turn, so their time begins then, however long the turn was.
     scheduler.afterTurn(async () => {
       this.#turn = undefined;
+      // The connection may have been closed in this turn.
+      const connected = first ?? connect();
       if (connected !== undefined) await connected;
       if (turn.pending > 0) this.#startTimer(turn);
     });
@@ -215,6 +222,7 @@ export class PendingCall<Request, Answer> {
   /** Ends the call after an error. If the store is unavailable, the fallback answers. */
   reject(error: unknown): void {
     if (isUnavailable(error)) {
+      if (this.isOver) this.#deadline.counter?.report(error, true);
       this.giveUp(error);
     } else if (!this.isOver) {
       this.#end(true);
@@ -260,6 +268,7 @@ export class PendingCall<Request, Answer> {
   #count(error: Error | undefined): void {
     const turn = this.#turn;
     const deadline = this.#deadline;
+    if (error !== undefined) deadline.counter?.report(error, false);
     if (turn.isCounted) return;
     turn.isCounted = true;
     if (error === undefined) deadline.counter?.succeeded(turn.generation, turn.startedAt);

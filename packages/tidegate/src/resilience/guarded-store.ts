@@ -173,8 +173,9 @@ export class GuardedStore implements Store {
   decideAlone(check: Part, error?: Error): Decision {
     if (error === OVERLOADED) return shedCheck(check, this.#clock.now());
     const { policy, key, cost } = check;
-    const { untilProbeMs } = this.#circuits.of(policy, key);
-    return this.#answers.decide(policy, key, cost, true, untilProbeMs);
+    const circuit = this.#circuits.of(policy, key);
+    if (error !== undefined) circuit.report(error);
+    return this.#answers.decide(policy, key, cost, true, circuit.untilProbeMs);
   }
 
   connecting(): Promise<void> | undefined {

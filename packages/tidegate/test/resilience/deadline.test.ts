@@ -20,6 +20,8 @@ function createTestCircuit() {
   const options = { store, clock, timer, scheduler, random: { next: () => 0 } };
   const circuit = new Circuit("", 50, { ...options, telemetry: undefined });
   circuit.generation = 7;
+  // Its timer would count as one of a deadline.
+  circuit.report = () => undefined;
   circuit.succeeded = (generation) => void votes.push(`succeeded ${generation}`);
   circuit.failed = (generation, reason) => void votes.push(`${reason}, ${generation}`);
   /** Sends the calls, and lets their deadline pass, and the turn after it. */

@@ -45,6 +45,20 @@ for (const coordination of ["central", "hybrid"] as const) {
   });
 }
 
+test("trap 37: a connection that closes in the turn of a check does not use up its deadline", async () => {
+  let pending: Promise<void> | undefined;
+  const options = { mode: "hung", connecting: () => pending } as const;
+  const { limiter, timer, store } = createGuardedLimiter({ api: { limits } }, options);
+  const asked = limiter.check(request);
+  const { promise, resolve } = Promise.withResolvers<void>();
+  pending = promise;
+  await timer.advanceMs(900);
+  resolve();
+  store.thaw();
+  assert.equal((await asked).source, "store");
+  await limiter.close();
+});
+
 test("trap 24: a first connection that fails opens the circuit at once, with the reason", async () => {
   const { changes, fail, first, limiter, store } = createConnecting("central");
   fail(new TidegateError("STORE_UNAVAILABLE", "WRONGPASS"));

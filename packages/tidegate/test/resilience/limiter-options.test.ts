@@ -73,7 +73,7 @@ test("the deadline is the policy's, 50 ms by default; several policies use the s
     assert.equal(answered, false, asked.join());
     await timer.advanceMs(1);
     assert.equal(answered, true, asked.join());
-    assert.equal(timer.size, 0);
+    assert.equal(timer.size, 1, "only the report of the failure waits");
   }
 });
 
