@@ -20,6 +20,7 @@ const DEBIAN = {
   chromium: "chromium",
   nginx: "nginx",
   haproxy: "haproxy",
+  nutcracker: "nutcracker",
   umoci: "umoci",
   bwrap: "bubblewrap",
   "systemd-nspawn": "systemd-container",
@@ -30,6 +31,13 @@ const CONDA = [
   "etcd=3.4.16",
   "kubernetes-server=1.34.3",
   "kubernetes-client=1.34.3",
+];
+/** Servers that can stand in for Redis. They are not on the PATH, because some have the same name. */
+const STORES = [
+  "redis-server=6.2.6",
+  "redis-server=8.8.0",
+  "valkey-server=9.1.0",
+  "kvrocks=2.14.0",
 ];
 const GO = [
   "github.com/yannh/kubeconform/cmd/kubeconform@v0.8.0",
@@ -51,7 +59,7 @@ ensurePackages();
 endWithNpm();
 const problem = [
   downloadPrograms(DEBIAN),
-  ...CONDA.map(installCondaProgram),
+  ...[...CONDA, ...STORES].map(installCondaProgram),
   ...GO.map(buildGoProgram),
   ...PYTHON.map(installPythonPackage),
   ...JAVA.map(downloadJavaLibrary),
@@ -71,6 +79,7 @@ const programs = [
 const env = {
   ...process.env,
   PATH: list(...programs, process.env.PATH),
+  TIDEGATE_TEST_STORES: JSON.stringify(STORES.map((store) => [store, condaDirectory(store)])),
   PYTHONPATH: list(...python),
   CLASSPATH: list(...JAVA.map((library) => join(javaDirectory(library), "*"))),
 };

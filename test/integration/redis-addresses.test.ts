@@ -69,7 +69,7 @@ describe("Redis addresses", { skip: withoutRedis }, () => {
       await count({ url: `${address}?sentinelPassword=guard` });
       assert.equal((await master.client.keys("tidegate:v2:*")).length, 1);
       const limiter = createLimiter({ store: bareStore(redisStore({ url: address })), policies });
-      await assert.rejects(limiter.check({ policy: "api", key: "a" }), /NOAUTH/);
+      await assert.rejects(limiter.check({ policy: "api", key: "a" }), /sentinelPassword.*NOAUTH/);
       await limiter.close();
     } finally {
       await sentinel.stop();
@@ -118,6 +118,7 @@ test("Redis has a certificate of its own authority, and demands one", {
       const store = bareStore(redisStore({ url: `rediss://127.0.0.1:${port}`, tls }));
       const limiter = createLimiter({ store, policies });
       await assert.rejects(limiter.check({ policy: "api", key: "a" }), reason);
+      if ("cert" in tls) await assert.rejects(async () => store.ping(), /redis\.tls/);
       await limiter.close();
     }
   } finally {

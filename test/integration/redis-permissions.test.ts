@@ -124,7 +124,7 @@ test("in a Redis Cluster the user needs the two commands that SECURITY.md adds",
 });
 
 /** Commands that clients send themselves: script calls and the handshake. */
-const OUTSIDE = ["eval", "evalsha", "info"];
+const OUTSIDE = ["eval", "evalsha", "ping"];
 
 test("SECURITY.md lists exactly the commands of the scripts", () => {
   // Short scripts are in the TypeScript files.

@@ -89,7 +89,7 @@ describe("Redis store", { skip: withoutRedis }, () => {
     const names = await server.client.keys("*");
     assert.ok(names.includes("tidegate:v2:{hourly:a%7Db%25}"), names.join("\n"));
     for (const name of names) {
-      assert.match(name, /^tidegate:(v2:\{(api|hourly):[^}]+\}|\{ping\})$/);
+      assert.match(name, /^tidegate:(v2:\{(api|hourly):[^}]+\}|\{ping\}(:server)?)$/);
       const expiry = await server.client.pttl(name);
       assert.ok(
         // A reset is remembered for a day.
@@ -107,6 +107,7 @@ describe("Redis store", { skip: withoutRedis }, () => {
     const limit = tokenBucket({ capacity: 1_000, refill: "20/s" });
     const store = redisStore({ client: server.client, prefix: "expiry" });
     const fast = createLimiter({ store, policies: patient({ fast: { limits: [limit] } }) });
+    await store.connecting!();
     await server.client.config("RESETSTAT");
     for (let step = 0; step < 100; step += 1) {
       const started = performance.now();

@@ -1,6 +1,6 @@
 // Faults of several servers: masters that fail behind Sentinels or in a Cluster, and slots that move while in use.
 
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { redisKey, slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
@@ -13,6 +13,7 @@ import {
   startRedis,
   startRedisCluster,
 } from "../../support/redis-server.ts";
+import { startWatched } from "../../support/sentinel.ts";
 import type { Fault, Scene } from "../fault.ts";
 import { HOT_KEY, MODES, POOL_KEYS, policyName, SUM_KEY, sumPolicyName } from "../orders.ts";
 import { pass } from "../run-fault.ts";
@@ -22,39 +23,11 @@ const temporary = (name: string) => mkdtempSync(join(tmpdir(), `tidegate-${name}
 /** After this silence the Sentinel takes a master for dead. */
 const DOWN_AFTER_MS = 1_000;
 
-async function startSentinel(master: RedisServer): Promise<RedisServer> {
-  const directory = temporary("sentinel");
-  const file = join(directory, "sentinel.conf");
-  writeFileSync(
-    file,
-    `sentinel monitor main 127.0.0.1 ${master.port} 1
-sentinel down-after-milliseconds main ${DOWN_AFTER_MS}
-sentinel failover-timeout main 3000
-`,
-  );
-  const server = await startRedis({ first: [file, "--sentinel"] });
-  const stop = async () => {
-    await server.stop();
-    rmSync(directory, { recursive: true, force: true });
-  };
-  return { ...server, stop };
-}
-
 /** A master and its replica, and a Sentinel that promotes it. */
 async function sentinel(): Promise<Scene> {
-  const master = await startRedis();
-  const replica = await startRedis({ args: ["--replicaof", "127.0.0.1", String(master.port)] });
-  await eventually(async () => {
-    const replication = await replica.client.info("replication");
-    if (!replication.includes("master_link_status:up")) throw new Error(replication);
-  });
-  const watcher = await startSentinel(master);
-  await eventually(async () => {
-    const replicas = (await watcher.client.call("SENTINEL", "REPLICAS", "main")) as unknown[];
-    if (replicas.length === 0) throw new Error("the Sentinel has not found the replica");
-  });
+  const { master, replica, sentinel: watcher, url, stop } = await startWatched(DOWN_AFTER_MS);
   return {
-    connection: { kind: "url", url: `redis+sentinel://127.0.0.1:${watcher.port}/main` },
+    connection: { kind: "url", url },
     begin: () => master.stop(),
     async end() {
       await hasRole(replica, "master");
@@ -65,10 +38,7 @@ async function sentinel(): Promise<Scene> {
         if (port !== String(replica.port)) throw new Error(`the master is at ${port}`);
       });
     },
-    async stop() {
-      await watcher.stop();
-      await Promise.all([master.stop(), replica.stop()]);
-    },
+    stop,
   };
 }
 

@@ -17,6 +17,10 @@ const WATCH_TTL_MS = 30_000;
 /** A node without a heartbeat stays on the list for this long. */
 const NODE_TTL_MS = 60_000;
 
+/** Scripts, so that a proxy reads the log on the server of its digest, on which SWAP has written it. */
+const READ = "return redis.call('MGET', unpack(KEYS))";
+const EXISTS = "return redis.call('EXISTS', KEYS[2])";
+
 /** Redis may evict the log and keep its digest. A digest alone counts as no log. */
 const SWAP = `
 local digest = redis.call('EXISTS', KEYS[2]) == 1 and redis.call('MGET', KEYS[1])[1] or ''
@@ -74,14 +78,15 @@ export class ThroughRedis implements Cluster, Replica {
   next(): undefined {}
 
   async read(known: string): ReturnType<Replica["read"]> {
+    const keys = [this.#key("digest"), this.#key("changes")];
     const [[current, watched], exists] = await Promise.all([
       this.#get("digest", "watched"),
-      this.#send("EXISTS", this.#key("changes")),
+      this.#send("EVAL", EXISTS, 2, ...keys),
     ]);
     // If this fails, the other nodes show this one as silent.
     this.#announce(watched !== null).catch(() => undefined);
     if (current === known && exists === 1) return { digest: known };
-    const [digest, text] = await this.#get("digest", "changes");
+    const [digest, text] = await this.#send<Texts>("EVAL", READ, 2, ...keys);
     return { digest: (text && digest) ?? "", text: text ?? undefined };
   }
 

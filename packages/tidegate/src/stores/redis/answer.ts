@@ -32,6 +32,15 @@ interface PartAnswer {
   readonly receipt: Receipt | undefined;
 }
 
+/** @throws if the reply is not a list of numbers that starts with the time. */
+export function readReply(reply: unknown): readonly number[] {
+  if (!Array.isArray(reply)) throw new Error(`the script returned ${typeof reply}, not a list`);
+  // Some clients are configured to return numbers as strings.
+  const numbers: readonly number[] = typeof reply[0] === "number" ? reply : reply.map(Number);
+  if (!Number.isSafeInteger(numbers[0])) throw new Error("the script returned no time");
+  return numbers;
+}
+
 /** Reads the next answer. Undefined if the command's id already belongs to a different request. */
 export function readAnswer(
   kind: AnswerKind,

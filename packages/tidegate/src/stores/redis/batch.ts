@@ -5,7 +5,7 @@
 import { longestWait } from "../../algorithms/decide.ts";
 import { createDecision, type Decision, withLimits } from "../../decision.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
-import type { Outcome, TakeCommand } from "../../ports/store.ts";
+import { type Outcome, SPLIT_AGAIN, type TakeCommand } from "../../ports/store.ts";
 import { reusedId } from "../request-identity.ts";
 import { type Reply, readAnswer } from "./answer.ts";
 import {
@@ -55,9 +55,12 @@ export class Batch {
   /** All commands, in the order in which they were made. */
   readonly #all: Pending[] = [];
   readonly #takes: PendingCommand<TakeCommand>[] = [];
+  /** Whether its keys were chosen to be on one server. */
+  readonly isGrouped: boolean;
 
-  constructor(nameOf: KeyNames) {
+  constructor(nameOf: KeyNames, isGrouped = false) {
     this.#nameOf = nameOf;
+    this.isGrouped = isGrouped;
   }
 
   /**
@@ -190,6 +193,22 @@ export class Batch {
       if (answer === undefined) reject?.(reusedId(idOf(command)));
       else resolve?.(answer as Decision & Outcome);
     }
+  }
+
+  /** Passes the commands of single keys to `add`, in their order for each key. Takes of several keys are rejected. */
+  dissolve(add: (policy: Policy, key: string, pending: Pending) => void): void {
+    for (const { policy, keys } of this.#groups) {
+      for (const [key, { list }] of keys) {
+        for (const pending of list) {
+          try {
+            add(policy, key, pending);
+          } catch (error) {
+            pending.reject?.(error);
+          }
+        }
+      }
+    }
+    for (const take of this.#takes) take.reject?.(SPLIT_AGAIN);
   }
 
   /** Rejects all commands. */

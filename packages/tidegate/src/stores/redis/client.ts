@@ -2,12 +2,13 @@
 // client, so nothing of ioredis or redis is imported here.
 
 import { invalidOption } from "../../errors.ts";
+import type { Warning } from "../../ports/telemetry.ts";
 
 /** State of a client's connection: `status` in ioredis, `isReady` in redis. Both emit the same events. */
 interface Connecting {
   readonly status?: string;
   readonly isReady?: boolean;
-  once?(event: "ready" | "reconnecting", listener: () => void): unknown;
+  on?(event: "ready" | "reconnecting", listener: () => void): unknown;
 }
 
 /** A client of ioredis 5 or later: `Redis`, or `Cluster`, which has `isCluster`. */
@@ -69,29 +70,77 @@ export interface RedisCommands {
   /**
    * Resolves when a client of the application has its first connection; rejects if that fails.
    * @param ping sends a command. Some clients connect only then, and refuse it until they have connected.
+   * @param isAgain whether to test a connection that seems to be open.
    */
-  whenReady?(ping: () => Promise<void>): Promise<void>;
+  whenReady?(ping: () => Promise<void>, isAgain: boolean): Promise<void>;
+  /** Reports events of the connection, until the returned function is called. */
+  watch?(events: ConnectionEvents): () => void;
 }
+
+export interface ConnectionEvents {
+  /** An open connection was closed, as after Redis' `timeout`. The client opens a new one. */
+  lost(): void;
+  warned(warning: Warning): void;
+}
+
+/** Stores share the listeners of a client. Node would warn of more than ten. */
+const adapted = new WeakMap<RedisClient, RedisCommands>();
+
+const MISSES_FAILOVERS = {
+  code: "TIDEGATE_REDIS_MISSES_FAILOVERS",
+  message:
+    "The ioredis client does not listen to its Sentinels, so a failover may lose ten seconds of counts. Set " +
+    "failoverDetector: true, or pass a url.",
+};
 
 /**
  * Adapts a client that the application owns. Tidegate never closes it.
  * @throws TidegateError INVALID_OPTION if the client is not supported.
  */
 export function adaptClient(client: RedisClient): RedisCommands {
-  const commands = adapt(client);
-  const whenReady = (ping: () => Promise<void>) => {
-    if (client.status === "ready" || client.isReady === true) return Promise.resolve();
-    return new Promise<void>((resolve, reject) => {
-      client.once?.("ready", resolve);
-      client.once?.("reconnecting", () => {
-        reject(
-          new Error("the application's client has no connection; its error event has the reason"),
-        );
-      });
-      ping().then(resolve, () => undefined);
-    });
+  const commands = adapted.get(client) ?? followClient(client, adapt(client));
+  adapted.set(client, commands);
+  return commands;
+}
+
+/** Follows the connection of an application's client by its events. */
+function followClient(client: RedisClient, commands: RedisCommands): RedisCommands {
+  const isReady = () => client.status === "ready" || client.isReady === true;
+  const watchers = new Set<ConnectionEvents>();
+  let wasReady = isReady();
+  let attempt: PromiseWithResolvers<void> | undefined;
+  client.on?.("ready", () => {
+    wasReady = true;
+    attempt?.resolve();
+    attempt = undefined;
+  });
+  client.on?.("reconnecting", () => {
+    const message = "the application's client has no connection; its error event has the reason";
+    if (wasReady) for (const { lost } of watchers) lost();
+    else {
+      attempt?.reject(new Error(message));
+      attempt = undefined;
+    }
+    wasReady = false;
+  });
+  return {
+    ...commands,
+    async whenReady(ping, isAgain) {
+      if (isReady() && !isAgain) return;
+      const { promise, resolve, reject } = Promise.withResolvers<void>();
+      ping().then(resolve, (error: unknown) => isReady() && reject(error));
+      attempt ??= Promise.withResolvers();
+      await Promise.race([promise, attempt.promise]);
+    },
+    watch(events) {
+      watchers.add(events);
+      const { options } = client as {
+        options?: { sentinels?: unknown; failoverDetector?: boolean };
+      };
+      if (options?.sentinels && !options.failoverDetector) events.warned(MISSES_FAILOVERS);
+      return () => watchers.delete(events);
+    },
   };
-  return { ...commands, whenReady };
 }
 
 function adapt(client: RedisClient): RedisCommands {

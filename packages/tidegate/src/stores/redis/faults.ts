@@ -19,7 +19,27 @@ function remedyOf(reason: string, cluster: boolean): string | undefined {
   if (/^NOPERM\b|\buser\b.* (can't run|no permissions)/.test(reason)) {
     return "the Redis user lacks a permission; `redis-cli ACL LOG` names it, and SECURITY.md lists all";
   }
+  if (isSlotMoving(reason)) {
+    return "the key's Cluster slot is moving (TRYAGAIN); if that does not end, run `redis-cli --cluster fix`";
+  }
+  if (/\bsentinels\b.*\b(NOAUTH|WRONGPASS)\b/.test(reason)) {
+    return "the Sentinels need their own password; add ?sentinelPassword=… to the url, or correct it";
+  }
+  if (/certificate|\b(SSL|TLS)\b|\baltnames\b/.test(reason)) {
+    return "TLS failed; check rediss:// and the option tls (redis.tls in the service): ca, name, cert and key";
+  }
+  if (/^no connection \(the connection is closed\)|\bECONNRESET\b/.test(reason)) {
+    return (
+      "the server closed the connection; if it always does, it may need rediss://, or be a proxy that refuses a " +
+      "database number, a user name or replicas"
+    );
+  }
   return undefined;
+}
+
+/** While a slot moves, Redis refuses a call unless all its keys exist on one node. ioredis then goes in a circle. */
+export function isSlotMoving(reason: string): boolean {
+  return /\bTRYAGAIN\b|^Too many Cluster redirections.*\b(ASK|MOVED)\b/.test(reason);
 }
 
 /** Whether Redis refused a write because it is a replica. Redis 6 reports that inside the script's error. */

@@ -1,6 +1,6 @@
 // Implements the store with Redis commands. The commands of one turn of the event loop go out as one script call, one
-// for each Cluster slot. Commands for one key keep their order. A call that Redis may have executed is never sent
-// again.
+// for each group of keys if Redis has shards. Commands for one key keep their order. A call that Redis may have
+// executed is never sent again.
 
 import type { Decision } from "../../decision.ts";
 import { messageOf, type TidegateError } from "../../errors.ts";
@@ -9,20 +9,25 @@ import type { Clock } from "../../ports/clock.ts";
 import { Listeners } from "../../ports/listeners.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import type { Command, Outcome, Part, Store, Thenable } from "../../ports/store.ts";
-import type { Telemetry } from "../../ports/telemetry.ts";
+import type { Telemetry, Warning } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
+import type { PauseWatch } from "../../runtime/pauses.ts";
 import { ANNOUNCE } from "./announce.ts";
+import { readReply } from "./answer.ts";
 import { Batch } from "./batch.ts";
 import type { RedisCommands } from "./client.ts";
 import { type Pending, type PendingCheck, partsOf } from "./command.ts";
+import { Connecting } from "./connecting.ts";
+import { findEviction } from "./eviction.ts";
 import { storeUnavailable } from "./faults.ts";
 import { type KeyNames, slotOf } from "./key.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
 import { Probe } from "./probe.ts";
 import type { Script } from "./script.ts";
+import { type ShardOptions, Shards } from "./shards.ts";
 
-/** Slot number of all batches if there is no Cluster. */
-const ANY_SLOT = -1;
+/** Group of all batches if Redis has no shards. */
+const ANY_GROUP = -1;
 
 /** Maximum of commands in flight. One process makes fewer in a second, and they take tens of megabytes. */
 const MAX_WAITING_COMMANDS = 100_000;
@@ -47,6 +52,9 @@ export interface InRedisOptions {
   readonly timer: Timer;
   /** This node's clock. Until the first reply it also serves as an estimate of Redis' time. */
   readonly clock: Clock;
+  /** Left out if there can be no proxy in front of Redis. */
+  readonly proxy?: ShardOptions;
+  readonly watchPauses?: (paused: () => void) => PauseWatch;
 }
 
 interface Call {
@@ -64,8 +72,8 @@ export class InRedis implements Store {
   readonly #script: Script;
   readonly #options: InRedisOptions;
   readonly #listeners = new Listeners();
-  /** Unsent batches by Cluster slot. Each flush starts a new map. */
-  #batches = new Map<number, Batch>();
+  /** Unsent batches by group of keys. Each flush starts a new map. */
+  #batches = new Map<string | number, Batch>();
   /** Calls in flight. A set of them would keep answered ones alive, like the old tables in #flush(). */
   #waitingCalls = 0;
   /** Callbacks for the end of all calls in flight. */
@@ -84,15 +92,19 @@ export class InRedis implements Store {
   /** Whether the last limiter has closed the connection. */
   closed = false;
   #hasCheckedEviction = false;
-  /** The first connection; undefined before it begins. */
-  #connection: Promise<void> | undefined;
-  /** Whether the first connection is open or has failed. */
-  #hasConnected = false;
+  readonly #shards: Shards;
+  readonly #connecting: Connecting;
+  #pauses: PauseWatch | undefined;
+  #stopWatching: (() => void) | undefined;
+  /** Whether the last call has failed. The loss of the connection is then no routine. */
+  #isFailing = false;
 
   constructor(commands: RedisCommands, script: Script, options: InRedisOptions) {
     this.#commands = commands;
     this.#script = script;
     this.#options = options;
+    this.#shards = new Shards(commands, this.#warn, options.proxy);
+    this.#connecting = new Connecting(this.#open.bind(this), options.timer, commands.cluster);
     if (commands.cluster && commands.nodeOf !== undefined) {
       this.nodeOf = (policy, key) => this.#sample(options.nameOf(policy.name, key));
     }
@@ -128,7 +140,7 @@ export class InRedis implements Store {
   }
 
   /**
-   * Adds a command to the batch of its slot, which is sent at the end of the turn, or once it is full.
+   * Adds a command to the batch of its group, which is sent at the end of the turn, or once it is full.
    * @throws TidegateError STORE_UNAVAILABLE if too many commands or calls are in flight.
    */
   #add(policy: Policy, key: string, pending: Pending): void {
@@ -139,20 +151,21 @@ export class InRedis implements Store {
       throw this.#fault(`${MAX_WAITING_CALLS} calls are in flight already`);
     }
     const { nameOf, maxBatch, scheduler } = this.#options;
-    const slot = this.#commands.cluster ? slotOf(nameOf(policy.name, key)) : ANY_SLOT;
-    const last = this.#batches.get(slot);
+    const { groupOf } = this.#shards;
+    const group = groupOf === undefined ? ANY_GROUP : groupOf(nameOf(policy.name, key));
+    const last = this.#batches.get(group);
     const before = last?.size ?? 0;
     let batch = last;
     if (batch === undefined || !batch.add(policy, key, pending)) {
-      batch = new Batch(nameOf);
+      batch = new Batch(nameOf, groupOf !== undefined);
       batch.add(policy, key, pending);
       if (last !== undefined) this.#send(last);
       if (this.#batches.size === 0) scheduler.afterTurn(this.#flush);
-      this.#batches.set(slot, batch);
+      this.#batches.set(group, batch);
     }
     this.#waitingCommands += batch === last ? batch.size - before : batch.size;
     if (batch.size < maxBatch) return;
-    this.#batches.delete(slot);
+    this.#batches.delete(group);
     this.#send(batch);
   }
 
@@ -170,18 +183,13 @@ export class InRedis implements Store {
   async #send(batch: Batch): Promise<void> {
     this.#waitingCalls += 1;
     try {
-      if (!this.#hasConnected) await this.connecting();
+      const connecting = this.connecting();
+      if (connecting !== undefined) await connecting;
       const askedAt = this.#options.clock.now();
       const call = { operation: "evalsha", deadlineMs: batch.deadlineMs, askedAt };
-      let reply: readonly number[] = [];
-      // A reply with the time alone: it is outside of the calendar windows, and the script has done nothing.
-      for (let tries = 0; reply.length <= 1 && tries < CALENDAR_TRIES; tries += 1) {
-        if (tries > 0) this.#requireTime(call);
-        const args = batch.write(this.#script.sha, askedAt + this.#aheadUs);
-        reply = readReply(await this.#call(call, args));
-        this.#aheadUs = reply[0]! - askedAt;
-      }
-      batch.resolve(reply);
+      if (!this.#shards.isKnown) await this.#shards.find().then(() => this.#requireTime(call));
+      if (!batch.isGrouped && this.#shards.groupOf !== undefined) this.#regroup(batch);
+      else batch.resolve(await this.#callScript(call, batch));
     } catch (error) {
       // If write() has thrown, the check that filled the batch has not got its callbacks yet.
       await Promise.resolve();
@@ -192,15 +200,37 @@ export class InRedis implements Store {
     if (this.#waitingCalls === 0) for (const resolve of this.#whenIdle.splice(0)) resolve();
   }
 
+  /** Sends the commands of a batch anew, which were collected before the shards were found. */
+  #regroup(batch: Batch): void {
+    batch.dissolve((policy, key, pending) => this.#add(policy, key, pending));
+    this.#flush();
+  }
+
+  async #callScript(call: Call, batch: Batch): Promise<readonly number[]> {
+    let reply: readonly number[] = [];
+    // A reply with the time alone: it is outside of the calendar windows, and the script has done nothing.
+    for (let tries = 0; reply.length <= 1 && tries < CALENDAR_TRIES; tries += 1) {
+      if (tries > 0) this.#requireTime(call);
+      const args = batch.write(this.#script.sha, call.askedAt + this.#aheadUs);
+      reply = readReply(await this.#call(call, args));
+      this.#aheadUs = reply[0]! - call.askedAt;
+    }
+    this.#shards.refresh(call.askedAt);
+    return reply;
+  }
+
   /** Sends an EVAL or EVALSHA, whose first key is its fourth argument. */
   async #call(call: Call, args: string[]): Promise<unknown> {
     const { operation, deadlineMs } = call;
     try {
       const reply = await this.#commands.send(args[3]!, args, deadlineMs);
       for (const telemetry of this.#listeners.all) telemetry.storeCalled?.(operation, "ok");
-      if (!this.#hasCheckedEviction) void this.#checkEviction(args[3]!);
+      if (!this.#hasCheckedEviction) void findEviction(this.#commands, args[3]!, this.#warn);
+      this.#hasCheckedEviction = true;
+      this.#isFailing = false;
       return reply;
     } catch (error) {
+      this.#isFailing = true;
       for (const telemetry of this.#listeners.all) telemetry.storeCalled?.(operation, "error");
       if (args[0] !== "EVALSHA" || !messageOf(error).startsWith("NOSCRIPT")) throw error;
       return this.#loadScript(call, args);
@@ -212,7 +242,8 @@ export class InRedis implements Store {
    * long text: the calls behind it on the same connection find the script loaded.
    */
   async #loadScript(call: Call, args: string[]): Promise<unknown> {
-    this.#requireTime(call);
+    // A late ping does no harm, and the process may have been frozen while it connected.
+    if (call.operation !== "ping") this.#requireTime(call);
     const server = this.#serverOf(args[3]!);
     if (this.#loading.has(server) && !call.isRepeated)
       return this.#call({ ...call, isRepeated: true }, args);
@@ -240,29 +271,19 @@ export class InRedis implements Store {
     throw new Error(`the deadline of ${deadlineMs} ms passed before the call could be sent again`);
   }
 
-  /** Warns if Redis deletes keys when its memory is full. Does nothing if the user may not call INFO. */
-  async #checkEviction(key: string): Promise<void> {
-    this.#hasCheckedEviction = true;
-    const info = this.#commands.send(key, ["INFO", "memory"], CALL_TIMEOUT_MS);
-    const text = String(await info.catch(() => ""));
-    const policy = /^maxmemory_policy:(\S+)/m.exec(text)?.[1] ?? "noeviction";
-    if (policy === "noeviction") return;
-    const message =
-      `Redis has maxmemory-policy ${policy}: if its memory is full, it deletes the counts of limited keys, which are ` +
-      "then admitted again. Set maxmemory-policy to noeviction, on a Redis for Tidegate alone.";
-    for (const telemetry of this.#listeners.all)
-      telemetry.warned?.({ code: "TIDEGATE_REDIS_EVICTS", message });
-  }
+  readonly #warn = (warning: Warning): void => {
+    for (const telemetry of this.#listeners.all) telemetry.warned?.(warning);
+  };
 
   #fault(error: unknown): TidegateError {
     return storeUnavailable(error, this.#commands.cluster);
   }
 
   split(parts: readonly Part[]): readonly (readonly Part[])[] {
-    if (!this.#commands.cluster) return [parts];
+    const { groupOf } = this.#shards;
+    if (groupOf === undefined) return [parts];
     const { nameOf } = this.#options;
-    const slots = Map.groupBy(parts, ({ policy, key }) => slotOf(nameOf(policy.name, key)));
-    return [...slots.values()];
+    return [...Map.groupBy(parts, ({ policy, key }) => groupOf(nameOf(policy.name, key))).values()];
   }
 
   /** Returns the name of a key's server, and keeps the key as a sample to probe that server with. */
@@ -275,26 +296,19 @@ export class InRedis implements Store {
   }
 
   connecting(): Promise<void> | undefined {
-    if (this.#hasConnected) return undefined;
-    this.#connection ??= this.#connect();
-    return this.#connection;
+    this.#pauses?.check();
+    if (!this.#connecting.hasBegun) this.#connecting.begin();
+    return this.#connecting.pending;
   }
 
-  async #connect(): Promise<void> {
-    let failure: unknown = new Error(`no connection within ${CALL_TIMEOUT_MS} ms`);
-    const open = async () => {
-      const ping = () => this.ping();
-      await (this.#commands.whenReady?.(ping) ?? ping());
-      failure = undefined;
-      await this.#connectToNodes();
-    };
-    const opened = open().catch((error: unknown) => {
-      failure = error;
-    });
-    // Begins after the ping's own timeout, whose error has the reason.
-    await waitAtMost(CALL_TIMEOUT_MS, this.#options.timer, opened);
-    this.#hasConnected = true;
-    if (failure !== undefined) throw this.#fault(failure);
+  async #open(isAgain: boolean, works: () => void): Promise<void> {
+    const ping = () => this.ping();
+    // The nodes of a Cluster get their pings below.
+    if (!isAgain || this.nodeOf === undefined || this.#samples.size === 0)
+      await (this.#commands.whenReady?.(ping, isAgain) ?? ping());
+    await this.#shards.find();
+    works();
+    await this.#connectToNodes();
   }
 
   /** Connects to all masters of a Cluster. Otherwise, ioredis connects to each with the first call to it. */
@@ -303,7 +317,9 @@ export class InRedis implements Store {
     for (let tag = 0; tag < SAMPLE_TRIES; tag += 1) {
       this.#sample(`${this.#options.prefix}:{${tag}}`);
     }
-    await Promise.allSettled([...this.#samples.keys()].map((node) => this.ping(node)));
+    // The first ping may only find out that the old connection is dead.
+    const ping = (node: string) => this.ping(node).catch(() => this.ping(node));
+    await Promise.allSettled([...this.#samples.keys()].map(ping));
   }
 
   async ping(node?: string): Promise<void> {
@@ -330,8 +346,20 @@ export class InRedis implements Store {
   attach(telemetry: Telemetry | undefined): void {
     this.#users += 1;
     this.#listeners.add(telemetry);
+    if (this.#users === 1) this.#watch();
     // A client of the application connects by itself, or with the first call.
-    if (this.#commands.close !== undefined) this.connecting()?.catch(() => undefined);
+    if (this.#commands.close !== undefined) this.connecting();
+  }
+
+  #watch(): void {
+    const interrupted = () => {
+      if (this.#connecting.hasBegun) this.#connecting.begin();
+    };
+    const lost = () => {
+      if (!this.#isFailing || this.#connecting.pending !== undefined) interrupted();
+    };
+    this.#pauses = this.#options.watchPauses?.(interrupted);
+    this.#stopWatching = this.#commands.watch?.({ lost, warned: this.#warn });
   }
 
   async detach(telemetry: Telemetry | undefined): Promise<void> {
@@ -343,19 +371,13 @@ export class InRedis implements Store {
     }
     this.#listeners.remove(telemetry);
     this.#users -= 1;
-    if (this.#users > 0 || this.#commands.close === undefined) return;
+    if (this.#users > 0) return;
+    this.#pauses?.stop();
+    this.#stopWatching?.();
+    if (this.#commands.close === undefined) return;
     this.closed = true;
     this.#commands.close();
   }
-}
-
-/** @throws if the reply is not a list of numbers that starts with the time. */
-function readReply(reply: unknown): readonly number[] {
-  if (!Array.isArray(reply)) throw new Error(`the script returned ${typeof reply}, not a list`);
-  // Some clients are configured to return numbers as strings.
-  const numbers: readonly number[] = typeof reply[0] === "number" ? reply : reply.map(Number);
-  if (!Number.isSafeInteger(numbers[0])) throw new Error("the script returned no time");
-  return numbers;
 }
 
 function then(

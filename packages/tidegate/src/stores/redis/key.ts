@@ -89,13 +89,18 @@ const CRC16 = new Uint16Array(256).map((_, byte) => {
 
 const encoder = new TextEncoder();
 
+/** Returns the hash tag of a Redis key, or the whole key if it has none. */
+export function tagOf(name: string): string {
+  const open = name.indexOf("{");
+  return open < 0 ? name : name.slice(open + 1, name.indexOf("}", open));
+}
+
 /**
  * Returns the Cluster slot, 0 to 16383, of a Redis key: CRC16 (XMODEM) of its hash tag, or of the whole key.
  * Source: Redis Cluster specification, "Key distribution model".
  */
 export function slotOf(name: string): number {
-  const open = name.indexOf("{");
-  const tag = encoder.encode(open < 0 ? name : name.slice(open + 1, name.indexOf("}", open)));
+  const tag = encoder.encode(tagOf(name));
   let crc = 0;
   for (const byte of tag) crc = ((crc << 8) ^ CRC16[((crc >> 8) ^ byte) & 0xff]!) & 0xffff;
   return crc & 0x3fff;

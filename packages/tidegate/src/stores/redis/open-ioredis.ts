@@ -15,8 +15,10 @@ const CONNECT_TIMEOUT_MS = 2_000;
 /** Short, to find a restarted Redis within a second. Jittered, so that not all nodes reconnect at once. */
 const RECONNECT_MS_MIN = 50;
 const RECONNECT_MS_MAX = 300;
-/** Retries after TRYAGAIN and CLUSTERDOWN. They take 100 ms each, so they end before the deadline. */
+/** Retries after TRYAGAIN and CLUSTERDOWN. The latter take 100 ms each, so they end within CALL_TIMEOUT_MS. */
 const MAX_REDIRECTIONS = 8;
+/** Short, so that all retries after TRYAGAIN end within the default deadline, and their error is the reason. */
+const TRY_AGAIN_MS = 5;
 
 /**
  * Loads ioredis, which the application must install.
@@ -43,16 +45,19 @@ function requireIoredis(): typeof Ioredis {
   }
 }
 
+/** Returns the delay before the next connection, after so many have failed. */
+export function reconnectMs(failures: number, random: Random): number {
+  const ceiling = Math.min(RECONNECT_MS_MIN * 2 ** Math.min(failures, 10), RECONNECT_MS_MAX);
+  return Math.ceil(ceiling * (0.5 + 0.5 * random.next()));
+}
+
 /**
- * Creates a client. It reconnects by itself, with jitter, and never repeats a command.
+ * Creates a client. It reconnects by itself, and never repeats a command.
  * @param tls used if the address asks for TLS.
+ * @param delayMs returns the time until the next attempt to connect.
  */
-export function openIoredis(address: RedisAddress, tls: ConnectionOptions, random: Random) {
+export function openIoredis(address: RedisAddress, tls: ConnectionOptions, delayMs: () => number) {
   const { Redis, Cluster } = loadIoredis();
-  const retryStrategy = (times: number) => {
-    const ceiling = Math.min(RECONNECT_MS_MIN * 2 ** Math.min(times, 10), RECONNECT_MS_MAX);
-    return Math.ceil(ceiling * (0.5 + 0.5 * random.next()));
-  };
   const { username, password, family, database: db } = address;
   const shared = {
     ...{ username, password, family, connectTimeout: CONNECT_TIMEOUT_MS, maxRetriesPerRequest: 0 },
@@ -66,10 +71,11 @@ export function openIoredis(address: RedisAddress, tls: ConnectionOptions, rando
     reconnectOnError: isReadOnly,
   };
   if (address.kind !== "cluster") {
-    return new Redis({ ...shared, ...serverOf(address, tls), db, retryStrategy });
+    return new Redis({ ...shared, ...serverOf(address, tls), db, retryStrategy: delayMs });
   }
   return new Cluster([...address.nodes], {
-    clusterRetryStrategy: retryStrategy,
+    clusterRetryStrategy: delayMs,
+    retryDelayOnTryAgain: TRY_AGAIN_MS,
     retryDelayOnFailover: 0,
     maxRedirections: MAX_REDIRECTIONS,
     redisOptions: shared,
@@ -81,8 +87,10 @@ export function openIoredis(address: RedisAddress, tls: ConnectionOptions, rando
 
 function serverOf(address: RedisAddress, tls: ConnectionOptions): object {
   const { kind, nodes, path, masterName: name } = address;
-  if (kind === "socket") return { path };
-  if (kind === "single") return nodes[0]!;
+  // twemproxy closes the connection on HELLO and INFO.
+  const plain = { protocol: 2, enableReadyCheck: false };
+  if (kind === "socket") return { path, ...plain };
+  if (kind === "single") return { ...nodes[0]!, ...plain };
   const { sentinelUsername, sentinelPassword } = address;
   const secure = address.tls ? { enableTLSForSentinelMode: true, sentinelTLS: tls } : {};
   return { sentinels: [...nodes], name, sentinelUsername, sentinelPassword, ...secure };

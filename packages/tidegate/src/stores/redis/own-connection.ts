@@ -2,14 +2,21 @@
 // after it. A call that Redis may have executed is never sent again.
 
 import type { Cluster, Redis } from "ioredis";
+import { messageOf } from "../../errors.ts";
 import { parseRedisUrl } from "../../policy/redis-url.ts";
 import { systemRandom, systemTimer } from "../../runtime/system.ts";
-import type { RedisCommands } from "./client.ts";
+import { createSystemClock } from "../../runtime/system-clock.ts";
+import type { ConnectionEvents, RedisCommands } from "./client.ts";
+import { isSlotMoving } from "./faults.ts";
 import { slotOf } from "./key.ts";
-import { CALL_TIMEOUT_MS, openIoredis } from "./open-ioredis.ts";
+import { CALL_TIMEOUT_MS, openIoredis, reconnectMs } from "./open-ioredis.ts";
 import { createOwnCallClass, type OwnCall } from "./own-call.ts";
 import { watchSetUp } from "./own-set-up.ts";
 import { type RedisTls, readTls } from "./redis-tls.ts";
+import { followSentinels } from "./sentinels.ts";
+
+/** Time before the deadline at which the error of a moving slot should have arrived. */
+const SPARE_MS = 15;
 
 export class OwnConnection implements RedisCommands {
   readonly cluster: boolean;
@@ -20,12 +27,24 @@ export class OwnConnection implements RedisCommands {
   readonly #waiting = new Set<OwnCall>();
   /** Last connection error. ioredis rejects waiting commands with an error that has only the number of attempts. */
   #lastError: unknown;
+  readonly #clock = createSystemClock();
   #closed = false;
+  /** Whether calls are sent at once. */
+  #isOpen = false;
+  /** Whether the server has closed the connection, and no new one has been tried yet. */
+  #isLost = false;
+  /** Attempts to connect since the last call that was answered. */
+  #attempts = 0;
+  #events: ConnectionEvents | undefined;
+  readonly #stopSentinels: (() => void) | undefined;
 
   /** @throws TidegateError INVALID_OPTION if the URL or a certificate is malformed, or ioredis is not installed. */
   constructor(url: string, tls: RedisTls | undefined, random = systemRandom) {
     const address = parseRedisUrl(url);
-    const client = openIoredis(address, readTls(tls, address), random);
+    const client = openIoredis(address, readTls(tls, address), () => {
+      this.#attempts += 1;
+      return this.#attempts === 1 ? 0 : reconnectMs(this.#attempts - 1, random);
+    });
     this.cluster = address.kind === "cluster";
     this.#client = client;
     this.#Call = createOwnCallClass();
@@ -33,10 +52,52 @@ export class OwnConnection implements RedisCommands {
     client.on("error", (error) => {
       this.#lastError = error;
     });
-    if (this.cluster) client.on("+node", (link) => watchSetUp(link, systemTimer));
-    else watchSetUp(client, systemTimer);
-    client.on("ready", () => this.#sendWaiting());
-    client.on("close", () => this.#rejectWaiting());
+    client.on("close", () => {
+      // All nodes of a Cluster have closed their connections.
+      if (this.cluster && this.#isOpen) this.#events?.lost();
+      this.#isOpen = false;
+      if (!this.#isLost) this.#rejectWaiting();
+      this.#isLost = false;
+    });
+    if (this.cluster) {
+      client.on("+node", (link) => watchSetUp(link, systemTimer));
+      client.on("ready", () => this.#sendWaiting());
+      return;
+    }
+    const endSetUp = watchSetUp(client, systemTimer, true);
+    client.on("ready", () => void this.#greet(client as Redis, endSetUp));
+    if (address.kind !== "sentinel") return;
+    this.#stopSentinels = followSentinels(client as Redis, address, (warning) => {
+      this.#events?.warned(warning);
+    });
+  }
+
+  /** Opens the connection for calls once the server answers PING, which all proxies accept. */
+  async #greet(client: Redis, endSetUp: () => void): Promise<void> {
+    const { stream } = client;
+    try {
+      await client.ping();
+    } catch (error) {
+      if (withoutConnection(error)) return;
+      if (!messageOf(error).startsWith("NOPERM")) return void stream.destroy(error as Error);
+    }
+    endSetUp();
+    const lose = () => {
+      if (!this.#isOpen) return;
+      this.#isOpen = false;
+      this.#isLost = true;
+      this.#events?.lost();
+    };
+    // An error without a code is Tidegate's own: the server did not answer.
+    stream.on("end", lose).on("error", (error) => "code" in error && lose());
+    this.#sendWaiting();
+  }
+
+  watch(events: ConnectionEvents): () => void {
+    this.#events = events;
+    return () => {
+      this.#events = undefined;
+    };
   }
 
   nodeOf(slot: number): string {
@@ -45,6 +106,7 @@ export class OwnConnection implements RedisCommands {
 
   async send(key: string, args: string[], waitMs: number): Promise<unknown> {
     if (this.#closed) throw new Error("the connection is closed");
+    const sentAt = this.#clock.steady();
     const call = new this.#Call(args[0]!, args.slice(1), { replyEncoding: "utf8" });
     // A command without a key, such as WAIT, would go to any node.
     if (this.cluster) call.getSlot = () => slotOf(key);
@@ -58,12 +120,18 @@ export class OwnConnection implements RedisCommands {
         });
       }
     });
-    if (this.#client.status === "ready") this.#client.sendCommand(call);
+    if (this.#isOpen) this.#client.sendCommand(call);
     else this.#waiting.add(call);
     call.atOnce = false;
     try {
-      return await call.promise;
+      const reply = await call.promise;
+      this.#attempts = 0;
+      return reply;
     } catch (error) {
+      // Redis has done nothing, so the call is repeated if there is time for that.
+      const tookMs = (this.#clock.steady() - sentAt) / 1_000;
+      if (isSlotMoving(messageOf(error)) && 2 * tookMs + SPARE_MS < waitMs)
+        return this.send(key, args, Math.floor(waitMs - tookMs));
       throw withoutConnection(error) ? connectionError(this.#lastError ?? error) : error;
     } finally {
       cancel();
@@ -73,6 +141,7 @@ export class OwnConnection implements RedisCommands {
   close(): void {
     this.#closed = true;
     this.#client.disconnect();
+    this.#stopSentinels?.();
     this.#rejectWaiting();
   }
 
@@ -86,6 +155,7 @@ export class OwnConnection implements RedisCommands {
   }
 
   #sendWaiting(): void {
+    this.#isOpen = true;
     this.#lastError = undefined;
     const calls = [...this.#waiting];
     this.#waiting.clear();

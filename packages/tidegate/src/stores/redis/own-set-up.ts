@@ -15,8 +15,11 @@ export interface OwnLink {
   on(event: "connect" | "ready" | "close", listener: () => void): unknown;
 }
 
-/** Watches every set-up of a connection, including reconnects. */
-export function watchSetUp(link: OwnLink, timer: Timer): void {
+/**
+ * Watches every set-up of a connection, including reconnects.
+ * @param isLonger whether the set-up goes on after ioredis' part. The returned function then ends it.
+ */
+export function watchSetUp(link: OwnLink, timer: Timer, isLonger = false): () => void {
   let cancel = () => {};
   /** Stream of the connection in set-up. */
   let current: OwnLink["stream"];
@@ -42,6 +45,7 @@ export function watchSetUp(link: OwnLink, timer: Timer): void {
     });
     wait();
   });
-  link.on("ready", end);
+  if (!isLonger) link.on("ready", end);
   link.on("close", end);
+  return end;
 }

@@ -11,6 +11,7 @@ import { validateKeyPrefix } from "../../policy/redis-url.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import type { Store } from "../../ports/store.ts";
+import { watchPauses } from "../../runtime/pauses.ts";
 import { systemScheduler, systemTimer } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import { shareStore } from "../share-store.ts";
@@ -122,6 +123,8 @@ function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number
     scheduler: replicated?.schedulerAfter(afterTurn) ?? afterTurn,
     timer: systemTimer,
     clock: createSystemClock(),
+    proxy: { prefix, sharesTags: hashTag !== undefined, timer: systemTimer },
+    watchPauses,
   });
 }
 

@@ -26,6 +26,7 @@ export class ReplicatedCommands implements RedisCommands {
   readonly nodeOf?: (slot: number) => string;
   readonly close?: () => void;
   readonly whenReady?: NonNullable<RedisCommands["whenReady"]>;
+  readonly watch?: NonNullable<RedisCommands["watch"]>;
   readonly #commands: RedisCommands;
   readonly #replicas: number;
   /** By server. */
@@ -39,6 +40,7 @@ export class ReplicatedCommands implements RedisCommands {
     this.#replicas = replicas;
     if (commands.nodeOf !== undefined) this.nodeOf = commands.nodeOf.bind(commands);
     if (commands.whenReady !== undefined) this.whenReady = commands.whenReady;
+    if (commands.watch !== undefined) this.watch = commands.watch.bind(commands);
     if (commands.close !== undefined) this.close = commands.close.bind(commands);
   }
 

@@ -10,8 +10,8 @@ import { settled } from "../../support/manual-timer.ts";
 /** Pings a Redis that answers INFO with this text three times, and returns the warnings. */
 async function warningsOf(info: string | Error): Promise<string[]> {
   const warnings: string[] = [];
-  const send = async (_key: string, [name]: string[]) => {
-    if (name !== "INFO") return [1];
+  const send = async (_key: string, [, script]: string[]) => {
+    if (!script!.includes("'INFO'")) return [1];
     if (info instanceof Error) throw info;
     return info;
   };

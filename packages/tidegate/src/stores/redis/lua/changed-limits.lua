@@ -54,19 +54,26 @@ local function continuedLimits(before, limits)
   return from
 end
 
--- Gives each limit the log or the permits of the limit that it continues, or none. Its Redis key may still hold those
--- of a removed limit, or of one that moves too. So they move in two steps.
+-- Gives each limit a copy of the log or the permits of the limit that it continues, or none. Its Redis key may still
+-- hold those of a removed limit, or of one that moves too, so all are read first. The old key is left to expire: the
+-- caller cannot declare it, and Kvrocks refuses to write an undeclared key.
 local function moveEntries(key, before, limits, continued)
   local changed = {}
   for i, limit in ipairs(limits) do
     local from = continued[i]
     local old = limit.entries and from and before[from].rule == limit.rule and key .. ':' .. entriesName(before, from)
     if limit.entries and limit.entries ~= old then
-      changed[limit.entries] = old and call('EXISTS', old) == 1 and call('RENAME', old, limit.entries .. '~') or false
+      changed[limit] = not old and {} or limit.kind == 'sl' and call('LRANGE', old, 0, -1)
+        or call('ZRANGE', old, 0, -1, 'WITHSCORES')
     end
   end
-  for entries, isMoving in pairs(changed) do
-    if isMoving then call('RENAME', entries .. '~', entries) else drop(entries) end
+  for limit, list in pairs(changed) do
+    drop(limit.entries)
+    if limit.kind == 'sl' then
+      for n = 1, #list, 1000 do call('RPUSH', limit.entries, unpack(list, n, min(n + 999, #list))) end
+    else
+      for n = 1, #list, 2 do call('ZADD', limit.entries, list[n + 1], list[n]) end
+    end
   end
 end
 

@@ -1,0 +1,55 @@
+// The time in which calls wait for a connection, before their deadline begins: at the start, after the server has
+// closed a working connection, and after this process was frozen. None of these is an outage.
+
+import { type Timer, waitAtMost } from "../../ports/timer.ts";
+import { storeUnavailable } from "./faults.ts";
+import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
+
+/** A process may wake with a connection that is dead, and only find that out by its first attempt. */
+const ATTEMPTS = 3;
+
+/** Opens or tests the connection. Calls `works` as soon as it does, and may then prepare more. It may be repeated. */
+type Open = (isAgain: boolean, works: () => void) => Promise<void>;
+
+export class Connecting {
+  /** Settles when the attempts have ended. Undefined after that, and before `begin`. */
+  pending: Promise<void> | undefined;
+  hasBegun = false;
+  readonly #open: Open;
+  readonly #isCluster: boolean;
+  readonly #timer: Timer;
+  #wasInterrupted = false;
+
+  constructor(open: Open, timer: Timer, isCluster: boolean) {
+    this.#isCluster = isCluster;
+    this.#open = open;
+    this.#timer = timer;
+  }
+
+  /** Begins an attempt. If one is in flight, another follows it. */
+  begin(): void {
+    this.#wasInterrupted = true;
+    if (this.pending !== undefined) return;
+    this.pending = this.#connect(this.hasBegun);
+    this.pending.catch(() => undefined);
+    this.hasBegun = true;
+  }
+
+  async #connect(isAgain: boolean): Promise<void> {
+    let failure: unknown;
+    for (let attempt = 0; attempt < ATTEMPTS && this.#wasInterrupted; attempt += 1) {
+      this.#wasInterrupted = false;
+      let error: unknown = new Error(`no connection within ${CALL_TIMEOUT_MS} ms`);
+      const end = (reason?: unknown) => {
+        error = reason;
+      };
+      const opened = this.#open(isAgain || attempt > 0, end).catch(end);
+      // Begins after the ping's own timeout, whose error has the reason.
+      await waitAtMost(CALL_TIMEOUT_MS, this.#timer, opened);
+      failure = error;
+    }
+    this.pending = undefined;
+    // Later failures may be those of one shard. The calls find that out themselves.
+    if (failure !== undefined && !isAgain) throw storeUnavailable(failure, this.#isCluster);
+  }
+}

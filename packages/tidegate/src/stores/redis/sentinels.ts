@@ -1,0 +1,64 @@
+// Follows the failovers that Sentinels announce. After SENTINEL FAILOVER, the old primary accepts writes for ten more
+// seconds, and then drops them. Only for connections that Tidegate opens.
+
+import type { Redis, RedisOptions } from "ioredis";
+import type { RedisAddress } from "../../policy/redis-url.ts";
+import type { Warning } from "../../ports/telemetry.ts";
+import { loadIoredis } from "./open-ioredis.ts";
+
+/** Delay before a lost Sentinel is tried again. */
+const RECONNECT_MS = 1_000;
+
+/**
+ * Reconnects `client` when a Sentinel names another primary, and reports each change. ioredis' `failoverDetector` would
+ * print every error of its connections, and try a lost Sentinel again only after a minute.
+ * @returns a function that ends it.
+ */
+export function followSentinels(
+  client: Redis,
+  { nodes, masterName, family, sentinelUsername, sentinelPassword }: RedisAddress,
+  warn: (warning: Warning) => void,
+): () => void {
+  let primary: string | undefined;
+  client.on("ready", () => {
+    const before = primary;
+    primary = `${client.stream.remoteAddress}:${client.stream.remotePort}`;
+    if (before === undefined || before === primary) return;
+    const message =
+      `The primary of Redis has changed from ${before} to ${primary}. Counts that the new one had not received are ` +
+      "lost, and their units may be admitted again.";
+    warn({ code: "TIDEGATE_REDIS_FAILOVER", message });
+  });
+  const switched = (_channel: string, text: string) => {
+    const [name, , , host, port] = text.split(" ");
+    const isConnected = client.status === "ready" || client.status === "connect";
+    if (name === masterName && isConnected && primary !== `${host}:${port}`)
+      client.disconnect(true);
+  };
+  const refused = (error: Error) => {
+    if (!error.message.startsWith("NOPERM")) return;
+    const message =
+      "A Sentinel refuses to announce failovers, so one may lose ten seconds of counts. Give its user the " +
+      `permissions +subscribe and &+switch-master (${error.message}).`;
+    warn({ code: "TIDEGATE_REDIS_MISSES_FAILOVERS", message });
+  };
+  const options = {
+    username: sentinelUsername,
+    password: sentinelPassword,
+    tls: client.options.sentinelTLS,
+    family,
+    enableReadyCheck: false,
+    disableClientInfo: true,
+    autoResubscribe: false,
+    disconnectTimeout: 0,
+    retryStrategy: () => RECONNECT_MS,
+  } satisfies RedisOptions;
+  const sentinels = nodes.map((node) => {
+    const sentinel = new (loadIoredis().Redis)({ ...options, ...node });
+    sentinel.on("error", () => undefined).on("message", switched);
+    return sentinel.on("ready", () => sentinel.subscribe("+switch-master").catch(refused));
+  });
+  return () => {
+    for (const sentinel of sentinels) sentinel.disconnect();
+  };
+}

@@ -1,0 +1,104 @@
+// Finds out which keys may share a script call. A Cluster refuses keys of different slots. A proxy that shards Redis
+// accepts them, but runs the script on the server of its first key, so the other keys would be counted on any server.
+
+import { createHash } from "node:crypto";
+import { messageOf } from "../../errors.ts";
+import type { Warning } from "../../ports/telemetry.ts";
+import { type Timer, waitAtMost } from "../../ports/timer.ts";
+import type { RedisCommands } from "./client.ts";
+import { slotOf, tagOf } from "./key.ts";
+import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
+
+/** Calls of one test. A shard with a fifth of the keys gets none of them in one test of a thousand. */
+const CALLS = 32;
+/** Time between two tests. A proxy can get more servers while the connection to it stays open. */
+const REPEAT_US = 60_000_000;
+
+/** Returns a name of the server that runs it: the first key of the first such call there. */
+const NAME_SERVER = `
+local name = redis.call('MGET', KEYS[2])[1] or KEYS[1]
+redis.call('SET', KEYS[2], name, 'PX', 10000)
+return name`;
+
+export interface ShardOptions {
+  readonly prefix: string;
+  /** Whether different policy keys can have the same hash tag. */
+  readonly sharesTags: boolean;
+  readonly timer: Timer;
+}
+
+export class Shards {
+  /** Returns the group of a Redis key. Keys of one group may share a call. Undefined if all keys may. */
+  groupOf: ((name: string) => string | number) | undefined;
+  /** Whether `groupOf` is more than a guess. */
+  isKnown: boolean;
+  readonly #commands: RedisCommands;
+  readonly #options: ShardOptions | undefined;
+  readonly #warn: (warning: Warning) => void;
+  #test: Promise<unknown> | undefined;
+  #testedAt: number | undefined;
+
+  /** @param options left out if there can be no proxy. */
+  constructor(commands: RedisCommands, warn: (warning: Warning) => void, options?: ShardOptions) {
+    this.#commands = commands;
+    this.#warn = warn;
+    this.#options = commands.cluster ? undefined : options;
+    this.groupOf = commands.cluster ? slotOf : undefined;
+    this.isKnown = this.#options === undefined;
+  }
+
+  /** Resolves when the groups are known. Rejects if Redis does not answer. */
+  async find(): Promise<void> {
+    if (!this.isKnown) await this.#testOnce();
+    if (!this.isKnown) throw new Error(`no answer within ${CALL_TIMEOUT_MS} ms`);
+  }
+
+  /** Repeats the test in the background, if it is due. */
+  refresh(now: number): void {
+    if (this.#options === undefined || this.groupOf !== undefined) return;
+    this.#testedAt ??= now;
+    if (Math.abs(now - this.#testedAt) < REPEAT_US) return;
+    this.#testedAt = now;
+    this.#testOnce().catch(() => undefined);
+  }
+
+  #testOnce(): Promise<unknown> {
+    this.#test ??= waitAtMost(CALL_TIMEOUT_MS, this.#options!.timer, this.#group()).finally(() => {
+      this.#test = undefined;
+    });
+    return this.#test;
+  }
+
+  async #group(): Promise<void> {
+    if (await this.#areApart((text) => `{${text}}`)) {
+      // A call for one policy key is right behind any proxy: its logs and records stay on the server of that key.
+      const { sharesTags } = this.#options!;
+      const keepsTags = sharesTags && !(await this.#areApart((text) => `{ping}:${text}`));
+      this.groupOf = keepsTags ? tagOf : (name) => name;
+      const message =
+        "hashTag has no effect: the proxy in front of Redis ignores hash tags, so checkEvery() decides each key in a " +
+        'step of its own. Set enable_hashtagging in Envoy, or hash_tag: "{}" in twemproxy.';
+      if (sharesTags && !keepsTags) this.#warn({ code: "TIDEGATE_REDIS_IGNORES_TAGS", message });
+    }
+    this.isKnown = true;
+  }
+
+  /** Whether scripts with such first keys run on different servers. */
+  async #areApart(nameOf: (text: string) => string): Promise<boolean> {
+    const { prefix } = this.#options!;
+    const calls = Array.from({ length: CALLS }, (_, index) => {
+      // Some hash functions send similar keys to the same server.
+      const key = `${prefix}:${nameOf(createHash("sha1").update(`${index}`).digest("hex"))}`;
+      const args = ["EVAL", NAME_SERVER, "2", key, `${prefix}:{ping}:server`];
+      return this.#commands.send(key, args, CALL_TIMEOUT_MS);
+    });
+    const results = await Promise.allSettled(calls);
+    const names = results.flatMap((one) => (one.status === "fulfilled" ? [String(one.value)] : []));
+    const errors = results.flatMap((one) => (one.status === "rejected" ? [one.reason] : []));
+    // CROSSSLOT comes through a proxy in front of a Cluster.
+    if (new Set(names).size > 1 || errors.some((error) => /^CROSSSLOT\b/.test(messageOf(error))))
+      return true;
+    if (errors.length > 0) throw errors[0];
+    return false;
+  }
+}
