@@ -19,10 +19,10 @@ import {
   remainingOf,
   take,
 } from "./dispatch.ts";
+import type { EntryLog } from "./entry-log.ts";
 import { continuedLimits } from "./limit-base.ts";
 import type { PermitHeld } from "./permits.ts";
 import { addRefund, instantOf, placeOf, placeTaken, type Refunds } from "./refunds.ts";
-import { movedSlidingLog } from "./sliding-log.ts";
 import { createState, mapLimits, type State, stateOfLimit } from "./state.ts";
 
 /** Creates the state of an unused key. */
@@ -81,13 +81,14 @@ export function takeFrom(
   const marks = mapLimits(limits, key, (limit, state) => {
     const given = limit.algorithm === "token-bucket" ? refunds?.[state.index] : undefined;
     const mark = markOf(limit, state);
-    return given === undefined ? mark - movedOf(limit, state) : placeTaken(given, mark);
+    return given === undefined ? mark - movedOf(state) : placeTaken(given, mark);
   });
   return { cost, units, marks };
 }
 
-function movedOf({ algorithm }: Limit, state: State): number {
-  return algorithm === "sliding-log" ? movedSlidingLog(state) : 0;
+/** Returns how far the entries of a log have moved with the date; 0 for other limits. */
+function movedOf({ entries, index }: State): number {
+  return (entries?.[index] as EntryLog | undefined)?.movedUs ?? 0;
 }
 
 /** Units to give back. */
@@ -114,7 +115,7 @@ export function giveBack(
     if (own <= 0) return;
     const given = limit.algorithm === "token-bucket" ? refunds?.[index] : undefined;
     if (given === undefined) {
-      give(limit, state, own, mark === undefined ? takenAt : mark + movedOf(limit, state));
+      give(limit, state, own, mark === undefined ? takenAt : mark + movedOf(state));
       return;
     }
     const last = placeOf(given, Math.max(markOf(limit, state), now));

@@ -118,11 +118,6 @@ export function followDateSlidingLog(state: State, us: number): void {
   settleEnds(state);
 }
 
-/** Returns how far the entries have moved with the date. */
-export function movedSlidingLog(state: State): number {
-  return logOf(state).movedUs;
-}
-
 /** Returns the microseconds until the log is empty. */
 export function resetAfterSlidingLog(limit: SlidingLogLimit, { numbers, at, now }: State): number {
   return numbers[at]! > 0 ? numbers[at + 1]! + limit.windowUs - now : 0;

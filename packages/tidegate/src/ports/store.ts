@@ -74,7 +74,7 @@ export interface Store {
 }
 
 /** Rejects a take whose parts turn out to be on different servers. Nothing was taken; `split` now separates them. */
-export const SPLIT_AGAIN = new Error("the keys of the request are on different servers");
+export const SPLIT_AGAIN = Symbol();
 
 /** A minimal promise that `await` accepts. Call `then` once, in the same turn. */
 export interface Thenable<T> {

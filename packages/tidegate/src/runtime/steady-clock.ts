@@ -35,12 +35,11 @@ export function withSteady(clock: Clock): SteadyClock {
 
 function withoutStepsBack(clock: Clock): SteadyClock {
   let last = clock.now();
-  const startUs = last;
   /** Sum of all steps back, below 0. */
   let backUs = 0;
   const own = {
     steppedUs: 0,
-    steady: () => own.now() - backUs - startUs,
+    steady: () => own.now() - backUs,
     now(): number {
       const now = clock.now();
       if (now < last) backUs += now - last;
