@@ -29,7 +29,8 @@ export interface ReducedCapacityProblem {
 /** Describes a denial: an exceeded quota, or reduced capacity if nothing was counted and a retry may succeed. */
 export function denialProblem(decision: Decision): QuotaExceededProblem | ReducedCapacityProblem {
   const { retryAfterMs } = decision;
-  return !isCounted(decision) && retryAfterMs !== null
+  // A denial is "fail-open" only if another part of its request was, so a limit has denied it.
+  return !isCounted(decision) && decision.source !== "fail-open" && retryAfterMs !== null
     ? reducedCapacityProblem(retryAfterMs)
     : quotaExceededProblem(decision);
 }

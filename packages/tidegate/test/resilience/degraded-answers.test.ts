@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow } from "tidegate";
 import { askInTurn, createQuestion } from "../../src/middleware/ask-limiter.ts";
+import { denialProblem } from "../../src/middleware/problem-details.ts";
 import { createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
 
 const policies = {
@@ -37,6 +38,7 @@ for (const [policy, source, allowed] of [
       await limiter.check({ policy: "own", key });
       const denied = (await ask(key))!;
       assert.deepEqual([denied.allowed, denied.source], [false, source], `${key}, denied`);
+      assert.equal(denialProblem(denied).status, policy === "deny" ? 503 : 429);
     }
     await limiter.close();
   });
