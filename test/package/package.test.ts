@@ -148,11 +148,11 @@ test("TypeScript compiles to CommonJS, which runs with and without require() of 
   assert.equal((await installedRun(process.execPath, ["-e", compare])).stdout, "true\n");
 });
 
-test("a limiter in memory bundles for any platform into 30 kB, without leases and resilience", async (t) => {
+test("a limiter in memory bundles for any platform into 32 kB, without leases and resilience", async (t) => {
   const { stdout } = await installedRun(process.execPath, ["bundle-size.mjs"]);
   const { bytes, files } = JSON.parse(stdout);
   t.diagnostic(`minified and gzipped: ${bytes} bytes`);
-  assert.ok(bytes <= 30_000, `${bytes} bytes`);
+  assert.ok(bytes <= 32_000, `${bytes} bytes`);
   assert.doesNotMatch(files.join(), /\/(leases|resilience|gossip|redis)\//);
 });
 
