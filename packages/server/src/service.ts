@@ -13,10 +13,11 @@ import { openGrpcDoors } from "./doors/grpc-doors.ts";
 import { type GrpcServer, startGrpcServer } from "./grpc/grpc-server.ts";
 import { type HttpServer, startHttpServer } from "./http/http-server.ts";
 import type { HttpOptions } from "./http/routes.ts";
+import { ConnectionBudget } from "./net/connection-budget.ts";
+import type { TcpServer } from "./net/tcp-server.ts";
 import type { ServiceGossip } from "./peers/service-gossip.ts";
 import { createReadiness, type Readiness } from "./readiness.ts";
 import { systemTimers, type Timers, within } from "./runtime/timers.ts";
-import type { TcpServer } from "./tcp-server.ts";
 import { type CircuitLog, createCircuitLog } from "./telemetry/circuit-log.ts";
 import { ROTATE_EVERY_MS } from "./telemetry/distinct-keys.ts";
 import { createFaultLog } from "./telemetry/fault-log.ts";
@@ -88,9 +89,15 @@ export async function startService(
 ): Promise<Service> {
   const logger = ports.logger ?? createLogger(configuration.logLevel);
   const timers = ports.timers ?? systemTimers;
-  const parts = await openParts(configuration, { ...ports, logger, timers });
+  const budget = new ConnectionBudget(timers);
+  const parts = await openParts(configuration, budget, { ...ports, logger, timers }).catch(
+    (error: unknown) => {
+      budget.stop();
+      throw error;
+    },
+  );
   const { limiter, telemetry, watch, readiness, joined, showHealth } = parts;
-  const access = createAccess(configuration, limiter, logger);
+  const access = createAccess(configuration, limiter, logger, budget);
   const unexpected = createFaultLog(logger, timers);
   let current = configuration;
   let addresses: Service["addresses"];
@@ -144,6 +151,7 @@ export async function startService(
 /** Opens the limiter, with its store, its peers and everything that watches them. */
 async function openParts(
   configuration: Configuration,
+  budget: ConnectionBudget,
   { logger, timers, ...ports }: ServicePorts & Required<Pick<ServicePorts, "logger" | "timers">>,
 ): Promise<Parts> {
   const { store, name } =
@@ -151,7 +159,7 @@ async function openParts(
       ? await openStore(configuration)
       : { store: ports.store, name: "the store" };
   const { gossip: wanted } = configuration;
-  const gossip = wanted && (await (await loadGossip()).openGossip(wanted, timers, logger));
+  const gossip = wanted && (await (await loadGossip()).openGossip(wanted, budget, timers, logger));
   const circuitLog = createCircuitLog(logger, timers, name);
   const circuits = new StoreCircuits(timers, (change) => {
     circuitLog.changed(change);
@@ -168,6 +176,7 @@ async function openParts(
   });
   const warned = ({ code, message }: Warning) => logger.warn({ code }, message);
   const telemetry = new ServiceTelemetry(Object.fromEntries(facts), circuits, gossip, warned);
+  budget.refused = telemetry.refused;
   const limiter = await openLimiter(configuration, store, telemetry, gossip);
   const joined = gossip?.whenJoined(() => limiter.ping()) ?? Promise.resolve();
   const showHealth = () => parts.grpc?.setServing(readiness.check().ready);
@@ -185,7 +194,7 @@ async function openParts(
   });
   const stopRotating = startRotating(logger, telemetry, timers);
   const parts: Parts = {
-    ...{ limiter, telemetry, watch, readiness, circuitLog, gossip },
+    ...{ limiter, telemetry, watch, readiness, circuitLog, gossip, budget },
     ...{ storeName: name, isShared, joined, showHealth, stopRotating },
   };
   return parts;
@@ -204,7 +213,7 @@ async function openDoors(
   const { tracingUrl: url } = configuration;
   if (url !== undefined)
     parts.tracing = (await import("./telemetry/tracing.ts")).openTracing(url, timers, logger);
-  const doors = { ...shared, secure, tracing: parts.tracing };
+  const doors = { ...shared, secure, budget: parts.budget, tracing: parts.tracing };
   const others = await openGrpcDoors({
     ...doors,
     configuration,
@@ -257,6 +266,7 @@ function logJoined(logger: Logger, gossip: ServiceGossip): void {
  */
 interface Parts {
   readonly limiter: Limiter;
+  readonly budget: ConnectionBudget;
   readonly watch: StoreWatch;
   readonly readiness: Readiness;
   readonly circuitLog: CircuitLog;
@@ -359,6 +369,7 @@ async function drain(
 
 async function closeAll(parts: Parts, timers: Timers): Promise<void> {
   parts.watch.stop();
+  parts.budget.stop();
   parts.certificates?.stop();
   parts.circuitLog.stop();
   parts.gossip?.stop();

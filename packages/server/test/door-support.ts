@@ -6,6 +6,7 @@ import { type Access, createAccess } from "../src/access/access.ts";
 import { startGrpcServer } from "../src/grpc/grpc-server.ts";
 import { startHttpServer } from "../src/http/http-server.ts";
 import type { HttpOptions } from "../src/http/routes.ts";
+import { ConnectionBudget } from "../src/net/connection-budget.ts";
 import { systemTimers } from "../src/runtime/timers.ts";
 import { ServiceTelemetry } from "../src/telemetry/service-telemetry.ts";
 import {
@@ -126,11 +127,14 @@ export async function startDoors(
   };
   const telemetry = new ServiceTelemetry({ api: facts });
   const unexpected: unknown[] = [];
+  const budget = new ConnectionBudget(systemTimers);
+  context.after(budget.stop);
   const options = {
+    budget,
     host: "127.0.0.1",
     port: 0,
     limiter,
-    access: createAccess({ host: "127.0.0.1" }, limiter, createLogLines()),
+    access: createAccess({ host: "127.0.0.1" }, limiter, createLogLines(), budget),
     telemetry,
     policySet: () => ({ policies: {} }),
     denialId: () => "urn:tidegate:denial:tgd_1",

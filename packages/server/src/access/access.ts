@@ -6,6 +6,8 @@ import type { CheckRequest, Held, Limiter } from "tidegate";
 import { show } from "tidegate/validation";
 import type { AccessConfiguration, Configuration } from "../configuration.ts";
 import { ProblemError } from "../http/problem.ts";
+import { RANK } from "../net/account.ts";
+import type { ConnectionBudget } from "../net/connection-budget.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import { ANONYMOUS, type Caller, createCaller, LOCAL, RIGHTS, type Right } from "./caller.ts";
 import { certificateNames } from "./certificate-names.ts";
@@ -28,6 +30,8 @@ type AccessSettings = Pick<Configuration, "host" | "access" | "tls">;
 export interface Access {
   /** Returns the caller of a request with these headers, which must not change afterwards. */
   identify(socket: Socket, headers: Headers): Caller;
+  /** Returns whether the calls of a connection are accepted without a token. */
+  admits(socket: Socket): boolean;
   /** Requires the right for the policy that would decide each request, which may be the default policy. */
   require(caller: Caller, right: Right, requests: Requests): void;
   /** Returns the caller if it has the right `admin` for at least one policy. */
@@ -48,20 +52,28 @@ export function createAccess(
   configuration: AccessSettings,
   limiter: Pick<Limiter, "describe">,
   logger: Logger,
+  budget: Pick<ConnectionBudget, "trust">,
 ): Access {
-  return new ServiceAccess(configuration, limiter, logger);
+  return new ServiceAccess(configuration, limiter, logger, budget);
 }
 
 class ServiceAccess implements Access {
   readonly rejected = { unauthenticated: 0, forbidden: 0 };
   readonly #limiter: Pick<Limiter, "describe">;
   readonly #logger: Logger;
+  readonly #budget: Pick<ConnectionBudget, "trust">;
   readonly #host: string;
   readonly #needsCertificate: boolean;
   #callers: ReturnType<typeof indexCallers>;
 
-  constructor(settings: AccessSettings, limiter: Pick<Limiter, "describe">, logger: Logger) {
+  constructor(
+    settings: AccessSettings,
+    limiter: Pick<Limiter, "describe">,
+    logger: Logger,
+    budget: Pick<ConnectionBudget, "trust">,
+  ) {
     this.#limiter = limiter;
+    this.#budget = budget;
     this.#logger = logger;
     this.#host = settings.host;
     const { ca, clientCertificate } = settings.tls ?? {};
@@ -78,7 +90,10 @@ class ServiceAccess implements Access {
 
   identify(socket: Socket, headers: Headers): Caller {
     const { isOpen, anonymous, lastOf } = this.#callers;
-    if (isOpen && !this.#needsCertificate) return anonymous;
+    if (isOpen && !this.#needsCertificate) {
+      this.#budget.trust(socket, RANK.anonymous);
+      return anonymous;
+    }
     const last = lastOf.get(socket);
     // gRPC calls with equal headers share one object. That saves the comparison, which takes 150 ns.
     if (last?.headers === headers) return last.caller;
@@ -92,7 +107,15 @@ class ServiceAccess implements Access {
       certificateNames(socket),
     );
     lastOf.set(socket, { headers, caller });
+    this.#budget.trust(socket, caller === anonymous ? RANK.anonymous : RANK.named);
     return caller;
+  }
+
+  admits(socket: Socket): boolean {
+    const { allowsAnonymous, certificates } = this.#callers;
+    const names = certificateNames(socket);
+    if (names === undefined) return allowsAnonymous && !this.#needsCertificate;
+    return allowsAnonymous || certificates.some(({ name }) => names.includes(name));
   }
 
   require(caller: Caller, right: Right, requests: Requests): void {

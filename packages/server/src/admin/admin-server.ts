@@ -4,13 +4,12 @@ import type { IncomingHttpHeaders, RequestListener, ServerResponse } from "node:
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
 import type { Access } from "../access/access.ts";
-import type { Secure } from "../access/certificates.ts";
-import { createWebServer } from "../access/web-server.ts";
 import type { AdminNode } from "../cluster/admin-node.ts";
-import { HTTP_ARRIVAL, limitHttpConnections } from "../connection-limits.ts";
 import { sendProblem } from "../http/answer.ts";
 import { problemOf } from "../http/problem.ts";
 import { listenError } from "../listen-error.ts";
+import type { Listening } from "../net/tcp-server.ts";
+import { createWebServer } from "../net/web-server.ts";
 import type { Readiness } from "../readiness.ts";
 import type { Timers } from "../runtime/timers.ts";
 import { MEDIA_TYPES } from "../telemetry/exposition.ts";
@@ -22,10 +21,9 @@ export interface AdminServer {
   close(): Promise<void>;
 }
 
-export interface AdminOptions {
+export interface AdminOptions extends Listening {
   readonly host: string;
   readonly port: number;
-  readonly secure?: Secure | undefined;
   readonly access: Access;
   readonly node: AdminNode;
   readonly telemetry: ServiceTelemetry;
@@ -37,14 +35,20 @@ export interface AdminOptions {
   readonly unexpected: (error: unknown) => void;
 }
 
-type Page = (accept: string) => Promise<{
+interface Content {
   readonly status: number;
   readonly type: string;
   readonly body: string;
   readonly headers?: Readonly<Record<string, string>>;
-}>;
+}
+
+type Page = (accept: string) => Promise<Content>;
 
 const compress = promisify(gzip);
+/** Each content is compressed once, however many requests share it: a gzip stream takes 250 KiB. */
+const COMPRESSED = new WeakMap<Content, Promise<Buffer>>();
+/** Smaller bodies fit into one packet anyway. */
+const MIN_COMPRESSED = 1_024;
 
 const JSON_TYPE = "application/json; charset=utf-8";
 const TEXT_TYPE = "text/plain; charset=utf-8";
@@ -57,7 +61,7 @@ export async function startAdminServer(options: AdminOptions): Promise<AdminServ
   const { host, port, unexpected } = options;
   const pages = createPages(options);
   const api = loadApi(options);
-  const server = createWebServer(options.secure, HTTP_ARRIVAL, (request, response) => {
+  const server = createWebServer(options, (request, response) => {
     if (request.url!.startsWith("/admin/")) return api(request, response);
     request.resume();
     const path = (request.url ?? "/").split("?", 1)[0]!;
@@ -79,7 +83,6 @@ export async function startAdminServer(options: AdminOptions): Promise<AdminServ
       });
     }
   });
-  limitHttpConnections(server, options.telemetry.refused);
   await new Promise<void>((resolve, reject) => {
     server.once("error", (error) => reject(listenError("adminPort", host, port, error)));
     server.listen(port, host, resolve);
@@ -116,14 +119,19 @@ async function answer(
   { accept = "", "accept-encoding": encodings = "" }: IncomingHttpHeaders,
   response: ServerResponse,
 ): Promise<void> {
-  const { status, type, body, headers = {} } = await page(accept);
+  const content = await page(accept);
+  const { status, type, body, headers = {} } = content;
   response.setHeaders(new Map(Object.entries(headers)));
   response.setHeader("Vary", "Accept, Accept-Encoding");
-  if (!/\bgzip\b(?!\s*;\s*q=0(\.0*)?(?![.\d]))/i.test(String(encodings))) {
+  if (
+    body.length < MIN_COMPRESSED ||
+    !/\bgzip\b(?!\s*;\s*q=0(\.0*)?(?![.\d]))/i.test(String(encodings))
+  ) {
     send(response, status, type, body);
     return;
   }
-  const compressed = await compress(body);
+  if (!COMPRESSED.has(content)) COMPRESSED.set(content, compress(body));
+  const compressed = await COMPRESSED.get(content)!;
   response.setHeader("Content-Encoding", "gzip");
   send(response, status, type, compressed);
 }
@@ -140,10 +148,15 @@ function createPages({ readiness, ...sources }: AdminOptions): Map<string, Page>
       control: sources.node.control,
       readProcess: watchProcess(readVersion()),
     };
-    return (format: keyof typeof MEDIA_TYPES) => writeMetrics(options, format);
+    return (format: keyof typeof MEDIA_TYPES) =>
+      writeMetrics(options, format).then((body) => ({
+        status: 200,
+        type: MEDIA_TYPES[format],
+        body,
+      }));
   };
   /** Texts that are being written. Requests at the same time share one, so many of them cost no more. */
-  const pending = new Map<string, Promise<string>>();
+  const pending = new Map<string, Promise<Content>>();
   return new Map<string, Page>([
     [
       "/metrics",
@@ -160,7 +173,7 @@ function createPages({ readiness, ...sources }: AdminOptions): Map<string, Page>
           : "prometheus";
         const text = pending.get(format) ?? write(format).finally(() => pending.delete(format));
         pending.set(format, text);
-        return { status: 200, type: MEDIA_TYPES[format], body: await text };
+        return text;
       },
     ],
     ["/healthz", async () => ({ status: 200, type: JSON_TYPE, body: '{"alive":true}' })],

@@ -75,16 +75,26 @@ const HEADERS = {
   "Referrer-Policy": "same-origin",
 };
 
+const answer = (status: number, type: string, body: string) => {
+  return { status, type: `${type}; charset=utf-8`, body, headers: HEADERS };
+};
+
+/** Each file is read once. All requests share its answer, and so its compressed form. */
+const ANSWERS = new Map([
+  ["/", Promise.resolve(answer(200, "text/html", DOCUMENT))],
+  ["/dashboard/icon.svg", Promise.resolve(answer(200, "image/svg+xml", ICON))],
+]);
+
 /** Returns the answer to a GET of "/" or of a path below "/dashboard/". */
 export async function readDashboardFile(path: string) {
-  const answer = (status: number, type: string, body: string) => {
-    return { status, type: `${type}; charset=utf-8`, body, headers: HEADERS };
-  };
-  if (path === "/") return answer(200, "text/html", DOCUMENT);
-  if (path === "/dashboard/icon.svg") return answer(200, "image/svg+xml", ICON);
+  if (ANSWERS.has(path)) return ANSWERS.get(path)!;
   const file = FILES.get(path);
   if (file === undefined)
     return answer(404, "text/plain", "Unknown path. The dashboard is at /.\n");
   const type = path.endsWith(".css") ? "text/css" : "text/javascript";
-  return answer(200, type, await readFile(new URL(file), "utf8"));
+  const read = readFile(new URL(file), "utf8").then((body) => answer(200, type, body));
+  ANSWERS.set(path, read);
+  // The next request tries again.
+  read.catch(() => ANSWERS.delete(path));
+  return read;
 }

@@ -1,10 +1,9 @@
 // The gRPC port: the rate limiter, the services for Envoy, health and reflection.
 
-import type { Secure } from "../access/certificates.ts";
 import type { Configuration } from "../configuration.ts";
-import { limitConnections } from "../connection-limits.ts";
 import type { GrpcDoor } from "../doors/grpc-door.ts";
 import { listenError } from "../listen-error.ts";
+import type { Listening } from "../net/tcp-server.ts";
 import { startRpcServer } from "../rpc/rpc-server.ts";
 import { createHealthService } from "./health.ts";
 import {
@@ -12,6 +11,7 @@ import {
   type RateLimiterServiceOptions,
 } from "./rate-limiter-service.ts";
 import { createReflectionMethods } from "./reflection.ts";
+import { statusOf } from "./status.ts";
 
 export interface GrpcServer {
   readonly port: number;
@@ -28,14 +28,14 @@ export interface GrpcServer {
  * @throws TidegateError INVALID_OPTION, field "grpcPort", if the port is not available.
  */
 export async function startGrpcServer(
-  options: RateLimiterServiceOptions & {
-    readonly host: string;
-    readonly port: number;
-    readonly secure?: Secure | undefined;
-    readonly doors?: readonly GrpcDoor[];
-  },
+  options: RateLimiterServiceOptions &
+    Listening & {
+      readonly host: string;
+      readonly port: number;
+      readonly doors?: readonly GrpcDoor[];
+    },
 ): Promise<GrpcServer> {
-  const { host, port, secure, timers, telemetry, unexpected, doors = [] } = options;
+  const { host, port, access, unexpected, doors = [] } = options;
   const health = createHealthService(doors.map(({ service }) => service));
   const methods = new Map([
     ...createRateLimiterMethods(options),
@@ -48,8 +48,16 @@ export async function startGrpcServer(
   ]);
   try {
     const server = await startRpcServer({
-      ...{ host, port, secure, methods, timers, unexpected },
-      limitConnections: (listener) => limitConnections(listener, telemetry.refused),
+      ...options,
+      methods,
+      authenticate({ socket, head }) {
+        try {
+          access.identify(socket, head);
+          return undefined;
+        } catch (error) {
+          return statusOf(error, unexpected);
+        }
+      },
     });
     return {
       ...server,

@@ -1,5 +1,6 @@
 // grpc.health.v1.Health for the whole server ("") and each of its services.
 
+import { show } from "tidegate/validation";
 import type { Method, ServerCall } from "../rpc/method.ts";
 import { STATUS } from "../rpc/status.ts";
 import { RATE_LIMITER_SERVICE } from "./rate-limiter-service.ts";
@@ -32,7 +33,7 @@ export function createHealthService(otherServices: readonly string[] = []): Heal
     const name = readName(message, call);
     if (name === undefined) return;
     if (names.includes(name)) call.reply(encodeStatus(status));
-    else call.end({ code: STATUS.notFound, details: `unknown service "${name}"` });
+    else call.end({ code: STATUS.notFound, details: `unknown service ${show(name)}` });
   };
   const list = (message: Buffer, call: ServerCall) => {
     if (readName(message, call) !== undefined) call.reply(encodeList(names, status));
@@ -49,9 +50,9 @@ export function createHealthService(otherServices: readonly string[] = []): Heal
   });
   return {
     methods: [
-      ["/grpc.health.v1.Health/Check", { kind: "unary", handle: check }],
-      ["/grpc.health.v1.Health/List", { kind: "unary", handle: list }],
-      ["/grpc.health.v1.Health/Watch", { kind: "stream", open: watch }],
+      ["/grpc.health.v1.Health/Check", { kind: "unary", isPublic: true, handle: check }],
+      ["/grpc.health.v1.Health/List", { kind: "unary", isPublic: true, handle: list }],
+      ["/grpc.health.v1.Health/Watch", { kind: "stream", isPublic: true, open: watch }],
     ],
     set(serving) {
       const next = serving ? SERVING : NOT_SERVING;

@@ -46,7 +46,7 @@ export function createReflectionMethods(
   };
   return ["v1", "v1alpha"].map((version) => [
     `/grpc.reflection.${version}.ServerReflection/ServerReflectionInfo`,
-    { kind: "stream", open },
+    { kind: "stream", isPublic: true, open },
   ]);
 }
 

@@ -2,11 +2,10 @@
 
 import type { Server as HttpListener, RequestListener, ServerResponse } from "node:http";
 import { type AddressInfo, Server, type Socket } from "node:net";
-import type { Secure } from "../access/certificates.ts";
-import { createWebServer } from "../access/web-server.ts";
-import { HTTP_ARRIVAL, limitHttpConnections } from "../connection-limits.ts";
 import { createGateHandler } from "../doors/gate/gate-route.ts";
 import { listenError } from "../listen-error.ts";
+import type { Listening } from "../net/tcp-server.ts";
+import { createWebServer, MAX_HEADER_BYTES } from "../net/web-server.ts";
 import type { Timers } from "../runtime/timers.ts";
 import { createProblem, PROBLEM_TYPE, type ProblemName } from "./problem.ts";
 import { createListener, type HttpOptions } from "./routes.ts";
@@ -32,24 +31,24 @@ export interface HttpServer {
  * @throws TidegateError INVALID_OPTION, field "httpPort" or "socket", if the address is not available.
  */
 export async function startHttpServer(
-  options: HttpOptions & {
-    readonly host: string;
-    readonly port: number;
-    /** Path of a Unix socket that serves the same routes, without TLS. */
-    readonly socket?: string | undefined;
-    readonly secure?: Secure | undefined;
-  },
+  options: HttpOptions &
+    Listening & {
+      readonly host: string;
+      readonly port: number;
+      /** Path of a Unix socket that serves the same routes, without TLS. */
+      readonly socket?: string | undefined;
+    },
 ): Promise<HttpServer> {
   const { host, port, socket } = options;
   const listener = createListener(options, createGateHandler(options));
-  const tcp = createServer(options, options.secure, listener);
+  const tcp = createServer(options, listener);
   await new Promise<void>((resolve, reject) => {
     tcp.server.once("error", (error) => reject(listenError("httpPort", host, port, error)));
     tcp.server.listen(port, host, resolve);
   });
   const all = [tcp];
   if (socket !== undefined) {
-    const unix = createServer(options, undefined, listener);
+    const unix = createServer({ ...options, secure: undefined }, listener);
     await listenOnSocket(unix.server, socket).catch(async (error: unknown) => {
       await tcp.close();
       throw error;
@@ -68,14 +67,12 @@ export async function startHttpServer(
 }
 
 function createServer(
-  { timers, telemetry }: HttpOptions,
-  secure: Secure | undefined,
+  options: HttpOptions & Listening,
   listener: RequestListener,
 ): Omit<HttpServer, "port"> & { readonly server: HttpListener } {
-  const settings = { ...HTTP_ARRIVAL, keepAliveTimeout: KEEP_ALIVE_TIMEOUT_MS };
-  const server = createWebServer(secure, settings, listener);
+  const { timers, secure } = options;
+  const server = createWebServer(options, listener, { keepAliveTimeout: KEEP_ALIVE_TIMEOUT_MS });
   server.on("clientError", answerClientError);
-  limitHttpConnections(server, telemetry.refused);
   const responses = watchResponses(server, secure ? "secureConnection" : "connection");
   let drained: Promise<void> | undefined;
   let closed: Promise<void> | undefined;
@@ -135,7 +132,10 @@ function leave(server: HttpListener, graceMs: number, timers: Timers): Promise<v
 }
 
 const CLIENT_ERRORS: Readonly<Record<string, readonly [ProblemName, string]>> = {
-  HPE_HEADER_OVERFLOW: ["header-too-large", "The header may have 16,384 bytes at most."],
+  HPE_HEADER_OVERFLOW: [
+    "header-too-large",
+    `The header may have ${MAX_HEADER_BYTES} bytes at most.`,
+  ],
   ERR_HTTP_REQUEST_TIMEOUT: ["request-timeout", "The request did not arrive in time."],
 };
 

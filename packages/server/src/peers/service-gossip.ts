@@ -5,6 +5,9 @@ import { type Gossip, gossip, type HttpTransport, httpTransport } from "tidegate
 import { formatPeerAddress } from "tidegate/validation";
 import type { GossipConfiguration, PeersConfiguration } from "../configuration.ts";
 import { listenError } from "../listen-error.ts";
+import { RANK } from "../net/account.ts";
+import type { ConnectionBudget } from "../net/connection-budget.ts";
+import { watchHttp } from "../net/http-connection.ts";
 import type { Timers } from "../runtime/timers.ts";
 import { GossipCounts } from "../telemetry/gossip-counts.ts";
 import type { Logger } from "../telemetry/logger.ts";
@@ -65,6 +68,7 @@ export interface ServiceGossip {
  */
 export async function openGossip(
   configuration: GossipConfiguration,
+  budget: ConnectionBudget,
   timers: Timers,
   logger: Logger,
 ): Promise<ServiceGossip> {
@@ -72,7 +76,7 @@ export async function openGossip(
   const whyAway = (address: string) => transport?.whyAway(address);
   const log = createPeersLog(logger, timers, whyAway);
   const counts = new GossipCounts(log.refused);
-  transport = await openTransport(configuration.peers, timers, counts, log);
+  transport = await openTransport(configuration.peers, { budget, timer: timers, counts, log });
   const { intervalMs, fanout, regionIntervalMs, maxMessageBytes } = configuration;
   const { secret } = configuration.peers;
   // The library reports the age of a peer's state. A time computed from it differs in each call, so the first is kept.
@@ -124,9 +128,12 @@ export async function openGossip(
 
 async function openTransport(
   { host, port, members, dns, advertise, tls }: PeersConfiguration,
-  timer: Timers,
-  counts: GossipCounts,
-  log: PeersLog,
+  {
+    budget,
+    timer,
+    counts,
+    log,
+  }: { budget: ConnectionBudget; timer: Timers; counts: GossipCounts; log: PeersLog },
 ): Promise<HttpTransport> {
   try {
     return await httpTransport({
@@ -135,6 +142,12 @@ async function openTransport(
       advertise,
       tls,
       timer,
+      connections: {
+        // With TLS, only peers complete the handshake.
+        watch: (server, extraBytes) =>
+          watchHttp(server, budget, { admits: () => tls !== undefined, extraBytes }),
+        trust: (socket) => budget.trust(socket, RANK.named),
+      },
       telemetry: {
         lost: (reason) => {
           counts.lost[reason] += 1;

@@ -2,6 +2,7 @@
 
 import type { Socket } from "node:net";
 import { gunzipSync } from "node:zlib";
+import { type Account, CALL_WORK } from "../net/account.ts";
 import { ERROR, readUint32 } from "./frames.ts";
 import type { Field } from "./hpack.ts";
 import { literal } from "./hpack.ts";
@@ -14,7 +15,10 @@ import { type CallStatus, encodeTrailers, OK, RESPONSE_HEADERS, STATUS } from ".
 /** The connection of a call. */
 export interface CallOwner {
   readonly socket: Socket;
+  readonly account: Account;
   readonly sender: Sender;
+  /** Identifies the caller. Returns the status of the call if that fails. */
+  readonly authenticate: (call: ServerCall) => CallStatus | undefined;
   /** Handlers that still work for calls that are over. */
   abandoned: number;
   /** Counts bytes that a call keeps. */
@@ -32,6 +36,8 @@ const MAX_MESSAGE = 4_194_304;
 /** A compressed message may grow by this factor. Otherwise a small one could occupy the server for long. */
 const MAX_GROWTH = 100;
 const SMALL_MESSAGE = 65_536;
+/** The largest message of a public method, and the largest that is collected before its caller is known. */
+const MAX_PUBLIC_MESSAGE = 4_096;
 const NOTHING: Buffer = Buffer.alloc(0);
 const NOT_GRPC = Buffer.from(
   "This port serves gRPC: send POST with content-type application/grpc.\n",
@@ -122,7 +128,11 @@ export class Call implements ServerCall, Outgoing {
     const { method, refusal, notGrpc } = this.head;
     this.#isStarted = true;
     if (refusal !== undefined) this.end(refusal);
-    else if (!notGrpc && method?.kind === "stream") this.#handler = method.open(this);
+    else if (!notGrpc && method?.kind === "stream") {
+      // A client may watch the health for long before its first call.
+      if (method.isPublic && this.head.authorization !== undefined) this.#owner.authenticate(this);
+      this.#handler = method.open(this);
+    }
   }
 
   /** The client has sent its last frame. It may be the headers. */
@@ -249,11 +259,11 @@ export class Call implements ServerCall, Outgoing {
   #readMessages(): void {
     const bytes = this.#partial;
     let at = 0;
-    while (!this.isOver && this.#length - at >= PREFIX_BYTES) {
+    while (this.#isReading && this.#length - at >= PREFIX_BYTES) {
       const size = readUint32(bytes, at + 1);
-      if (size > MAX_MESSAGE) {
-        const details = `a message must have at most ${MAX_MESSAGE} bytes, got ${size}`;
-        this.end({ code: STATUS.resourceExhausted, details });
+      const refusal = this.#refusalOf(bytes[at]!, size);
+      if (refusal !== undefined) {
+        this.end(refusal);
         return;
       }
       const end = at + PREFIX_BYTES + size;
@@ -261,12 +271,31 @@ export class Call implements ServerCall, Outgoing {
       if (this.#handler === undefined && !(this.isReceived && end === this.#length)) break;
       const message = this.#inflated(bytes[at]!, bytes.subarray(at + PREFIX_BYTES, end));
       at = end;
+      this.#owner.account.spend(CALL_WORK);
       if (message !== undefined) this.#deliver(message);
     }
-    if (this.isOver) return;
+    if (this.isOver || at === 0) return;
     bytes.copyWithin(0, at, this.#length);
     this.#length -= at;
     if (this.#length === 0) this.#keep(NOTHING);
+  }
+
+  get #isReading(): boolean {
+    return !this.isOver && this.trailers === undefined && !this.socket.destroyed;
+  }
+
+  get #maxBytes(): number {
+    return this.head.method?.isPublic ? MAX_PUBLIC_MESSAGE : MAX_MESSAGE;
+  }
+
+  /** Decides by the prefix of a message whether to collect and decompress it. */
+  #refusalOf(flag: number, size: number): CallStatus | undefined {
+    if (size > this.#maxBytes) {
+      const details = `a message must have at most ${this.#maxBytes} bytes, got ${size}`;
+      return { code: STATUS.resourceExhausted, details };
+    }
+    const isCheap = this.head.method?.isPublic || (flag === 0 && size <= MAX_PUBLIC_MESSAGE);
+    return isCheap ? undefined : this.#owner.authenticate(this);
   }
 
   #deliver(message: Buffer): void {
@@ -289,7 +318,7 @@ export class Call implements ServerCall, Outgoing {
     }
     const grown = SMALL_MESSAGE + MAX_GROWTH * message.length;
     try {
-      return gunzipSync(message, { maxOutputLength: Math.min(MAX_MESSAGE, grown) });
+      return gunzipSync(message, { maxOutputLength: Math.min(this.#maxBytes, grown) });
     } catch {
       const details = "the message is not valid gzip, or too large without compression";
       this.end({ code: STATUS.invalidArgument, details });

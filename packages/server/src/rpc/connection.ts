@@ -1,14 +1,13 @@
 // One HTTP/2 connection: opens calls, and keeps the client within its limits.
 
 import type { Socket } from "node:net";
-import { ARRIVAL_MS } from "../connection-limits.ts";
+import { type Account, ARRIVAL_MS, CALL_WORK, PIECE_BYTES, type Tenant } from "../net/account.ts";
 import type { Timers } from "../runtime/timers.ts";
 import { Call, type CallOwner } from "./call.ts";
 import { dependsOn, FrameReader } from "./frame-reader.ts";
 import { ERROR, FLAG, FRAME, Http2Error, MAX_WINDOW, readUint32 } from "./frames.ts";
 import { HeadCache } from "./head-cache.ts";
 import { HeaderDecoder } from "./hpack.ts";
-import type { Account, Memory } from "./memory.ts";
 import type { Methods } from "./method.ts";
 import { Output } from "./output.ts";
 import { areTrailers } from "./request-head.ts";
@@ -42,17 +41,18 @@ const PING = Buffer.alloc(8);
 /** The parts that all connections of a server share. */
 export interface Shared {
   readonly methods: Methods;
-  readonly memory: Memory;
+  readonly authenticate: CallOwner["authenticate"];
   readonly timers: Pick<Timers, "now" | "afterTurn">;
+  /** Receives errors that handlers throw. The caller gets INTERNAL. */
   readonly unexpected: (error: unknown) => void;
 }
 
-export class Connection implements CallOwner, Account {
+export class Connection implements CallOwner, Tenant {
   readonly sender: Sender;
   abandoned = 0;
-  heldBytes = 0;
   readonly socket: Socket;
-  readonly #memory: Memory;
+  readonly account: Account;
+  readonly authenticate: CallOwner["authenticate"];
   readonly #unexpected: (error: unknown) => void;
   readonly #output: Output;
   readonly #reader: FrameReader;
@@ -67,6 +67,8 @@ export class Connection implements CallOwner, Account {
   #nowMs: number;
   #activeMs: number;
   #fullSinceMs: number | undefined;
+  /** Memory of the calls, with their unfinished messages and their waiting answers. */
+  #callBytes = 0;
   #lastId = 0;
   #controlFrames = 0;
   #unacknowledged = 0;
@@ -74,20 +76,22 @@ export class Connection implements CallOwner, Account {
   /** "announced": new calls are still accepted, because the client may not have received GOAWAY yet. */
   #state: "open" | "announced" | "leaving" | "ended" = "open";
 
-  constructor(socket: Socket, { methods, memory, timers, unexpected }: Shared) {
+  constructor(account: Account, { methods, authenticate, timers, unexpected }: Shared) {
+    const { socket } = account;
     this.socket = socket;
-    this.#memory = memory;
+    this.account = account;
+    this.authenticate = authenticate;
     this.#unexpected = unexpected;
     this.#nowMs = timers.now();
     this.#bornMs = this.#nowMs;
     this.#activeMs = this.#nowMs;
     // The client's port spreads the ends of connections that began together.
     this.#maxAgeMs = MAX_AGE_MS * (1 + ((socket.remotePort ?? 0) % 100) / 500);
-    this.#output = new Output(socket, timers);
+    this.#output = new Output(account, timers);
     this.sender = new Sender(this.#output, (bytes) => this.hold(bytes));
     this.#heads = new HeadCache(new HeaderDecoder(), methods);
     this.#reader = new FrameReader(this.#receive);
-    memory.accounts.add(this);
+    account.tenant = this;
     socket.on("data", (chunk: Buffer) => this.#read(chunk));
     socket.on("drain", () => {
       this.#output.drained();
@@ -95,19 +99,25 @@ export class Connection implements CallOwner, Account {
     });
     // "close" follows.
     socket.on("error", () => undefined);
-    socket.on("close", () => this.#closed());
+    socket.on("close", () => this.release());
     this.#output.frame(FRAME.settings, 0, 0, INITIAL_SETTINGS.length);
     this.#output.bytes(INITIAL_SETTINGS);
     this.#updateWindow(0, CONNECTION_WINDOW);
   }
 
-  hold(bytes: number): void {
-    this.#memory.add(this, bytes);
+  get heldBytes(): number {
+    const buffers = this.#reader.heldBytes + this.#heads.heldBytes + this.#output.heldBytes;
+    return buffers + this.#callBytes + (this.#pings.length + (this.#reset.size >> 3)) * PIECE_BYTES;
   }
 
-  evict(): void {
+  hold(bytes: number): void {
+    this.#callBytes += bytes;
+    if (bytes > 0) this.account.update();
+  }
+
+  release(): void {
     this.#state = "ended";
-    this.socket.destroy();
+    for (const call of this.#calls.values()) call.cancel();
   }
 
   reset(id: number, code: number): void {
@@ -125,6 +135,7 @@ export class Connection implements CallOwner, Account {
 
   over(call: Call): void {
     this.#calls.delete(call.id);
+    this.#callBytes -= call.head.heldBytes;
     if (this.#state === "leaving" && this.#calls.size === 0) this.#end();
   }
 
@@ -136,7 +147,10 @@ export class Connection implements CallOwner, Account {
     this.ping(() => this.#state === "announced" && this.#leave());
     for (const call of this.#calls.values()) {
       if (call.isStreaming)
-        call.abort({ code: STATUS.unavailable, details: "the service is stopping" });
+        call.abort({
+          code: STATUS.unavailable,
+          details: "the connection is closing; connect again",
+        });
     }
     if (!this.#reader.hasPreface) this.#leave();
   }
@@ -154,7 +168,7 @@ export class Connection implements CallOwner, Account {
     if (this.#calls.size > 0) this.#activeMs = nowMs;
     else this.#output.release();
     const isOld = nowMs - this.#bornMs > this.#maxAgeMs;
-    if (isOld || nowMs - this.#activeMs > MAX_IDLE_MS) this.shutDown();
+    if (isOld || nowMs - this.#activeMs > MAX_IDLE_MS || this.account.mustLeave) this.shutDown();
   }
 
   #checkTime(call: Call, ageMs: number): void {
@@ -169,6 +183,7 @@ export class Connection implements CallOwner, Account {
   #read(chunk: Buffer): void {
     try {
       this.#reader.read(chunk);
+      if (this.account.mustLeave) this.shutDown();
     } catch (error) {
       if (!(error instanceof Http2Error)) throw error;
       if (this.#state === "ended") return;
@@ -185,7 +200,7 @@ export class Connection implements CallOwner, Account {
     from: number,
     end: number,
   ): void => {
-    if (this.#state === "ended") return;
+    if (this.#state === "ended" || this.socket.destroyed) return;
     if (!this.#hasSettings && type !== FRAME.settings) throw wrong("SETTINGS must come first");
     if (type === FRAME.data) this.#data(flags, id, buffer, from, end);
     else if (type === FRAME.headers) this.#headers(flags, id, buffer, from, end);
@@ -243,6 +258,7 @@ export class Connection implements CallOwner, Account {
 
   #headers(flags: number, id: number, buffer: Buffer, from: number, end: number): void {
     if (id % 2 === 0) throw wrong(`a client cannot open stream ${id}`);
+    this.account.spend(CALL_WORK);
     const isLast = (flags & FLAG.endStream) !== 0;
     if (id <= this.#lastId) {
       this.#trailers(id, buffer, from, end, isLast);
@@ -257,6 +273,7 @@ export class Connection implements CallOwner, Account {
     else {
       const call = new Call(this, id, head, this.#nowMs);
       this.#calls.set(id, call);
+      this.#callBytes += head.heldBytes;
       call.isReceived = isLast;
       this.#deliver(call, buffer, end, end);
     }
@@ -369,12 +386,6 @@ export class Connection implements CallOwner, Account {
     this.#state = "ended";
     this.#output.flush();
     this.socket.end();
-  }
-
-  #closed(): void {
-    this.#state = "ended";
-    for (const call of this.#calls.values()) call.cancel();
-    this.#memory.accounts.delete(this);
   }
 }
 

@@ -24,6 +24,8 @@ export type FrameSink = (
 const NOTHING = Buffer.alloc(0);
 /** The largest header block that may come in several frames. */
 const MAX_BLOCK = 65_536;
+/** Each further frame copies the block so far. */
+const MAX_BLOCK_FRAMES = 32;
 
 export class FrameReader {
   /** Whether the client has sent the text that starts each HTTP/2 connection. */
@@ -32,11 +34,18 @@ export class FrameReader {
   #rest = NOTHING;
   /** The parts of a header block so far, and the flags and stream of its first frame. */
   #block: Buffer | undefined;
+  #blockFrames = 0;
   #blockFlags = 0;
   #blockStream = 0;
 
   constructor(sink: FrameSink) {
     this.#sink = sink;
+  }
+
+  /** A small Buffer keeps the whole pool of Node that it is a part of. */
+  get heldBytes(): number {
+    const rest = this.#rest === NOTHING ? 0 : this.#rest.buffer.byteLength;
+    return rest + (this.#block?.buffer.byteLength ?? 0);
   }
 
   /**
@@ -102,6 +111,7 @@ export class FrameReader {
       return;
     }
     this.#block = Buffer.from(buffer.subarray(first, last));
+    this.#blockFrames = 1;
     this.#blockFlags = flags;
     this.#blockStream = stream;
   }
@@ -110,8 +120,9 @@ export class FrameReader {
     const before = this.#block;
     if (before === undefined || type !== FRAME.continuation || stream !== this.#blockStream)
       throw new Http2Error(ERROR.protocol, "a header block must continue until its end");
-    if (part.length === 0 && (flags & FLAG.endHeaders) === 0)
-      throw new Http2Error(ERROR.enhanceYourCalm, "an empty CONTINUATION frame");
+    this.#blockFrames += 1;
+    if (this.#blockFrames > MAX_BLOCK_FRAMES)
+      throw new Http2Error(ERROR.enhanceYourCalm, "a header block in too many frames");
     const block = Buffer.concat([before, part]);
     if (block.length > MAX_BLOCK)
       throw new Http2Error(ERROR.enhanceYourCalm, `a header block above ${MAX_BLOCK} bytes`);

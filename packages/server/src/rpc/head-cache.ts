@@ -6,7 +6,7 @@ import { type RequestHead, readHead } from "./request-head.ts";
 import { STATUS } from "./status.ts";
 
 interface Entry {
-  readonly block: Buffer;
+  readonly block: Uint8Array;
   /** The state of the decoder's table in which the block has this meaning. */
   readonly version: number;
   readonly head: RequestHead;
@@ -19,6 +19,7 @@ export const MAX_HEADER_BYTES = 16_384;
 
 const TOO_LARGE: RequestHead = {
   fields: [],
+  heldBytes: 0,
   method: undefined,
   authorization: undefined,
   timeoutMs: Number.POSITIVE_INFINITY,
@@ -41,6 +42,10 @@ export class HeadCache {
     this.#methods = methods;
   }
 
+  get heldBytes(): number {
+    return this.#entries.reduce((sum, { head }) => sum + head.heldBytes, this.#decoder.heldBytes);
+  }
+
   /**
    * Returns the head of a request, or undefined if it breaks a rule of HTTP/2.
    * @throws Http2Error if the block cannot be decoded.
@@ -54,7 +59,11 @@ export class HeadCache {
     const head = fields === undefined ? TOO_LARGE : readHead(fields, this.#methods);
     // A block that changes the table means something else the next time.
     if (head !== undefined && this.#decoder.version === version && end - from <= MAX_BLOCK) {
-      this.#entries[this.#next] = { block: Buffer.from(buffer.subarray(from, end)), version, head };
+      this.#entries[this.#next] = {
+        block: new Uint8Array(buffer.subarray(from, end)),
+        version,
+        head,
+      };
       this.#next = (this.#next + 1) % ENTRIES;
     }
     return head;
@@ -70,7 +79,7 @@ export class HeadCache {
  * Faster than Buffer.compare for blocks of some ten bytes, which are the usual ones. It takes constant time: a block
  * may contain a token, and the callers behind a proxy share a connection.
  */
-function isEqual(block: Buffer, buffer: Buffer, from: number, end: number): boolean {
+function isEqual(block: Uint8Array, buffer: Buffer, from: number, end: number): boolean {
   if (block.length !== end - from) return false;
   let difference = 0;
   for (let index = 0; index < block.length; index += 1) {

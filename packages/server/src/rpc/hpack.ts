@@ -28,6 +28,8 @@ const TABLE_BYTES = 4_096;
 /** The size of a field is that of its name and value, and this. */
 const FIELD_BYTES = 32;
 
+const NOTHING = Buffer.alloc(0);
+
 const sizeOf = ([name, value]: Field) => name.length + value.length + FIELD_BYTES;
 
 const invalid = (reason: string) => new Http2Error(ERROR.compression, `header block: ${reason}`);
@@ -55,9 +57,14 @@ export class HeaderDecoder {
   #table: Field[] = [];
   #tableBytes = 0;
   #maxBytes = TABLE_BYTES;
-  #block: Buffer = Buffer.alloc(0);
+  #block: Buffer = NOTHING;
   #at = 0;
   #end = 0;
+
+  /** The objects of a short field take four times its size in the table. */
+  get heldBytes(): number {
+    return 4 * this.#tableBytes;
+  }
 
   /**
    * Decodes one block. Fields beyond `maxBytes` in total are left out, and `undefined` is returned for the list: the
@@ -81,6 +88,8 @@ export class HeaderDecoder {
       bytes += sizeOf(field);
       if (bytes <= maxBytes) fields.push(field);
     }
+    // The block is a part of a whole packet.
+    this.#block = NOTHING;
     return bytes <= maxBytes ? fields : undefined;
   }
 

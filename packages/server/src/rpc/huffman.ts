@@ -32,7 +32,9 @@ for (let length = SHORTEST; length <= LONGEST; length += 1) {
 
 /** Decodes a string of Latin-1 characters. Returns undefined if the code or its padding is wrong. */
 export function decodeHuffman(buffer: Buffer, from: number, end: number): string | undefined {
-  let text = "";
+  // A string that grows by single characters would take 32 bytes for each.
+  const text = Buffer.allocUnsafe(Math.ceil(((end - from) * 8) / SHORTEST));
+  let size = 0;
   let bits = 0;
   let length = 0;
   for (let at = from; at < end; at += 1) {
@@ -42,12 +44,13 @@ export function decodeHuffman(buffer: Buffer, from: number, end: number): string
       length += 1;
       const offset = bits - FIRST[length]!;
       if (offset >= 0 && offset < COUNT[length]!) {
-        text += String.fromCharCode(SYMBOLS[PLACE[length]! + offset]!);
+        text[size] = SYMBOLS[PLACE[length]! + offset]!;
+        size += 1;
         bits = 0;
         length = 0;
       } else if (length === LONGEST) return undefined;
     }
   }
   // The padding is at most seven ones.
-  return length < 8 && bits === (1 << length) - 1 ? text : undefined;
+  return length < 8 && bits === (1 << length) - 1 ? text.toString("latin1", 0, size) : undefined;
 }

@@ -33,13 +33,17 @@ export interface StreamHandler {
 }
 
 /** A method of a service. */
-export type Method =
+export type Method = {
+  /** Set if it needs no token. Its messages must be small then. */
+  readonly isPublic?: true;
+} & (
   | {
       readonly kind: "unary";
       /** Must end the call later, also if the client has left. The bytes are valid only during this function. */
       handle(message: Buffer, call: ServerCall): void;
     }
-  | { readonly kind: "stream"; open(call: ServerCall): StreamHandler };
+  | { readonly kind: "stream"; open(call: ServerCall): StreamHandler }
+);
 
 /** Methods by path, such as "/grpc.health.v1.Health/Check". */
 export type Methods = ReadonlyMap<string, Method>;

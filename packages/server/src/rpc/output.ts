@@ -2,6 +2,7 @@
 // event loop go to the socket together.
 
 import type { Socket } from "node:net";
+import { type Account, PIECE_BYTES } from "../net/account.ts";
 import type { Timers } from "../runtime/timers.ts";
 import { HEAD_BYTES, writeUint32 } from "./frames.ts";
 
@@ -11,19 +12,27 @@ const FULL_BYTES = 262_144;
 const NOTHING = Buffer.alloc(0);
 
 export class Output {
+  readonly #account: Account;
   readonly #socket: Socket;
   readonly #timers: Pick<Timers, "afterTurn">;
   readonly #flush = () => this.flush();
   #buffer = NOTHING;
   #from = 0;
   #position = 0;
+  /** Writes that wait in the socket. */
+  #writes = 0;
   #isScheduled = false;
   /** Whether the client reads too slowly. */
   isFull = false;
 
-  constructor(socket: Socket, timers: Pick<Timers, "afterTurn">) {
-    this.#socket = socket;
+  constructor(account: Account, timers: Pick<Timers, "afterTurn">) {
+    this.#account = account;
+    this.#socket = account.socket;
     this.#timers = timers;
+  }
+
+  get heldBytes(): number {
+    return this.#buffer.length + this.#writes * PIECE_BYTES;
   }
 
   /** Writes the head of a frame. Its payload must follow, through `bytes` and `uint32`. */
@@ -61,7 +70,9 @@ export class Output {
     if (this.#position === this.#from || this.#socket.destroyed) return;
     const from = this.#from;
     this.#from = this.#position;
+    this.#writes = this.#socket.writableLength === 0 ? 0 : this.#writes + 1;
     this.#socket.write(this.#buffer.subarray(from, this.#position));
+    this.#account.update();
     if (this.#socket.writableLength <= FULL_BYTES) return;
     this.isFull = true;
     this.#socket.pause();

@@ -7,6 +7,8 @@ import { type CallStatus, STATUS } from "./status.ts";
 /** The checked headers of a request. Requests with equal headers share one, so it never changes. */
 export interface RequestHead {
   readonly fields: readonly Field[];
+  /** Memory of a call with this head. */
+  readonly heldBytes: number;
   readonly method: Method | undefined;
   readonly authorization: string | undefined;
   /** Set if the call ends at once, with this status. */
@@ -21,6 +23,9 @@ export interface RequestHead {
   readonly bodyBytes: number | undefined;
 }
 
+/** Memory of the objects of a call, and of a field. */
+const CALL_BYTES = 1_024;
+const FIELD_BYTES = 128;
 const PSEUDO = [":method", ":scheme", ":path", ":authority"];
 const CONNECTION = ["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"];
 const UNIT_MS: Readonly<Record<string, number>> = {
@@ -47,6 +52,10 @@ export function readHead(
   const method = methods.get(path);
   const head = {
     fields,
+    heldBytes: fields.reduce(
+      (sum, [name, value]) => sum + FIELD_BYTES + name.length + value.length,
+      CALL_BYTES,
+    ),
     method,
     authorization: values.get("authorization"),
     timeoutMs: readTimeout(values.get("grpc-timeout")),

@@ -1,5 +1,6 @@
 // Sends responses on one connection, as far as the client's windows allow. The rest waits.
 
+import { PIECE_BYTES } from "../net/account.ts";
 import { DEFAULT_WINDOW, FLAG, FRAME, MAX_FRAME } from "./frames.ts";
 import { PREFIX_BYTES, prefixed } from "./message-prefix.ts";
 import type { Output } from "./output.ts";
@@ -65,8 +66,9 @@ export class Sender {
 
   /** Sends bytes of a body, now or later. */
   data(stream: Outgoing, bytes: Buffer): void {
-    stream.waiting.push(bytes);
-    this.#hold(bytes.length);
+    // A copy, because a small Buffer keeps the whole pool of Node that it is a part of.
+    stream.waiting.push(Buffer.from(new Uint8Array(bytes).buffer));
+    this.#hold(bytes.length + PIECE_BYTES);
     this.#waiting.add(stream);
     this.#continue(stream);
   }
@@ -84,7 +86,7 @@ export class Sender {
   /** Forgets a stream that was reset. */
   drop(stream: Outgoing): void {
     if (!this.#waiting.delete(stream)) return;
-    for (const { length } of stream.waiting) this.#hold(-length);
+    for (const { length } of stream.waiting) this.#hold(-length - PIECE_BYTES);
     stream.waiting = [];
   }
 
@@ -117,7 +119,7 @@ export class Sender {
       if (stream.offset < first.length) continue;
       stream.offset = 0;
       stream.waiting.shift();
-      this.#hold(-first.length);
+      this.#hold(-first.length - PIECE_BYTES);
     }
     this.#waiting.delete(stream);
     return true;

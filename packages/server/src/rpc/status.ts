@@ -42,7 +42,10 @@ export function encodeTrailers(status: CallStatus): Buffer {
 
 function encode({ code, details }: CallStatus): Buffer {
   // Printable ASCII is sent as it is, except for "%".
-  let text = details.toWellFormed().replace(/[^ -$&-~]+/g, (other) => encodeURIComponent(other));
+  let text = details
+    .slice(0, MAX_DETAILS)
+    .toWellFormed()
+    .replace(/[^ -$&-~]+/g, (other) => encodeURIComponent(other));
   // Cut between characters, never in an escape.
   if (text.length > MAX_DETAILS) text = text.slice(0, MAX_DETAILS).replace(/%.?$/, "");
   return Buffer.concat([literal("grpc-status", `${code}`), literal("grpc-message", text)]);

@@ -16,6 +16,7 @@ const ACCESS: AccessConfiguration = {
     shop: { tokenHashes: [hashToken("shop")], rights: ["check", "hold"] },
   },
 };
+const BUDGET = { trust: () => undefined };
 const OPEN = { host: "0.0.0.0" };
 const CLOSED = { ...OPEN, access: ACCESS };
 const CHECK = { policy: "api", key: "k" };
@@ -53,7 +54,7 @@ const ADMINS = [
 for (const [settings, remoteAddress, headers, expected] of ADMINS) {
   const kind = settings === OPEN ? "without" : "with";
   test(`admin ${kind} access, from ${remoteAddress} with ${JSON.stringify(headers)}: ${expected}`, () => {
-    const access = createAccess(settings, createFakeLimiter(), createLogLines());
+    const access = createAccess(settings, createFakeLimiter(), createLogLines(), BUDGET);
     const request = { socket: { remoteAddress }, headers: { host: "localhost:8082", ...headers } };
     const admin = () => access.admin(request as IncomingMessage);
     if (typeof expected === "number")
@@ -64,8 +65,8 @@ for (const [settings, remoteAddress, headers, expected] of ADMINS) {
 
 test("the log warns once whenever other machines get open access", () => {
   const log = createLogLines();
-  createAccess({ host: "127.0.0.1" }, createFakeLimiter(), log);
-  const access = createAccess(OPEN, createFakeLimiter(), log);
+  createAccess({ host: "127.0.0.1" }, createFakeLimiter(), log, BUDGET);
+  const access = createAccess(OPEN, createFakeLimiter(), log, BUDGET);
   const counts = [OPEN, CLOSED, OPEN].map((settings) => {
     access.update(settings);
     return log.lines.length;

@@ -20,7 +20,7 @@ test("invalid HTTP gets a problem, and the connection is closed", async (context
   };
   const garbage = await send("GARBAGE\r\n\r\n");
   assert.match(garbage, /^HTTP\/1.1 400 [\s\S]*application\/problem\+json[\s\S]*invalid-request/);
-  const large = await send(`GET / HTTP/1.1\r\nHost: a\r\nX: ${"x".repeat(20_000)}\r\n\r\n`);
+  const large = await send(`GET / HTTP/1.1\r\nHost: a\r\nX: ${"x".repeat(66_000)}\r\n\r\n`);
   assert.match(large, /^HTTP\/1.1 431 [\s\S]*header-too-large/);
 });
 

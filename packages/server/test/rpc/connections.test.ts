@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { Client, credentials } from "@grpc/grpc-js";
-import { limitConnections } from "../../src/connection-limits.ts";
 import { FLAG, FRAME } from "../../src/rpc/frames.ts";
 import { STATUS } from "../../src/rpc/status.ts";
 import { createManualTimers, until } from "../service-support.ts";
@@ -82,19 +81,6 @@ test("a drain does not wait for a request that does not arrive", async (context)
   timers.advance(3_000);
   await drained;
   await until(() => client.isClosed);
-});
-
-test("connections above the limit are closed at once, and counted", async (context) => {
-  const refused = { calls: 0, connections: 0 };
-  const server = await startTestServer(context, {
-    limitConnections: (listener) => limitConnections(listener, refused, 1),
-  });
-  const first = await connectRaw(context, server.port);
-  const second = await connectRaw(context, server.port);
-  await until(() => second.isClosed);
-  first.call(1, "/test/Echo");
-  await until(() => answerOf(first, 1).status === STATUS.ok);
-  assert.deepEqual(refused, { calls: 0, connections: 1 });
 });
 
 test("a connection that sends nothing, or does not speak HTTP/2, ends", async (context) => {

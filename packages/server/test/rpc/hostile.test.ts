@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { eventually } from "../../../../test/support/eventually.ts";
+import { MAX_CONNECTION_BYTES } from "../../src/net/account.ts";
 import { ERROR, FRAME, SETTING } from "../../src/rpc/frames.ts";
-import { MAX_CONNECTION_BYTES } from "../../src/rpc/memory.ts";
 import { MAX_STREAMS } from "../../src/rpc/settings.ts";
 import { STATUS } from "../../src/rpc/status.ts";
 import { createManualTimers, until } from "../service-support.ts";

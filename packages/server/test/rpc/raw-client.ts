@@ -3,12 +3,13 @@
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import type { TestContext } from "node:test";
+import { ConnectionBudget } from "../../src/net/connection-budget.ts";
+import type { TcpServer } from "../../src/net/tcp-server.ts";
 import { FLAG, FRAME, HEAD_BYTES, PREFACE } from "../../src/rpc/frames.ts";
 import { literal } from "../../src/rpc/hpack.ts";
 import type { Method } from "../../src/rpc/method.ts";
 import { type RpcServerOptions, startRpcServer } from "../../src/rpc/rpc-server.ts";
 import { systemTimers } from "../../src/runtime/timers.ts";
-import type { TcpServer } from "../../src/tcp-server.ts";
 
 const NOTHING = Buffer.alloc(0);
 
@@ -68,7 +69,12 @@ export async function startTestServer(
       },
     ],
   ]);
+  const budget = new ConnectionBudget(options.timers ?? systemTimers);
+  context.after(budget.stop);
   const server = await startRpcServer({
+    budget,
+    access: { admits: () => true },
+    authenticate: () => undefined,
     host: "127.0.0.1",
     port: 0,
     methods,

@@ -48,8 +48,9 @@ export function withSignatures(
     open: (read) =>
       transport.open((bytes) => {
         const reason = accept(bytes, read);
-        if (reason === undefined) return;
+        if (reason === undefined) return true;
         telemetry?.gossiped?.({ direction: "refused", bytes: bytes.length, reason });
+        return false;
       }, maxBytes),
     send(address, message) {
       const bytes = new Uint8Array(message.length + signatureBytes);

@@ -5,11 +5,12 @@ export interface Transport {
   /** The address under which other nodes reach this one. */
   readonly address: string;
   /**
-   * Starts to receive: `receive` gets each message that arrives, and never throws.
+   * Starts to receive: `receive` gets each message that arrives, and never throws. It returns false if it refuses
+   * the message.
    * @param maxBytes size of the largest message, in both directions. Larger ones may be refused unread.
    * @throws TidegateError INVALID_OPTION, or rejects with it, if the address is not available.
    */
-  open(receive: (message: Uint8Array) => void, maxBytes: number): void | Promise<void>;
+  open(receive: (message: Uint8Array) => unknown, maxBytes: number): void | Promise<void>;
   /** Sends a message, or loses it. It neither waits nor throws, and delivers nothing before it returns. */
   send(address: string, message: Uint8Array): void;
   /** Addresses of all nodes that should exist, with or without this one. Called before each round. */

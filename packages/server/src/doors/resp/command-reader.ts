@@ -16,20 +16,38 @@ const INCOMPLETE = -1;
 /** Input that is not a command. The connection cannot continue after it. */
 export class ProtocolError extends Error {}
 
+/** Returns the memory of a command: an array, and strings of up to two bytes for each character. */
+export function bytesOf(parts: readonly string[]): number {
+  return parts.reduce((sum, { length }) => sum + 32 + 2 * length, 256);
+}
+
 export class CommandReader {
   #bytes: Buffer = EMPTY;
   /** The same as a text, if all bytes are ASCII. One conversion for a packet is faster than one for each argument. */
   #ascii: string | undefined;
-  /** The start of the next command. */
+  /** The start of the input that has not been read. */
   #start = 0;
   #position = 0;
+  /** The parts of an unfinished command. They are not read again: a client may send the rest byte by byte. */
+  #parts: string[] = [];
+  /** The number of its parts, and its bytes so far. Both are 0 between commands. */
+  #count = 0;
+  #size = 0;
 
   get isEmpty(): boolean {
-    return this.#start === this.#bytes.length;
+    return this.#count === 0 && this.#start === this.#bytes.length;
+  }
+
+  get heldBytes(): number {
+    if (this.isEmpty) return 0;
+    return this.#bytes.buffer.byteLength + this.#bytes.length + bytesOf(this.#parts);
   }
 
   add(chunk: Buffer): void {
-    this.#bytes = this.isEmpty ? chunk : Buffer.concat([this.#bytes.subarray(this.#start), chunk]);
+    this.#bytes =
+      this.#start === this.#bytes.length
+        ? chunk
+        : Buffer.concat([this.#bytes.subarray(this.#start), chunk]);
     this.#ascii = isAscii(this.#bytes) ? this.#bytes.toString("latin1") : undefined;
     this.#start = 0;
   }
@@ -41,25 +59,37 @@ export class CommandReader {
   next(): string[] | undefined {
     const bytes = this.#bytes;
     this.#position = this.#start;
-    const count = this.#length(ARRAY);
-    if (count === INCOMPLETE) return undefined;
-    if (count === 0 || count > MAX_ARGUMENTS)
-      throw new ProtocolError(`a command must have 1 to ${MAX_ARGUMENTS} parts`);
-    const parts: string[] = [];
-    while (parts.length < count) {
+    if (this.#count === 0) {
+      const count = this.#length(ARRAY);
+      if (count === INCOMPLETE) return undefined;
+      if (count === 0 || count > MAX_ARGUMENTS)
+        throw new ProtocolError(`a command must have 1 to ${MAX_ARGUMENTS} parts`);
+      this.#count = count;
+      this.#consume(this.#position);
+    }
+    const parts = this.#parts;
+    while (parts.length < this.#count) {
       const length = this.#length(BULK);
       if (length === INCOMPLETE) return undefined;
       const end = this.#position + length;
-      if (end - this.#start > MAX_COMMAND_BYTES) throw tooLarge();
+      if (this.#size + end - this.#start > MAX_COMMAND_BYTES) throw tooLarge();
       if (end + 2 > bytes.length) return undefined;
       if (bytes[end] !== CR || bytes[end + 1] !== LF) throw malformed();
       parts.push(this.#text(this.#position, end));
-      this.#position = end + 2;
+      this.#consume(end + 2);
     }
-    this.#start = this.#position;
+    this.#parts = [];
+    this.#count = 0;
+    this.#size = 0;
     // An idle connection keeps no packet.
     if (this.isEmpty) [this.#bytes, this.#ascii, this.#start] = [EMPTY, undefined, 0];
     return parts;
+  }
+
+  #consume(end: number): void {
+    this.#size += end - this.#start;
+    this.#start = end;
+    this.#position = end;
   }
 
   /** Reads a line such as "$5\r\n". */

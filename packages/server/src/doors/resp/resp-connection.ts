@@ -5,11 +5,11 @@ import type { Socket } from "node:net";
 import { show } from "tidegate/validation";
 import type { Access, Requests } from "../../access/access.ts";
 import type { Right } from "../../access/caller.ts";
-import { ARRIVAL_MS } from "../../connection-limits.ts";
+import { type Account, ARRIVAL_MS, CALL_WORK, type Tenant } from "../../net/account.ts";
+import type { TcpConnection } from "../../net/tcp-server.ts";
 import type { Timers } from "../../runtime/timers.ts";
-import type { TcpConnection } from "../../tcp-server.ts";
 import type { Client, Command } from "./command.ts";
-import { CommandReader, type ProtocolError } from "./command-reader.ts";
+import { bytesOf, CommandReader, type ProtocolError } from "./command-reader.ts";
 import { failure, failureOf, type Reply } from "./replies.ts";
 import { Transaction } from "./transaction.ts";
 
@@ -28,12 +28,15 @@ export interface RespContext {
 const MAX_BATCH = 128;
 /** Beyond this number, each connection runs one command at a time. So a long pipeline waits, and is not shed. */
 const MAX_IN_FLIGHT = 250;
+/** Memory of the promises of a command in flight. */
+const PENDING_BYTES = 1_024;
 const KEEP_ALIVE_MS = 60_000;
 /** Time for a client to read its last replies and close its side. */
 const LINGER_MS = 200;
 
-export class RespConnection implements Client, TcpConnection {
+export class RespConnection implements Client, TcpConnection, Tenant {
   protocol: 2 | 3 = 2;
+  readonly #account: Account;
   readonly #socket: Socket;
   readonly #context: RespContext;
   readonly #reader = new CommandReader();
@@ -41,13 +44,18 @@ export class RespConnection implements Client, TcpConnection {
   #credentials: { readonly authorization?: string } = {};
   /** A command that was read, and starts the next batch. */
   #deferred: string[] | undefined;
+  /** Memory of the commands in flight, and of the deferred one. */
+  #batchBytes = 0;
   #isWaiting = false;
   #isDraining = false;
   /** Set after QUIT or a protocol error. */
   #isOver = false;
   #stalledSinceMs: number | undefined;
 
-  constructor(socket: Socket, context: RespContext) {
+  constructor(account: Account, context: RespContext) {
+    const { socket } = account;
+    account.tenant = this;
+    this.#account = account;
     this.#socket = socket;
     this.#context = context;
     // Pools keep idle connections for ever, so only TCP can detect a dead client.
@@ -59,6 +67,10 @@ export class RespConnection implements Client, TcpConnection {
       if (this.#isWaiting) socket.pause();
       else this.#runBatch();
     });
+  }
+
+  get heldBytes(): number {
+    return this.#reader.heldBytes + this.#transaction.heldBytes + this.#batchBytes;
   }
 
   authenticate(token: string): boolean {
@@ -94,17 +106,23 @@ export class RespConnection implements Client, TcpConnection {
     const replies: Reply[] = [];
     /** The name of the commands in flight. Another command waits for them, so that it sees their effect. */
     let pending: string | undefined;
-    while (!this.#isOver) {
+    this.#batchBytes = 0;
+    while (!this.#isOver && !this.#socket.destroyed) {
       const parts = this.#next(replies);
       if (parts === undefined) break;
       const mustWait =
         pending !== undefined && (pending !== parts[0] || this.#context.inFlight >= MAX_IN_FLIGHT);
       if (mustWait || replies.length === MAX_BATCH) {
         this.#deferred = parts;
+        this.#batchBytes += bytesOf(parts);
         break;
       }
       const reply = this.#run(parts);
-      if (typeof reply !== "string") pending = parts[0];
+      this.#account.spend(CALL_WORK);
+      if (typeof reply !== "string") {
+        pending = parts[0];
+        this.#batchBytes += PENDING_BYTES + bytesOf(parts);
+      }
       replies.push(reply);
     }
     this.#isWaiting = true;
@@ -158,6 +176,7 @@ export class RespConnection implements Client, TcpConnection {
       socket.write(text);
       this.#context.timers.afterTurn(() => socket.uncork());
     }
+    this.#account.update();
     if (this.#isOver) this.#end();
     else if (socket.writableNeedDrain) socket.once("drain", () => this.#runBatch());
     else if (mayHaveMore) this.#context.timers.afterTurn(() => this.#runBatch());

@@ -1,10 +1,8 @@
 // The port of the Redis protocol (RESP). The service loads this file only if `resp.port` is set.
 
-import type { Secure } from "../../access/certificates.ts";
-import { limitConnections } from "../../connection-limits.ts";
 import type { HttpOptions } from "../../http/routes.ts";
 import { listenError } from "../../listen-error.ts";
-import { startTcpServer, type TcpServer } from "../../tcp-server.ts";
+import { type Listening, startTcpServer, type TcpServer } from "../../net/tcp-server.ts";
 import type { Command } from "./command.ts";
 import { CONNECTION_COMMANDS } from "./connection-commands.ts";
 import { createLimiterCommands } from "./limiter-commands.ts";
@@ -12,10 +10,10 @@ import { RespConnection } from "./resp-connection.ts";
 import { createThrottleCommand } from "./throttle-command.ts";
 
 interface RespOptions
-  extends Pick<HttpOptions, "limiter" | "access" | "telemetry" | "timers" | "unexpected"> {
+  extends Pick<HttpOptions, "limiter" | "access" | "telemetry" | "timers" | "unexpected">,
+    Omit<Listening, "access"> {
   readonly host: string;
   readonly port: number;
-  readonly secure: Secure | undefined;
   readonly throttlePolicy: string | undefined;
 }
 
@@ -24,7 +22,7 @@ interface RespOptions
  * @throws TidegateError INVALID_OPTION, field "respPort", if the port is not available.
  */
 export function startRespServer(options: RespOptions): Promise<TcpServer> {
-  const { limiter, access, telemetry, timers, unexpected } = options;
+  const { limiter, access, timers, unexpected } = options;
   const commands = new Map(Object.entries(CONNECTION_COMMANDS));
   const deciding = {
     ...createLimiterCommands(limiter),
@@ -33,12 +31,11 @@ export function startRespServer(options: RespOptions): Promise<TcpServer> {
   for (const [name, command] of Object.entries(deciding))
     commands.set(name, withDuration(name, command, options));
   const context = { commands, access, timers, unexpected, inFlight: 0 };
-  return startTcpServer(
-    { ...options, limitConnections: (server) => limitConnections(server, telemetry.refused) },
-    (socket) => new RespConnection(socket, context),
-  ).catch((error: unknown) => {
-    throw listenError("respPort", options.host, options.port, error);
-  });
+  return startTcpServer(options, (account) => new RespConnection(account, context)).catch(
+    (error: unknown) => {
+      throw listenError("respPort", options.host, options.port, error);
+    },
+  );
 }
 
 function withDuration(name: string, command: Command, { telemetry, timers }: RespOptions): Command {

@@ -1,5 +1,6 @@
 // MULTI, EXEC and DISCARD. Some clients wrap every pipeline in them.
 
+import { bytesOf } from "./command-reader.ts";
 import { failure, OK } from "./replies.ts";
 
 const MAX_QUEUED_BYTES = 131_072;
@@ -12,7 +13,14 @@ export class Transaction {
   readonly released: string[][] = [];
   #queued: string[][] | undefined;
   #bytes = 0;
+  /** Memory of the queued commands, or of the released ones. */
+  #heldBytes = 0;
   #isAborted = false;
+
+  get heldBytes(): number {
+    if (this.#queued === undefined && this.released.length === 0) this.#heldBytes = 0;
+    return this.#heldBytes;
+  }
 
   /**
    * Returns the reply to a command of a transaction; undefined for a command that must run now.
@@ -22,7 +30,7 @@ export class Transaction {
     const queued = this.#queued;
     if (name === "MULTI") {
       if (queued !== undefined) return failure("ERR MULTI calls can not be nested");
-      [this.#queued, this.#bytes, this.#isAborted] = [[], 0, false];
+      [this.#queued, this.#bytes, this.#heldBytes, this.#isAborted] = [[], 0, 0, false];
       return OK;
     }
     if (name === "EXEC" || name === "DISCARD") {
@@ -38,6 +46,7 @@ export class Transaction {
     for (const part of parts) this.#bytes += PART_BYTES + part.length;
     if (refusal === undefined && this.#bytes <= MAX_QUEUED_BYTES) {
       queued.push(parts);
+      this.#heldBytes += bytesOf(parts);
       return "+QUEUED\r\n";
     }
     this.#isAborted = true;

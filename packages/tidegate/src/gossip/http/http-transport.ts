@@ -18,6 +18,7 @@ import { DEADLINE_MS, type LossReason, PeerLink } from "./peer-link.ts";
 import {
   MAX_REQUEST_BYTES,
   PATH,
+  type PeerConnections,
   type PeerTls,
   REQUEST_PATH,
   type Receiver,
@@ -66,6 +67,8 @@ export interface HttpTransportOptions {
   readonly advertise?: string | undefined;
   /** Mutual TLS between nodes: each accepts only certificates that `ca` signed. */
   readonly tls?: PeerTls | undefined;
+  /** For a program that limits the connections of all its ports together. Default: 4,096 connections at most. */
+  readonly connections?: PeerConnections;
   readonly telemetry?: HttpTransportTelemetry;
   readonly timer?: Timer;
 }
@@ -89,7 +92,7 @@ export interface HttpTransport extends Transport {
   serve(handler: RequestHandler): void;
 }
 
-const OPTIONS = ["listen", "members", "advertise", "tls", "telemetry", "timer"];
+const OPTIONS = ["listen", "members", "advertise", "tls", "connections", "telemetry", "timer"];
 
 /**
  * Creates the transport of `gossip()` for nodes that reach each other over a network, and starts to listen.
@@ -97,15 +100,16 @@ const OPTIONS = ["listen", "members", "advertise", "tls", "telemetry", "timer"];
  */
 export async function httpTransport(options: HttpTransportOptions): Promise<HttpTransport> {
   validateOptions("httpTransport", options, OPTIONS);
-  const { advertise, tls, telemetry, timer = systemTimer } = options;
+  const { advertise, tls, connections, telemetry, timer = systemTimer } = options;
   validatePort("timer", timer, "after");
+  for (const method of ["watch", "trust"]) validatePort("connections", connections, method);
   const listen = validateAddress("listen", options.listen, parseListenAddress);
   const members = validateMembers(options.members);
   if (advertise !== undefined) validateAddress("advertise", advertise);
   let receiver: Receiver | undefined;
   let handler: RequestHandler | undefined;
   const server = await startPeerServer({
-    ...{ listen, tls, receiver: () => receiver, handler: () => handler },
+    ...{ listen, tls, connections, receiver: () => receiver, handler: () => handler },
     refused: (reason, bytes) => telemetry?.refused?.(reason, bytes),
   });
   const { port } = server;

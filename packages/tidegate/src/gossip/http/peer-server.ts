@@ -2,7 +2,7 @@
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { createServer as createSecureServer, Server as SecureServer } from "node:https";
-import type { AddressInfo } from "node:net";
+import type { AddressInfo, Socket } from "node:net";
 import { invalidOption, messageOf } from "../../errors.ts";
 import type { PeerAddress } from "../../policy/peer-address.ts";
 
@@ -18,6 +18,8 @@ export type RequestHandler = (request: Uint8Array) => Promise<Uint8Array>;
 const MAX_CONNECTIONS = 4_096;
 /** Bytes of all messages that have not arrived as a whole. */
 const MAX_UNFINISHED_BYTES = 67_108_864;
+/** Memory of a Buffer besides its content. */
+const PIECE_BYTES = 512;
 /** Longer than peers keep an idle connection, so that a server never closes one that is about to be used. */
 const KEEP_ALIVE_MS = 65_000;
 /** A request, or a TLS handshake, has five seconds to arrive. */
@@ -43,7 +45,16 @@ export type RefusalReason = "malformed" | "too-large";
 /** Receives the messages of a server. */
 export interface Receiver {
   readonly maxBytes: number;
-  receive(message: Uint8Array): void;
+  /** Returns false if it refuses the message. */
+  receive(message: Uint8Array): unknown;
+}
+
+/** Limits the connections of a server in its place. */
+export interface PeerConnections {
+  /** Receives the server before it listens, and the size of the largest request. */
+  watch(server: Server, maxRequestBytes: number): void;
+  /** Called for each message that was accepted: the client of this socket is a peer. */
+  trust(socket: Socket): void;
 }
 
 /** Options of a server. */
@@ -51,6 +62,7 @@ export interface PeerServerOptions {
   /** Port 0 is any free port. */
   readonly listen: PeerAddress;
   readonly tls: PeerTls | undefined;
+  readonly connections: PeerConnections | undefined;
   /** Returns undefined while the node starts or stops. */
   readonly receiver: () => Receiver | undefined;
   readonly handler: () => RequestHandler | undefined;
@@ -63,9 +75,10 @@ export interface PeerServerOptions {
  * @throws TidegateError INVALID_OPTION, field "listen" or "tls".
  */
 export async function startPeerServer(options: PeerServerOptions) {
-  const { listen } = options;
+  const { listen, connections } = options;
   const server = openServer(options);
-  server.maxConnections = MAX_CONNECTIONS;
+  if (connections === undefined) server.maxConnections = MAX_CONNECTIONS;
+  else connections.watch(server, MAX_REQUEST_BYTES);
   await new Promise<void>((resolve, reject) => {
     // Stays: without a listener, a later error would end the process.
     server.on("error", (error) => {
@@ -93,7 +106,7 @@ export async function startPeerServer(options: PeerServerOptions) {
 
 function openServer(options: PeerServerOptions): Server {
   const { tls } = options;
-  const settings = { ...ARRIVAL, keepAliveTimeout: KEEP_ALIVE_MS };
+  const settings = { ...ARRIVAL, keepAliveTimeout: KEEP_ALIVE_MS, highWaterMark: 1_024 };
   const listener = createListener(options);
   if (tls === undefined) return createServer(settings, listener);
   return useTls(tls, (identity) => createSecureServer({ ...settings, ...identity }, listener));
@@ -111,7 +124,7 @@ function useTls<T>({ cert, key, ca }: PeerTls, use: (identity: PeerTls) => T): T
   }
 }
 
-function createListener({ receiver, handler, refused }: PeerServerOptions) {
+function createListener({ receiver, handler, refused, connections }: PeerServerOptions) {
   let unfinishedBytes = 0;
   /** Returns undefined if the message did not arrive as a whole. */
   const read = async (request: IncomingMessage): Promise<Buffer | undefined> => {
@@ -121,8 +134,8 @@ function createListener({ receiver, handler, refused }: PeerServerOptions) {
       for await (const chunk of request as AsyncIterable<Buffer>) {
         chunks.push(chunk);
         bytes += chunk.length;
-        unfinishedBytes += chunk.length;
-        if (unfinishedBytes <= MAX_UNFINISHED_BYTES) continue;
+        unfinishedBytes += chunk.length + PIECE_BYTES;
+        if (unfinishedBytes <= MAX_UNFINISHED_BYTES || connections !== undefined) continue;
         refused("too-large", bytes);
         return undefined;
       }
@@ -130,19 +143,23 @@ function createListener({ receiver, handler, refused }: PeerServerOptions) {
     } catch {
       return undefined;
     } finally {
-      unfinishedBytes -= bytes;
+      unfinishedBytes -= bytes + chunks.length * PIECE_BYTES;
     }
   };
   return async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     const answer = (status: number, reason: string) => response.writeHead(status, reason).end();
-    const { method, url, headers } = request;
+    const { method, url, headers, socket } = request;
+    if (socket.destroyed) return;
     const bytes = Number(headers["content-length"]);
     const target = receiver();
     if (method === "POST" && url === REQUEST_PATH && bytes <= MAX_REQUEST_BYTES) {
       const body = await read(request);
       const result = body && (await handler()?.(body).catch(() => undefined));
       if (result === undefined) answer(503, "the node is starting, or refuses the request");
-      else response.end(result);
+      else {
+        connections?.trust(socket);
+        response.end(result);
+      }
     } else if (method !== "POST" || url !== PATH || Number.isNaN(bytes)) {
       refused("malformed", 0);
       answer(400, `only POST ${PATH} with a length`);
@@ -154,7 +171,7 @@ function createListener({ receiver, handler, refused }: PeerServerOptions) {
     } else {
       const message = await read(request);
       if (message === undefined) return;
-      target.receive(message);
+      if (target.receive(message) !== false) connections?.trust(socket);
       answer(204, "received");
     }
   };

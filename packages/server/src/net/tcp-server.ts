@@ -1,9 +1,11 @@
 // Listens in clear text or with TLS, for gRPC and for the Redis protocol.
 
-import { createServer, type Server, type Socket } from "node:net";
+import { createServer, type Server } from "node:net";
 import { createServer as createTlsServer } from "node:tls";
-import type { Secure } from "./access/certificates.ts";
-import type { Timers } from "./runtime/timers.ts";
+import type { Secure } from "../access/certificates.ts";
+import type { Timers } from "../runtime/timers.ts";
+import { type Account, ARRIVAL_MS, HIGH_WATER_MARK, type PortRules } from "./account.ts";
+import type { ConnectionBudget } from "./connection-budget.ts";
 
 /** The protocol on one socket. */
 export interface TcpConnection {
@@ -13,16 +15,20 @@ export interface TcpConnection {
   shutDown(): void;
 }
 
-export interface TcpServerOptions {
+/** The parts that every port needs. */
+export interface Listening {
+  /** Provides the certificate. Without it, the server speaks clear text. */
+  readonly secure?: Secure | undefined;
+  readonly budget: ConnectionBudget;
+  readonly access: PortRules;
+}
+
+export interface TcpServerOptions extends Listening {
   readonly host: string;
   readonly port: number;
   /** Protocols to offer in a TLS handshake. */
   readonly alpn?: string[];
   readonly timers: Timers;
-  /** Provides the certificate. Without it, the server speaks clear text. */
-  readonly secure?: Secure | undefined;
-  /** Limits the number of connections. */
-  readonly limitConnections?: (server: Server) => void;
 }
 
 export interface TcpServer {
@@ -35,51 +41,40 @@ export interface TcpServer {
 }
 
 const TICK_MS = 1_000;
-const HANDSHAKE_MS = 10_000;
+const SOCKETS = { noDelay: true, highWaterMark: HIGH_WATER_MARK };
 
 /** Starts the server. Rejects with the system's error if the port is not available. */
 export async function startTcpServer(
   options: TcpServerOptions,
-  connect: (socket: Socket) => TcpConnection,
+  connect: (account: Account) => TcpConnection,
 ): Promise<TcpServer> {
-  const { host, port, alpn, timers, secure } = options;
-  const sockets = new Set<Socket>();
-  const connections = new Set<TcpConnection>();
+  const { host, port, alpn, timers, secure, budget, access } = options;
+  const connections = new Map<Account, TcpConnection>();
   let stopped: Promise<void> | undefined;
-  const accept = (socket: Socket) => {
-    const connection = connect(socket);
-    connections.add(connection);
-    socket.on("close", () => connections.delete(connection));
-  };
+  const handshake = { ALPNProtocols: alpn, handshakeTimeout: ARRIVAL_MS };
   const server =
     secure === undefined
-      ? createServer(accept)
-      : secure((tls) =>
-          createTlsServer({ ...tls, ALPNProtocols: alpn, handshakeTimeout: HANDSHAKE_MS }, accept),
-        );
-  // After the timeout of a handshake, node:tls only reports it.
-  server.on("tlsClientError", (_, socket: Socket) => socket.destroy());
-  // With TLS, a socket is open before its connection is.
-  server.on("connection", (socket: Socket) => {
-    socket.setNoDelay(true);
-    sockets.add(socket);
-    socket.on("close", () => sockets.delete(socket));
+      ? createServer(SOCKETS)
+      : secure((tls) => createTlsServer({ ...tls, ...SOCKETS, ...handshake }));
+  budget.watch(server, access, (account) => {
+    connections.set(account, connect(account));
+    account.socket.on("data", (chunk: Buffer) => account.received(chunk.length));
+    account.socket.on("close", () => connections.delete(account));
   });
-  options.limitConnections?.(server);
   await listen(server, host, port);
   const stopTicks = timers.every(TICK_MS, () => {
     const nowMs = timers.now();
-    for (const connection of connections) connection.tick(nowMs);
+    for (const connection of connections.values()) connection.tick(nowMs);
   });
   const cut = () => {
-    for (const socket of sockets) socket.destroy();
+    for (const { socket } of connections.keys()) socket.destroy();
   };
   return {
     port: (server.address() as { port: number }).port,
     drain(graceMs) {
       stopped ??= new Promise<void>((resolve) => {
         server.close(() => resolve());
-        for (const connection of connections) connection.shutDown();
+        for (const connection of connections.values()) connection.shutDown();
       }).finally(stopTicks);
       if (graceMs === 0) cut();
       else {

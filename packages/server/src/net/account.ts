@@ -1,0 +1,124 @@
+// The account of one connection: its memory, and its time and work until it authenticates.
+
+import type { Socket } from "node:net";
+
+/** Time for a request to arrive, and for its response to be read. */
+export const ARRIVAL_MS = 10_000;
+/** Memory of a Buffer besides its content. It makes small pieces cost a hundred times their size. */
+export const PIECE_BYTES = 512;
+/** A socket buffers this many bytes before it stops reading. Each of them may be a piece of its own. */
+export const HIGH_WATER_MARK = 1_024;
+/** The memory of one connection. */
+export const MAX_CONNECTION_BYTES = 16_777_216;
+/** The work of a request, or of a message of a stream, as a number of received bytes. */
+export const CALL_WORK = 1_024;
+
+/** A stranger is asked to leave after this time or this work. After twice as much, its connection is cut. */
+const STRANGER_MS = ARRIVAL_MS;
+const STRANGER_WORK = 1_048_576;
+
+/** If memory is short, lower ranks lose their connections first. A stranger has made no accepted call yet. */
+export const RANK = { stranger: 0, anonymous: 1, named: 2 } as const;
+
+/** The rules of one port. */
+export interface PortRules {
+  /** Returns whether a connection needs no token: the port is open, or the client's certificate is enough. */
+  readonly admits: (socket: Socket) => boolean;
+  /** Added to the limits of a connection, if its first message may be large and carries the credentials. */
+  readonly extraBytes?: number;
+}
+
+/** The protocol on a connection. */
+export interface Tenant {
+  /** The memory that it holds now, besides the buffers of the socket. */
+  readonly heldBytes: number;
+  /** Frees that memory after a cut. The socket's "close" comes only after all other sockets were read. */
+  release?(): void;
+}
+
+/** The budget, as its accounts see it. */
+export interface Ledger {
+  readonly nowMs: number;
+  /** Sets the bytes of an account, and cuts connections if the total is too high. */
+  book(account: Account, bytes: number): void;
+  cut(account: Account): void;
+}
+
+export class Account {
+  readonly socket: Socket;
+  tenant: Tenant | undefined;
+  rank: number = RANK.stranger;
+  /** The memory as last booked. */
+  bytes = 0;
+  /** Time of the last input. */
+  activeMs: number;
+  readonly #ledger: Ledger;
+  readonly #rules: PortRules;
+  readonly #baseBytes: number;
+  #sinceMs: number;
+  #work = 0;
+  #lifeMs = 2 * STRANGER_MS;
+
+  constructor(socket: Socket, ledger: Ledger, rules: PortRules, baseBytes: number) {
+    this.socket = socket;
+    this.#ledger = ledger;
+    this.#rules = rules;
+    this.#baseBytes = baseBytes;
+    this.#sinceMs = ledger.nowMs;
+    this.activeMs = ledger.nowMs;
+  }
+
+  /** Whether the protocol should end the connection in order, because its client has not authenticated. */
+  get mustLeave(): boolean {
+    if (this.rank !== RANK.stranger) return false;
+    const isOld = this.#ledger.nowMs - this.#sinceMs > STRANGER_MS;
+    return (isOld || this.#work + this.socket.bytesWritten > this.#maxWork) && !this.#renew();
+  }
+
+  get #maxWork(): number {
+    return STRANGER_WORK + (this.#rules.extraBytes ?? 0);
+  }
+
+  /** Gives the last request of a stranger its time. Further calls add nothing. */
+  awaitLastAnswer(): void {
+    this.#lifeMs = 2 * STRANGER_MS + ARRIVAL_MS;
+  }
+
+  /** Call it after the protocol has read a chunk. */
+  received(bytes: number): void {
+    this.activeMs = this.#ledger.nowMs;
+    this.spend(bytes + PIECE_BYTES);
+    this.update();
+  }
+
+  /** Counts work for a stranger, and cuts the connection if it is too much. */
+  spend(work: number): void {
+    if (this.rank !== RANK.stranger) return;
+    this.#work += work;
+    if (this.#work > 2 * this.#maxWork && !this.#renew()) this.#ledger.cut(this);
+  }
+
+  /** Measures the memory, and books it. Call it whenever the memory may have grown. */
+  update(): void {
+    const { readableLength, writableLength } = this.socket;
+    const unread = readableLength + Math.min(readableLength, HIGH_WATER_MARK) * PIECE_BYTES;
+    const bytes = unread + writableLength + (this.tenant?.heldBytes ?? 0);
+    if (bytes > MAX_CONNECTION_BYTES + (this.#rules.extraBytes ?? 0)) this.#ledger.cut(this);
+    else this.#ledger.book(this, this.#baseBytes + bytes);
+  }
+
+  /** Call it every second. */
+  tick(): void {
+    const isOver = this.rank === RANK.stranger && this.#ledger.nowMs - this.#sinceMs > this.#lifeMs;
+    if (isOver && !this.#renew()) this.socket.destroy();
+    else this.update();
+  }
+
+  /** Starts the time and the work again if the connection needs no token. Pools open connections before they call. */
+  #renew(): boolean {
+    if (!this.#rules.admits(this.socket)) return false;
+    this.#sinceMs = this.#ledger.nowMs;
+    this.#work = -this.socket.bytesWritten;
+    return true;
+  }
+}

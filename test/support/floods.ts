@@ -1,0 +1,114 @@
+// Clients that send much and read nothing, for each port of a service. All of their input is valid in its protocol.
+
+import { connect, type Socket } from "node:net";
+import { gzipSync } from "node:zlib";
+import { FRAME, PREFACE, SETTING } from "../../packages/server/src/rpc/frames.ts";
+import { literal } from "../../packages/server/src/rpc/hpack.ts";
+import { data, frame, head, prefixedWith } from "../../packages/server/test/rpc/raw-client.ts";
+
+export interface Flood {
+  readonly port: "http" | "grpc" | "admin" | "resp" | "peers";
+  readonly connections: number;
+  /** Returns the input of each connection. */
+  readonly input: () => string | Buffer;
+}
+
+const times = (count: number, part: (index: number) => Buffer) =>
+  Buffer.concat(Array.from({ length: count }, (_, index) => part(index)));
+
+/** HTTP/2 with a window of 0, so that all answers wait. */
+const http2 = (...frames: Buffer[]) => {
+  const noWindow = Buffer.from([0, SETTING.initialWindow, 0, 0, 0, 0]);
+  return Buffer.concat([PREFACE, frame(FRAME.settings, 0, 0, noWindow), ...frames]);
+};
+
+const BATCH = "POST /v1/batch HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\n";
+const UNFINISHED_HEADER = `GET / HTTP/1.1\r\n${`name: ${"x".repeat(60)}\r\n`.repeat(900)}`;
+
+export const FLOODS: Readonly<Record<string, Flood>> = {
+  "empty messages on Health/Watch": {
+    port: "grpc",
+    connections: 2,
+    input() {
+      const messages = frame(FRAME.data, 0, 1, Buffer.alloc(16_000));
+      return http2(head(1, "/grpc.health.v1.Health/Watch"), times(500, () => messages));
+    },
+  },
+  "compressed health checks": {
+    port: "grpc",
+    connections: 1,
+    input() {
+      // The field "service", with 2,097,152 bytes that need an escape in a status.
+      const name = Buffer.concat([Buffer.from([10, 0x80, 0x80, 0x80, 1]), Buffer.alloc(2 ** 21, "a%")]);
+      const message = gzipSync(name);
+      const padded = Buffer.concat([message, Buffer.alloc(21_000 - message.length)]);
+      const bytes = prefixedWith(1, padded);
+      const call = (id: number) => [
+        head(id, "/grpc.health.v1.Health/Check", literal("grpc-encoding", "gzip")),
+        frame(FRAME.data, 0, id, bytes.subarray(0, 16_000)),
+        frame(FRAME.data, 1, id, bytes.subarray(16_000)),
+      ];
+      return http2(times(100, (index) => Buffer.concat(call(2 * index + 1))));
+    },
+  },
+  "gRPC calls that never send their message": {
+    port: "grpc",
+    connections: 100,
+    input() {
+      const fields = Array.from({ length: 100 }, () => Buffer.from([0x0f, 0x0d, 2, 97, 97]));
+      const call = (index: number) => head(2 * index + 1, "/tidegate.v1.RateLimiter/CheckLimit", ...fields);
+      return http2(times(500, call), data(1, Buffer.alloc(0)));
+    },
+  },
+  "pipelined requests for a dashboard file": {
+    port: "admin",
+    connections: 4,
+    input: () => "GET /dashboard/uplot.js HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip\r\n\r\n".repeat(900),
+  },
+  "pipelined probes": {
+    port: "http",
+    connections: 300,
+    input: () => "GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n".repeat(1_800),
+  },
+  "bodies in tiny chunks": {
+    port: "http",
+    connections: 6,
+    input: () => `${BATCH}Transfer-Encoding: chunked\r\n\r\n${"1\r\n \r\n".repeat(500_000)}`,
+  },
+  "unfinished bodies": {
+    port: "http",
+    connections: 1_000,
+    input: () => `${BATCH}Content-Length: 500001\r\n\r\n${" ".repeat(500_000)}`,
+  },
+  "unfinished headers": { port: "admin", connections: 3_000, input: () => UNFINISHED_HEADER },
+  "silent connections": { port: "resp", connections: 10_000, input: () => "" },
+  "unfinished transactions": {
+    port: "resp",
+    connections: 600,
+    input: () => `*1\r\n$5\r\nMULTI\r\n${"*1\r\n$4\r\nPING\r\n".repeat(1_500)}`,
+  },
+  "unfinished requests to a peer": {
+    port: "peers",
+    connections: 60,
+    input: () => `POST /request HTTP/1.1\r\nHost: a\r\nContent-Length: 8000001\r\n\r\n${" ".repeat(8_000_000)}`,
+  },
+};
+
+/** Resolves when each connection has sent its input, or was closed. The caller destroys the sockets. */
+export async function flood({ connections, input }: Flood, port: number): Promise<Socket[]> {
+  const bytes = Buffer.from(input());
+  const sockets: Socket[] = [];
+  const sent: Promise<unknown>[] = [];
+  while (sockets.length < connections) {
+    // In groups, so that the queue of the listening socket does not overflow.
+    const group = Array.from({ length: Math.min(100, connections - sockets.length) }, () => {
+      const socket = connect(port, "127.0.0.1").on("error", () => undefined);
+      sockets.push(socket.pause());
+      sent.push(new Promise((resolve) => socket.on("close", resolve).write(bytes, resolve)));
+      return new Promise((resolve) => socket.on("connect", resolve).on("close", resolve));
+    });
+    await Promise.all(group);
+  }
+  await Promise.all(sent);
+  return sockets;
+}
