@@ -21,7 +21,8 @@ LABEL org.opencontainers.image.title="Tidegate"
 LABEL org.opencontainers.image.description="A distributed rate limiter"
 LABEL org.opencontainers.image.licenses="Apache-2.0"
 ENV PATH=/usr/bin
-ENV TIDEGATE_HOST=0.0.0.0
+# All addresses, IPv4 and IPv6.
+ENV TIDEGATE_HOST=::
 ENV TIDEGATE_CHANGES_FILE=/var/lib/tidegate/changes.json
 VOLUME /var/lib/tidegate
 WORKDIR /etc/tidegate

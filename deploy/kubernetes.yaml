@@ -137,9 +137,9 @@ spec:
       annotations:
         # A new pod gets the changes from Redis or from its peers, so this volume need not keep a machine running.
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: changes
-        prometheus.io/scrape: "true"
         prometheus.io/port: "8082"
         prometheus.io/scheme: http
+        prometheus.io/scrape: "true"
     spec:
       serviceAccountName: tidegate
       automountServiceAccountToken: false

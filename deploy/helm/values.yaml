@@ -1,5 +1,8 @@
 # Settings of the chart. Change one with --set NAME=VALUE, or several in a file of your own with -f FILE.
 
+# If false, the chart creates nothing. For a chart that depends on this one: `condition: tidegate.enabled`.
+enabled: true
+
 image:
   # Repository that the image was pushed to, such as registry.example.com/tidegate.
   repository: tidegate
@@ -12,6 +15,10 @@ counts:
   redisSecret: ""
   # The address itself. The chart stores it in a Secret of its own.
   redisUrl: ""
+  # For rediss://: name of a Secret whose key ca.crt is the authority of the certificate of Redis, if it is your own.
+  redisCaSecret: ""
+  # For rediss://: name of a Secret with the keys tls.crt and tls.key, if Redis asks for a client certificate.
+  redisTlsSecret: ""
   # Name of a Secret whose key `secret` has 16 characters or more. The pods then exchange their counts, without a Redis.
   gossipSecret: ""
   # Starts a Valkey that keeps its data in memory only. For a first try: if its pod restarts, all counts start again.
@@ -65,6 +72,15 @@ clients:
 
 # More settings of the pods: imagePullSecrets, nodeSelector, tolerations, affinity, priorityClassName.
 pod: {}
+
+# Annotations of the pods, such as { sidecar.istio.io/inject: "false" }.
+podAnnotations: {}
+
+# More variables of the service, as `env` of a container: [{ name: TIDEGATE_LOG_LEVEL, value: warn }].
+env: []
+
+# User and group of the pods. Set it to null if the cluster chooses them, as OpenShift does.
+userId: 65532
 
 monitoring:
   # The first two need the Prometheus Operator, for example from kube-prometheus-stack.

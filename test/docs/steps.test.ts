@@ -71,7 +71,8 @@ test(
         "ratelimit/config/edge.yaml",
         "{ domain: edge, descriptors: [{ key: user, rate_limit: { unit: day, requests_per_unit: 2 } }] }",
       );
-      assert.match((await terminal.start(block("tidegate serve"), "8081"))(), /edge\.user/);
+      const log = await terminal.start(block("tidegate serve"), "8081");
+      await eventually(() => assert.match(log(), /edge\.user/));
       await terminal.run(block("config import"));
       assert.match(await terminal.run("tidegate config check imported.yaml"), /edge\.user/);
     }),

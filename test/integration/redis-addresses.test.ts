@@ -124,3 +124,17 @@ test("Redis has a certificate of its own authority, and demands one", {
     await server.stop();
   }
 });
+
+test("the authority of Redis may be an intermediate one", async (context) => {
+  const path = (name: string) => new URL(`../fixtures/tls/${name}.pem`, import.meta.url).pathname;
+  const port = await freePort();
+  const server = await startRedis({
+    args: [
+      ...["--tls-port", String(port), "--tls-auth-clients", "no"],
+      ...["--tls-cert-file", path("chain/certificate"), "--tls-key-file", path("callers/key")],
+    ],
+  });
+  context.after(server.stop);
+  const ca = readFileSync(path("chain/intermediate"), "utf8");
+  await count({ url: `rediss://127.0.0.1:${port}`, tls: { ca } });
+});

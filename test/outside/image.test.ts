@@ -119,6 +119,7 @@ test("a container serves examples over HTTP and gRPC, and SIGTERM ends it with 0
   assert.equal((await ask(8080, "/v1/check", request)).remaining, 4);
   assert.equal((await grpc.call("CheckLimit", request)).remaining, 3);
   assert.ok((await ask(8080, "/openapi.json")).paths);
+  assert.equal((await fetch("http://[::1]:8080/readyz")).status, 200);
   const metrics = await fetch("http://127.0.0.1:8082/metrics");
   assert.match(await metrics.text(), /^rate_limiter_/m);
   await assertServesDashboard(8082);
@@ -141,7 +142,10 @@ test("a container serves examples over HTTP and gRPC, and SIGTERM ends it with 0
   const [services] = await once(reflection, "data");
   assert.match(String(services), /tidegate\.v1\.RateLimiter/);
 
-  assert.equal((await service.stop()).code, 0);
+  const { code, output } = await service.stop();
+  assert.equal(code, 0);
+  for (const line of output.trimEnd().split("\n"))
+    assert.equal(JSON.parse(line).service, "tidegate");
   assert.equal((await run(image.healthCheck)).code, 1);
 });
 

@@ -35,6 +35,17 @@ const OPTIONS: Readonly<Record<string, readonly string[]>> = {
   "a trial Valkey": ["--set", "counts.trialValkey=true"],
   "tokens, mutual TLS and a volume for changes": SECURE,
   "the Redis protocol": [...REDIS, ...config("resp: { port: 8084 }")],
+  "a Redis with mutual TLS": [
+    ...REDIS,
+    "--set",
+    "counts.redisCaSecret=my-tls,counts.redisTlsSecret=my-tls",
+  ],
+  "variables, annotations and no user id": [
+    ...REDIS,
+    ...["--set-json", 'env=[{"name":"TIDEGATE_LOG_LEVEL","value":"warn"}]'],
+    ...["--set-json", 'podAnnotations={"team":"edge","prometheus.io/scrape":"false"}'],
+    ...["--set", "userId=null"],
+  ],
   "no autoscaling": [...REDIS, "--set", "autoscaling.enabled=false"],
   "all monitoring": [
     ...REDIS,
@@ -81,7 +92,10 @@ interface Variable {
 
 /** The variables that a pod gets: those of the image and of the Deployment, with values for the user's Secrets. */
 function environmentOf(objects: readonly KubernetesObject[]): Record<string, string> {
-  const secrets: Record<string, string> = { url: "redis://redis:6379", secret: "0123456789abcdef" };
+  const secrets: Record<string, string> = {
+    url: "rediss://redis:6379",
+    secret: "0123456789abcdef",
+  };
   const { env, envFrom, volumeMounts } = find(objects, "Deployment").spec.template.spec
     .containers[0]!;
   const mounted = new Map<string | undefined, string>();
@@ -95,13 +109,29 @@ function environmentOf(objects: readonly KubernetesObject[]): Record<string, str
       mounted.get(value) ?? value ?? secrets[valueFrom?.secretKeyRef?.key ?? ""] ?? "10.0.0.1",
     ]),
   );
-  return { TIDEGATE_HOST: "0.0.0.0", ...(envFrom && { SHOP_TOKEN: secrets.secret }), ...own };
+  return { TIDEGATE_HOST: "::", ...(envFrom && { SHOP_TOKEN: secrets.secret }), ...own };
 }
 
 test("clients reach resp.port through the Service and the NetworkPolicy", () => {
   const objects = objectsOf(render(OPTIONS["the Redis protocol"]!));
   assert.match(JSON.stringify(find(objects, "Service")), /"port":8084,"targetPort":"resp"/);
   assert.match(JSON.stringify(find(objects, "NetworkPolicy")), /"port":"resp"/);
+});
+
+test("the files for Redis, variables, annotations and the user id reach the pods", () => {
+  const secure = environmentOf(objectsOf(render(OPTIONS["a Redis with mutual TLS"]!)));
+  const files = ["CA", "CERT", "KEY"].map((name) => secure[`TIDEGATE_REDIS_TLS_${name}`]);
+  assert.match(files.join(), /nodes\/ca\.pem,.*nodes\/certificate\.pem,.*nodes\/key\.pem$/);
+  const yaml = render(OPTIONS["variables, annotations and no user id"]!);
+  assert.equal(environmentOf(objectsOf(yaml)).TIDEGATE_LOG_LEVEL, "warn");
+  assert.match(yaml, /prometheus.io\/scrape: "false"\n +team: edge\n/);
+  assert.doesNotMatch(yaml, /runAsUser|runAsGroup|fsGroup/);
+  assert.match(render([...REDIS, "--set-json", "userId=1000660000"]), /runAsUser: 1000660000\n/);
+});
+
+test("a chart that is not enabled creates nothing, and needs no settings", () => {
+  assert.equal(render([...OPTIONS["all monitoring"]!, "--set", "enabled=false"]).trim(), "");
+  assert.equal(render(["--set", "enabled=false"]).trim(), "");
 });
 
 test("helm lint has no complaint", () => {
@@ -266,6 +296,11 @@ const REFUSED: readonly (readonly [string, readonly string[], RegExp])[] = [
     /set access.tlsSecret/,
   ],
   ["files of TLS in the limits", [...SECURE, ...config("tls: { cert: a }")], /must not name files/],
+  [
+    "an authority for a Redis without TLS",
+    ["--set", "counts.redisUrl=redis://a,counts.redisCaSecret=a"],
+    /need a Redis with TLS/,
+  ],
   ["a misspelt value", [...REDIS, "--set", "replica=5"], /'replica' not allowed/],
   ["a wrong type", [...REDIS, "--set", "replicas=many"], /'\/replicas': got string, want integer/],
   ["a store in the limits", [...REDIS, "--set", "config=store: redis://x"], /with policies/],

@@ -9,9 +9,12 @@ import { startRedis } from "../support/redis-server.ts";
 test("npm start prints the banner, and answers curl, grpcurl and ghz", () =>
   followPage("README.md", async (terminal, block) => {
     terminal.linkRepository();
-    const output = await terminal.start(block("npm start"));
+    // Only a terminal gets the banner.
+    const output = await terminal.start(
+      `NO_COLOR=1 script -qefc "${block("npm start").trim()}" /dev/null`,
+    );
     const banner = await terminal.withPorts(block("is listening"));
-    await eventually(() => assert.ok(output().includes(banner), output()));
+    await eventually(() => assert.ok(output().replaceAll("\r", "").includes(banner), output()));
     assert.match(await terminal.run(block("grpcurl")), /"allowed":true.*"allowed": true/s);
     assert.match(
       await terminal.run(block("ghz").replace("110000", "500")),
@@ -34,6 +37,8 @@ test("redis-cli prints the transcripts", () =>
       const [, command, output] = /^\$ (.*?)\n(.*)/s.exec(block(transcript))!;
       // In a terminal, --no-raw is the default.
       assert.equal(await terminal.run(command!.replace(" ", " --no-raw ")), output);
+      const piped = String.raw`printf '*1\r\n$4\r\nPING\r\n' | redis-cli -p 8084 --pipe`;
+      assert.match(await terminal.run(piped), /errors: 0, replies: 1/);
       await terminal.stop();
     }
   }));

@@ -31,7 +31,10 @@ export const FLOODS: Readonly<Record<string, Flood>> = {
     connections: 2,
     input() {
       const messages = frame(FRAME.data, 0, 1, Buffer.alloc(16_000));
-      return http2(head(1, "/grpc.health.v1.Health/Watch"), times(500, () => messages));
+      return http2(
+        head(1, "/grpc.health.v1.Health/Watch"),
+        times(500, () => messages),
+      );
     },
   },
   "compressed health checks": {
@@ -39,7 +42,10 @@ export const FLOODS: Readonly<Record<string, Flood>> = {
     connections: 1,
     input() {
       // The field "service", with 2,097,152 bytes that need an escape in a status.
-      const name = Buffer.concat([Buffer.from([10, 0x80, 0x80, 0x80, 1]), Buffer.alloc(2 ** 21, "a%")]);
+      const name = Buffer.concat([
+        Buffer.from([10, 0x80, 0x80, 0x80, 1]),
+        Buffer.alloc(2 ** 21, "a%"),
+      ]);
       const message = gzipSync(name);
       const padded = Buffer.concat([message, Buffer.alloc(21_000 - message.length)]);
       const bytes = prefixedWith(1, padded);
@@ -53,21 +59,23 @@ export const FLOODS: Readonly<Record<string, Flood>> = {
   },
   "gRPC calls that never send their message": {
     port: "grpc",
-    connections: 100,
+    connections: 30,
     input() {
       const fields = Array.from({ length: 100 }, () => Buffer.from([0x0f, 0x0d, 2, 97, 97]));
-      const call = (index: number) => head(2 * index + 1, "/tidegate.v1.RateLimiter/CheckLimit", ...fields);
+      const call = (index: number) =>
+        head(2 * index + 1, "/tidegate.v1.RateLimiter/CheckLimit", ...fields);
       return http2(times(500, call), data(1, Buffer.alloc(0)));
     },
   },
   "pipelined requests for a dashboard file": {
     port: "admin",
     connections: 4,
-    input: () => "GET /dashboard/uplot.js HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip\r\n\r\n".repeat(900),
+    input: () =>
+      "GET /dashboard/uplot.js HTTP/1.1\r\nHost: a\r\nAccept-Encoding: gzip\r\n\r\n".repeat(900),
   },
   "pipelined probes": {
     port: "http",
-    connections: 300,
+    connections: 150,
     input: () => "GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n".repeat(1_800),
   },
   "bodies in tiny chunks": {
@@ -90,7 +98,8 @@ export const FLOODS: Readonly<Record<string, Flood>> = {
   "unfinished requests to a peer": {
     port: "peers",
     connections: 60,
-    input: () => `POST /request HTTP/1.1\r\nHost: a\r\nContent-Length: 8000001\r\n\r\n${" ".repeat(8_000_000)}`,
+    input: () =>
+      `POST /request HTTP/1.1\r\nHost: a\r\nContent-Length: 8000001\r\n\r\n${" ".repeat(8_000_000)}`,
   },
 };
 

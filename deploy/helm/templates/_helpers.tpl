@@ -33,9 +33,11 @@ capabilities: { drop: [ALL] }
 {{/* Settings of a pod that runs as an ordinary user. */}}
 {{- define "tidegate.podSecurity" -}}
 runAsNonRoot: true
-runAsUser: 65532
-runAsGroup: 65532
-fsGroup: 65532
+{{- with .Values.userId }}
+runAsUser: {{ int64 . }}
+runAsGroup: {{ int64 . }}
+fsGroup: {{ int64 . }}
+{{- end }}
 seccompProfile: { type: RuntimeDefault }
 {{- end }}
 

@@ -1,3 +1,4 @@
+{{- if .Values.enabled -}}
 {{- $name := include "tidegate.name" . }}
 {{- $counts := .Values.counts }}
 {{- $hasRedis := or $counts.redisSecret $counts.redisUrl $counts.trialValkey }}
@@ -27,10 +28,9 @@ spec:
         checksum/settings: {{ list $fixed $counts.redisUrl (include "tidegate.tokenVariables" .) | toJson | sha256sum }}
         # A new pod gets the changes from Redis or from its peers, so this volume need not keep a machine running.
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: changes
-        {{- if not .Values.monitoring.serviceMonitor }}
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "8082"
-        prometheus.io/scheme: {{ lower $scheme }}
+        {{- $scrape := dict "prometheus.io/scrape" "true" "prometheus.io/port" "8082" "prometheus.io/scheme" (lower $scheme) }}
+        {{- with merge (dict) .Values.podAnnotations (ternary (dict) $scrape .Values.monitoring.serviceMonitor) }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
       serviceAccountName: {{ $name }}
@@ -89,6 +89,16 @@ spec:
             {{- if $access.clientCaSecret }}
             - { name: TIDEGATE_TLS_CLIENT_CA, value: /etc/client-ca/ca.crt }
             {{- end }}
+            {{- if $counts.redisCaSecret }}
+            - { name: TIDEGATE_REDIS_TLS_CA, value: /etc/redis-ca/ca.crt }
+            {{- end }}
+            {{- if $counts.redisTlsSecret }}
+            - { name: TIDEGATE_REDIS_TLS_CERT, value: /etc/redis-tls/tls.crt }
+            - { name: TIDEGATE_REDIS_TLS_KEY, value: /etc/redis-tls/tls.key }
+            {{- end }}
+            {{- with .Values.env }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           {{- with $access.tokenSecret }}
           envFrom:
             - secretRef: { name: {{ . }} }
@@ -128,6 +138,12 @@ spec:
             {{- if $access.clientCaSecret }}
             - { name: client-ca, mountPath: /etc/client-ca, readOnly: true }
             {{- end }}
+            {{- if $counts.redisCaSecret }}
+            - { name: redis-ca, mountPath: /etc/redis-ca, readOnly: true }
+            {{- end }}
+            {{- if $counts.redisTlsSecret }}
+            - { name: redis-tls, mountPath: /etc/redis-tls, readOnly: true }
+            {{- end }}
       volumes:
         - name: config
           configMap: { name: {{ $name }} }
@@ -145,3 +161,12 @@ spec:
         - name: client-ca
           secret: { secretName: {{ . }}, items: [{ key: ca.crt, path: ca.crt }] }
         {{- end }}
+        {{- with $counts.redisCaSecret }}
+        - name: redis-ca
+          secret: { secretName: {{ . }}, items: [{ key: ca.crt, path: ca.crt }] }
+        {{- end }}
+        {{- with $counts.redisTlsSecret }}
+        - name: redis-tls
+          secret: { secretName: {{ . }} }
+        {{- end }}
+{{- end }}

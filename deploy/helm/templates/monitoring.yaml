@@ -1,3 +1,4 @@
+{{- if .Values.enabled -}}
 {{- $name := include "tidegate.name" . -}}
 {{- with .Values.monitoring }}
 {{- if .serviceMonitor }}
@@ -38,5 +39,6 @@ metadata:
     grafana_dashboard: "1"
 data:
   {{ $name }}.json: {{ $.Files.Get "monitoring/dashboard.json" | toJson }}
+{{- end }}
 {{- end }}
 {{- end }}

@@ -1,3 +1,4 @@
+{{- if .Values.enabled -}}
 {{- $name := include "tidegate.name" . -}}
 {{- $resp := ((fromYaml .Values.config).resp).port -}}
 apiVersion: v1
@@ -74,3 +75,4 @@ spec:
         - podSelector:
             matchLabels: {{- include "tidegate.selector" . | nindent 14 }}
     {{- end }}
+{{- end }}

@@ -1,3 +1,4 @@
+{{- if .Values.enabled -}}
 {{- $name := include "tidegate.name" . -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -26,4 +27,5 @@ spec:
       resource:
         name: cpu
         target: { type: AverageValue, averageValue: {{ .Values.autoscaling.targetCpu }} }
+{{- end }}
 {{- end }}

@@ -1,3 +1,4 @@
+{{- if .Values.enabled -}}
 {{- $counts := .Values.counts }}
 {{- $redis := compact (list $counts.redisSecret $counts.redisUrl (ternary "valkey" "" $counts.trialValkey)) }}
 {{- if not (or $redis $counts.gossipSecret) }}
@@ -9,6 +10,9 @@
 {{- end }}
 {{- if gt (len $redis) 1 }}
 {{- fail "counts.redisSecret, counts.redisUrl and counts.trialValkey name different stores: set only one of them" }}
+{{- end }}
+{{- if and (or $counts.redisCaSecret $counts.redisTlsSecret) (not $counts.redisSecret) (not (regexMatch "^(rediss|valkeys)" $counts.redisUrl)) }}
+{{- fail "counts.redisCaSecret and counts.redisTlsSecret need a Redis with TLS: set counts.redisSecret, or a rediss:// address in counts.redisUrl" }}
 {{- end }}
 {{- $config := fromYaml .Values.config }}
 {{- if not $config.policies }}
@@ -45,4 +49,5 @@ metadata:
   labels: {{- include "tidegate.labels" . | nindent 4 }}
 stringData:
   url: {{ quote $counts.redisUrl }}
+{{- end }}
 {{- end }}

@@ -1,3 +1,4 @@
+{{- if .Values.enabled -}}
 {{- if .Values.counts.trialValkey }}
 {{- $name := printf "%s-valkey" (include "tidegate.name" .) -}}
 apiVersion: apps/v1
@@ -56,4 +57,5 @@ spec:
       from:
         - podSelector:
             matchLabels: {{- include "tidegate.selector" . | nindent 14 }}
+{{- end }}
 {{- end }}

@@ -4,7 +4,7 @@ import { constants, createPrivateKey, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { createSecureContext, type Server, type TlsOptions } from "node:tls";
 import type { HttpTransport } from "tidegate/gossip";
-import { messageOf } from "tidegate/validation";
+import { asTrustAnchors, messageOf } from "tidegate/validation";
 import { watchFiles } from "../config/watch-files.ts";
 import type { Configuration, TlsFiles } from "../configuration.ts";
 import type { Timers } from "../runtime/timers.ts";
@@ -36,7 +36,7 @@ export function watchCertificates(
   let options: TlsOptions;
   const stopOwn = follow("tls", tls, around, ({ cert, key, ca }) => {
     options = {
-      ...{ cert, key, ca },
+      ...{ cert, key, ca: ca && asTrustAnchors(ca) },
       // Probes have no certificate, so the handshake accepts all clients. Access rejects their calls.
       ...{ requestCert: ca !== undefined, rejectUnauthorized: false },
       // A connection keeps the identity of its first handshake.

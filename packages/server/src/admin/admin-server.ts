@@ -8,7 +8,7 @@ import type { AdminNode } from "../cluster/admin-node.ts";
 import { sendProblem } from "../http/answer.ts";
 import { problemOf } from "../http/problem.ts";
 import { listenError } from "../listen-error.ts";
-import type { Listening } from "../net/tcp-server.ts";
+import { type Listening, listen } from "../net/tcp-server.ts";
 import { createWebServer } from "../net/web-server.ts";
 import type { Readiness } from "../readiness.ts";
 import type { Timers } from "../runtime/timers.ts";
@@ -83,13 +83,10 @@ export async function startAdminServer(options: AdminOptions): Promise<AdminServ
       });
     }
   });
-  await new Promise<void>((resolve, reject) => {
-    server.once("error", (error) => reject(listenError("adminPort", host, port, error)));
-    server.listen(port, host, resolve);
-  });
-  const address = server.address();
   return {
-    port: typeof address === "object" && address !== null ? address.port : port,
+    port: await listen(server, host, port).catch((error: unknown) => {
+      throw listenError("adminPort", host, port, error);
+    }),
     close() {
       return new Promise((resolve) => {
         server.close(() => resolve());

@@ -36,7 +36,8 @@ export function readCredentials({ environment, directory }: Context): Credential
       "TIDEGATE_CERT and TIDEGATE_KEY must be set together, got only one of them",
     );
   }
-  return { headers: token === "" ? {} : { authorization: `Bearer ${token}` }, tls };
+  const headers = token === "" ? {} : { authorization: `Bearer ${token}` };
+  return { headers, tls: "ca" in tls ? { ...tls, allowPartialTrustChain: true } : tls };
 }
 
 /** Describes a failure to verify the certificate of a service; undefined for other errors. */

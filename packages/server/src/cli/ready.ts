@@ -29,7 +29,9 @@ export async function ready(url: string | undefined, context: Context): Promise<
 
 async function findUrl({ environment, directory }: Context): Promise<string> {
   const address = await loadHttpAddress({ environment, directory });
-  return `${address.hasTls ? "https" : "http"}://${authority(address)}`;
+  // "::" includes IPv4. A container may have neither the address ::1 nor the name localhost.
+  const host = address.host === "::" ? "127.0.0.1" : address.host;
+  return `${address.hasTls ? "https" : "http"}://${authority({ ...address, host })}`;
 }
 
 function reasonIn({ draining, gossip }: ReadinessAnswer): string {

@@ -3,9 +3,11 @@
 import { TidegateError } from "tidegate";
 import { followFile, withChangesFile } from "../config/follow-file.ts";
 import { type LoadedConfiguration, loadConfiguration } from "../config/load-configuration.ts";
+import { formatProblem } from "../config/problem.ts";
 import type { Configuration } from "../configuration.ts";
 import { systemTimers } from "../runtime/timers.ts";
 import type { Service } from "../service.ts";
+import { createLogger, type Logger } from "../telemetry/logger.ts";
 import { readVersion } from "../version.ts";
 import { writeBanner } from "./banner.ts";
 import { type Context, EXIT } from "./context.ts";
@@ -16,33 +18,39 @@ import { stopSignal } from "./stop-signal.ts";
 type Accepted = Extract<LoadedConfiguration, { configuration: Configuration }>;
 
 /**
- * Runs the service until a signal. The log is JSON on standard error; the banner goes to standard output. Returns 0, 1
- * if the service cannot start, or 2 if the configuration is wrong.
+ * Runs the service until a signal. The log is JSON on standard error. Only a terminal gets the banner, and problems as
+ * plain text. Returns 0, 1 if the service cannot start, or 2 if the configuration is wrong.
  */
 export async function serve(file: string | undefined, context: Context): Promise<number> {
   const { environment, directory, stdout, stderr } = context;
+  const log = stderr.isTTY === true ? undefined : logEverything();
   let follower: ReturnType<typeof followFile> | undefined;
   const stopped = stopSignal(() => follower?.reload());
   const [loaded, { startService }] = await Promise.all([
     loadConfiguration({ file, environment, directory }),
     import("../service.ts"),
   ]);
+  for (const warning of loaded.warnings ?? []) log?.warn({ warning }, "check the configuration");
   if ("problems" in loaded) {
-    reportProblems(loaded, context);
+    if (log === undefined) reportProblems(loaded, context);
+    for (const problem of loaded.problems)
+      log?.error({ problem: formatProblem(problem) }, "the configuration is wrong");
     return EXIT.unusable;
   }
-  reportWarnings(loaded.warnings, stderr);
+  if (log === undefined) reportWarnings(loaded.warnings, stderr);
   const source = { file: loaded.file, environment, directory };
   const configuration = withChangesFile(loaded.configuration, source);
   let service: Service;
   try {
     service = await startService(configuration);
   } catch (error) {
-    stderr.write(`tidegate: ${describeStartError(error, configuration)}\n`);
+    const reason = describeStartError(error, configuration);
+    if (log === undefined) stderr.write(`tidegate: ${reason}\n`);
+    else log.error({ reason }, "cannot start");
     return EXIT.failed;
   }
   follower = followFile(source, systemTimers, service.reload);
-  await showBanner(service, loaded, context);
+  if (stdout.isTTY === true) await showBanner(service, loaded, context);
   await stopped;
   follower.stop();
   if (stdout.isTTY === true) {
@@ -50,6 +58,18 @@ export async function serve(file: string | undefined, context: Context): Promise
   }
   await service.drain();
   return EXIT.ok;
+}
+
+/** Returns a log that no level silences. It also takes the warnings and the last error of the process. */
+function logEverything(): Logger {
+  const log = createLogger("warn");
+  process.removeAllListeners("warning");
+  process.on("warning", ({ name, message }) => log.warn({ name }, message));
+  process.on("uncaughtException", (err) => {
+    log.error({ err }, "stopped by an internal error");
+    process.exit(EXIT.failed);
+  });
+  return log;
 }
 
 async function showBanner(service: Service, loaded: Accepted, context: Context): Promise<void> {

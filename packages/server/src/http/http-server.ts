@@ -1,10 +1,10 @@
 // The HTTP port: the routes under /v1, their OpenAPI document, and the health probes.
 
 import type { Server as HttpListener, RequestListener, ServerResponse } from "node:http";
-import { type AddressInfo, Server, type Socket } from "node:net";
+import { Server, type Socket } from "node:net";
 import { createGateHandler } from "../doors/gate/gate-route.ts";
 import { listenError } from "../listen-error.ts";
-import type { Listening } from "../net/tcp-server.ts";
+import { type Listening, listen } from "../net/tcp-server.ts";
 import { createWebServer, MAX_HEADER_BYTES } from "../net/web-server.ts";
 import type { Timers } from "../runtime/timers.ts";
 import { createProblem, PROBLEM_TYPE, type ProblemName } from "./problem.ts";
@@ -42,9 +42,8 @@ export async function startHttpServer(
   const { host, port, socket } = options;
   const listener = createListener(options, createGateHandler(options));
   const tcp = createServer(options, listener);
-  await new Promise<void>((resolve, reject) => {
-    tcp.server.once("error", (error) => reject(listenError("httpPort", host, port, error)));
-    tcp.server.listen(port, host, resolve);
+  const bound = await listen(tcp.server, host, port).catch((error: unknown) => {
+    throw listenError("httpPort", host, port, error);
   });
   const all = [tcp];
   if (socket !== undefined) {
@@ -56,7 +55,7 @@ export async function startHttpServer(
     all.push(unix);
   }
   return {
-    port: (tcp.server.address() as AddressInfo).port,
+    port: bound,
     async drain(graceMs) {
       await Promise.all(all.map((one) => one.drain(graceMs)));
     },

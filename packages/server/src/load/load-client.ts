@@ -15,7 +15,12 @@ export interface LoadClient {
 /** The token of a client as a header, and its certificates in PEM. */
 export interface Credentials {
   readonly headers: { readonly authorization?: string };
-  readonly tls: { readonly ca?: string; readonly cert?: string; readonly key?: string };
+  readonly tls: {
+    readonly ca?: string;
+    readonly cert?: string;
+    readonly key?: string;
+    readonly allowPartialTrustChain?: boolean;
+  };
 }
 
 /** How long an answer may take. */

@@ -98,7 +98,7 @@ export class ConnectionBudget implements Ledger {
     this.refused.connections += 1;
     account.socket.destroy();
     // Later, because the tenant itself may have caused the cut.
-    queueMicrotask(() => account.tenant?.release?.());
+    Promise.resolve().then(() => account.tenant?.release?.());
   }
 
   #open(socket: Socket, rules: PortRules, baseBytes: number): Account {

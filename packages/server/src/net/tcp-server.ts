@@ -1,6 +1,7 @@
 // Listens in clear text or with TLS, for gRPC and for the Redis protocol.
 
-import { createServer, type Server } from "node:net";
+import { once } from "node:events";
+import { type AddressInfo, createServer, type Server } from "node:net";
 import { createServer as createTlsServer } from "node:tls";
 import type { Secure } from "../access/certificates.ts";
 import type { Timers } from "../runtime/timers.ts";
@@ -48,7 +49,7 @@ export async function startTcpServer(
   options: TcpServerOptions,
   connect: (account: Account) => TcpConnection,
 ): Promise<TcpServer> {
-  const { host, port, alpn, timers, secure, budget, access } = options;
+  const { alpn, timers, secure, budget, access } = options;
   const connections = new Map<Account, TcpConnection>();
   let stopped: Promise<void> | undefined;
   const handshake = { ALPNProtocols: alpn, handshakeTimeout: ARRIVAL_MS };
@@ -61,7 +62,7 @@ export async function startTcpServer(
     account.socket.on("data", (chunk: Buffer) => account.received(chunk.length));
     account.socket.on("close", () => connections.delete(account));
   });
-  await listen(server, host, port);
+  const port = await listen(server, options.host, options.port);
   const stopTicks = timers.every(TICK_MS, () => {
     const nowMs = timers.now();
     for (const connection of connections.values()) connection.tick(nowMs);
@@ -70,7 +71,7 @@ export async function startTcpServer(
     for (const { socket } of connections.keys()) socket.destroy();
   };
   return {
-    port: (server.address() as { port: number }).port,
+    port,
     drain(graceMs) {
       stopped ??= new Promise<void>((resolve) => {
         server.close(() => resolve());
@@ -86,12 +87,11 @@ export async function startTcpServer(
   };
 }
 
-function listen(server: Server, host: string, port: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once("error", reject);
-    server.listen({ host, port }, () => {
-      server.off("error", reject);
-      resolve();
-    });
-  });
+/** Resolves to the port. Rejects with the system's error if it is not available. */
+export async function listen(server: Server, host: string, port: number): Promise<number> {
+  // Without a host, Node listens on "::", or on 0.0.0.0 if the machine has no IPv6.
+  await once(server.listen(host === "::" ? { port } : { host, port }), "listening");
+  // A failed accept must not end the process.
+  server.on("error", () => undefined);
+  return (server.address() as AddressInfo).port;
 }

@@ -135,6 +135,32 @@ for (const [index, [name, yaml]] of Object.entries(SETTINGS).entries()) {
   });
 }
 
+const CHAIN = { cert: pem("chain/certificate"), key: NEW.key, ca: pem("chain/intermediate") };
+
+test("an intermediate authority is trusted without its root, and its sibling is not", async (context) => {
+  const { http, grpc, directory, write, logged } = await start(context, mutual(), CHAIN.ca);
+  const own = { cert: CHAIN.cert, key: CHAIN.key };
+  assert.equal(await peek(http.port, own), 200);
+  assert.equal(
+    (await connectGrpc(context, grpc.port, own).call("CheckLimit", CHECK)).allowed,
+    true,
+  );
+  assert.equal(await peek(http.port, { ...own, cert: pem("chain/of-other-intermediate") }), 401);
+  write(CHAIN);
+  await logged(/loaded the changed/);
+  const files = { TIDEGATE_CA: "ca", TIDEGATE_CERT: "cert", TIDEGATE_KEY: "key" };
+  const url = `https://127.0.0.1:${http.port}`;
+  const { code, stderr } = await runHere(["check", "api", "other", "--url", url], files, directory);
+  assert.deepEqual([code, stderr], [0, ""]);
+});
+
+test("peers may have an intermediate authority", async (context) => {
+  const node = await httpTransport({ listen: "127.0.0.1:0", members: [], tls: CHAIN });
+  context.after(() => node.close());
+  node.serve(async (bytes) => bytes);
+  assert.equal(String(await node.request(node.address, Buffer.from("hi"))), "hi");
+});
+
 test("probes and metrics need neither a token nor a certificate", async (context) => {
   const { http, grpc, admin } = await start(context, mutual() + ACCESS);
   for (const path of ["/healthz", "/readyz"]) {

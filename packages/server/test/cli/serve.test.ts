@@ -9,12 +9,21 @@ import { type TestContext, test } from "node:test";
 import { eventually } from "../../../../test/support/eventually.ts";
 import { freePort } from "../../../../test/support/free-port.ts";
 import { inDirectory } from "../config/support.ts";
-import { BIN, execute, type Running, runHere, start } from "./support.ts";
+import {
+  AS_TERMINAL,
+  BIN,
+  execute,
+  type Outcome,
+  type Running,
+  runHere,
+  start,
+} from "./support.ts";
 
 const ANY_PORTS = {
   TIDEGATE_HTTP_PORT: "0",
   TIDEGATE_GRPC_PORT: "0",
   TIDEGATE_ADMIN_PORT: "0",
+  NO_COLOR: "1",
 };
 
 interface Served extends Running {
@@ -25,7 +34,10 @@ interface Served extends Running {
 
 /** Starts the service on free ports and waits for its banner. */
 async function serve(t: TestContext, environment: Record<string, string> = {}): Promise<Served> {
-  const running = start(["serve"], { environment: { ...ANY_PORTS, ...environment } });
+  const running = start(["serve"], {
+    environment: { ...ANY_PORTS, ...environment },
+    nodeOptions: AS_TERMINAL,
+  });
   t.after(async () => {
     running.child.kill("SIGKILL");
     await running.ended;
@@ -214,7 +226,10 @@ test("SIGTERM and SIGINT drain and exit with 0; the log is JSON on standard erro
     const { child, ended, banner } = await serve(t);
     child.kill(signal);
     const { code, stdout, stderr } = await ended;
-    assert.deepEqual([code, stdout], [0, banner]);
+    assert.deepEqual(
+      [code, stdout],
+      [0, `${banner}\n  Stopping: calls in flight finish first. Ctrl-C again stops at once.\n`],
+    );
     const messages = stderr
       .trimEnd()
       .split("\n")
@@ -255,7 +270,10 @@ test("a port in use exits with 1 and names the variable to change", async (t) =>
   ] as const;
   for (const [variable, name, key] of cases) {
     const environment = { ...ANY_PORTS, [variable]: String(port), TIDEGATE_LOG_LEVEL: "silent" };
-    const { code, stdout, stderr } = await execute(["serve"], { environment });
+    const { code, stdout, stderr } = await execute(["serve"], {
+      environment,
+      nodeOptions: AS_TERMINAL,
+    });
     assert.deepEqual([code, stdout], [1, ""]);
     assert.ok(
       stderr.endsWith(
@@ -269,7 +287,7 @@ test("a port in use exits with 1 and names the variable to change", async (t) =>
 
 test("the error names a host that is not an address of this machine", async () => {
   const environment = { ...ANY_PORTS, TIDEGATE_HOST: "192.0.2.1", TIDEGATE_LOG_LEVEL: "silent" };
-  const { code, stderr } = await execute(["serve"], { environment });
+  const { code, stderr } = await execute(["serve"], { environment, nodeOptions: AS_TERMINAL });
   assert.equal(code, 1);
   assert.match(
     stderr,
@@ -282,9 +300,53 @@ test("an invalid file exits with 2 and starts nothing", async () => {
     const { code, stdout, stderr } = await execute(["serve"], {
       directory,
       environment: ANY_PORTS,
+      nodeOptions: AS_TERMINAL,
     });
     assert.deepEqual([code, stdout], [2, ""]);
     assert.match(stderr, /^tidegate\.yaml:1:18: policies\.api must be a map/);
+  });
+});
+
+/** Returns the lines of a log. Throws if one is not JSON, or if there is other output. */
+function logOf({ stdout, stderr }: Outcome): Record<string, unknown>[] {
+  assert.equal(stdout, "");
+  return stderr
+    .trimEnd()
+    .split("\n")
+    .map((line) => JSON.parse(line));
+}
+
+test("without a terminal, each line is JSON: also warnings, and the last error", async () => {
+  const hook =
+    'process.on("SIGUSR2", () => { process.emitWarning("odd"); setImmediate(() => null.x); })';
+  const nodeOptions = [`--import=data:text/javascript,${encodeURIComponent(hook)}`];
+  const environment = { ...ANY_PORTS, TIDEGATE_HTPP_PORT: "1" };
+  const { child, stderr, ended } = start(["serve"], { environment, nodeOptions });
+  await eventually(() => assert.match(stderr(), /"started"/));
+  child.kill("SIGUSR2");
+  const log = logOf(await ended);
+  assert.match(String(log[0]!.warning), /TIDEGATE_HTPP_PORT/);
+  assert.deepEqual(
+    log.slice(-2).map(({ msg }) => msg),
+    ["odd", "stopped by an internal error"],
+  );
+  assert.match(JSON.stringify(log.at(-1)), /TypeError.*stack/);
+  assert.equal(child.exitCode, 1);
+});
+
+test("without a terminal, a wrong file and a wrong host are JSON, at any log level", async () => {
+  const environment = { ...ANY_PORTS, TIDEGATE_HOST: "192.0.2.1", TIDEGATE_LOG_LEVEL: "silent" };
+  await inDirectory({ "tidegate.yaml": "policies: { api: 1 }\n" }, async (directory) => {
+    const [file, host] = await Promise.all([
+      execute(["serve"], { directory, environment }),
+      execute(["serve"], { environment }),
+    ]);
+    assert.deepEqual([file.code, host.code], [2, 1]);
+    assert.match(
+      String(logOf(file)[0]!.problem),
+      /^tidegate\.yaml:1:18: policies\.api must be a map/,
+    );
+    assert.match(String(logOf(host)[0]!.reason), /^cannot listen on port 0 of 192\.0\.2\.1/);
   });
 });
 

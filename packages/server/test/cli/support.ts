@@ -36,6 +36,11 @@ export interface RunOptions {
   readonly nodeOptions?: readonly string[];
 }
 
+/** Options of Node with which a command takes its standard output and standard error for a terminal. */
+export const AS_TERMINAL = [
+  "--import=data:text/javascript,process.stdout.isTTY=process.stderr.isTTY=true",
+];
+
 /** Starts bin/tidegate.js. */
 export function start(args: readonly string[], options: RunOptions = {}): Running {
   const child = spawn(process.execPath, [...(options.nodeOptions ?? []), BIN, ...args], {

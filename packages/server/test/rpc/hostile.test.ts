@@ -119,3 +119,12 @@ test("an endless header block ends the connection", async (context) => {
   await until(() => client.isClosed);
   assert.equal(goAwayCode(client), ERROR.enhanceYourCalm);
 });
+
+test("a header block in tiny frames ends the connection", async (context) => {
+  const { port } = await startTestServer(context);
+  const client = await connectRaw(context, port);
+  const tiny = Array.from({ length: 40 }, () => frame(FRAME.continuation, 0, 1, Buffer.alloc(1)));
+  client.socket.write(Buffer.concat([frame(FRAME.headers, 0, 1, Buffer.alloc(1)), ...tiny]));
+  await until(() => client.isClosed);
+  assert.equal(goAwayCode(client), ERROR.enhanceYourCalm);
+});

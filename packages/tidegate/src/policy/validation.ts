@@ -25,3 +25,4 @@ export { COORDINATIONS, createPolicy } from "./policy.ts";
 export { redactRedisUrl } from "./redact-redis-url.ts";
 export { parseRedisUrl, type RedisAddress, validateKeyPrefix } from "./redis-url.ts";
 export { MAX_EVERY, MAX_KEY_LENGTH, MAX_UNITS, requestError } from "./request.ts";
+export { asTrustAnchors } from "./trust-anchors.ts";

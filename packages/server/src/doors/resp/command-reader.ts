@@ -39,7 +39,7 @@ export class CommandReader {
   }
 
   get heldBytes(): number {
-    if (this.isEmpty) return 0;
+    if (this.#bytes === EMPTY) return 0;
     return this.#bytes.buffer.byteLength + this.#bytes.length + bytesOf(this.#parts);
   }
 
@@ -60,6 +60,9 @@ export class CommandReader {
     const bytes = this.#bytes;
     this.#position = this.#start;
     if (this.#count === 0) {
+      // Like Redis, skip empty lines: redis-cli --pipe sends one.
+      while (bytes[this.#start] === CR || bytes[this.#start] === LF) this.#start += 1;
+      this.#position = this.#start;
       const count = this.#length(ARRAY);
       if (count === INCOMPLETE) return undefined;
       if (count === 0 || count > MAX_ARGUMENTS)

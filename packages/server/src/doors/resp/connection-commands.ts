@@ -46,6 +46,7 @@ export const CONNECTION_COMMANDS: Readonly<Record<string, Command>> = {
     return client.authenticate(parts.at(-1)!) ? OK : WRONG_TOKEN;
   },
   PING: ([, text]) => (text === undefined ? "+PONG\r\n" : bulk(text)),
+  ECHO: (parts) => (parts.length === 2 ? bulk(parts[1]!) : failure("ERR usage: ECHO message")),
   INFO: () => bulk(INFO),
   SELECT: ([, database]) => (database === "0" ? OK : failure("ERR Tidegate has only database 0.")),
   CLIENT: ([, name = ""]) =>

@@ -12,7 +12,20 @@ export function integer(value: number | boolean): string {
 }
 
 export function bulk(text: string): string {
-  return `$${Buffer.byteLength(text)}\r\n${text}\r\n`;
+  return `$${Buffer.byteLength(withBinary(text))}\r\n${text}\r\n`;
+}
+
+/** Restores the bytes of binary arguments, which CommandReader has turned into lone surrogates. */
+export function withBinary(text: string): string | Buffer {
+  if (text.isWellFormed()) return text;
+  const bytes = Buffer.allocUnsafe(Buffer.byteLength(text));
+  let end = 0;
+  for (const character of text) {
+    const code = character.codePointAt(0)!;
+    const isByte = code < 0x80 || (code >= 0xdc80 && code <= 0xdcff);
+    end = isByte ? bytes.writeUInt8(code & 0xff, end) : end + bytes.write(character, end);
+  }
+  return bytes.subarray(0, end);
 }
 
 /** @param message starts with a code such as "ERR". It may contain input, so line breaks are removed. */

@@ -10,7 +10,7 @@ import type { TcpConnection } from "../../net/tcp-server.ts";
 import type { Timers } from "../../runtime/timers.ts";
 import type { Client, Command } from "./command.ts";
 import { bytesOf, CommandReader, type ProtocolError } from "./command-reader.ts";
-import { failure, failureOf, type Reply } from "./replies.ts";
+import { failure, failureOf, type Reply, withBinary } from "./replies.ts";
 import { Transaction } from "./transaction.ts";
 
 /** Shared by all connections of the port. */
@@ -173,7 +173,7 @@ export class RespConnection implements Client, TcpConnection, Tenant {
       this.#stalledSinceMs = undefined;
       // Like Redis, read from all connections before writing to any. Clients then wake up less often.
       socket.cork();
-      socket.write(text);
+      socket.write(withBinary(text));
       this.#context.timers.afterTurn(() => socket.uncork());
     }
     this.#account.update();

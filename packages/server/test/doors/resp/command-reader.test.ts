@@ -53,3 +53,15 @@ for (const input of [
     assert.throws(() => read(Buffer.from(input)), ProtocolError);
   });
 }
+
+test("the parts of a command are decoded once, however slowly its end arrives", (context) => {
+  const decode = context.mock.method(String, "fromCharCode");
+  const bytes = Buffer.from(`*2\r\n$1\r\n\xff\r\n${bulk("x".repeat(100))}`, "latin1");
+  assert.equal(read(bytes, 1).length, 1);
+  assert.equal(decode.mock.callCount(), 1);
+});
+
+test("the size of a command counts over all of its packets", () => {
+  const bytes = Buffer.from(`*3\r\n${bulk("x".repeat(6_000)).repeat(3)}`);
+  assert.throws(() => read(bytes, 1_000), /16384 bytes at most/);
+});

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
+import { connect } from "node:net";
 import { test } from "node:test";
 import { concurrency, manualClock, memoryStore } from "tidegate";
 import { hashToken } from "../../../src/access/token.ts";
@@ -124,3 +125,12 @@ for (const [settings, problem] of [
     assert.match(refused(await load(FILE + settings)).join("\n"), problem);
   });
 }
+
+test("ECHO and PING return any bytes, also after an empty line as in redis-cli --pipe", async (context) => {
+  const socket = connect((await startResp(context)).address);
+  const text = "$6\r\n\xff\x00\xc3\xa4\r\x80\r\n";
+  const input = `\r\n*2\r\n$4\r\nECHO\r\n${text}*2\r\n$4\r\nPING\r\n${text}${encode("ECHO", "QUIT")}`;
+  socket.write(input, "latin1");
+  const replies = Buffer.concat(await socket.toArray()).toString("latin1");
+  assert.equal(replies, `${text}${text}-ERR usage: ECHO message\r\n+OK\r\n`);
+});

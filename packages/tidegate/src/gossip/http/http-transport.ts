@@ -262,5 +262,6 @@ function createAgent(tls: PeerTls | undefined): Agent {
   if (tls === undefined) return new Agent(settings);
   const { cert, key, ca, name } = tls;
   const servername = name === undefined ? {} : { servername: name };
-  return new SecureAgent({ ...settings, cert, key, ca, ...servername, rejectUnauthorized: true });
+  const trust = { ca, rejectUnauthorized: true, allowPartialTrustChain: true };
+  return new SecureAgent({ ...settings, cert, key, ...servername, ...trust });
 }

@@ -5,6 +5,7 @@ import { createServer as createSecureServer, Server as SecureServer } from "node
 import type { AddressInfo, Socket } from "node:net";
 import { invalidOption, messageOf } from "../../errors.ts";
 import type { PeerAddress } from "../../policy/peer-address.ts";
+import { asTrustAnchors } from "../../policy/trust-anchors.ts";
 
 /** The paths of gossip, and of the application's own requests. */
 export const PATH = "/gossip";
@@ -85,7 +86,8 @@ export async function startPeerServer(options: PeerServerOptions) {
       const message = `listen must be a free address of this machine: ${error.message}`;
       reject(invalidOption("listen", message, error));
     });
-    server.listen({ ...listen }, resolve);
+    // Without a host, Node listens on "::", or on 0.0.0.0 if the machine has no IPv6.
+    server.listen(listen.host === "::" ? { port: listen.port } : { ...listen }, resolve);
   });
   return {
     port: (server.address() as AddressInfo).port,
@@ -116,7 +118,13 @@ function useTls<T>({ cert, key, ca }: PeerTls, use: (identity: PeerTls) => T): T
   try {
     // Without `ca`, a certificate of any public authority would do.
     if (!ca?.includes("-----BEGIN")) throw new Error("there is no certificate in ca");
-    const identity = { cert, key, ca, requestCert: true, rejectUnauthorized: true };
+    const identity = {
+      cert,
+      key,
+      ca: asTrustAnchors(ca),
+      requestCert: true,
+      rejectUnauthorized: true,
+    };
     return use(identity);
   } catch (error) {
     // The message does not show the texts: one is the key.

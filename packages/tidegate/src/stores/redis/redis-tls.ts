@@ -43,7 +43,7 @@ export function readTls(tls: RedisTls | undefined, address: RedisAddress): Conne
   try {
     // createSecureContext() ignores an authority that is no certificate.
     if (ca !== undefined) new X509Certificate(ca);
-    const secureContext = createSecureContext({ ca, cert, key });
+    const secureContext = createSecureContext({ ca, cert, key, allowPartialTrustChain: true });
     return name === undefined ? { secureContext } : { secureContext, servername: name };
   } catch (cause) {
     const expected =

@@ -1,0 +1,84 @@
+// The choice of the connection that is cut if the budget is full.
+
+import assert from "node:assert/strict";
+import { EventEmitter } from "node:events";
+import { Server, type Socket } from "node:net";
+import { test } from "node:test";
+import { type Account, RANK } from "../../src/net/account.ts";
+import { ConnectionBudget } from "../../src/net/connection-budget.ts";
+import { createManualTimers } from "../service-support.ts";
+
+const MIB = 1_048_576;
+
+/** A budget for two ports, with sockets that only record their end. */
+function createBudget(maxBytes = 16 * MIB) {
+  const timers = createManualTimers();
+  const budget = new ConnectionBudget(timers, maxBytes);
+  const servers = [new Server(), new Server()];
+  const accounts: Account[] = [];
+  for (const server of servers)
+    budget.watch(server, { admits: () => true }, (one) => accounts.push(one));
+  const cut: string[] = [];
+  const open = (name: string, rank: number, heldBytes = 0) => {
+    const parts = {
+      readableLength: 0,
+      writableLength: 0,
+      bytesWritten: 0,
+      destroy: () => cut.push(name),
+    };
+    const socket = Object.assign(new EventEmitter(), parts) as unknown as Socket;
+    servers[accounts.length % 2]!.emit("connection", socket);
+    const account = accounts.at(-1)!;
+    budget.trust(socket, rank);
+    account.tenant = { heldBytes };
+    account.update();
+    return account;
+  };
+  return { timers, budget, cut, open };
+}
+
+test("the oldest strangers are cut first, however large a caller is", () => {
+  const { budget, cut, open } = createBudget();
+  open("caller", RANK.named, 8 * MIB);
+  for (let index = 0; index < 9; index += 1) open(`stranger ${index}`, RANK.stranger, MIB);
+  assert.deepEqual(cut, ["stranger 0", "stranger 1"]);
+  assert.equal(budget.refused.connections, 2);
+});
+
+test("if callers fill the budget, a newcomer replaces the largest, anonymous ones first", () => {
+  const { cut, open } = createBudget();
+  open("small", RANK.named, 3 * MIB);
+  open("large", RANK.named, 10 * MIB);
+  open("anonymous", RANK.anonymous, 2 * MIB);
+  assert.deepEqual(cut, []);
+  open("newcomer", RANK.stranger, MIB);
+  assert.deepEqual(cut, ["anonymous"]);
+  open("next", RANK.stranger, 2 * MIB);
+  assert.deepEqual(cut, ["anonymous", "large"]);
+});
+
+test("an idle caller is cut before a larger one that is active", () => {
+  const { timers, cut, open } = createBudget();
+  const active = open("active", RANK.named, 10 * MIB);
+  open("idle", RANK.named, 5 * MIB);
+  timers.advance(5_000);
+  active.received(1);
+  open("newcomer", RANK.stranger, MIB);
+  assert.deepEqual(cut, ["idle"]);
+});
+
+test("a closed connection returns its bytes", () => {
+  const { cut, open } = createBudget();
+  for (let index = 0; index < 10; index += 1) {
+    const account = open("caller", RANK.named, 10 * MIB);
+    account.socket.emit("close");
+    account.update();
+  }
+  assert.deepEqual(cut, []);
+});
+
+test("all ports together have 16,000 connections, however large the budget is", () => {
+  const { cut, open } = createBudget(1_024 * MIB);
+  for (let index = 0; index < 16_002; index += 1) open(`${index}`, RANK.stranger);
+  assert.deepEqual(cut, ["0", "1"]);
+});
