@@ -1,6 +1,6 @@
 // The HTTP port: the routes under /v1, their OpenAPI document, and the health probes.
 
-import type { Server as HttpListener, RequestListener, ServerResponse } from "node:http";
+import type { Server as HttpListener, RequestListener } from "node:http";
 import { Server, type Socket } from "node:net";
 import { createGateHandler } from "../doors/gate/gate-route.ts";
 import { listenError } from "../listen-error.ts";
@@ -69,10 +69,9 @@ function createServer(
   options: HttpOptions & Listening,
   listener: RequestListener,
 ): Omit<HttpServer, "port"> & { readonly server: HttpListener } {
-  const { timers, secure } = options;
+  const { timers } = options;
   const server = createWebServer(options, listener, { keepAliveTimeout: KEEP_ALIVE_TIMEOUT_MS });
   server.on("clientError", answerClientError);
-  const responses = watchResponses(server, secure ? "secureConnection" : "connection");
   let drained: Promise<void> | undefined;
   let closed: Promise<void> | undefined;
   const close = () => {
@@ -83,7 +82,7 @@ function createServer(
     server,
     drain(graceMs) {
       drained ??= leave(server, Math.min(graceMs, LEAVE_MS), timers).then(() => {
-        for (const [socket, response] of responses) if (!isAnswering(response)) socket.destroy();
+        server.closeUnlessAnswering();
         return close();
       });
       return drained;
@@ -94,25 +93,6 @@ function createServer(
       await all;
     },
   };
-}
-
-/** Returns the open connections, each with its last response. */
-function watchResponses(
-  server: HttpListener,
-  connected: string,
-): ReadonlyMap<Socket, ServerResponse | undefined> {
-  const responses = new Map<Socket, ServerResponse | undefined>();
-  server.on(connected, (socket: Socket) => {
-    responses.set(socket, undefined);
-    socket.on("close", () => responses.delete(socket));
-  });
-  server.on("request", (request, response) => responses.set(request.socket, response));
-  return responses;
-}
-
-/** Whether the whole request has arrived, and the client does not have the whole response yet. */
-function isAnswering(response: ServerResponse | undefined): boolean {
-  return response?.req.complete === true && !response.writableFinished;
 }
 
 /**

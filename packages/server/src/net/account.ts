@@ -17,6 +17,9 @@ export const CALL_WORK = 1_024;
 const STRANGER_MS = ARRIVAL_MS;
 const STRANGER_WORK = 1_048_576;
 
+/** The largest chunk that is read during a congestion, except from a named caller. */
+const SMALL_CHUNK = 2_048;
+
 /** If memory is short, lower ranks lose their connections first. A stranger has made no accepted call yet. */
 export const RANK = { stranger: 0, anonymous: 1, named: 2 } as const;
 
@@ -32,13 +35,15 @@ export interface PortRules {
 export interface Tenant {
   /** The memory that it holds now, besides the buffers of the socket. */
   readonly heldBytes: number;
-  /** Frees that memory after a cut. The socket's "close" comes only after all other sockets were read. */
+  /** Frees that memory after a cut, before the socket closes. */
   release?(): void;
 }
 
 /** The budget, as its accounts see it. */
 export interface Ledger {
   readonly nowMs: number;
+  /** Whether much memory belongs to connections that are cut, but close only after all other sockets were read. */
+  readonly isCongested: boolean;
   /** Sets the bytes of an account, and cuts connections if the total is too high. */
   book(account: Account, bytes: number): void;
   cut(account: Account): void;
@@ -84,6 +89,19 @@ export class Account {
     this.#lifeMs = 2 * STRANGER_MS + ARRIVAL_MS;
   }
 
+  cut(): void {
+    this.#ledger.cut(this);
+  }
+
+  /**
+   * Call it before the protocol reads a chunk. During a congestion, another cut would free nothing. So a costly chunk
+   * cuts its own connection, unread.
+   */
+  screen(chunk: Buffer, isCostly?: (chunk: Buffer) => boolean): void {
+    if (!this.#ledger.isCongested || this.rank === RANK.named) return;
+    if (chunk.length > SMALL_CHUNK || isCostly?.(chunk)) this.cut();
+  }
+
   /** Call it after the protocol has read a chunk. */
   received(bytes: number): void {
     this.activeMs = this.#ledger.nowMs;
@@ -95,7 +113,7 @@ export class Account {
   spend(work: number): void {
     if (this.rank !== RANK.stranger) return;
     this.#work += work;
-    if (this.#work > 2 * this.#maxWork && !this.#renew()) this.#ledger.cut(this);
+    if (this.#work > 2 * this.#maxWork && !this.#renew()) this.cut();
   }
 
   /** Measures the memory, and books it. Call it whenever the memory may have grown. */
@@ -103,7 +121,7 @@ export class Account {
     const { readableLength, writableLength } = this.socket;
     const unread = readableLength + Math.min(readableLength, HIGH_WATER_MARK) * PIECE_BYTES;
     const bytes = unread + writableLength + (this.tenant?.heldBytes ?? 0);
-    if (bytes > MAX_CONNECTION_BYTES + (this.#rules.extraBytes ?? 0)) this.#ledger.cut(this);
+    if (bytes > MAX_CONNECTION_BYTES + (this.#rules.extraBytes ?? 0)) this.cut();
     else this.#ledger.book(this, this.#baseBytes + bytes);
   }
 

@@ -9,13 +9,15 @@ import type { RefusedCounts } from "../telemetry/overload-log.ts";
 import { Account, type Ledger, type PortRules, RANK } from "./account.ts";
 
 /** Memory of an idle connection. During a TLS handshake, OpenSSL may hold a message of 128 KiB. */
-const BASE_BYTES = { plain: 8_192, tls: 49_152, handshake: 131_072 };
+const BASE_BYTES = { plain: 12_288, tls: 65_536, handshake: 131_072 };
 /** File descriptors are limited too, so a connection counts as at least this part of the budget. */
 const MAX_CONNECTIONS = 16_000;
 /** Strangers may always use this part of the budget, so that a new caller gets the time to authenticate. */
 const STRANGERS_SHARE = 1 / 4;
 /** Idle time adds to the weight of a connection, up to this limit. */
 const MAX_IDLE_MS = 30_000;
+/** Memory that the last input of a connection may have taken before its cut. */
+const UNBOOKED_BYTES = 262_144;
 const TICK_MS = 1_000;
 
 export class ConnectionBudget implements Ledger {
@@ -30,6 +32,7 @@ export class ConnectionBudget implements Ledger {
   readonly #strangers = new Set<Account>();
   #bytes = 0;
   #strangersBytes = 0;
+  #closingBytes = 0;
 
   constructor(
     timers: Pick<Timers, "now" | "every">,
@@ -41,6 +44,10 @@ export class ConnectionBudget implements Ledger {
       this.nowMs = timers.now();
       for (const account of this.#accounts.values()) account.tick();
     });
+  }
+
+  get isCongested(): boolean {
+    return this.#closingBytes > this.#maxBytes / 2;
   }
 
   /** Opens an account for each connection of a server. `accept` receives it, with TLS after the handshake. */
@@ -94,7 +101,12 @@ export class ConnectionBudget implements Ledger {
   }
 
   cut(account: Account): void {
+    const bytes = account.bytes + UNBOOKED_BYTES;
     if (!this.#close(account)) return;
+    this.#closingBytes += bytes;
+    account.socket.on("close", () => {
+      this.#closingBytes -= bytes;
+    });
     this.refused.connections += 1;
     account.socket.destroy();
     // Later, because the tenant itself may have caused the cut.

@@ -59,6 +59,7 @@ export async function startTcpServer(
       : secure((tls) => createTlsServer({ ...tls, ...SOCKETS, ...handshake }));
   budget.watch(server, access, (account) => {
     connections.set(account, connect(account));
+    account.socket.prependListener("data", (chunk: Buffer) => account.screen(chunk));
     account.socket.on("data", (chunk: Buffer) => account.received(chunk.length));
     account.socket.on("close", () => connections.delete(account));
   });

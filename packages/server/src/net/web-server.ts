@@ -22,14 +22,14 @@ export function createWebServer(
   { secure, budget, access }: Listening,
   listener: RequestListener,
   own: ServerOptions = {},
-): Server {
+): Server & { readonly closeUnlessAnswering: () => void } {
   const settings = { ...LIMITS, ...own };
   const server =
     secure === undefined
       ? createServer(settings)
       : secure((tls) => createSecureServer({ ...settings, ...tls, handshakeTimeout: ARRIVAL_MS }));
-  watchHttp(server, budget, access);
-  return server.on("request", (request, response) => {
+  server.on("request", (request, response) => {
     if (!request.socket.destroyed) listener(request, response);
   });
+  return Object.assign(server, { closeUnlessAnswering: watchHttp(server, budget, access) });
 }

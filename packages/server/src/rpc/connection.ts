@@ -181,6 +181,7 @@ export class Connection implements CallOwner, Tenant {
   }
 
   #read(chunk: Buffer): void {
+    if (this.socket.destroyed) return;
     try {
       this.#reader.read(chunk);
       if (this.account.mustLeave) this.shutDown();

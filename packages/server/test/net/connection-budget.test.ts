@@ -67,6 +67,19 @@ test("an idle caller is cut before a larger one that is active", () => {
   assert.deepEqual(cut, ["idle"]);
 });
 
+test("until cut connections have closed, only named callers may send large chunks", () => {
+  const { cut, open } = createBudget();
+  const large = open("large", RANK.anonymous, 10 * MIB);
+  large.cut();
+  const chunk = Buffer.alloc(10_000);
+  open("named", RANK.named).screen(chunk);
+  open("small", RANK.stranger).screen(chunk.subarray(0, 500));
+  open("early", RANK.anonymous).screen(chunk);
+  large.socket.emit("close");
+  open("late", RANK.anonymous).screen(chunk);
+  assert.deepEqual(cut, ["large", "early"]);
+});
+
 test("a closed connection returns its bytes", () => {
   const { cut, open } = createBudget();
   for (let index = 0; index < 10; index += 1) {
