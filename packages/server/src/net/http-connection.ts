@@ -35,9 +35,14 @@ export function watchHttp(server: Server, budget: ConnectionBudget, rules: PortR
     connections.set(account.socket, new HttpConnection(account));
     account.socket.on("close", () => connections.delete(account.socket));
   });
-  server.prependListener("request", (request, response) => {
+  const begin = (request: IncomingMessage, response: ServerResponse) => {
     connections.get(request.socket)!.begin(request, response);
-  });
+  };
+  server.prependListener("request", begin);
+  // As node:http does by default, but then without the event "request".
+  server
+    .on("checkExpectation", begin)
+    .on("checkExpectation", (_, response) => response.writeHead(417).end());
   return () => {
     for (const [socket, { isAnswering }] of connections) if (!isAnswering) socket.destroy();
   };
@@ -99,6 +104,7 @@ class HttpConnection implements Tenant {
     // Each piece of a body passes here, whether the request buffers it or a handler collects it.
     const push = request.push;
     request.push = (piece: Buffer | null) => {
+      this.#headerBytes = this.#sliceBytes;
       if (piece === null) this.#countFields(request.rawTrailers);
       else exchange.bytes += piece.length + PIECE_BYTES;
       return push.call(request, piece);
@@ -128,8 +134,8 @@ class HttpConnection implements Tenant {
       at += slice.length;
       this.#sliceBytes = this.#bodyBytes > SLICE_BYTES ? 0 : asHeader(slice);
       this.#bodyBytes -= slice.length;
-      const isInBody = this.#exchanges.at(-1)?.request.complete === false;
-      this.#headerBytes = this.#sliceBytes + (isInBody ? 0 : this.#headerBytes);
+      // A body without a length may end with trailers, so only its pieces show that this is no header.
+      this.#headerBytes = this.#sliceBytes + (this.#bodyBytes > 0 ? 0 : this.#headerBytes);
       parse(slice);
       this.#account.received(slice.length);
     }
