@@ -57,7 +57,9 @@ interface Exchange {
 
 class HttpConnection implements Tenant {
   readonly #account: Account;
-  #exchanges: Exchange[] = [];
+  readonly #update = () => this.#account.update();
+  /** Oldest first. Finished ones leave with the next measurement. */
+  readonly #exchanges: Exchange[] = [];
   /** Memory of the input that may belong to an unfinished header, and the last slice's part of it. */
   #headerBytes = 0;
   #sliceBytes = 0;
@@ -76,11 +78,11 @@ class HttpConnection implements Tenant {
   }
 
   get heldBytes(): number {
-    this.#exchanges = this.#exchanges.filter(isOpen);
-    return this.#exchanges.reduce(
-      (sum, { bytes }) => sum + bytes,
-      this.#headerBytes + this.#parserBytes,
-    );
+    const exchanges = this.#exchanges;
+    while (exchanges.length > 0 && !isOpen(exchanges[0]!)) exchanges.shift();
+    let bytes = this.#headerBytes + this.#parserBytes;
+    for (const exchange of exchanges) bytes += exchange.bytes;
+    return bytes;
   }
 
   get isAnswering(): boolean {
@@ -91,30 +93,35 @@ class HttpConnection implements Tenant {
   begin(request: IncomingMessage, response: ServerResponse): void {
     const account = this.#account;
     const exchange = { request, response, bytes: REQUEST_BYTES + this.#headerBytes };
-    this.#countFields([request.url!, ...request.rawHeaders]);
+    this.#countFields(request.rawHeaders);
+    this.#countFields([request.url!]);
     this.#headerBytes = this.#sliceBytes;
     this.#bodyBytes = Number(request.headers["content-length"] ?? 0) - SLICE_BYTES;
-    this.#exchanges = [...this.#exchanges.filter(isOpen), exchange];
-    if (this.#exchanges.length > MAX_PIPELINED + 1) account.cut();
+    if (this.#exchanges.push(exchange) > MAX_PIPELINED + 1) account.cut();
     account.spend(CALL_WORK);
     if (account.mustLeave) {
       response.shouldKeepAlive = false;
       account.awaitLastAnswer();
     }
-    // Each piece of a body passes here, whether the request buffers it or a handler collects it.
+    response.on("prefinish", this.#update).on("close", this.#update);
+    if (request.headers["transfer-encoding"] !== undefined) this.#countPieces(exchange);
+  }
+
+  /** A slice may have many pieces of a body. All pass here, whether the request buffers them or a handler does. */
+  #countPieces(exchange: Exchange): void {
+    const { request } = exchange;
     const push = request.push;
     request.push = (piece: Buffer | null) => {
       this.#headerBytes = this.#sliceBytes;
       if (piece === null) this.#countFields(request.rawTrailers);
-      else exchange.bytes += piece.length + PIECE_BYTES;
+      else exchange.bytes += PIECE_BYTES;
       return push.call(request, piece);
     };
-    const update = () => account.update();
-    response.on("prefinish", update).on("close", update);
   }
 
   #countFields(texts: readonly string[]): void {
-    for (const [index, { length }] of texts.entries()) {
+    for (let index = 0; index < texts.length; index += 1) {
+      const { length } = texts[index]!;
       const before = this.#fieldLengths[index] ?? -1;
       if (length <= before) continue;
       this.#fieldLengths[index] = length;
@@ -136,6 +143,8 @@ class HttpConnection implements Tenant {
       this.#bodyBytes -= slice.length;
       // A body without a length may end with trailers, so only its pieces show that this is no header.
       this.#headerBytes = this.#sliceBytes + (this.#bodyBytes > 0 ? 0 : this.#headerBytes);
+      const last = this.#exchanges.at(-1);
+      if (last?.request.complete === false) last.bytes += slice.length + PIECE_BYTES;
       parse(slice);
       this.#account.received(slice.length);
     }

@@ -23,7 +23,12 @@ import {
   head,
   prefixedWith,
 } from "../rpc/raw-client.ts";
-import { createManualTimers, startTestService, until } from "../service-support.ts";
+import {
+  createHttpClient,
+  createManualTimers,
+  startTestService,
+  until,
+} from "../service-support.ts";
 
 const ACCESS = `access: { callers: { shop: { tokenHash: "${hashToken("shop")}", rights: [check] } } }`;
 const PORTS = `
@@ -143,21 +148,22 @@ test("a signed message lets the connection of a peer stay, and an unsigned one d
 });
 
 test("trap 39: a stranger that causes much work is disconnected, and a caller is not", async (context) => {
-  const { open, openGrpc } = await start(context);
+  const { service, open, openGrpc } = await start(context);
   const pings = encode("PING").repeat(3_000);
-  const body = `POST /healthz HTTP/1.1\r\nHost: a\r\nContent-Length: 60000000\r\n\r\n${" ".repeat(40_000_000)}`;
+  const body = (bytes: number) =>
+    `POST /healthz HTTP/1.1\r\nHost: a\r\nContent-Length: ${bytes + 1}\r\n\r\n${" ".repeat(bytes)}`;
+  // The first request of a peer may be large.
+  const inputs = { http: body(3e6), admin: body(3e6), peers: body(4e7), resp: pings };
   for (const port of ["http", "admin", "peers", "resp"] as const) {
     const { socket, closed } = await open(port);
-    socket.write(port === "resp" ? pings : body);
-    // Only an error of writing shows that the service has not read everything.
-    const error =
-      port === "resp" || (await new Promise<unknown>((resolve) => socket.write("x", resolve)));
-    assert.ok(error, port);
+    socket.write(inputs[port]);
     await closed;
   }
   const grpc = await openGrpc();
   grpc.socket.write(Buffer.concat([head(1, WATCH), frame(FRAME.data, 0, 1, Buffer.alloc(15_000))]));
   await until(() => grpc.isClosed);
+  const metrics = await createHttpClient(service.addresses.admin.port)("GET", "/metrics");
+  assert.match(metrics.text, /refused_total\{kind="connections"\} 5$/m);
   const caller = await open("resp");
   let replies = "";
   caller.socket.on("data", (bytes) => (replies += bytes)).write(encode("AUTH shop") + pings);
