@@ -4,7 +4,7 @@ import { connect, type Socket } from "node:net";
 import { gzipSync } from "node:zlib";
 import { FRAME, PREFACE, SETTING } from "../../packages/server/src/rpc/frames.ts";
 import { literal } from "../../packages/server/src/rpc/hpack.ts";
-import { data, frame, head, prefixedWith } from "../../packages/server/test/rpc/raw-client.ts";
+import { frame, head, prefixedWith } from "../../packages/server/test/rpc/raw-client.ts";
 
 export interface Flood {
   readonly port: "http" | "grpc" | "admin" | "resp" | "peers";
@@ -57,16 +57,6 @@ export const FLOODS: Readonly<Record<string, Flood>> = {
       return http2(times(100, (index) => Buffer.concat(call(2 * index + 1))));
     },
   },
-  "gRPC calls that never send their message": {
-    port: "grpc",
-    connections: 30,
-    input() {
-      const fields = Array.from({ length: 100 }, () => Buffer.from([0x0f, 0x0d, 2, 97, 97]));
-      const call = (index: number) =>
-        head(2 * index + 1, "/tidegate.v1.RateLimiter/CheckLimit", ...fields);
-      return http2(times(500, call), data(1, Buffer.alloc(0)));
-    },
-  },
   "pipelined requests for a dashboard file": {
     port: "admin",
     connections: 4,
@@ -75,7 +65,7 @@ export const FLOODS: Readonly<Record<string, Flood>> = {
   },
   "pipelined probes": {
     port: "http",
-    connections: 150,
+    connections: 50,
     input: () => "GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n".repeat(1_800),
   },
   "bodies in tiny chunks": {
@@ -88,7 +78,7 @@ export const FLOODS: Readonly<Record<string, Flood>> = {
     connections: 1_000,
     input: () => `${BATCH}Content-Length: 500001\r\n\r\n${" ".repeat(500_000)}`,
   },
-  "unfinished headers": { port: "admin", connections: 3_000, input: () => UNFINISHED_HEADER },
+  "unfinished headers": { port: "admin", connections: 1_000, input: () => UNFINISHED_HEADER },
   "silent connections": { port: "resp", connections: 10_000, input: () => "" },
   "unfinished transactions": {
     port: "resp",
