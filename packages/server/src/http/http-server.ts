@@ -1,12 +1,11 @@
 // The HTTP port: the routes under /v1, their OpenAPI document, and the health probes.
 
-import type { Server as HttpListener, RequestListener, ServerResponse } from "node:http";
-import { type AddressInfo, Server, type Socket } from "node:net";
-import type { Secure } from "../access/certificates.ts";
-import { createWebServer } from "../access/web-server.ts";
-import { HTTP_ARRIVAL, limitHttpConnections } from "../connection-limits.ts";
+import type { Server as HttpListener, RequestListener } from "node:http";
+import { Server, type Socket } from "node:net";
 import { createGateHandler } from "../doors/gate/gate-route.ts";
 import { listenError } from "../listen-error.ts";
+import { type Listening, listen } from "../net/tcp-server.ts";
+import { createWebServer, MAX_HEADER_BYTES } from "../net/web-server.ts";
 import type { Timers } from "../runtime/timers.ts";
 import { createProblem, PROBLEM_TYPE, type ProblemName } from "./problem.ts";
 import { createListener, type HttpOptions } from "./routes.ts";
@@ -32,24 +31,23 @@ export interface HttpServer {
  * @throws TidegateError INVALID_OPTION, field "httpPort" or "socket", if the address is not available.
  */
 export async function startHttpServer(
-  options: HttpOptions & {
-    readonly host: string;
-    readonly port: number;
-    /** Path of a Unix socket that serves the same routes, without TLS. */
-    readonly socket?: string | undefined;
-    readonly secure?: Secure | undefined;
-  },
+  options: HttpOptions &
+    Listening & {
+      readonly host: string;
+      readonly port: number;
+      /** Path of a Unix socket that serves the same routes, without TLS. */
+      readonly socket?: string | undefined;
+    },
 ): Promise<HttpServer> {
   const { host, port, socket } = options;
   const listener = createListener(options, createGateHandler(options));
-  const tcp = createServer(options, options.secure, listener);
-  await new Promise<void>((resolve, reject) => {
-    tcp.server.once("error", (error) => reject(listenError("httpPort", host, port, error)));
-    tcp.server.listen(port, host, resolve);
+  const tcp = createServer(options, listener);
+  const bound = await listen(tcp.server, host, port).catch((error: unknown) => {
+    throw listenError("httpPort", host, port, error);
   });
   const all = [tcp];
   if (socket !== undefined) {
-    const unix = createServer(options, undefined, listener);
+    const unix = createServer({ ...options, secure: undefined }, listener);
     await listenOnSocket(unix.server, socket).catch(async (error: unknown) => {
       await tcp.close();
       throw error;
@@ -57,7 +55,7 @@ export async function startHttpServer(
     all.push(unix);
   }
   return {
-    port: (tcp.server.address() as AddressInfo).port,
+    port: bound,
     async drain(graceMs) {
       await Promise.all(all.map((one) => one.drain(graceMs)));
     },
@@ -68,15 +66,12 @@ export async function startHttpServer(
 }
 
 function createServer(
-  { timers, telemetry }: HttpOptions,
-  secure: Secure | undefined,
+  options: HttpOptions & Listening,
   listener: RequestListener,
 ): Omit<HttpServer, "port"> & { readonly server: HttpListener } {
-  const settings = { ...HTTP_ARRIVAL, keepAliveTimeout: KEEP_ALIVE_TIMEOUT_MS };
-  const server = createWebServer(secure, settings, listener);
+  const { timers } = options;
+  const server = createWebServer(options, listener, { keepAliveTimeout: KEEP_ALIVE_TIMEOUT_MS });
   server.on("clientError", answerClientError);
-  limitHttpConnections(server, telemetry.refused);
-  const responses = watchResponses(server, secure ? "secureConnection" : "connection");
   let drained: Promise<void> | undefined;
   let closed: Promise<void> | undefined;
   const close = () => {
@@ -87,7 +82,7 @@ function createServer(
     server,
     drain(graceMs) {
       drained ??= leave(server, Math.min(graceMs, LEAVE_MS), timers).then(() => {
-        for (const [socket, response] of responses) if (!isAnswering(response)) socket.destroy();
+        server.closeUnlessAnswering();
         return close();
       });
       return drained;
@@ -98,25 +93,6 @@ function createServer(
       await all;
     },
   };
-}
-
-/** Returns the open connections, each with its last response. */
-function watchResponses(
-  server: HttpListener,
-  connected: string,
-): ReadonlyMap<Socket, ServerResponse | undefined> {
-  const responses = new Map<Socket, ServerResponse | undefined>();
-  server.on(connected, (socket: Socket) => {
-    responses.set(socket, undefined);
-    socket.on("close", () => responses.delete(socket));
-  });
-  server.on("request", (request, response) => responses.set(request.socket, response));
-  return responses;
-}
-
-/** Whether the whole request has arrived, and the client does not have the whole response yet. */
-function isAnswering(response: ServerResponse | undefined): boolean {
-  return response?.req.complete === true && !response.writableFinished;
 }
 
 /**
@@ -135,7 +111,10 @@ function leave(server: HttpListener, graceMs: number, timers: Timers): Promise<v
 }
 
 const CLIENT_ERRORS: Readonly<Record<string, readonly [ProblemName, string]>> = {
-  HPE_HEADER_OVERFLOW: ["header-too-large", "The header may have 16,384 bytes at most."],
+  HPE_HEADER_OVERFLOW: [
+    "header-too-large",
+    `The header may have ${MAX_HEADER_BYTES} bytes at most.`,
+  ],
   ERR_HTTP_REQUEST_TIMEOUT: ["request-timeout", "The request did not arrive in time."],
 };
 

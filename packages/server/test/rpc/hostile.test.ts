@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { eventually } from "../../../../test/support/eventually.ts";
+import { MAX_CONNECTION_BYTES } from "../../src/net/account.ts";
 import { ERROR, FRAME, SETTING } from "../../src/rpc/frames.ts";
-import { MAX_CONNECTION_BYTES } from "../../src/rpc/memory.ts";
 import { MAX_STREAMS } from "../../src/rpc/settings.ts";
 import { STATUS } from "../../src/rpc/status.ts";
 import { createManualTimers, until } from "../service-support.ts";
@@ -116,6 +116,15 @@ test("an endless header block ends the connection", async (context) => {
   for (let part = 0; part < 10; part += 1) {
     client.socket.write(frame(FRAME.continuation, 0, 1, Buffer.alloc(16_000)));
   }
+  await until(() => client.isClosed);
+  assert.equal(goAwayCode(client), ERROR.enhanceYourCalm);
+});
+
+test("a header block in tiny frames ends the connection", async (context) => {
+  const { port } = await startTestServer(context);
+  const client = await connectRaw(context, port);
+  const tiny = Array.from({ length: 40 }, () => frame(FRAME.continuation, 0, 1, Buffer.alloc(1)));
+  client.socket.write(Buffer.concat([frame(FRAME.headers, 0, 1, Buffer.alloc(1)), ...tiny]));
   await until(() => client.isClosed);
   assert.equal(goAwayCode(client), ERROR.enhanceYourCalm);
 });
