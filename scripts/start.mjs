@@ -19,6 +19,7 @@ const args = [
   `--import=${pathToFileURL(join(root, "scripts", "shared", "end-with-parent.mjs"))}`,
   join(root, "packages", "server", "bin", "tidegate.js"),
   "serve",
+  "--banner",
   ...process.argv.slice(2),
 ];
 // The child has its own process group. So signals to this group reach it only through this script.

@@ -53,7 +53,7 @@ policies:
   #     - { algorithm: calendar-window, limit: 1000000, per: month, timeZone: Europe/Berlin, soft: true }
   #   overrides:
   #     - { key: "user:vip-*", unlimited: true }
-  #     - { key: "user:42", blocked: true, until: 2027-01-31T12:00:00Z }
+  #     - { key: "user:42", blocked: true, until: 2099-01-31T12:00:00Z }
   #   nearLimit: 90%
   #   shadow: true
   #   deadline: 50ms

@@ -9,12 +9,9 @@ import { startRedis } from "../support/redis-server.ts";
 test("npm start prints the banner, and answers curl, grpcurl and ghz", () =>
   followPage("README.md", async (terminal, block) => {
     terminal.linkRepository();
-    // Only a terminal gets the banner.
-    const output = await terminal.start(
-      `NO_COLOR=1 script -qefc "${block("npm start").trim()}" /dev/null`,
-    );
+    const output = await terminal.start(block("npm start"));
     const banner = await terminal.withPorts(block("is listening"));
-    await eventually(() => assert.ok(output().replaceAll("\r", "").includes(banner), output()));
+    await eventually(() => assert.ok(output().includes(banner), output()));
     assert.match(await terminal.run(block("grpcurl")), /"allowed":true.*"allowed": true/s);
     assert.match(
       await terminal.run(block("ghz").replace("110000", "500")),

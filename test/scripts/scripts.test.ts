@@ -165,6 +165,12 @@ describe("npm start", () => {
     });
   }
 
+  test("it prints how to call the service, also without a terminal", async (t) => {
+    const { child, output } = await start();
+    t.after(() => child.kill());
+    await eventually(() => assert.match(output(), /is listening.*curl /s));
+  });
+
   test("a killed script leaves no service running", async () => {
     const { child, output } = await start();
     child.kill("SIGKILL");

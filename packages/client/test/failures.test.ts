@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
-import type { CheckRequest, Limiter } from "tidegate";
+import type { CheckRequest, Limiter, Warning } from "tidegate";
 import { createClient } from "tidegate-client";
 import { eventually } from "../../../test/support/eventually.ts";
 import { startFaultProxy } from "../../../test/support/fault-proxy.ts";
@@ -60,6 +60,31 @@ test("a client that has never reached the service decides by its options", async
   assert.equal((await client.peek(API)).source, "fail-open");
   assert.equal(await decide(connect(t, { url, onServiceFailure: "deny" })), "fail-closed denies");
   await assert.rejects(client.ping(), /ENOENT/);
+});
+
+test("a list is degraded if the client lacks one of its policies", async (t) => {
+  const initialPolicies = { api: POLICIES.api };
+  const client = connect(t, { url: `unix:${socketPath(t)}`, initialPolicies });
+  const blocked = { ...API, key: "mallory" };
+  assert.equal((await client.checkEvery([blocked])).source, "local");
+  const { allowed, source } = await client.checkEvery([blocked, SHARED]);
+  assert.deepEqual([allowed, source], [false, "fail-open"]);
+});
+
+test("a failed call is reported although the circuit stays closed", async (t) => {
+  const network = createNetwork();
+  const warnings: Warning[] = [];
+  const telemetry = { warned: (warning: Warning) => void warnings.push(warning) };
+  const { url } = await serve(t);
+  const client = connect(t, { url, fetch: network.fetch, telemetry });
+  await client.ping();
+  network.isDown = true;
+  assert.equal(await decide(client), "fail-open admits");
+  network.isDown = false;
+  assert.equal(await decide(client), "local admits");
+  const { code, message } = await eventually(() => warnings[0] ?? assert.fail("no warning"));
+  assert.equal(code, "TIDEGATE_STORE_FAILED");
+  assert.ok(message.startsWith(`1 call to ${url} failed (down).`), message);
 });
 
 test("five failures stop the calls, until a probe succeeds", async (t) => {

@@ -87,9 +87,10 @@ function addServe(program: Command, context: Context, done: (code: number) => vo
     .command("serve")
     .description("Run the service: HTTP, gRPC and metrics.")
     .option("-c, --config <file>", "the configuration file (default: tidegate.yaml, if present)")
-    .action(async (options: { config?: string }) => {
+    .option("--banner", "print how to call the service, also without a terminal")
+    .action(async (options: { config?: string; banner?: true }) => {
       const { serve } = await import("./serve.ts");
-      done(await serve(options.config, context));
+      done(await serve(options, context));
     });
 }
 

@@ -18,10 +18,13 @@ import { stopSignal } from "./stop-signal.ts";
 type Accepted = Extract<LoadedConfiguration, { configuration: Configuration }>;
 
 /**
- * Runs the service until a signal. The log is JSON on standard error. Only a terminal gets the banner, and problems as
+ * Runs the service until a signal. The log is JSON on standard error. A terminal gets the banner, and problems as
  * plain text. Returns 0, 1 if the service cannot start, or 2 if the configuration is wrong.
  */
-export async function serve(file: string | undefined, context: Context): Promise<number> {
+export async function serve(
+  { config: file, banner }: { readonly config?: string; readonly banner?: true },
+  context: Context,
+): Promise<number> {
   const { environment, directory, stdout, stderr } = context;
   const log = stderr.isTTY === true ? undefined : logEverything();
   let follower: ReturnType<typeof followFile> | undefined;
@@ -50,7 +53,7 @@ export async function serve(file: string | undefined, context: Context): Promise
     return EXIT.failed;
   }
   follower = followFile(source, systemTimers, service.reload);
-  if (stdout.isTTY === true) await showBanner(service, loaded, context);
+  if (banner || stdout.isTTY === true) await showBanner(service, loaded, context);
   await stopped;
   follower.stop();
   if (stdout.isTTY === true) {

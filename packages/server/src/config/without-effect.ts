@@ -5,7 +5,10 @@ import type { CoordinationName, PolicyOptions } from "tidegate";
 import { didYouMean, show } from "tidegate/validation";
 import { createCaller } from "../access/caller.ts";
 import type { Configuration } from "../configuration.ts";
+import { flattenRules } from "../doors/door-policies.ts";
 import { findMisfit, keyFormsOf } from "../doors/key-forms.ts";
+import { toMs } from "../runtime/dates.ts";
+import { systemTimers } from "../runtime/timers.ts";
 
 const MAX_WARNINGS = 20;
 
@@ -13,14 +16,18 @@ const MAX_WARNINGS = 20;
 export function findWithoutEffect(configuration: Configuration): string[] {
   const { policies, store, coordination, region, gossip, gates } = configuration;
   const forms = keyFormsOf(configuration);
-  const warnings = findUnusedGrants(configuration);
+  const nowMs = toMs(systemTimers.timestamp());
+  const warnings = [...findUnusedGrants(configuration), ...findUnusedReplaces(configuration)];
   for (const [name, options] of Object.entries(policies)) {
     const own = options.coordination ?? coordination ?? (store === "memory" ? "local" : "central");
     const unused = sayUnusedOptions(options, own);
     if (unused !== undefined) warnings.push(`policies.${name}: ${unused}`);
-    for (const [index, { key }] of (options.overrides ?? []).entries()) {
+    for (const [index, { key, until }] of (options.overrides ?? []).entries()) {
+      const path = `policies.${name}.overrides[${index}]`;
+      if (until !== undefined && toMs(until) <= nowMs)
+        warnings.push(`${path} has no effect, because it ended at ${until}`);
       const misfit = findMisfit(forms.get(name), key, true);
-      if (misfit) warnings.push(`policies.${name}.overrides[${index}] has no effect on ${misfit}`);
+      if (misfit) warnings.push(`${path} has no effect on ${misfit}`);
     }
   }
   for (const [name, { key, trustedHops }] of gates ?? []) {
@@ -54,4 +61,18 @@ function findUnusedGrants({ access, policies }: Configuration): string[] {
       return `access: ${show(pattern)} in the policies of ${name} matches no policy of the file${hint}`;
     }),
   );
+}
+
+function findUnusedReplaces({ envoy }: Configuration): string[] {
+  return Object.entries(envoy?.domains ?? {}).flatMap(([name, domain]) => {
+    const rules = flattenRules(domain.descriptors);
+    const used = new Set([domain.overridePolicy, ...rules.map(({ policy }) => policy)]);
+    const replaced = new Set(rules.flatMap(({ replaces = [] }) => replaces));
+    return [...replaced]
+      .filter((policy) => !used.has(policy))
+      .map(
+        (policy) =>
+          `replaces has no effect: the domain ${show(name)} has no rule with the policy ${show(policy)}`,
+      );
+  });
 }

@@ -3,7 +3,9 @@
 import type { Timers } from "../runtime/timers.ts";
 import type { Logger } from "../telemetry/logger.ts";
 
+/** The dashboard folds all problems but the first. Those of Envoy go first, because they switch limits off. */
 export const TOPICS = [
+  "envoy",
   "file",
   "restart",
   "changes",
@@ -11,7 +13,6 @@ export const TOPICS = [
   "lost",
   "save",
   "quota",
-  "envoy",
 ] as const;
 type Topic = (typeof TOPICS)[number];
 

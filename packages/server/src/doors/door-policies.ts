@@ -7,18 +7,19 @@ import type { DescriptorRule } from "./envoy/envoy-configuration.ts";
 
 /** Returns the names of the policies that gates and Envoy's rate limit filter use. */
 export function proxyPolicies({ gates, envoy }: Configuration): Set<string> {
-  const namesOf = ({ policy, descriptors = [] }: DescriptorRule): (string | undefined)[] => [
-    policy,
-    ...descriptors.flatMap(namesOf),
-  ];
   const names = [
     ...Array.from(gates?.values() ?? [], ({ policy }) => policy),
     ...Object.values(envoy?.domains ?? {}).flatMap((domain) => [
       domain.overridePolicy,
-      ...domain.descriptors.flatMap(namesOf),
+      ...flattenRules(domain.descriptors).map(({ policy }) => policy),
     ]),
   ];
   return new Set(names.filter((name) => name !== undefined));
+}
+
+/** Returns the rules, and all rules below them. */
+export function flattenRules(rules: readonly DescriptorRule[]): DescriptorRule[] {
+  return rules.flatMap((rule) => [rule, ...flattenRules(rule.descriptors ?? [])]);
 }
 
 /** @throws TidegateError INVALID_OPTION if a proxy cannot enforce the policy or one of its overrides. */

@@ -295,7 +295,9 @@ export class Call implements ServerCall, Outgoing {
       return { code: STATUS.resourceExhausted, details };
     }
     const isCheap = this.head.method?.isPublic || (flag === 0 && size <= MAX_PUBLIC_MESSAGE);
-    return isCheap ? undefined : this.#owner.authenticate(this);
+    const refusal = isCheap ? undefined : this.#owner.authenticate(this);
+    if (refusal !== undefined) this.head.method?.rejected?.(refusal.details);
+    return refusal;
   }
 
   #deliver(message: Buffer): void {

@@ -36,6 +36,8 @@ export interface StreamHandler {
 export type Method = {
   /** Set if it needs no token. Its messages must be small then. */
   readonly isPublic?: true;
+  /** Receives the reason if a call is rejected for its credentials before its message is read. */
+  readonly rejected?: (reason: string) => void;
 } & (
   | {
       readonly kind: "unary";

@@ -106,7 +106,7 @@ function* callMetrics(telemetry: ServiceTelemetry): Generator<Metric> {
   };
   yield {
     name: "rate_limiter_refused_total",
-    help: "Calls and connections refused because of overload. They took nothing from any limit.",
+    help: "Calls shed because of overload, and connections cut for their memory or work.",
     type: "counter",
     samples: by("kind", telemetry.refused),
   };

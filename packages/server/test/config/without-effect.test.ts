@@ -106,8 +106,15 @@ test("other changes that do less than they seem to tell so", async (context) => 
 
 const REDIS = "store: redis://127.0.0.1:6379\n";
 const grant = (names: string) => `access: { anonymous: { rights: check, policies: ${names} } }`;
+const until = (year: number) =>
+  policy(`overrides: [{ key: a, blocked: true, until: ${year}-01-01T00:00:00Z }]`);
+const replacing = (more: string) => POLICIES + rule(`{ key: a, replaces: [api]${more} }`);
 
 for (const [text, environment, warning] of [
+  [until(2020), {}, /^policies.api.overrides\[0\] has no effect, because it ended at 2020-01-01/],
+  [until(9999), {}, /^$/],
+  [replacing(""), {}, /^replaces has no effect: .*"edge" has no rule with the policy "api"$/],
+  [replacing(", descriptors: [{ key: b, policy: api }]"), {}, /^$/],
   [policy("onStoreFailure: deny"), {}, /^policies.api: .*"local" .* ignores onStoreFailure$/],
   [REDIS + policy("onStoreFailure: deny"), {}, /^$/],
   [POLICIES + grant("[apj]"), {}, /^access: "apj" .* matches no policy.*did you mean api/],

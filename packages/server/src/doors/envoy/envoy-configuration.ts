@@ -23,7 +23,7 @@ export interface Domain {
   readonly overridePolicy?: string;
   /** Whether responses have `RateLimit` and `RateLimit-Policy`. Default: true. */
   readonly headers?: boolean;
-  /** Whether a denied request still takes its costs above 1, as far as units are left. Default: false. */
+  /** Whether a denied request still takes its costs above 1, in full. Default: false. */
   readonly chargeDenied?: boolean;
 }
 

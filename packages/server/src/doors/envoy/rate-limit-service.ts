@@ -24,10 +24,11 @@ const DENIED: Status = { isDenied: true };
 
 export function createRateLimitDoor(options: GrpcDoorOptions): GrpcDoor {
   const service = new RateLimitService(options);
+  const { handle, rejected } = service;
   return {
     service: SERVICE,
     protoFile: "envoy/service/ratelimit/v3/rls.proto",
-    methods: [[`/${SERVICE}/${METHOD}`, { kind: "unary", handle: service.handle }]],
+    methods: [[`/${SERVICE}/${METHOD}`, { kind: "unary", handle, rejected }]],
     update(configuration) {
       service.domains = indexDomains(configuration);
     },
@@ -47,6 +48,8 @@ class RateLimitService {
     this.#observe = options.telemetry.timer("grpc", METHOD);
   }
 
+  readonly rejected = (reason: string) => this.#misses.rejected(reason);
+
   readonly handle = async (message: Buffer, call: ServerCall): Promise<void> => {
     const { timers } = this.#options;
     const startedMs = timers.now();
@@ -54,7 +57,7 @@ class RateLimitService {
       call.reply(await this.#respond(message, call));
     } catch (error) {
       if (error instanceof ProblemError) {
-        this.#misses.rejected(error.message);
+        this.rejected(error.message);
         call.end(statusOf(error, this.#options.unexpected));
       } else {
         this.#misses.error(messageOf(error));

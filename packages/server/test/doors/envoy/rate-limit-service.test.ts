@@ -196,6 +196,14 @@ test("a wrong token or right is a gRPC error, and the dashboard shows it", async
   assert.equal(statuses[1]!.limitRemaining, 1);
 });
 
+test("a wrong token is reported also if its message is too large to be read first", async (context) => {
+  const { call, log } = await serve(context, "access: { callers: {} }");
+  await assert.rejects(call(requestOf(`user=${"a".repeat(100_000)}`), "wrong"), {
+    code: status.UNAUTHENTICATED,
+  });
+  assert.match(JSON.stringify(log.lines), /a call of Envoy was rejected.*The token is unknown/);
+});
+
 test("trap 1: different values of descriptors never share a key", () => {
   const values = [
     "",
