@@ -4,7 +4,7 @@ import { TidegateError } from "../errors.ts";
 import type { Limiter } from "../limiter.ts";
 import { DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "../policy/client-address.ts";
 import { optionError, show, validateNumber, validateOptions } from "../policy/options.ts";
-import { MAX_UNITS } from "../policy/request.ts";
+import { MAX_EVERY, MAX_UNITS } from "../policy/request.ts";
 import { emitWarning, type Warning } from "../runtime/warnings.ts";
 import { holdsPermits } from "./ask-limiter.ts";
 import { HEADER_VERSIONS, type HeaderVersion } from "./rate-limit-headers.ts";
@@ -120,10 +120,10 @@ export function validateSettings(
 /** Returns the option `policy`, or the result of its function, as a list. */
 export function policyList(policy: string | readonly string[]): readonly string[] {
   if (typeof policy === "string") return [policy];
-  const isList = Array.isArray(policy) && policy.length > 0 && policy.length <= 64;
+  const isList = Array.isArray(policy) && policy.length > 0 && policy.length <= MAX_EVERY;
   if (isList && new Set(policy).size === policy.length) return policy;
   const expected =
-    "a policy's name, a list of 1 to 64 different names, or a function that returns either";
+    `a policy's name, a list of 1 to ${MAX_EVERY} different names, or a function that returns either`;
   throw optionError("policy", expected, policy);
 }
 
