@@ -5,6 +5,7 @@ import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
+import { createServer as createHttp2Server } from "node:http2";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
@@ -257,7 +258,7 @@ test("the files and the command of the page give a 429, and requests pass withou
   };
   const withPorts = (text: string) =>
     text.replace(/\b(3000|8000|8081)\b/g, (port) => String(ports[port]));
-  const kill = spawnEnvoy(withPorts(block("# envoy.yaml")).replace("0.25s", "60s"));
+  const kill = spawnEnvoy(withPorts(block("# envoy.yaml")).replaceAll("0.25s", "60s"));
   context.after(() => Promise.all([kill(), service.stop(), app.close()]));
   const run = async (command: string) =>
     (await promisify(execFile)("bash", ["-c", withPorts(command)])).stdout;
@@ -265,4 +266,14 @@ test("the files and the command of the page give a 429, and requests pass withou
   assert.equal(await run(block("for i")), "200\n200\n200\n429\n");
   await service.stop();
   assert.equal(await run(block("for i")), "200\n".repeat(4));
+  // Envoy derives a timeout for each try from the back-off. It must not be shorter than that of the filter.
+  const timeouts = new Set<unknown>();
+  const standIn = createHttp2Server(({ headers }, response) => {
+    timeouts.add(headers["x-envoy-expected-rq-timeout-ms"]);
+    response.end();
+  });
+  context.after(() => void standIn.close());
+  await once(standIn.listen(service.grpcPort, "127.0.0.1"), "listening");
+  await run(block("for i"));
+  assert.deepEqual([...timeouts], ["60000"]);
 });

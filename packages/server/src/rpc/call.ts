@@ -102,7 +102,7 @@ export class Call implements ServerCall, Outgoing {
   /** Receives a part of the body, at first an empty one: then the handler of a streaming call opens. */
   receive(buffer: Buffer, from: number, end: number): void {
     if (!this.#isStarted) this.#start();
-    if (this.isOver || (from === end && !this.isReceived)) return;
+    if (!this.#isReading || (from === end && !this.isReceived)) return;
     this.#bodyBytes += end - from;
     if (this.isReceived && !this.#isBodyComplete()) return;
     const { method, notGrpc } = this.head;
@@ -263,7 +263,9 @@ export class Call implements ServerCall, Outgoing {
       const size = readUint32(bytes, at + 1);
       const refusal = this.#refusalOf(bytes[at]!, size);
       if (refusal !== undefined) {
-        this.end(refusal);
+        const refuse = refusal.code === STATUS.resourceExhausted && this.head.method?.refuse;
+        if (refuse) this.reply(refuse(refusal.details));
+        else this.end(refusal);
         return;
       }
       const end = at + PREFIX_BYTES + size;

@@ -36,6 +36,8 @@ export interface StreamHandler {
 export type Method = {
   /** Set if it needs no token. Its messages must be small then. */
   readonly isPublic?: true;
+  /** Returns the answer to a unary message that is too large, for a proxy that would admit after an error. */
+  readonly refuse?: (reason: string) => Buffer;
 } & (
   | {
       readonly kind: "unary";

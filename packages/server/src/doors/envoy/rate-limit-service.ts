@@ -24,10 +24,11 @@ const DENIED: Status = { isDenied: true };
 
 export function createRateLimitDoor(options: GrpcDoorOptions): GrpcDoor {
   const service = new RateLimitService(options);
+  const { handle, refuse } = service;
   return {
     service: SERVICE,
     protoFile: "envoy/service/ratelimit/v3/rls.proto",
-    methods: [[`/${SERVICE}/${METHOD}`, { kind: "unary", handle: service.handle }]],
+    methods: [[`/${SERVICE}/${METHOD}`, { kind: "unary", handle, refuse }]],
     update(configuration) {
       service.domains = indexDomains(configuration);
     },
@@ -56,12 +57,14 @@ class RateLimitService {
       if (error instanceof ProblemError) {
         this.#misses.rejected(error.message);
         call.end(statusOf(error, this.#options.unexpected));
-      } else {
-        this.#misses.error(messageOf(error));
-        call.reply(writeResponse([DENIED], false));
-      }
+      } else call.reply(this.refuse(messageOf(error)));
     }
     this.#observe(timers.now() - startedMs);
+  };
+
+  readonly refuse = (reason: string): Buffer => {
+    this.#misses.error(reason);
+    return writeResponse([DENIED], false);
   };
 
   async #respond(message: Buffer, call: ServerCall): Promise<Buffer> {

@@ -175,6 +175,13 @@ test("256 descriptors are decided as one, and a request with more is denied", as
   assert.match(JSON.stringify(log.lines), /descriptors must be at most 256 with a limit, got 257/);
 });
 
+test("a message that is too large is denied, because Envoy would admit after an error", async (context) => {
+  const { ask, log } = await serve(context);
+  assert.equal(await ask(...Array(80).fill(`user=${"x".repeat(58_000)}`)), "OVER_LIMIT");
+  assert.match(JSON.stringify(log.lines), /a message must have at most 4194304 bytes/);
+  assert.equal(await ask("user=ann"), "OK 2");
+});
+
 test("a wrong token or right is a gRPC error, and the dashboard shows it", async (context) => {
   const caller = (token: string, grant: string) => `{ tokenHash: "${hashToken(token)}", ${grant} }`;
   const envoy = caller("secret", "rights: [check], policies: [user]");
