@@ -18,6 +18,8 @@ const MAX_PIPELINED = 32;
 const REQUEST_BYTES = 4_096;
 /** Memory of a field of a header, besides its text. */
 const FIELD_BYTES = 128;
+/** Buffers of the parser from which a connection ends in order. The clients of a proxy could grow them until its cut. */
+const MAX_PARSER_BYTES = 262_144;
 const LINE_FEED = 0x0a;
 /** The parser cannot be stopped within its input, and 64 KiB may be thousands of requests. So it gets slices. */
 const SLICE_BYTES = 1_024;
@@ -99,7 +101,7 @@ class HttpConnection implements Tenant {
     this.#bodyBytes = Number(request.headers["content-length"] ?? 0) - SLICE_BYTES;
     if (this.#exchanges.push(exchange) > MAX_PIPELINED + 1) account.cut();
     account.spend(CALL_WORK);
-    if (account.mustLeave) {
+    if (account.mustLeave || this.#parserBytes > MAX_PARSER_BYTES) {
       response.shouldKeepAlive = false;
       account.awaitLastAnswer();
     }

@@ -202,6 +202,20 @@ test("a gate accepts 60 kB of cookies", async (context) => {
   assert.match(await (await open("http")).ask(request), /^HTTP\/1.1 200/);
 });
 
+test("large headers of a proxy's clients end its connection in order, and never cut it", async (context) => {
+  const { open } = await start(context, "", "gates: { site: { policy: api, key: address } }");
+  let proxy = await open("http");
+  for (let place = 0; place < 180; place += 1) {
+    const large = "x".repeat(58_000);
+    const fields = `${"A: b\r\n".repeat(place >> 1)}${place % 2 ? `A: ${large}` : `${large}: b`}`;
+    const answer = await proxy.ask(
+      `GET /gate/site HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 192.0.2.1\r\n${fields}\r\n\r\n`,
+    );
+    assert.match(answer, /^HTTP\/1.1 (200|429)/);
+    if (answer.includes("Connection: close")) proxy = await open("http");
+  }
+});
+
 test('with the host "::", every port accepts IPv6 and IPv4', async (context) => {
   const { service } = await start(context, "", 'host: "::"');
   const hasIpv6 = Object.values(networkInterfaces())
