@@ -298,6 +298,20 @@ describe("@nestjs/throttler", () => {
       }));
   }
 
+  test("a hit that is shed does not start a new count, as a short block would", async () => {
+    const memory = memoryStore({ clock: manualClock() });
+    const { decide } = memory;
+    const storage = nestThrottlerStorage({ store: memory });
+    const hit = () => storage.increment("k", 60_000, 3, 1_000, "default");
+    await hit();
+    await hit();
+    const shed = { allowed: false, remaining: 0, retryAfterMs: 1_000, source: "overload" } as const;
+    memory.decide = (policy, key) => ({ ...decide.call(memory, policy, key, 1, false), ...shed });
+    assert.equal((await hit()).isBlocked, true);
+    memory.decide = decide;
+    assert.equal((await hit()).totalHits, 3);
+  });
+
   test("keeps a count through changing limits, and accepts any limit", async () => {
     const storage = nestThrottlerStorage({ store: memoryStore({ clock: manualClock() }) });
     const hit = (key: string, limit: number) =>

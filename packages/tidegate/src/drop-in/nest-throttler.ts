@@ -1,5 +1,6 @@
 // A storage for @nestjs/throttler. Like its own storage, it counts the admitted hits of a sliding window.
 
+import { isCounted } from "../decision.ts";
 import { MAX_UNITS } from "../policy/request.ts";
 import { Counter, type DropInOptions, type Rule } from "./counter.ts";
 
@@ -32,10 +33,11 @@ export function nestThrottlerStorage(options: DropInOptions): NestThrottlerStora
     const { limit, windowMs, blockMs } = rule;
     // A limit of 0 denies everything.
     if (limit < 1) return { allowed: false, hits: 0, waitMs: blockMs > 0 ? blockMs : windowMs };
-    const { allowed, hits, retryAfterMs } = await counter.call("check", key, rule);
+    const decision = await counter.call("check", key, rule);
+    const { allowed, hits, retryAfterMs } = decision;
     const waitMs = retryAfterMs ?? windowMs;
     const startsShortBlock = !allowed && blockMs > 0 && blockMs < windowMs && waitMs >= blockMs;
-    if (!startsShortBlock) return { allowed, hits, waitMs };
+    if (!startsShortBlock || !isCounted(decision)) return { allowed, hits, waitMs };
     // The throttler starts a new count after a block. The hits would outlast this one.
     await counter.call("refund", key, { ...rule, cost: Math.min(Math.floor(limit), MAX_UNITS) });
     return { allowed, hits, waitMs: blockMs };
