@@ -144,6 +144,19 @@ for (const proxy of [envoy, twemproxy]) {
     });
   }
 
+  test(`${proxy.name}: lists that wait for the first connection count each key on its server`, async (context) => {
+    const url = await startProgram(context, proxy(ports(), false));
+    const limiter = open(context, { url, prefix: `burst-${proxy.name}` });
+    const lists = Array.from({ length: 1_000 }, (_, index) =>
+      limiter.checkEvery([
+        { policy: "pair", key: KEYS[index % KEYS.length]! },
+        { policy: "window", key: "common" },
+      ]),
+    );
+    const admitted = (await Promise.all(lists)).filter(({ allowed }) => allowed);
+    assert.equal(admitted.length, 10);
+  });
+
   test(`${proxy.name} over one server keeps all keys in one call, and shows eviction`, async (context) => {
     const redis = await startRedis({ args: ["--maxmemory-policy", "allkeys-lru"] });
     context.after(() => redis.stop());

@@ -8,7 +8,14 @@ import type { Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { Listeners } from "../../ports/listeners.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
-import type { Command, Outcome, Part, Store, Thenable } from "../../ports/store.ts";
+import {
+  type Command,
+  type Outcome,
+  type Part,
+  SPLIT_AGAIN,
+  type Store,
+  type Thenable,
+} from "../../ports/store.ts";
 import type { Telemetry, Warning } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import type { PauseWatch } from "../../runtime/pauses.ts";
@@ -134,7 +141,11 @@ export class InRedis implements Store {
 
   run(command: Command): Promise<Outcome> {
     return new Promise((resolve, reject) => {
-      const [{ policy, key }] = partsOf(command) as [Part];
+      const parts = partsOf(command);
+      const [{ policy, key }] = parts as [Part];
+      // A take may have waited in a queue while the shards were found.
+      if (parts.length > 1 && !this.#commands.cluster && this.split(parts).length > 1)
+        throw SPLIT_AGAIN;
       this.#add(policy, key, { command, answer: undefined, resolve, reject });
     });
   }
