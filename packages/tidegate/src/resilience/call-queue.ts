@@ -11,10 +11,11 @@ const IN_FLIGHT = 500;
 const IN_FLIGHT_PER_MS = 10;
 const MOST_IN_FLIGHT = 2_500;
 /**
- * A burst of different keys may exceed the bound by this factor. The store then works while this process still reads
- * the burst: 1,000 lists of two keys are answered in time, of which the queue alone would shed 400.
+ * Weight in flight for a burst of different keys. The store then works while this process still reads the burst: 1,000
+ * lists of two keys are answered in time, of which the queue alone would shed 400. It does not grow with the deadline:
+ * with shards, each key is a call of its own, and the Redis store fails calls beyond 10,000.
  */
-const BURST_FACTOR = 8;
+const BURST_IN_FLIGHT = 4_000;
 /** Waiting calls for each unit of weight in flight. No more can have their turn within the deadline. */
 const WAITING_FACTOR = 20;
 /** Share of the waiting calls that stays if there are too many. Shedding them one by one would need a sort for each. */
@@ -32,7 +33,7 @@ export const OVERLOADED = new TidegateError(
 /** One kind of calls. Its `fallback` receives OVERLOADED for a call that is shed. */
 export interface QueuedKind<Request, Answer> extends CallKind<Request, Answer> {
   send(request: Request): Answer | Thenable<Answer>;
-  /** Returns the names of the call's keys. */
+  /** Returns the names of the call's keys. The calls of one list share the array, so that it is read once. */
   namesOf(request: Request): readonly string[];
   /** Whether a call must not wait, because units would be lost if it were shed. */
   isUrgent?(request: Request): boolean;
@@ -107,7 +108,7 @@ export class CallQueue implements Load {
 
   /** Returns whether a call may be sent as a part of a burst: it must bring a new key. */
   #joinBurst(names: readonly string[]): boolean {
-    if (this.#isBurstOver || this.#inFlight >= BURST_FACTOR * this.#maxInFlight) return false;
+    if (this.#isBurstOver || this.#inFlight >= BURST_IN_FLIGHT) return false;
     const { size } = this.#burst;
     for (const name of names) this.#burst.add(name);
     return this.#burst.size > size;
@@ -163,13 +164,17 @@ export class CallQueue implements Load {
    */
   #sort(): void {
     const waiting = this.#waiting.filter(({ call }) => !call.isOver && call.age < TOO_OLD);
+    const lists = new Map<readonly string[], number>();
+    for (const { names } of waiting) lists.set(names, (lists.get(names) ?? 0) + 1);
     const counts = new Map<string, number>();
-    for (const { names } of waiting) {
-      for (const name of names) counts.set(name, (counts.get(name) ?? 0) + 1);
+    for (const [names, calls] of lists) {
+      for (const name of names) counts.set(name, (counts.get(name) ?? 0) + calls);
     }
-    const groups = Map.groupBy(waiting, ({ call, names }) => {
-      return names.reduce((sum, name) => sum + counts.get(name)!, 0) + call.age;
-    });
+    for (const names of lists.keys()) {
+      const sum = names.reduce((sum, name) => sum + counts.get(name)!, 0);
+      lists.set(names, sum);
+    }
+    const groups = Map.groupBy(waiting, ({ call, names }) => lists.get(names)! + call.age);
     this.#waiting = [...groups].sort(([a], [b]) => a - b).flatMap(([, calls]) => calls);
   }
 }

@@ -4,6 +4,7 @@
 
 import type { Decision } from "../decision.ts";
 import { isUnavailable, TidegateError } from "../errors.ts";
+import { memoize } from "../policy/memoize.ts";
 import { isNever, MAX_DEADLINE_MS, type Policy } from "../policy/policy.ts";
 import type { Clock } from "../ports/clock.ts";
 import type {
@@ -239,7 +240,11 @@ export class GuardedStore implements Store {
 
   readonly #takes: QueuedKind<Routed<TakeCommand>, Outcome> = {
     send: ({ command }) => this.#store.run(command),
-    namesOf: ({ command }) => (command.whole ?? command.parts).map(nameOf),
+    namesOf: ({ command: { whole, parts, chargeDenied } }) => {
+      // Apart from the other checks of the key: a flood of those must not make finished work free.
+      if (chargeDenied) return parts.map((part) => `+${nameOf(part)}`);
+      return whole === undefined ? parts.map(nameOf) : namesOfList(whole);
+    },
     known: (routed) => this.#takeKnown(routed, routed.circuit.state !== "closed"),
     fallback: (routed, error) => {
       if (error !== OVERLOADED) return this.#takeKnown(routed, true)!;
@@ -351,6 +356,9 @@ export class GuardedStore implements Store {
 function nameOf({ policy, key }: Part): string {
   return `${policy.name}:${key}`;
 }
+
+/** In a Cluster, a list of 256 keys becomes as many takes, and each has the names of all. */
+const namesOfList = memoize((whole: readonly Part[]) => whole.map(nameOf));
 
 /** Whether the store may have recorded an answer under this command's id. */
 function mayBeRecorded({ record }: TakeCommand): boolean {

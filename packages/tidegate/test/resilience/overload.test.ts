@@ -127,6 +127,30 @@ test("in a Cluster, shed lists take nothing from a common key, and quiet lists p
   assert.equal((await common).remaining, 1_000_000 - admitted);
 });
 
+test("in a Cluster, the work for a waiting list grows with its keys, not with their square", async () => {
+  const paced = createPacedStore({ slots: 2 });
+  const { limiter, check, advanceMs } = createPaced({}, paced);
+  for (const _ of range(520)) check("flooder");
+  // The first answers end the burst, so the list waits.
+  await advanceMs(1);
+  const { get } = Map.prototype;
+  let lookUps = 0;
+  Map.prototype.get = function (key) {
+    if (typeof key === "string" && key.startsWith("api:listed")) lookUps += 1;
+    return get.call(this, key);
+  };
+  try {
+    const list = limiter.checkEvery(
+      range(256).map((at) => ({ policy: "api", key: `listed${at}` })),
+    );
+    await advanceMs(50);
+    assert.equal((await list).allowed, true);
+  } finally {
+    Map.prototype.get = get;
+  }
+  assert.ok(lookUps > 0 && lookUps < 20 * 256, `${lookUps} look-ups`);
+});
+
 test("blocks and cached denials answer at once while calls wait", async () => {
   const { check, limiter, advanceMs, calls } = createPaced();
   const spent = [FLOOD_LIMIT, 1].map((cost) => limiter.check({ policy: "api", key: "ann", cost }));
@@ -146,6 +170,18 @@ test("a burst of different keys is sent at once; late answers to it are overload
   assert.equal(calls.length, 2_000 + 250 + 1);
   await advanceMs(50, 5);
   assert.deepEqual(await tally(answers), { "store true": 250, "overload false": 3_750 });
+});
+
+test("with a long deadline too, a burst stays below the calls that Redis may have in flight", () => {
+  const { store, clock, timer, calls } = createPacedStore();
+  const limiter = createLimiter({
+    store,
+    clock,
+    timer,
+    policies: { api: { limits, deadline: "1s" } },
+  });
+  for (const index of range(12_000)) limiter.check({ policy: "api", key: `${index}` });
+  assert.equal(calls.length, 4_000);
 });
 
 test("if too many calls wait, those of the busiest key are denied at once", async () => {
@@ -180,6 +216,15 @@ test("a permit is released although its key is flooded", async () => {
   const released = limiter.release(permit);
   await advanceMs(50);
   assert.equal(await released, true);
+});
+
+test("a cost that is reported afterwards is charged although its key is flooded", async () => {
+  const { limiter, advanceMs } = createPaced();
+  const request = { policy: "api", key: "flooder" };
+  for (const _ of range(5_000)) limiter.peek(request);
+  const charged = limiter.check({ ...request, cost: 700 }, { chargeDenied: true });
+  await advanceMs(50);
+  assert.equal((await charged).remaining, FLOOD_LIMIT - 700);
 });
 
 test("a change that is shed rejects, and names the overload", async () => {
