@@ -18,7 +18,7 @@ const MAX_PIPELINED = 32;
 const REQUEST_BYTES = 4_096;
 /** Memory of a field of a header, besides its text. */
 const FIELD_BYTES = 128;
-/** Buffers of the parser from which a connection ends in order. The clients of a proxy could grow them until its cut. */
+/** With larger buffers of the parser, a connection ends in order. A proxy's clients could grow them until its cut. */
 const MAX_PARSER_BYTES = 262_144;
 const LINE_FEED = 0x0a;
 /** The parser cannot be stopped within its input, and 64 KiB may be thousands of requests. So it gets slices. */

@@ -142,11 +142,10 @@ export class InRedis implements Store {
   run(command: Command): Promise<Outcome> {
     return new Promise((resolve, reject) => {
       const parts = partsOf(command);
-      const [{ policy, key }] = parts as [Part];
       // A take may have waited in a queue while the shards were found.
       if (parts.length > 1 && !this.#commands.cluster && this.split(parts).length > 1)
         throw SPLIT_AGAIN;
-      this.#add(policy, key, { command, answer: undefined, resolve, reject });
+      this.#add(parts[0]!.policy, parts[0]!.key, { command, answer: undefined, resolve, reject });
     });
   }
 
