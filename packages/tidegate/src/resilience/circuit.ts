@@ -63,6 +63,7 @@ export class Circuit implements ResultCounter {
   reason = "";
   /** Deadline of all calls to the node. */
   readonly deadline: Deadline;
+  /** Shared by all circuits of the node: the load of one delays the calls of the others. */
   readonly queue: CallQueue;
   readonly node: string;
   readonly deadlineMs: number;
@@ -87,14 +88,14 @@ export class Circuit implements ResultCounter {
   /** When late answers may be reported again. Infinity while the circuit stays open after a report. */
   #warnAt = Number.NEGATIVE_INFINITY;
 
-  constructor(node: string, deadlineMs: number, options: CircuitOptions) {
+  constructor(node: string, deadlineMs: number, options: CircuitOptions, queue?: CallQueue) {
     this.node = node;
     this.deadlineMs = deadlineMs;
     this.#options = options;
     this.#failures = new FailureReport(node, options);
     this.deadline = new Deadline(deadlineMs, options, this);
     const { shortestDeadlineMs = () => deadlineMs, telemetry } = options;
-    this.queue = new CallQueue({ shortestDeadlineMs, shed: () => telemetry?.shed?.() });
+    this.queue = queue ?? new CallQueue({ shortestDeadlineMs, shed: () => telemetry?.shed?.() });
   }
 
   /** Milliseconds until the next probe; 0 if the circuit is closed or a probe is in flight. */
@@ -297,10 +298,11 @@ export class Circuits {
   }
 
   #find(node: string, deadlineMs: number): Circuit {
-    const known = this.#byNode.get(node)?.find((one) => one.deadlineMs === deadlineMs);
+    const ofNode = this.#byNode.get(node);
+    const known = ofNode?.find((one) => one.deadlineMs === deadlineMs);
     if (known !== undefined) return known;
     if (this.#all.length >= MAX_CIRCUITS) this.#forget();
-    const circuit = new Circuit(node, deadlineMs, this.#options);
+    const circuit = new Circuit(node, deadlineMs, this.#options, ofNode?.[0]?.queue);
     if (this.#stopped) circuit.stop();
     this.#all.push(circuit);
     this.#byNode.set(node, [...(this.#byNode.get(node) ?? []), circuit]);

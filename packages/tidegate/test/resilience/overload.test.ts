@@ -184,6 +184,16 @@ test("with a long deadline too, a burst stays below the calls that Redis may hav
   assert.equal(calls.length, 4_000);
 });
 
+test("a flood of a policy with a long deadline is no outage for one with a short deadline", async () => {
+  const { check, advanceMs, events } = createPaced({ deadline: "1s" });
+  const flood = range(3_000).map((index) => check(`${index}`));
+  const others = range(10).map(() => check("eve", "all"));
+  await advanceMs(200);
+  assert.deepEqual(await tally(flood), { "store true": 3_000 });
+  assert.deepEqual(await tally(others), { "overload false": 10 });
+  assert.equal(events.opened, 0);
+});
+
 test("if too many calls wait, those of the busiest key are denied at once", async () => {
   const { check } = createPaced();
   const shed: string[] = [];
