@@ -4,7 +4,7 @@
 # One adds retries so that a dead node of the rate limit service lets no request pass uncounted. But the back-off of a
 # `grpc_service` is up to a second by default, and that of a route up to 25 ms. The filter's timeout is 20 ms by
 # default. So nearly every retry comes too late, and Envoy admits the request.
-# Remedy: set `retry_back_off: {base_interval: 0.005s}`, and a longer timeout.
+# Remedy: set `retry_back_off: {base_interval: 0.005s}` with a `max_interval` as long as the timeout, and raise that.
 # Seen on 2026-12-25, mean wait for one retry: 15 ms for a route, 562 ms for the rate limit service.
 set -euo pipefail
 

@@ -154,7 +154,7 @@ describe("a Redis that hangs", options, () => {
     await check(limiter);
     process.kill(server.pid, "SIGSTOP");
     const waiting = Array.from({ length: 100_000 }, () => check(limiter).catch(codeOf));
-    await assert.rejects(check(limiter), /100000 checks are in flight already/);
+    await assert.rejects(check(limiter), /overloaded: more calls arrive/);
     assert.deepEqual(new Set(await Promise.all(waiting)), new Set(["STORE_UNAVAILABLE"]));
     process.kill(server.pid, "SIGCONT");
     assert.equal((await eventually(() => check(limiter))).allowed, true);

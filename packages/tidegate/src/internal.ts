@@ -14,7 +14,8 @@ export {
   validateRequest,
   validateRequests,
 } from "./policy/request.ts";
-export { CallQueue, OVERLOADED, type QueuedKind } from "./resilience/call-queue.ts";
+export { OVERLOADED } from "./ports/overloaded.ts";
+export { CallQueue, type QueuedKind } from "./resilience/call-queue.ts";
 export { Circuit } from "./resilience/circuit.ts";
 export { Deadline, PendingCall, type Timing } from "./resilience/deadline.ts";
 export { FailureAnswers, shedCheck } from "./resilience/failure-answers.ts";

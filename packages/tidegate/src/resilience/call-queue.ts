@@ -1,7 +1,7 @@
 // Keeps a store from getting more calls than it can answer in time: it would then seem to be away, and its limits would
 // be off. Further calls wait, those of quiet keys first. A call that finds no turn by its deadline is shed.
 
-import { TidegateError } from "../errors.ts";
+import { OVERLOADED } from "../ports/overloaded.ts";
 import type { Thenable } from "../ports/store.ts";
 import { type CallKind, type Deadline, type Load, PendingCall, STEPS } from "./deadline.ts";
 
@@ -12,8 +12,7 @@ const IN_FLIGHT_PER_MS = 10;
 const MOST_IN_FLIGHT = 2_500;
 /**
  * Weight in flight for a burst of different keys. The store then works while this process still reads the burst: 1,000
- * lists of two keys are answered in time, of which the queue alone would shed 400. It does not grow with the deadline:
- * with shards, each key is a call of its own, and the Redis store fails calls beyond 10,000.
+ * lists of two keys are answered in time, of which the queue alone would shed 400.
  */
 const BURST_IN_FLIGHT = 4_000;
 /** Waiting calls for each unit of weight in flight. No more can have their turn within the deadline. */
@@ -23,12 +22,6 @@ const KEPT_SHARE = 0.8;
 
 /** A call in the last step of its deadline is not sent: it would be charged, and answered too late. */
 const TOO_OLD = (STEPS - 1) / STEPS;
-
-/** The error of a call that was shed. Created once, because a stack trace takes longer than a decision. */
-export const OVERLOADED = new TidegateError(
-  "STORE_UNAVAILABLE",
-  "overloaded: more calls arrive than can be answered within their deadline; try again in 1 s",
-);
 
 /** One kind of calls. Its `fallback` receives OVERLOADED for a call that is shed. */
 export interface QueuedKind<Request, Answer> extends CallKind<Request, Answer> {

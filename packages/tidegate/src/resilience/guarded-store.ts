@@ -7,6 +7,7 @@ import { isUnavailable, TidegateError } from "../errors.ts";
 import { memoize } from "../policy/memoize.ts";
 import { isNever, MAX_DEADLINE_MS, type Policy } from "../policy/policy.ts";
 import type { Clock } from "../ports/clock.ts";
+import { OVERLOADED } from "../ports/overloaded.ts";
 import type {
   Command,
   LeaseCommand,
@@ -17,7 +18,7 @@ import type {
   TakeCommand,
 } from "../ports/store.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
-import { type CallQueue, OVERLOADED, type QueuedKind } from "./call-queue.ts";
+import type { CallQueue, QueuedKind } from "./call-queue.ts";
 import { type Circuit, Circuits } from "./circuit.ts";
 import { DeadlineError, type TimedCall, within } from "./deadline.ts";
 import { DenialCache } from "./denial-cache.ts";

@@ -16,6 +16,7 @@ import {
   createPacedStore,
   FLOOD_LIMIT,
 } from "../../../../test/support/flood.ts";
+import { OVERLOADED } from "../../src/ports/overloaded.ts";
 import { createWarningTelemetry } from "../../src/runtime/warnings.ts";
 import { settled } from "../support/manual-timer.ts";
 import { ANSWERS } from "./guarded-limiter.ts";
@@ -207,6 +208,12 @@ test("if too many calls wait, those of the busiest key are denied at once", asyn
   await settled();
   assert.ok(shed.length >= 1_500);
   assert.deepEqual(new Set(shed), new Set(["flooder overload false 1000"]));
+});
+
+test("a call beyond the store's own bound is denied too", async () => {
+  const { check, store } = createPaced();
+  store.decide = () => Promise.reject(OVERLOADED);
+  assert.deepEqual(await tally([check("ann")]), { "overload false": 1 });
 });
 
 test("a shadow policy admits the calls that are shed", async () => {

@@ -7,6 +7,7 @@ import { messageOf, type TidegateError } from "../../errors.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { Listeners } from "../../ports/listeners.ts";
+import { OVERLOADED } from "../../ports/overloaded.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import {
   type Command,
@@ -151,15 +152,11 @@ export class InRedis implements Store {
 
   /**
    * Adds a command to the batch of its group, which is sent at the end of the turn, or once it is full.
-   * @throws TidegateError STORE_UNAVAILABLE if too many commands or calls are in flight.
+   * @throws OVERLOADED if too many commands or calls are in flight, as in a burst on many shards.
    */
   #add(policy: Policy, key: string, pending: Pending): void {
-    if (this.#waitingCommands >= MAX_WAITING_COMMANDS) {
-      throw this.#fault(`${MAX_WAITING_COMMANDS} checks are in flight already`);
-    }
-    if (this.#waitingCalls >= MAX_WAITING_CALLS) {
-      throw this.#fault(`${MAX_WAITING_CALLS} calls are in flight already`);
-    }
+    if (this.#waitingCommands >= MAX_WAITING_COMMANDS || this.#waitingCalls >= MAX_WAITING_CALLS)
+      throw OVERLOADED;
     const { nameOf, maxBatch, scheduler } = this.#options;
     const { groupOf } = this.#shards;
     const group = groupOf === undefined ? ANY_GROUP : groupOf(nameOf(policy.name, key));

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { slidingLog, tokenBucket } from "tidegate";
 import { createPolicy } from "../../../src/policy/policy.ts";
+import { OVERLOADED } from "../../../src/ports/overloaded.ts";
 import { InRedis } from "../../../src/stores/redis/in-redis.ts";
 import { createKeyNames, type HashTag } from "../../../src/stores/redis/key.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
@@ -63,7 +64,7 @@ test("trap 8: requests to a hanging Redis are bounded, and all are answered in t
   }
   assert.deepEqual(Object.fromEntries(messages), {
     "Redis gave no answer: gone": 100_000,
-    "Redis gave no answer: 100000 checks are in flight already": 20_000,
+    [OVERLOADED.message]: 20_000,
   });
   const next = Promise.resolve(store.decide(log, "k", 1, true));
   endTurn();
@@ -85,7 +86,7 @@ test("trap 8: each key of a combined request counts, and calls to a Cluster are 
       Promise.resolve(store.run({ kind: "take", parts })).then(
         () => assert.fail("answered"),
         ({ message }: Error) => {
-          refused += message.includes("100000 checks are in flight") ? 1 : 0;
+          refused += message === OVERLOADED.message ? 1 : 0;
         },
       ),
     );
