@@ -24,6 +24,15 @@ export class TidegateError extends Error {
   }
 }
 
+/**
+ * The error of a call that is shed. A check that gets it is denied, whatever the policy's `onStoreFailure` is. Created
+ * once, because a stack trace takes longer than a decision.
+ */
+export const OVERLOADED = /* @__PURE__ */ new TidegateError(
+  "STORE_UNAVAILABLE",
+  "overloaded: more calls arrive than can be answered within their deadline; try again in 1 s",
+);
+
 /** Creates the error for an option whose value must not be shown, or is not the problem. Else use optionError(). */
 export function invalidOption(field: string, message: string, cause?: unknown): TidegateError {
   return new TidegateError("INVALID_OPTION", message, { field, cause });

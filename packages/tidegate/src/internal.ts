@@ -5,7 +5,7 @@ export { abortable } from "./calls/call-context.ts";
 export { Turns } from "./calls/schedule.ts";
 export { withPermit } from "./calls/with-permit.ts";
 export { createUnlimited, withDegraded } from "./decision.ts";
-export { isUnavailable } from "./errors.ts";
+export { isUnavailable, OVERLOADED } from "./errors.ts";
 export { positiveInteger, validateOptions, validatePort } from "./policy/options.ts";
 export {
   validateCost,
@@ -14,7 +14,6 @@ export {
   validateRequest,
   validateRequests,
 } from "./policy/request.ts";
-export { OVERLOADED } from "./ports/overloaded.ts";
 export { CallQueue, type QueuedKind } from "./resilience/call-queue.ts";
 export { Circuit } from "./resilience/circuit.ts";
 export { Deadline, PendingCall, type Timing } from "./resilience/deadline.ts";

@@ -1,7 +1,7 @@
 // Keeps a store from getting more calls than it can answer in time: it would then seem to be away, and its limits would
 // be off. Further calls wait, those of quiet keys first. A call that finds no turn by its deadline is shed.
 
-import { OVERLOADED } from "../ports/overloaded.ts";
+import { OVERLOADED } from "../errors.ts";
 import type { Thenable } from "../ports/store.ts";
 import { type CallKind, type Deadline, type Load, PendingCall, STEPS } from "./deadline.ts";
 

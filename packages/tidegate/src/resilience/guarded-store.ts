@@ -3,11 +3,10 @@
 // is no failure: calls wait in the queue of their server, and are denied if they find no turn.
 
 import type { Decision } from "../decision.ts";
-import { isUnavailable, TidegateError } from "../errors.ts";
+import { isUnavailable, OVERLOADED, TidegateError } from "../errors.ts";
 import { memoize } from "../policy/memoize.ts";
 import { isNever, MAX_DEADLINE_MS, type Policy } from "../policy/policy.ts";
 import type { Clock } from "../ports/clock.ts";
-import { OVERLOADED } from "../ports/overloaded.ts";
 import type {
   Command,
   LeaseCommand,

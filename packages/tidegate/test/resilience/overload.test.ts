@@ -16,7 +16,7 @@ import {
   createPacedStore,
   FLOOD_LIMIT,
 } from "../../../../test/support/flood.ts";
-import { OVERLOADED } from "../../src/ports/overloaded.ts";
+import { OVERLOADED } from "../../src/errors.ts";
 import { createWarningTelemetry } from "../../src/runtime/warnings.ts";
 import { settled } from "../support/manual-timer.ts";
 import { ANSWERS } from "./guarded-limiter.ts";

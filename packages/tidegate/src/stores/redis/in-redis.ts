@@ -3,11 +3,10 @@
 // executed is never sent again.
 
 import type { Decision } from "../../decision.ts";
-import { messageOf, type TidegateError } from "../../errors.ts";
+import { messageOf, OVERLOADED, type TidegateError } from "../../errors.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { Listeners } from "../../ports/listeners.ts";
-import { OVERLOADED } from "../../ports/overloaded.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import {
   type Command,

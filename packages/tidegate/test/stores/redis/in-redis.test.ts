@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { slidingLog, tokenBucket } from "tidegate";
+import { OVERLOADED } from "../../../src/errors.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
-import { OVERLOADED } from "../../../src/ports/overloaded.ts";
 import { InRedis } from "../../../src/stores/redis/in-redis.ts";
 import { createKeyNames, type HashTag } from "../../../src/stores/redis/key.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
