@@ -107,7 +107,10 @@ export function shedCheck({ policy, key, cost }: Part, now: number): Decision {
 
 /** Like shedCheck(), for a take. */
 export function shedTake(take: TakeCommand, now: number): Outcome {
-  const decisions = take.parts.map((part) => shedCheck(part, now));
+  // The smallest limit names the denial: more likely that of the caller than a limit for everybody.
+  const decisions = take.parts
+    .map((part) => shedCheck(part, now))
+    .sort((a, b) => a.limit - b.limit);
   return uncountedOutcome(take, decisions, now);
 }
 

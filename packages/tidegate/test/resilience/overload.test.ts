@@ -216,6 +216,16 @@ test("a call beyond the store's own bound is denied too", async () => {
   assert.deepEqual(await tally([check("ann")]), { "overload false": 1 });
 });
 
+test("a shed list is denied under the key with the smallest limit", async () => {
+  const { limiter, store } = createPaced();
+  store.run = () => Promise.reject(OVERLOADED);
+  const { policy, key } = await CALLS["lists with a common key"]!(limiter, {
+    policy: "api",
+    key: "ann",
+  });
+  assert.deepEqual([policy, key], ["api", "ann"]);
+});
+
 test("a shadow policy admits the calls that are shed", async () => {
   const { check, advanceMs } = createPaced({ shadow: true });
   const answers = range(2_000).map(() => check("flooder"));
