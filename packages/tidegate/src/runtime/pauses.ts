@@ -1,7 +1,5 @@
 // Notices that this process did not run for a while, as a serverless function between two requests.
 
-import { nodeModule } from "./node-module.ts";
-
 const TICK_MS = 250;
 /** Shorter than the shortest `timeout` of Redis, which is a second. */
 const PAUSE_MS = 900;
@@ -22,7 +20,8 @@ export function watchPauses(paused: () => void): PauseWatch {
     lastMs = nowMs;
     if (gapMs > PAUSE_MS) paused();
   };
-  const timers = nodeModule("timers")!;
+  // Bun and Deno have this module too. The global function may be the fake of a test, or return no object.
+  const timers = globalThis.process.getBuiltinModule("timers");
   const timer = timers.setInterval(check, TICK_MS).unref();
   return { check, stop: () => timers.clearInterval(timer) };
 }
