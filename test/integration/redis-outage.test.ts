@@ -275,7 +275,8 @@ describe("a replica", options, () => {
     const [first, second] = await Promise.all([startRedis(), startRedis()]);
     const name = await startForwarder(first.port);
     const limiter = open({ url: name.url });
-    await limiter.ping();
+    // Unlike a ping, a check ends only after the test for shards, which would otherwise meet the replica first.
+    await check(limiter, "other");
     await first.client.call("REPLICAOF", "127.0.0.1", String(second.port));
     name.leadTo(second.port);
     await rejectsWithin(check(limiter), /READONLY/);
