@@ -17,8 +17,8 @@ for (const [name, least] of Object.entries(NUMBERS)) {
   process.env[`TIDEGATE_RACES_${name.toUpperCase()}`] = value;
 }
 
-// The rest is the same as `npm test -- FILES`.
-process.argv.splice(2, Number.POSITIVE_INFINITY, "test/races/*.test.ts");
+// The rest is the same as `npm run test:long -- FILES`.
+process.argv.splice(2, Number.POSITIVE_INFINITY, "--long", "test/races/*.test.ts");
 await import("./test.mjs");
 
 function parse() {

@@ -1,15 +1,16 @@
-// `npm test`: installs missing packages, checks types and lint, and runs every test that needs only npm packages and
-// Redis. `--fast` runs only the quick tests, which need no Redis. Other arguments (files, or options of Node's test
-// runner) run only those tests, without the checks.
+// `npm test`: installs missing packages, checks types and lint, and runs the tests that need only npm packages and
+// Redis, at a small size. `--fast` runs only the quick tests, which need no Redis. Other arguments (files, or options
+// of Node's test runner) run only those tests, without the checks.
+// `npm run test:long` passes `--long` first: the same tests at their full size, and the packed packages.
 
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { ensurePackages, root } from "./shared/packages.mjs";
 import { ensureRedisServer } from "./shared/redis-server.mjs";
-import { testRunnerArguments } from "./shared/test-arguments.mjs";
 import { endWithNpm, runNode, runTests } from "./shared/test-runner.mjs";
 
-const TESTS = ["packages/*/test/**/*.test.ts", "test/!(outside)/**/*.test.ts"];
+const TESTS = ["packages/*/test/**/*.test.ts", "test/!(outside|package)/**/*.test.ts"];
+const LONG_TESTS = [...TESTS, "test/package/*.test.ts"];
 /** No test of these starts another process. */
 const FAST_TESTS = [
   "packages/tidegate/test/**/*.test.ts",
@@ -19,16 +20,17 @@ const FAST_TESTS = [
 
 ensurePackages();
 endWithNpm();
-const env = { ...process.env, ...redisEnvironment() };
+const isLong = process.argv[2] === "--long";
+const env = { ...process.env, ...redisEnvironment(), TIDEGATE_TEST_LONG: isLong ? "1" : undefined };
 
-const given = process.argv.slice(2);
+const given = process.argv.slice(isLong ? 3 : 2);
 const isFast = given.includes("--fast");
 if (isFast && given.length > 1) {
   console.error(`--fast has its own tests and takes no other argument; got ${given.join(" ")}`);
   process.exit(2);
 }
 let failed = false;
-if (given.length === 0 || isFast) {
+if (!isLong && (given.length === 0 || isFast)) {
   for (const project of ["tsconfig.json", "tsconfig.dashboard.json"]) {
     failed = !(await step(`Types (${project})`, "typescript/bin/tsc", ["-p", project])) || failed;
   }
@@ -38,11 +40,13 @@ if (given.length === 0 || isFast) {
 }
 // Many tests wait for servers, so twice as many files as cores keep the cores busy.
 const parallel = Math.min(2 * availableParallelism(), 8);
-const all = isFast ? FAST_TESTS : TESTS;
-const args = testRunnerArguments(isFast ? [] : given, all);
-const status = await runTests({ parallel, args, env });
+const size = isLong ? { all: LONG_TESTS, timeoutMinutes: 20 } : { all: TESTS, timeoutMinutes: 5 };
+const chosen = isFast ? { given: [], all: FAST_TESTS } : { given };
+const status = await runTests({ parallel, ...size, ...chosen, env });
 const seconds = Math.round(performance.now() / 1_000);
-console.log(`npm test took ${Math.floor(seconds / 60)} min ${seconds % 60} s.`);
+console.log(`The run took ${Math.floor(seconds / 60)} min ${seconds % 60} s.`);
+if (!isLong)
+  console.log("`npm run test:long` runs all tests at their full size, also the skipped ones.");
 process.exit(status !== 0 ? status : failed ? 1 : 0);
 
 function redisEnvironment() {

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { whenOrphaned } from "./orphaned.mjs";
 import { root } from "./packages.mjs";
 import { pinnedNode, SOURCE_CONDITION } from "./pinned-node.mjs";
+import { testRunnerArguments } from "./test-arguments.mjs";
 
 /** Node's compile cache. Each test file is a process of its own, and starts in two thirds of the time with it. */
 const COMPILED = join(root, "node_modules", ".cache", "compiled");
@@ -20,8 +21,13 @@ export function endWithNpm() {
   });
 }
 
-/** Runs tests, at most `parallel` files at a time; resolves with the exit code. The summary is printed last. */
-export function runTests({ parallel, args, env }) {
+/**
+ * Runs tests, at most `parallel` files at a time; resolves with the exit code. The summary is printed last.
+ * @param given the user's arguments. Without any, `all` runs, and prints a line for each file instead of each test.
+ * @param timeoutMinutes ends a test that hangs. At least 30 times what the slowest test takes on a quiet machine.
+ */
+export function runTests({ parallel, given, all, timeoutMinutes, env }) {
+  const reporter = given.length === 0 ? new URL("file-reporter.mjs", import.meta.url) : "spec";
   return runNode(
     [
       SOURCE_CONDITION,
@@ -29,13 +35,12 @@ export function runTests({ parallel, args, env }) {
       "--disable-warning=ExperimentalWarning",
       "--test",
       `--test-concurrency=${parallel}`,
-      "--test-reporter=spec",
-      // A test that hangs fails the run after this time.
-      "--test-timeout=300000",
+      `--test-reporter=${reporter}`,
+      `--test-timeout=${timeoutMinutes * 60_000}`,
       // A failed test may leave a connection open. Its file would never end.
       "--test-force-exit",
       `--import=${new URL("blocking-output.mjs", import.meta.url)}`,
-      ...args,
+      ...testRunnerArguments(given, all),
     ],
     env,
   );

@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { type CodeBlock, codeBlocks, parseCodeBlocks } from "../support/code-blocks.ts";
+import { isLong } from "../support/size.ts";
 import { allFiles } from "../tidy/repository-files.ts";
 import { checkBlock } from "./check-block.ts";
 import { compile, programsOf } from "./programs.ts";
@@ -40,6 +41,9 @@ const directory = mkdtempSync(join(tmpdir(), "tidegate-docs-"));
 after(() => rmSync(directory, { recursive: true }));
 const typeErrors = compile(directory, programs);
 
+/** `npm test` only compiles and parses the blocks of pages with these, which take many seconds. */
+const SLOW = /tidegate (-- )?(demo|simulate)|\bsimulate\(/;
+
 async function checkPage(page: string, blocks: readonly CodeBlock[]): Promise<void> {
   const problems = typeErrors.filter((error) => error.startsWith(`${page}/`));
   for (const [index, block] of blocks.entries()) {
@@ -48,7 +52,7 @@ async function checkPage(page: string, blocks: readonly CodeBlock[]): Promise<vo
     });
   }
   if (problems.length > 0) throw new Error(problems.join("\n"));
-  await runExamples(page, blocks);
+  if (isLong || !blocks.some(({ code }) => SLOW.test(code))) await runExamples(page, blocks);
 }
 
 for (const { page, blocks } of pages) {

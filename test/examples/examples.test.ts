@@ -6,6 +6,7 @@ import { once } from "node:events";
 import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { eventually } from "../support/eventually.ts";
+import { onlyLong } from "../support/size.ts";
 
 interface Started {
   readonly child: ChildProcess;
@@ -35,7 +36,9 @@ async function run(context: TestContext, name: string): Promise<readonly string[
   return stdout.trimEnd().split("\n");
 }
 
-test("cluster: four processes share one exact limit through a Unix socket", async (context) => {
+test("cluster: four processes share one exact limit through a Unix socket", {
+  skip: onlyLong,
+}, async (context) => {
   assert.deepEqual(await run(context, "cluster"), [
     "4 workers made 400 requests; 150 were admitted",
   ]);
@@ -49,7 +52,9 @@ test("gossip: three limiters in one process share their counts", async (context)
   ]);
 });
 
-test("simulation: prints a line for each configuration, and no broken promise", async (context) => {
+test("simulation: prints a line for each configuration, and no broken promise", {
+  skip: onlyLong,
+}, async (context) => {
   const lines = await run(context, "simulation");
   const figures = lines.map((line) => {
     const found = /^(\w+) +admits (\d\.\d{3}) of .* calls Redis (\d\.\d\d) times/.exec(line);

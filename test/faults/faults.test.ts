@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { withoutRedis } from "../support/redis-server.ts";
+import { onlyLong } from "../support/size.ts";
 import { FAULTS } from "./faults.ts";
 import { Nodes } from "./nodes.ts";
 import { MODES } from "./orders.ts";
@@ -33,6 +34,9 @@ const TELLING = [
 /** Those of them for which leases in hand make a difference. */
 const TELLING_OF_LEASES = ["killed-empty", "killed-with-data", "frozen", "blocked-loop"];
 
+/** `npm test` runs these, with `central`. */
+const COMMONEST = ["killed-empty", "frozen", "cut-mid-reply"];
+
 const unhandled: string[] = [];
 const note = (error: unknown) => unhandled.push(String(error));
 
@@ -54,7 +58,10 @@ describe("under load from three nodes", { skip: withoutRedis }, () => {
   for (const { name, coordination } of runs) {
     const fault = FAULTS.find((one) => one.name === name);
     assert.ok(fault !== undefined, `there is no fault ${name}`);
-    test(`${fault.title}, ${coordination}: right answers, nothing pending, few probes`, async () => {
+    const skip = !(COMMONEST.includes(name) && coordination === "central") && onlyLong;
+    test(`${fault.title}, ${coordination}: right answers, nothing pending, few probes`, {
+      skip,
+    }, async () => {
       const run = await runFault(fault, nodes, {
         coordination,
         modes: MODES,

@@ -4,24 +4,27 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { after, before, test } from "node:test";
+import { type TestContext, test } from "node:test";
 import type { Limit } from "tidegate";
 import { ALGORITHMS, BUSY_LEASES, historyArbitrary } from "../support/histories.ts";
 import { holdEqual } from "../support/hold-equal.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../support/redis-server.ts";
+import { onlyLong, sized } from "../support/size.ts";
 
-const HISTORIES = 2_000;
+const HISTORIES = sized(2_000, 60);
 const SEEDS = JSON.parse(
   readFileSync(new URL("../fixtures/differential-seeds.json", import.meta.url), "utf8"),
 ) as { algorithm: Limit["algorithm"]; seed: number; restarts: boolean; numRuns?: number }[];
-let server: RedisServer;
 
-before(async () => {
-  if (withoutRedis === false) server = await startRedis();
-});
-after(() => server?.stop());
+/** Each test has its own Redis. A test that exceeds its time then ends with it, and cannot spoil the next ones. */
+async function startOwnRedis(context: TestContext): Promise<RedisServer> {
+  const server = await startRedis();
+  context.after(() => server.stop());
+  return server;
+}
 
-test("histories that differed in the past", { skip: withoutRedis }, async () => {
+test("histories that differed in the past", { skip: onlyLong || withoutRedis }, async (context) => {
+  const server = await startOwnRedis(context);
   assert.ok(SEEDS.length > 0);
   for (const { algorithm, seed, restarts, numRuns = 60 } of SEEDS) {
     await holdEqual(server, historyArbitrary(algorithm, restarts), { seed, numRuns });
@@ -30,14 +33,15 @@ test("histories that differed in the past", { skip: withoutRedis }, async () => 
 
 test("memory and Redis grant the same leases after many refunds", {
   skip: withoutRedis,
-}, async () => {
-  await holdEqual(server, BUSY_LEASES, { numRuns: 300 });
+}, async (context) => {
+  await holdEqual(await startOwnRedis(context), BUSY_LEASES, { numRuns: sized(300) });
 });
 
 for (const algorithm of ALGORITHMS) {
   test(`memory and Redis return the same decisions, field by field: ${algorithm}`, {
     skip: withoutRedis,
-  }, async () => {
+  }, async (context) => {
+    const server = await startOwnRedis(context);
     const answers = await holdEqual(server, historyArbitrary(algorithm, true), {
       numRuns: HISTORIES,
     });

@@ -5,11 +5,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { showExactness } from "../support/exactness.ts";
 import { withoutRedis } from "../support/redis-server.ts";
+import { sized } from "../support/size.ts";
+
+const REQUESTS = sized(10_000, 2_000);
 
 test("two services on one Redis admit exactly what the limits allow", {
   skip: withoutRedis,
 }, async () => {
-  const results = await showExactness({ requests: 10_000, concurrency: 256, roomMs: 10_000 });
+  const results = await showExactness({ requests: REQUESTS, concurrency: 256, roomMs: 10_000 });
   assert.deepEqual(
     results.map(({ limit }) => limit),
     ["fixed window", "token bucket"],
@@ -20,6 +23,6 @@ test("two services on one Redis admit exactly what the limits allow", {
     const answers = `${admitted} admitted, ${unanswered} unanswered, ${allowed} allowed`;
     assert.ok(admitted <= allowed && allowed <= admitted + unanswered, answers);
     // The refill, and so the number of admitted requests, depends on the speed of the machine.
-    assert.ok(requests >= 10_000 && admitted < requests, `${admitted} of ${requests}`);
+    assert.ok(requests >= REQUESTS && admitted < requests, `${admitted} of ${requests}`);
   }
 });

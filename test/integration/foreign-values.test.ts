@@ -20,6 +20,7 @@ import { recordKey, redisKey } from "../../packages/tidegate/src/stores/redis/ke
 import { createManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
 import { openManualRedis, setRedisClock } from "../support/manual-redis.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../support/redis-server.ts";
+import { sized } from "../support/size.ts";
 
 const LIMITS: readonly (readonly Limit[])[] = [
   [tokenBucket({ capacity: 10, refill: "10/s" })],
@@ -186,7 +187,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
           return server.client.set(name, value);
         });
       }),
-      { numRuns: 300 },
+      { numRuns: sized(300) },
     );
   });
 

@@ -7,6 +7,7 @@ import { createPolicy } from "../../packages/tidegate/src/policy/policy.ts";
 import { createManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
 import { openManualRedis, setRedisClock } from "../support/manual-redis.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../support/redis-server.ts";
+import { onlyLong } from "../support/size.ts";
 
 let server: RedisServer;
 
@@ -18,7 +19,7 @@ after(() => server?.stop());
 const COUNT = 300;
 
 test("memory and Redis give back the same for 300 reservations, more than are tracked one by one", {
-  skip: withoutRedis,
+  skip: onlyLong || withoutRedis,
 }, async () => {
   const clock = createManualClock();
   const redis = openManualRedis(server, clock, "many");

@@ -22,6 +22,7 @@ import {
   startRedisCluster,
   withoutRedis,
 } from "../support/redis-server.ts";
+import { onlyLong } from "../support/size.ts";
 
 const options = { skip: withoutRedis };
 const LIMIT = 1_000_000;
@@ -117,7 +118,9 @@ describe("a Redis that cannot be reached", options, () => {
 });
 
 describe("a Redis that hangs", options, () => {
-  test("under load: rejects in time, frees its memory, and runs fewer than half of the checks later", async () => {
+  test("under load: rejects in time, frees its memory, and runs fewer than half of the checks later", {
+    skip: onlyLong,
+  }, async () => {
     const server = await startRedis();
     const limiter = open({ url: server.url });
     await check(limiter);

@@ -91,9 +91,11 @@ describe("Redis store", { skip: withoutRedis }, () => {
     for (const name of names) {
       assert.match(name, /^tidegate:(v2:\{(api|hourly):[^}]+\}|\{ping\}(:server)?)$/);
       const expiry = await server.client.pttl(name);
+      // The keys of a ping live for moments: 0 is their last millisecond, -2 their end. -1 would be "never".
+      const hasJustExpired = name.includes("{ping}") && (expiry === 0 || expiry === -2);
       assert.ok(
         // A reset is remembered for a day.
-        expiry > 0 && expiry <= 86_402_000,
+        hasJustExpired || (expiry > 0 && expiry <= 86_402_000),
         `${name} expires in ${expiry} ms`,
       );
     }

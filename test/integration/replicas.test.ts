@@ -18,6 +18,7 @@ import {
   startRedisCluster,
   withoutRedis,
 } from "../support/redis-server.ts";
+import { onlyLong } from "../support/size.ts";
 
 const limits = [fixedWindow({ limit: 1_000, window: "24h" })];
 
@@ -91,7 +92,7 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
     });
   }
 
-  test("in a Cluster, each node waits for its own replica", async (context) => {
+  test("in a Cluster, each node waits for its own replica", { skip: onlyLong }, async (context) => {
     const cluster = await startRedisCluster(() => AT_ONCE);
     context.after(() => cluster.stop());
     const [master] = cluster.nodes;

@@ -6,9 +6,11 @@ import { memoryStore } from "tidegate";
 import { type RedisClient, redisStore } from "tidegate/redis";
 import { extendDeadlines } from "../support/patient.ts";
 import { startRedis, startRedisCluster, withoutRedis } from "../support/redis-server.ts";
+import { onlyLong } from "../support/size.ts";
 import { type StoreUnderTest, storeContract } from "./store-contract.ts";
 
 const options = { skip: withoutRedis };
+const ofClients = { skip: onlyLong || withoutRedis };
 
 extendDeadlines();
 
@@ -33,7 +35,7 @@ storeContract(
     const client = new Redis(url);
     return { client, close: () => client.disconnect() };
   }),
-  options,
+  ofClients,
 );
 
 storeContract(
@@ -43,7 +45,7 @@ storeContract(
     await client.connect();
     return { client, close: () => client.destroy() };
   }),
-  options,
+  ofClients,
 );
 
 storeContract(
@@ -58,7 +60,7 @@ storeContract(
     const client = new Cluster(ports.map((port) => ({ host: "127.0.0.1", port })));
     return { client, close: () => client.disconnect() };
   }),
-  options,
+  ofClients,
 );
 
 storeContract(
@@ -69,7 +71,7 @@ storeContract(
     await client.connect();
     return { client, close: () => client.destroy() };
   }),
-  options,
+  ofClients,
 );
 
 /** Connection of a test to Redis: a URL, or one client for all its stores. */

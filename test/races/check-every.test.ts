@@ -8,6 +8,7 @@ import { type Entry, Ledger } from "../support/ledger.ts";
 import { type Round, race, runRounds } from "../support/race.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../support/redis-server.ts";
 import type { SeededRandom } from "../support/seeded-random.ts";
+import { onlyLong } from "../support/size.ts";
 import { LIMITS, type PolicyName } from "./policies.ts";
 
 /** After this many groups the keys change, so that some groups always have room and others have none. */
@@ -54,7 +55,9 @@ describe("checkEvery, in 8 processes at once", { skip: withoutRedis }, () => {
     });
   });
 
-  test("traps 2, 12: killed processes leave no limit exceeded and no key without expiry", async () => {
+  test("traps 2, 12: killed processes leave no limit exceeded and no key without expiry", {
+    skip: onlyLong,
+  }, async () => {
     await runRounds([redis], 6_000, async (round) => {
       const { ledger, unanswered } = await raceGroups(round);
       await checkAccounts(ledger, fleet, redis.client);

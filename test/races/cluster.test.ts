@@ -11,13 +11,14 @@ import { type Entry, Ledger } from "../support/ledger.ts";
 import { askSeveral, type Round, race, runRounds } from "../support/race.ts";
 import { type RedisCluster, startRedisCluster, withoutRedis } from "../support/redis-server.ts";
 import type { SeededRandom } from "../support/seeded-random.ts";
+import { onlyLong } from "../support/size.ts";
 import { LIMITS, type PolicyName } from "./policies.ts";
 
 /** After this many groups the keys change to ones that have room. */
 const GROUPS_EACH = 500;
 
 describe("checkEvery over the slots of a Cluster, in 8 processes at once", {
-  skip: withoutRedis,
+  skip: onlyLong || withoutRedis,
 }, () => {
   let cluster: RedisCluster;
   let client: Cluster;

@@ -8,6 +8,7 @@ import { type Entry, Ledger } from "../support/ledger.ts";
 import { type Round, race, runRounds } from "../support/race.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../support/redis-server.ts";
 import type { SeededRandom } from "../support/seeded-random.ts";
+import { onlyLong } from "../support/size.ts";
 import { LIMITS, type PolicyName } from "./policies.ts";
 
 const PLAIN = ["user", "bucket", "endpoint", "counter", "pair"] as const;
@@ -15,7 +16,7 @@ const PLAIN = ["user", "bucket", "endpoint", "counter", "pair"] as const;
 const REQUESTS_EACH = 1_500;
 
 describe("plain checks beside groups, ids and refunds, in 8 processes at once", {
-  skip: withoutRedis,
+  skip: onlyLong || withoutRedis,
 }, () => {
   let redis: RedisServer;
   let fleet: Fleet;

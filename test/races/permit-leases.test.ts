@@ -5,6 +5,7 @@ import { after, before, describe, test } from "node:test";
 import { eventually } from "../support/eventually.ts";
 import { FLEET_SIZE, type Fleet, startFleet } from "../support/fleet.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../support/redis-server.ts";
+import { onlyLong } from "../support/size.ts";
 import { nowMs } from "../support/units-in-redis.ts";
 import { LEASE_MS, LIMITS } from "./policies.ts";
 
@@ -67,7 +68,9 @@ describe("leases of 8 processes", { skip: withoutRedis }, () => {
     return denials.length;
   }
 
-  test("trap 10: work that takes longer than its lease keeps its permit, until its process is killed", async () => {
+  test("trap 10: work that takes longer than its lease keeps its permit, until its process is killed", {
+    skip: onlyLong,
+  }, async () => {
     const workers = [0, 1, 2];
     assert.equal(workers.length, LIMITS.guarded);
     const works = workers.map((place) => fleet.call(place, "beginWork", guarded, `work-${place}`));

@@ -9,6 +9,7 @@ import { Holds } from "../support/holds.ts";
 import { Ledger } from "../support/ledger.ts";
 import { race, runRounds } from "../support/race.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../support/redis-server.ts";
+import { onlyLong } from "../support/size.ts";
 import { unitsInRedis } from "../support/units-in-redis.ts";
 import { LEASE_MS, LIMITS } from "./policies.ts";
 
@@ -22,7 +23,7 @@ const HELD_NOW = `
   return units`;
 const KEYS = ["a", "b", "c", "d"];
 
-describe("acquire and release, in 8 processes at once", { skip: withoutRedis }, () => {
+describe("acquire and release, in 8 processes at once", { skip: onlyLong || withoutRedis }, () => {
   let redis: RedisServer;
   let fleet: Fleet;
   before(async () => {

@@ -9,13 +9,14 @@ import { type Entry, Ledger } from "../support/ledger.ts";
 import { askSeveral, race, runRounds } from "../support/race.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../support/redis-server.ts";
 import type { SeededRandom } from "../support/seeded-random.ts";
+import { onlyLong } from "../support/size.ts";
 import { unitsInRedis } from "../support/units-in-redis.ts";
 import { LIMITS, type PolicyName } from "./policies.ts";
 
 /** After this many requests the keys change to ones that have room. */
 const REQUESTS_EACH = 700;
 
-describe("request ids, in 8 processes at once", { skip: withoutRedis }, () => {
+describe("request ids, in 8 processes at once", { skip: onlyLong || withoutRedis }, () => {
   let redis: RedisServer;
   let fleet: Fleet;
   before(async () => {

@@ -9,6 +9,7 @@ import { Ledger } from "../support/ledger.ts";
 import { type Round, race, runRounds } from "../support/race.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../support/redis-server.ts";
 import type { SeededRandom } from "../support/seeded-random.ts";
+import { onlyLong } from "../support/size.ts";
 import { checkEntries, nowMs, unitsInRedis } from "../support/units-in-redis.ts";
 import { LIMITS, type PolicyName } from "./policies.ts";
 
@@ -84,7 +85,9 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
   }
 
   for (const kind of KINDS) {
-    test(`trap 2: estimates never exceed a limit, and the settled costs add up: ${kind.name}`, async () => {
+    test(`trap 2: estimates never exceed a limit, and the settled costs add up: ${kind.name}`, {
+      skip: onlyLong,
+    }, async () => {
       await runRounds([redis], 5_000, async (round) => {
         const { ledger } = await raceReservations({ ...round, kills: 0 }, kind);
         const { exact, units } = await checkAccounts(ledger, fleet, redis.client);
@@ -94,7 +97,9 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
     });
   }
 
-  test("trap 2: processes killed between reserve and settle leave only their reservations", async () => {
+  test("trap 2: processes killed between reserve and settle leave only their reservations", {
+    skip: onlyLong,
+  }, async () => {
     await runRounds([redis], 5_000, async (round) => {
       const { ledger, unanswered } = await raceReservations(round, FEW_KEYS);
       await checkAccounts(ledger, fleet, redis.client);
@@ -162,7 +167,9 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
     });
   }
 
-  test("trap 10: an expired reservation of a killed process counts in full and cannot be settled", async () => {
+  test("trap 10: an expired reservation of a killed process counts in full and cannot be settled", {
+    skip: onlyLong,
+  }, async () => {
     const ttlMs = 500;
     const key = "abandoned";
     const places = Array.from({ length: FLEET_SIZE }, (_, place) => place);

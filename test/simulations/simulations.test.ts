@@ -2,11 +2,12 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { onlyLong, sized } from "../support/size.ts";
 import { runSeed } from "./run-seed.ts";
 
-const SEEDS = 500;
+const SEEDS = sized(500, 12);
 /** A test has a time limit, so each runs a part of the seeds. */
-const SEEDS_IN_TEST = 50;
+const SEEDS_IN_TEST = sized(50, 4);
 const checks = new Set<string>();
 
 for (let first = 1; first <= SEEDS; first += SEEDS_IN_TEST) {
@@ -20,7 +21,7 @@ for (let first = 1; first <= SEEDS; first += SEEDS_IN_TEST) {
   });
 }
 
-test("the seeds exercised every check", () => {
+test("the seeds exercised every check", { skip: onlyLong }, () => {
   for (const coordination of ["local", "central", "hybrid", "gossip"]) {
     for (const check of ["bound", "fairness", "answers"]) {
       assert.ok(checks.has(`${coordination}, ${check}`), `${coordination} is judged by ${check}`);

@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { tokenBucket } from "tidegate";
 import { type ConfigurationReport, simulate, type TrafficOptions } from "tidegate/simulation";
+import { onlyLong } from "../support/size.ts";
 
 interface Load {
   readonly name: string;
@@ -108,8 +109,13 @@ function fairnessOf({ traffic, verdicts, units, admittedUnits }: ConfigurationRe
   };
 }
 
+/** A simulation takes time for each request and for each node. */
+function skipOf({ rate, seconds = 20, nodes = 5 }: Load) {
+  return (rate * seconds > 10_000 || nodes > 5) && onlyLong;
+}
+
 for (const load of ABOVE) {
-  test(`above the limit: ${load.name}`, async () => {
+  test(`above the limit: ${load.name}`, { skip: skipOf(load) }, async () => {
     const report = await run(load);
     const ratio = laterRatio(report);
     assert.ok(ratio >= 0.99, `admitted ${ratio} of the ideal`);
@@ -125,7 +131,7 @@ for (const load of ABOVE) {
 }
 
 for (const load of BELOW) {
-  test(`below the limit: ${load.name}`, async () => {
+  test(`below the limit: ${load.name}`, { skip: skipOf(load) }, async () => {
     const { units, admittedUnits } = await run(load);
     const denied = 1 - admittedUnits / units;
     assert.ok(denied <= 0.001, `denied ${denied} of the requests`);

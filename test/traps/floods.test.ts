@@ -7,6 +7,7 @@ import { hashToken } from "../../packages/server/src/access/token.ts";
 import { createGrpcClient, createHttpClient } from "../../packages/server/test/service-support.ts";
 import { FLOODS, flood } from "../support/floods.ts";
 import { freePort } from "../support/free-port.ts";
+import { onlyLong } from "../support/size.ts";
 import { startTidegate } from "../support/tidegate-process.ts";
 
 /** Makes the metrics show the peak of the resident memory in place of its current size. */
@@ -24,7 +25,9 @@ const CHECK = { policy: "api", key: "k" };
 const headers = { authorization: "Bearer good" };
 
 // Anonymous clients may do more than strangers, so they test the budget harder.
-test("trap 38: floods on all ports fit into 512 MiB, and a caller is served", async (t) => {
+test("trap 38: floods on all ports fit into 512 MiB, and a caller is served", {
+  skip: onlyLong,
+}, async (t) => {
   const [resp, peers] = [await freePort(), await freePort()];
   const service = await startTidegate(
     `resp: { port: ${resp} }

@@ -5,6 +5,7 @@ import { describe, test } from "node:test";
 import { fixedWindow, tokenBucket } from "tidegate";
 import { Cluster } from "../../packages/tidegate/test/gossip/cluster.ts";
 import { createSeededRandom } from "../support/seeded-random.ts";
+import { onlyLong } from "../support/size.ts";
 
 const NODES = 5;
 const CAPACITY = 100;
@@ -82,7 +83,9 @@ describe("gossip", () => {
     assert.ok(Math.abs(ours - 1) <= 0.02, `gossip admits ${ours} of the limit`);
   });
 
-  test("trap 17: after a partition heals, no key is locked out for longer than its bucket takes to fill", async () => {
+  test("trap 17: after a partition heals, no key is locked out for longer than its bucket takes to fill", {
+    skip: onlyLong,
+  }, async () => {
     for (const minutes of [1, 10]) {
       const cluster = new Cluster({
         policies: {

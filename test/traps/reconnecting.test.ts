@@ -18,6 +18,7 @@ import {
   withoutRedis,
 } from "../support/redis-server.ts";
 import { startWatched } from "../support/sentinel.ts";
+import { onlyLong } from "../support/size.ts";
 
 after(extendDeadlines());
 
@@ -143,7 +144,7 @@ describe("Sentinels", { skip: withoutRedis }, () => {
 });
 
 test("a slot that stays in migration is the reason in the log", {
-  skip: withoutRedis,
+  skip: onlyLong || withoutRedis,
 }, async (context) => {
   const cluster = await startRedisCluster();
   const { limiter, warnings } = open(context, { url: cluster.url });

@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { after, before, beforeEach, describe, type TestContext, test } from "node:test";
 import { eventually } from "../../../test/support/eventually.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../../test/support/redis-server.ts";
+import { onlyLong } from "../../../test/support/size.ts";
 import { startTidegate } from "../../../test/support/tidegate-process.ts";
 import { createGrpcClient, createHttpClient } from "./service-support.ts";
 
@@ -125,7 +126,9 @@ describe("services with leases", { skip: withoutRedis }, () => {
   after(() => redis.stop());
   beforeEach(() => redis.client.flushall());
 
-  test("under load, two services keep the limit, waste little of it and call Redis rarely", async (context) => {
+  test("under load, two services keep the limit, waste little of it and call Redis rarely", {
+    skip: onlyLong,
+  }, async (context) => {
     const nodes = [await start(context, redis, LIMITS), await start(context, redis, LIMITS)];
     const callsBefore = await scriptCalls(redis);
     const admitted: Record<string, number> = { bucket: 0, plan: 0 };
@@ -183,7 +186,9 @@ describe("services with leases", { skip: withoutRedis }, () => {
     assert.ok(waits > 0 && waits <= 0.05 * decided, `${waits} waited`);
   });
 
-  test("a status takes nothing and includes the leased units of the node", async (context) => {
+  test("a status takes nothing and includes the leased units of the node", {
+    skip: onlyLong,
+  }, async (context) => {
     const [one, other] = [
       await start(context, redis, LONG_LEASES),
       await start(context, redis, LONG_LEASES),
@@ -226,7 +231,9 @@ describe("services with leases", { skip: withoutRedis }, () => {
     });
   });
 
-  test("unspent units are returned, or expire with their window", async (context) => {
+  test("unspent units are returned, or expire with their window", {
+    skip: onlyLong,
+  }, async (context) => {
     const { check, status, held, units } = await start(context, redis, LIMITS);
     for (const [policy, event, other] of [
       ["plan", "returned", "expired"],

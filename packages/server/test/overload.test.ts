@@ -15,6 +15,7 @@ import {
   FLOODER,
 } from "../../../test/support/flood.ts";
 import { freePort } from "../../../test/support/free-port.ts";
+import { onlyLong } from "../../../test/support/size.ts";
 import { settled } from "../../tidegate/test/support/manual-timer.ts";
 import { FRAME } from "../src/rpc/frames.ts";
 import { systemTimers } from "../src/runtime/timers.ts";
@@ -172,7 +173,11 @@ const SETTINGS: Partial<PolicyOptions>[] = [
 for (const [name, door] of Object.entries(DOORS)) {
   for (const options of SETTINGS) {
     const { coordination, onStoreFailure = "no store" } = options;
-    test(`trap 32: ${name}: a flooder gets its limit (${coordination}, ${onStoreFailure})`, async (context) => {
+    // A flood that is taken for an outage does most harm with this pair.
+    const skip = !(coordination === "central" && onStoreFailure === "allow") && onlyLong;
+    test(`trap 32: ${name}: a flooder gets its limit (${coordination}, ${onStoreFailure})`, {
+      skip,
+    }, async (context) => {
       const { paced, service } = await start(context, options);
       // The Redis protocol holds calls back, and without a store no key is seen. So the wait has an end.
       const arrival = async (key: string) => {

@@ -6,6 +6,7 @@ import { describe, type TestContext, test } from "node:test";
 import { eventually } from "../../../test/support/eventually.ts";
 import { freePort } from "../../../test/support/free-port.ts";
 import { startRedis, startRedisCluster, withoutRedis } from "../../../test/support/redis-server.ts";
+import { onlyLong } from "../../../test/support/size.ts";
 import { startTidegate } from "../../../test/support/tidegate-process.ts";
 import { accepted, load } from "./config/support.ts";
 import { createHttpClient, startTestService } from "./service-support.ts";
@@ -204,7 +205,9 @@ describe("store outage", { skip: withoutRedis }, () => {
     );
   });
 
-  test("each master of a Redis Cluster has its own circuit", async (context) => {
+  test("each master of a Redis Cluster has its own circuit", {
+    skip: onlyLong,
+  }, async (context) => {
     const cluster = await startRedisCluster();
     context.after(() => cluster.stop());
     for (const { client } of cluster.nodes) {

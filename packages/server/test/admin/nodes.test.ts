@@ -10,6 +10,7 @@ import {
   startRedisCluster,
   withoutRedis,
 } from "../../../../test/support/redis-server.ts";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { gossipWith } from "../peers/support.ts";
 import { PATIENT_POLICIES, POLICIES } from "../service-support.ts";
 import { startNode, temporaryDirectory } from "./support.ts";
@@ -46,7 +47,9 @@ const isBlocked = async (node: Node, key: string) =>
   (await node.explain({ policy: "api", key })).limitName === "blocked";
 
 for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
-  const options = { skip: kind !== "gossip" && withoutRedis };
+  const options = {
+    skip: (kind === "Redis Cluster" && onlyLong) || (kind !== "gossip" && withoutRedis),
+  };
 
   test(
     `${kind}: a change reaches all nodes, outlasts them, and is undone on another`,

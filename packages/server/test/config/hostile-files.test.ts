@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { problemsOf } from "./support.ts";
 
 test("reports the position of bytes that are not UTF-8", () => {
@@ -56,7 +57,7 @@ test("an alias to its own parent is rejected", () => {
   );
 });
 
-test("a hundred thousand keys are rejected quickly", () => {
+test("a hundred thousand keys are rejected quickly", { skip: onlyLong }, () => {
   const text = Array.from({ length: 100_000 }, (_, index) => `k${index}: 1`).join("\n");
   assert.equal(problemsOf(text).length, 100_001);
 });
@@ -68,7 +69,9 @@ const manyOverrides = (write: (index: number) => string) => {
   return `policies:\n  api:\n${limits}    overrides:\n${lines.join("")}`;
 };
 
-test("ten thousand overrides are read quickly, and so are ten thousand invalid ones", () => {
+test("ten thousand overrides are read quickly, and so are ten thousand invalid ones", {
+  skip: onlyLong,
+}, () => {
   const right = [
     manyOverrides((index) => `{ key: "user:${index}", limits: [*l], until: 2027-01-01T00:00:00Z }`),
     manyOverrides((index) => `{ key: "user:${index}-*", unlimited: true }`),

@@ -17,6 +17,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { stringify } from "yaml";
+import { onlyLong, sized } from "../../../../test/support/size.ts";
 import { readFileSettings } from "../../src/config/read-file.ts";
 import { accepted, load } from "./support.ts";
 
@@ -156,7 +157,7 @@ test("valid files are read as written", async () => {
       assert.deepEqual(plain(read), plain(expected));
       createLimiter({ policies: read });
     }),
-    { numRuns: 60 },
+    { numRuns: sized(60) },
   );
 });
 
@@ -210,7 +211,9 @@ const document = fc.record(
   { requiredKeys: ["policies"] },
 );
 
-test("accepted policies create a limiter; rejected ones have a reason", async () => {
+test("accepted policies create a limiter; rejected ones have a reason", {
+  skip: onlyLong,
+}, async () => {
   let acceptances = 0;
   await fc.assert(
     fc.asyncProperty(document, async (written) => {
@@ -258,7 +261,7 @@ test("reading never throws, whatever the bytes", () => {
       const { problems, policies: read } = readFileSettings("f.yaml", bytes);
       assert.ok(problems.length > 0 || read.size > 0);
     }),
-    { numRuns: 2_000 },
+    { numRuns: sized(2_000) },
   );
 });
 

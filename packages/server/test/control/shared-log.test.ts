@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { sized } from "../../../../test/support/size.ts";
 import { throughPeers } from "../../src/cluster/through-peers.ts";
 import {
   appendChange,
@@ -117,6 +118,6 @@ test("logs merge to the same result in any order", () => {
       assert.deepEqual(mergeLogs(mergeLogs(c, b), a), all);
       assert.deepEqual(mergeLogs(all, a), all);
     }),
-    { numRuns: 1_000 },
+    { numRuns: sized(1_000) },
   );
 });

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { sized } from "../../../../test/support/size.ts";
 import * as decoders from "../../src/grpc/read-requests.ts";
 import { WireError } from "../../src/grpc/wire-reader.ts";
 import { decode, decodeCanonical, encode, isMessage, text } from "./proto-oracle.ts";
@@ -126,7 +127,7 @@ for (const codec of CODECS) {
           assert.deepEqual(codec.decode(encode(name, message)), { value: expected(message) });
         }
       }),
-      { numRuns: 400 },
+      { numRuns: sized(400) },
     );
   });
 
@@ -170,7 +171,7 @@ test("reading random bytes throws nothing but WireError", () => {
         assert.ok("value" in answer || answer.wrong.length > 0);
       }
     }),
-    { numRuns: 3_000 },
+    { numRuns: sized(3_000) },
   );
 });
 

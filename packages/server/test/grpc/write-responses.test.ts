@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import type { Decision, LimitStatus } from "tidegate";
+import { sized } from "../../../../test/support/size.ts";
 import {
   encodeDecision,
   encodeDecisions,
@@ -69,7 +70,7 @@ test("protobufjs reads a written decision", () => {
         assert.deepEqual(read(name, encodeOnlyDecision(given)), expected);
       }
     }),
-    { numRuns: 500 },
+    { numRuns: sized(500) },
   );
 });
 
@@ -123,7 +124,7 @@ test("protobufjs reads written reservations and permits; denied ones have no id"
       const permit = encodePermit({ ...given, id, cost, leaseMs: ms });
       assert.deepEqual(read("AcquireResponse", permit), { ...expected, lease_ms: heldMs });
     }),
-    { numRuns: 500 },
+    { numRuns: sized(500) },
   );
 });
 

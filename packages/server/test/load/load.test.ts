@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { eventually } from "../../../../test/support/eventually.ts";
 import { freePort } from "../../../../test/support/free-port.ts";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { type Outcome, runHere, start } from "../cli/support.ts";
 import { startTestService } from "../service-support.ts";
 
@@ -143,7 +144,9 @@ test("Ctrl-C ends it early with a summary", async (t) => {
   assert.match(stdout, /\n {2}Requests {2}\d+ in \d/);
 });
 
-test("a service that dies under load is counted as errors, with the reason", async (t) => {
+test("a service that dies under load is counted as errors, with the reason", {
+  skip: onlyLong,
+}, async (t) => {
   const { grpc, service } = await startService(t);
   const running = start(["load", "--url", grpc, "--rate", "100", "--duration", "1h", "--json"]);
   const lines = (pattern: RegExp) =>

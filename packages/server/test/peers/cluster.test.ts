@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { eventually } from "../../../../test/support/eventually.ts";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { type ClusterNode, withCluster } from "./cluster.ts";
 
 const FILE = `
@@ -77,7 +78,9 @@ test("three services share one count and report their peers", async (context) =>
   });
 });
 
-test("a killed node is logged once, and receives the counts after its restart", async (context) => {
+test("a killed node is logged once, and receives the counts after its restart", {
+  skip: onlyLong,
+}, async (context) => {
   await withCluster(context, FILE, async (nodes) => {
     const [a, b, c] = nodes as [ClusterNode, ClusterNode, ClusterNode];
     await eventually(async () => assert.equal(await b.check("api", 5), true));
@@ -118,7 +121,9 @@ test("a stopping node sends its remaining counts and leaves", async (context) =>
   });
 });
 
-test("a frozen node is away; each side uses the whole limit or its share, by policy", async (context) => {
+test("a frozen node is away; each side uses the whole limit or its share, by policy", {
+  skip: onlyLong,
+}, async (context) => {
   await withCluster(context, FILE, async (nodes) => {
     const [a, b, c] = nodes as [ClusterNode, ClusterNode, ClusterNode];
     for (const node of [b, c]) node.freeze();
@@ -141,7 +146,9 @@ test("a frozen node is away; each side uses the whole limit or its share, by pol
   });
 });
 
-test("messages with another secret are rejected, counted and logged", async (context) => {
+test("messages with another secret are rejected, counted and logged", {
+  skip: onlyLong,
+}, async (context) => {
   await withCluster(context, FILE, async (nodes, add) => {
     const stranger = add({ TIDEGATE_PEERS_SECRET: "another secret, as long" });
     await stranger.waitForReachable(1);

@@ -9,6 +9,7 @@ import { eventually } from "../../../../test/support/eventually.ts";
 import { startFaultProxy } from "../../../../test/support/fault-proxy.ts";
 import { freePort } from "../../../../test/support/free-port.ts";
 import { NODE_TLS, STRANGER_TLS, startNode } from "../../../../test/support/gossip-node.ts";
+import { onlyLong } from "../../../../test/support/size.ts";
 import type { GossipReadiness } from "../../src/peers/service-gossip.ts";
 import { createPeersLog } from "../../src/telemetry/peers-log.ts";
 import {
@@ -45,7 +46,9 @@ function isServing(port: number): Promise<boolean> {
   });
 }
 
-test("a service is ready after it has joined or found no peers, over HTTP and gRPC", async (context) => {
+test("a service is ready after it has joined or found no peers, over HTTP and gRPC", {
+  skip: onlyLong,
+}, async (context) => {
   const silent = await startNode(context);
   const proxy = await startFaultProxy({ target: silent.transport.port });
   context.after(() => proxy.stop());

@@ -3,13 +3,14 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createSeededRandom, type SeededRandom } from "../../../../test/support/seeded-random.ts";
+import { sized } from "../../../../test/support/size.ts";
 import { FRAME } from "../../src/rpc/frames.ts";
 import { literal } from "../../src/rpc/hpack.ts";
 import { STATUS } from "../../src/rpc/status.ts";
 import { until } from "../service-support.ts";
 import { answerOf, connectRaw, data, frame, head, startTestServer } from "./raw-client.ts";
 
-const FRAMES = Number(process.env.RPC_FUZZ_FRAMES ?? 20_000);
+const FRAMES = Number(process.env.RPC_FUZZ_FRAMES ?? sized(20_000));
 const SEED = Number(process.env.RPC_FUZZ_SEED ?? 1);
 const PATHS = ["/test/Echo", "/test/Stream", "/test/Big", "/test/Nope"];
 

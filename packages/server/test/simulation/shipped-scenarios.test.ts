@@ -9,6 +9,7 @@ import {
   type Scenario,
   simulate,
 } from "tidegate/simulation";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { readScenario } from "../../src/simulation/read-scenario.ts";
 import { listScenarios, loadShippedScenario } from "../../src/simulation/shipped-scenarios.ts";
 
@@ -62,7 +63,9 @@ test("every scenario of the package is valid and has a description", () => {
   for (const name of names) assert.ok(load(name).name.length > 20);
 });
 
-test("envoy-quota: 1, 5 and 50 Envoys use the limit, also 15 s after the faults", async () => {
+test("envoy-quota: 1, 5 and 50 Envoys use the limit, also 15 s after the faults", {
+  skip: onlyLong,
+}, async () => {
   for (const { name, timeline, messagesPerEnvoySecond } of Object.values(
     await run("envoy-quota", { whole: true }),
   )) {
@@ -79,7 +82,7 @@ test("envoy-quota: 1, 5 and 50 Envoys use the limit, also 15 s after the faults"
   }
 });
 
-test("redis-killed: each onStoreFailure has a different cost", async () => {
+test("redis-killed: each onStoreFailure has a different cost", { skip: onlyLong }, async () => {
   const { deny, allow, local, "hybrid, local": hybrid } = await run("redis-killed");
   assert.ok(deny!.admittedOverIdeal! < 0.9 && deny!.deniedEarlyUnits > 0.1 * deny!.units);
   assert.ok(allow!.admittedOverIdeal! > 1.1);
@@ -89,7 +92,9 @@ test("redis-killed: each onStoreFailure has a different cost", async () => {
   }
 });
 
-test("failover: the units of the lost half second are admitted again", async () => {
+test("failover: the units of the lost half second are admitted again", {
+  skip: onlyLong,
+}, async () => {
   const { "central, deny": central, "hybrid, deny": hybrid } = await run("failover", {
     whole: true,
   });
@@ -100,7 +105,9 @@ test("failover: the units of the lost half second are admitted again", async () 
   assert.ok(hybrid!.admittedUnits < hybrid!.idealUnits + 2 * lost);
 });
 
-test("notifications: leases call the store rarely and admit no more", async () => {
+test("notifications: leases call the store rarely and admit no more", {
+  skip: onlyLong,
+}, async () => {
   const { central, hybrid, local } = await run("notifications");
   assert.ok(Math.abs(central!.admittedOverIdeal! - 1) < 0.01);
   assert.ok(hybrid!.admittedOverIdeal! < 1.005 && hybrid!.admittedOverIdeal! > 0.97);
@@ -108,7 +115,9 @@ test("notifications: leases call the store rarely and admit no more", async () =
   assert.ok(hybrid!.storeCalls < central!.storeCalls / 2);
 });
 
-test("attacker: the store has little load, and other users lose nothing", async () => {
+test("attacker: the store has little load, and other users lose nothing", {
+  skip: onlyLong,
+}, async () => {
   const { central, local } = await run("attacker");
   const [users, attacker] = central!.traffic;
   assert.ok(central!.sources.cache! > attacker!.units / 2, "denials are known");
@@ -127,7 +136,9 @@ function ratio({ timeline }: ConfigurationReport, from: number, until: number): 
   return sum(admittedUnits) / sum(idealUnits);
 }
 
-test("gossip-partition: each side admits the whole limit or its share, then the nodes converge", async () => {
+test("gossip-partition: each side admits the whole limit or its share, then the nodes converge", {
+  skip: onlyLong,
+}, async () => {
   const runs = await run("gossip-partition");
   const { "every 0.1 s": tenth, "every 1 s": second, "every 5 s": five } = runs;
   const share = runs["every 0.1 s, share"]!;
@@ -141,7 +152,9 @@ test("gossip-partition: each side admits the whole limit or its share, then the 
   assert.ok(second!.messages.sentBytes > 3 * five!.messages.sentBytes);
 });
 
-test("regions: a remote store adds latency, gossip does not, and weights keep the limit", async () => {
+test("regions: a remote store adds latency, gossip does not, and weights keep the limit", {
+  skip: onlyLong,
+}, async () => {
   const { central, gossip, "gossip, by weight": weighted } = await run("regions");
   assert.ok(central!.latencyMs.p99 > 80 && central!.sources.fallback! > 0);
   assert.equal(gossip!.latencyMs.max, 0);

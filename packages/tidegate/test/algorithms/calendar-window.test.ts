@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { calendarWindow, type Limit } from "tidegate";
+import { onlyLong } from "../../../../test/support/size.ts";
 import type { CalendarWindowLimit } from "../../src/algorithms/calendar-window.ts";
 import { ZONES } from "../support/any-limit.ts";
 import { DAY, HOUR, runSteps } from "../support/step-table.ts";
@@ -136,7 +137,9 @@ const ruleArbitrary = fc.record({
   timeZone: fc.constantFrom(...ZONES),
 });
 
-test("calendar window: a local day, week or month admits at most the limit, any such span twice that", () => {
+test("calendar window: a local day, week or month admits at most the limit, any such span twice that", {
+  skip: onlyLong,
+}, () => {
   let beyond = 0;
   let odd = 0;
   fc.assert(

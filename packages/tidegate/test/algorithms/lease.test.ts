@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { calendarWindow, fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
+import { sized } from "../../../../test/support/size.ts";
 import { advance, take } from "../../src/algorithms/dispatch.ts";
 import { grantOf, leftOf, windowLeft } from "../../src/algorithms/lease.ts";
 import { MAX_UNITS } from "../../src/algorithms/limit-base.ts";
@@ -66,7 +67,7 @@ test("a grant is at most the room, at least `least` if available, and all of `wa
         else assert.ok(granted <= Math.max(want, least));
       },
     ),
-    { numRuns: 2_000 },
+    { numRuns: sized(2_000) },
   );
 });
 
@@ -87,7 +88,7 @@ test("consecutive grants never exceed the room, for any nodes", () => {
         assert.ok(room >= 0);
       }
     }),
-    { numRuns: 1_000 },
+    { numRuns: sized(1_000) },
   );
 });
 

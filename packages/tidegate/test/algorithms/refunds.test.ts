@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { sized } from "../../../../test/support/size.ts";
 import { addRefund, createRefunds, instantOf, placeTaken } from "../../src/algorithms/refunds.ts";
 
 /** Taken units, in order. `left` shrinks as they refill or are given back. */
@@ -74,7 +75,7 @@ test("units return when their receipt says, whatever was refunded for others", (
         }
       }
     }),
-    { numRuns: 5_000 },
+    { numRuns: sized(5_000) },
   );
 });
 

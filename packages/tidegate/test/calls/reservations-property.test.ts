@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { fixedWindow, type Limit, memoryStore, slidingLog, tokenBucket } from "tidegate";
+import { sized } from "../../../../test/support/size.ts";
 import { createPolicy } from "../../src/policy/policy.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 
@@ -84,7 +85,7 @@ for (const refill of ["10/s", "7/s", "3/2s", "100/s"]) {
           assert.ok(available > -1e-3, `${-available} too many in use`);
         }
       }),
-      { numRuns: 10_000 },
+      { numRuns: sized(10_000) },
     );
   });
 }
@@ -102,7 +103,7 @@ test("a fixed window and a log of 10 never admit more than 10", () => {
       const log = usesOf(slidingLog({ limit: 10, window: "1s" }), history);
       assert.ok(mostIn(log, within) <= 10);
     }),
-    { numRuns: 10_000 },
+    { numRuns: sized(10_000) },
   );
 });
 
@@ -123,6 +124,6 @@ test("without passing time, the units in use are the sum of the actual costs, se
       const begun = limit.algorithm === "token-bucket" && limit.partUs > 0 ? 1 : 0;
       assert.ok(remaining === 150 - used || remaining === 150 - used - begun, `${remaining}`);
     }),
-    { numRuns: 5_000 },
+    { numRuns: sized(5_000) },
   );
 });

@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { fixedWindow, tokenBucket } from "../../src/index.ts";
 import { createSeededRandom } from "../../src/simulation/seeded-random.ts";
 import { Cluster, type ClusterOptions } from "./cluster.ts";
@@ -52,7 +53,9 @@ test("in steady overload all nodes together admit the limit in every second", as
   assert.ok(worstSecond / idealSecond <= 1.04, `${worstSecond} of ${idealSecond} in a second`);
 });
 
-test("the same holds with a third of all messages lost and a third of the rest duplicated", async () => {
+test("the same holds with a third of all messages lost and a third of the rest duplicated", {
+  skip: onlyLong,
+}, async () => {
   const cluster = await createCluster();
   Object.assign(cluster.weather, { loss: 0.3, repeats: 0.3, latencyUs: 5_000 });
   const load = loadOf(1_000, ["a", "b", "c", "d", "e"]);
@@ -221,7 +224,7 @@ test("gossip continues after the only clock is stepped back an hour", async () =
   assert.equal(await remainingAt(cluster, 1, "day"), 90);
 });
 
-test("unused keys are eventually dropped on all nodes", async () => {
+test("unused keys are eventually dropped on all nodes", { skip: onlyLong }, async () => {
   const cluster = await createCluster();
   for (let key = 0; key < 500; key += 1) await cluster.ask(key % 5, "api", `key:${key}`);
   await cluster.pass(500);
@@ -252,7 +255,9 @@ test("a key that becomes active again is sent alone, without the node's full sta
   assert.ok(cluster.bytes < 40_000, `${cluster.bytes} bytes`);
 });
 
-test("an admission reaches a hundred nodes in slightly more rounds than their logarithm", async () => {
+test("an admission reaches a hundred nodes in slightly more rounds than their logarithm", {
+  skip: onlyLong,
+}, async () => {
   const cluster = new Cluster({
     ...{ policies: { api: bucket, day }, nodes: 100, random: createSeededRandom(3) },
     startUs: NOON_US,

@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { type Header, MAX_UNITS, MAX_VERSION } from "../../src/gossip/message.ts";
 import { CountedKey } from "../../src/gossip/register.ts";
 import { fixedWindow, slidingWindow, tokenBucket } from "../../src/index.ts";
@@ -214,7 +215,9 @@ test("a peer that sends false state of another node silences it only for a momen
   await requireUsable(cluster);
 });
 
-test("any number of unknown nodes, keys and policies takes bounded memory", async () => {
+test("any number of unknown nodes, keys and policies takes bounded memory", {
+  skip: onlyLong,
+}, async () => {
   const { cluster, node } = await createTarget(9, undefined, "5s");
   const { echo } = await answerTo(cluster, node);
   for (let life = 0; life < 800; life += 1) {

@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { isLong, onlyLong } from "../../../../test/support/size.ts";
 import { fixedWindow, tokenBucket } from "../../src/index.ts";
 import type { Partition } from "../../src/policy/policy.ts";
 import { createSeededRandom } from "../../src/simulation/seeded-random.ts";
@@ -55,9 +56,12 @@ async function requireHealed(cluster: Cluster, load: ReturnType<typeof loadOf>):
   }
 }
 
+const SEEDS = isLong ? [1, 2] : [1];
+
 for (const [name, sides] of Object.entries(SIDES)) {
-  test(`${name}, "full": each side enforces the whole limit`, async () => {
-    for (const seed of [1, 2]) {
+  const skip = sides.length > 2 && onlyLong;
+  test(`${name}, "full": each side enforces the whole limit`, { skip }, async () => {
+    for (const seed of SEEDS) {
       const cluster = await createCluster("full", seed);
       const load = loadOf(seed);
       await ask(cluster, load, 3_000);
@@ -75,8 +79,8 @@ for (const [name, sides] of Object.entries(SIDES)) {
     }
   });
 
-  test(`${name}, "share": all sides together keep the limit`, async () => {
-    for (const seed of [1, 2]) {
+  test(`${name}, "share": all sides together keep the limit`, { skip }, async () => {
+    for (const seed of SEEDS) {
       const cluster = await createCluster("share", seed);
       const load = loadOf(seed);
       await ask(cluster, load, 3_000);

@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { sized } from "../../../../test/support/size.ts";
 import { ByteWriter } from "../../src/gossip/bytes.ts";
 import { CountedKeys } from "../../src/gossip/counted-keys.ts";
 import { MessageWriter } from "../../src/gossip/message.ts";
@@ -161,7 +162,7 @@ test("all nodes converge after any history of late, lost, repeated and truncated
         for (const one of nodes) requireSums(one, nodes);
       },
     ),
-    { numRuns: 300 },
+    { numRuns: sized(300) },
   );
 });
 

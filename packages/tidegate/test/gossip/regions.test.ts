@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { fixedWindow, tokenBucket } from "../../src/index.ts";
 import type { PolicyOptions } from "../../src/policy/policy.ts";
 import { createSeededRandom } from "../../src/simulation/seeded-random.ts";
@@ -42,7 +43,9 @@ function countMessages(cluster: Cluster) {
   return count;
 }
 
-test("regions exchange messages through two nodes each, once per interval", async () => {
+test("regions exchange messages through two nodes each, once per interval", {
+  skip: onlyLong,
+}, async () => {
   const cluster = await createCluster({ limits: [bucket] });
   const count = countMessages(cluster);
   await ask(
@@ -77,7 +80,9 @@ test("every region queries every other, for any number of regions and any latenc
   assert.equal(pairs.size, 6 * 6);
 });
 
-test("split by demand: all regions together admit the limit, and a single active one all of it", async () => {
+test("split by demand: all regions together admit the limit, and a single active one all of it", {
+  skip: onlyLong,
+}, async () => {
   const cluster = await createCluster({ limits: [bucket] });
   const load = { policy: "api", keys: ["k"], perSecond: 60, random: createSeededRandom(3) };
   await ask(cluster, load, 8_000);
@@ -89,7 +94,9 @@ test("split by demand: all regions together admit the limit, and a single active
   assert.ok(Math.abs(one.units / (10 * RATE) - 1) <= 0.05, `${one.units} of one`);
 });
 
-test("partitioned regions continue with their parts until each considers the other away", async () => {
+test("partitioned regions continue with their parts until each considers the other away", {
+  skip: onlyLong,
+}, async () => {
   for (const seed of [5, 6, 7]) {
     const cluster = await createCluster({ limits: [bucket] });
     const load = { policy: "api", keys: ["k"], perSecond: 60, random: createSeededRandom(seed) };

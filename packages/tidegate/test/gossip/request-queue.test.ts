@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { ByteWriter } from "../../src/gossip/bytes.ts";
 import { MessageWriter } from "../../src/gossip/message.ts";
 import { RequestQueue } from "../../src/gossip/request-queue.ts";
@@ -232,7 +233,9 @@ test("a new peer is queried, and does not need to send the same state again", as
   assert.deepEqual(askFrom(1, 1, "00000000000000ff"), ["syn", "ack, no push"]);
 });
 
-test("a large state is sent to each node about once, even over slow links", async () => {
+test("a large state is sent to each node about once, even over slow links", {
+  skip: onlyLong,
+}, async () => {
   const keys = 2_000;
   const others = 4;
   for (const latencyUs of [1_000, 10_000, 20_000]) {

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { sized } from "../../../../test/support/size.ts";
 import { type HeldGrant, HeldUnits } from "../../src/leases/held-units.ts";
 
 function grant(units: number, from: number, lastsUs = 1_000, returnsUs = 5_000): HeldGrant {
@@ -131,6 +132,6 @@ test("every unit is used, held, returned or expired, for random histories", () =
       for (const lost of held.takeLost(now)) expired += lost.units;
       assert.equal(spent + given + expired, added);
     }),
-    { numRuns: 1_000 },
+    { numRuns: sized(1_000) },
   );
 });

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { isIPv6 } from "node:net";
 import { describe, it } from "node:test";
 import fc from "fast-check";
+import { sized } from "../../../../test/support/size.ts";
 import { addressKey, validateIpv6Prefix } from "../../src/policy/client-address.ts";
 
 describe("addressKey", () => {
@@ -136,7 +137,7 @@ describe("addressKey", () => {
           assert.equal(other === key, bit >= prefix);
         },
       ),
-      { numRuns: 1_000 },
+      { numRuns: sized(1_000) },
     );
   });
 });

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { sized } from "../../../../test/support/size.ts";
 import { parseDuration } from "../../src/policy/duration.ts";
 import { assertRefused, nearlyRight, spelledDuration, UNITS } from "./spellings.ts";
 
@@ -148,7 +149,7 @@ test("a duration is the same in every spelling", () => {
     fc.property(spelledDuration, ({ milliseconds, text }) => {
       assert.equal(parseDuration("window", text), milliseconds, text);
     }),
-    { numRuns: 2_000 },
+    { numRuns: sized(2_000) },
   );
 });
 
@@ -167,7 +168,7 @@ test("decimals are exact or rejected", () => {
         assertRefused(() => parseDuration("window", text), "window", message);
       }
     }),
-    { numRuns: 2_000 },
+    { numRuns: sized(2_000) },
   );
 });
 
@@ -183,7 +184,7 @@ test("every text is a whole number of milliseconds or rejected", () => {
       }
       assert.ok(Number.isInteger(read) && read >= 1 && read <= MAX_MS);
     }),
-    { numRuns: 3_000 },
+    { numRuns: sized(3_000) },
   );
 });
 

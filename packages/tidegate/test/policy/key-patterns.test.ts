@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { sized } from "../../../../test/support/size.ts";
 import { KeyPatterns } from "../../src/policy/key-patterns.ts";
 import { assertRefused } from "./spellings.ts";
 
@@ -247,6 +248,6 @@ test("finds the same entries as a linear scan", () => {
         }
       },
     ),
-    { numRuns: 2_000 },
+    { numRuns: sized(2_000) },
   );
 });

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { sized } from "../../../../test/support/size.ts";
 import { BLOCKED_OR_UNLIMITED } from "../../src/policy/options.ts";
 import { parseRate } from "../../src/policy/rate.ts";
 import { assertRefused, nearlyRight, spelledDuration } from "./spellings.ts";
@@ -140,7 +141,7 @@ test("a rate is the same in every spelling", () => {
         assert.deepEqual(read, { units, periodUs: milliseconds * 1_000 }, written);
       },
     ),
-    { numRuns: 2_000 },
+    { numRuns: sized(2_000) },
   );
 });
 
@@ -177,7 +178,7 @@ test("every text is a valid rate or rejected", () => {
       assert.ok(Number.isInteger(read.units) && read.units >= 1);
       assert.ok(Number.isInteger(read.periodUs) && read.periodUs >= 1_000);
     }),
-    { numRuns: 3_000 },
+    { numRuns: sized(3_000) },
   );
 });
 

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { isLong } from "../../../../test/support/size.ts";
 import { memoryClaimLog } from "../../src/quota/claim-log.ts";
 import { QuotaNode } from "../../src/quota/quota-node.ts";
 import {
@@ -88,7 +89,7 @@ function connect(node: QuotaNode, envoy: SimulatedEnvoy, time: VirtualTime): Env
   return connection;
 }
 
-const SEEDS = [1, 2, 3, 4, 5];
+const SEEDS = isLong ? [1, 2, 3, 4, 5] : [1];
 
 for (const [every, gap] of [
   [10, 2],

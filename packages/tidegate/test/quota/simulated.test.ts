@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow, tokenBucket } from "tidegate";
 import { type FaultOptions, type Scenario, simulate, validateScenario } from "tidegate/simulation";
+import { isLong } from "../../../../test/support/size.ts";
 
 const limits = [tokenBucket({ capacity: 200, refill: "200/s" })];
 const BASE = {
@@ -28,7 +29,7 @@ const FAULTS: readonly (readonly [FaultOptions, number, number])[] = [
 
 for (const [fault, least, most] of FAULTS) {
   test(`${fault.fault}: five Envoys admit ${least} to ${most} times the limit`, async () => {
-    for (const seed of [1, 2, 3]) {
+    for (const seed of isLong ? [1, 2, 3] : [1]) {
       const configurations = {
         quota: { limits, envoys: { count: 5, distribution: "zipf" as const } },
       };

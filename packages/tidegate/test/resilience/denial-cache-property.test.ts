@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { fixedWindow } from "tidegate";
+import { sized } from "../../../../test/support/size.ts";
 import { createPolicy } from "../../src/policy/policy.ts";
 import { DenialCache } from "../../src/resilience/denial-cache.ts";
 import { denialOf } from "../support/decisions.ts";
@@ -91,7 +92,7 @@ test("gives the same answers as a model without a size limit", () => {
         }
       }
     }),
-    { numRuns: 300 },
+    { numRuns: sized(300) },
   );
 });
 
@@ -123,6 +124,6 @@ test("a small cache drops denials, and never contradicts the model", () => {
         }
       },
     ),
-    { numRuns: 300 },
+    { numRuns: sized(300) },
   );
 });

@@ -16,6 +16,7 @@ import {
   createPacedStore,
   FLOOD_LIMIT,
 } from "../../../../test/support/flood.ts";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { OVERLOADED } from "../../src/errors.ts";
 import { createWarningTelemetry } from "../../src/runtime/warnings.ts";
 import { settled } from "../support/manual-timer.ts";
@@ -67,7 +68,9 @@ const CALLS: Record<string, (limiter: Limiter, request: CheckRequest) => Promise
 for (const coordination of ["central", "hybrid"] as const) {
   for (const onStoreFailure of ANSWERS) {
     for (const [name, call] of Object.entries(CALLS)) {
-      test(`trap 32: a flood of ${name} gets its limit (${coordination}, ${onStoreFailure})`, async () => {
+      test(`trap 32: a flood of ${name} gets its limit (${coordination}, ${onStoreFailure})`, {
+        skip: onStoreFailure !== "allow" && onlyLong,
+      }, async () => {
         const { paced, limiter, events } = createPaced({ coordination, onStoreFailure });
         await assertFloodIsLimited(paced, async (keys) => {
           const decisions = await Promise.all(

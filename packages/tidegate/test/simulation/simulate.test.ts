@@ -9,6 +9,7 @@ import {
   type Scenario,
   simulate,
 } from "tidegate/simulation";
+import { onlyLong } from "../../../../test/support/size.ts";
 
 const limits = [tokenBucket({ capacity: 50, refill: "50/s" })];
 
@@ -298,7 +299,7 @@ test("gossip with every fault gives a reproducible report", async () => {
   assert.equal(await reportOf(), await reportOf());
 });
 
-test("each side of a partition has the limit or its share of it", async () => {
+test("each side of a partition has the limit or its share of it", { skip: onlyLong }, async () => {
   const partition = [{ fault: "partition", at: "4s", for: "10s", sides: [[1], [2, 3]] }] as const;
   const longer = {
     duration: "20s",
@@ -325,7 +326,7 @@ test("each side of a partition has the limit or its share of it", async () => {
   }
 });
 
-test("convergence is checked only for limits that guarantee it", async () => {
+test("convergence is checked only for limits that guarantee it", { skip: onlyLong }, async () => {
   const cut = [{ fault: "partition", at: "1s", for: "1s", sides: [[1], [2, 3]] }] as const;
   const isJudged = async (limit: Limit, interval = "100ms") => {
     const gossip = { limits: [limit], coordination: "gossip", gossip: { interval } } as const;

@@ -5,6 +5,7 @@ import fc from "fast-check";
 import { freePort } from "../../../../../test/support/free-port.ts";
 import { extendDeadlines } from "../../../../../test/support/patient.ts";
 import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
+import { sized } from "../../../../../test/support/size.ts";
 import { hashToken } from "../../../src/access/token.ts";
 import { keyOf, toBytes } from "../../../src/doors/envoy/descriptor-key.ts";
 import { createRuleTree, findRule } from "../../../src/doors/envoy/rule-tree.ts";
@@ -236,7 +237,7 @@ test("a pattern matches the same values as a regular expression", () => {
     const found = findRule(createRuleTree([{ key: "k", value: pattern }]), [{ key: "k", value }]);
     return (found !== undefined) === new RegExp(`^${pattern.replaceAll("*", ".*")}$`).test(value);
   });
-  fc.assert(property, { numRuns: 3_000 });
+  fc.assert(property, { numRuns: sized(3_000) });
 });
 
 test("the cache of limits that callers choose is bounded", () => {

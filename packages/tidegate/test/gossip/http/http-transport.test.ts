@@ -10,6 +10,7 @@ import { eventually } from "../../../../../test/support/eventually.ts";
 import { startFaultProxy } from "../../../../../test/support/fault-proxy.ts";
 import { freePort } from "../../../../../test/support/free-port.ts";
 import { NODE_TLS, STRANGER_TLS, startNode } from "../../../../../test/support/gossip-node.ts";
+import { onlyLong } from "../../../../../test/support/size.ts";
 import { MAX_IN_FLIGHT } from "../../../src/gossip/http/peer-link.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
@@ -154,7 +155,7 @@ test("whatever a peer answers, only that message is lost", async (context) => {
   );
 });
 
-test("an unfinished request is closed after seconds", async (context) => {
+test("an unfinished request is closed after seconds", { skip: onlyLong }, async (context) => {
   const { transport, received } = await startNode(context);
   const head = "POST /gossip HTTP/1.1\r\nHost: a\r\n";
   const silent = ["", head, `${head}Content-Length: 9\r\n\r\nshort`];

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { sized } from "../../../../../test/support/size.ts";
 import { createKeyNames, redisKey, slotOf } from "../../../src/stores/redis/key.ts";
 
 const policyArbitrary = fc.stringMatching(/^[A-Za-z0-9][A-Za-z0-9._-]{0,5}$/);
@@ -23,7 +24,7 @@ test("different policy keys have different names, also as bytes", () => {
       const same = p === q && k === l;
       assert.equal(asBytes(redisKey("t", p, k)) === asBytes(redisKey("t", q, l)), same);
     }),
-    { numRuns: 5_000 },
+    { numRuns: sized(5_000) },
   );
 });
 

@@ -1,0 +1,115 @@
+# Publishes the packages, the image and the chart of a tag. CONTRIBUTING.md has the procedure, under "Releases".
+# test/outside/release.test.ts runs the steps that have an id and a script.
+name: Release
+
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+env:
+  REGISTRY: ${{ vars.REGISTRY }}
+
+jobs:
+  check:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - id: check
+        name: Check the tag and the settings
+        run: |
+          version=$(node --print 'require("./packages/tidegate/package.json").version')
+          if [ "$GITHUB_REF_NAME" != "v$version" ]; then
+            echo "::error::The tag is $GITHUB_REF_NAME, but the packages are $version. Make the tag with npm version."
+            exit 1
+          fi
+          if [ -z "$REGISTRY" ]; then
+            echo "::error::Set the repository's variable REGISTRY to the host of a container registry."
+            exit 1
+          fi
+
+  ci:
+    needs: check
+    uses: ./.github/workflows/ci.yml
+
+  image:
+    needs: ci
+    runs-on: ubuntu-latest
+    permissions:
+      contents: read
+      packages: write
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: docker/setup-qemu-action@v4
+      - uses: docker/setup-buildx-action@v4
+      # Helm uses this login too.
+      - uses: docker/login-action@v4
+        with:
+          registry: ${{ env.REGISTRY }}
+          username: ${{ vars.REGISTRY_USER || github.actor }}
+          password: ${{ secrets.REGISTRY_TOKEN || github.token }}
+      - id: names
+        uses: docker/metadata-action@v6
+        with:
+          images: ${{ env.REGISTRY }}/${{ github.repository }}
+          tags: type=semver,pattern={{version}}
+      - uses: docker/build-push-action@v7
+        with:
+          context: .
+          platforms: linux/amd64,linux/arm64
+          tags: ${{ steps.names.outputs.tags }}
+          labels: ${{ steps.names.outputs.labels }}
+          provenance: mode=max
+          push: true
+      - id: chart
+        name: Publish the chart, with this image as its default
+        run: |
+          image="$REGISTRY/${GITHUB_REPOSITORY,,}"
+          sed -i "s|^  repository: tidegate\$|  repository: $image|" deploy/helm/values.yaml
+          helm package deploy/helm --destination "$RUNNER_TEMP"
+          helm push "$RUNNER_TEMP/tidegate-${GITHUB_REF_NAME#v}.tgz" "oci://${image%/*}/charts"
+
+  packages:
+    # Last, because npm never accepts a version a second time.
+    needs: image
+    runs-on: ubuntu-latest
+    permissions:
+      contents: read
+      id-token: write
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 24
+      # A step of its own, so that no install script gets the token.
+      - id: install
+        run: npm ci
+      - id: packages
+        name: Publish the packages that npm does not have yet
+        env:
+          NPM_CONFIG_PROVENANCE: "true"
+          # Only for the first release. Later ones use trusted publishing.
+          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          address="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
+          if [[ $version == *-* ]]; then tag=next; else tag=latest; fi
+          if [ -n "$NPM_TOKEN" ]; then
+            registry=$(npm config get registry)
+            npm config set "${registry#*:}:_authToken" "$NPM_TOKEN"
+          fi
+          for directory in packages/{tidegate,server,client}; do
+            name=$(node --print "require('./$directory/package.json').name")
+            if npm view "$name@$version" version > /dev/null 2>&1; then continue; fi
+            npm pkg set --workspace "$name" homepage="$address" bugs="$address/issues" \
+              repository.type=git repository.url="git+$address.git" repository.directory="$directory"
+            npm publish --workspace "$name" --access public --tag "$tag"
+          done
