@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { createServer } from "node:http";
+import { createServer, type IncomingHttpHeaders } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -24,18 +24,19 @@ const NEXT = `${major}.${FORMER.includes(".0-") ? minor : minor + 1}.0`;
 
 const temporary = mkdtempSync(join(tmpdir(), "tidegate-release-"));
 const copy = join(temporary, "copy");
-/** The bodies of PUT requests, by path. */
-const stored = new Map<string, { body: Buffer; token: string | undefined }>();
+/** The PUT requests, by path. */
+const stored = new Map<string, { body: Buffer; headers: IncomingHttpHeaders }>();
 const registry = createServer(async (request, response) => {
   const path = request.url!.replace(/\?.*/, "");
   const body = await buffer(request);
   if (request.method === "POST") return response.writeHead(202, { location: path }).end();
   if (request.method !== "PUT") {
-    const found = request.method === "GET" ? stored.get(path)?.body : undefined;
-    return response.writeHead(found ? 200 : 404).end(found);
+    const found = request.method === "GET" ? stored.get(path) : undefined;
+    if (found === undefined) return response.writeHead(404).end();
+    return response.setHeader("content-type", found.headers["content-type"]!).end(found.body);
   }
   if (stored.has(path) && !path.startsWith("/v2/")) return response.writeHead(403).end();
-  stored.set(path, { body, token: request.headers.authorization });
+  stored.set(path, { body, headers: request.headers });
   return response.writeHead(201).end();
 });
 let host: string;
@@ -120,10 +121,10 @@ test("the packages are published with their repository; a second run skips them"
   };
   await step("packages", env);
   for (const name of ["tidegate", "tidegate-server", "tidegate-client"]) {
-    const { body, token } = stored.get(`/${name}`)!;
+    const { body, headers } = stored.get(`/${name}`)!;
     const published = JSON.parse(String(body));
     const { repository, dependencies, peerDependencies } = published.versions[NEXT];
-    assert.equal(token, "Bearer a-token");
+    assert.equal(headers.authorization, "Bearer a-token");
     assert.deepEqual(published["dist-tags"], { latest: NEXT });
     assert.equal(repository.url, "git+https://git.example.com/Some-Owner/Limiter.git");
     if (name !== "tidegate") assert.equal({ ...dependencies, ...peerDependencies }.tidegate, NEXT);
