@@ -22,7 +22,7 @@ trap 'rm -r "$packed"' EXIT
 for name in tidegate server; do
   npm pack "./packages/$name" --silent --ignore-scripts --pack-destination="$packed" > "$packed/name"
   mkdir -p "$service/packages/$name"
-  tar -xz --no-same-owner --strip-components=1 --exclude=package/src --exclude=package/dist/cjs \
+  tar -xz --no-same-owner --strip-components=1 --exclude=package/dist/cjs \
     -f "$packed/$(cat "$packed/name")" -C "$service/packages/$name"
 done
 

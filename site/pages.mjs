@@ -1,21 +1,26 @@
-// Copies the pages for the generator: docs/README.md, and all files that its links lead to. The pages are written to
-// be read in the repository, so they link to source files and folders too. Each of these becomes a page.
+// Copies the pages for the generator: the landing page, and all files that its links lead to. The pages are written to
+// be read in the repository, so they link to source files and folders too. Each of these becomes a page. But a link
+// such as [`Telemetry`](…/telemetry.ts), from an export to its source file, leads to the reference.
 
 import {
   copyFileSync,
   mkdirSync,
   readdirSync,
   readFileSync,
-  rmSync,
   statSync,
   writeFileSync,
 } from "node:fs";
 import { dirname, join, posix } from "node:path";
+import { replaceLinks } from "../scripts/shared/markdown-links.mjs";
 import { root } from "../scripts/shared/packages.mjs";
 
 const CONTENTS = "docs/README.md";
-const CODE_OR_LINK =
-  /^( *```\w*)([^\n]*)(\n.*?^ *```$)|\[([^[\]]*)\]\((?![a-z]+:)([^)#\s]+)(#[^)]*)?\)/gms;
+const LANDING = "site/landing.md";
+const PLACES = {
+  [LANDING]: "index.md",
+  [CONTENTS]: "contents.md",
+  "docs/reference.md": "reference/index.md",
+};
 const PICTURE = /\.(svg|png)$/;
 
 const read = (path) => readFileSync(join(root, path), "utf8");
@@ -36,22 +41,34 @@ export function readSidebar() {
   }));
 }
 
-export function copyPages(directory) {
-  rmSync(directory, { recursive: true, force: true });
+export function copyPages(directory, reference) {
   // The loop also visits the paths that it adds.
-  const paths = new Set([CONTENTS]);
+  const paths = new Set([LANDING]);
   for (const path of paths) {
     const file = join(directory, sitePath(path));
+    const write = (markdown) => writeFileSync(file, convert(path, markdown, paths, reference));
     mkdirSync(dirname(file), { recursive: true });
     if (PICTURE.test(path)) copyFileSync(join(root, path), file);
-    else if (path.endsWith(".md")) writeFileSync(file, convert(path, read(path), paths));
-    else if (statSync(join(root, path)).isDirectory())
-      writeFileSync(file, convert(path, listFolder(path), paths));
+    else if (path === LANDING) write(readLanding());
+    else if (path.endsWith(".md")) write(read(path));
+    else if (statSync(join(root, path)).isDirectory()) write(listFolder(path));
     else writeFileSync(file, showSource(path));
   }
 }
 
+function readLanding() {
+  const [, section] = /^# .*?\n(.*?)^## /ms.exec(read("docs/install.md"));
+  const link = ({ text, path, anchor }) => `[${text}](../${path}${anchor})`;
+  const install = replaceLinks("docs/install.md", section, link);
+  const page = read(LANDING).replace(
+    "<!-- the first section of docs/install.md -->",
+    () => install,
+  );
+  return `---\npageType: doc-wide\nsidebar: false\noutline: false\nfooter: false\n---\n\n${page}`;
+}
+
 function sitePath(path) {
+  if (Object.hasOwn(PLACES, path)) return PLACES[path];
   const place = path.startsWith("docs/") ? path.slice("docs/".length) : `repository/${path}`;
   if (PICTURE.test(place)) return place;
   return `${place
@@ -61,19 +78,17 @@ function sitePath(path) {
     .toLowerCase()}.md`;
 }
 
-/** Rewrites links, and adds their targets to `paths`. Of the flags of a code block, only the file name is shown. */
-function convert(path, markdown, paths) {
-  return markdown.replace(CODE_OR_LINK, (...match) => {
-    const [, fence, flags, code, text, link, anchor = ""] = match;
-    if (fence !== undefined) {
-      const title = / file=(\S+)/.exec(flags)?.[1] ?? / (output)/.exec(flags)?.[1];
-      return `${fence}${title === undefined ? "" : ` title="${title}"`}${code}`;
-    }
-    const target = posix.join(posix.dirname(path), link).replace(/\/$/, "");
+/** Rewrites links, and adds their targets to `paths`. */
+function convert(page, markdown, paths, reference) {
+  return replaceLinks(page, markdown, ({ text, path, anchor }) => {
     // Tests are many, and only useful in a clone.
-    if (/(^|\/)(test|node_modules)(\/|$)/.test(target)) return `${text} (\`${target}\`)`;
-    paths.add(target);
-    return `[${text}](./${posix.relative(posix.dirname(sitePath(path)), sitePath(target))}${anchor})`;
+    if (/(^|\/)(test|node_modules)(\/|$)/.test(path)) return `${text} (\`${path}\`)`;
+    const generated = reference.pageOf(text.replaceAll("`", ""), path);
+    if (generated === undefined && page === "docs/reference.md" && path.endsWith(".ts"))
+      throw new Error(`${page}: ${path} declares no export ${text}. Correct the link.`);
+    if (generated === undefined) paths.add(path);
+    const target = generated ?? sitePath(path);
+    return `[${text}](./${posix.relative(posix.dirname(sitePath(page)), target)}${anchor})`;
   });
 }
 

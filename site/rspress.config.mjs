@@ -1,10 +1,17 @@
 // Settings of the documentation site: `npm run docs`. The build fails on a dead link or anchor.
 
+import { cpSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { copyPages, readSidebar } from "./pages.mjs";
+import { writeReference } from "./reference.mjs";
 
 const root = join(import.meta.dirname, "dist", "pages");
-copyPages(root);
+rmSync(root, { recursive: true, force: true });
+const reference = await writeReference(root);
+copyPages(root, reference);
+cpSync(new URL("icon.svg", import.meta.url), join(root, "public", "icon.svg"));
+const manifest = new URL("../packages/tidegate/package.json", import.meta.url);
+const { version } = JSON.parse(readFileSync(manifest, "utf8"));
 
 // biome-ignore lint/style/noDefaultExport: Rspress reads the default export.
 export default {
@@ -14,6 +21,8 @@ export default {
   description:
     "A distributed rate limiter: a library for JavaScript, and a service for every language and proxy.",
   icon: new URL("icon.svg", import.meta.url),
+  logo: "/icon.svg",
+  logoText: "Tidegate",
   globalStyles: join(import.meta.dirname, "style.css"),
   // Links end in .html, so that any file server can serve the site.
   route: { cleanUrls: false },
@@ -21,5 +30,15 @@ export default {
   // A sitemap needs a public address.
   sitemap: false,
   markdown: { shiki: { fallbackLanguage: "text" } },
-  themeConfig: { sidebar: { "/": readSidebar() } },
+  themeConfig: {
+    nav: [
+      { text: "Documentation", link: "/contents" },
+      { text: "Reference", link: "/reference/", activeMatch: "^/reference/" },
+      { text: `Version ${version}`, link: "/repository/changelog" },
+    ],
+    sidebar: {
+      "/": readSidebar(),
+      "/reference/": [{ text: "Overview", link: "/reference/" }, ...reference.sidebar],
+    },
+  },
 };

@@ -109,7 +109,7 @@ for (const page of ["docs/start/grpc.md", "docs/start/socket-io.md", "docs/start
 for (const page of [
   "docs/coordination/central.md",
   "docs/drop-in.md",
-  "packages/tidegate/README.md",
+  "packages/tidegate/npm-readme.md",
 ]) {
   test(`${page} installs all packages for Redis`, (t) =>
     followPage(page, async (terminal, block) => {
@@ -129,7 +129,7 @@ for (const page of [
     }));
 }
 
-for (const page of ["docs/client.md", "packages/client/README.md"]) {
+for (const page of ["docs/client.md", "packages/client/npm-readme.md"]) {
   test(`${page} leads to a call of the service`, () =>
     followPage(page, async (terminal, block) => {
       await terminal.start(pinned(block("npm install")));
@@ -143,7 +143,7 @@ for (const page of ["docs/client.md", "packages/client/README.md"]) {
 }
 
 test("the README of the server leads to a decision", () =>
-  followPage("packages/server/README.md", async (terminal, block) => {
+  followPage("packages/server/npm-readme.md", async (terminal, block) => {
     await terminal.start(pinned(block("npm install")));
     assert.match(await terminal.run(block("curl")), /"allowed":true/);
   }));

@@ -2,7 +2,16 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { after, before, test } from "node:test";
@@ -12,6 +21,7 @@ import { assertServesDashboard } from "../support/dashboard-files.ts";
 import { userEnvironment as env, PACKAGE_NAMES, packPackages } from "../support/packed.ts";
 import { startRedis, withoutRedis } from "../support/redis-server.ts";
 import { startTidegate } from "../support/tidegate-process.ts";
+import { linkProblems } from "../tidy/document-rules.ts";
 import { upgradeAndRollBack } from "./upgrade.ts";
 
 const run = promisify(execFile);
@@ -20,6 +30,7 @@ const fixtures = join(root, "test", "package", "consumer");
 const elsewhere = mkdtempSync(join(tmpdir(), "tidegate-package-"));
 /** Only this test uses them, so they are no packages of the repository. */
 const BUNDLERS = ["esbuild@0.28.2", "rollup@4.71.1"];
+const MAX_FILES = { tidegate: 400, server: 300, client: 20 };
 let tarballs: Map<string, string>;
 
 function installedRun(file: string, args: readonly string[], extra: Record<string, string> = {}) {
@@ -48,9 +59,15 @@ async function filesIn(tarball: string): Promise<string[]> {
 }
 
 for (const name of PACKAGE_NAMES) {
-  test(`packages/${name}: the tarball holds licence, readme, build and sources, and no tests`, async () => {
+  test(`packages/${name}: the tarball holds licence, readme and build in few files, and no tests`, async () => {
     const files = await filesIn(tarballs.get(name)!);
-    for (const file of ["LICENSE", "README.md", "package.json", "dist/index.js", "src/index.ts"]) {
+    for (const file of [
+      "LICENSE",
+      "README.md",
+      "package.json",
+      "dist/index.js",
+      "dist/index.d.ts",
+    ]) {
       assert.ok(files.includes(file), file);
     }
     assert.deepEqual(
@@ -59,18 +76,7 @@ for (const name of PACKAGE_NAMES) {
       ),
       [],
     );
-    const readme = readFileSync(join(root, "packages", name, "README.md"), "utf8");
-    const page = /node_modules\/tidegate\/([^`]+)/.exec(readme)![1]!;
-    assert.ok(
-      (await filesIn(tarballs.get("tidegate")!)).includes(page),
-      `the README names ${page}`,
-    );
-    const maps = files.filter((file) => file.endsWith(".js.map"));
-    for (const map of maps) {
-      const source = map.replace(/^dist\//, "src/").replace(/\.js\.map$/, ".ts");
-      assert.ok(files.includes(source), `${map} points at ${source}`);
-    }
-    assert.ok(maps.length > 0);
+    assert.ok(files.length <= MAX_FILES[name], `${files.length} files`);
   });
 
   test(`packages/${name}: publint and are-the-types-wrong find nothing`, async () => {
@@ -88,6 +94,41 @@ for (const name of PACKAGE_NAMES) {
     });
   });
 }
+
+test("the links of the installed READMEs and pages lead to installed files", () => {
+  const pages = globSync("node_modules/tidegate*/{README.md,dist/docs/**/*.md}", {
+    cwd: elsewhere,
+  });
+  assert.ok(pages.length > 50);
+  const read = (path: string) => readFileSync(join(elsewhere, path), "utf8");
+  const installed = {
+    read,
+    exists: (path: string) => existsSync(join(elsewhere, path)),
+    scripts: [],
+  };
+  assert.deepEqual(
+    pages.flatMap((page) => linkProblems(page, read(page), installed)),
+    [],
+  );
+  for (const name of ["tidegate", "tidegate-server", "tidegate-client"]) {
+    assert.match(read(`node_modules/${name}/README.md`), /\[Documentation\]\(.*dist\/docs\//);
+  }
+});
+
+test("an error names the function and the line that threw it, and editors get the docstrings", async () => {
+  const program = `import { createLimiter } from "tidegate";
+    try { createLimiter({ policies: {} }); } catch (error) { console.log(error.stack); }`;
+  const { stdout } = await installedRun(process.execPath, ["-e", program]);
+  const [, file, line] = /at validateLimiter \((file:.*):(\d+):\d+\)/.exec(stdout)!;
+  const code = readFileSync(new URL(file!), "utf8").split("\n")[Number(line) - 1]!;
+  assert.match(code, /throw optionError\("policies"/);
+  assert.ok(code.length < 300, "the code is not minified");
+  for (const folder of ["dist", "dist/cjs"]) {
+    const types = globSync(`${elsewhere}/node_modules/tidegate/${folder}/{,chunks/}*.d.ts`);
+    const text = types.map((path) => readFileSync(path, "utf8")).join();
+    assert.match(text, /\/\*\* The policies by name.* \*\/\s+readonly policies:/);
+  }
+});
 
 test("every entry point can be imported in plain Node and works", async (t) => {
   const redis = withoutRedis === false ? await startRedis() : undefined;
@@ -153,6 +194,7 @@ test("a limiter in memory bundles for any platform into 32 kB, without leases an
   const { bytes, files } = JSON.parse(stdout);
   t.diagnostic(`minified and gzipped: ${bytes} bytes`);
   assert.ok(bytes <= 32_000, `${bytes} bytes`);
+  assert.ok(files.includes("src/create-limiter.ts"));
   assert.doesNotMatch(files.join(), /\/(leases|resilience|gossip|redis)\//);
 });
 

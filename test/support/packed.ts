@@ -13,13 +13,13 @@ const PACKAGES = fileURLToPath(new URL("../../packages/", import.meta.url));
 /** The packages, by directory. */
 export const PACKAGE_NAMES = ["tidegate", "server", "client"] as const;
 
-/** The environment without the variables that npm and the test runner set for this repository. */
+/** The environment without the variables that npm, the test runner and CI set for this repository. */
 export const userEnvironment = Object.fromEntries(
   Object.entries(process.env).filter(
     ([name]) =>
       !/^(npm_(package|lifecycle)_|npm_config_(local_prefix|prefix)$|INIT_CWD$|NODE_(?!EXTRA_CA))/.test(
         name,
-      ) && !name.startsWith("TIDEGATE_"),
+      ) && !/^(TIDEGATE|GITHUB)_/.test(name),
   ),
 );
 

@@ -7,6 +7,7 @@ import { fileURLToPath } from "node:url";
 export const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
 const LEFT_OUT = new Set(["node_modules", "dist", ".git"]);
+const BUILT_README = /^packages\/[^/]+\/README\.md$/;
 
 /** Returns the paths of all files from the repository's directory, with slashes. */
 export function allFiles(directory = ROOT): string[] {
@@ -14,7 +15,8 @@ export function allFiles(directory = ROOT): string[] {
     const path = join(directory, entry.name);
     if (LEFT_OUT.has(entry.name)) return [];
     if (entry.isDirectory()) return allFiles(path);
-    return [relative(ROOT, path).split(sep).join("/")];
+    const file = relative(ROOT, path).split(sep).join("/");
+    return BUILT_README.test(file) ? [] : [file];
   });
 }
 

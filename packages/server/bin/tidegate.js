@@ -11,12 +11,11 @@ start().catch((error) => {
 
 async function start() {
   const [{ existsSync }, module] = await Promise.all([import("node:fs"), import("node:module")]);
-  // Sources are packed too, so it takes what only the repository has to tell that this is it.
-  const fromSource = existsSync(new URL("../tsconfig.build.json", import.meta.url));
+  const source = new URL("../src/cli/main.ts", import.meta.url);
+  const fromSource = existsSync(source);
   checkVersion(fromSource);
   // Half of the time to start is compiling; what is compiled once is kept in the temporary directory.
   module.enableCompileCache();
-  const source = new URL("../src/cli/main.ts", import.meta.url);
   if (fromSource) {
     module.registerHooks({
       resolve: (specifier, context, next) =>

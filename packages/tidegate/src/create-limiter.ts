@@ -29,30 +29,38 @@ import { memoryStore } from "./stores/memory.ts";
 
 /** Options of createLimiter(). */
 export interface LimiterOptions<Name extends string = string> {
-  /** The policies by name. */
+  /** The policies by name; at least one. */
   readonly policies: Readonly<Record<Name, PolicyOptions>>;
   /** Decides requests that name no policy or an unknown one. By default, such requests are rejected. */
   readonly defaultPolicy?: NoInfer<Name>;
-  /** Default: the memory of this process. */
+  /** Keeps the counts: redisStore() shares them with other nodes. Default: the memory of this process. */
   readonly store?: Store;
-  /** Default: "central" if the store is shared, otherwise "local". A policy can set its own. */
+  /** How nodes share a count. Default: "central" if the store is shared, otherwise "local". A policy can set its own. */
   readonly coordination?: CoordinationName;
-  /** Default: process warnings when a shared store becomes unavailable, is back, or needs another setting. */
+  /**
+   * Hooks for your metrics and logs. Default: process warnings when a shared store becomes unavailable, is back, or
+   * needs another setting.
+   */
   readonly telemetry?: Telemetry;
-  /** Clock of the limiter and of the memory store that it creates. A store passed in `store` has its own. */
+  /**
+   * Clock of the limiter and of the memory store that it creates, such as manualClock() in tests. A store passed in
+   * `store` has its own. Default: the system's clock.
+   */
   readonly clock?: Clock;
   /**
-   * Maximum size of the counts in the memory store that the limiter creates, in bytes: see MemoryStoreOptions. Also for
-   * the counts while a shared store is unavailable, and for gossip. A store in memory passed in `store` has its own.
+   * Maximum size of the counts in the memory store that the limiter creates, in bytes. Also for the counts while a
+   * shared store is unavailable, and for gossip. A store in memory passed in `store` has its own. Default: 128 MiB, or
+   * less with a small heap; see {@link MemoryStoreOptions}.
    */
   readonly maxBytes?: number;
   /**
    * Random numbers for jitter and for the memory store that the limiter creates. A store passed in `store` has its own.
+   * Default: the system's random numbers.
    */
   readonly random?: Random;
-  /** Timer for schedule(), withPermit(), store deadlines and probes of an unavailable store. */
+  /** Timer for schedule(), withPermit(), store deadlines and probes of an unavailable store. Default: real time. */
   readonly timer?: Timer;
-  /** Runs work at the end of a turn of the event loop, to batch the calls of that turn. */
+  /** Runs work at the end of a turn of the event loop, to batch the calls of that turn. Default: the real event loop. */
   readonly scheduler?: Scheduler;
   /**
    * Number of nodes that share the store, 1 to 10,000; default 1. While the store is unavailable, policies with
@@ -67,6 +75,7 @@ export interface LimiterOptions<Name extends string = string> {
   readonly region?: string;
   /**
    * Made by gossip() from "tidegate/gossip". Policies with coordination "gossip" need it; rejected if there are none.
+   * Default: none.
    */
   readonly gossip?: Gossip;
 }

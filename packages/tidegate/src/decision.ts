@@ -42,6 +42,7 @@ export function isCounted({ source }: Pick<Decision, "source">): boolean {
 export interface Decision {
   /** Whether the request may proceed. Always test it: a denial does not throw. */
   readonly allowed: boolean;
+  /** Name of the policy that decided. For an unknown one, that is the limiter's `defaultPolicy`. */
   readonly policy: string;
   /** The key as it is counted. If it has more than 200 characters: `sha256:` and its hash. */
   readonly key: string;
@@ -71,7 +72,7 @@ export interface Decision {
   readonly shadow: boolean;
   /** Origin of the decision. "fail-open", "fail-closed" and "fallback" mean that the store did not answer. */
   readonly source: Source;
-  /** Only from `peek`: the numbers of every limit of the policy. See LimitStatus. */
+  /** Only from `peek`: the numbers of every limit of the policy. */
   readonly limits?: readonly LimitStatus[];
 }
 

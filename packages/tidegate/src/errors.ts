@@ -1,6 +1,13 @@
 // TidegateError, the only error type of Tidegate. It means misuse or a fault; a denial is a value, not an error.
 
-/** All causes of errors. */
+/**
+ * All causes of errors.
+ * - "INVALID_OPTION": an option is wrong. The error's `field` names it.
+ * - "INVALID_REQUEST": a request is wrong, such as an empty key, or does not fit its policy.
+ * - "UNKNOWN_POLICY": the limiter has no policy of this name.
+ * - "STORE_UNAVAILABLE": the call needs the store, which does not answer or is overloaded.
+ * - "LIMITER_CLOSED": the call came after `close()`.
+ */
 export type ErrorCode =
   | "INVALID_OPTION"
   | "INVALID_REQUEST"
@@ -10,7 +17,9 @@ export type ErrorCode =
 
 /** An error with a `code` from a closed list. If it is `transient`, a retry may succeed. */
 export class TidegateError extends Error {
+  /** The cause. Test it instead of the message. */
   readonly code: ErrorCode;
+  /** True for "STORE_UNAVAILABLE" only. */
   readonly transient: boolean;
   /** Name of the option or request field at fault, e.g. "cost" or "policies.api.limits[0]". */
   readonly field: string | undefined;

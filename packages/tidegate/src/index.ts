@@ -1,5 +1,6 @@
 // The public API of "tidegate".
 
+export type { CalendarPeriod, CalendarStart } from "./algorithms/calendar.ts";
 export type { Receipt } from "./algorithms/key-state.ts";
 export { createLimiter, type LimiterOptions } from "./create-limiter.ts";
 export { type Decision, isCounted, type LimitStatus, type Source } from "./decision.ts";
@@ -21,12 +22,18 @@ export type {
   ReserveRequest,
   Settlement,
 } from "./limiter.ts";
-export { denialProblem } from "./middleware/problem-details.ts";
+export type { KeyFunction } from "./middleware/options.ts";
+export {
+  denialProblem,
+  type QuotaExceededProblem,
+  type ReducedCapacityProblem,
+} from "./middleware/problem-details.ts";
 export {
   type HeaderVersion,
   type RateLimitHeaders,
   rateLimitHeaders,
 } from "./middleware/rate-limit-headers.ts";
+export type { Defaults, Override } from "./middleware/routes.ts";
 export {
   type BurstOptions,
   burst,
@@ -45,6 +52,7 @@ export {
   slidingWindow,
   type TokenBucketOptions,
   tokenBucket,
+  type WindowOptions,
 } from "./policy/limits.ts";
 export type {
   CoordinationName,
@@ -54,7 +62,7 @@ export type {
   Policy,
   PolicyOptions,
 } from "./policy/policy.ts";
-export type { Clock } from "./ports/clock.ts";
+export type { Clock, SteadyClock } from "./ports/clock.ts";
 export type { Random } from "./ports/random.ts";
 export type { Scheduler } from "./ports/scheduler.ts";
 export type {
@@ -68,6 +76,8 @@ export type {
   RecordOptions,
   Store,
   StoreContext,
+  Thenable,
+  Undone,
 } from "./ports/store.ts";
 export type {
   CircuitChange,

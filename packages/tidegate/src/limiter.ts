@@ -82,11 +82,13 @@ export interface KeyExplanation {
   readonly candidate: Required<Decision> | undefined;
 }
 
+/** Options of a single call, such as `peek` or `reserve`. */
 export interface CallOptions {
   /** Rejects the call with the signal's reason. A request that was already sent to a store may still be counted. */
   readonly signal?: AbortSignal;
 }
 
+/** The second argument of `check`. */
 export interface CheckOptions extends CallOptions {
   /**
    * For work that is done already: a denied cost is charged too, in the same atomic step. That can put the key in debt,

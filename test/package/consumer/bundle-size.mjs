@@ -1,5 +1,6 @@
-// Prints the size and the files of a bundle with a limiter in memory. An import of a Node module would fail it.
+// Prints the size and the source files of a bundle with a limiter in memory. An import of a Node module would fail it.
 
+import { readFileSync } from "node:fs";
 import { gzipSync } from "node:zlib";
 import { build } from "esbuild";
 
@@ -10,4 +11,8 @@ const stdin = {
 };
 const { outputFiles, metafile } = await build({ stdin, ...options });
 const bytes = gzipSync(outputFiles[0].contents).length;
-console.log(JSON.stringify({ bytes, files: Object.keys(metafile.inputs) }));
+// A file of the package joins several source files, and names each in a comment.
+const files = Object.keys(metafile.inputs)
+  .filter((input) => input !== "<stdin>")
+  .flatMap((input) => readFileSync(input, "utf8").match(/(?<=^\/\/ )src\/.*/gm) ?? []);
+console.log(JSON.stringify({ bytes, files }));

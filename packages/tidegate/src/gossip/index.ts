@@ -16,7 +16,13 @@ export {
   type HttpTransportTelemetry,
   httpTransport,
 } from "./http/http-transport.ts";
-export type { PeerTls } from "./http/peer-server.ts";
+export type { LossReason } from "./http/peer-link.ts";
+export type {
+  PeerConnections,
+  PeerTls,
+  RefusalReason,
+  RequestHandler,
+} from "./http/peer-server.ts";
 
 /** Size of an average key in the store, in bytes. */
 const BYTES_OF_KEY = 128;

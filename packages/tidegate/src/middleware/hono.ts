@@ -15,6 +15,8 @@ import {
   withHeaders,
 } from "./web-exchange.ts";
 
+export type { WebOutcome } from "./web-exchange.ts";
+
 declare module "hono" {
   interface ContextVariableMap {
     /** Decision of the last rate limiter that ran. Undefined if the request was skipped. */

@@ -40,7 +40,8 @@ export interface RateLimitOptions<Name extends string = string>
 /** Without `policy`, only routes that name one in `@RateLimit()` are limited. */
 export type ModuleOptions<Name extends string = string> = Defaults<RateLimitOptions<Name>>;
 
-interface GuardPlacement {
+/** Option of `forRoot()` and `forRootAsync()`. */
+export interface GuardPlacement {
   /** Default true: the guard runs for all routes. False: place it yourself, `@UseGuards(Auth, RateLimitGuard)`. */
   readonly globalGuard?: boolean;
 }

@@ -9,7 +9,8 @@ import { Inbox } from "./inbox.ts";
 import { createNamedRoutes, type Defaults, type Override } from "./routes.ts";
 import { lastDecision } from "./visit.ts";
 
-export type { Refusal } from "./admission.ts";
+export type { AdmissionOptions, Refusal } from "./admission.ts";
+export type { Outcome } from "./exchange.ts";
 
 /** An event from a client. */
 export interface Message {

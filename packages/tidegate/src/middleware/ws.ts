@@ -12,7 +12,8 @@ import { HEADER_OPTIONS, type HeaderOptions, requireFunction } from "./options.t
 import { PROBLEM_HEADERS } from "./problem-details.ts";
 import { lastDecision } from "./visit.ts";
 
-export type { Refusal } from "./admission.ts";
+export type { AdmissionOptions, Refusal } from "./admission.ts";
+export type { Outcome } from "./exchange.ts";
 
 /** A message from a client. */
 export interface Message {

@@ -100,6 +100,7 @@ export interface LeakyBucketOptions extends NamedOptions {
 export interface CalendarWindowOptions extends SoftOptions {
   /** Units per window. */
   readonly limit: number;
+  /** Length of a window. */
   readonly per: CalendarPeriod;
   /**
    * First day of each window. For weeks: a weekday, default "monday". For months: 1 to 31, default 1; a month without

@@ -12,6 +12,7 @@ export { type OptionProblem, OptionReader } from "./option-reader.ts";
 export {
   didYouMean,
   joinWords,
+  type NumberBounds,
   nearest,
   optionError,
   show,

@@ -106,7 +106,9 @@ export interface Part {
  * denial is recorded until its time to retry, and for 10 s at most.
  */
 export interface RecordOptions {
+  /** The `id` of the request or reservation. */
   readonly id: string;
+  /** How long the record is kept, in microseconds. */
   readonly ttlUs: number;
   /** Whether the id is new, so that no record can exist under it. */
   readonly fresh?: boolean;

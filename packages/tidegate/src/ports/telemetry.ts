@@ -67,6 +67,7 @@ export interface LeaseEvent {
  */
 export type CircuitState = "closed" | "open" | "half-open";
 
+/** The new state of a circuit breaker, and the reason for it. */
 export interface CircuitChange {
   /** Address of the store's server, as the client names it; "" if there is only one. */
   readonly node: string;
@@ -77,6 +78,7 @@ export interface CircuitChange {
   readonly reason: string | undefined;
 }
 
+/** A message to or from a peer. */
 export interface GossipMessage {
   readonly direction: "sent" | "received" | "refused";
   readonly bytes: number;

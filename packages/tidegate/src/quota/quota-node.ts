@@ -13,6 +13,7 @@ import {
   type StreamOwner,
 } from "./quota-stream.ts";
 
+/** Options of a `QuotaNode`. */
 export interface QuotaNodeOptions {
   /** Differs from node to node, and after each restart. */
   readonly name: string;

@@ -44,6 +44,7 @@ export interface EnvoyLink {
   confirm(received: () => void): void;
 }
 
+/** The connection of one Envoy to a `QuotaNode`. */
 export interface QuotaStream {
   /** Takes one message of Envoy. */
   report(usages: readonly Usage[]): void;

@@ -2,6 +2,7 @@ import type { Clock } from "../ports/clock.ts";
 
 /** A clock for tests. It stands still until it is moved. */
 export interface ManualClock extends Clock {
+  /** Moves the time forward. */
   advanceMs(milliseconds: number): void;
   /** Sets the date, in microseconds since the Unix epoch. It may be earlier than before. */
   setUs(microseconds: number): void;

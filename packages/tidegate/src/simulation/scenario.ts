@@ -5,17 +5,21 @@ import type { PolicyOptions } from "../policy/policy.ts";
 
 /** A scenario for `simulate`. Durations are strings such as "10s", or numbers in milliseconds. */
 export interface Scenario {
+  /** Title of the report. */
   readonly name: string;
   /** Seed of all random numbers, 0 to 2^32 - 1. The same scenario and seed give the same report. Default 1. */
   readonly seed?: number;
   /** Length of the traffic, at most 1 hour. */
   readonly duration: string | number;
+  /** The nodes that receive the requests. */
   readonly nodes: NodesOptions;
+  /** Latency and loss between the nodes and the store. */
   readonly network?: NetworkOptions;
   /** 1 to 16 streams of requests. Every configuration receives the same requests. */
   readonly traffic: readonly TrafficOptions[];
   /** 1 to 8 configurations to compare, by name. */
   readonly configurations: Readonly<Record<string, ConfigurationOptions>>;
+  /** Faults to inject. Default: none. */
   readonly faults?: readonly FaultOptions[];
 }
 

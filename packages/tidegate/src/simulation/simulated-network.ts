@@ -33,6 +33,7 @@ export interface MessageCounts {
 
 /** Options of a `SimulatedNetwork`. */
 export interface SimulatedNetworkOptions extends NetworkOptions {
+  /** The virtual time in which messages travel. */
   readonly time: VirtualTime;
   /** Default 1. */
   readonly seed?: number;

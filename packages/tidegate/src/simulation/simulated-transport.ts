@@ -5,9 +5,11 @@ import type { SimulatedNetwork } from "./simulated-network.ts";
 
 /** Options of a `SimulatedTransport`. */
 export interface SimulatedTransportOptions {
+  /** Carries the messages. All nodes use the same one. */
   readonly network: SimulatedNetwork;
   /** Number of the node in the network, from 0. */
   readonly node: number;
+  /** Address of this node, as in `members`. */
   readonly address: string;
   /** Returns the addresses of all nodes, including those that are down. */
   readonly members: () => readonly string[];

@@ -35,7 +35,9 @@ export interface MemoryStoreOptions {
    * is then charged again, and a reservation stays charged in full.
    */
   readonly maxBytes?: number | undefined;
+  /** Source of time, such as manualClock() in tests. Default: the system's clock. */
   readonly clock?: Clock;
+  /** Random numbers, to make a test repeatable. Default: the system's. */
   readonly random?: Random;
   /**
    * Slots checked for expiry with each new key, 0 to 1,000; default 4. With 0 there is no sweep, for tests that compare

@@ -69,7 +69,9 @@ export interface HttpTransportOptions {
   readonly tls?: PeerTls | undefined;
   /** For a program that limits the connections of all its ports together. Default: 4,096 connections at most. */
   readonly connections?: PeerConnections;
+  /** Hooks for lost and refused messages, and for DNS lookups. Default: none. */
   readonly telemetry?: HttpTransportTelemetry;
+  /** Timer for deadlines and back-offs. Default: real time. */
   readonly timer?: Timer;
 }
 

@@ -1,7 +1,7 @@
 // Loads ioredis, and creates the client for a connection that Tidegate opens.
 
-// Renamed, because applications bundled by esbuild often declare `createRequire` themselves, at the top of the bundle.
-import { createRequire as createRequireHere } from "node:module";
+// Not by name: applications bundled by esbuild often declare `createRequire` themselves, at the top of the bundle.
+import * as nodeModule from "node:module";
 import type { ConnectionOptions } from "node:tls";
 import type * as Ioredis from "ioredis";
 import { invalidOption } from "../../errors.ts";
@@ -36,7 +36,7 @@ export function loadIoredis(): typeof Ioredis {
 
 function requireIoredis(): typeof Ioredis {
   try {
-    return createRequireHere(import.meta.url)("ioredis");
+    return nodeModule.createRequire(import.meta.url)("ioredis");
   } catch (cause) {
     // An application bundled into one file has no packages beside it. A bundler such as esbuild replaces the call below
     // with its copy of ioredis. Without a bundler, an ES module has no `require`.

@@ -58,6 +58,7 @@ export interface RedisStoreOptions {
   readonly replicas?: number;
   /** Source of the jitter on reconnects of a `url`. */
   readonly random?: Random;
+  /** Sends the calls of one turn of the event loop as a batch, at its end. Default: the real event loop. */
   readonly scheduler?: Scheduler;
 }
 

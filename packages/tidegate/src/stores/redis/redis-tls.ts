@@ -10,8 +10,9 @@ import type { RedisAddress } from "../../policy/redis-url.ts";
 export interface RedisTls {
   /** The authorities that may sign the certificate of Redis; default: those of Node. */
   readonly ca?: string;
-  /** The certificate of this client, and its key. */
+  /** The certificate of this client, if Redis demands one. */
   readonly cert?: string;
+  /** The private key of `cert`. */
   readonly key?: string;
   /** The name in the certificate of Redis; default: the host of the address. */
   readonly name?: string;

@@ -1,0 +1,149 @@
+// Generates the reference of the library from its docstrings, with TypeDoc. A missing docstring fails the build, and so
+// does a public type that names a type that is not exported.
+
+import { readFileSync } from "node:fs";
+import { join, relative, sep } from "node:path";
+import { Application, Converter, ReflectionKind } from "typedoc";
+import { root } from "../scripts/shared/packages.mjs";
+
+/** The name that users import, by source file. */
+const ENTRY_POINTS = new Map(
+  ["tidegate", "client"].flatMap((directory) => {
+    const folder = join(root, "packages", directory);
+    const { name, exports } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
+    return Object.entries(exports)
+      .filter(([path, target]) => typeof target !== "string" && path !== "./internal")
+      .map(([path, target]) => [join(folder, target["@tidegate/source"]), name + path.slice(1)]);
+  }),
+);
+
+/** Every export needs a docstring. So does every member of these types. Elsewhere, a name may say all. */
+const EXPLAINED = /Options$|^(Decision|Limiter|RedisTls|Scenario|Telemetry)$/;
+
+/** Public types name these, but users neither write them nor read their fields. */
+const OPAQUE = [
+  ...["src/algorithms/dispatch.ts:Limit", "BlockLimit", "Overrides", "PolicySettings", "Options"],
+  ...[
+    "CheckedNetwork",
+    "CheckedTraffic",
+    "CheckedConfiguration",
+    "CheckedFault",
+    "Cut",
+    "Receiver",
+  ],
+  ...["Count", "Counts", "Hit", "ConnectionEvents", "GossipContext", "Choice", "Done"],
+];
+
+const OPTIONS = {
+  plugin: [import.meta.resolve("typedoc-plugin-markdown")],
+  entryPoints: [...ENTRY_POINTS.keys()],
+  tsconfig: join(import.meta.dirname, "tsconfig.json"),
+  name: "Reference",
+  readme: "none",
+  disableGit: true,
+  disableSources: true,
+  // `npm run typecheck` checks the types, with a newer compiler.
+  skipErrorChecking: true,
+  excludeExternals: true,
+  excludeInternal: true,
+  sort: ["source-order"],
+  groupOrder: ["Functions", "Classes", "Interfaces", "Type Aliases", "*"],
+  validation: { notExported: true, invalidLink: true },
+  intentionallyNotExported: OPAQUE,
+  logLevel: "Warn",
+  entryFileName: "index",
+  hidePageHeader: true,
+  hideBreadcrumbs: true,
+  useCodeBlocks: true,
+  parametersFormat: "table",
+  interfacePropertiesFormat: "table",
+  classPropertiesFormat: "table",
+  typeAliasPropertiesFormat: "table",
+  typeDeclarationFormat: "table",
+  indexFormat: "table",
+  expandParameters: true,
+  pageTitleTemplates: { member: "{rawName}" },
+  tableColumnSettings: { hideModifiers: true, hideInherited: true, hideOverrides: true },
+};
+
+/** Writes the pages into `reference/` below a directory. Returns their sidebar, and `pageOf(name, source file)`. */
+export async function writeReference(directory) {
+  const app = await Application.bootstrapWithPlugins({
+    ...OPTIONS,
+    outputs: [{ name: "markdown", path: join(directory, "reference") }],
+  });
+  const files = new Map();
+  app.converter.on(Converter.EVENT_CREATE_DECLARATION, (context, reflection) => {
+    const file = context.getSymbolFromReflection(reflection)?.declarations?.[0].getSourceFile();
+    if (file === undefined) return;
+    files.set(reflection, relative(root, file.fileName).replaceAll(sep, "/"));
+    if (reflection.kindOf(ReflectionKind.Module))
+      reflection.name = ENTRY_POINTS.get(join(file.fileName));
+  });
+  let router;
+  app.renderer.on("beginRender", () => {
+    router = app.renderer.router;
+  });
+  app.renderer.on("endPage", shorten);
+  const project = await app.convert();
+  reportGaps(app, project);
+  await app.generateOutputs(project);
+  if (app.logger.hasErrors() || app.logger.hasWarnings())
+    throw new Error("The reference has gaps: add the docstrings or exports that are named above.");
+
+  const pageOf = (reflection) => `reference/${router.getFullUrl(reflection)}`;
+  const item = (text, page) => ({ text, link: `/${page.replace(/(index)?\.md$/, "")}` });
+  const exportsOf = (module) =>
+    module.groups.flatMap(({ children }) => children).filter((one) => router.hasOwnDocument(one));
+  const modules = [...ENTRY_POINTS.values()].map((name) => project.getChildByName([name]));
+  const pages = modules.flatMap((module) => [module, ...exportsOf(module)]);
+  return {
+    sidebar: modules.map((module) => ({
+      ...item(module.name, pageOf(module)),
+      collapsible: true,
+      collapsed: true,
+      items: exportsOf(module)
+        .toSorted(byKindAndName)
+        .map((one) => item(one.name, pageOf(one))),
+    })),
+    pageOf(name, file) {
+      const found = pages.find((one) => one.name === name && files.get(one) === file);
+      return found && pageOf(found);
+    },
+  };
+}
+
+/** Values come before types. */
+function byKindAndName(one, other) {
+  const isType = (reflection) =>
+    reflection.kindOf([ReflectionKind.Interface, ReflectionKind.TypeAlias]);
+  return isType(one) - isType(other) || one.name.localeCompare(other.name, "en");
+}
+
+/** Removes sections that only repeat a signature, and keeps the parts of a method out of the outline. */
+function shorten(page) {
+  page.contents = page.contents
+    .replace(/^#+ Type Parameters\n\n(\|.*\n)+/gm, "")
+    .replace(/^#+ Returns\n\n`void`\n/gm, "")
+    .replace(/^#{4,} (.*)/gm, "**$1**");
+  // Several entry points have a `rateLimit`, so the title names the entry point.
+  if (page.model.parent?.kindOf(ReflectionKind.Module))
+    page.contents = page.contents.replace(/^# .*/, `$& in \`${page.model.parent.name}\``);
+}
+
+function reportGaps(app, project) {
+  // TypeDoc reports missing exports only for the package of this name.
+  project.packageName = "tidegate";
+  app.validate(project);
+  // Its own check of docstrings would demand one for all members or for none.
+  const exports = project.children
+    .flatMap(({ children }) => children)
+    .filter((one) => !one.isReference());
+  const members = exports
+    .filter(({ name }) => EXPLAINED.test(name))
+    .flatMap(({ children = [] }) => children);
+  for (const one of [...exports, ...members]) {
+    if (![one, ...(one.signatures ?? [])].some((part) => part.hasComment()))
+      app.logger.warn(`${one.getFriendlyFullName()} has no docstring`);
+  }
+}
