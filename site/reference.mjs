@@ -62,7 +62,6 @@ const OPTIONS = {
   typeDeclarationFormat: "table",
   indexFormat: "table",
   expandParameters: true,
-  pageTitleTemplates: { member: "{rawName}" },
   tableColumnSettings: { hideModifiers: true, hideInherited: true, hideOverrides: true },
 };
 
@@ -127,8 +126,9 @@ function shorten(page) {
     .replace(/^#+ Returns\n\n`void`\n/gm, "")
     .replace(/^#{4,} (.*)/gm, "**$1**");
   // Several entry points have a `rateLimit`, so the title names the entry point.
-  if (page.model.parent?.kindOf(ReflectionKind.Module))
-    page.contents = page.contents.replace(/^# .*/, `$& in \`${page.model.parent.name}\``);
+  const { name, parent } = page.model;
+  if (parent?.kindOf(ReflectionKind.Module))
+    page.contents = page.contents.replace(/^# .*/, `# ${name} in \`${parent.name}\``);
 }
 
 function reportGaps(app, project) {

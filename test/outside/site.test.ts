@@ -52,8 +52,11 @@ test("no page or style sheet embeds a file of another host", () => {
 
 test("the sidebar leads to a page with its picture", async (t) => {
   const page = await open(t, "faq.html");
-  await page.locator("aside").getByRole("link", { name: "Choose a coordination" }).click();
-  await page.waitForURL("**/coordination.html");
+  // A click can miss the link while its group unfolds.
+  await eventually(async () => {
+    await page.locator("aside").getByRole("link", { name: "Choose a coordination" }).click();
+    assert.equal(page.url(), `${base}coordination.html`);
+  });
   await page.reload({ waitUntil: "networkidle" });
   await page.getByAltText("Four ways to share a limit").evaluate((image) => image.decode());
 });

@@ -35,7 +35,7 @@ export interface LimiterOptions<Name extends string = string> {
   readonly defaultPolicy?: NoInfer<Name>;
   /** Keeps the counts: redisStore() shares them with other nodes. Default: the memory of this process. */
   readonly store?: Store;
-  /** How nodes share a count. Default: "central" if the store is shared, otherwise "local". A policy can set its own. */
+  /** How nodes share a count. Default: "central" with a shared store, otherwise "local". A policy can set its own. */
   readonly coordination?: CoordinationName;
   /**
    * Hooks for your metrics and logs. Default: process warnings when a shared store becomes unavailable, is back, or
@@ -60,7 +60,7 @@ export interface LimiterOptions<Name extends string = string> {
   readonly random?: Random;
   /** Timer for schedule(), withPermit(), store deadlines and probes of an unavailable store. Default: real time. */
   readonly timer?: Timer;
-  /** Runs work at the end of a turn of the event loop, to batch the calls of that turn. Default: the real event loop. */
+  /** Runs work at the end of a turn of the event loop, to batch the calls of that turn. Default: the real loop. */
   readonly scheduler?: Scheduler;
   /**
    * Number of nodes that share the store, 1 to 10,000; default 1. While the store is unavailable, policies with

@@ -22,7 +22,6 @@ export type {
   ReserveRequest,
   Settlement,
 } from "./limiter.ts";
-export type { KeyFunction } from "./middleware/options.ts";
 export {
   denialProblem,
   type QuotaExceededProblem,
@@ -33,7 +32,6 @@ export {
   type RateLimitHeaders,
   rateLimitHeaders,
 } from "./middleware/rate-limit-headers.ts";
-export type { Defaults, Override } from "./middleware/routes.ts";
 export {
   type BurstOptions,
   burst,

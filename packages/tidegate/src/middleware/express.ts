@@ -9,6 +9,7 @@ import { denialProblem, PROBLEM_HEADERS } from "./problem-details.ts";
 
 export type { Decision } from "../decision.ts";
 export type { Warning } from "../runtime/warnings.ts";
+export type { KeyFunction } from "./options.ts";
 export type { HeaderVersion } from "./rate-limit-headers.ts";
 
 declare global {

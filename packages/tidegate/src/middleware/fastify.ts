@@ -10,6 +10,9 @@ import type { CommonOptions, HeaderOptions } from "./options.ts";
 import { denialProblem, PROBLEM_HEADERS } from "./problem-details.ts";
 import { createRoutes, type Defaults, type Override } from "./routes.ts";
 
+export type { KeyFunction } from "./options.ts";
+export type { Defaults, Override } from "./routes.ts";
+
 declare module "fastify" {
   interface FastifyRequest {
     /** Decision of the last rate limiter that ran. Undefined if the request was skipped. */

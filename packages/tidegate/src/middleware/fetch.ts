@@ -3,6 +3,7 @@
 import { requireFunction } from "./options.ts";
 import { limitHandler, type RateLimitOptions } from "./web-handler.ts";
 
+export type { KeyFunction } from "./options.ts";
 export type { WebOutcome } from "./web-exchange.ts";
 export { clientAddress, decisionOf, type RateLimitOptions } from "./web-handler.ts";
 

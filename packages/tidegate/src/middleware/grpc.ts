@@ -18,6 +18,9 @@ import { HEADER_OPTIONS, type HeaderOptions } from "./options.ts";
 import { createNamedRoutes, type Defaults, type Override } from "./routes.ts";
 import { lastDecision } from "./visit.ts";
 
+export type { KeyFunction } from "./options.ts";
+export type { Defaults, Override } from "./routes.ts";
+
 /** A call, before its first message. */
 export interface Call {
   /** Its method, such as "/shop.Orders/Create". */

@@ -15,6 +15,7 @@ import {
   withHeaders,
 } from "./web-exchange.ts";
 
+export type { KeyFunction } from "./options.ts";
 export type { WebOutcome } from "./web-exchange.ts";
 
 declare module "hono" {

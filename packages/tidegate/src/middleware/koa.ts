@@ -8,6 +8,8 @@ import { fingerprintOf, setHeaders, watchExchange } from "./node-exchange.ts";
 import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./options.ts";
 import { denialProblem, PROBLEM_HEADERS } from "./problem-details.ts";
 
+export type { KeyFunction } from "./options.ts";
+
 /** Options of `rateLimit()`. */
 export interface RateLimitOptions<Name extends string = string>
   extends CommonOptions<Context, Name>,

@@ -23,6 +23,9 @@ import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./option
 import { denialProblem } from "./problem-details.ts";
 import { createRoutes, type Defaults, type Override } from "./routes.ts";
 
+export type { KeyFunction } from "./options.ts";
+export type { Defaults, Override } from "./routes.ts";
+
 /** A request or response of Express or Fastify. Annotate the parameter with the type of your platform. */
 // biome-ignore lint/suspicious/noExplicitAny: Nest's own getRequest() has this type too.
 type PlatformObject = any;

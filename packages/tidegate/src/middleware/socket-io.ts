@@ -11,6 +11,8 @@ import { lastDecision } from "./visit.ts";
 
 export type { AdmissionOptions, Refusal } from "./admission.ts";
 export type { Outcome } from "./exchange.ts";
+export type { KeyFunction } from "./options.ts";
+export type { Defaults, Override } from "./routes.ts";
 
 /** An event from a client. */
 export interface Message {

@@ -14,6 +14,7 @@ import { lastDecision } from "./visit.ts";
 
 export type { AdmissionOptions, Refusal } from "./admission.ts";
 export type { Outcome } from "./exchange.ts";
+export type { KeyFunction } from "./options.ts";
 
 /** A message from a client. */
 export interface Message {
