@@ -102,7 +102,7 @@ describe("Socket.IO", () => {
       ["login", "login"],
     );
     const { event, error } = await received<{ event: string; error: Refusal }>(
-      client.emit("constructor"),
+      client.emit<string>("constructor"),
       "rate-limited",
     );
     assert.deepEqual([event, error.status, error.retryAfterMs], ["constructor", 429, null]);
