@@ -23,6 +23,9 @@ import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./option
 import { denialProblem } from "./problem-details.ts";
 import { createRoutes, type Defaults, type Override } from "./routes.ts";
 
+export type { KeyFunction } from "./options.ts";
+export type { Defaults, Override } from "./routes.ts";
+
 /** A request or response of Express or Fastify. Annotate the parameter with the type of your platform. */
 // biome-ignore lint/suspicious/noExplicitAny: Nest's own getRequest() has this type too.
 type PlatformObject = any;
@@ -40,7 +43,8 @@ export interface RateLimitOptions<Name extends string = string>
 /** Without `policy`, only routes that name one in `@RateLimit()` are limited. */
 export type ModuleOptions<Name extends string = string> = Defaults<RateLimitOptions<Name>>;
 
-interface GuardPlacement {
+/** Option of `forRoot()` and `forRootAsync()`. */
+export interface GuardPlacement {
   /** Default true: the guard runs for all routes. False: place it yourself, `@UseGuards(Auth, RateLimitGuard)`. */
   readonly globalGuard?: boolean;
 }
