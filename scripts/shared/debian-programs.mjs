@@ -43,9 +43,10 @@ function isExecutable(file) {
  * Downloads the packages of the programs that are missing. Renews the scripts in bin/ for the others: an earlier
  * version wrote absolute paths into them, so a copied checkout ran the programs of its old place.
  * @param programs names of packages by program, such as { promtool: "prometheus" }.
+ * @param status dpkg's list of the installed packages. Libraries in it are not downloaded.
  * @returns the reason if that failed, else undefined.
  */
-export function downloadPrograms(programs, cache = CACHE) {
+export function downloadPrograms(programs, cache = CACHE, status = "/var/lib/dpkg/status") {
   const missing = Object.keys(programs).filter(
     (program) => writeWrapper(program, cache) !== undefined,
   );
@@ -67,7 +68,7 @@ export function downloadPrograms(programs, cache = CACHE) {
   // Package lists and archives of its own: no lock, no root, and lists that are not stale.
   const options = [
     `Dir::State=${join(cache, "state")}`,
-    "Dir::State::status=/var/lib/dpkg/status",
+    `Dir::State::status=${status}`,
     `Dir::Cache=${cache}`,
     "Debug::NoLocking=1",
     ...(process.getuid?.() === 0 ? ["APT::Sandbox::User=root"] : []),
@@ -75,10 +76,39 @@ export function downloadPrograms(programs, cache = CACHE) {
   const install = ["install", "--yes", "--no-install-recommends", "--reinstall", "--download-only"];
   return (
     run("apt-get", [...options, "-qq", "update"]) ??
-    run("apt-get", [...options, "-qq", ...install, ...packages]) ??
+    run("apt-get", [...options, "-qq", ...install, ...withCompanions(packages, options)]) ??
     unpackAll(archives, unpacked) ??
     missing.map((program) => writeWrapper(program, cache)).find((problem) => problem !== undefined)
   );
+}
+
+/**
+ * Adds the dependencies that are built from the same source, such as chromium-common for chromium. A program looks for
+ * their files beside itself, but apt downloads an installed package only if it is named.
+ */
+function withCompanions(packages, options) {
+  const found = new Map(describe(packages, options).map((one) => [one.name, one]));
+  for (let last = [...found.values()]; last.length > 0; ) {
+    const names = last.flatMap(({ depends }) => depends).filter((name) => !found.has(name));
+    last = describe([...new Set(names)], options).filter(({ name, source }) =>
+      last.some((parent) => parent.source === source && parent.depends.includes(name)),
+    );
+    for (const one of last) found.set(one.name, one);
+  }
+  return new Set([...packages, ...found.keys()]);
+}
+
+/** Returns the source and the dependencies of each package that apt has. Of alternatives, it takes the first. */
+function describe(packages, options) {
+  const args = [...options, "show", "--no-all-versions", ...packages];
+  const { stdout } = spawnSync("apt-cache", args, { encoding: "utf8" });
+  return (stdout?.match(/^Package: .*(\n.+)*/gm) ?? []).map((record) => {
+    const field = (name) => new RegExp(`^${name}: (.*)`, "m").exec(record)?.[1];
+    const nameIn = (text) => /[^\s:|]+/.exec(text)[0];
+    const name = field("Package");
+    const depends = field("Depends")?.split(",").map(nameIn) ?? [];
+    return { name, source: nameIn(field("Source") ?? name), depends };
+  });
 }
 
 function unpackAll(archives, directory) {
