@@ -1,19 +1,20 @@
-// `npm start`: installs missing packages, then runs the service from its sources. Passes arguments to `tidegate serve`.
-// Never ends before the service has drained.
+// `npm start`: installs the packages of the service, then runs it from its sources. Passes arguments to `tidegate
+// serve`. Never ends before the service has drained.
 
 import { spawn } from "node:child_process";
 import { constants } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { whenOrphaned } from "./shared/orphaned.mjs";
-import { ensurePackages, root } from "./shared/packages.mjs";
+import { root } from "./shared/packages.mjs";
 import { pinnedNode, SOURCE_CONDITION } from "./shared/pinned-node.mjs";
+import { ensureService } from "./shared/service-packages.mjs";
 
 // One Ctrl-C arrives here twice: from the terminal, and forwarded by npm. The service treats a second signal as "at
 // once", so the echo must not reach it.
 const ECHO_MS = 300;
 
-ensurePackages();
+ensureService();
 const args = [
   SOURCE_CONDITION,
   `--import=${pathToFileURL(join(root, "scripts", "shared", "end-with-parent.mjs"))}`,

@@ -1,20 +1,21 @@
-// `npm run tidegate -- ARGS`: installs missing packages, then runs the command line from its sources. Never ends before
-// the command does, so that `serve` can drain.
+// `npm run tidegate -- ARGS`: installs the packages of the service, then runs the command line from its sources. Never
+// ends before the command does, so that `serve` can drain.
 
 import { spawn } from "node:child_process";
 import { constants } from "node:os";
 import { join } from "node:path";
-import { ensurePackages, root } from "./shared/packages.mjs";
+import { root } from "./shared/packages.mjs";
 import { pinnedNode, SOURCE_CONDITION } from "./shared/pinned-node.mjs";
-import { ensureRedisServer } from "./shared/redis-server.mjs";
+import { findRedisServer } from "./shared/redis-server.mjs";
+import { ensureService } from "./shared/service-packages.mjs";
 
-ensurePackages();
+ensureService();
 const command = join(root, "packages", "server", "bin", "tidegate.js");
 const given = process.argv.slice(2);
 const args = [SOURCE_CONDITION, command, ...given];
-// Only `--chaos` may start its own redis-server. It gets the one of the tests.
-const needsRedis = given.includes("--chaos") && !given.includes("--redis");
-const server = needsRedis ? ensureRedisServer() : undefined;
+// The demo starts its own redis-server. It gets the one of the tests. If there is none, the demo prints the remedy.
+const needsRedis = given[0] === "demo" && !given.some((arg) => /^(--redis|--help|-h)\b/.test(arg));
+const server = needsRedis ? findRedisServer().path : undefined;
 const env = server === undefined ? {} : { TIDEGATE_REDIS_SERVER: server };
 const child = spawn(pinnedNode(), args, {
   stdio: "inherit",

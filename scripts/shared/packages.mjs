@@ -9,44 +9,37 @@ import { fileURLToPath } from "node:url";
 /** The directory of the repository. */
 export const root = fileURLToPath(new URL("../..", import.meta.url));
 
-/** Installs the packages of package-lock.json unless they are installed. Ends the process with a message on failure. */
+/** npm's record of the installed packages, which it writes as its last step. */
+export const RECORD = join("node_modules", ".package-lock.json");
+/** Exists while an install runs, and after one was interrupted or has failed. Holds the id of the process. */
+export const INSTALLING = join("node_modules", ".installing");
+
+/** Installs all packages of package-lock.json unless they are installed. Ends the process on failure. */
 export function ensurePackages(directory = root) {
-  if (isInstalled(directory)) return;
-  console.error(
-    "Installing packages (npm ci): once per clone, and again when package-lock.json changes ...",
-  );
-  const result = runNpm(directory, ["ci", "--include=dev", "--loglevel=error", "--no-progress"]);
-  if (result.status === 0 && isInstalled(directory)) return;
-  if (result.signal === "SIGINT" || result.signal === "SIGTERM") process.exit(130);
-  const cause =
-    result.error === undefined
-      ? `npm ended with ${result.status ?? result.signal}`
-      : result.error.message;
-  console.error(
-    [
-      `The packages could not be installed: ${cause}.`,
-      "Look at npm's own lines above. What it needs: the package registry (npm ping), room on the disk, and a",
-      `package-lock.json that fits package.json. For details, run \`npm ci\` in ${directory}.`,
-    ].join("\n"),
-  );
-  process.exit(1);
+  if (!isInstalled(directory)) install(directory, "all");
 }
 
-/**
- * Returns whether the installed packages match package-lock.json. Compares it with node_modules/.package-lock.json,
- * which npm writes as its last step. So an interrupted or failed install does not count as installed, and an `npm
- * install` by hand does.
- */
-export function isInstalled(directory) {
-  const wanted = readPackages(join(directory, "package-lock.json"));
-  const present = readPackages(join(directory, "node_modules", ".package-lock.json"));
+/** Runs install.mjs in a process of its own, so that it can show progress while this one waits. */
+export function install(directory, scope) {
+  const script = fileURLToPath(new URL("install.mjs", import.meta.url));
+  const options = { stdio: ["ignore", 2, 2] };
+  const { status } = spawnSync(process.execPath, [script, directory, scope], options);
+  if (status !== 0) process.exit(status ?? 130);
+}
+
+/** Returns whether the `wanted` entries of package-lock.json are installed. An `npm install` by hand counts. */
+export function isInstalled(directory, wanted = readLock(directory)) {
+  return !existsSync(join(directory, INSTALLING)) && isRecorded(directory, wanted);
+}
+
+/** Returns whether npm's record has the `wanted` entries, and their directories exist. */
+export function isRecorded(directory, wanted) {
+  const present = readPackages(join(directory, RECORD));
   if (wanted === undefined || present === undefined) return false;
   return Object.entries(wanted).every(([path, entry]) => {
     if (path === "") return true;
     const found = present[path];
-    // Packages for other platforms are optional, and absent here.
-    if (found === undefined)
-      return entry.optional === true || entry.devOptional === true || entry.peer === true;
+    if (found === undefined) return mayBeAbsent(entry);
     return (
       found.version === entry.version &&
       found.integrity === entry.integrity &&
@@ -55,19 +48,20 @@ export function isInstalled(directory) {
   });
 }
 
-function readPackages(file) {
+/** Packages for other platforms are optional, and absent here. */
+export function mayBeAbsent(entry) {
+  return entry.optional === true || entry.devOptional === true || entry.peer === true;
+}
+
+/** Returns the entries of package-lock.json by path, or undefined if it cannot be read. */
+export function readLock(directory) {
+  return readPackages(join(directory, "package-lock.json"));
+}
+
+export function readPackages(file) {
   try {
     return JSON.parse(readFileSync(file, "utf8")).packages;
   } catch {
     return undefined;
   }
-}
-
-function runNpm(cwd, args) {
-  const options = { cwd, stdio: ["ignore", 2, 2] };
-  const cli = process.env.npm_execpath;
-  if (cli?.endsWith("npm-cli.js")) {
-    return spawnSync(process.execPath, [cli, ...args], options);
-  }
-  return spawnSync("npm", args, { ...options, shell: process.platform === "win32" });
 }

@@ -2,19 +2,36 @@
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { root } from "./packages.mjs";
+import { readLock, root } from "./packages.mjs";
 
 /** Makes Node load the packages' TypeScript sources instead of the last build. */
 export const SOURCE_CONDITION = "--conditions=@tidegate/source";
 
+/** Holds the Node of `npm start` until all packages are installed. npm never changes this directory. */
+export const SERVICE_NODE = join(root, "node_modules", ".node");
+/** The program, in a package of Node. */
+export const NODE_FILE = process.platform === "win32" ? "bin/node.exe" : "bin/node";
+
 const OLDEST = [22, 18];
+
+/** Returns the version of Node in package-lock.json. */
+export function pinnedVersion() {
+  return readLock(root)["node_modules/node"].version;
+}
+
+/** Returns the path of the pinned Node if it is installed, or of this one if it is new enough, or undefined. */
+export function findNode() {
+  const pinned = join(root, "node_modules", "node", NODE_FILE);
+  if (existsSync(pinned)) return pinned;
+  if (isNewEnough(process.versions.node)) return process.execPath;
+  const own = join(SERVICE_NODE, pinnedVersion(), NODE_FILE);
+  return existsSync(own) ? own : undefined;
+}
 
 /** Returns the path of the Node to run. Ends the process with a message if none is new enough. */
 export function pinnedNode() {
-  const file = process.platform === "win32" ? "node.exe" : "node";
-  const pinned = join(root, "node_modules", "node", "bin", file);
-  if (existsSync(pinned)) return pinned;
-  if (isNewEnough(process.versions.node)) return process.execPath;
+  const found = findNode();
+  if (found !== undefined) return found;
   console.error(
     [
       `Tidegate needs Node ${OLDEST.join(".")} or newer, and this is Node ${process.versions.node}.`,
@@ -28,5 +45,6 @@ export function pinnedNode() {
 /** Returns whether this version, for example "20.11.1", can run TypeScript without a build. */
 export function isNewEnough(version) {
   const [major, minor] = version.split(".").map(Number);
+  if (major === 23) return minor >= 6;
   return major > OLDEST[0] || (major === OLDEST[0] && minor >= OLDEST[1]);
 }

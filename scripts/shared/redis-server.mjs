@@ -6,13 +6,19 @@ import { DEBIAN_BIN, downloadPrograms, findOnPath } from "./debian-programs.mjs"
 /** Some tests run without Redis, so their message offers that too. */
 const TESTS = "The tests";
 
+/** Returns the `path` of a redis-server, or the `problem` with its download. */
+export function findRedisServer() {
+  const path =
+    process.env.TIDEGATE_REDIS_SERVER ?? findOnPath("redis-server") ?? findOnPath("valkey-server");
+  if (path !== undefined) return { path };
+  const problem = downloadPrograms({ "redis-server": "redis-server", "redis-cli": "redis-tools" });
+  return problem === undefined ? { path: join(DEBIAN_BIN, "redis-server") } : { problem };
+}
+
 /** Returns the path of a redis-server for `what`, or undefined after printing the remedy on standard error. */
 export function ensureRedisServer(what = TESTS) {
-  const found =
-    process.env.TIDEGATE_REDIS_SERVER ?? findOnPath("redis-server") ?? findOnPath("valkey-server");
-  if (found !== undefined) return found;
-  const problem = downloadPrograms({ "redis-server": "redis-server", "redis-cli": "redis-tools" });
-  if (problem === undefined) return join(DEBIAN_BIN, "redis-server");
+  const { path, problem } = findRedisServer();
+  if (path !== undefined) return path;
   console.error(
     [
       `${what} need redis-server, which is not on the PATH, and it could not be fetched: ${problem}.`,

@@ -13,6 +13,7 @@ import { eventually } from "../support/eventually.ts";
 const scripts = new URL("../../scripts/", import.meta.url);
 const load = (name: string) => import(new URL(name, scripts).href);
 const { isInstalled } = await load("shared/packages.mjs");
+const { serviceEntries } = await load("shared/service-packages.mjs");
 const { isNewEnough } = await load("shared/pinned-node.mjs");
 const { testRunnerArguments } = await load("shared/test-arguments.mjs");
 const { downloadPrograms, findOnPath } = await load("shared/debian-programs.mjs");
@@ -66,9 +67,26 @@ describe("an install is complete", () => {
   }
 });
 
-test("accepts Node from 22.18 on", () => {
-  const versions = ["18.20.0", "20.19.0", "22.17.9", "22.18.0", "23.0.0", "24.21.0"];
-  assert.deepEqual(versions.filter(isNewEnough), ["22.18.0", "23.0.0", "24.21.0"]);
+test("the service needs its dependencies and their required peers, each from the nearest directory", () => {
+  const needed = {
+    "packages/server": { dependencies: { library: "1", a: "1" }, devDependencies: { tool: "1" } },
+    "node_modules/library": { link: true, resolved: "packages/library" },
+    "packages/library": {
+      peerDependencies: { framework: "1", peer: "1" },
+      peerDependenciesMeta: { framework: { optional: true } },
+    },
+    "node_modules/peer": { dependencies: { a: "1" } },
+    "node_modules/a": { dependencies: { b: "2" }, optionalDependencies: { native: "1" } },
+    "node_modules/a/node_modules/b": { dependencies: { peer: "1" } },
+    "node_modules/native": {},
+  };
+  const others = { "node_modules/b": {}, "node_modules/tool": {}, "node_modules/framework": {} };
+  assert.deepEqual(serviceEntries({ ...needed, ...others }), needed);
+});
+
+test("accepts each Node that strips types", () => {
+  const versions = ["18.20.0", "20.19.0", "22.17.9", "22.18.0", "23.5.0", "23.6.0", "24.21.0"];
+  assert.deepEqual(versions.filter(isNewEnough), ["22.18.0", "23.6.0", "24.21.0"]);
 });
 
 test("passes the options of npm test first, then the files, or all tests", () => {

@@ -19,8 +19,11 @@ async function start() {
   const source = new URL("../src/cli/main.ts", import.meta.url);
   if (fromSource) {
     module.registerHooks({
+      // Only for our packages: in Node 22.18, require() fails on conditions that a hook has replaced.
       resolve: (specifier, context, next) =>
-        next(specifier, { ...context, conditions: [...context.conditions, "@tidegate/source"] }),
+        specifier.startsWith("tidegate")
+          ? next(specifier, { ...context, conditions: [...context.conditions, "@tidegate/source"] })
+          : next(specifier, context),
     });
   }
   const { main } = await import(fromSource ? source.href : "../dist/cli/main.js");
