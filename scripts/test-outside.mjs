@@ -22,6 +22,7 @@ const DEBIAN = {
   haproxy: "haproxy",
   nutcracker: "nutcracker",
   umoci: "umoci",
+  "dh_bash-completion": "bash-completion",
   bwrap: "bubblewrap",
   "systemd-nspawn": "systemd-container",
 };
@@ -31,6 +32,8 @@ const CONDA = [
   "etcd=3.4.16",
   "kubernetes-server=1.34.3",
   "kubernetes-client=1.34.3",
+  "zsh=5.9",
+  "fish=4.6.0",
 ];
 /** Servers that can stand in for Redis. They are not on the PATH, because some have the same name. */
 const STORES = [

@@ -11,6 +11,7 @@ import { ROOT, read } from "../tidy/repository-files.ts";
 import { isExempt, outputOf, programsOf } from "./programs.ts";
 
 const REDIS = "redis://127.0.0.1:6379";
+const DEMO = /tidegate (-- )?demo/g;
 const NEEDS_SERVICE = /:808[012]|tidegate (?!(-- )?(config|demo|simulate))/;
 
 /** Names the service, turns HTTP errors into failures, and shortens long runs. */
@@ -21,7 +22,7 @@ function adapt(script: string): string {
     .replace(/\bcurl /g, "$&--fail-with-body ")
     .replace(/--requests \d+|--duration \d+s/g, "--requests 20")
     .replace(/p99=\d+ms/g, "p99=60s")
-    .replace(/--chaos/g, "$& --seconds 4");
+    .replace(DEMO, "$& --seconds 5");
 }
 
 /** Rejects if an example fails, or prints another output than the page shows. */
@@ -34,7 +35,7 @@ export async function runExamples(page: string, blocks: readonly CodeBlock[]) {
       : [],
   );
   const allCode = [...runnable, ...scripts].map(({ code }) => code).join();
-  if (withoutRedis && (allCode.includes(REDIS) || allCode.includes("--chaos"))) return;
+  if (withoutRedis && (allCode.includes(REDIS) || allCode.match(DEMO))) return;
   const yaml = blocks.find(({ flags }) => flags.file === "tidegate.yaml")?.code;
   const redis = allCode.includes(REDIS) ? await startRedis() : undefined;
   const service = NEEDS_SERVICE.test(allCode)

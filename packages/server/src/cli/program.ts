@@ -1,7 +1,7 @@
 // The commands and their options. The code of a command is loaded when the command runs, so that all commands start
 // fast.
 
-import { Command, Option } from "commander";
+import { Argument, Command, Option } from "commander";
 import { readVersion } from "../version.ts";
 import { addAdminCommands } from "./admin-commands.ts";
 import { type Context, HELP_HINT, UsageError } from "./context.ts";
@@ -23,9 +23,7 @@ Examples:
   tidegate ready                                  check whether the local service is ready; exit 0 ready, 1 not
   tidegate config check tidegate.yaml             check a file, for example in CI; exit 0 valid, 2 invalid
   tidegate token new                              make a token for a caller
-  tidegate demo                                   watch three nodes share one limit
-  tidegate demo --redis redis://127.0.0.1:6379    the same, with the counts in Redis
-  tidegate demo --chaos                           watch them while their Redis is killed and frozen
+  tidegate demo                                   watch three nodes share one limit, and then lose their Redis
   tidegate load api --rate 3000                   send 3,000 checks per second for 10 s, and show latencies
   tidegate simulate --list                        list the scenarios of this package
   tidegate simulate redis-killed --html page.html compare configurations while Redis is down
@@ -49,6 +47,13 @@ Examples:
                                                   two services in turn
   tidegate load --goal p99=5ms --goal errors=0 --json > load.json
                                                   a check in CI
+`;
+
+const COMPLETION_NOTES = `
+Add one line to the start-up file of your shell. \`tidegate\` must be on the PATH.
+  eval "$(tidegate completion bash)"              ~/.bashrc; needs the package bash-completion
+  eval "$(tidegate completion zsh)"               ~/.zshrc, after compinit
+  tidegate completion fish | source               ~/.config/fish/config.fish
 `;
 
 /**
@@ -79,6 +84,7 @@ export function createProgram(context: Context, done: (code: number) => void): C
   addDemo(program, context, done);
   addLoad(program, context, done);
   addSimulate(program, context, done);
+  addCompletion(program, context);
   return program;
 }
 
@@ -186,37 +192,15 @@ function addDemo(program: Command, context: Context, done: (code: number) => voi
   program
     .command("demo")
     .description(
-      "Watch several nodes share one limit: a burst, the retry time of a denial, and a second burst. With --chaos, " +
-        "watch them while their Redis fails.",
+      "Watch several nodes share one limit, and keep answering while their Redis is killed and frozen. Starts the " +
+        "redis-server of the PATH or of TIDEGATE_REDIS_SERVER. Exits with 0, or 1 if the limit was not kept.",
     )
-    .addOption(new Option("--redis <url>", "keep the counts in this Redis instead of in memory"))
-    .addOption(
-      new Option(
-        "--chaos",
-        "kill, restart, freeze and resume a Redis under traffic. Starts the redis-server of the PATH or of " +
-          "TIDEGATE_REDIS_SERVER. With --redis, it cuts the connections instead",
-      ).conflicts(["requests", "capacity", "refill"]),
-    )
-    .option("--seconds <count>", "with --chaos: duration (default: 24)", wholeNumber(4, 3_600))
+    .option("--redis <url>", "use this Redis, and cut the connections to it instead of killing it")
+    .option("--seconds <count>", "duration", wholeNumber(5, 3_600), 20)
     .option("--nodes <count>", "number of nodes", wholeNumber(1, 50), 3)
-    .option("--requests <count>", "requests in the burst", wholeNumber(1, 100_000), 24)
-    .option(
-      "--capacity <units>",
-      "units that the limit admits at once",
-      wholeNumber(1, 1_000_000),
-      10,
-    )
-    .option("--refill <rate>", "refill rate of the limit", "1/s")
-    .action(async (options: { chaos?: boolean; seconds?: number }) => {
-      if (options.chaos) {
-        const { chaos } = await import("./chaos.ts");
-        const shown = { seconds: 24, ...options } as Parameters<typeof chaos>[0];
-        done(await chaos(shown, context));
-        return;
-      }
-      if (options.seconds !== undefined) throw new UsageError("--seconds needs --chaos");
-      const { demo } = await import("./demo.ts");
-      done(await demo(options as Parameters<typeof demo>[0], context));
+    .action(async (options) => {
+      const { demo } = await import("./demo/demo.ts");
+      done(await demo(options, context));
     });
 }
 
@@ -287,4 +271,18 @@ function addSimulate(program: Command, context: Context, done: (code: number) =>
       const { simulate } = await import("./simulate.ts");
       done(await simulate({ ...options, scenario }, context));
     });
+}
+
+function addCompletion(program: Command, { stdout }: Context): void {
+  program
+    .command("completion")
+    .description("Print the script with which a shell completes commands and options.")
+    .addArgument(new Argument("<shell>", "the shell").choices(["bash", "zsh", "fish"]))
+    .addHelpText("after", COMPLETION_NOTES)
+    .action(async (shell: string) => {
+      stdout.write((await import("./completion.ts")).completionScript(shell));
+    });
+  program.command("complete [words...]", { hidden: true }).action(async (words: string[]) => {
+    stdout.write((await import("./completion.ts")).complete(program, words));
+  });
 }

@@ -4,7 +4,15 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { eventually } from "../../../../test/support/eventually.ts";
 import { startRedis, withoutRedis } from "../../../../test/support/redis-server.ts";
-import { execute, start } from "./support.ts";
+import { execute, type Outcome, start } from "./support.ts";
+
+/** Runs the first part of the demo, and stops it like Ctrl-C. */
+async function firstPart(...args: string[]): Promise<Outcome> {
+  const running = start(["demo", ...args]);
+  await eventually(() => assert.match(running.stdout(), /2\. Redis fails/, running.stderr()));
+  running.child.kill("SIGINT");
+  return running.ended;
+}
 
 test("nodes with separate connections share one limit in Redis", {
   skip: withoutRedis,
@@ -12,32 +20,17 @@ test("nodes with separate connections share one limit in Redis", {
   const redis = await startRedis();
   t.after(() => redis.stop());
   for (let run = 0; run < 2; run += 1) {
-    const { code, stdout, stderr } = await execute([
-      "demo",
-      ...[
-        "--redis",
-        redis.url,
-        "--nodes",
-        "5",
-        "--requests",
-        "200",
-        "--capacity",
-        "60",
-        "--refill",
-        "1/h",
-      ],
-    ]);
+    const { code, stdout, stderr } = await firstPart("--redis", redis.url, "--nodes", "5");
     assert.deepEqual([code, stderr], [0, ""]);
-    assert.equal(stdout.match(/ allowed, \d+ remaining$/gm)?.length, 60);
-    assert.equal(stdout.match(/ denied, retry in /g)?.length, 140);
-    assert.match(stdout, /The limit was kept exactly\./);
+    assert.match(stdout, /alone: +(100 \+ ){4}100 = 500 allowed\n/);
+    assert.match(stdout, /in Redis: +(\d+ \+ ){4}\d+ = 100 allowed: exactly the limit\n/);
   }
-  const keys = await redis.client.keys("tidegate:v2:*");
-  assert.equal(keys.length, 2, "a key of its own for each run");
+  const keys = await redis.client.keys("tidegate:v2:*shared*");
+  assert.equal(new Set(keys.join().match(/demo:[\w-]+/g)).size, 2, "a key of its own for each run");
   for (const key of keys) assert.ok((await redis.client.pttl(key)) > 0, "which expires");
 });
 
-test("without answers from Redis, the demo does not judge the limit", {
+test("a Redis that refuses writes is reported", {
   skip: withoutRedis,
 }, async (t) => {
   const redis = await startRedis();
@@ -47,17 +40,6 @@ test("without answers from Redis, the demo does not judge the limit", {
   const full = await execute(["demo", "--redis", redis.url]);
   assert.equal(full.code, 2);
   assert.match(full.stderr, /cannot be used: .*OOM/);
-  await redis.client.config("SET", "maxmemory", "0");
-  const running = start(["demo", "--redis", redis.url, "--capacity", "1", "--refill", "1/3s"]);
-  await eventually(() => assert.match(running.stdout(), /Waiting/));
-  await redis.stop();
-  const { code, stdout, stderr } = await running.ended;
-  assert.equal(code, 2, stdout);
-  assert.match(
-    stderr,
-    /^tidegate: Redis did not answer 3 of 27 checks within 1s, so the limit cannot be verified/,
-  );
-  assert.doesNotMatch(stdout, /The limit was/);
 });
 
 test("the error names a missing Redis password", { skip: withoutRedis }, async (t) => {
@@ -77,7 +59,7 @@ test("the error names a missing Redis password", { skip: withoutRedis }, async (
   assert.ok(wrong.stderr.endsWith(remedy), wrong.stderr);
   assert.doesNotMatch(wrong.stderr, /hunter3/);
   const url = redis.url.replace("//", "//:hunter2@");
-  const right = await execute(["demo", "--redis", url, "--refill", "1/h"]);
+  const right = await firstPart("--redis", url);
   assert.deepEqual([right.code, right.stderr], [0, ""]);
   assert.doesNotMatch(right.stdout, /hunter2/);
 });

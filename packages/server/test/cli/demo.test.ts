@@ -1,131 +1,154 @@
-// `tidegate demo`: its figures add up, and its statements about the limit are true.
+// `tidegate demo` with a real Redis: the limit, the faults, the answers, and no process or connection left behind.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { type Limit, tokenBucket } from "tidegate";
-import { type Round, sayResult, wasKept } from "../../src/cli/demo-report.ts";
-import { decisionWith } from "../service-support.ts";
-import { execute, type Outcome, runHere } from "./support.ts";
+import { describe, test } from "node:test";
+import { eventually } from "../../../../test/support/eventually.ts";
+import { startRedis, withoutRedis } from "../../../../test/support/redis-server.ts";
+import { execute, start } from "./support.ts";
 
-const ANSWER = /^ {2}node +(\d+) {2}(allowed, [\d,]+ remaining|denied, retry in .+)$/gm;
+const REDIS_SERVER = process.env.TIDEGATE_REDIS_SERVER;
+const environment: Record<string, string> =
+  REDIS_SERVER === undefined ? {} : { TIDEGATE_REDIS_SERVER: REDIS_SERVER };
+const demo = (...args: string[]) => ["demo", ...args];
 
-function answersOf({ stdout }: Outcome) {
-  return [...stdout.matchAll(ANSWER)].map(([, node, answer]) => {
-    return { node: Number(node), allowed: answer!.startsWith("allowed") };
-  });
+function lives(pid: string): boolean {
+  try {
+    process.kill(Number(pid), 0);
+    return true;
+  } catch {
+    return false;
+  }
 }
 
-const count = (answers: readonly { allowed: boolean }[]) =>
-  answers.filter(({ allowed }) => allowed).length;
-
-test("in memory, all nodes together admit exactly the capacity", async () => {
-  // Refilled so slowly that nothing comes back during the test.
-  const outcome = await execute(["demo", "--refill", "1/h"]);
-  assert.deepEqual([outcome.code, outcome.stderr], [0, ""]);
-  const answers = answersOf(outcome);
-  assert.deepEqual([answers.length, count(answers)], [24, 10]);
-  for (const node of [1, 2, 3]) {
-    assert.equal(answers.filter((answer) => answer.node === node).length, 8);
+/** Asserts that a text contains these patterns, in this order. */
+function assertInOrder(text: string, patterns: readonly RegExp[]): void {
+  let rest = text;
+  for (const pattern of patterns) {
+    const match = pattern.exec(rest);
+    assert.ok(match, `${pattern} in:\n${rest}`);
+    rest = rest.slice(match.index + match[0].length);
   }
-  assert.match(outcome.stdout, /allowed, 9 remaining/);
-  assert.match(outcome.stdout, /allowed, 0 remaining/);
-  assert.match(outcome.stdout, /denied, retry in 1 h|denied, retry in 59 m/);
-  assert.match(outcome.stdout, /One more would be admitted in/);
-  assert.match(outcome.stdout, /all +24 +10 +14\n/);
-  assert.match(
-    outcome.stdout,
-    /The limit was kept exactly\.\n {2}Burst: 10 of 24 admitted, 10 expected\./,
-  );
-  assert.ok(!outcome.stdout.includes("\u001b"), "no colours where there is no terminal");
-});
-
-test("options set the number of nodes, the requests and the capacity", async () => {
-  const args = [
-    "demo",
-    "--nodes",
-    "12",
-    "--requests",
-    "500",
-    "--capacity",
-    "77",
-    "--refill",
-    "1/h",
-  ];
-  const outcome = await runHere(args);
-  const answers = answersOf(outcome);
-  assert.deepEqual([outcome.code, answers.length, count(answers)], [0, 500, 77]);
-  assert.equal(new Set(answers.map(({ node }) => node)).size, 12);
-});
-
-test("waits for the retry time of the denial, then is admitted", async () => {
-  const outcome = await runHere(["demo", "--refill", "10/s"]);
-  assert.equal(outcome.code, 0, outcome.stdout);
-  const [burst, later] = outcome.stdout.split(
-    /Waiting \d+ ms, the retry time of the last denial …/,
-  );
-  const after = answersOf({ ...outcome, stdout: later! });
-  assert.equal(answersOf({ ...outcome, stdout: burst! }).length, 24);
-  assert.equal(after.length, 3);
-  assert.ok(after[0]!.allowed, "the first to ask is admitted");
-});
-
-test("without denials, the demo does not wait", async () => {
-  const { code, stdout } = await runHere(["demo", "--requests", "4", "--nodes", "1"]);
-  assert.equal(code, 0);
-  assert.match(stdout, /One node sends 4 requests at once\./);
-  assert.match(
-    stdout,
-    /Burst: 4 of 4 admitted, because the limit holds 10: send more requests to see denials\./,
-  );
-  assert.doesNotMatch(stdout, /Waiting/);
-});
-
-test("each run uses a new key", async () => {
-  const admitted = [];
-  for (let run = 0; run < 2; run += 1) {
-    admitted.push(count(answersOf(await runHere(["demo", "--refill", "1/h"]))));
-  }
-  assert.deepEqual(admitted, [10, 10]);
-});
-
-test("an unreachable Redis is reported within seconds, without its password", async () => {
-  const outcome = await execute(["demo", "--redis", "redis://:hunter2@127.0.0.1:1"]);
-  assert.deepEqual(outcome, {
-    code: 2,
-    stdout: "",
-    stderr:
-      "tidegate: --redis redis://***@127.0.0.1:1 cannot be used: Redis gave no answer: " +
-      "no connection (connect ECONNREFUSED 127.0.0.1:1).\n" +
-      "Is Redis running there? Without --redis, the demo runs in memory.\n",
-  });
-});
-
-/** Returns a round with these numbers of admissions and denials. */
-function round(allowed: number, denied: number, startMs: number, endMs: number): Round {
-  const answers = Array.from({ length: allowed + denied }, (_, index) => {
-    const decision = decisionWith({ allowed: index < allowed, limit: 10, remaining: 0 });
-    return { node: index % 3, decision };
-  });
-  return { answers, startMs, endMs };
 }
 
-const limit: Limit = tokenBucket({ capacity: 10, refill: "1/s" });
-const verdicts: readonly (readonly [string, readonly Round[], boolean])[] = [
-  ["exactly the capacity", [round(10, 14, 0, 5)], true],
-  ["one more", [round(11, 13, 0, 999)], false],
-  ["one more that came back", [round(11, 13, 0, 1_000)], true],
-  ["one less", [round(9, 15, 0, 5)], false],
-  ["fewer asked than there is room for", [round(4, 0, 0, 5)], true],
-  ["one after the wait", [round(10, 14, 0, 5), round(1, 2, 1_001, 1_005)], true],
-  ["two after the wait for one", [round(10, 14, 0, 5), round(2, 1, 1_001, 1_005)], false],
-  ["none after the wait", [round(10, 14, 0, 5), round(0, 3, 1_001, 1_005)], false],
+/** The lines at the end, one for each phase. */
+const PHASES = [
+  /Answers per second:/,
+  /\d\.\d s up +.*store/,
+  /\d\.\d s (killed|cut off) .* fail-open.* fail-closed.* fallback/,
+  /\d\.\d s up /,
+  /\d\.\d s (frozen|stalled) /,
+  /\d\.\d s up /,
+  /All [\d,]+ checks got an answer\. The slowest took /,
 ];
 
-for (const [name, rounds, kept] of verdicts) {
-  test(`the verdict is ${kept ? "kept" : "NOT kept"}: ${name}`, () => {
-    assert.equal(wasKept(rounds, limit), kept);
-    const said = sayResult(rounds, limit, (_, text) => text);
-    assert.equal(said.includes("The limit was NOT kept."), !kept);
-    assert.equal(said.includes("The limit was kept exactly."), kept);
+describe("demo", { skip: withoutRedis, concurrency: true }, () => {
+  test("starts, kills, restarts, freezes, resumes and stops a redis-server of its own", async () => {
+    const { code, stdout, stderr } = await execute(demo("--seconds", "8"), { environment });
+    assert.deepEqual([code, stderr], [0, ""]);
+    assertInOrder(stdout, [
+      /3 nodes share a Redis that will fail: redis-server on port \d+, process \d+\./,
+      /If each node counts alone: +100 \+ 100 \+ 100 = 300 allowed\n/,
+      /With the count in Redis: +\d+ \+ \d+ \+ \d+ = 100 allowed: exactly the limit\n/,
+      / 1 s up /,
+      /\* kill -9 \d+: Redis and its counts are gone/,
+      / \d s killed .*fail-open.*fail-closed.*fallback/,
+      /\* Redis runs again, without data, as process \d+/,
+      /\* Redis decides again, .* after it came back\./,
+      /\* kill -STOP \d+/,
+      / \d s frozen /,
+      /\* kill -CONT \d+/,
+      ...PHASES,
+      /The redis-server, process \d+, has ended\./,
+    ]);
+    assert.ok(!stdout.includes("\u001b"), "no colours, and one line below the other");
+    const pids = new Set([...stdout.matchAll(/process (\d+)/g)].map(([, pid]) => pid!));
+    assert.equal(pids.size, 2, "one killed, one started after it");
+    for (const pid of pids) assert.equal(lives(pid), false, pid);
+  });
+
+  test("Ctrl-C stops the demo and its redis-server", async () => {
+    const running = start(demo("--seconds", "3600", "--nodes", "1"), { environment });
+    const pid = await eventually(() => {
+      const match = /process (\d+)[\s\S]* 1 s up/.exec(running.stdout());
+      assert.ok(match, running.stdout() + running.stderr());
+      return match[1]!;
+    });
+    assert.equal(lives(pid), true);
+    running.child.kill("SIGINT");
+    const { code, stdout, stderr } = await running.ended;
+    assert.deepEqual([code, stderr], [0, ""]);
+    assert.match(stdout, /One node uses/);
+    assert.match(stdout, /Answers per second:[\s\S]*The redis-server, process \d+, has ended\.\n$/);
+    assert.equal(lives(pid), false);
+  });
+
+  test("with --redis, cuts the connections and keeps the Redis running", async (context) => {
+    const redis = await startRedis();
+    context.after(() => redis.stop());
+    await redis.client.config("SET", "requirepass", "p@ss");
+    await redis.client.auth("p@ss");
+    const url = redis.url.replace("//", "//:p%40ss@");
+    const args = demo("--seconds", "8", "--nodes", "2", "--redis", `${url}/3`);
+    const { code, stdout, stderr } = await execute(args);
+    assert.deepEqual([code, stderr], [0, ""]);
+    assert.ok(!stdout.includes("p%40ss") && !stdout.includes("p@ss"));
+    assertInOrder(stdout, [
+      /2 nodes share a Redis that will fail: redis:\/\/\*\*\*@127\.0\.0\.1:\d+\/3, through a proxy/,
+      /\* All connections to Redis are closed, and new ones are refused/,
+      / \d s cut off .*fail-open.*fail-closed.*fallback/,
+      /\* Redis accepts connections again/,
+      /\* The proxy stops forwarding data/,
+      / \d s stalled /,
+      /\* The proxy forwards data again/,
+      ...PHASES,
+      /The proxy is closed\. Redis keeps running\.\n$/,
+    ]);
+    assert.equal(await redis.client.ping(), "PONG");
+    await redis.client.select(3);
+    const keys = await redis.client.keys("*");
+    assert.ok(keys.length > 0, "it counted there");
+    for (const key of keys) assert.notEqual(await redis.client.pttl(key), -1, key);
+  });
+});
+
+const refused: readonly (readonly [string, readonly string[], Record<string, string>, RegExp])[] = [
+  [
+    "no redis-server",
+    [],
+    {},
+    /^tidegate: the demo needs a Redis.*apt-get install.*brew install.*docker run.*--redis redis:/s,
+  ],
+  [
+    "a redis-server that does not exist",
+    [],
+    { TIDEGATE_REDIS_SERVER: "/nowhere/redis-server" },
+    /^tidegate: \/nowhere\/redis-server did not start: .*ENOENT\n$/,
+  ],
+  [
+    "a Cluster",
+    ["--redis", "redis+cluster://:hunter2@a:1,b:2"],
+    {},
+    /--redis must be one server without TLS.*got "redis\+cluster:\/\/\*\*\*@a:1,b:2"/,
+  ],
+  ["TLS", ["--redis", "rediss://a:1"], {}, /--redis must be one server without TLS/],
+  ["no address", ["--redis", "memory"], {}, /--redis must be the address of a Redis/],
+  ["a wrong address", ["--redis", "http://a"], {}, /--redis must be a Redis address such as /],
+  [
+    "unreachable Redis",
+    ["--redis", "redis://:hunter2@127.0.0.1:1"],
+    {},
+    /^tidegate: --redis redis:\/\/\*\*\*@127\.0\.0\.1:1 cannot be used: .*\nIs Redis running there\? Without --redis/,
+  ],
+  ["too short a time", ["--seconds", "4"], {}, /whole number from 5 to 3600/],
+];
+
+for (const [name, args, given, expected] of refused) {
+  test(`rejects: ${name}`, async () => {
+    const { code, stdout, stderr } = await execute(demo(...args), {
+      environment: { PATH: "/nowhere", ...given },
+    });
+    assert.deepEqual([code, stdout], [2, ""]);
+    assert.match(stderr, expected);
+    assert.doesNotMatch(stderr, /hunter2/);
   });
 }

@@ -42,13 +42,7 @@ const mistakes: readonly (readonly [string, readonly string[], RegExp])[] = [
   ],
   ["config alone", ["config"], /check <file>/],
   ["nodes", ["demo", "--nodes", "0"], /It must be a whole number from 1 to 50/],
-  ["requests", ["demo", "--requests", "x"], /It must be a whole number from 1 to 100000/],
-  ["capacity", ["demo", "--capacity", "0"], /It must be a whole number from 1 to 1000000/],
-  [
-    "refill",
-    ["demo", "--refill", "10"],
-    /^tidegate: --refill must be a rate such as "10\/s", .* got "10"\n$/,
-  ],
+  ["shell", ["completion", "csh"], /Allowed choices are bash, zsh, fish/],
   [
     "redis",
     ["demo", "--redis", "localhost"],

@@ -2,9 +2,9 @@
 // Other clients of the Redis are not affected.
 
 import { createServer, connect as openSocket, type Server, type Socket } from "node:net";
-import { parseRedisUrl, redactRedisUrl } from "tidegate/validation";
-import { CommandError } from "./context.ts";
-import { validateRedis } from "./demo-nodes.ts";
+import { optionError, parseRedisUrl, redactRedisUrl } from "tidegate/validation";
+import { validateRedisUrl } from "../../config/validators.ts";
+import { CommandError } from "../context.ts";
 import type { FailingRedis } from "./failing-redis.ts";
 
 /**
@@ -78,11 +78,12 @@ function listen(accept: (socket: Socket) => void, port: number): Promise<Server>
 }
 
 function readUrl(url: string) {
-  validateRedis(url);
+  if (url === "memory") throw optionError("--redis", "the address of a Redis, or left out", url);
+  validateRedisUrl("--redis", url);
   const { kind, tls, nodes, username = "", password, database } = parseRedisUrl(url);
   if (kind !== "single" || tls) {
     throw new CommandError(
-      `--redis must be one server without TLS with --chaos, such as redis://127.0.0.1:6379, got "` +
+      `--redis must be one server without TLS, such as redis://127.0.0.1:6379, got "` +
         `${redactRedisUrl(url)}": the demo puts a proxy in front of it`,
     );
   }

@@ -1,37 +1,48 @@
-// `tidegate demo --chaos`: nodes share a Redis that is killed, started again, frozen and thawed, and three policies
-// show how they do without it. The demo leaves nothing behind.
+// `tidegate demo`: nodes share one limit in a Redis. Then it is killed, started again, frozen and thawed, and three
+// policies show how they do without it. The demo leaves nothing behind.
 
 import { randomUUID } from "node:crypto";
 import type { CircuitState, Limiter } from "tidegate";
-import { systemTimers, type Timers } from "../runtime/timers.ts";
-import { sayDuration } from "../words.ts";
-import { LINE_WIDTH, type Period, sayCircuits, sayHeader, sayPeriod, UP } from "./chaos-report.ts";
-import { CHECKS_PER_SECOND, policiesFor, startTraffic, Tally } from "./chaos-traffic.ts";
-import { type Context, EXIT, type Output } from "./context.ts";
+import { systemTimers, type Timers, within } from "../../runtime/timers.ts";
+import { sayDuration } from "../../words.ts";
+import { type Context, EXIT, type Output } from "../context.ts";
+import { createPaint, type Paint } from "../paint.ts";
+import { stopSignal } from "../stop-signal.ts";
 import { cutConnectionsTo } from "./cut-redis.ts";
-import { closeNodes, openNodes } from "./demo-nodes.ts";
 import { type FailingRedis, startOwnRedis } from "./failing-redis.ts";
-import { createPaint, type Paint } from "./paint.ts";
-import { stopSignal } from "./stop-signal.ts";
+import { closeNodes, openNodes } from "./nodes.ts";
+import {
+  LINE_WIDTH,
+  type Period,
+  sayCircuits,
+  sayHeader,
+  sayPeriod,
+  sayVerdict,
+  UP,
+} from "./report.ts";
+import { SHARED, shareLimit } from "./shared-limit.ts";
+import {
+  BURST,
+  CHECKS_PER_SECOND,
+  DEADLINE_MS,
+  policiesFor,
+  startTraffic,
+  Tally,
+} from "./traffic.ts";
 
-export interface ChaosOptions {
+export interface DemoOptions {
   /** An address. If left out, the demo starts a redis-server. */
   readonly redis?: string;
   readonly nodes: number;
   readonly seconds: number;
 }
 
-/** The faults, each after a share of the time. */
-const SCHEDULE = [
-  [0.25, "kill"],
-  [0.5, "revive"],
-  [0.7, "freeze"],
-  [0.85, "thaw"],
-] as const;
+/** The faults, at equal distances. */
+const FAULTS = ["kill", "revive", "freeze", "thaw"] as const;
 
-/** Runs the show until it is over or stopped. Throws if there is no Redis for it. */
-export async function chaos(
-  options: ChaosOptions,
+/** Runs the show until it is over or stopped. Returns 1 if the limit was not kept. Throws without a Redis. */
+export async function demo(
+  options: DemoOptions,
   { stdout, environment }: Context,
   timers: Timers = systemTimers,
   stopped: Promise<void> = stopSignal(),
@@ -44,7 +55,7 @@ export async function chaos(
     const circuits = new Array<CircuitState>(nodes).fill("closed");
     limiters = await openNodes(
       { redis: redis.url, shownAs: given, nodes },
-      policiesFor(nodes),
+      { ...SHARED, ...policiesFor(nodes) },
       timers,
       (node) => ({
         circuitChanged({ state }) {
@@ -54,9 +65,16 @@ export async function chaos(
     );
     const paint = createPaint(stdout, environment);
     const screen = createScreen(stdout);
-    screen.write(introduce(options, redis, paint));
-    await play({ ...options, redis, limiters, circuits, timers, stopped, screen, paint });
-    return EXIT.ok;
+    const who = nodes === 1 ? "One node uses" : `${nodes} nodes share`;
+    screen.write(`
+  ${paint("bold", `${who} a Redis that will fail`)}: ${redis.name}.
+  A node is a limiter in this process, with its own connection.`);
+    // A new key for each run, because a given Redis may still have the counts of the last one.
+    const key = `demo:${randomUUID()}`;
+    const { isKept, text } = await shareLimit(limiters, key, timers, paint);
+    screen.write(`${text}\n${introduceFaults(options, paint)}`);
+    await play({ ...options, redis, limiters, key, circuits, timers, stopped, screen, paint });
+    return isKept ? EXIT.ok : EXIT.failed;
   } finally {
     await closeNodes(limiters, timers);
     const farewell = await redis?.close();
@@ -64,14 +82,14 @@ export async function chaos(
   }
 }
 
-function introduce({ nodes, seconds }: ChaosOptions, redis: FailingRedis, paint: Paint): string {
+function introduceFaults({ nodes, seconds }: DemoOptions, paint: Paint): string {
   const checks = CHECKS_PER_SECOND * nodes;
-  const who = nodes === 1 ? "One node shares" : `${nodes} nodes share`;
   return `
-  ${paint("bold", `${who} a Redis that will fail`)}: ${redis.name}.
-  Each of three policies gets ${checks} checks per second and has a limit of ${checks / 2} per second. If Redis
-  does not answer within 50 ms, onStoreFailure of the policy does: allow, deny, or local (each
-  node enforces its share of the limit). Takes ${sayDuration(seconds * 1_000)}; Ctrl-C stops it.
+  ${paint("bold", "2. Redis fails.")} Three policies each get ${checks} checks per second, and allow ${checks / 2} \
+(after a burst of ${BURST * nodes}).
+     If Redis (the store) does not answer within ${DEADLINE_MS} ms, onStoreFailure of the policy does: allow, deny,
+     or local (each node enforces its share of the limit). A node whose circuit is open does not wait
+     for Redis. Takes ${sayDuration(seconds * 1_000)}; Ctrl-C stops it.
 
 ${sayHeader(paint)}`;
 }
@@ -79,6 +97,7 @@ ${sayHeader(paint)}`;
 interface Stage {
   readonly redis: FailingRedis;
   readonly limiters: readonly Limiter[];
+  readonly key: string;
   readonly circuits: readonly CircuitState[];
   readonly timers: Timers;
   readonly stopped: Promise<void>;
@@ -89,12 +108,13 @@ interface Stage {
 
 /** Runs the traffic and the faults, then writes a line for each phase between two faults. */
 async function play(stage: Stage): Promise<void> {
-  const { redis, limiters, circuits, timers, stopped, seconds, screen, paint } = stage;
+  const { redis, limiters, key, circuits, timers, stopped, seconds, screen, paint } = stage;
   const startedMs = timers.now();
   const phases: Period[] = [];
   let state = UP;
   let phase = { tally: new Tally(), fromMs: startedMs };
   let second = new Tally();
+  const all = new Tally();
   let backMs: number | undefined;
   const event = (sentence: string) => {
     screen.write(`  ${paint("yellow", "*")} ${paint("bold", sentence)}`);
@@ -105,44 +125,43 @@ async function play(stage: Stage): Promise<void> {
     phases.push({ redis: state, circuits: "", seconds: lastedS, tally: phase.tally });
     phase = { tally: new Tally(), fromMs: nowMs };
   };
-  const stopTraffic = startTraffic(limiters, `chaos:${randomUUID()}`, timers, (...answer) => {
-    second.add(...answer);
-    phase.tally.add(...answer);
+  const stopTraffic = startTraffic(limiters, key, timers, (...answer) => {
+    for (const tally of [second, phase.tally, all]) tally.add(...answer);
     if (backMs === undefined || answer[1].source !== "store") return;
     event(`Redis decides again, ${sayDuration(timers.now() - backMs)} after it came back.`);
     backMs = undefined;
   });
-  const cancel = timers.every(1_000, () => {
-    const label = `${Math.round((timers.now() - startedMs) / 1_000)} s`;
-    const period = { redis: state, circuits: sayCircuits(circuits), seconds: 1, tally: second };
-    screen.writeSecond(sayPeriod(label, period, paint));
-    second = new Tally();
-  });
-  /** Waits until a share of the time is over. Returns false if the user has stopped the show. */
-  const until = async (share: number): Promise<boolean> => {
-    return new Promise((resolve) => {
-      const restMs = startedMs + share * seconds * 1_000 - timers.now();
-      const cancelWait = timers.after(Math.max(restMs, 0), () => resolve(true));
-      void stopped.then(cancelWait).then(() => resolve(false));
-    });
-  };
+  const faultAt = (count: number) =>
+    FAULTS.find((_, index) => Math.round(((index + 1) * seconds) / (FAULTS.length + 1)) === count);
   try {
-    for (const [share, fault] of SCHEDULE) {
-      if (!(await until(share))) break;
+    let fromMs = startedMs;
+    for (let count = 1; count <= seconds; count += 1) {
+      const isStopped = await within(1_000, timers, stopped);
+      if (isStopped) break;
+      const lastedS = (timers.now() - fromMs) / 1_000;
+      const period = {
+        redis: state,
+        circuits: sayCircuits(circuits),
+        seconds: lastedS,
+        tally: second,
+      };
+      screen.writeSecond(sayPeriod(`${count} s`, period, paint));
+      [second, fromMs] = [new Tally(), timers.now()];
+      const fault = faultAt(count);
+      if (fault === undefined) continue;
       const sentence = await redis[fault]();
       endPhase();
       state = fault === "kill" || fault === "freeze" ? redis.states[fault] : UP;
       backMs = state === UP ? timers.now() : undefined;
       event(sentence);
     }
-    await until(1);
   } finally {
-    cancel();
     await stopTraffic();
   }
   endPhase();
   const lines = phases.map((one) => sayPeriod(`${one.seconds.toFixed(1)} s`, one, paint));
   screen.write(`\n  ${paint("bold", "Answers per second:")}\n${lines.join("\n")}\n`);
+  screen.write(sayVerdict(all, paint));
 }
 
 interface Screen {

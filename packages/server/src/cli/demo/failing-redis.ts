@@ -3,7 +3,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
-import { CommandError, type Context } from "./context.ts";
+import { CommandError, type Context } from "../context.ts";
 
 /** A Redis for the demo, with methods that cause its faults. */
 export interface FailingRedis {
@@ -80,9 +80,12 @@ async function startServer(environment: Context["environment"], port: number): P
     }
   }
   throw new CommandError(
-    "--chaos needs a redis-server, and none is on the PATH.\n" +
-      "Install it (Debian, Ubuntu: apt-get install redis-server; macOS: brew install redis), name it with " +
-      "TIDEGATE_REDIS_SERVER, or pass --redis URL to cut the connections to a running Redis instead.",
+    `the demo needs a Redis, and neither redis-server nor valkey-server is on the PATH. Get one of these:
+  apt-get install redis-server    on Debian and Ubuntu
+  brew install redis              on macOS
+  docker run --rm -p 127.0.0.1:6379:6379 valkey/valkey
+                                  anywhere; then pass --redis redis://127.0.0.1:6379
+TIDEGATE_REDIS_SERVER names a redis-server that is not on the PATH.`,
   );
 }
 

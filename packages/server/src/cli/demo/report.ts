@@ -1,16 +1,16 @@
-// The lines of `tidegate demo --chaos`: one for each second, and at the end one for each phase of the show.
+// The lines of `tidegate demo`: one for each second, one for each phase, and a verdict on the time of the answers.
 
 import type { CircuitState } from "tidegate";
-import { sayDuration } from "../words.ts";
-import { MODES, type Tally } from "./chaos-traffic.ts";
-import type { Paint } from "./paint.ts";
+import { sayDuration, sayNumber } from "../../words.ts";
+import type { Paint } from "../paint.ts";
+import { DEADLINE_MS, MODES, type Tally, TOLERANCE_MS } from "./traffic.ts";
 
 /** The state of a Redis that works. */
 export const UP = "up";
 
 const MODE_WIDTH = 22;
 /** Columns of a line. */
-export const LINE_WIDTH = 9 + 9 + 12 + MODES.length * MODE_WIDTH + 8;
+export const LINE_WIDTH = 9 + 9 + 12 + MODES.length * MODE_WIDTH + 8 + 5;
 
 /** A second, or the time between two faults. */
 export interface Period {
@@ -43,7 +43,7 @@ export function sayPeriod(label: string, period: Period, paint: Paint): string {
     const by = `${first?.[0] ?? ""}${others.length > 0 ? "+" : ""}`.padEnd(MODE_WIDTH - 10);
     return `${paint("green", perSecond(admitted))} ${paint("red", perSecond(denied))} ${by}`;
   });
-  const { slowestMs } = tally;
+  const slowestMs = tally.slowest.tookMs;
   const slowest = slowestMs < 10 ? `${slowestMs.toFixed(1)} ms` : sayDuration(slowestMs);
   return [
     `${label.padStart(8)} `,
@@ -51,6 +51,7 @@ export function sayPeriod(label: string, period: Period, paint: Paint): string {
     paint(circuits === "closed" ? "green" : "yellow", circuits.padEnd(12)),
     ...cells,
     slowest.padStart(8),
+    tally.missed > 0 ? paint("red", " LATE") : tally.stalled > 0 ? paint("yellow", " busy") : "",
   ].join("");
 }
 
@@ -60,4 +61,32 @@ export function sayCircuits(states: readonly CircuitState[]): string {
   if (away.length === 0) return "closed";
   const worst = away.includes("open") ? "open" : "half-open";
   return away.length === states.length ? worst : `${worst} ${away.length}/${states.length}`;
+}
+
+/** Compares the time of all answers with the deadline. It blames the machine only for the stalls that were measured. */
+export function sayVerdict(
+  { answers, slowest, stalled, missed, ownMs }: Tally,
+  paint: Paint,
+): string {
+  const deadline = `the deadline of ${DEADLINE_MS} ms`;
+  const lines = [
+    `All ${sayNumber(answers)} checks got an answer. The slowest took ${sayDuration(slowest.tookMs)}.`,
+  ];
+  if (stalled + missed === 0) {
+    lines.push(
+      paint("green", `Each kept ${deadline}, with ${TOLERANCE_MS} ms of tolerance for timers.`),
+    );
+  }
+  if (stalled > 0) {
+    const stall = sayDuration(slowest.stalledMs);
+    lines.push(
+      `${paint("yellow", "This machine is busy")}: it did not run this process for ${stall} of that time.`,
+      `${sayNumber(stalled)} ("busy") came after ${deadline} only because of such stalls.`,
+    );
+  }
+  if (missed > 0) {
+    const own = `without stalls, up to ${sayDuration(ownMs)}`;
+    lines.push(paint("red", `${sayNumber(missed)} ("LATE") missed ${deadline}: ${own}.`));
+  }
+  return lines.map((line) => `  ${line}`).join("\n");
 }

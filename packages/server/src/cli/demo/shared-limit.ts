@@ -1,0 +1,81 @@
+// The first part of the demo: all nodes race for one limit. They count alone first, for comparison, and then in Redis.
+
+import { createLimiter, type Limiter, type PolicyOptions, slidingLog } from "tidegate";
+import type { Timers } from "../../runtime/timers.ts";
+import { sayNumber } from "../../words.ts";
+import { CommandError } from "../context.ts";
+import type { Paint } from "../paint.ts";
+
+const LIMIT = 100;
+const REQUESTS_PER_NODE = 150;
+/** The maximum for a policy. This part is about the count, and needs every answer from Redis. */
+const DEADLINE = "1s";
+const ATTEMPTS = 4;
+/** Time for an open circuit to close again. */
+const RECOVERY_MS = 1_000;
+
+/** The policy of this part. Its window is long, so that no unit comes back during the race. */
+export const SHARED: Readonly<Record<string, PolicyOptions>> = {
+  shared: {
+    limits: [slidingLog({ limit: LIMIT, window: "10m" })],
+    deadline: DEADLINE,
+    onStoreFailure: "deny",
+  },
+};
+
+/**
+ * Runs the race. Returns its description, and whether the nodes together admitted exactly the limit.
+ * @throws CommandError if Redis keeps leaving checks without an answer.
+ */
+export async function shareLimit(
+  limiters: readonly Limiter[],
+  key: string,
+  timers: Pick<Timers, "after">,
+  paint: Paint,
+) {
+  const loners = limiters.map(() => createLimiter({ policies: SHARED }));
+  const alone = await race(loners, key, timers);
+  await Promise.all(loners.map((limiter) => limiter.close()));
+  const shared = await race(limiters, key, timers);
+  const isKept = sum(shared) === LIMIT;
+  const verdict = isKept ? paint("green", "exactly the limit") : paint("red", "NOT the limit");
+  const say = (counts: number[]) => `${counts.join(" + ")} = ${sayNumber(sum(counts))} allowed`;
+  const text = `
+  ${paint("bold", "1. One limit for all nodes.")} A user may send ${LIMIT} requests, but sends ${REQUESTS_PER_NODE} \
+to each node, all nodes at once.
+
+     If each node counts alone:  ${say(alone)}
+     With the count in Redis:    ${say(shared)}: ${verdict}`;
+  return { isKept, text };
+}
+
+/** Returns the number of allowed requests of each node. A race with a missing answer is void, and starts again. */
+async function race(
+  limiters: readonly Limiter[],
+  key: string,
+  timers: Pick<Timers, "after">,
+): Promise<number[]> {
+  for (let attempt = 1; attempt <= ATTEMPTS; attempt += 1) {
+    const counts = await Promise.all(limiters.map((one) => countAllowed(one, `${key}:${attempt}`)));
+    if (counts.every((count) => count !== undefined)) return counts;
+    await new Promise<void>((resolve) => timers.after(RECOVERY_MS, resolve));
+  }
+  throw new CommandError(
+    `Redis did not answer a check within ${DEADLINE}, so the limit cannot be verified.\n` +
+      "Use a Redis that is up, or try again when this machine is less busy.",
+  );
+}
+
+async function countAllowed(limiter: Limiter, key: string): Promise<number | undefined> {
+  let count = 0;
+  for (let sent = 0; sent < REQUESTS_PER_NODE; sent += 1) {
+    const { allowed, source } = await limiter.check({ policy: "shared", key });
+    if (source === "fail-closed" || source === "overload") return undefined;
+    if (allowed) count += 1;
+  }
+  return count;
+}
+
+function sum(counts: readonly number[]): number {
+  return counts.reduce((total, count) => total + count, 0);
+}

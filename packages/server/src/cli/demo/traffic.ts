@@ -1,0 +1,94 @@
+// The traffic of `tidegate demo`: every node checks every policy 20 times a second. A tally counts the answers.
+
+import {
+  type Decision,
+  type Limiter,
+  type PolicyOptions,
+  type Source,
+  tokenBucket,
+} from "tidegate";
+import type { Timers } from "../../runtime/timers.ts";
+import { watchStalls } from "./stalls.ts";
+
+/** The policies, each named after its `onStoreFailure`. */
+export const MODES = ["allow", "deny", "local"] as const;
+export type Mode = (typeof MODES)[number];
+
+/** Checks of one policy by one node. The limit admits half of them. */
+export const CHECKS_PER_SECOND = 20;
+/** The capacity of the limit, for each node. */
+export const BURST = 2;
+
+/** The default deadline of a policy. */
+export const DEADLINE_MS = 50;
+/** A deadline passes in five timers, and each may fire a millisecond or two late. */
+export const TOLERANCE_MS = 10;
+
+/** The time of an answer. */
+export interface Timing {
+  readonly tookMs: number;
+  /** The part of that time in which the machine did not run this process. */
+  readonly stalledMs: number;
+}
+
+/** Creates the policies: one limit for all nodes, and three ways to do without Redis. */
+export function policiesFor(nodes: number): Record<string, PolicyOptions> {
+  const units = (CHECKS_PER_SECOND / 2) * nodes;
+  const limits = [tokenBucket({ capacity: BURST * nodes, refill: `${units}/s` })];
+  return Object.fromEntries(MODES.map((mode) => [mode, { limits, onStoreFailure: mode }]));
+}
+
+/** Counts the answers of a period. */
+export class Tally {
+  answers = 0;
+  slowest: Timing = { tookMs: 0, stalledMs: 0 };
+  /** Number of answers that were late only by stalls. */
+  stalled = 0;
+  /** Number of answers that were late even without their stalls. */
+  missed = 0;
+  /** The longest time of an answer without its stalls. */
+  ownMs = 0;
+  readonly counts = new Map(
+    MODES.map((mode) => [mode, { admitted: 0, denied: 0, sources: new Map<Source, number>() }]),
+  );
+
+  add(mode: Mode, { allowed, source }: Decision, timing: Timing): void {
+    const count = this.counts.get(mode)!;
+    count[allowed ? "admitted" : "denied"] += 1;
+    count.sources.set(source, (count.sources.get(source) ?? 0) + 1);
+    this.answers += 1;
+    if (timing.tookMs > this.slowest.tookMs) this.slowest = timing;
+    this.ownMs = Math.max(this.ownMs, timing.tookMs - timing.stalledMs);
+    const lateMs = timing.tookMs - DEADLINE_MS - TOLERANCE_MS;
+    if (lateMs > 0) this[lateMs <= timing.stalledMs ? "stalled" : "missed"] += 1;
+  }
+}
+
+/** Starts the checks. Returns a function that stops them and waits for those in flight. */
+export function startTraffic(
+  limiters: readonly Limiter[],
+  key: string,
+  timers: Timers,
+  answered: (mode: Mode, decision: Decision, timing: Timing) => void,
+): () => Promise<unknown> {
+  const inFlight = new Set<Promise<void>>();
+  const stalls = watchStalls(timers);
+  const check = async (limiter: Limiter, mode: Mode) => {
+    const [stalledMs, startedMs] = [stalls.totalMs(), timers.now()];
+    const decision = await limiter.check({ policy: mode, key });
+    const tookMs = timers.now() - startedMs;
+    answered(mode, decision, { tookMs, stalledMs: stalls.totalMs() - stalledMs });
+  };
+  const cancel = timers.every(1_000 / CHECKS_PER_SECOND, () => {
+    for (const limiter of limiters) {
+      for (const mode of MODES) {
+        const checked = check(limiter, mode).finally(() => inFlight.delete(checked));
+        inFlight.add(checked);
+      }
+    }
+  });
+  return () => {
+    cancel();
+    return Promise.all(inFlight).finally(stalls.stop);
+  };
+}

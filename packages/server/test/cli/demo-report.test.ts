@@ -1,0 +1,134 @@
+// The statements of `tidegate demo` are true: about the limit, the answers, and the blame for late ones.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  type CheckRequest,
+  type CircuitState,
+  createLimiter,
+  type Limiter,
+  type Source,
+  slidingLog,
+} from "tidegate";
+import { sayCircuits, sayPeriod, sayVerdict } from "../../src/cli/demo/report.ts";
+import { SHARED, shareLimit } from "../../src/cli/demo/shared-limit.ts";
+import { watchStalls } from "../../src/cli/demo/stalls.ts";
+import { Tally } from "../../src/cli/demo/traffic.ts";
+import type { Paint } from "../../src/cli/paint.ts";
+import { decisionWith } from "../service-support.ts";
+
+const plain: Paint = (_color, text) => text;
+const atOnce = {
+  after: (_ms: number, work: () => void) => clearImmediate.bind(null, setImmediate(work)),
+};
+const answerFrom = (source: Source) =>
+  decisionWith({ allowed: false, limit: 30, remaining: 0, source });
+
+for (const [limit, isKept, verdict] of [
+  [99, false, "NOT the limit"],
+  [100, true, "exactly the limit"],
+  [101, false, "NOT the limit"],
+] as const) {
+  test(`${limit} admitted requests are ${verdict}`, async () => {
+    const limiter = createLimiter({
+      policies: { shared: { limits: [slidingLog({ limit, window: "1h" })] } },
+    });
+    const result = await shareLimit([limiter, limiter], "key", atOnce, plain);
+    assert.equal(result.isKept, isKept);
+    assert.ok(result.text.endsWith(`= ${limit} allowed: ${verdict}`), result.text);
+  });
+}
+
+test("a race with a missing answer starts again with a new key", async () => {
+  const real = createLimiter({ policies: SHARED });
+  let calls = 0;
+  const check = async (request: CheckRequest) => {
+    calls += 1;
+    return calls === 20 ? answerFrom("fail-closed") : real.check(request);
+  };
+  const { isKept } = await shareLimit([{ check } as unknown as Limiter], "key", atOnce, plain);
+  assert.equal(isKept, true);
+});
+
+test("without an answer from Redis, the demo does not judge the limit", async () => {
+  const limiter = { check: async () => answerFrom("fail-closed") } as unknown as Limiter;
+  await assert.rejects(
+    shareLimit([limiter], "key", atOnce, plain),
+    /Redis did not answer a check within 1s, so the limit cannot be verified/,
+  );
+});
+
+test("a line shows the answers per second and their most frequent source", () => {
+  const tally = new Tally();
+  const answers = [...Array(40).fill("fail-open"), ...Array(20).fill("store")] as Source[];
+  for (const [index, source] of answers.entries()) {
+    const decision = decisionWith({ allowed: index > 1, limit: 30, remaining: 0, source });
+    tally.add("allow", decision, { tookMs: index === 7 ? 51.2 : 1, stalledMs: 0 });
+  }
+  const say = (label: string, redis: string, seconds: number, states: CircuitState[]) => {
+    const circuits = sayCircuits(states);
+    return sayPeriod(label, { redis, circuits, seconds, tally }, plain);
+  };
+  assert.match(
+    say("7 s", "killed", 1, ["closed", "open", "half-open"]),
+    /^ {5}7 s killed {3}open 2\/3 {6}58 {4}2 fail-open\+ .* 52 ms$/,
+  );
+  assert.match(say("2.0 s", "up", 2, ["closed"]), /^ {3}2.0 s up {7}closed {8}29 {4}1 fail-open/);
+  assert.match(say("12 s", "up", 1, ["half-open"]), / half-open {5}58/);
+});
+
+const KEPT = /Each kept the deadline of 50 ms/;
+const BUSY = /This machine is busy/;
+const MISSED = /missed the deadline of 50 ms/;
+const verdicts: readonly (readonly [
+  string,
+  readonly [number, number][],
+  readonly RegExp[],
+  string,
+])[] = [
+  ["at the deadline", [[60, 0]], [KEPT], " ms"],
+  ["in time in spite of a stall", [[40, 30]], [KEPT], " ms"],
+  ["late by a stall", [[200, 145]], [BUSY], " busy"],
+  ["late without a stall", [[61, 0]], [MISSED], " LATE"],
+  ["later than its stall explains", [[200, 100]], [MISSED], " LATE"],
+  [
+    "late beside another that stalled",
+    [
+      [200, 190],
+      [90, 0],
+    ],
+    [BUSY, MISSED],
+    " LATE",
+  ],
+];
+
+for (const [name, answers, expected, mark] of verdicts) {
+  test(`the verdict on an answer: ${name}`, () => {
+    const tally = new Tally();
+    for (const [tookMs, stalledMs] of answers)
+      tally.add("deny", answerFrom("store"), { tookMs, stalledMs });
+    const text = sayVerdict(tally, plain);
+    assert.deepEqual(
+      [KEPT, BUSY, MISSED].filter((pattern) => pattern.test(text)),
+      expected,
+    );
+    assert.ok(
+      sayPeriod("", { redis: "up", circuits: "", seconds: 1, tally }, plain).endsWith(mark),
+    );
+  });
+}
+
+test("a stall is time in which the process neither ran nor waited for its timer", () => {
+  let [nowMs, processorMs, beat] = [0, 0, () => {}];
+  const every = (_ms: number, work: () => void) => {
+    beat = work;
+    return () => {};
+  };
+  const stalls = watchStalls({ now: () => nowMs, every }, () => processorMs);
+  for (; nowMs < 100; nowMs += 2) beat();
+  assert.equal(stalls.totalMs(), 0, "waiting");
+  [nowMs, processorMs] = [nowMs + 300, 300];
+  assert.equal(stalls.totalMs(), 0, "computing");
+  nowMs += 81;
+  assert.equal(stalls.totalMs(), 80, "also before the timer has fired");
+});
