@@ -18,8 +18,11 @@ async function start() {
   module.enableCompileCache();
   if (fromSource) {
     module.registerHooks({
+      // Only for our packages: in Node 22.18, require() fails on conditions that a hook has replaced.
       resolve: (specifier, context, next) =>
-        next(specifier, { ...context, conditions: [...context.conditions, "@tidegate/source"] }),
+        specifier.startsWith("tidegate")
+          ? next(specifier, { ...context, conditions: [...context.conditions, "@tidegate/source"] })
+          : next(specifier, context),
     });
   }
   const { main } = await import(fromSource ? source.href : "../dist/cli/main.js");
