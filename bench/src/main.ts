@@ -1,107 +1,95 @@
-// `npm run bench`: runs the benchmarks and prints their tables.
-// Each benchmark also writes its tables to its place in docs/, unless the run is quick. `against PATH` compares with
-// another checkout: alone it only prints, after `all` it writes too.
+// `npm run bench`: runs the benchmarks, prints their tables, and writes docs/benchmarks.md with its charts and tables.
+// With names, it runs only those; of them only the long scenarios write their pages, and not if the run is quick.
 
-import { readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { createAgainstBenchmark } from "./against/benchmark.ts";
-import { algorithmsBenchmark } from "./algorithms/benchmark.ts";
+import { describeCheckout, HERE } from "./against/checkout.ts";
 import type { Benchmark, Effort } from "./benchmark.ts";
-import { centralBenchmark } from "./central/benchmark.ts";
-import { changesBenchmark } from "./changes/benchmark.ts";
-import { exactnessBenchmark } from "./exactness/benchmark.ts";
-import { gossipBenchmark } from "./gossip/benchmark.ts";
-import { hybridBenchmark } from "./hybrid/benchmark.ts";
-import { rareKeysBenchmark } from "./hybrid/rare-keys.ts";
-import { memoryBenchmark } from "./memory/benchmark.ts";
-import { middlewareBenchmark } from "./middleware/benchmark.ts";
-import { quotaBenchmark } from "./quota/benchmark.ts";
-import { quotaRestartBenchmark } from "./quota/rolling-restart.ts";
+import { LONG_SCENARIOS, WHOLE_RUN } from "./benchmarks.ts";
+import { type Run, requirePlaces, writePages, writeTables } from "./pages/write-pages.ts";
 import { describeMachine } from "./report/machine.ts";
-import { measurementsTable, sectionToMarkdown } from "./report/markdown.ts";
-import { replaceTables } from "./report/page.ts";
-import { judge } from "./report/section.ts";
-import { wrapProse } from "./report/wrap.ts";
-import { respBenchmark } from "./resp/benchmark.ts";
-import { serviceBenchmark } from "./service/benchmark.ts";
-import { startBenchmark } from "./start/benchmark.ts";
+import { sectionToMarkdown } from "./report/markdown.ts";
+import type { Section } from "./report/section.ts";
 
-const BENCHMARKS: readonly Benchmark[] = [
-  memoryBenchmark,
-  middlewareBenchmark,
-  algorithmsBenchmark,
-  centralBenchmark,
-  hybridBenchmark,
-  rareKeysBenchmark,
-  gossipBenchmark,
-  quotaBenchmark,
-  quotaRestartBenchmark,
-  serviceBenchmark,
-  respBenchmark,
-  changesBenchmark,
-  startBenchmark,
-  exactnessBenchmark,
-];
-const ROOT = new URL("../../", import.meta.url);
-const FULL: Effort = { rounds: 9, sliceMs: 300, quick: false };
-const QUICK: Effort = { rounds: 3, sliceMs: 150, quick: true };
+const FULL: Effort = { rounds: 7, sliceMs: 300, quick: false };
+const QUICK: Effort = { rounds: 3, sliceMs: 100, quick: true };
+const RESULTS = `${HERE}bench/results.json`;
+const KNOWN = [...WHOLE_RUN, ...LONG_SCENARIOS];
 
-const { benchmarks: chosen, quick, whole } = readArguments(process.argv.slice(2));
-
+const names = process.argv.slice(2).filter((name) => name !== "--quick" && name !== "--resume");
+const effort = process.argv.includes("--quick") ? QUICK : FULL;
+const resumes = process.argv.includes("--resume");
+if (resumes && names.length > 0) refuse("--resume continues a whole run, so it takes no names");
+const chosen = names[0] === "against" ? [against(names.slice(1))] : names.map(named);
 const machine = describeMachine();
 console.log(`${machine}\n`);
-let missed = 0;
+const commit = describeCheckout(HERE);
+
+if (chosen.length === 0) await runWhole();
 for (const benchmark of chosen) {
-  const own: string[] = [];
-  for await (const section of await benchmark.run(quick ? QUICK : FULL)) {
-    const markdown = sectionToMarkdown(section);
-    console.log(`${markdown}\n`);
-    own.push(markdown);
-    if (!quick && section.isInReadme)
-      writePage("README.md", benchmark.name, [measurementsTable(section)]);
-    missed += judge(section).filter(({ met }) => !met).length;
+  const sections = await runOne(benchmark);
+  if (effort.quick || !LONG_SCENARIOS.includes(benchmark)) continue;
+  writeTables(HERE, benchmark, `A run of its own, at commit ${commit}: ${machine}.`, sections);
+  console.log(`docs/measurements/${benchmark.page} is written.`);
+}
+// A benchmark that failed may have left processes, which end with this one.
+process.exit();
+
+/** Saves the results after each benchmark, and continues after a failure, so that `--resume` has little to repeat. */
+async function runWhole(): Promise<void> {
+  requirePlaces(HERE, WHOLE_RUN);
+  const command = `npm run bench${effort.quick ? " -- --quick" : ""}`;
+  const run: Run = resumes ? readResults() : { commit, machine, command, sections: {} };
+  const missing = () => WHOLE_RUN.filter(({ name }) => run.sections[name] === undefined);
+  const isSame = run.commit === commit && run.machine === machine && run.command === command;
+  if (missing().length > 0 && !isSame) {
+    refuse(`the saved run is "${run.command}" at commit ${run.commit}, on ${run.machine}`);
   }
-  if (!quick && (whole || BENCHMARKS.includes(benchmark))) {
-    writePage(`docs/${benchmark.page ?? "benchmarks.md"}`, benchmark.name, [`${machine}.`, ...own]);
+  for (const benchmark of missing()) {
+    try {
+      run.sections[benchmark.name] = await runOne(benchmark);
+    } catch (error) {
+      console.error(`The benchmark ${benchmark.name} failed:`, error);
+    }
+    writeFileSync(RESULTS, JSON.stringify(run));
   }
-}
-console.log(missed === 0 ? "All goals are met." : `${missed} goals are missed.`);
-
-/** Writes a benchmark's tables to their place in a page. */
-function writePage(page: string, name: string, tables: readonly string[]): void {
-  const file = new URL(page, ROOT);
-  const text = wrapProse(tables.join("\n\n"));
-  writeFileSync(file, replaceTables(readFileSync(file, "utf8"), name, text));
-  console.log(`${page} is written.`);
-}
-
-interface Arguments {
-  readonly benchmarks: readonly Benchmark[];
-  readonly quick: boolean;
-  /** Whether all benchmarks run. */
-  readonly whole: boolean;
+  if (missing().length > 0) {
+    const failed = missing().map(({ name }) => name);
+    console.error(
+      `No page is written, since ${failed.join(", ")} failed. Add --resume to repeat those.`,
+    );
+    process.exit(1);
+  }
+  writePages(HERE, WHOLE_RUN, run);
+  console.log(
+    "docs/benchmarks.md, its charts and tables, and the ratios in README.md are written.",
+  );
 }
 
-/** Reads the command line. Ends the process if an argument is invalid. */
-function readArguments(given: readonly string[]): Arguments {
-  const names = given.filter((argument) => argument !== "--quick");
-  const at = names.indexOf("against");
-  const path = at === -1 ? undefined : (names.splice(at, 2)[1] ?? "");
-  const unknown = names.find((name) => {
-    return name !== "all" && !BENCHMARKS.some((benchmark) => benchmark.name === name);
-  });
-  if (unknown !== undefined) refuse(`unknown benchmark "${unknown}"`);
-  if (path === "") refuse("against needs the path of another checkout");
-  const whole = names.includes("all") || (names.length === 0 && path === undefined);
-  const chosen = BENCHMARKS.filter(({ name }) => whole || names.includes(name));
-  return {
-    benchmarks: path === undefined ? chosen : [...chosen, against(path)],
-    quick: given.includes("--quick"),
-    whole,
-  };
+async function runOne(benchmark: Benchmark): Promise<Section[]> {
+  const startedMs = performance.now();
+  const sections: Section[] = [];
+  for await (const section of await benchmark.run(effort)) {
+    console.log(`${sectionToMarkdown(section)}\n`);
+    sections.push(section);
+  }
+  console.log(`${benchmark.name} took ${Math.round((performance.now() - startedMs) / 1_000)} s.\n`);
+  return sections;
 }
 
-function against(path: string): Benchmark {
+function readResults(): Run {
+  if (!existsSync(RESULTS)) refuse("there is no saved run to resume");
+  // JSON writes NaN as null.
+  return JSON.parse(readFileSync(RESULTS, "utf8"), (_, value) => value ?? Number.NaN) as Run;
+}
+
+function named(name: string): Benchmark {
+  return KNOWN.find((one) => one.name === name) ?? refuse(`unknown benchmark "${name}"`);
+}
+
+function against([path, ...more]: readonly string[]): Benchmark {
+  if (path === undefined || more.length > 0) refuse("against needs one path, of another checkout");
   try {
     return createAgainstBenchmark(resolve(path));
   } catch (error) {
@@ -110,7 +98,7 @@ function against(path: string): Benchmark {
 }
 
 function refuse(problem: string): never {
-  const known = BENCHMARKS.map(({ name }) => name).join(", ");
-  console.error(`${problem}; there are ${known}, all, against PATH, and --quick`);
+  const known = KNOWN.map(({ name }) => name).join(", ");
+  console.error(`${problem}.\nThe arguments are ${known}, against PATH, --quick and --resume.`);
   process.exit(2);
 }

@@ -1,42 +1,49 @@
-// Installs other rate limit services, to compare with in benchmarks, and load generators.
+// Installs other rate limit services, to compare with in benchmarks, load generators and a bundler.
 
 import { join } from "node:path";
 import { buildCargoProgram, cargoDirectory } from "./cargo-programs.mjs";
 import { DEBIAN_BIN, downloadPrograms } from "./debian-programs.mjs";
 import { buildGoProgram, goDirectory } from "./go-programs.mjs";
+import { cacheDirectory, installOnce } from "./install-once.mjs";
 
 const THROTTLECRAB = "throttlecrab-server@0.4.40";
 const GHZ = "github.com/bojand/ghz/cmd/ghz@v0.93.0";
 const GUBERNATOR = "github.com/gubernator-io/gubernator/v2/cmd/gubernator@v2.13.0";
-
-/** Installs the programs of the benchmark "resp", like installPeers(). */
-export function installRespPeers() {
-  const inDebian = downloadPrograms({
-    "redis-benchmark": "redis-tools",
-    protoc: "protobuf-compiler",
-  });
-  return {
-    redisBenchmark: found(inDebian, DEBIAN_BIN, "redis-benchmark"),
-    throttlecrab: found(
-      inDebian ?? buildCargoProgram(THROTTLECRAB),
-      cargoDirectory(THROTTLECRAB),
-      "throttlecrab-server",
-    ),
-  };
-}
+const ESBUILD = "esbuild@0.28.2";
 
 /**
  * Installs each program that this machine can install.
- * @returns for each program its path, or the reason why it is missing.
+ * @returns for each program its path, or the reason why it is missing; for the services also their version.
  */
 export function installPeers() {
-  const inDebian = downloadPrograms({ h2load: "nghttp2-client" });
+  const inDebian = downloadPrograms({
+    h2load: "nghttp2-client",
+    "redis-benchmark": "redis-tools",
+    protoc: "protobuf-compiler",
+  });
+  const crab = inDebian ?? buildCargoProgram(THROTTLECRAB);
   return {
     h2load: found(inDebian, DEBIAN_BIN, "h2load"),
+    "redis-benchmark": found(inDebian, DEBIAN_BIN, "redis-benchmark"),
     ghz: found(buildGoProgram(GHZ), goDirectory(GHZ), "ghz"),
-    ...installRespPeers(),
-    gubernator: found(buildGoProgram(GUBERNATOR), goDirectory(GUBERNATOR), "gubernator"),
+    esbuild: installEsbuild(),
+    throttlecrab: {
+      ...found(crab, cargoDirectory(THROTTLECRAB), "throttlecrab-server"),
+      version: THROTTLECRAB.split("@")[1],
+    },
+    gubernator: {
+      ...found(buildGoProgram(GUBERNATOR), goDirectory(GUBERNATOR), "gubernator"),
+      version: GUBERNATOR.split("@v")[1],
+    },
   };
+}
+
+function installEsbuild() {
+  const prefix = cacheDirectory("npm", ESBUILD);
+  const directory = join(prefix, "node_modules", ".bin");
+  const command = ["npm", "install", "--ignore-scripts", "--prefix", prefix, ESBUILD];
+  const problem = installOnce({ directory, name: ESBUILD, command, remedy: "https://nodejs.org" });
+  return found(problem, directory, "esbuild");
 }
 
 function found(problem, directory, program) {

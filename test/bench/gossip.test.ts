@@ -1,11 +1,11 @@
-// The benchmark of gossip at a small size: how it judges a run, and that it counts the model's requests. No test here
+// The benchmark of gossip at a small size: how it judges a run, and its scenario in the simulator. No test here
 // depends on the speed of the machine.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Answers, judgeRun } from "../../bench/src/gossip/judge.ts";
-import { runModel } from "../../bench/src/gossip/model.ts";
 import { boundWhileCut, type Phase, type Scenario } from "../../bench/src/gossip/scenario.ts";
+import { simulateScenario } from "../../bench/src/gossip/simulated.ts";
 import { encodeBatch, readAdmitted } from "../../bench/src/grpc/messages.ts";
 
 const NONE = { bytesPerSecond: 0, messagesPerSecond: 0, cpu: 0, allSeenMs: 0 };
@@ -51,7 +51,7 @@ test("the bounds during a partition are the documented ones", () => {
   );
 });
 
-test("the model follows the scenario's partitions and crashes, and is repeatable", async () => {
+test("the simulator follows the scenario's partitions and crashes", async () => {
   const phases: readonly Phase[] = [
     { name: "steady", seconds: 2, begins: undefined },
     { name: "cut", seconds: 2, begins: "cut" },
@@ -59,16 +59,14 @@ test("the model follows the scenario's partitions and crashes, and is repeatable
     { name: "killed", seconds: 1, begins: "kill" },
     { name: "back", seconds: 1, begins: "start" },
   ];
-  const run = await runModel(scenario(...phases));
-  const results = judgeRun(scenario(...phases), run);
-  assert.ok(results[1]!.ratio > 1.5, "each side enforces the whole limit");
-  assert.ok(results[1]!.ofBound > 0 && results[1]!.ofBound <= 1);
-  assert.ok(results[2]!.ratio < 1, "and debts are repaid");
-  assert.ok(results[2]!.allSeenMs < 2_000 && results[4]!.allSeenMs < 1_000);
-  assert.ok(results[3]!.requestsPerSecond < 0.81 * results[2]!.requestsPerSecond);
-  assert.ok(results.every(({ messagesPerSecond }) => messagesPerSecond > 10));
-  const again = await runModel(scenario(...phases));
-  assert.deepEqual(again, run);
+  const row = await simulateScenario(scenario(...phases));
+  const [steady, cut, healed, , , failed] = row.columns!.map(({ value }) => value);
+  assert.ok(Math.abs(steady! - 1) < 0.1, `${steady} of the ideal`);
+  assert.ok(cut! > 1.5, "each side enforces the whole limit");
+  assert.ok(healed! < 1, "and debts are repaid");
+  assert.equal(failed, 0, "within the bound");
+  const shared = await simulateScenario({ ...scenario(...phases), partition: "share" });
+  assert.ok(shared.columns![3]!.value < 0.9, "the share of the killed node is not used");
 });
 
 test("reads from a batch response which requests were admitted", () => {

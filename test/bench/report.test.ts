@@ -1,12 +1,11 @@
 // The report of the benchmarks: ratios within rounds, extra columns, and the entry points of another checkout.
 
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { doorOf } from "../../bench/src/against/checkout.ts";
 import { sectionToMarkdown } from "../../bench/src/report/markdown.ts";
-import { replaceTables } from "../../bench/src/report/page.ts";
+import { replacePart } from "../../bench/src/report/page.ts";
 import { judge, type Measurement } from "../../bench/src/report/section.ts";
 import { wrapProse } from "../../bench/src/report/wrap.ts";
 
@@ -20,21 +19,27 @@ function row(contender: string, values: number[], commands: number, bytes: numbe
   return { contender, unit: "per second", values, columns };
 }
 
-test("a row shows its extra columns and their ratio to the comparator", () => {
-  const markdown = sectionToMarkdown({
+test("a row shows its extra columns and its ratio to the comparator", () => {
+  const section = {
     title: "Some",
     how: "Somehow.",
     measurements: [row("one", [100, 200, 300], 2, 1_000), row("other", [50, 400, 150], 5, 1_500)],
     comparator: "one",
-    goals: [],
-  });
-  const rows = markdown
-    .split("\n")
-    .filter((line) => line.startsWith("|"))
-    .map((line) => line.split("|").map((cell) => cell.trim()));
-  assert.deepEqual(rows[0]?.slice(3, 6), ["ratio to one", "commands", "a key"]);
-  assert.deepEqual(rows[2]?.slice(3, 6), ["1.00 ×", "2.00, 1.00 ×", "1,000 bytes, 1.00 ×"]);
-  assert.deepEqual(rows[3]?.slice(3, 6), ["0.50 ×", "5.00, 2.50 ×", "1,500 bytes, 1.50 ×"]);
+  };
+  const cells = (isInverse: boolean) => {
+    const lines = sectionToMarkdown({ ...section, isInverse }).match(/^\|.*/gm)!;
+    return lines.map((line) =>
+      line
+        .split("|")
+        .slice(3, 6)
+        .map((cell) => cell.trim()),
+    );
+  };
+  const rows = cells(false);
+  assert.deepEqual(rows[0], ["this ÷ one", "commands", "a key"]);
+  assert.deepEqual(rows[2], ["1.00 ×", "2.00", "1,000 bytes"]);
+  assert.deepEqual(rows[3], ["0.50 ×", "5.00", "1,500 bytes"]);
+  assert.deepEqual([cells(true)[0]![0], cells(true)[3]![0]], ["one ÷ this", "2.00 ×"]);
 });
 
 test("a goal can apply to a column, absolute or relative to another contender", () => {
@@ -42,9 +47,9 @@ test("a goal can apply to a column, absolute or relative to another contender", 
     ...{ title: "Some", how: "Somehow.", valuesTitle: "each" },
     measurements: [row("one", [100], 2, 1_000), row("other", [50], 5, 1_500)],
     goals: [
-      { contender: "other", column: "commands", atMost: 5 },
-      { contender: "other", column: "commands", against: "one", atMost: 2 },
-      { contender: "other", atLeast: 50 },
+      { title: "few", contender: "other", column: "commands", atMost: 5 },
+      { title: "fewer", contender: "other", column: "commands", against: "one", atMost: 2 },
+      { title: "fast", contender: "other", atLeast: 50 },
     ],
   };
   const verdicts = judge(section).map(({ value, unit, met }) => [value, unit, met]);
@@ -56,38 +61,23 @@ test("a goal can apply to a column, absolute or relative to another contender", 
   const markdown = sectionToMarkdown(section);
   assert.match(markdown, /^### Some\n/);
   assert.match(markdown, /\| contender \| each /);
-  assert.match(markdown, /\| other, commands ≤ 2.00 × one +\| 2.50 +\| \*\*missed\*\* +\|/);
-  const unknown = { ...section, goals: [{ contender: "one", column: "none", atMost: 1 }] };
+  assert.match(markdown, /\| fewer +\| ≤ 2 × +\| 2.50 × +\| \*\*missed\*\* +\|/);
+  const unknown = {
+    ...section,
+    goals: [{ title: "", contender: "one", column: "none", atMost: 1 }],
+  };
   assert.throws(() => judge(unknown), /has no column "none"/);
 });
 
 test("a page keeps its handwritten text and gets the tables of the last run", () => {
   const place = (tables: string) => {
-    return `Before.\n\n<!-- tables: npm run bench -- some -->\n\n${tables}<!-- end of the tables -->\n\nAfter.\n`;
+    return `Before.\n\n<!-- written by npm run bench: some -->\n\n${tables}<!-- end of the written part -->\n\nAfter.\n`;
   };
-  const once = replaceTables(place(""), "some", "Table 1.");
+  const page = (text: string) => ({ path: "page.md", text });
+  const once = replacePart(page(place("")), "some", "Table 1.");
   assert.equal(once, place("Table 1.\n\n"));
-  assert.equal(replaceTables(once, "some", "Table 2."), place("Table 2.\n\n"));
-  assert.throws(() => replaceTables(once, "other", "Table."), /has no place/);
-});
-
-test("docs/benchmarks.md has a place for each benchmark, and no process warning", () => {
-  const page = readFileSync(`${ROOT}docs/benchmarks.md`, "utf8");
-  const names = [
-    "memory",
-    "middleware",
-    "algorithms",
-    "central",
-    "service",
-    "resp",
-    "changes",
-    "start",
-    "exactness",
-    "against",
-  ];
-  const rest = names.reduce((text, name) => replaceTables(text, name, ""), page);
-  assert.doesNotMatch(rest, /^\|/m);
-  assert.doesNotMatch(page, /\(node:\d+\)/);
+  assert.equal(replacePart(page(once), "some", "Table 2."), place("Table 2.\n\n"));
+  assert.throws(() => replacePart(page(once), "other", "Table."), /page.md has no place/);
 });
 
 test("wraps prose between words, and nothing else", () => {

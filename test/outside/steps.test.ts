@@ -6,23 +6,23 @@ import { eventually } from "../support/eventually.ts";
 import { followPage } from "../support/follow-page.ts";
 import { startRedis } from "../support/redis-server.ts";
 
-test("npm start prints the banner, and answers curl, grpcurl and ghz", () =>
+test("npm start prints the banner, and answers curl and grpcurl", () =>
   followPage("README.md", async (terminal, block) => {
     terminal.linkRepository();
     const output = await terminal.start(block("npm start"));
     const banner = await terminal.withPorts(block("is listening"));
     await eventually(() => assert.ok(output().includes(banner), output()));
     assert.match(await terminal.run(block("grpcurl")), /"allowed":true.*"allowed": true/s);
+  }));
+
+test("grpcurl lists the service, and it and ghz call it", () =>
+  followPage("docs/api.md", async (terminal, block) => {
+    await terminal.start("tidegate serve", "8081");
+    assert.match(await terminal.run(block("grpcurl")), /v1\.RateLimiter.*"allowed": true/s);
     assert.match(
       await terminal.run(block("ghz").replace("110000", "500")),
       /\[OK\] +500 responses/,
     );
-  }));
-
-test("grpcurl lists the service, and calls it", () =>
-  followPage("docs/api.md", async (terminal, block) => {
-    await terminal.start("tidegate serve", "8081");
-    assert.match(await terminal.run(block("grpcurl")), /v1\.RateLimiter.*"allowed": true/s);
   }));
 
 test("redis-cli prints the transcripts", () =>

@@ -18,6 +18,7 @@ const STARTS = 3;
 
 /** A ratio above this is not slower: runs of the same code differ by as much. */
 const NO_SLOWER = 0.95;
+const TITLE = "this checkout ÷ the other one";
 
 const ALGORITHMS = [
   { name: "token bucket", which: "token-bucket" },
@@ -97,7 +98,7 @@ async function runPlace(scenario: Scenario, effort: Effort): Promise<Section> {
       return { contender, unit: "per second", values: values.get(contender)! };
     }),
     comparator: names.there,
-    goals: [{ contender: names.here, against: names.there, atLeast: NO_SLOWER }],
+    goals: [{ title: TITLE, contender: names.here, against: names.there, atLeast: NO_SLOWER }],
   };
 }
 
@@ -123,6 +124,7 @@ async function runGrpc(path: string, names: Names, effort: Effort): Promise<Sect
     })),
     comparator: names.there,
     goals: [names.here, withToken].map((contender) => ({
+      title: `${contender} ÷ the other one`,
       contender,
       against: names.there,
       atLeast: NO_SLOWER,
@@ -142,7 +144,7 @@ async function runHybrid(path: string, names: Names, effort: Effort): Promise<Se
   for (let seed = 1; seed <= times; seed += 1) {
     for (const name of seed % 2 === 1 ? order : order.toReversed()) {
       const { redis, requests } = await runWorkload({
-        ...{ contender: "hybrid", workload, nodes: 1, perSecond: 5_000, latencyFromMs: 0, seed },
+        ...{ contender: "hybrid", workload, nodes: 1, perSecond: 5_000, seed },
         ...{ warmUpMs: 2_000, settleMs: 2_500, durationMs: effort.quick ? 3_000 : 10_000 },
         checkout: name === names.here ? HERE : path,
       });
@@ -158,7 +160,7 @@ async function runHybrid(path: string, names: Names, effort: Effort): Promise<Se
       return { contender, unit: "µs", values: values.get(contender)! };
     }),
     comparator: names.there,
-    goals: [{ contender: names.here, against: names.there, atMost: 1 / NO_SLOWER }],
+    goals: [{ title: TITLE, contender: names.here, against: names.there, atMost: 1 / NO_SLOWER }],
   };
 }
 

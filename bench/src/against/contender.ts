@@ -82,7 +82,7 @@ function measureRedis(concurrency: number, sliceMs: number): Promise<number> {
   );
 }
 
-answerMeasurements({}, async ({ sliceMs, concurrency }) => {
+answerMeasurements(async ({ sliceMs, concurrency }) => {
   return {
     perSecond:
       client === undefined

@@ -7,7 +7,7 @@ import type { Effort } from "../benchmark.ts";
 import { type Contender, startContender } from "../process/contender.ts";
 
 const COMMAND = fileURLToPath(new URL("./service.ts", import.meta.url));
-const LOAD_FILE = new URL("../service/load.ts", import.meta.url);
+const LOAD_FILE = new URL("./grpc-load.ts", import.meta.url);
 const TOKEN = `tg_${"x".repeat(32)}`;
 const POLICIES =
   "policies: { api: { limits: [{ algorithm: token-bucket, capacity: 1000000000, refill: 1/s }] } }\n";
@@ -37,7 +37,6 @@ export async function measureGrpc(
       const service = await startTidegate(POLICIES + (hasToken ? ACCESS : ""), 20, COMMAND);
       open.push(service);
       const load = await startContender(contender, LOAD_FILE, [
-        "unary",
         String(service.grpcPort),
         ...(hasToken ? [TOKEN] : []),
       ]);

@@ -1,162 +1,86 @@
-// Measures each algorithm, and the calls beyond a plain check: decisions per second and bytes per key, in memory and in
-// one Redis.
+// Measures the processor time of each algorithm, and of the calls beyond a plain check, in memory and in one Redis. The
+// tables have only ratios: the speed of a plain check is in those of "memory" and "central".
 
 import { startRedis } from "../../../test/support/redis-server.ts";
 import type { Benchmark, Effort } from "../benchmark.ts";
-import { type Contender, interleave, startContender } from "../process/contender.ts";
-import type { Column, Measurement, Section } from "../report/section.ts";
+import { measureInTurn } from "../process/contender.ts";
+import type { Goal, Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
-import { COMPARATOR, SUBJECTS, type Subject } from "./subjects.ts";
+import { ALGORITHMS, CALLS, PERMIT, RESERVATION, type Subject, THREE_KEYS } from "./subjects.ts";
 
-const CONTENDER_FILE = new URL("./contender.ts", import.meta.url);
-const BYTES_FILE = new URL("./bytes.ts", import.meta.url);
+const FILE = new URL("./contender.ts", import.meta.url);
+const KEYS = "10000";
+const IN_FLIGHT = 256;
 
-/** Memory or Redis. */
-interface Place {
-  readonly title: string;
-  readonly how: string;
-  /** The last argument of a process; empty for memory. */
-  readonly port: readonly string[];
-  readonly keys: number;
-  /** Number of keys to weigh that hold one entry each, and of those that hold many. */
-  readonly bytesKeys: number;
-  readonly manyKeys: number;
-}
-
-const WHAT =
-  "None is ever denied. The log's window is ten seconds, so that entries expire as fast as they are " +
-  "added. A key of permits always holds one besides the one that is acquired and released. The three " +
-  "limits are a token bucket, a sliding and a calendar window. The three keys have a token bucket " +
-  "each. Two calls that belong together count as one.";
-
-const MEMORY: Place = {
-  title: "Algorithms, in memory",
-  how:
-    "One loop that awaits each answer before the next, over 100,000 keys in turn. " +
-    `${WHAT} Bytes are heap and array buffers after a forced collection, less their size before, for a ` +
-    "key with one request, one log entry, one permit or one open reservation. Key strings are not " +
-    "counted.",
-  port: [],
-  keys: 100_000,
-  bytesKeys: 100_000,
-  manyKeys: 20_000,
-};
-
-const CONCURRENCY = 1_024;
-
-function redisPlace(port: number): Place {
-  return {
-    title: "Algorithms, one Redis",
-    how:
-      `One process keeps ${CONCURRENCY.toLocaleString("en-US")} requests in flight over 10,000 keys, through one ` +
-      `ioredis client. ${WHAT} Commands are counted by Redis (INFO commandstats), including those of ` +
-      "scripts. Bytes are the MEMORY USAGE of all Redis keys of a key, including their names.",
-    port: [String(port)],
-    keys: 10_000,
-    bytesKeys: 1_000,
-    manyKeys: 1_000,
-  };
-}
+/** Most processor time of a call, in checks. */
+const BUDGETS = [
+  { contender: THREE_KEYS, memory: 4, redis: 4 },
+  { contender: RESERVATION, memory: 7, redis: 5.5 },
+  { contender: PERMIT, memory: 5, redis: 7 },
+];
 
 export const algorithmsBenchmark: Benchmark = {
   name: "algorithms",
   async run(effort) {
-    const memory = await runPlace(MEMORY, effort);
-    const redis = await startRedis();
-    try {
-      return [memory, await runPlace(redisPlace(redis.port), effort)];
-    } finally {
-      await redis.stop();
-    }
+    const how =
+      "The log's window is ten seconds. The three limits are a token bucket, a sliding and a calendar window.";
+    return measureBoth({ title: "Algorithms", how, subjects: ALGORITHMS }, effort);
   },
 };
 
-async function runPlace(place: Place, effort: Effort): Promise<Section> {
-  const results = await runThroughput(place, effort);
-  const bytes: number[] = [];
-  for (const subject of SUBJECTS) {
-    bytes.push(await runBytes(subject, place, { keys: place.bytesKeys, times: 1 }));
-  }
-  const remarks: string[] = [];
-  for (const [index, subject] of SUBJECTS.entries()) {
-    if (subject.many !== undefined) remarks.push(await runMany(subject, place, bytes[index]!));
-  }
-  return {
-    title: place.title,
-    how: place.how,
-    measurements: SUBJECTS.map(({ name }, index): Measurement => {
-      const values = results[index]!.map(({ perSecond }) => perSecond!);
-      return {
-        contender: name,
-        unit: "per second",
-        values,
-        columns: columnsOf(results[index]!, bytes[index]!),
-      };
-    }),
-    comparator: COMPARATOR,
-    goals: [],
-    remarks,
-  };
-}
+export const callsBenchmark: Benchmark = {
+  name: "calls",
+  async run(effort) {
+    const how =
+      "Each key has a token bucket, or a concurrency limit for permits. A pair of calls counts as one.";
+    const [memory, redis] = await measureBoth({ title: "Calls", how, subjects: CALLS }, effort);
+    const goals = (place: "memory" | "redis", name: string): Goal[] => {
+      return BUDGETS.map(({ contender, [place]: atMost }) => {
+        return { title: `${contender} ÷ a check, in ${name}`, contender, atMost };
+      });
+    };
+    return [
+      { ...memory!, goals: goals("memory", "memory") },
+      { ...redis!, goals: goals("redis", "Redis") },
+    ];
+  },
+};
 
-function columnsOf(results: readonly Record<string, number>[], bytes: number): Column[] {
-  const { commands } = results[0]!;
-  return [
-    ...(commands === undefined
-      ? []
-      : [
-          {
-            title: "Redis commands",
-            unit: "commands" as const,
-            value: median(results.map((result) => result.commands!)),
-          },
-        ]),
-    { title: "bytes a key", unit: "bytes" as const, value: bytes },
-  ];
-}
-
-async function runThroughput(
-  { port, keys }: Place,
+/** Returns the table of memory and that of Redis. The first subject is the measure of the others. */
+async function measureBoth(
+  { title, how, subjects }: { title: string; how: string; subjects: readonly Subject[] },
   { rounds, sliceMs }: Effort,
-): Promise<Record<string, number>[][]> {
-  const contenders: Contender[] = [];
+): Promise<Section[]> {
+  const names = subjects.map(({ name }) => name);
+  const request = { sliceMs, concurrency: IN_FLIGHT };
+  const measure = async (...port: string[]) => {
+    const args = [KEYS, ...port];
+    const results = await measureInTurn({ file: FILE, names, args, rounds, request });
+    const measurements = results.map((own, index) => {
+      const values = own.map(({ us }, round) => us! / results[0]![round]!.us!);
+      const value = median(own.map(({ commands = 0 }) => commands));
+      const columns = port.map(() => ({ title: "commands", unit: "commands", value }) as const);
+      return { contender: names[index]!, unit: "ratio", values, columns } as const;
+    });
+    return { valuesTitle: `processor time ÷ ${names[0]}, median [min – max]`, measurements };
+  };
+  const redis = await startRedis();
   try {
-    for (const { name } of SUBJECTS) {
-      contenders.push(await startContender(name, CONTENDER_FILE, [name, String(keys), ...port]));
-    }
-    const request = { sliceMs, concurrency: CONCURRENCY };
-    await interleave(contenders, 3, request); // warm-up, and fills the logs
-    return await interleave(contenders, rounds, request);
+    return [
+      {
+        title: `${title} in memory`,
+        how: `One call at a time, over 10,000 keys in turn. None is denied. ${how}`,
+        ...(await measure()),
+      },
+      {
+        title: `${title} in Redis`,
+        how:
+          `The same with ${IN_FLIGHT} calls in flight. The processor time is that of Redis. Redis also counts the ` +
+          "commands, including those inside of scripts.",
+        ...(await measure(String(redis.port))),
+      },
+    ];
   } finally {
-    await Promise.all(contenders.map((contender) => contender.stop()));
+    await redis.stop();
   }
-}
-
-async function runBytes(
-  { name }: Subject,
-  { port }: Place,
-  { keys, times }: { readonly keys: number; readonly times: number },
-): Promise<number> {
-  const args = [name, String(keys), String(times), ...port];
-  const contender = await startContender(name, BYTES_FILE, args);
-  try {
-    return (await contender.measure()).bytesPerKey!;
-  } finally {
-    await contender.stop();
-  }
-}
-
-function shown(bytes: number): string {
-  return `${Math.round(bytes).toLocaleString("en-US")} bytes`;
-}
-
-/** Returns the bytes of a key with many entries, for the table. */
-async function runMany(subject: Subject, place: Place, one: number): Promise<string> {
-  const { of, count } = subject.many!;
-  const bytes = await runBytes(subject, place, { keys: place.manyKeys, times: count });
-  const each = (bytes - one) / (count - 1);
-  return (
-    `${subject.name}: with ${count} instead of one ${of} a key takes ${shown(bytes)}, ${shown(each)} for each ` +
-    `${of} more.`
-  );
 }

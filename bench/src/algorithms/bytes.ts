@@ -3,16 +3,16 @@
 // per key, and for Redis its port.
 
 import { Redis } from "ioredis";
-import { createLimiter } from "tidegate";
+import { RateLimiterMemory } from "rate-limiter-flexible";
+import { createLimiter, type LimiterOptions } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { patient } from "../../../test/support/patient.ts";
 import { answerMeasurements } from "../process/answer.ts";
 import { bytesOf } from "./in-redis.ts";
-import { subjectOf } from "./subjects.ts";
+import { FLEXIBLE } from "./size.ts";
+import { ALGORITHMS, HELD } from "./subjects.ts";
 
 const [name, keyCountText, timesText, portText] = process.argv.slice(2);
-const subject = subjectOf(name);
-const policies = patient(subject.policies);
 const keyCount = Number(keyCountText);
 const times = Number(timesText);
 // Created before the measurement and kept alive, so they do not count.
@@ -24,28 +24,39 @@ function usedBytes(): number {
   return heapUsed + external;
 }
 
+/** Creates a limiter. Returns the function that adds an entry to a key. */
+function createHold(options: Pick<LimiterOptions, "store">): (key: string) => Promise<unknown> {
+  if (name === FLEXIBLE) {
+    const limiter = new RateLimiterMemory({ points: 1_000, duration: 3_600 });
+    return (key) => limiter.consume(key);
+  }
+  const { policies, hold } = [...ALGORITHMS, ...HELD].find((one) => one.name === name)!;
+  const limiter = createLimiter({ ...options, policies: patient(policies) });
+  return (key) => hold!(limiter, key);
+}
+
 async function measureMemory(): Promise<number> {
   const before = usedBytes();
-  const limiter = createLimiter({ policies });
+  const hold = createHold({});
   for (let time = 0; time < times; time += 1) {
-    for (const key of keys) await subject.hold(limiter, key);
+    for (const key of keys) await hold(key);
   }
   const after = usedBytes();
-  await subject.hold(limiter, keys[0]!);
+  await hold(keys[0]!);
   return after - before;
 }
 
 async function measureRedis(port: number): Promise<number> {
   const client = new Redis({ port, autoResendUnfulfilledCommands: false });
-  const prefix = `bytes-${subject.name.replaceAll(/\W/g, "-")}-${times}`;
-  const limiter = createLimiter({ policies, store: redisStore({ client, prefix }) });
+  const prefix = `bytes-${name!.replaceAll(/\W/g, "-")}-${times}`;
+  const hold = createHold({ store: redisStore({ client, prefix }) });
   for (let time = 0; time < times; time += 1) {
-    await Promise.all(keys.map((key) => subject.hold(limiter, key)));
+    await Promise.all(keys.map((key) => hold(key)));
   }
   return bytesOf(client, prefix);
 }
 
-answerMeasurements({}, async () => {
+answerMeasurements(async () => {
   const bytes = await (portText === undefined ? measureMemory() : measureRedis(Number(portText)));
   return { bytesPerKey: bytes / keyCount };
 });

@@ -5,16 +5,17 @@ import { Redis } from "ioredis";
 import { createLimiter } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { patient } from "../../../test/support/patient.ts";
+import { cpuUsOf } from "../hybrid/redis-use.ts";
 import { answerMeasurements } from "../process/answer.ts";
 import { closedLoop } from "../process/load.ts";
 import { commandCalls } from "./in-redis.ts";
-import { subjectOf } from "./subjects.ts";
+import { ALGORITHMS, CALLS } from "./subjects.ts";
 
 /** Decisions between two readings of the clock, and number of keys to prepare at once. */
 const CHUNK = 1_000;
 
 const [name, keyCountText, portText] = process.argv.slice(2);
-const subject = subjectOf(name);
+const subject = [...ALGORITHMS, ...CALLS].find((one) => one.name === name)!;
 const keyCount = Number(keyCountText);
 const keys = Array.from({ length: keyCount }, (_, index) => `user:${1_000_000 + index}`);
 const client =
@@ -30,7 +31,7 @@ const limiter = createLimiter({
 
 for (let from = 0; from < keyCount; from += CHUNK) {
   const some = keys.slice(from, from + CHUNK);
-  await Promise.all(some.map((key) => subject.prepare(limiter, key)));
+  await Promise.all(some.map((key) => subject.hold?.(limiter, key)));
 }
 
 /** Requests `count` keys in turn, one at a time. Returns the number of admitted requests. */
@@ -49,16 +50,16 @@ let position = 0;
 
 async function measureMemory(sliceMs: number): Promise<Record<string, number>> {
   const started = performance.now();
+  const before = process.cpuUsage();
   let decisions = 0;
-  let elapsedMs = 0;
   do {
     const allowed = await loop(position, CHUNK);
     if (allowed !== CHUNK) throw new Error(`${name} admitted ${allowed} of ${CHUNK}`);
     decisions += CHUNK;
     position = (position + CHUNK) % keyCount;
-    elapsedMs = performance.now() - started;
-  } while (elapsedMs < sliceMs);
-  return { perSecond: (1_000 * decisions) / elapsedMs };
+  } while (performance.now() - started < sliceMs);
+  const { user, system } = process.cpuUsage(before);
+  return { us: (user + system) / decisions };
 }
 
 async function measureRedis(
@@ -67,8 +68,9 @@ async function measureRedis(
   sliceMs: number,
 ): Promise<Record<string, number>> {
   const before = await commandCalls(redis);
+  const beforeUs = await cpuUsOf(redis);
   let decisions = 0;
-  const perSecond = await closedLoop(
+  await closedLoop(
     async () => {
       decisions += 1;
       const { allowed } = await subject.ask(limiter, keys[decisions % keyCount]!);
@@ -77,11 +79,12 @@ async function measureRedis(
     concurrency,
     sliceMs,
   );
+  const us = ((await cpuUsOf(redis)) - beforeUs) / decisions;
   const calls = (await commandCalls(redis)) - before;
-  return { perSecond, commands: calls / decisions };
+  return { us, commands: calls / decisions };
 }
 
-answerMeasurements({}, ({ sliceMs, concurrency }) => {
+answerMeasurements(({ sliceMs, concurrency }) => {
   return client === undefined
     ? measureMemory(sliceMs as number)
     : measureRedis(client, concurrency as number, sliceMs as number);

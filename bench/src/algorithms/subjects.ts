@@ -1,5 +1,5 @@
 // The measured calls: each algorithm, and the calls beyond a plain check, the same in memory and in Redis. Nothing is
-// ever denied, and no key becomes as if unused during the run.
+// ever denied.
 
 import {
   calendarWindow,
@@ -18,15 +18,16 @@ import {
 export interface Subject {
   readonly name: string;
   readonly policies: Readonly<Record<string, PolicyOptions>>;
-  /** Puts a key into use. */
-  prepare(limiter: Limiter, key: string): Promise<unknown>;
-  /** The measured operation: one call, or two that belong together. */
+  /** The operation: one call, or two that belong together. */
   ask(limiter: Limiter, key: string): Promise<{ readonly allowed: boolean }>;
-  /** Adds an entry to a key that stays for longer than the measurement. */
-  hold(limiter: Limiter, key: string): Promise<unknown>;
-  /** If a key can hold many entries: their name, and how many to measure besides one. */
-  readonly many?: { readonly of: string; readonly count: number };
+  /** Puts a key into use for longer than any measurement. */
+  hold?(limiter: Limiter, key: string): Promise<unknown>;
+  /** Whether each `hold` adds an entry to the key. */
+  readonly hasEntries?: boolean;
 }
+
+/** A state whose bytes are measured. */
+export type Held = Omit<Subject, "ask">;
 
 const MOST = 1_000_000_000;
 /** An hour's refill, so that a bucket stays in use for longer than any measurement. */
@@ -35,101 +36,87 @@ const BUCKET = tokenBucket({ capacity: MOST, refill: "100/s" });
 const SLIDING = slidingWindow({ limit: MOST, window: "1d" });
 const CALENDAR = calendarWindow({ limit: MOST, per: "month" });
 
+export const THREE_KEYS = "three keys as one";
+export const RESERVATION = "reserve and settle";
+export const PERMIT = "permit and release";
+export const OPEN_RESERVATION = "open reservation";
+
+const check = (limiter: Limiter, key: string) => limiter.check({ policy: "api", key });
+
 function checked(name: string, ...limits: readonly Limit[]): Subject {
-  const use = (limiter: Limiter, key: string) => {
-    return limiter.check({ policy: "api", key, cost: HOUR });
-  };
   return {
     name,
     policies: { api: { limits } },
-    prepare: use,
-    ask: (limiter, key) => limiter.check({ policy: "api", key }),
-    hold: use,
+    ask: check,
+    hold: (limiter, key) => limiter.check({ policy: "api", key, cost: HOUR }),
   };
 }
 
-function logged(name: string): Subject {
-  const ask = (limiter: Limiter, key: string) => limiter.check({ policy: "api", key });
-  const policies = {
-    api: { limits: [slidingLog({ limit: 1_000, window: "10s" })] },
-    held: { limits: [slidingLog({ limit: 1_000, window: "1h" })] },
-  };
-  return {
-    name,
-    policies,
-    prepare: ask,
-    ask,
-    hold: (limiter, key) => limiter.check({ policy: "held", key }),
-    many: { of: "entry", count: 64 },
-  };
-}
-
-function acquired(name: string): Subject {
-  const acquire = (limiter: Limiter, key: string) => limiter.acquire({ policy: "api", key });
-  return {
-    name,
-    policies: { api: { limits: [concurrency({ limit: 1_000, lease: "1h" })] } },
-    prepare: acquire,
-    async ask(limiter, key) {
-      const permit = await acquire(limiter, key);
-      return { allowed: await limiter.release(permit) };
-    },
-    hold: acquire,
-    many: { of: "permit", count: 16 },
-  };
-}
-
-function asOne(name: string): Subject {
-  const every = (limiter: Limiter, key: string, cost = 1) => {
-    return limiter.checkEvery([
-      { policy: "user", key, cost },
-      { policy: "organisation", key, cost },
-      { policy: "endpoint", key, cost },
-    ]);
-  };
-  const use = (limiter: Limiter, key: string) => every(limiter, key, HOUR);
-  const policy = { limits: [BUCKET] };
-  return {
-    name,
-    policies: { user: policy, organisation: policy, endpoint: policy },
-    prepare: use,
-    ask: every,
-    hold: use,
-  };
-}
-
-function reserved(name: string): Subject {
-  return {
-    ...checked(name, BUCKET),
-    async ask(limiter, key) {
-      const reservation = await limiter.reserve({ policy: "api", key, cost: 10 });
-      return { allowed: (await limiter.settle(reservation, 7)).settled };
-    },
-    hold: (limiter, key) => limiter.reserve({ policy: "api", key, cost: HOUR }),
-    many: { of: "reservation", count: 2 },
-  };
-}
-
-/** The subject to which the others are compared. */
-export const COMPARATOR = "token bucket";
-
-/** All subjects, the comparator first. */
-export const SUBJECTS: readonly Subject[] = [
-  checked(COMPARATOR, BUCKET),
+/** The algorithms, the token bucket first. */
+export const ALGORITHMS: readonly Subject[] = [
+  checked("token bucket", BUCKET),
   checked("fixed window", fixedWindow({ limit: MOST, window: "1d" })),
   checked("sliding window", SLIDING),
-  logged("sliding log"),
+  {
+    name: "sliding log",
+    policies: {
+      api: { limits: [slidingLog({ limit: 10_000, window: "10s" })] },
+      held: { limits: [slidingLog({ limit: 1_000, window: "1h" })] },
+    },
+    ask: check,
+    hold: (limiter, key) => limiter.check({ policy: "held", key }),
+    hasEntries: true,
+  },
   checked("leaky bucket", leakyBucket({ rate: "100/s", queue: MOST - 2 })),
   checked("calendar window", CALENDAR),
-  acquired("concurrency, acquire and release"),
   checked("three limits in one policy", BUCKET, SLIDING, CALENDAR),
-  asOne("checkEvery over three keys"),
-  reserved("reserve and settle"),
 ];
 
-/** Returns the subject with this name. */
-export function subjectOf(name: string | undefined): Subject {
-  const found = SUBJECTS.find((subject) => subject.name === name);
-  if (found === undefined) throw new Error(`unknown subject ${name}`);
-  return found;
-}
+/** Permits and reservations that stay open. */
+export const HELD: readonly Held[] = [
+  {
+    name: "permit",
+    policies: { api: { limits: [concurrency({ limit: 1_000, lease: "1h" })] } },
+    hold: (limiter, key) => limiter.acquire({ policy: "api", key }),
+    hasEntries: true,
+  },
+  {
+    name: OPEN_RESERVATION,
+    policies: { api: { limits: [BUCKET] } },
+    hold: (limiter, key) => limiter.reserve({ policy: "api", key, cost: HOUR }),
+    hasEntries: true,
+  },
+];
+
+const QUICK_BUCKET = { limits: [tokenBucket({ capacity: 1_000_000, refill: "1000/s" })] };
+
+/** The calls, a plain check first. A bucket is full again before its key's next turn, as for most real keys. */
+export const CALLS: readonly Subject[] = [
+  { name: "a check", policies: { api: QUICK_BUCKET }, ask: check },
+  {
+    name: THREE_KEYS,
+    policies: { a: QUICK_BUCKET, b: QUICK_BUCKET, c: QUICK_BUCKET },
+    ask: (limiter, key) => {
+      return limiter.checkEvery([
+        { policy: "a", key },
+        { policy: "b", key },
+        { policy: "c", key },
+      ]);
+    },
+  },
+  {
+    name: RESERVATION,
+    policies: { api: QUICK_BUCKET },
+    async ask(limiter, key) {
+      const reservation = await limiter.reserve({ policy: "api", key, cost: 10, ttl: "5s" });
+      return { allowed: (await limiter.settle(reservation, 4)).settled };
+    },
+  },
+  {
+    name: PERMIT,
+    policies: { api: { limits: [concurrency({ limit: 100, lease: "30s" })] } },
+    async ask(limiter, key) {
+      return { allowed: await limiter.release(await limiter.acquire({ policy: "api", key })) };
+    },
+  },
+];

@@ -1,200 +1,123 @@
-// Decisions in one Redis: Tidegate's one script call per turn beside one call per request.
+// Decisions in one Redis: Tidegate's one script call per turn of the event loop, beside one call per request.
 
 import { startRedis } from "../../../test/support/redis-server.ts";
-import type { Benchmark, Effort } from "../benchmark.ts";
-import { type Contender, interleave, startContender } from "../process/contender.ts";
-import type { Measurement, Profile, Section } from "../report/section.ts";
+import type { Answer, Benchmark } from "../benchmark.ts";
+import { measureInTurn } from "../process/contender.ts";
+import { barsOf, count, show } from "../report/figures.ts";
+import { ratio, type Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
 
-const TIDEGATE = "tidegate, central";
-const EVALSHA = "one EVALSHA per request";
-const PIPELINED = "one EVALSHA per request, ioredis' auto-pipelining";
-const FLEXIBLE = "rate-limiter-flexible, RateLimiterRedis";
-const HALF_LOAD = "tidegate at half load";
-const PING = "1,000 PING/s";
-const CONTENDERS = [
-  { name: TIDEGATE, which: "tidegate" },
-  { name: EVALSHA, which: "evalsha" },
-  { name: PIPELINED, which: "evalsha-pipelined" },
-  { name: FLEXIBLE, which: "rate-limiter-flexible" },
-];
-const CONTENDER_FILE = new URL("./contender.ts", import.meta.url);
+export const TIDEGATE = "Tidegate";
+export const FLEXIBLE = "rate-limiter-flexible";
+export const PING = "PING alone";
+const FILE = new URL("./contender.ts", import.meta.url);
 const KEYS = 10_000;
-const CONCURRENCY = 1_024;
-/** Requests per second at which latencies are compared with PING. */
+const IN_FLIGHT = 1_024;
+/** A load that all contenders handle with ease. */
 const CALM_PER_SECOND = 5_000;
 
 export const centralBenchmark: Benchmark = {
   name: "central",
-  async run(effort) {
+  async *run({ rounds, sliceMs }) {
     const redis = await startRedis();
-    const contenders: Contender[] = [];
+    const measure = (names: readonly string[], request: Record<string, number>) => {
+      const args = [String(redis.port), String(KEYS)];
+      return measureInTurn({ file: FILE, names, args, rounds, request });
+    };
     try {
-      for (const { name, which } of CONTENDERS) {
-        const args = [which, String(redis.port), String(KEYS)];
-        contenders.push(await startContender(name, CONTENDER_FILE, args));
+      for (const concurrency of [IN_FLIGHT, 1]) {
+        const request = { sliceMs: 2 * sliceMs, concurrency };
+        yield throughputSection(concurrency, await measure([TIDEGATE, FLEXIBLE], request));
       }
-      const throughput = await runThroughput(contenders, effort);
-      const peak = median(throughput.measurements[0]!.values);
-      const ping = await startContender(PING, CONTENDER_FILE, ["ping", String(redis.port), "1"]);
-      contenders.push(ping);
-      return [
-        throughput,
-        await runLatency(contenders[0]!, ping, peak, effort),
-        await runBesidePing(contenders[0]!, ping, effort),
-      ];
+      const request = { sliceMs: 3 * sliceMs, perSecond: CALM_PER_SECOND };
+      yield latencySection(await measure([TIDEGATE, FLEXIBLE, PING], request));
     } finally {
-      await Promise.all(contenders.map((contender) => contender.stop()));
       await redis.stop();
     }
   },
+  answer: ([many, one, latency]) => [answerThroughput(many!, one!), answerLatency(latency!)],
 };
 
-async function runThroughput(contenders: readonly Contender[], effort: Effort): Promise<Section> {
-  const request = { sliceMs: effort.sliceMs, concurrency: CONCURRENCY };
-  await interleave(contenders, 2, request);
-  const results = await interleave(contenders, effort.rounds, request);
-  const profiles: Profile[] = [
-    await contenders[0]!.profile({ sliceMs: 1_500, concurrency: CONCURRENCY }),
-  ];
-  const cpu = contenders.map(({ name }, index) => {
-    const ofRedis = median(results[index]!.map(({ redisUs }) => redisUs!));
-    const ofNode = median(results[index]!.map(({ nodeUs }) => nodeUs!));
-    return `${name} ${ofRedis.toFixed(1)} and ${ofNode.toFixed(1)} µs`;
-  });
+function throughputSection(concurrency: number, results: Record<string, number>[][]): Section {
   return {
-    title: "Central, one Redis: throughput",
+    title: `One Redis, ${count(concurrency)} in flight`,
     how:
-      `One process keeps ${CONCURRENCY.toLocaleString("en-US")} requests in flight over ` +
-      `${KEYS.toLocaleString("en-US")} keys, none ever denied, through one ioredis client. The ` +
-      "second contender calls " +
-      "Tidegate's own script with one check in each call and reads the answer from the reply; the third does so with " +
-      "ioredis' enableAutoPipelining, which sends the calls of a turn together but still runs one script for each.",
-    measurements: contenders.map(({ name }, index): Measurement => {
-      const values = results[index]!.map(({ perSecond }) => perSecond!);
-      return { contender: name, unit: "per second", values };
+      `One process sends checks for ${count(KEYS)} keys through one ioredis client, ${count(concurrency)} at a time. ` +
+      "None is denied. Tidegate has a token bucket with `central`, and rate-limiter-flexible its fixed window.",
+    measurements: [TIDEGATE, FLEXIBLE].map((contender, index) => {
+      const all = (field: string) => results[index]!.map((result) => result[field]!);
+      const columns = [
+        { title: "Redis CPU per check", unit: "µs", value: median(all("redisUs")) },
+        { title: "Node CPU per check", unit: "µs", value: median(all("nodeUs")) },
+      ] as const;
+      return { contender, unit: "per second", values: all("perSecond"), columns };
     }),
-    comparator: EVALSHA,
-    goals: [
-      { contender: TIDEGATE, against: EVALSHA, atLeast: 3, profile: TIDEGATE },
-      { contender: TIDEGATE, against: FLEXIBLE, atLeast: 3, profile: TIDEGATE },
-    ],
-    profiles,
-    remarks: [
-      `Processor time of one decision, in Redis' main thread and in the Node process, medians: ${cpu.join("; ")}.`,
-    ],
+    comparator: FLEXIBLE,
   };
 }
 
-async function runLatency(
-  contender: Contender,
-  ping: Contender,
-  peak: number,
-  effort: Effort,
-): Promise<Section> {
-  const perSecond = Math.round(peak / 2);
-  const sliceMs = 2 * effort.sliceMs;
-  const ours: Record<string, number>[] = [];
-  const floor: Record<string, number>[] = [];
-  await contender.measure({ perSecond, sliceMs });
-  for (let round = 0; round < effort.rounds; round += 1) {
-    ours.push(await contender.measure({ perSecond, sliceMs }));
-    floor.push(await ping.measure({ perSecond: 1_000, sliceMs }));
-  }
-  const { lines } = await contender.profile({ perSecond, sliceMs });
-  const row = (
-    name: string,
-    results: readonly Record<string, number>[],
-    key: "p50" | "p99" | "p999" | "pauseMs",
-  ): Measurement => {
-    return { contender: name, unit: "ms", values: results.map((result) => result[key]!) };
-  };
+function latencySection(results: Record<string, number>[][]): Section {
   return {
-    title: "Central, one Redis: latency at half load",
-    profiles: [{ contender: HALF_LOAD, lines }],
+    title: "One Redis, latency",
     how:
-      `Tidegate at ${perSecond.toLocaleString("en-US")} requests/s, half of its median ` +
-      "throughput above, evenly spaced. Each request is sent when it is due, even if earlier ones are unanswered. " +
-      "Latency counts from that time, so it includes up to a millisecond of the load generator's timer. One value " +
-      "for each round. For comparison: one PING per millisecond through the same client, in the same rounds.",
-    measurements: [
-      row("p50", ours, "p50"),
-      row("p99", ours, "p99"),
-      row("p99.9", ours, "p999"),
-      row("longest pause of the collector in it", ours, "pauseMs"),
-      row(`p50 of ${PING}`, floor, "p50"),
-      row(`p99 of ${PING}`, floor, "p99"),
-    ],
-    goals: [
-      {
-        contender: "p99",
-        atMost: 2,
-        profile: HALF_LOAD,
-        whenMissed: [
-          "The collector stops the asking process for longer than the goal (its longest pause is in " +
-            "the table), while requests go on falling due; that is a part of the tail. For the rest " +
-            "neither process is busy, as the profile shows: on this shared machine both are kept from " +
-            "their processors for milliseconds now and then, and Redis' own latency monitor sees single " +
-            "calls of up to 9 ms where the average is 0.4. The rows of PING say what that does to one " +
-            "small command a millisecond. At 30,000 requests/s p99 was 3.4 ms.",
-          "Tried and kept: a new Map for each turn instead of a cleared one, whose old tables kept every batch alive " +
-            "through several collections (a tenth of the bytes survive now); batches that know keys by the caller's " +
-            "string, and replies of one number for a check.",
-          "Also kept: fewer and cheaper commands in the script, so that Redis is done sooner with each call; a load " +
-            "generator on a timer, since one that spins takes a processor from Redis and makes calls of two or three " +
-            "checks each. Not done: holding a turn's checks back while a call is in flight, " +
-            "which would trade the median " +
-            "for the tail.",
-        ],
-      },
-    ],
+      `${count(CALM_PER_SECOND)} requests/s, evenly spaced. Latency counts from the time at which a request was due, ` +
+      "so it includes up to a millisecond of the load generator's timer.",
+    valuesTitle: "p99, median [min – max]",
+    measurements: [TIDEGATE, FLEXIBLE, PING].map((contender, index) => ({
+      contender,
+      unit: "ms",
+      values: results[index]!.map(({ p99 }) => p99!),
+      columns: [
+        { title: "p50", unit: "ms", value: median(results[index]!.map(({ p50 }) => p50!)) },
+      ],
+    })),
+    comparator: FLEXIBLE,
   };
 }
 
-/** Shows what a decision in Redis takes longer than the fastest command, at a load that both do with ease. */
-async function runBesidePing(
-  tidegate: Contender,
-  ping: Contender,
-  effort: Effort,
-): Promise<Section> {
-  const sliceMs = 4 * effort.sliceMs;
-  const ours: Record<string, number>[] = [];
-  const floor: Record<string, number>[] = [];
-  for (let round = 0; round < effort.rounds; round += 1) {
-    ours.push(await tidegate.measure({ perSecond: CALM_PER_SECOND, sliceMs }));
-    floor.push(await ping.measure({ perSecond: CALM_PER_SECOND, sliceMs }));
-  }
-  const row = (contender: string, values: readonly number[]): Measurement => {
-    return { contender, unit: "ms", values };
-  };
-  const above = ours.map(({ p99 }, round) => p99! - floor[round]!.p99!);
+function answerThroughput(many: Section, one: Section): Answer {
+  const cases = [
+    { section: many, load: `${count(IN_FLIGHT)} at once` },
+    { section: one, load: "one at a time" },
+  ];
+  const comparisons = cases.map(({ section, load }) => {
+    return { work: `Redis, ${load}`, other: FLEXIBLE, ratio: ratio(section, TIDEGATE, FLEXIBLE) };
+  });
+  const [busy, idle] = comparisons.map((comparison) => show(comparison.ratio, "ratio"));
   return {
-    title: "Central, one Redis: latency beside PING",
-    how:
-      `${CALM_PER_SECOND.toLocaleString("en-US")} requests/s, evenly spaced, and as many PINGs through the same ` +
-      "client, in turn. Latency counts from the time at which a request was due.",
-    measurements: [
-      row(
-        "p50",
-        ours.map(({ p50 }) => p50!),
-      ),
-      row(
-        "p99",
-        ours.map(({ p99 }) => p99!),
-      ),
-      row(
-        "p50 of PING",
-        floor.map(({ p50 }) => p50!),
-      ),
-      row(
-        "p99 of PING",
-        floor.map(({ p99 }) => p99!),
-      ),
-      row("p99, less that of PING in the same round", above),
-    ],
-    goals: [
-      { contender: "p99", atMost: 2 },
-      { contender: "p99, less that of PING in the same round", atMost: 0.5 },
-    ],
+    question: "How fast is a check in Redis?",
+    text:
+      `Under load, one process decides **${busy}** as many checks as with rate-limiter-flexible. Tidegate sends ` +
+      `concurrent checks in one call. If checks come one at a time, that saves nothing, and the ratio is **${idle}**.`,
+    name: "redis",
+    chart: {
+      title: "Checks in one Redis",
+      hint: "more is better",
+      groups: cases.map(({ section, load }) => {
+        return barsOf(section).map((bar) => ({ ...bar, label: `${bar.label}, ${load}` }));
+      }),
+    },
+    section: many,
+    comparisons,
+  };
+}
+
+function answerLatency(section: Section): Answer {
+  return {
+    question: "How long does a check in Redis take?",
+    text:
+      `At ${count(CALM_PER_SECOND)} checks a second, Tidegate's p99 is ` +
+      `**${show(ratio(section, TIDEGATE, FLEXIBLE), "ratio")}** that of rate-limiter-flexible. Redis is on the same ` +
+      "machine, so add the round trip of your network. PING shows the share of the load generator and the client.",
+    name: "redis-latency",
+    chart: {
+      title: "Latency with Redis",
+      hint: "less is better",
+      groups: [
+        barsOf(section, "p50").map((bar) => ({ ...bar, label: `${bar.label}, p50` })),
+        barsOf(section).map((bar) => ({ ...bar, label: `${bar.label}, p99` })),
+      ],
+    },
+    section,
   };
 }

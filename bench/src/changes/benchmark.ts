@@ -11,15 +11,15 @@ import { startRedis } from "../../../test/support/redis-server.ts";
 import { startTidegate, type TidegateProcess } from "../../../test/support/tidegate-process.ts";
 import type { Benchmark } from "../benchmark.ts";
 import type { Measurement } from "../report/section.ts";
+import { overridesSection } from "./overrides.ts";
+import { OVERRIDES, POLICIES, send } from "./requests.ts";
 
-const POLICIES =
-  "policies: { api: { limits: [{ algorithm: token-bucket, capacity: 1000, refill: 1000/s }] } }";
 const LOST = "lost by killing all nodes";
 
 export const changesBenchmark: Benchmark = {
   name: "changes",
-  async run(effort) {
-    const count = effort.quick ? 20 : 200;
+  async *run(effort) {
+    const count = effort.quick ? 6 : 30;
     const directory = mkdtempSync(join(tmpdir(), "tidegate-changes-"));
     const redis = await startRedis();
     const ports = [await freePort(), await freePort(), await freePort()];
@@ -42,11 +42,24 @@ export const changesBenchmark: Benchmark = {
       rmSync(directory, { recursive: true });
     }
     const goals = measurements.flatMap(({ contender }) => [
-      { contender, column: "p99", atMost: 1_000 },
-      { contender, column: LOST, atMost: 0 },
+      {
+        title: `${contender}: the slowest change to reach all nodes`,
+        contender,
+        column: "slowest",
+        atMost: 1_000,
+        isPromise: true,
+      },
+      {
+        title: `${contender}: changes ${LOST}`,
+        contender,
+        column: LOST,
+        atMost: 0,
+        isPromise: true,
+      },
     ]);
     const how = `${count} blocks, through each node in turn. From the request until all three deny the key.`;
-    return [{ title: "From a change to its effect on three nodes", how, measurements, goals }];
+    yield { title: "From a change to its effect on three nodes", how, measurements, goals };
+    yield await overridesSection(effort);
   },
 };
 
@@ -64,7 +77,7 @@ async function measure(
     await sleep(Math.random() * 250);
     const startMs = performance.now();
     const block = { key, blocked: true, reason: "benchmark" };
-    await send("PUT", nodes[index % 3]!.adminPort, "/admin/v1/policies/api/overrides", block);
+    await send("PUT", nodes[index % 3]!.adminPort, OVERRIDES, block);
     await eventually(() => requireDenied(nodes, key), undefined, 10);
     values.push(performance.now() - startMs);
   }
@@ -72,10 +85,9 @@ async function measure(
   nodes = await start();
   const kept = await Promise.allSettled(keys.map((key) => requireDenied(nodes, key)));
   await Promise.all(nodes.map((node) => node.stop()));
-  const p99 = values.toSorted((a, b) => a - b)[Math.ceil(0.99 * count) - 1]!;
   const lost = kept.filter(({ status }) => status === "rejected").length;
   const columns = [
-    { title: "p99", unit: "ms", value: p99 },
+    { title: "slowest", unit: "ms", value: Math.max(...values) },
     { title: LOST, unit: "units", value: lost },
   ] as const;
   return { contender, unit: "ms", values, columns };
@@ -86,15 +98,4 @@ async function requireDenied(nodes: readonly TidegateProcess[], key: string): Pr
     const { limitName } = await send("POST", httpPort, "/v1/check", { policy: "api", key });
     if (limitName !== "blocked") throw new Error(`${key} is not blocked`);
   }
-}
-
-async function send(method: string, port: number, path: string, body: object) {
-  const request = {
-    method,
-    headers: { "content-type": "application/json" },
-    body: JSON.stringify(body),
-  };
-  const response = await fetch(`http://127.0.0.1:${port}${path}`, request);
-  if (!response.ok) throw new Error(await response.text());
-  return (await response.json()) as Record<string, unknown>;
 }

@@ -2,38 +2,75 @@
 
 import { type ExactnessResult, showExactness } from "../../../test/support/exactness.ts";
 import type { Benchmark } from "../benchmark.ts";
-import type { Section } from "../report/section.ts";
+import { barOf, count, show, shown } from "../report/figures.ts";
+import { figure, type Goal, type Measurement } from "../report/section.ts";
 
-const OPTIONS = { requests: 110_000, concurrency: 512, roomMs: 40_000 };
-const QUICK = { requests: 20_000, concurrency: 512, roomMs: 15_000 };
+const FULL = { requests: 110_000, concurrency: 512, roomMs: 30_000 };
+const QUICK = { requests: 10_000, concurrency: 512, roomMs: 10_000 };
+const ALLOWED = "allowed";
+const RECORDED = "taken, as Redis holds it";
 
 export const exactnessBenchmark: Benchmark = {
   name: "exactness",
-  async run(effort) {
-    const results = await showExactness(effort.quick ? QUICK : OPTIONS);
-    return results.map(toSection);
+  async *run({ quick }) {
+    const results = await showExactness(quick ? QUICK : FULL);
+    yield {
+      title: "Exactness",
+      how:
+        `Requests for one key through two service processes over gRPC on one Redis, ${FULL.concurrency} in flight. ` +
+        `Allowed are ${results.map(({ account }) => account).join(", and ")}.`,
+      valuesTitle: "admitted",
+      measurements: results.map(rowOf),
+      goals: results.flatMap(promisesOf),
+    };
+  },
+  answer([section]) {
+    const limits = section!.measurements.map(({ contender }) => contender);
+    const value = (limit: string, column?: string) => figure(section!, limit, column).value;
+    const ratios = limits.map((limit) => {
+      return `**${show(value(limit) / value(limit, ALLOWED), "of ideal")}** the limit of a ${limit}`;
+    });
+    return [
+      {
+        question: "How exact is a shared limit?",
+        text:
+          `Two services with \`central\` get ${shown(section!, limits[0]!, "requests")} requests for one key, ` +
+          `${count(FULL.concurrency)} at once. Together they admit ${ratios.join(", and ")}.`,
+        name: "exactness",
+        chart: {
+          title: "Units admitted by two services",
+          hint: "equal bars are exact",
+          groups: limits.map((limit) => [
+            { ...barOf(section!, limit), label: `${limit}, admitted`, tone: "ours" },
+            { ...barOf(section!, limit, ALLOWED), label: `${limit}, allowed` },
+          ]),
+        },
+        section: section!,
+      },
+    ];
   },
 };
 
-function toSection(result: ExactnessResult): Section {
-  const { limit, requests, seconds, account } = result;
-  const admitted = `admitted through both services`;
-  return {
-    title: `Exactness, ${limit}`,
-    how:
-      `${requests.toLocaleString("en-US")} requests for one key through two service processes ` +
-      "over gRPC on one Redis, " +
-      `512 in flight, in ${seconds.toFixed(0)} s.`,
-    measurements: [
-      { contender: admitted, unit: "units", values: [result.admitted] },
-      { contender: `allowed: ${account}`, unit: "units", values: [result.allowed] },
-      { contender: "taken, as Redis holds it", unit: "units", values: [result.recorded] },
-      { contender: "errors", unit: "units", values: [result.errors] },
-    ],
-    goals: [
-      { contender: admitted, atLeast: result.allowed, atMost: result.allowed },
-      { contender: "taken, as Redis holds it", atLeast: result.allowed, atMost: result.allowed },
-      { contender: "errors", atMost: 0 },
-    ],
-  };
+function rowOf({
+  limit,
+  admitted,
+  allowed,
+  recorded,
+  requests,
+  errors,
+}: ExactnessResult): Measurement {
+  const figures = { [ALLOWED]: allowed, [RECORDED]: recorded, requests, errors };
+  const columns = Object.entries(figures).map(([title, value]) => {
+    return { title, unit: "units" as const, value };
+  });
+  return { contender: limit, unit: "units", values: [admitted], columns };
+}
+
+function promisesOf({ limit: contender, allowed }: ExactnessResult): Goal[] {
+  const exact = { contender, atLeast: allowed, atMost: allowed, isPromise: true };
+  return [
+    { ...exact, title: `central, ${contender}: units admitted` },
+    { ...exact, title: `central, ${contender}: units taken in Redis`, column: RECORDED },
+    { ...exact, title: `central, ${contender}: errors`, column: "errors", atLeast: 0, atMost: 0 },
+  ];
 }

@@ -17,23 +17,17 @@ interface Case {
 }
 
 const INTERVAL_MS = 1_000;
-const ONE = "100,000 keys, each on one node";
-/** The same number of counts. */
-const ALL = "20,000 keys, each on all nodes";
-const FEW = "20,000 keys, each on one node";
-const FEW_OFTEN = "20,000 keys, each on one node, ten times";
 const CASES: readonly Case[] = [
-  { name: ONE, keys: 100_000, times: 1, onAll: false },
-  { name: ALL, keys: 20_000, times: 1, onAll: true },
-  { name: FEW, keys: 20_000, times: 1, onAll: false },
-  { name: FEW_OFTEN, keys: 20_000, times: 10, onAll: false },
+  { name: "100,000 keys, each on one node", keys: 100_000, times: 1, onAll: false },
+  { name: "20,000 keys, each on all nodes", keys: 20_000, times: 1, onAll: true },
+  { name: "20,000 keys, each on one node", keys: 20_000, times: 1, onAll: false },
+  { name: "20,000 keys, each on one node, ten times", keys: 20_000, times: 10, onAll: false },
 ];
 /** Time until every node has seen nearly every key, and has compiled its code. */
 const WARM_UP_S = 40;
 const MEASURED_S = 15;
 const QUICK_S = { warmUp: 10, measured: 5 };
 const LOAD_FILE = new URL("./costs-load.ts", import.meta.url);
-const CPU_PERCENT = 10;
 const REQUESTS = "requests";
 /** Part of the requests that must be answered in time. */
 const ANSWERED = 0.95;
@@ -55,6 +49,12 @@ export async function costsSection(quick: boolean): Promise<Section> {
   for (const each of CASES) {
     const local = await weigh(each, "local", quick);
     const gossip = await weigh(each, "gossip", quick);
+    const due = each.keys * each.times * (each.onAll ? NODES : 1);
+    if (!quick && gossip.perSecond < ANSWERED * due) {
+      throw new Error(
+        `${each.name}: ${gossip.perSecond} of ${due} requests/s were answered; the machine is too busy`,
+      );
+    }
     lates.push(local.latestMs, gossip.latestMs);
     rows.push({
       contender: each.name,
@@ -78,18 +78,6 @@ export async function costsSection(quick: boolean): Promise<Section> {
       "under the same load; in per cent of one core, mean of the nodes.",
     valuesTitle: "CPU for gossip",
     measurements: rows,
-    goals: [
-      // If fewer were answered, the machine was busy and the figures are worthless.
-      ...CASES.map(({ name, keys, times, onAll }) => {
-        const due = keys * times * (onAll ? NODES : 1);
-        return { contender: name, column: REQUESTS, atLeast: ANSWERED * due };
-      }),
-      { contender: ONE, atMost: CPU_PERCENT },
-      { contender: ALL, atMost: CPU_PERCENT },
-      // Ten requests within a second may fall into two rounds, and one into one. There are never more messages than
-      // rounds.
-      { contender: FEW_OFTEN, column: BYTES, against: FEW, atMost: 2 },
-    ],
     remarks: [`The latest call was made ${Math.round(Math.max(...lates))} ms after it was due.`],
   };
 }

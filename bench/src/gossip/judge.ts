@@ -1,4 +1,4 @@
-// Compares a run with the ideal limiter, phase by phase. Processes and the model share this code.
+// Compares a run with the ideal limiter, phase by phase.
 
 import { admittedByIdeal } from "../traffic/ideal.ts";
 import { bordersOf, boundWhileCut, type Scenario, USERS } from "./scenario.ts";

@@ -1,4 +1,4 @@
-// The scenario for five nodes with gossip, in processes and in the model: hot users above their limit, a partition of
+// The scenario for five nodes with gossip, in processes and in the simulator: hot users above their limit, a partition of
 // two nodes against three, and a node that is killed and restarts.
 
 import type { Buckets } from "../traffic/ideal.ts";
@@ -37,8 +37,25 @@ export const USER_NAMES = Array.from({ length: USERS.keys }, (_, place) => `user
 const SECONDS = [5, 20, 20, 15, 12, 13];
 const SECONDS_QUICK = [3, 5, 8, 6, 3, 4];
 
-/** Returns the phases of a run. */
-export function phasesOf(quick: boolean): readonly Phase[] {
+/** Returns the runs: each interval with each setting of `partition`. */
+export function scenariosOf(quick: boolean): readonly Scenario[] {
+  const phases = phasesOf(quick);
+  return [100, 1_000].flatMap((intervalMs) => {
+    return (["full", "share"] as const).map((partition) => ({
+      intervalMs,
+      partition,
+      phases,
+      seed: 1,
+    }));
+  });
+}
+
+/** Returns the names and lengths of the phases. */
+export function describePhases(phases: readonly Phase[]): string {
+  return phases.map(({ name, seconds }) => `${name} ${seconds} s`).join(", ");
+}
+
+function phasesOf(quick: boolean): readonly Phase[] {
   const [start, steady, apart, healed, killed, back] = quick ? SECONDS_QUICK : SECONDS;
   return [
     { name: "start", seconds: start!, begins: undefined },
@@ -73,6 +90,3 @@ export function boundWhileCut({ partition, intervalMs }: Scenario, seconds: numb
   if (partition === "full") return 2 * limit;
   return limit + (refillPerSecond * Math.max(4 * intervalMs, 500)) / 1_000;
 }
-
-/** Goal for the ratio to the ideal in the worst second, by interval. */
-export const WORST_AT_MOST: Readonly<Record<number, number>> = { 100: 1.03, 1000: 1.1 };

@@ -1,12 +1,13 @@
 // Starts service processes with gossip, and reads their metrics.
 
 import { type ChildProcess, spawn } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { eventually } from "../../../test/support/eventually.ts";
 import { freePort } from "../../../test/support/free-port.ts";
 import { TIDEGATE_COMMAND } from "../../../test/support/tidegate-process.ts";
+import { cpuMsOf } from "../process/cpu-time.ts";
 import type { Place } from "./places.ts";
 
 /** Options of the services. */
@@ -39,8 +40,6 @@ export interface ServiceCounts {
 
 const SECRET = "the secret of a benchmark";
 const READY_WITHIN_MS = 30_000;
-/** Milliseconds per tick of processor time on Linux. */
-const TICK_MS = 10;
 const NO_PEERS = { cpuMs: 0, bytes: 0, messages: 0 };
 
 /** Creates the services, and starts all of them at once. */
@@ -158,16 +157,6 @@ function createService(
       return { cpuMs: cpuMsOf(child.pid!), bytes: sent("bytes"), messages: sent("messages") };
     },
   };
-}
-
-/** Returns the processor time of a process; NaN if the system does not provide it. */
-function cpuMsOf(pid: number): number {
-  try {
-    const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1]!.split(" ");
-    return (Number(fields[11]) + Number(fields[12])) * TICK_MS;
-  } catch {
-    return Number.NaN;
-  }
 }
 
 async function distinctPorts(count: number): Promise<number[]> {

@@ -21,8 +21,6 @@ export interface Order {
   readonly seed: number;
   readonly perSecond: number;
   readonly durationMs: number;
-  /** Latencies count from this time on, in milliseconds after the start. */
-  readonly latencyFromMs: number;
   /** Start time, in milliseconds of monotonicMs(). */
   readonly startMs: number;
 }

@@ -13,7 +13,7 @@ import { WORKLOADS } from "./workloads.ts";
 
 const WORKLOAD = WORKLOADS.at(-1)!;
 const NODES = 5;
-const LOAD = { policy: "measured", perSecond: 15_000, latencyFromMs: 0 } as const;
+const LOAD = { policy: "measured", perSecond: 15_000 } as const;
 /** By then V8 has optimized the code that runs only once for each call to Redis. */
 const WARM_UP_MS = 30_000;
 const ROUND_MS = 8_000;
@@ -29,7 +29,7 @@ interface Costs {
 
 export const rareKeysBenchmark: Benchmark = {
   name: "rare-keys",
-  page: "measurements/hybrid.md",
+  page: "hybrid.md",
   async run({ rounds }) {
     const redis = await startRedis();
     const sides: { readonly nodes: Nodes; readonly costs: Costs[] }[] = [];
@@ -74,19 +74,9 @@ function compare(hybrid: readonly Costs[], central: readonly Costs[]): Section {
     hybrid.map((one, round) => one[cost] / central[round]![cost]);
   const delays = hybrid.map(({ p99Ms }, round) => p99Ms - central[round]!.p99Ms);
   const rows = [
-    {
-      contender: "Redis CPU, hybrid ÷ central",
-      unit: "ratio",
-      values: ratios("redisUs"),
-      atMost: 1,
-    },
-    {
-      contender: "node CPU, hybrid ÷ central",
-      unit: "ratio",
-      values: ratios("nodesUs"),
-      atMost: 1,
-    },
-    { contender: "p99, hybrid − central", unit: "ms", values: delays, atMost: 5 },
+    { contender: "Redis CPU, hybrid ÷ central", unit: "ratio", values: ratios("redisUs") },
+    { contender: "node CPU, hybrid ÷ central", unit: "ratio", values: ratios("nodesUs") },
+    { contender: "p99, hybrid − central", unit: "ms", values: delays },
   ] as const;
   return {
     title: "Hybrid and central in turn",
@@ -94,6 +84,5 @@ function compare(hybrid: readonly Costs[], central: readonly Costs[]): Section {
       `${WORKLOAD.title}. A warm-up of ${WARM_UP_MS / 1_000} s, ` +
       `then ${hybrid.length} rounds of ${ROUND_MS / 1_000} s.`,
     measurements: rows,
-    goals: rows.map(({ contender, atMost }) => ({ contender, atMost })),
   };
 }

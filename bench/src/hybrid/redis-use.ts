@@ -43,7 +43,8 @@ function countsOf(info: string): Map<string, number> {
   return new Map([...lines].map(([, name, calls]) => [name!, Number(calls)]));
 }
 
-async function cpuUsOf(client: Redis): Promise<number> {
+/** Returns the processor time of Redis since its start, in microseconds. */
+export async function cpuUsOf(client: Redis): Promise<number> {
   const info = await client.info("cpu");
   const seconds = (name: string) => Number(new RegExp(`^${name}:([\\d.]+)`, "m").exec(info)?.[1]);
   return 1e6 * (seconds("used_cpu_user") + seconds("used_cpu_sys"));

@@ -22,8 +22,6 @@ export interface RunOptions {
   /** Duration of the warm-up, which uses another policy. Afterwards the nodes wait until its leases have ended. */
   readonly warmUpMs: number;
   readonly settleMs: number;
-  /** Latencies count from this time on, in milliseconds after the start. */
-  readonly latencyFromMs: number;
   readonly seed: number;
   /** Path of the checkout whose library the nodes run. Default: this one. */
   readonly checkout?: string;
@@ -51,7 +49,7 @@ export interface RunResult {
 /** Starts Redis and the nodes, runs the workload, and stops everything. */
 export async function runWorkload(options: RunOptions): Promise<RunResult> {
   const { contender, workload, durationMs, warmUpMs, settleMs, seed, checkout = HERE } = options;
-  const load = { perSecond: options.perSecond, latencyFromMs: options.latencyFromMs };
+  const load = { perSecond: options.perSecond };
   const redis = await startRedis();
   let nodes: Nodes | undefined;
   try {

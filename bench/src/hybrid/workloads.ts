@@ -14,32 +14,36 @@ export interface Workload {
   readonly zipf: number;
   readonly capacity: number;
   readonly refillPerSecond: number;
-  /** Goal: the most Redis commands per request for hybrid. */
-  readonly commandsAtMost: number;
 }
 
 /** The four workloads, each with 15,000 requests/s in all. */
 export const WORKLOADS: readonly Workload[] = [
   {
     title: "50 hot users over their limit",
-    ...{ keys: 50, zipf: 0, capacity: 100, refillPerSecond: 100, commandsAtMost: 0.1 },
+    keys: 50,
+    zipf: 0,
+    capacity: 100,
+    refillPerSecond: 100,
   },
   {
     title: "One hot key over its limit",
-    ...{ keys: 1, zipf: 0, capacity: 7_000, refillPerSecond: 7_000, commandsAtMost: 0.01 },
+    keys: 1,
+    zipf: 0,
+    capacity: 7_000,
+    refillPerSecond: 7_000,
   },
   {
     title: "One hot key under its limit",
-    ...{ keys: 1, zipf: 0, capacity: 15_000, refillPerSecond: 20_000, commandsAtMost: 0.01 },
+    keys: 1,
+    zipf: 0,
+    capacity: 15_000,
+    refillPerSecond: 20_000,
   },
   {
     title: "10,000 users with a Zipf spread",
-    ...{ keys: 10_000, zipf: 1, capacity: 20, refillPerSecond: 10, commandsAtMost: 0.1 },
+    keys: 10_000,
+    zipf: 1,
+    capacity: 20,
+    refillPerSecond: 10,
   },
 ];
-
-/** Keys of one node. Each uses 50 of its 100 units per second, so its lease is renewed before it runs out. */
-export const WARM_KEYS: Workload = {
-  title: "In process: warm keys, while leases are renewed",
-  ...{ keys: 1_000, zipf: 0, capacity: 100, refillPerSecond: 100, commandsAtMost: 0.1 },
-};

@@ -1,18 +1,17 @@
 // One in-memory limiter in its own process: fills its keys, then measures decisions per second.
-// Arguments: name of the limiter, number of keys, "robin" or "shuffled", "admit" or "deny".
+// Arguments: name of the limiter, number of keys, "admit" or "deny".
 
 import { RateLimiterMemory } from "rate-limiter-flexible";
 import { createLimiter, tokenBucket } from "tidegate";
 import { answerMeasurements } from "../process/answer.ts";
-import { bareGcra } from "./bare-gcra.ts";
+import { CHECK, FLEXIBLE, NOW } from "./benchmark.ts";
 
-const [which, keyCountText, order, outcome] = process.argv.slice(2);
+const [which, keyCountText, outcome] = process.argv.slice(2);
 const keyCount = Number(keyCountText);
 const denying = outcome === "deny";
 
 // Flat and hashed strings, like a key from a request after its first look-up.
-const distinct = Array.from({ length: keyCount }, (_, index) => `user:${1_000_000 + index}`);
-const keys = order === "shuffled" ? shuffle(distinct) : distinct;
+const keys = Array.from({ length: keyCount }, (_, index) => `user:${1_000_000 + index}`);
 
 /** Decisions between two readings of the clock. */
 const CHUNK = 1_024;
@@ -20,15 +19,15 @@ const CHUNK = 1_024;
 type Run = (from: number, count: number) => Promise<number> | number;
 
 const run = await createRun();
-const fill = await run(0, keyCount);
+await run(0, keyCount);
 let position = 0;
 
 async function createRun(): Promise<Run> {
   switch (which) {
-    case "tidegate":
-    case "tidegate-now":
+    case CHECK:
+    case NOW:
       return createTidegateRun();
-    case "rate-limiter-flexible": {
+    case FLEXIBLE: {
       const limiter = new RateLimiterMemory({
         points: denying ? 1 : 1_000_000_000,
         duration: denying ? 86_400 : 3_600,
@@ -42,31 +41,6 @@ async function createRun(): Promise<Run> {
           } catch {
             // It rejects if denied.
           }
-          at += 1;
-          if (at === keyCount) at = 0;
-        }
-        return allowed;
-      };
-    }
-    case "bare-awaited": {
-      const check = bareGcra(denying ? 1 : 1_000_000_000, denying ? 86_400_000_000 : 10_000);
-      return async function loop(from, count) {
-        let allowed = 0;
-        for (let index = 0, at = from; index < count; index += 1) {
-          const decision = await Promise.resolve(check(keys[at]!));
-          if (decision.allowed) allowed += 1;
-          at += 1;
-          if (at === keyCount) at = 0;
-        }
-        return allowed;
-      };
-    }
-    case "bare": {
-      const check = bareGcra(denying ? 1 : 1_000_000_000, denying ? 86_400_000_000 : 10_000);
-      return function loop(from, count) {
-        let allowed = 0;
-        for (let index = 0, at = from; index < count; index += 1) {
-          if (check(keys[at]!).allowed) allowed += 1;
           at += 1;
           if (at === keyCount) at = 0;
         }
@@ -89,7 +63,7 @@ async function createTidegateRun(): Promise<Run> {
   if (!denying) {
     for (const key of keys) await limiter.check({ policy: "api", key, cost: 360_000 });
   }
-  if (which === "tidegate-now") {
+  if (which === NOW) {
     return function loop(from, count) {
       let allowed = 0;
       for (let index = 0, at = from; index < count; index += 1) {
@@ -112,7 +86,7 @@ async function createTidegateRun(): Promise<Run> {
   };
 }
 
-answerMeasurements({ fill }, async ({ sliceMs }) => {
+answerMeasurements(async ({ sliceMs }) => {
   const started = performance.now();
   let decisions = 0;
   let allowed = 0;
@@ -127,14 +101,3 @@ answerMeasurements({ fill }, async ({ sliceMs }) => {
   if (allowed !== expected) throw new Error(`${which} admitted ${allowed} of ${decisions}`);
   return { perSecond: (1_000 * decisions) / elapsedMs };
 });
-
-function shuffle(list: readonly string[]): string[] {
-  const shuffled = [...list];
-  let seed = 1;
-  for (let index = shuffled.length - 1; index > 0; index -= 1) {
-    seed = (Math.imul(seed, 1_664_525) + 1_013_904_223) >>> 0;
-    const other = seed % (index + 1);
-    [shuffled[index], shuffled[other]] = [shuffled[other]!, shuffled[index]!];
-  }
-  return shuffled;
-}

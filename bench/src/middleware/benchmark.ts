@@ -1,52 +1,64 @@
 // Measures the time that a middleware adds to a request, beside the usual limiter of each framework.
 
-import type { Benchmark, Effort } from "../benchmark.ts";
-import { interleave, startContender } from "../process/contender.ts";
+import type { Benchmark } from "../benchmark.ts";
+import { measureInTurn } from "../process/contender.ts";
+import { barsOf, show } from "../report/figures.ts";
+import { ratio } from "../report/section.ts";
 
-const CONTENDER = new URL("./contender.ts", import.meta.url);
+const FILE = new URL("./contender.ts", import.meta.url);
 const PAIRS = [
   ["Express", "tidegate/express", "express-rate-limit"],
   ["Fastify", "tidegate/fastify", "@fastify/rate-limit"],
 ] as const;
 
-/** Two processes of the same code differ by a tenth, so each contender is started several times. */
-const STARTS = 7;
-
 export const middlewareBenchmark: Benchmark = {
   name: "middleware",
-  async *run(effort) {
-    for (const [framework, ours, theirs] of PAIRS) {
-      const starts: number[][][] = [];
-      while (starts.length < (effort.quick ? 1 : STARTS))
-        starts.push(await measure([ours, theirs], effort));
+  async *run({ rounds, sliceMs }) {
+    for (const [framework, ...names] of PAIRS) {
+      // Two processes of the same code differ by a tenth, so each round has new ones.
+      const options = { file: FILE, names, args: [], rounds: 1, request: { sliceMs } };
+      const starts: Record<string, number>[][][] = [];
+      while (starts.length < rounds) starts.push(await measureInTurn(options));
       yield {
-        title: `Middleware, ${framework}: time per request`,
+        title: `Middleware in ${framework}`,
         how:
-          "From the call of the middleware until it passes the request on, with the framework's own request and " +
+          "Time from the call of the middleware until it passes the request on, with the framework's own request and " +
           "response, and without a socket. A fixed window in memory, 1,000 IPv4 clients, no denials. Each has its " +
           "default key and headers: two RateLimit fields in Tidegate, three X-RateLimit fields in the other. " +
           "Tidegate is slower with skip, a list of policies, a policy function or an async key, which need promises.",
-        measurements: [ours, theirs].map((contender, index) => ({
+        measurements: names.map((contender, index) => ({
           contender,
           unit: "µs",
-          values: starts.flatMap((start) => start[index]!),
+          values: starts.map((start) => start[index]![0]!.us!),
         })),
-        comparator: theirs,
-        goals: [{ contender: ours, against: theirs, atMost: 0.7 }],
+        comparator: names[0],
       };
     }
   },
+  answer(sections) {
+    const comparisons = PAIRS.map(([framework, ours, other], index) => {
+      return {
+        work: `${framework} middleware`,
+        other,
+        ratio: ratio(sections[index]!, other, ours),
+      };
+    });
+    const [express, fastify] = comparisons.map((one) => show(one.ratio, "ratio"));
+    return [
+      {
+        question: "How much time does a middleware add?",
+        text:
+          `Tidegate's middleware runs at **${express}** the speed of express-rate-limit, and at **${fastify}** that ` +
+          "of @fastify/rate-limit. All count in memory and set their headers. The rest of the request is not included.",
+        name: "middleware",
+        chart: {
+          title: "Time per request",
+          hint: "less is better",
+          groups: sections.map((section) => barsOf(section)),
+        },
+        section: sections[0]!,
+        comparisons,
+      },
+    ];
+  },
 };
-
-/** Starts the contenders, and returns their microseconds per request in each round. */
-async function measure(names: readonly string[], { rounds, sliceMs }: Effort): Promise<number[][]> {
-  const contenders = await Promise.all(
-    names.map((name) => startContender(name, CONTENDER, [name])),
-  );
-  try {
-    const results = await interleave(contenders, rounds, { sliceMs });
-    return results.map((own) => own.map(({ us }) => us!));
-  } finally {
-    await Promise.all(contenders.map((contender) => contender.stop()));
-  }
-}

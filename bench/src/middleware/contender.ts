@@ -101,5 +101,4 @@ async function measure(sliceMs: number): Promise<{ us: number }> {
   return { us: (1_000 * spentMs) / count };
 }
 
-await measure(500);
-answerMeasurements({}, ({ sliceMs }) => measure(Number(sliceMs)));
+answerMeasurements(({ sliceMs }) => measure(Number(sliceMs)));

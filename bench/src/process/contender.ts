@@ -2,25 +2,19 @@
 // requests one measurement at a time, so they never run at once.
 
 import { type ChildProcess, fork } from "node:child_process";
-import type { Profile } from "../report/section.ts";
 
 /** A process that measures on request. */
 export interface Contender {
   readonly name: string;
-  /** Data from its ready message. */
-  readonly info: Readonly<Record<string, number>>;
   /** Runs one measurement. The child defines the format of the result. */
   measure(request?: Readonly<Record<string, unknown>>): Promise<Record<string, number>>;
-  /** Runs one measurement under the profiler. */
-  profile(request?: Readonly<Record<string, unknown>>): Promise<Profile>;
   stop(): Promise<void>;
 }
 
 /** A message from a child. */
 export type Answer =
-  | { readonly kind: "ready"; readonly info: Record<string, number> }
+  | { readonly kind: "ready" }
   | { readonly kind: "result"; readonly result: Record<string, number> }
-  | { readonly kind: "profile"; readonly lines: Profile["lines"] }
   | { readonly kind: "failed"; readonly message: string };
 
 /** Starts `file` with `args`, and waits until it is ready. */
@@ -32,19 +26,13 @@ export async function startContender(
   const child = fork(file, [...args], {
     execArgv: ["--conditions=@tidegate/source", "--expose-gc"],
   });
-  const ready = await answerOf(child, "ready");
+  await answerOf(child, "ready");
   return {
     name,
-    info: ready.info,
     async measure(request = {}) {
       const answer = answerOf(child, "result");
-      child.send({ ...request, kind: "measure" });
+      child.send(request);
       return (await answer).result;
-    },
-    async profile(request = {}) {
-      const answer = answerOf(child, "profile");
-      child.send({ ...request, kind: "profile" });
-      return { contender: name, lines: (await answer).lines };
     },
     stop() {
       const exited = new Promise<void>((resolve) => child.once("exit", () => resolve()));
@@ -56,10 +44,10 @@ export async function startContender(
 }
 
 /** Measures all contenders in turn, `rounds` times. Returns their results in the order of the contenders. */
-export async function interleave(
+async function interleave(
   contenders: readonly Contender[],
   rounds: number,
-  request: Readonly<Record<string, unknown>> = {},
+  request: Readonly<Record<string, unknown>>,
 ): Promise<Record<string, number>[][]> {
   const results = contenders.map((): Record<string, number>[] => []);
   for (let round = 0; round < rounds; round += 1) {
@@ -68,6 +56,28 @@ export async function interleave(
     }
   }
   return results;
+}
+
+/**
+ * Starts `file` once for each name, which is its first argument. Measures all in turn, after two rounds of warm-up, and
+ * stops them. Returns their results in the order of the names.
+ */
+export async function measureInTurn(options: {
+  readonly file: URL;
+  readonly names: readonly string[];
+  readonly args: readonly string[];
+  readonly rounds: number;
+  readonly request: Readonly<Record<string, unknown>>;
+}): Promise<Record<string, number>[][]> {
+  const { file, names, args, rounds, request } = options;
+  const contenders: Contender[] = [];
+  try {
+    for (const name of names) contenders.push(await startContender(name, file, [name, ...args]));
+    await interleave(contenders, 2, request);
+    return await interleave(contenders, rounds, request);
+  } finally {
+    await Promise.all(contenders.map((contender) => contender.stop()));
+  }
 }
 
 function answerOf<K extends Answer["kind"]>(

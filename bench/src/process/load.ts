@@ -30,7 +30,6 @@ export async function closedLoop(
 export interface Latencies {
   readonly p50: number;
   readonly p99: number;
-  readonly p999: number;
 }
 
 /** Sends `perSecond` requests a second, evenly spaced, for `durationMs`. */
@@ -73,6 +72,5 @@ export async function openLoop(
   return {
     p50: percentile(latencies, 0.5),
     p99: percentile(latencies, 0.99),
-    p999: percentile(latencies, 0.999),
   };
 }

@@ -3,7 +3,7 @@
 import { tokenBucket } from "tidegate";
 import { simulate } from "tidegate/simulation";
 import type { Benchmark } from "../benchmark.ts";
-import type { Goal, Measurement } from "../report/section.ts";
+import type { Measurement } from "../report/section.ts";
 import { DEMAND, type Phases, type Result, runRealEnvoys } from "./real-envoys.ts";
 
 const RECOVERY_SECONDS = 15;
@@ -20,7 +20,7 @@ const SIMULATED = [
 
 export const quotaBenchmark: Benchmark = {
   name: "quota",
-  page: "coordination.md",
+  page: "quota.md",
   async run({ quick }) {
     const steady = quick ? 10 : 60;
     const phases = { faultSecond: steady, endSecond: 2 * steady + RECOVERY_SECONDS };
@@ -30,19 +30,12 @@ export const quotaBenchmark: Benchmark = {
         rowOf(`${count} simulated, ${rate}/s`, await runSimulated(count, rate, phases), phases),
       );
     }
-    const goals: Goal[] = [{}, { column: AFTER }].flatMap((column) => [
-      { contender: REAL, ...column, atLeast: 0.95 },
-      { contender: REAL, ...column, atMost: 1.03 },
-    ]);
-    goals.push({ contender: REAL, column: MESSAGES, atMost: 1 });
     const how =
       `One key, two nodes with Redis, and a demand of ${DEMAND} × the limit. The capacity is one second of the rate. ` +
       "One real Envoy has nine tenths of the demand; the n-th simulated one has an n-th of the demand of the first. " +
       `After ${steady} s, a node is killed, and its Envoys must reconnect. The busiest Envoy stops too, unless it is ` +
       "alone, and the others get its requests. Messages count in both directions.";
-    return [
-      { title: "Admitted ÷ limit", how, valuesTitle: `first ${steady} s`, measurements, goals },
-    ];
+    return [{ title: "Admitted ÷ limit", how, valuesTitle: `first ${steady} s`, measurements }];
   },
 };
 

@@ -15,7 +15,7 @@ const MOST = "most admitted in 5 s ÷ limit";
 
 export const quotaRestartBenchmark: Benchmark = {
   name: "quota-restart",
-  page: "coordination.md",
+  page: "quota.md",
   async run() {
     const { denied, most } = await measure();
     const how =
@@ -28,10 +28,6 @@ export const quotaRestartBenchmark: Benchmark = {
         how,
         valuesTitle: "denied",
         measurements: [{ contender: CONTENDER, unit: "%", values: [100 * denied], columns }],
-        goals: [
-          { contender: CONTENDER, atMost: 5 },
-          { contender: CONTENDER, column: MOST, atMost: 1.1 },
-        ],
       },
     ];
   },

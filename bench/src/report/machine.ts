@@ -4,6 +4,9 @@ import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { cpus } from "node:os";
+import { peerVersions } from "../service/peers.ts";
+
+const LIBRARIES = ["ioredis", "rate-limiter-flexible", "express-rate-limit", "@fastify/rate-limit"];
 
 /** Returns the machine and the versions of the software, as Markdown. */
 export function describeMachine(): string {
@@ -22,9 +25,8 @@ export function describeMachine(): string {
     `Node ${process.version}`,
     `${processors.length} × ${processors[0]?.model.trim() ?? "unknown processor"}`,
     `Redis ${redisVersion()}`,
-    `ioredis ${versionOf("ioredis")}`,
-    `rate-limiter-flexible ${versionOf("rate-limiter-flexible")}`,
-    `@grpc/grpc-js ${versionOf("@grpc/grpc-js")}`,
+    ...LIBRARIES.map((name) => `${name} ${versionOf(name)}`),
+    ...peerVersions(),
   ].join(", ");
 }
 

@@ -34,23 +34,16 @@ export interface Column {
 
 /** A bound on a contender's median. With `against`, on the median of its ratio to another contender. */
 export interface Goal {
+  /** Names the quantity, for a reader who does not see the table. */
+  readonly title: string;
   readonly contender: string;
   /** Title of the column to judge. Default: the values. */
   readonly column?: string;
   readonly against?: string;
   readonly atLeast?: number;
   readonly atMost?: number;
-  /** Reasons for a missed goal, and attempts to meet it. Shown only if it is missed. */
-  readonly whenMissed?: readonly string[];
-  /** Name of the section's profile that shows the use of time. */
-  readonly profile?: string;
-}
-
-/** Processor time of one contender, by function. */
-export interface Profile {
-  readonly contender: string;
-  /** Functions by their own time, in per cent of the samples, largest first. */
-  readonly lines: readonly { readonly share: number; readonly where: string }[];
+  /** Whether the bound is a promise to users, and not a goal of speed or size. */
+  readonly isPromise?: boolean;
 }
 
 /** One table of the report. */
@@ -63,10 +56,9 @@ export interface Section {
   readonly measurements: readonly Measurement[];
   /** Contender to which the table's ratios refer. */
   readonly comparator?: string;
-  readonly goals: readonly Goal[];
-  readonly profiles?: readonly Profile[];
-  /** Whether README.md shows the table too. At most one section of a benchmark. */
-  readonly isInReadme?: boolean;
+  /** Whether the ratios are comparator ÷ contender, and not contender ÷ comparator. */
+  readonly isInverse?: boolean;
+  readonly goals?: readonly Goal[];
   /** Sentences with figures of the run. */
   readonly remarks?: readonly string[];
 }
@@ -81,15 +73,21 @@ export interface Verdict {
 
 /** Compares the goals of a section with its measurements. */
 export function judge(section: Section): Verdict[] {
-  return section.goals.map((goal) => {
+  return (section.goals ?? []).map((goal) => {
     const { contender, column, against } = goal;
-    const own = valuesOf(section, contender, column);
-    const value =
-      against === undefined ? median(own.values) : ratio(section, contender, against, column);
-    const unit = against === undefined ? own.unit : "ratio";
+    const { value, unit } =
+      against === undefined
+        ? figure(section, contender, column)
+        : { value: ratio(section, contender, against, column), unit: "ratio" as const };
     const met = value >= (goal.atLeast ?? -Infinity) && value <= (goal.atMost ?? Infinity);
     return { goal, value, unit, met };
   });
+}
+
+/** Returns a contender's median, or its figure in a column. */
+export function figure(section: Section, contender: string, column?: string) {
+  const { values, unit } = valuesOf(section, contender, column);
+  return { value: median(values), unit };
 }
 
 /**

@@ -1,252 +1,189 @@
-// The service under load from another process: unary gRPC beside other services, batches, and HTTP beside node:http.
+// Measures the doors of the service beside other services: requests per second on one core, and the processor time of
+// one request.
 
+import { freePort } from "../../../test/support/free-port.ts";
 import { startTidegate, type TidegateProcess } from "../../../test/support/tidegate-process.ts";
 import type { Benchmark, Effort } from "../benchmark.ts";
-import { encodeFields } from "../grpc/messages.ts";
-import { type Contender, interleave, startContender } from "../process/contender.ts";
-import { profileService } from "../process/profile-service.ts";
-import type { Measurement, Section } from "../report/section.ts";
+import { encodeBatch, encodeFields } from "../grpc/messages.ts";
+import { cpuMsOf } from "../process/cpu-time.ts";
+import type { Goal, Measurement, Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
-import { callsPerSecond, checkAnswer, type Shape } from "./h2load.ts";
-import { runModelLoad } from "./model-load.ts";
-import {
-  type GrpcPeer,
-  type PeerProgram,
-  readPeerPrograms,
-  startGubernator,
-  startThrottlecrab,
-} from "./peers.ts";
+import { answerService } from "./answers.ts";
+import { grpcLoad, httpLoad, type Load, respLoad } from "./loads.ts";
+import * as names from "./names.ts";
+import { type Peer, pinServer, startGubernator, startThrottlecrab } from "./peers.ts";
 
-const LOAD_FILE = new URL("./load.ts", import.meta.url);
-const ECHO_FILE = new URL("./echo.ts", import.meta.url);
+const { CHECK_LIMIT, ENVOY_ONE, ENVOY_THREE, GATE, HTTP_CHECK, THROTTLE, THROTTLECRAB } = names;
+const KEY = "user:42";
+/** Capacity, and units per second. No load reaches it. */
+const LIMIT = 1_000_000;
+const POLICY = `{ limits: [{ algorithm: token-bucket, capacity: ${LIMIT}, refill: ${LIMIT}/s }] }`;
 const CONFIGURATION = `
-store: memory
-policies:
-  api:
-    limits:
-      - { algorithm: token-bucket, capacity: 1000000000, refill: 1/s }
+policies: { a: ${POLICY}, b: ${POLICY}, c: ${POLICY} }
+gates: { web: { policy: a, key: address } }
+envoy: { domains: { edge: { descriptors: [{ key: a, policy: a }, { key: b, policy: b }, { key: c, policy: c }] } } }
 `;
-const CLIENT =
-  "The client encodes its headers and messages in advance and hardly reads the responses. It uses a fraction of the " +
-  "server's processor time, so that the figures are those of the server.";
+const MANY = { connections: 8, streams: 32 };
+const ONE = { connections: 1, streams: 1 };
+const CPU = "server CPU per request";
 
-/** Time for V8 to optimize the server's code. */
-const WARM_UP_MS = 3_000;
+/** A contender: its name, its server and its load. */
+type Target = readonly [string, { readonly pid: number }, Load];
 
 export const serviceBenchmark: Benchmark = {
   name: "service",
-  async run(effort) {
-    const service = await startTidegate(CONFIGURATION);
-    const open: Contender[] = [];
-    const start = async (name: string, file: URL, args: readonly string[]) => {
-      const contender = await startContender(name, file, args);
-      open.push(contender);
-      return contender;
+  async *run(effort) {
+    const respPort = await freePort();
+    const service = await startTidegate(
+      `${CONFIGURATION}resp: { port: ${respPort}, throttlePolicy: b }`,
+    );
+    const peers: Peer[] = [];
+    const keep = (peer: Peer) => {
+      peers.push(peer);
+      return peer;
     };
     try {
-      return [
-        ...(await runUnary(service, start, effort)),
-        await runBatches(service, start, effort),
-        ...(await runHttp(service, start, effort)),
-        await runModelLoad(readPeerPrograms().ghz, effort),
-      ];
+      pinServer(service.pid);
+      const crab = keep(await startThrottlecrab("grpc"));
+      yield* grpcSections({ service, crab, gubernator: keep(await startGubernator()) }, effort);
+      yield await httpSection(service, keep(await startThrottlecrab("http")), effort);
+      const ours = { ...service, port: respPort };
+      yield* respSections(ours, keep(await startThrottlecrab("redis")), effort);
     } finally {
-      await Promise.all(open.map((contender) => contender.stop()));
-      await service.stop();
+      await Promise.all([service, ...peers].map((server) => server.stop()));
     }
   },
+  answer: answerService,
 };
 
-type Start = (name: string, file: URL, args: readonly string[]) => Promise<Contender>;
-
-/** The contenders of unary gRPC. */
-const OURS = "tidegate, CheckLimit";
-const ECHO = "bare echo on grpc-js";
-const THROTTLECRAB = "throttlecrab (Rust)";
-const GUBERNATOR = "gubernator (Go)";
-const MANY: Shape = { connections: 8, streams: 32 };
-const ONE: Shape = { connections: 1, streams: 1 };
-const ATTEMPTS = [
-  "Tried and kept: frames read in place, a cache of header blocks, constant response headers, one write" +
-    " per turn of the event loop, and no place in the call queue for a decision from memory.",
-  "Tried and dropped: an answer to CheckLimit without a promise. On a busy machine, it saved processor " +
-    "time in only one of two processes.",
-];
-
-async function runUnary(
-  service: TidegateProcess,
-  start: Start,
+async function* grpcSections(
+  { service, crab, gubernator }: { service: TidegateProcess; crab: Peer; gubernator: Peer },
   effort: Effort,
-): Promise<Section[]> {
-  const { h2load, throttlecrab, gubernator } = readPeerPrograms();
-  if (h2load.path === undefined) throw new Error(`h2load is missing: ${h2load.problem}`);
-  const call = { path: "/tidegate.v1.RateLimiter/CheckLimit", message: encodeFields(["api", "k"]) };
-  const echo = await start("echo", ECHO_FILE, ["unary", "60"]);
-  const stop = async () => {};
-  const contenders = new Map<string, GrpcPeer>([
-    [OURS, { port: service.grpcPort, ...call, stop }],
-    [ECHO, { port: echo.info.port!, ...call, stop }],
-  ]);
-  const remarks: string[] = [];
-  const add = async (name: string, program: PeerProgram, run: typeof startGubernator) => {
-    if (program.path === undefined) remarks.push(`${name} is missing: ${program.problem}.`);
-    else contenders.set(name, await run(program.path));
+): AsyncIterable<Section> {
+  const ours = (path: string, message: Buffer, shape = MANY) => {
+    return grpcLoad({ port: service.grpcPort, path, message }, shape);
   };
-  try {
-    await add(THROTTLECRAB, throttlecrab, startThrottlecrab);
-    await add(GUBERNATOR, gubernator, startGubernator);
-    for (const peer of contenders.values()) await checkAnswer(peer);
-    const goals = (
-      [
-        [ECHO, 10],
-        [THROTTLECRAB, 2.5],
-        [GUBERNATOR, 10],
-      ] as const
-    ).filter(([name]) => contenders.has(name));
+  const checks = async (shape: typeof MANY): Promise<Target[]> => {
+    const check = await ours(
+      "/tidegate.v1.RateLimiter/CheckLimit",
+      encodeFields(["a", KEY]),
+      shape,
+    );
+    // key, max_burst, count_per_period, period in seconds, quantity
+    const throttle = encodeFields([KEY, LIMIT, LIMIT, 1, 1]);
+    // name, unique_key, hits, limit, duration in milliseconds
+    const limits = encodeFields([encodeFields(["a", KEY, 1, LIMIT, 1_000])]);
+    const theirs = (port: number, path: string, message: Buffer) => {
+      return grpcLoad({ port, path, message }, shape);
+    };
     return [
-      {
-        title: "Service, unary gRPC: throughput",
-        how:
-          "h2load on one core sends one call again and again: 32 at once on each of 8 connections. All decide in " +
-          "memory and admit. The echo is what a gRPC server of Node can do at most without deciding anything.",
-        measurements: await measureCalls(h2load.path, contenders, MANY, effort),
-        comparator: OURS,
-        goals: goals.map(([against, atLeast]) => ({
-          contender: OURS,
-          against,
-          atLeast,
-          whenMissed: ATTEMPTS,
-          profile: OURS,
-        })),
-        profiles: [
-          await profileService({ contender: OURS, yaml: CONFIGURATION }, ({ grpcPort }) => {
-            return callsPerSecond(h2load.path, { port: grpcPort, ...call }, MANY, WARM_UP_MS);
-          }),
-        ],
-        remarks,
-      },
-      {
-        title: "Service, unary gRPC: one call at a time",
-        how: "The same on one connection, each call after the answer to the one before.",
-        measurements: await measureCalls(h2load.path, contenders, ONE, effort),
-        comparator: OURS,
-        goals: contenders.has(THROTTLECRAB)
-          ? [{ contender: OURS, against: THROTTLECRAB, atLeast: 1 }]
-          : [],
-      },
+      [CHECK_LIMIT, service, check],
+      [THROTTLECRAB, crab, await theirs(crab.port, "/throttlecrab.RateLimiter/Throttle", throttle)],
+      [
+        names.GUBERNATOR,
+        gubernator,
+        await theirs(gubernator.port, "/pb.gubernator.V1/GetRateLimits", limits),
+      ],
     ];
-  } finally {
-    await Promise.all([...contenders.values()].map((peer) => peer.stop()));
-  }
-}
-
-/** Measures the contenders in turn, in the other direction every other round. */
-async function measureCalls(
-  h2load: string,
-  contenders: ReadonlyMap<string, GrpcPeer>,
-  shape: Shape,
-  { rounds, sliceMs }: Effort,
-): Promise<Measurement[]> {
-  const order = [...contenders];
-  const values = new Map(order.map(([name]) => [name, [] as number[]]));
-  for (const [, peer] of order) await callsPerSecond(h2load, peer, shape, WARM_UP_MS);
-  for (let round = 0; round < rounds; round += 1) {
-    for (const [name, peer] of round % 2 === 0 ? order : order.toReversed()) {
-      values.get(name)!.push(await callsPerSecond(h2load, peer, shape, 3 * sliceMs));
-    }
-  }
-  return order.map(([contender]) => {
-    return { contender, unit: "per second", values: values.get(contender)! };
-  });
-}
-
-async function runBatches(service: TidegateProcess, start: Start, effort: Effort) {
-  const name = "tidegate, CheckLimits of 100, decisions";
-  const batches = await start(name, LOAD_FILE, ["batch", String(service.grpcPort)]);
-  return {
-    title: "Service, gRPC batches of 100",
-    how: `16 calls in flight on 4 connections, 100 keys in each, 10,000 keys in memory in all. ${CLIENT}`,
-    measurements: await measure([batches], effort),
-    goals: [{ contender: name, atLeast: 400_000 }],
   };
-}
-
-async function runHttp(service: TidegateProcess, start: Start, effort: Effort) {
-  const name = "tidegate, POST /v1/check";
-  const echoName = "bare JSON echo on node:http";
-  const ours = await start(name, LOAD_FILE, ["http", String(service.httpPort)]);
-  const echo = await start("echo", ECHO_FILE, ["http", String(ours.info.answerBytes)]);
-  const theirs = await start(echoName, LOAD_FILE, ["http", String(echo.info.port)]);
-  const throughput = await measure([ours, theirs], effort);
-  let client: Contender | undefined;
-  const profile = await profileService(
-    { contender: name, yaml: CONFIGURATION },
-    async ({ httpPort }) => {
-      client ??= await start(name, LOAD_FILE, ["http", String(httpPort)]);
-      await client.measure({ sliceMs: WARM_UP_MS });
-    },
+  const envoy = (...keys: string[]) => {
+    const descriptors = keys.map((key) => encodeFields([encodeFields([key, KEY])]));
+    // The descriptors repeat field 2.
+    const repeated = descriptors.map((one) => Buffer.from([0x12, one.length, ...one]));
+    const message = Buffer.concat([encodeFields(["edge"]), ...repeated]);
+    return ours("/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit", message);
+  };
+  const batch = encodeBatch(
+    "c",
+    Array.from({ length: 100 }, (_, index) => `user:${index}`),
   );
-  const section: Section = {
-    title: "Service, HTTP: throughput",
+  const batches = await ours("/tidegate.v1.RateLimiter/CheckLimits", batch, {
+    ...MANY,
+    streams: 2,
+  });
+  const targets: Target[] = [
+    ...(await checks(MANY)),
+    [ENVOY_ONE, service, await envoy("a")],
+    [ENVOY_THREE, service, await envoy("a", "b", "c")],
+    ["Tidegate, CheckLimits with 100 keys", service, batches],
+  ];
+  yield {
+    title: "Service over gRPC",
     how:
-      "64 keep-alive connections, one request at a time on each. The echo parses the body and " +
-      "answers JSON with as many " +
-      `bytes, without Tidegate's headers. ${CLIENT}`,
-    measurements: throughput,
-    comparator: echoName,
-    profiles: [profile],
+      "h2load repeats one call, 32 at once on each of 8 connections; for CheckLimits 2 at once. All servers decide " +
+      "in memory and admit. A server has one core, and the load generator another.",
+    ...(await measure(targets, effort)),
     goals: [
-      {
-        contender: name,
-        against: echoName,
-        atLeast: 0.85,
-        profile: name,
-        whenMissed: [
-          "Half of the time of both servers is the kernel's, for the write to the socket.",
-          "Of the rest, Tidegate's headers take 7 µs, and the promises between the steps 5 µs. Fewer promises and " +
-            "listeners, Latin-1 instead of UTF-8 and no socket timeout were tried: 4 % in all.",
-          "Tried and dropped: headers as a flat list, without copies of objects. On a busy machine, the gain " +
-            "was smaller than the difference between two processes.",
-        ],
-      },
+      cpuGoal("Envoy, one descriptor ÷ `CheckLimit`", [ENVOY_ONE, CHECK_LIMIT], 1.4),
+      cpuGoal("Envoy, three descriptors ÷ `CheckLimit`", [ENVOY_THREE, CHECK_LIMIT], 2.5),
     ],
   };
-  return [section, await runLatency("HTTP", ours, median(throughput[0]!.values), effort)];
-}
-
-async function measure(
-  contenders: readonly Contender[],
-  effort: Effort,
-): Promise<readonly Measurement[]> {
-  const request = { sliceMs: 2 * effort.sliceMs };
-  await interleave(contenders, 1, { sliceMs: WARM_UP_MS });
-  const results = await interleave(contenders, effort.rounds, request);
-  return contenders.map(({ name }, index) => {
-    const values = results[index]!.map(({ perSecond }) => perSecond!);
-    return { contender: name, unit: "per second", values };
-  });
-}
-
-async function runLatency(
-  door: string,
-  contender: Contender,
-  peak: number,
-  effort: Effort,
-): Promise<Section> {
-  const perSecond = Math.round(peak / 2);
-  const request = { perSecond, sliceMs: 2 * effort.sliceMs };
-  await contender.measure(request);
-  const [results] = await interleave([contender], effort.rounds, request);
-  const row = (name: string, key: "p50" | "p99" | "p999"): Measurement => {
-    return { contender: name, unit: "ms", values: results!.map((result) => result[key]!) };
+  yield {
+    title: "Service over gRPC, one call at a time",
+    how: "The same on one connection, each call after the answer to the one before.",
+    ...(await measure(await checks(ONE), effort)),
   };
+}
+
+async function httpSection(service: TidegateProcess, crab: Peer, effort: Effort): Promise<Section> {
+  const throttle = { key: KEY, max_burst: LIMIT, count_per_period: LIMIT, period: 1, quantity: 1 };
+  const targets: Target[] = [
+    [HTTP_CHECK, service, httpLoad(service.httpPort, "/v1/check", { policy: "a", key: KEY })],
+    [GATE, service, httpLoad(service.httpPort, "/gate/web")],
+    [THROTTLECRAB, crab, httpLoad(crab.port, "/throttle", throttle)],
+  ];
   return {
-    title: `Service, ${door}: latency at half load`,
-    how:
-      `${perSecond.toLocaleString("en-US")} requests/s, half of the median throughput above, evenly spaced. Latency ` +
-      "counts from the time at which a request was due, so it includes up to a millisecond of the " +
-      "load generator's timer.",
-    measurements: [row("p50", "p50"), row("p99", "p99"), row("p99.9", "p999")],
-    goals: [],
+    title: "Service over HTTP",
+    how: "h2load repeats one request on 32 connections of HTTP/1.1. The cores are as for gRPC.",
+    ...(await measure(targets, effort)),
+    goals: [
+      cpuGoal("HTTP `/v1/check` ÷ throttlecrab", [HTTP_CHECK, THROTTLECRAB], 1.3),
+      cpuGoal("HTTP gate ÷ throttlecrab", [GATE, THROTTLECRAB], 1.2),
+    ],
   };
+}
+
+async function* respSections(ours: Peer, crab: Peer, effort: Effort): AsyncIterable<Section> {
+  const throttle = `THROTTLE user:__rand_int__ ${LIMIT} 60 60 1`;
+  const targets = (pipeline: number): Target[] => [
+    [THROTTLE, ours, respLoad(ours.port, `CL.${throttle}`, pipeline)],
+    [THROTTLECRAB, crab, respLoad(crab.port, throttle, pipeline)],
+  ];
+  yield {
+    title: "Service over the Redis protocol",
+    how: "redis-benchmark with 64 connections and 10,000 keys, without pipelines. The cores are as for gRPC.",
+    ...(await measure(targets(1), effort)),
+  };
+  yield {
+    title: "Service over the Redis protocol, in pipelines",
+    how:
+      "The same in pipelines of 16. throttlecrab writes each reply on its own, without TCP_NODELAY. So its pipelines " +
+      "wait for delayed acknowledgements of TCP, and the ratio does not compare processor time.",
+    ...(await measure(targets(16), effort)),
+  };
+}
+
+function cpuGoal(title: string, [contender, against]: [string, string], atMost: number): Goal {
+  return { title, contender, against, column: CPU, atMost };
+}
+
+/** Measures the targets in turn, in the other direction every other round. The first one is the comparator. */
+async function measure(targets: readonly Target[], { rounds, sliceMs }: Effort) {
+  const rows = targets.map((target) => ({ target, values: [] as number[], us: [] as number[] }));
+  // Time for V8 to optimize the server's code.
+  for (const [, , load] of targets) await load(5 * sliceMs);
+  for (let round = 0; round < rounds; round += 1) {
+    for (const { target, values, us } of round % 2 === 0 ? rows : rows.toReversed()) {
+      const [, { pid }, load] = target;
+      const beforeMs = cpuMsOf(pid);
+      const { requests, perSecond } = await load(2 * sliceMs);
+      values.push(perSecond);
+      us.push((1_000 * (cpuMsOf(pid) - beforeMs)) / requests);
+    }
+  }
+  const measurements = rows.map(({ target: [contender], values, us }): Measurement => {
+    const columns = [{ title: CPU, unit: "µs", value: median(us) }] as const;
+    return { contender, unit: "per second", values, columns };
+  });
+  return { measurements, comparator: targets[0]![0], isInverse: true };
 }

@@ -1,107 +1,95 @@
-// Other rate limit services, each started as a process with its defaults and its memory store.
+// Other programs: load generators, and rate limit services with their defaults and their memory store. A measured
+// server gets one core, and its load generator another.
 
-import { type ChildProcess, spawn } from "node:child_process";
+import { execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { connect } from "node:net";
+import { promisify } from "node:util";
 import { eventually } from "../../../test/support/eventually.ts";
 import { freePort } from "../../../test/support/free-port.ts";
-import { encodeFields } from "../grpc/messages.ts";
 
-/** A server that answers a unary gRPC call. */
-export interface GrpcPeer {
+/** A running server. */
+export interface Peer {
+  readonly pid: number;
   readonly port: number;
-  /** Path of the call, and its message. */
-  readonly path: string;
-  readonly message: Buffer;
   stop(): Promise<void>;
 }
 
-/** The programs of scripts/shared/peers.mjs: a path, or the reason why it is missing. */
-export interface PeerPrograms {
-  readonly h2load: PeerProgram;
-  readonly redisBenchmark: PeerProgram;
-  readonly ghz: PeerProgram;
-  readonly throttlecrab: PeerProgram;
-  readonly gubernator: PeerProgram;
+type ProgramName = "h2load" | "redis-benchmark" | "ghz" | "esbuild" | "throttlecrab" | "gubernator";
+
+/** The programs of scripts/shared/peers.mjs: each has a path, or the reason why it is missing. */
+const PROGRAMS: Partial<
+  Record<ProgramName, { path?: string; problem?: string; version?: string }>
+> = JSON.parse(process.env.TIDEGATE_BENCH_PEERS ?? "{}");
+
+/** Returns the path of a program. @throws if it is missing. */
+export function programOf(name: ProgramName): string {
+  const { path, problem = "start the benchmark with `npm run bench`" } = PROGRAMS[name] ?? {};
+  if (path === undefined) throw new Error(`${name} is missing: ${problem}`);
+  return path;
 }
 
-export type PeerProgram =
-  | { readonly path: string }
-  | { readonly path?: never; readonly problem: string };
-
-/** Returns the installed programs. */
-export function readPeerPrograms(): PeerPrograms {
-  const missing = { problem: "the benchmark was not started by `npm run bench`" };
-  const text = process.env.TIDEGATE_BENCH_PEERS;
-  if (text !== undefined) return JSON.parse(text) as PeerPrograms;
-  return {
-    h2load: missing,
-    redisBenchmark: missing,
-    ghz: missing,
-    throttlecrab: missing,
-    gubernator: missing,
-  };
-}
-
-const KEY = "user:1000000";
-const LIMIT = 1_000_000_000;
-
-/** Starts throttlecrab, a service in Rust. */
-export async function startThrottlecrab(program: string): Promise<GrpcPeer> {
-  const port = await freePort();
-  const args = ["--grpc", "--grpc-host", "127.0.0.1", "--grpc-port", String(port)];
-  // key, max_burst, count_per_period, period in seconds, quantity
-  const message = encodeFields([KEY, LIMIT, LIMIT, 60, 1]);
-  return start(spawn(program, args, { stdio: "ignore" }), port, {
-    path: "/throttlecrab.RateLimiter/Throttle",
-    message,
+/** Returns the names and versions of the other services. */
+export function peerVersions(): string[] {
+  return Object.entries(PROGRAMS).flatMap(([name, { version }]) => {
+    return version === undefined ? [] : [`${name} ${version}`];
   });
 }
 
-/** Starts gubernator, a service in Go. */
-export async function startGubernator(program: string): Promise<GrpcPeer> {
+/** Starts throttlecrab, a service in Rust, with one protocol. */
+export async function startThrottlecrab(door: "grpc" | "http" | "redis"): Promise<Peer> {
   const port = await freePort();
-  const env = {
-    ...process.env,
+  const args = [`--${door}`, `--${door}-host`, "127.0.0.1", `--${door}-port`, String(port)];
+  return start(port, [programOf("throttlecrab"), ...args]);
+}
+
+/** Starts gubernator, a service in Go. */
+export async function startGubernator(): Promise<Peer> {
+  const port = await freePort();
+  return start(port, [programOf("gubernator")], {
     GUBER_GRPC_ADDRESS: `127.0.0.1:${port}`,
     GUBER_HTTP_ADDRESS: `127.0.0.1:${await freePort()}`,
     GUBER_ADVERTISE_ADDRESS: `127.0.0.1:${port}`,
     GUBER_PEER_DISCOVERY_TYPE: "none",
-  };
-  // name, unique_key, hits, limit, duration in milliseconds
-  const request = encodeFields(["api", KEY, 1, LIMIT, 60_000]);
-  return start(spawn(program, { env, stdio: "ignore" }), port, {
-    path: "/pb.gubernator.V1/GetRateLimits",
-    message: encodeFields([request]),
   });
 }
 
-/** Starts throttlecrab with its Redis protocol. */
-export async function startThrottlecrabResp(program: string) {
-  const port = await freePort();
-  const args = ["--redis", "--redis-host", "127.0.0.1", "--redis-port", String(port)];
-  return start(spawn(program, args, { stdio: "ignore" }), port, {});
+/** Moves all threads of a process to the core of the servers. */
+export function pinServer(pid: number): void {
+  execFileSync("taskset", ["-a", "-p", "-c", cores().server, String(pid)]);
 }
 
-async function start<Call>(
-  child: ChildProcess,
-  port: number,
-  call: Call,
-): Promise<Call & Pick<GrpcPeer, "port" | "stop">> {
+/** Runs a load generator on its own core. Returns its output. */
+export async function generateLoad(name: ProgramName, args: readonly string[]): Promise<string> {
+  const command = ["-c", cores().load, programOf(name), ...args];
+  return (await promisify(execFile)("taskset", command, { timeout: 60_000 })).stdout;
+}
+
+/** Returns the first and the last core that this process may use. */
+function cores(): { server: string; load: string } {
+  const status = process.platform === "linux" ? readFileSync("/proc/self/status", "utf8") : "";
+  const [server, ...others] = /^Cpus_allowed_list:(.*)/m.exec(status)?.[1]!.match(/\d+/g) ?? [];
+  if (others.length === 0) throw new Error("this benchmark needs Linux and two cores");
+  return { server: server!, load: others.at(-1)! };
+}
+
+async function start(port: number, command: readonly string[], env = {}): Promise<Peer> {
+  // Pinned from its start, so that its runtime starts the threads for one core.
+  const child = spawn("taskset", ["-c", cores().server, ...command], {
+    env: { ...process.env, ...env },
+    stdio: "ignore",
+  });
   const kill = () => child.kill("SIGKILL");
   process.on("exit", kill);
+  const ended = once(child, "exit").then(() => void process.off("exit", kill));
   await eventually(async () => {
     const socket = connect(port, "127.0.0.1");
     await once(socket, "connect").finally(() => socket.destroy());
   });
-  return {
-    ...{ port, ...call },
-    async stop() {
-      process.off("exit", kill);
-      if (child.exitCode !== null || child.signalCode !== null) return;
-      const ended = once(child, "exit");
-      kill();
-      await ended;
-    },
+  const stop = () => {
+    kill();
+    return ended;
   };
+  return { pid: child.pid!, port, stop };
 }

@@ -5,64 +5,50 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { startTidegate } from "../../../test/support/tidegate-process.ts";
 import type { Benchmark } from "../benchmark.ts";
-import { profileService } from "../process/profile-service.ts";
+import { barsOf, show } from "../report/figures.ts";
+import { ratio } from "../report/section.ts";
 
-const NAME = "tidegate serve, until /readyz answers 200";
+const SERVE = "tidegate serve, until it is ready";
 const BARE = "node -e 0, until it has ended";
-const CONFIGURATION = `
-store: memory
-policies:
-  api:
-    limits:
-      - { algorithm: token-bucket, capacity: 100, refill: 10/s }
-`;
-const RUNS = 9;
+const CONFIGURATION =
+  "policies: { api: { limits: [{ algorithm: token-bucket, capacity: 100, refill: 10/s }] } }";
 
 export const startBenchmark: Benchmark = {
   name: "start",
-  async run(effort) {
-    const runs = effort.quick ? 3 : RUNS;
+  async *run({ rounds }) {
     const ours: number[] = [];
     const bare: number[] = [];
-    for (let run = 0; run < runs; run += 1) {
+    for (let round = 0; round < rounds; round += 1) {
       const service = await startTidegate(CONFIGURATION, 2);
       ours.push(service.readyMs);
       // Not stop(): a killed process writes no compile cache.
       await service.drain();
-      bare.push(await startBare());
+      const startedMs = performance.now();
+      await once(spawn(process.execPath, ["-e", "0"], { stdio: "ignore" }), "exit");
+      bare.push(performance.now() - startedMs);
     }
-    return [
-      {
-        title: "From start to ready",
-        how:
-          "packages/server/bin/tidegate.js with a configuration file and the memory store, polled " +
-          `every 2 ms over HTTP; ${runs} starts. The first may have an empty compile cache.`,
-        measurements: [
-          { contender: NAME, unit: "ms", values: ours },
-          { contender: BARE, unit: "ms", values: bare },
-        ],
-        comparator: BARE,
-        profiles: [await profileService({ contender: NAME, yaml: CONFIGURATION })],
-        goals: [
-          {
-            contender: NAME,
-            atMost: 400,
-            profile: NAME,
-            whenMissed: [
-              "Starting is loading and compiling modules on one processor, beside the bare Node " +
-                "of the last row; on a " +
-                "machine whose processors are shared both rows grow together.",
-              "Tried and kept: the compile cache; gRPC reflection, Redis, gossip and YAML are loaded on demand.",
-            ],
-          },
-        ],
-      },
-    ];
+    yield {
+      title: "From start to ready",
+      how:
+        "The service from its sources, with a configuration file and the memory store. /readyz is polled every 2 ms. " +
+        "The first start may have an empty compile cache.",
+      measurements: [
+        { contender: SERVE, unit: "ms", values: ours },
+        { contender: BARE, unit: "ms", values: bare },
+      ],
+      comparator: BARE,
+      goals: [
+        { title: "start to ready ÷ `node -e 0`", contender: SERVE, against: BARE, atMost: 5 },
+      ],
+    };
   },
+  answer: ([section]) => [
+    {
+      question: "How fast does the service start?",
+      text: `It takes **${show(ratio(section!, SERVE, BARE), "ratio")}** as long as a Node process that does nothing.`,
+      name: "start",
+      chart: { title: "Time to start", hint: "less is better", groups: [barsOf(section!)] },
+      section: section!,
+    },
+  ],
 };
-
-async function startBare(): Promise<number> {
-  const started = performance.now();
-  await once(spawn(process.execPath, ["-e", "0"], { stdio: "ignore" }), "exit");
-  return performance.now() - started;
-}

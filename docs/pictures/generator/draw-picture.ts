@@ -3,6 +3,7 @@
 
 import { LIMIT, SHOWN_MS } from "./offered.ts";
 import type { Answered, Level, Run } from "./run-algorithm.ts";
+import { DARK, escaped, LIGHT } from "./svg.ts";
 
 /** A named period. */
 export interface Span {
@@ -40,25 +41,6 @@ const BRACKET_AT = 292;
 const LEVEL_TOP = 316;
 const LEVEL_BOTTOM = 396;
 const UNIT = (LEVEL_BOTTOM - LEVEL_TOP) / LIMIT;
-
-const LIGHT = {
-  ground: "#ffffff",
-  edge: "#d0d7de",
-  text: "#1f2328",
-  muted: "#59636e",
-  admitted: "#2266b3",
-  denied: "#c2410c",
-  window: "#eef2f6",
-};
-const DARK: typeof LIGHT = {
-  ground: "#0d1117",
-  edge: "#3d444d",
-  text: "#f0f6fc",
-  muted: "#9198a1",
-  admitted: "#58a6ff",
-  denied: "#f0883e",
-  window: "#1a212a",
-};
 
 function colors(palette: typeof LIGHT): string {
   const { ground, edge, text, muted, admitted, denied, window } = palette;
@@ -107,10 +89,6 @@ function x(ms: number): number {
 /** Returns the vertical position of a number of units. */
 function y(units: number): number {
   return LEVEL_BOTTOM - UNIT * units;
-}
-
-function escaped(content: string): string {
-  return content.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;");
 }
 
 function text(style: string, left: number, baseline: number, content: string): string {

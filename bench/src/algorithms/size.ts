@@ -1,0 +1,107 @@
+// Measures the bytes of a key in memory and in Redis, and those of the library in a bundle.
+
+import { execFileSync } from "node:child_process";
+import { gzipSync } from "node:zlib";
+import { startRedis } from "../../../test/support/redis-server.ts";
+import { HERE } from "../against/checkout.ts";
+import type { Benchmark } from "../benchmark.ts";
+import { startContender } from "../process/contender.ts";
+import { barOf, count, show } from "../report/figures.ts";
+import { type Measurement, ratio, type Section } from "../report/section.ts";
+import { programOf } from "../service/peers.ts";
+import { ALGORITHMS, HELD, OPEN_RESERVATION } from "./subjects.ts";
+
+export const FLEXIBLE = "rate-limiter-flexible";
+const FILE = new URL("./bytes.ts", import.meta.url);
+const KEYS = 100_000;
+const REDIS_KEYS = 1_000;
+/** A further entry's size is the mean of this many. */
+const FURTHER = 15;
+const EACH_MORE = "each further entry";
+const BUCKET = ALGORITHMS[0]!.name;
+
+export const sizeBenchmark: Benchmark = {
+  name: "size",
+  async *run() {
+    const redis = await startRedis();
+    try {
+      yield {
+        title: "Bytes per key in memory",
+        how:
+          `Heap and array buffers after a forced collection, less their size before, with ${count(KEYS)} keys. Each ` +
+          "has one request, log entry, permit or open reservation. The strings of the keys are not counted.",
+        valuesTitle: "per key",
+        measurements: [...(await measureAll(KEYS)), await measureRow(FLEXIBLE, false, KEYS)],
+        comparator: BUCKET,
+        goals: [
+          { title: "an open reservation in memory", contender: OPEN_RESERVATION, atMost: 300 },
+        ],
+      };
+      yield {
+        title: "Bytes per key in Redis",
+        how: "The MEMORY USAGE of all Redis keys of a key, including their names.",
+        valuesTitle: "per key",
+        measurements: await measureAll(REDIS_KEYS, String(redis.port)),
+      };
+    } finally {
+      await redis.stop();
+    }
+    yield bundleSection();
+  },
+  answer([memory]) {
+    const keysPerByte = ratio(memory!, FLEXIBLE, BUCKET);
+    const ours = [BUCKET, "sliding window", "sliding log", OPEN_RESERVATION].map((name) => {
+      return { ...barOf(memory!, name), label: `Tidegate, ${name}`, tone: "ours" as const };
+    });
+    return [
+      {
+        question: "How much memory does a key take?",
+        text:
+          `With a token bucket, the same memory holds **${show(keysPerByte, "ratio")}** as many keys as with ` +
+          "rate-limiter-flexible. Logs, permits and reservations also store each entry.",
+        name: "size",
+        chart: {
+          title: "Memory per key",
+          hint: "less is better",
+          groups: [[ours[0]!, barOf(memory!, FLEXIBLE)], ours.slice(1)],
+        },
+        section: memory!,
+        comparisons: [{ work: "keys per megabyte", other: FLEXIBLE, ratio: keysPerByte }],
+      },
+    ];
+  },
+};
+
+async function measureAll(keys: number, ...port: string[]): Promise<Measurement[]> {
+  const rows: Measurement[] = [];
+  for (const { name, hasEntries = false } of [...ALGORITHMS, ...HELD]) {
+    rows.push(await measureRow(name, hasEntries, keys, ...port));
+  }
+  return rows;
+}
+
+async function measureRow(name: string, hasEntries: boolean, keys: number, ...port: string[]) {
+  const weigh = async (keyCount: number, entries: number) => {
+    const args = [name, String(keyCount), String(entries), ...port];
+    const contender = await startContender(name, FILE, args);
+    return (await contender.measure().finally(contender.stop)).bytesPerKey!;
+  };
+  const one = await weigh(keys, 1);
+  const value = hasEntries ? ((await weigh(keys / 10, 1 + FURTHER)) - one) / FURTHER : Number.NaN;
+  const columns = [{ title: EACH_MORE, unit: "bytes", value }] as const;
+  return { contender: name, unit: "bytes", values: [one], columns } as const;
+}
+
+function bundleSection(): Section {
+  const contender = "a limiter with one token bucket";
+  const options = ["--bundle", "--minify", "--platform=neutral", "--conditions=@tidegate/source"];
+  const input = 'export { createLimiter, tokenBucket } from "tidegate"';
+  const bundle = execFileSync(programOf("esbuild"), options, { input, cwd: HERE });
+  return {
+    title: "Bytes in a bundle",
+    how: "Bundled from the sources and minified by esbuild, then compressed by gzip.",
+    valuesTitle: "size",
+    measurements: [{ contender, unit: "bytes", values: [gzipSync(bundle).length] }],
+    goals: [{ title: `the bundle of ${contender}, compressed`, contender, atMost: 32_000 }],
+  };
+}

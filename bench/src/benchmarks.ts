@@ -1,0 +1,44 @@
+// The list of all benchmarks.
+
+import { algorithmsBenchmark, callsBenchmark } from "./algorithms/benchmark.ts";
+import { sizeBenchmark } from "./algorithms/size.ts";
+import type { Benchmark } from "./benchmark.ts";
+import { centralBenchmark } from "./central/benchmark.ts";
+import { changesBenchmark } from "./changes/benchmark.ts";
+import { exactnessBenchmark } from "./exactness/benchmark.ts";
+import { gossipBenchmark } from "./gossip/benchmark.ts";
+import { partitionBenchmark } from "./gossip/simulated.ts";
+import { hybridBenchmark } from "./hybrid/benchmark.ts";
+import { rareKeysBenchmark } from "./hybrid/rare-keys.ts";
+import { memoryBenchmark } from "./memory/benchmark.ts";
+import { middlewareBenchmark } from "./middleware/benchmark.ts";
+import { quotaBenchmark } from "./quota/benchmark.ts";
+import { quotaRestartBenchmark } from "./quota/rolling-restart.ts";
+import { serviceBenchmark } from "./service/benchmark.ts";
+import { latencyBenchmark } from "./service/latency.ts";
+import { startBenchmark } from "./start/benchmark.ts";
+
+/** The benchmarks of the run that writes docs/benchmarks.md, in the order of that page. */
+export const WHOLE_RUN: readonly Benchmark[] = [
+  memoryBenchmark,
+  middlewareBenchmark,
+  centralBenchmark,
+  hybridBenchmark,
+  exactnessBenchmark,
+  partitionBenchmark,
+  algorithmsBenchmark,
+  callsBenchmark,
+  serviceBenchmark,
+  latencyBenchmark,
+  changesBenchmark,
+  sizeBenchmark,
+  startBenchmark,
+];
+
+/** These run only by name, and write to pages in docs/measurements. */
+export const LONG_SCENARIOS: readonly Benchmark[] = [
+  rareKeysBenchmark,
+  gossipBenchmark,
+  quotaBenchmark,
+  quotaRestartBenchmark,
+];

@@ -1,0 +1,126 @@
+// Runs the scenario of gossip in the simulator: the production code on virtual time and a simulated network.
+
+import { tokenBucket } from "tidegate";
+import { type FaultOptions, simulate, type Timeline } from "tidegate/simulation";
+import type { Benchmark } from "../benchmark.ts";
+import { barOf, shown } from "../report/figures.ts";
+import type { Measurement } from "../report/section.ts";
+import {
+  bordersOf,
+  CUT_OFF,
+  describePhases,
+  durationOf,
+  KILLED,
+  NODES,
+  PER_SECOND,
+  type Phase,
+  type Scenario,
+  scenariosOf,
+  USERS,
+} from "./scenario.ts";
+
+const FAILED = "failed checks";
+
+export const partitionBenchmark: Benchmark = {
+  name: "partition",
+  page: "gossip.md",
+  async *run({ quick }) {
+    const scenarios = scenariosOf(quick);
+    const measurements: Measurement[] = [];
+    for (const scenario of scenarios) measurements.push(await simulateScenario(scenario));
+    yield {
+      title: "Admitted units in each phase",
+      how:
+        `In turn: ${describePhases(scenarios[0]!.phases)}. The figures are admitted ÷ ideal. The simulator also ` +
+        "checks the documented bound of each key, and the recovery after the partition.",
+      valuesTitle: "whole run",
+      measurements,
+      goals: measurements.map(({ contender }) => {
+        const title = `gossip, ${contender}: failed checks of the simulator`;
+        return { title, contender, column: FAILED, atMost: 0, isPromise: true };
+      }),
+    };
+  },
+  answer([section]) {
+    const [full, share] = section!.measurements.map(({ contender }) => contender);
+    const cut = (contender: string) => shown(section!, contender, "2 against 3");
+    const bars = (contender: string, partition: string) => {
+      return Object.entries({ steady: "before", "2 against 3": "during", healed: "after" }).map(
+        ([phase, when]) => {
+          const label = `partition: ${partition}, ${when} the split`;
+          return { ...barOf(section!, contender, phase), label, tone: "ours" as const };
+        },
+      );
+    };
+    return [
+      {
+        question: "What does gossip admit if the network splits?",
+        text:
+          `${NODES} nodes without Redis admit **${shown(section!, full!, "steady")}** as much as one ideal limiter. ` +
+          `While ${CUT_OFF.length} of them are cut off, they admit **${cut(full!)}** with \`partition: full\`, which ` +
+          `gives each side the whole limit, and **${cut(share!)}** with \`share\`. These figures are from the ` +
+          `[simulator](simulation.md), with gossip every ${scenariosOf(false)[0]!.intervalMs} ms.`,
+        name: "gossip",
+        chart: {
+          title: "Admitted ÷ ideal with gossip",
+          hint: "1 × is exact",
+          groups: [bars(full!, "full"), bars(share!, "share")],
+        },
+        section: section!,
+      },
+    ];
+  },
+};
+
+/** Returns the row of a scenario: admitted ÷ ideal in the whole run and in each phase, and the failed checks. */
+export async function simulateScenario(scenario: Scenario): Promise<Measurement> {
+  const { intervalMs, partition, phases, seed } = scenario;
+  const limits = [tokenBucket({ capacity: USERS.capacity, refill: `${USERS.refillPerSecond}/s` })];
+  const { configurations } = await simulate({
+    name: "partition",
+    seed,
+    duration: durationOf(phases),
+    nodes: { count: NODES },
+    traffic: [{ rate: PER_SECOND, keys: { count: USERS.keys } }],
+    configurations: {
+      gossip: { coordination: "gossip", limits, partition, gossip: { interval: intervalMs } },
+    },
+    faults: faultsOf(phases),
+  });
+  const { admittedOverIdeal, timeline, verdicts } = configurations[0]!;
+  const borders = bordersOf(phases);
+  return {
+    contender: `every ${intervalMs} ms, ${partition}`,
+    unit: "of ideal",
+    values: [admittedOverIdeal!],
+    columns: [
+      ...phases.map(({ name }, phase) => {
+        const value = ratioBetween(timeline, borders[phase]!, borders[phase + 1]!);
+        return { title: name, unit: "of ideal" as const, value };
+      }),
+      { title: FAILED, unit: "units", value: verdicts.filter(({ held }) => !held).length },
+    ],
+  };
+}
+
+function faultsOf(phases: readonly Phase[]): FaultOptions[] {
+  const borders = bordersOf(phases);
+  // The simulator counts nodes from 1.
+  const nodes = Array.from({ length: NODES }, (_, index) => index + 1);
+  const sides = [true, false].map((isCut) => {
+    return nodes.filter((node) => CUT_OFF.includes(node - 1) === isCut);
+  });
+  return phases.flatMap(({ begins, seconds }, phase): FaultOptions[] => {
+    const time = { at: borders[phase]!, for: 1_000 * seconds };
+    if (begins === "cut") return [{ fault: "partition", ...time, sides }];
+    return begins === "kill" ? [{ fault: "crash", ...time, nodes: [KILLED + 1] }] : [];
+  });
+}
+
+function ratioBetween(timeline: Timeline, fromMs: number, toMs: number): number {
+  const sum = (units: readonly number[]) => {
+    const part = units.slice(fromMs / timeline.intervalMs, toMs / timeline.intervalMs);
+    return part.reduce((total, one) => total + one, 0);
+  };
+  return sum(timeline.admittedUnits) / sum(timeline.idealUnits);
+}

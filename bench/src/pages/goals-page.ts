@@ -1,0 +1,58 @@
+// The text of docs/measurements/goals.md: the goals of all benchmarks, and their checks of promises.
+
+import { table, verdictRow } from "../report/markdown.ts";
+import { judge, type Section } from "../report/section.ts";
+
+/** Goals that a run cannot measure, and the reasons. */
+const UNMEASURED = [
+  [
+    "reserve and settle over seven budgets ÷ a check, in Redis",
+    "≤ 18 ×",
+    "not yet: `reserve` takes only one key",
+  ],
+  [
+    "speed of a plain check and of unary gRPC ÷ an earlier commit",
+    "≥ 0.95 ×",
+    "for each change, by `npm run bench -- against`",
+  ],
+];
+
+/** Returns the page. */
+export function goalsPage(sections: readonly Section[], origin: string): string {
+  const { goals, promises } = verdictsOf(sections);
+  const blocks = [
+    "# Goals, measured",
+    `Which goals of speed and size does Tidegate meet? All figures are ${origin}. ` +
+      "The [tables](tables.md) describe each method.",
+    "## Goals",
+    "Ratios of calls and doors compare processor time.",
+    table(
+      ["work", "goal", "measured", "result"],
+      [...goals.map(verdictRow), ...UNMEASURED.map((row) => [...row, "not measured"])],
+    ),
+    "## Promises",
+    "The run also checks some [promises](../promises.md) under load.",
+    table(["check", "bound", "measured", "result"], promises.map(verdictRow)),
+  ];
+  return `${blocks.join("\n\n")}\n`;
+}
+
+/** Returns two items of a list, with links to the page at `path`. */
+export function summarizeGoals(sections: readonly Section[], path: string): string[] {
+  const { goals, promises } = verdictsOf(sections);
+  const metOf = (verdicts: typeof goals) => verdicts.filter(({ met }) => met).length;
+  return [
+    `- **[Promises](${path}#promises)**, such as "never over the limit": ${metOf(promises)} of ${promises.length} ` +
+      "checks passed.",
+    `- **[Our own goals](${path}#goals)** of speed and size: ${metOf(goals)} met, ` +
+      `${goals.length - metOf(goals)} missed, ${UNMEASURED.length} not measured in this run.`,
+  ];
+}
+
+function verdictsOf(sections: readonly Section[]) {
+  const verdicts = sections.flatMap(judge);
+  return {
+    goals: verdicts.filter(({ goal }) => !goal.isPromise),
+    promises: verdicts.filter(({ goal }) => goal.isPromise),
+  };
+}

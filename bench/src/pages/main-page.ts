@@ -1,0 +1,95 @@
+// The text of docs/benchmarks.md, and the chart and the sentence of README.md. Words such as "ahead" follow from the
+// figures.
+
+import type { Answer, Comparison } from "../benchmark.ts";
+import { type Chart, describeChart } from "../report/chart.ts";
+import { show } from "../report/figures.ts";
+import type { Section } from "../report/section.ts";
+import { summarizeGoals } from "./goals-page.ts";
+import type { Run } from "./write-pages.ts";
+
+/** An answer, and the page in docs/measurements that has its table. */
+type PlacedAnswer = Answer & { readonly page: string };
+
+/** Two runs of the same code differ by this share. */
+const NOISE = 0.05;
+
+/** Returns the page. */
+export function mainPage(
+  { commit, machine, command }: Run,
+  answers: readonly PlacedAnswer[],
+  sections: readonly Section[],
+): string {
+  const all = comparisonsOf(answers);
+  const line = (word: string, isIn: (ratio: number) => boolean) => {
+    const works = new Set(all.filter(({ ratio }) => isIn(ratio)).map(describe));
+    return works.size === 0 ? [] : [`- **${word}:** ${[...works].join("; ")}.`];
+  };
+  const summary = [
+    `- Tidegate is **ahead** in ${all.filter(({ ratio }) => ratio > 1 + NOISE).length} of these ${all.length} ` +
+      "comparisons.",
+    ...line(`Level, within ${100 * NOISE} %`, (ratio) => ratio >= 1 - NOISE && ratio <= 1 + NOISE),
+    ...line("Behind", (ratio) => ratio < 1 - NOISE),
+    ...summarizeGoals(sections, "measurements/goals.md"),
+  ];
+  const blocks = [
+    "# Benchmarks",
+    "How fast is Tidegate beside other rate limiters, and how well does it keep a limit?",
+    picture(ratiosChart(answers), "ratios"),
+    summary.join("\n"),
+    `This page is written from one run of \`${command}\` at commit ${commit}: ${machine}.`,
+    "All processes share that machine, so trust the ratios more than the rates. Contenders run in turn, over several " +
+      "rounds. A ratio is the median of the ratios within the rounds, so it can differ from the ratio of two bars.",
+    ...answers.flatMap(({ question, text, name, chart, section, page }) => [
+      `## ${question}`,
+      `${text} [Details](measurements/${page}#${anchorOf(section.title)}).`,
+      picture(chart, `benchmarks/${name}`),
+    ]),
+  ];
+  return `${blocks.join("\n\n")}\n`;
+}
+
+/** Returns the chart of all comparisons, the best first. */
+export function ratiosChart(answers: readonly Answer[]): Chart {
+  const bars = comparisonsOf(answers).map(({ work, other, ratio }) => ({
+    label: `${work} ÷ ${other}`,
+    value: ratio,
+    text: show(ratio, "ratio"),
+    tone: ratio < 1 ? ("behind" as const) : ("ours" as const),
+  }));
+  return {
+    title: "Tidegate ÷ others",
+    hint: "speed, unless stated; further right is better; logarithmic scale",
+    groups: [bars],
+    isRatios: true,
+  };
+}
+
+/** Returns the three best ratios of different works, and the worst one. */
+export function readmeSentence(answers: readonly Answer[]): string {
+  const all = comparisonsOf(answers);
+  const best = all.filter(({ work }, at) => all.findIndex((one) => one.work === work) === at);
+  return (
+    `Measured in [one run](docs/benchmarks.md): ${best.slice(0, 3).map(describe).join("; ")}. ` +
+    `The weakest result: ${describe(all.at(-1)!)}.`
+  );
+}
+
+function comparisonsOf(answers: readonly Answer[]): Comparison[] {
+  return answers.flatMap(({ comparisons = [] }) => comparisons).sort((a, b) => b.ratio - a.ratio);
+}
+
+function describe({ work, other, ratio }: Comparison): string {
+  return `${work}, ${show(ratio, "ratio")} ${other}`;
+}
+
+function picture(chart: Chart, name: string): string {
+  return `![${describeChart(chart)}](pictures/${name}.svg)`;
+}
+
+function anchorOf(title: string): string {
+  return title
+    .toLowerCase()
+    .replace(/[^\p{L}\p{N} -]/gu, "")
+    .replaceAll(" ", "-");
+}

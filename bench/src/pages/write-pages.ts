@@ -1,0 +1,82 @@
+// Writes the pages and charts of one whole run.
+
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import type { Benchmark } from "../benchmark.ts";
+import { drawChart } from "../report/chart.ts";
+import { sectionToMarkdown } from "../report/markdown.ts";
+import { replacePart } from "../report/page.ts";
+import type { Section } from "../report/section.ts";
+import { wrapProse } from "../report/wrap.ts";
+import { goalsPage } from "./goals-page.ts";
+import { mainPage, ratiosChart, readmeSentence } from "./main-page.ts";
+
+/** The results of a whole run: plain data that can be saved as JSON. */
+export interface Run {
+  readonly commit: string;
+  readonly machine: string;
+  readonly command: string;
+  /** The tables of each benchmark that has ended, by its name. */
+  readonly sections: Record<string, readonly Section[]>;
+}
+
+const SAME_RUN = "from the same run as the [benchmarks](../benchmarks.md)";
+const README_PART = "ratios";
+
+/** Checks that the handwritten pages have their places, before a run takes its time. @throws if one is missing. */
+export function requirePlaces(root: string, benchmarks: readonly Benchmark[]): void {
+  withPart(root, "README.md", README_PART, "");
+  for (const { name, page } of benchmarks) {
+    if (page !== undefined) withPart(root, `docs/measurements/${page}`, name, "");
+  }
+}
+
+/** Writes all pages and charts below `root`. */
+export function writePages(root: string, benchmarks: readonly Benchmark[], run: Run): void {
+  const sectionsOf = ({ name }: Benchmark) => run.sections[name]!;
+  const answers = benchmarks.flatMap((benchmark) => {
+    const page = benchmark.page ?? "tables.md";
+    return (benchmark.answer?.(sectionsOf(benchmark)) ?? []).map((one) => ({ ...one, page }));
+  });
+  const sections = benchmarks.flatMap(sectionsOf);
+  write(root, "docs/benchmarks.md", wrapProse(mainPage(run, answers, sections)));
+  write(root, "docs/pictures/ratios.svg", drawChart(ratiosChart(answers)));
+  for (const { name, chart } of answers) {
+    write(root, `docs/pictures/benchmarks/${name}.svg`, drawChart(chart));
+  }
+  write(root, "docs/measurements/goals.md", wrapProse(goalsPage(sections, SAME_RUN)));
+  const tables = [
+    "# Speed and size, measured",
+    `All tables are ${SAME_RUN}. Each contender has a process of its own.`,
+  ];
+  for (const benchmark of benchmarks) {
+    if (benchmark.page === undefined) {
+      tables.push(...sectionsOf(benchmark).map((section) => sectionToMarkdown(section, "##")));
+    } else {
+      writeTables(root, benchmark, `These tables are ${SAME_RUN}.`, sectionsOf(benchmark));
+    }
+  }
+  write(root, "docs/measurements/tables.md", wrapProse(`${tables.join("\n\n")}\n`));
+  write(root, "README.md", withPart(root, "README.md", README_PART, readmeSentence(answers)));
+}
+
+/** Writes the tables of a benchmark to their place in its handwritten page. */
+export function writeTables(
+  root: string,
+  { name, page }: Benchmark,
+  origin: string,
+  sections: readonly Section[],
+): void {
+  const path = `docs/measurements/${page}`;
+  const text = [origin, ...sections.map((section) => sectionToMarkdown(section))].join("\n\n");
+  write(root, path, withPart(root, path, name, text));
+}
+
+function withPart(root: string, path: string, name: string, text: string): string {
+  return replacePart({ path, text: readFileSync(join(root, path), "utf8") }, name, wrapProse(text));
+}
+
+function write(root: string, path: string, text: string): void {
+  mkdirSync(dirname(join(root, path)), { recursive: true });
+  writeFileSync(join(root, path), text);
+}

@@ -1,0 +1,41 @@
+// Formats figures. Tables, charts and sentences all use these functions, so a figure reads the same everywhere.
+
+import type { Bar } from "./chart.ts";
+import { figure, type Section, type Unit } from "./section.ts";
+
+/** Returns a value with its unit. */
+export function show(value: number, unit: Unit): string {
+  // This contender has no such figure.
+  if (Number.isNaN(value)) return "–";
+  if (unit === "ratio") return `${value.toFixed(value < 10 ? 2 : 1)} ×`;
+  if (unit === "per second") return `${count(Number(value.toPrecision(3)))}/s`;
+  if (unit === "bytes") return `${count(value)} bytes`;
+  if (unit === "units") return count(value);
+  if (unit === "commands") return value.toFixed(2);
+  if (unit === "of ideal") return `${value.toFixed(4)} ×`;
+  if (unit === "per request") return value.toFixed(4);
+  return `${value.toFixed(value < 10 || unit === "%" ? 2 : value < 100 ? 1 : 0)} ${unit}`;
+}
+
+/** Returns a whole number with separators. */
+export function count(value: number): string {
+  return Math.round(value).toLocaleString("en-US");
+}
+
+/** Returns a contender's median, or its figure in a column, as text. */
+export function shown(section: Section, contender: string, column?: string): string {
+  const { value, unit } = figure(section, contender, column);
+  return show(value, unit);
+}
+
+/** Returns a contender's bar. Its colour depends on whether the contender's name contains "Tidegate". */
+export function barOf(section: Section, contender: string, column?: string): Bar {
+  const { value, unit } = figure(section, contender, column);
+  const tone = /tidegate/i.test(contender) ? "ours" : "other";
+  return { label: contender, value, text: show(value, unit), tone };
+}
+
+/** Returns the bars of all contenders. */
+export function barsOf(section: Section, column?: string): Bar[] {
+  return section.measurements.map(({ contender }) => barOf(section, contender, column));
+}

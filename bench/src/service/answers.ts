@@ -1,0 +1,65 @@
+// The questions about the doors of the service, for docs/benchmarks.md.
+
+import type { Answer } from "../benchmark.ts";
+import { barOf, show } from "../report/figures.ts";
+import { ratio, type Section } from "../report/section.ts";
+import { CHECK_LIMIT, GATE, GUBERNATOR, HTTP_CHECK, THROTTLE, THROTTLECRAB } from "./names.ts";
+
+/** Returns the answers for gRPC, and for the other doors. */
+export function answerService([grpc, single, http, resp]: readonly Section[]): Answer[] {
+  return [answerGrpc(grpc!, single!), answerOthers(http!, resp!)];
+}
+
+function answerGrpc(section: Section, single: Section): Answer {
+  const others = [THROTTLECRAB, GUBERNATOR];
+  const times = (of: Section) =>
+    others.map((other) => show(ratio(of, CHECK_LIMIT, other), "ratio"));
+  const [crab, gubernator] = times(section);
+  return {
+    question: "How fast is the service over gRPC?",
+    text:
+      `On one core, it answers **${crab}** as many calls as throttlecrab (Rust), and **${gubernator}** as many as ` +
+      `gubernator (Go). With one call at a time, the ratios are ${times(single).join(" and ")}. All decide in memory. ` +
+      "The other two can use more cores in one process; Tidegate needs a process for each core.",
+    name: "grpc",
+    chart: {
+      title: "gRPC calls on one core",
+      hint: "more is better",
+      groups: [[CHECK_LIMIT, ...others].map((name) => barOf(section, name))],
+    },
+    section,
+    comparisons: others.map((other) => {
+      return { work: "gRPC on one core", other, ratio: ratio(section, CHECK_LIMIT, other) };
+    }),
+  };
+}
+
+function answerOthers(http: Section, resp: Section): Answer {
+  const other = THROTTLECRAB;
+  const comparisons = [
+    { work: "HTTP on one core", other, ratio: ratio(http, HTTP_CHECK, other) },
+    { work: "Redis protocol on one core", other, ratio: ratio(resp, THROTTLE, other) },
+  ];
+  const [overHttp, overResp] = comparisons.map((one) => show(one.ratio, "ratio"));
+  return {
+    question: "How fast is it over HTTP and the Redis protocol?",
+    text:
+      `Over HTTP, it answers **${overHttp}** as many requests as throttlecrab. Over the Redis protocol without ` +
+      `pipelines, the ratio is **${overResp}**.`,
+    name: "http",
+    chart: {
+      title: "Requests on one core",
+      hint: "more is better",
+      groups: [
+        [
+          barOf(http, HTTP_CHECK),
+          barOf(http, GATE),
+          { ...barOf(http, other), label: `${other}, HTTP` },
+        ],
+        [barOf(resp, THROTTLE), { ...barOf(resp, other), label: `${other}, Redis protocol` }],
+      ],
+    },
+    section: http,
+    comparisons,
+  };
+}

@@ -1,0 +1,10 @@
+// The contenders of the benchmark "service".
+
+export const CHECK_LIMIT = "Tidegate, CheckLimit";
+export const ENVOY_ONE = "Tidegate, Envoy with one descriptor";
+export const ENVOY_THREE = "Tidegate, Envoy with three descriptors";
+export const HTTP_CHECK = "Tidegate, POST /v1/check";
+export const GATE = "Tidegate, gate";
+export const THROTTLE = "Tidegate, CL.THROTTLE";
+export const THROTTLECRAB = "throttlecrab";
+export const GUBERNATOR = "gubernator";
