@@ -43,3 +43,12 @@ export interface Comparison {
   /** Tidegate ÷ the other, of a quantity of which more is better. */
   readonly ratio: number;
 }
+
+/** The results of a whole run: plain data that can be saved as JSON. */
+export interface Run {
+  readonly commit: string;
+  readonly machine: string;
+  readonly command: string;
+  /** The tables of each benchmark that has ended, by its name. */
+  readonly sections: Record<string, readonly Section[]>;
+}

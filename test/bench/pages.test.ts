@@ -31,8 +31,8 @@ function answersOf(ratios: Record<string, number>) {
 test("the summary counts wins, and names every other result", () => {
   const page = mainPage(RUN, answersOf({ a: 0.5, b: 4, c: 0.97 }), [SECTION]);
   assert.match(page, /\*\*ahead\*\* in 1 of these 3 /);
-  assert.match(page, /Level.*: ?\*\* c, 0\.97 × X\.\n/);
-  assert.match(page, /Behind:\*\* a, 0\.50 × X\.\n/);
+  assert.match(page, /Level.*: ?\*\* 0\.97 × X \(c\)\.\n/);
+  assert.match(page, /Behind:\*\* 0\.50 × X \(a\)\.\n/);
   assert.match(page, /0 of 1 checks passed/);
   assert.match(page, /1 met, 1 missed/);
   assert.match(page, /\(measurements\/tables\.md#some-measured\)/);
@@ -40,8 +40,8 @@ test("the summary counts wins, and names every other result", () => {
 });
 
 test("the README names the weakest result beside the best", () => {
-  const sentence = readmeSentence(answersOf({ a: 0.5, b: 4, c: 2, d: 3, e: 1.5 }));
-  assert.match(sentence, /b, 4\.00 × X; d, 3\.00 × X; c, 2\.00 × X\. .* a, 0\.50 × X\.$/);
+  const sentence = readmeSentence(answersOf({ a: 0.5, b: 4, c: 2 }));
+  assert.match(sentence, /: 4\.00 × X \(b\)\. The weakest of all: 0\.50 × X \(a\)\.$/);
 });
 
 test("twice and half are bars of equal length, on either side of the line at 1 ×", () => {

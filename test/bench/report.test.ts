@@ -71,7 +71,8 @@ test("a goal can apply to a column, absolute or relative to another contender", 
 
 test("a page keeps its handwritten text and gets the tables of the last run", () => {
   const place = (tables: string) => {
-    return `Before.\n\n<!-- written by npm run bench: some -->\n\n${tables}<!-- end of the written part -->\n\nAfter.\n`;
+    const begin = "<!-- written by npm run bench: some -->";
+    return `Before.\n\n${begin}\n\n${tables}<!-- end of the written part -->\n\nAfter.\n`;
   };
   const page = (text: string) => ({ path: "page.md", text });
   const once = replacePart(page(place("")), "some", "Table 1.");
@@ -90,6 +91,7 @@ test("wraps prose between words, and nothing else", () => {
     ["endless-word one", "endless-word\none"],
     ["one more - two", "one more -\ntwo"],
     ["one to do 2. two", "one to do 2.\ntwo"],
+    ["![one two three](a.svg)", "![one two three](a.svg)"],
     ["# one two three", "# one two three"],
     ["| one two | three |", "| one two | three |"],
     ["```\none two three\n```\none two three", "```\none two three\n```\none two\nthree"],

@@ -9,8 +9,7 @@ import { redisStore } from "tidegate/redis";
 import { patient } from "../../../test/support/patient.ts";
 import { answerMeasurements } from "../process/answer.ts";
 import { bytesOf } from "./in-redis.ts";
-import { FLEXIBLE } from "./size.ts";
-import { ALGORITHMS, HELD } from "./subjects.ts";
+import { ALGORITHMS, FLEXIBLE, HELD } from "./subjects.ts";
 
 const [name, keyCountText, timesText, portText] = process.argv.slice(2);
 const keyCount = Number(keyCountText);

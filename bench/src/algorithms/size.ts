@@ -9,9 +9,8 @@ import { startContender } from "../process/contender.ts";
 import { barOf, count, show } from "../report/figures.ts";
 import { type Measurement, ratio, type Section } from "../report/section.ts";
 import { programOf } from "../service/peers.ts";
-import { ALGORITHMS, HELD, OPEN_RESERVATION } from "./subjects.ts";
+import { ALGORITHMS, FLEXIBLE, HELD, OPEN_RESERVATION } from "./subjects.ts";
 
-export const FLEXIBLE = "rate-limiter-flexible";
 const FILE = new URL("./bytes.ts", import.meta.url);
 const KEYS = 100_000;
 const REDIS_KEYS = 1_000;

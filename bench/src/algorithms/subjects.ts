@@ -36,6 +36,7 @@ const BUCKET = tokenBucket({ capacity: MOST, refill: "100/s" });
 const SLIDING = slidingWindow({ limit: MOST, window: "1d" });
 const CALENDAR = calendarWindow({ limit: MOST, per: "month" });
 
+export const FLEXIBLE = "rate-limiter-flexible";
 export const THREE_KEYS = "three keys as one";
 export const RESERVATION = "reserve and settle";
 export const PERMIT = "permit and release";

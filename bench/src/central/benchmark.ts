@@ -6,10 +6,8 @@ import { measureInTurn } from "../process/contender.ts";
 import { barsOf, count, show } from "../report/figures.ts";
 import { ratio, type Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
+import { FLEXIBLE, PING, TIDEGATE } from "./names.ts";
 
-export const TIDEGATE = "Tidegate";
-export const FLEXIBLE = "rate-limiter-flexible";
-export const PING = "PING alone";
 const FILE = new URL("./contender.ts", import.meta.url);
 const KEYS = 10_000;
 const IN_FLIGHT = 1_024;

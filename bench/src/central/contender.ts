@@ -8,7 +8,7 @@ import { patient } from "../../../test/support/patient.ts";
 import { cpuUsOf } from "../hybrid/redis-use.ts";
 import { answerMeasurements } from "../process/answer.ts";
 import { closedLoop, openLoop, type Send } from "../process/load.ts";
-import { FLEXIBLE, PING, TIDEGATE } from "./benchmark.ts";
+import { FLEXIBLE, PING, TIDEGATE } from "./names.ts";
 
 const [which, portText, keyCountText] = process.argv.slice(2);
 const keyCount = Number(keyCountText);

@@ -12,7 +12,7 @@ const WAIT = "slowest check";
 
 /** Adds overrides until the service refuses one, the goal is reached, or the time is over. */
 export async function overridesSection({ quick }: Effort): Promise<Section> {
-  const seconds = quick ? 3 : 30;
+  const seconds = quick ? 3 : 20;
   const service = await startTidegate(POLICIES);
   const check = () => send("POST", service.httpPort, "/v1/check", { policy: "api", key: "other" });
   let end: string | undefined;

@@ -1,5 +1,5 @@
-// The scenario for five nodes with gossip, in processes and in the simulator: hot users above their limit, a partition of
-// two nodes against three, and a node that is killed and restarts.
+// The scenario for five nodes with gossip, in processes and in the simulator: hot users above their limit, a
+// partition of two nodes against three, and a node that is killed and restarts.
 
 import type { Buckets } from "../traffic/ideal.ts";
 

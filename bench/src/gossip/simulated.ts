@@ -63,7 +63,8 @@ export const partitionBenchmark: Benchmark = {
         name: "gossip",
         chart: {
           title: "Admitted ÷ ideal with gossip",
-          hint: "1 × is exact",
+          hint: "1 × is exact; logarithmic scale",
+          isRatios: true,
           groups: [bars(full!, "full"), bars(share!, "share")],
         },
         section: section!,

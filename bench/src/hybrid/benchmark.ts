@@ -42,7 +42,7 @@ async function runContenders(workload: Workload, { quick }: Effort): Promise<Sec
     results.set(contender, result);
   }
   const promise = (contender: string, column: string, atMost: number) => {
-    const title = `${contender}, ${workload.title.toLowerCase()}: ${column}`;
+    const title = `${workload.title}, ${contender}: ${column}`;
     return { title, contender, column, atMost, isPromise: true };
   };
   const deciders = [...results].map(([name, result]) => `- ${NAMES[name]}: ${decidersOf(result)}.`);
@@ -69,10 +69,10 @@ function answerOf(sections: readonly Section[]): Answer {
     question: "How many calls to Redis does hybrid save?",
     text:
       `In each of ${sections.length} workloads, ${NODES} nodes with \`hybrid\` send at least ` +
-      `**${percent(1 - Math.max(...all(COMMANDS)))} fewer** commands than one per request. A command can update many ` +
-      `keys: Redis writes up to ${show(Math.max(...all(UPDATES)), "per request")} values per request. The nodes admit ` +
-      `**${count(over)} units over the limit**, and at least ${show(Math.min(...all()), "of ideal")} as much as one ` +
-      "ideal limiter.",
+      `**${percent(1 - Math.max(...all(COMMANDS)))} fewer** commands than one per request. A command can update ` +
+      `many keys: Redis writes up to ${show(Math.max(...all(UPDATES)), "per request")} values per request. ` +
+      `The nodes admit **${count(over)} units over the limit**, and at least ${show(Math.min(...all()), "of ideal")} as ` +
+      "much as one ideal limiter.",
     name: "hybrid",
     chart: {
       title: COMMANDS,

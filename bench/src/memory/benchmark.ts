@@ -4,10 +4,8 @@ import type { Benchmark } from "../benchmark.ts";
 import { measureInTurn } from "../process/contender.ts";
 import { barsOf, show } from "../report/figures.ts";
 import { ratio, type Section } from "../report/section.ts";
+import { CHECK, FLEXIBLE, NOW } from "./names.ts";
 
-export const CHECK = "Tidegate, await check";
-export const NOW = "Tidegate, checkNow";
-export const FLEXIBLE = "rate-limiter-flexible";
 const NAMES = [CHECK, NOW, FLEXIBLE];
 const FILE = new URL("./contender.ts", import.meta.url);
 

@@ -4,7 +4,7 @@
 import { RateLimiterMemory } from "rate-limiter-flexible";
 import { createLimiter, tokenBucket } from "tidegate";
 import { answerMeasurements } from "../process/answer.ts";
-import { CHECK, FLEXIBLE, NOW } from "./benchmark.ts";
+import { CHECK, FLEXIBLE, NOW } from "./names.ts";
 
 const [which, keyCountText, outcome] = process.argv.slice(2);
 const keyCount = Number(keyCountText);

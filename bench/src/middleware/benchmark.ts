@@ -16,7 +16,7 @@ export const middlewareBenchmark: Benchmark = {
   async *run({ rounds, sliceMs }) {
     for (const [framework, ...names] of PAIRS) {
       // Two processes of the same code differ by a tenth, so each round has new ones.
-      const options = { file: FILE, names, args: [], rounds: 1, request: { sliceMs } };
+      const options = { file: FILE, names, args: [], rounds: 1, request: { sliceMs: sliceMs / 2 } };
       const starts: Record<string, number>[][][] = [];
       while (starts.length < rounds) starts.push(await measureInTurn(options));
       yield {

@@ -1,12 +1,11 @@
 // The text of docs/benchmarks.md, and the chart and the sentence of README.md. Words such as "ahead" follow from the
 // figures.
 
-import type { Answer, Comparison } from "../benchmark.ts";
+import type { Answer, Comparison, Run } from "../benchmark.ts";
 import { type Chart, describeChart } from "../report/chart.ts";
 import { show } from "../report/figures.ts";
 import type { Section } from "../report/section.ts";
 import { summarizeGoals } from "./goals-page.ts";
-import type { Run } from "./write-pages.ts";
 
 /** An answer, and the page in docs/measurements that has its table. */
 type PlacedAnswer = Answer & { readonly page: string };
@@ -22,8 +21,8 @@ export function mainPage(
 ): string {
   const all = comparisonsOf(answers);
   const line = (word: string, isIn: (ratio: number) => boolean) => {
-    const works = new Set(all.filter(({ ratio }) => isIn(ratio)).map(describe));
-    return works.size === 0 ? [] : [`- **${word}:** ${[...works].join("; ")}.`];
+    const some = all.filter(({ ratio }) => isIn(ratio)).map(describe);
+    return some.length === 0 ? [] : [`- **${word}:** ${some.join(", ")}.`];
   };
   const summary = [
     `- Tidegate is **ahead** in ${all.filter(({ ratio }) => ratio > 1 + NOISE).length} of these ${all.length} ` +
@@ -65,13 +64,13 @@ export function ratiosChart(answers: readonly Answer[]): Chart {
   };
 }
 
-/** Returns the three best ratios of different works, and the worst one. */
+/** Returns the best ratio to each other limiter, and the worst of all. */
 export function readmeSentence(answers: readonly Answer[]): string {
   const all = comparisonsOf(answers);
-  const best = all.filter(({ work }, at) => all.findIndex((one) => one.work === work) === at);
+  const best = all.filter(({ other }, at) => all.findIndex((one) => one.other === other) === at);
   return (
-    `Measured in [one run](docs/benchmarks.md): ${best.slice(0, 3).map(describe).join("; ")}. ` +
-    `The weakest result: ${describe(all.at(-1)!)}.`
+    `The best ratio to each, [in one run](docs/benchmarks.md): ${best.map(describe).join(", ")}. ` +
+    `The weakest of all: ${describe(all.at(-1)!)}.`
   );
 }
 
@@ -80,7 +79,7 @@ function comparisonsOf(answers: readonly Answer[]): Comparison[] {
 }
 
 function describe({ work, other, ratio }: Comparison): string {
-  return `${work}, ${show(ratio, "ratio")} ${other}`;
+  return `${show(ratio, "ratio")} ${other} (${work})`;
 }
 
 function picture(chart: Chart, name: string): string {

@@ -2,7 +2,7 @@
 
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { Benchmark } from "../benchmark.ts";
+import type { Benchmark, Run } from "../benchmark.ts";
 import { drawChart } from "../report/chart.ts";
 import { sectionToMarkdown } from "../report/markdown.ts";
 import { replacePart } from "../report/page.ts";
@@ -10,15 +10,6 @@ import type { Section } from "../report/section.ts";
 import { wrapProse } from "../report/wrap.ts";
 import { goalsPage } from "./goals-page.ts";
 import { mainPage, ratiosChart, readmeSentence } from "./main-page.ts";
-
-/** The results of a whole run: plain data that can be saved as JSON. */
-export interface Run {
-  readonly commit: string;
-  readonly machine: string;
-  readonly command: string;
-  /** The tables of each benchmark that has ended, by its name. */
-  readonly sections: Record<string, readonly Section[]>;
-}
 
 const SAME_RUN = "from the same run as the [benchmarks](../benchmarks.md)";
 const README_PART = "ratios";

@@ -29,7 +29,7 @@ const BAR = 16;
 const GAP = 10;
 const LABELS_END = 350;
 /** Room for the text beside the longest bar. */
-const TEXT = 84;
+const TEXT = 112;
 
 function colors({ ground, edge, text, muted, admitted, denied }: typeof LIGHT): string {
   return (

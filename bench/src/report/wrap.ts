@@ -1,5 +1,5 @@
 // Wraps the prose of a report to the width of the documents, so that two reports differ in lines and not in paragraphs.
-// Tables, headings and code stay unchanged.
+// Tables, headings, pictures and code stay unchanged.
 
 const COLUMNS = 120;
 
@@ -12,7 +12,7 @@ export function wrapProse(markdown: string, columns = COLUMNS): string {
   const lines = markdown.split("\n").map((line) => {
     const isFence = /^\s*(```|~~~)/.test(line);
     if (isFence) fenced = !fenced;
-    const stays = isFence || fenced || line.length <= columns || /^\s*(\||#)/.test(line);
+    const stays = isFence || fenced || line.length <= columns || /^\s*(\||#|!\[)/.test(line);
     return stays ? line : wrapLine(line, columns);
   });
   return lines.join("\n");

@@ -19,8 +19,8 @@ function answerGrpc(section: Section, single: Section): Answer {
     question: "How fast is the service over gRPC?",
     text:
       `On one core, it answers **${crab}** as many calls as throttlecrab (Rust), and **${gubernator}** as many as ` +
-      `gubernator (Go). With one call at a time, the ratios are ${times(single).join(" and ")}. All decide in memory. ` +
-      "The other two can use more cores in one process; Tidegate needs a process for each core.",
+      `gubernator (Go). With one call at a time, the ratios are ${times(single).join(" and ")}. ` +
+      "All decide in memory. The other two can use more cores in one process; Tidegate needs a process for each core.",
     name: "grpc",
     chart: {
       title: "gRPC calls on one core",

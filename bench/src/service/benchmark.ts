@@ -171,7 +171,7 @@ function cpuGoal(title: string, [contender, against]: [string, string], atMost: 
 async function measure(targets: readonly Target[], { rounds, sliceMs }: Effort) {
   const rows = targets.map((target) => ({ target, values: [] as number[], us: [] as number[] }));
   // Time for V8 to optimize the server's code.
-  for (const [, , load] of targets) await load(5 * sliceMs);
+  for (const [, , load] of targets) await load(8 * sliceMs);
   for (let round = 0; round < rounds; round += 1) {
     for (const { target, values, us } of round % 2 === 0 ? rows : rows.toReversed()) {
       const [, { pid }, load] = target;

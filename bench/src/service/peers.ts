@@ -69,7 +69,7 @@ export async function generateLoad(name: ProgramName, args: readonly string[]): 
 /** Returns the first and the last core that this process may use. */
 function cores(): { server: string; load: string } {
   const status = process.platform === "linux" ? readFileSync("/proc/self/status", "utf8") : "";
-  const [server, ...others] = /^Cpus_allowed_list:(.*)/m.exec(status)?.[1]!.match(/\d+/g) ?? [];
+  const [server, ...others] = /^Cpus_allowed_list:(.*)/m.exec(status)?.[1]?.match(/\d+/g) ?? [];
   if (others.length === 0) throw new Error("this benchmark needs Linux and two cores");
   return { server: server!, load: others.at(-1)! };
 }
