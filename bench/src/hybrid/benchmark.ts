@@ -70,9 +70,9 @@ function answerOf(sections: readonly Section[]): Answer {
     text:
       `In each of ${sections.length} workloads, ${NODES} nodes with \`hybrid\` send at least ` +
       `**${percent(1 - Math.max(...all(COMMANDS)))} fewer** commands than one per request. A command can update ` +
-      `many keys: Redis writes up to ${show(Math.max(...all(UPDATES)), "per request")} values per request. ` +
-      `The nodes admit **${count(over)} units over the limit**, and at least ${show(Math.min(...all()), "of ideal")} as ` +
-      "much as one ideal limiter.",
+      `many keys: Redis writes up to ${show(Math.max(...all(UPDATES)), "per request")} values per request. The ` +
+      `nodes admit **${count(over)} units over the limit**, and at least ${show(Math.min(...all()), "of ideal")} ` +
+      "as much as one ideal limiter.",
     name: "hybrid",
     chart: {
       title: COMMANDS,
