@@ -6,11 +6,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { type CodeBlock, codeBlocks, parseCodeBlocks } from "../support/code-blocks.ts";
-import { isLong } from "../support/size.ts";
 import { allFiles } from "../tidy/repository-files.ts";
 import { checkBlock } from "./check-block.ts";
 import { compile, programsOf } from "./programs.ts";
 import { runExamples } from "./run-examples.ts";
+import { onlyLong } from "../support/size.ts";
 
 const fence = (info: string, code: string) => `~~~${info}\n${code}\n~~~\n`;
 /** Pages with one mistake each, to show that this test can fail. */
@@ -41,9 +41,6 @@ const directory = mkdtempSync(join(tmpdir(), "tidegate-docs-"));
 after(() => rmSync(directory, { recursive: true }));
 const typeErrors = compile(directory, programs);
 
-/** `npm test` only compiles and parses the blocks of pages with these, which take many seconds. */
-const SLOW = /tidegate (-- )?(demo|simulate)|\bsimulate\(/;
-
 async function checkPage(page: string, blocks: readonly CodeBlock[]): Promise<void> {
   const problems = typeErrors.filter((error) => error.startsWith(`${page}/`));
   for (const [index, block] of blocks.entries()) {
@@ -52,16 +49,19 @@ async function checkPage(page: string, blocks: readonly CodeBlock[]): Promise<vo
     });
   }
   if (problems.length > 0) throw new Error(problems.join("\n"));
-  if (isLong || !blocks.some(({ code }) => SLOW.test(code))) await runExamples(page, blocks);
 }
 
 for (const { page, blocks } of pages) {
-  test(`the code of ${page} works`, () => checkPage(page, blocks));
+  test(`the code of ${page} is valid`, () => checkPage(page, blocks));
+  test(`the code of ${page} works`, { skip: onlyLong }, () => runExamples(page, blocks));
 }
 
 // A syntax error on any page also fails "a wrong import": the compiler then checks no types.
 for (const { name, page, blocks, message } of MISTAKES) {
-  test(`a page with ${name} fails`, () => assert.rejects(checkPage(page, blocks), message));
+  test(`a page with ${name} fails`, { skip: onlyLong }, async () => {
+    const checked = checkPage(page, blocks).then(() => runExamples(page, blocks));
+    await assert.rejects(checked, message);
+  });
 }
 
 test("an untested command fails if its page gives no reason for it", async () => {

@@ -12,10 +12,11 @@ import { eventually } from "../support/eventually.ts";
 import { followPage } from "../support/follow-page.ts";
 import { startRedis, withoutRedis } from "../support/redis-server.ts";
 import { ROOT, read } from "../tidy/repository-files.ts";
+import { onlyLong } from "../support/size.ts";
 
 const LOGIN = `curl -s localhost:8080/v1/check -H content-type:application/json -d '{"policy":"login","key":"ada"}'`;
 
-test("an admin token protects admin calls, and a command calls over TLS", () =>
+test("an admin token protects admin calls, and a command calls over TLS", { skip: onlyLong }, () =>
   followPage("docs/access.md", async (terminal, block) => {
     await terminal.start(block("token new"), "8082");
     await eventually(async () => assert.match(await terminal.run(LOGIN), /"allowed":true/));
@@ -45,7 +46,7 @@ test("the id of a denial leads to its key", () =>
     assert.match(await terminal.run(block("tgd_…").replace("…", id)), /\bada\b/);
   }));
 
-test("the service sends spans to the collector", (t) =>
+test("the service sends spans to the collector", { skip: onlyLong }, (t) =>
   followPage("docs/api.md", async (terminal, block) => {
     const collector = createServer((_, response) => response.end()).listen(0, "127.0.0.1");
     t.after(() => collector.close());
@@ -60,7 +61,7 @@ test("the service sends spans to the collector", (t) =>
 
 test(
   "files of envoyproxy/ratelimit are checked, served and imported",
-  { skip: withoutRedis },
+  { skip: onlyLong || withoutRedis },
   (t) =>
     followPage("docs/coming-from/envoy-ratelimit.md", async (terminal, block) => {
       const redis = await startRedis();

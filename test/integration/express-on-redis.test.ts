@@ -66,6 +66,7 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
       times.push(performance.now());
       res.send("sent");
     });
+    const startMs = performance.now();
     const responses = await Promise.all(
       Array.from({ length: 14 }, (_, at) => fetch(urls[at % 2]!)),
     );
@@ -73,9 +74,9 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
     assert.equal(statuses.filter((status) => status === 200).length, times.length);
     // Ten fit in the queue at once; more follow if their turn comes while others are still being sent.
     assert.ok(times.length >= 10, `${times.length} were admitted`);
-    const spanMs = Math.max(...times) - Math.min(...times);
-    // Allows one and a half turns for the travel time of the responses.
-    assert.ok(spanMs >= (times.length - 2.5) * PACE_MS, `${times.length} in ${spanMs} ms`);
+    // A busy machine delays requests, but cannot bring one before its turn. Half a turn is for the rounding of timers.
+    for (const [turn, atMs] of times.entries())
+      assert.ok(atMs - startMs >= (turn - 0.5) * PACE_MS, `turn ${turn} after ${atMs - startMs} ms`);
   });
 
   test("permits are shared and extended, and released when the client disconnects", async () => {

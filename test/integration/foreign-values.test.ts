@@ -142,7 +142,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
     }
   }
 
-  for (const limits of LIMITS) {
+  for (const limits of LIMITS.slice(0, sized(LIMITS.length, 3))) {
     const policy = createPolicy("api", { limits });
 
     test(`are ignored by the limits of ${policy.rules}${limits[0]!.soft ? ", soft" : ""}`, async () => {

@@ -9,6 +9,7 @@ import { dirname, join } from "node:path";
 import { after, describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { eventually } from "../support/eventually.ts";
+import { onlyLong } from "../support/size.ts";
 
 const scripts = new URL("../../scripts/", import.meta.url);
 const load = (name: string) => import(new URL(name, scripts).href);
@@ -133,7 +134,7 @@ test("a downloaded program runs from its own checkout, also if that was copied o
   }
 });
 
-test("the benchmarks use the redis-server on the PATH", async () => {
+test("the benchmarks use the redis-server on the PATH", { skip: onlyLong }, async () => {
   const directory = join(temporary, "redis");
   mkdirSync(directory);
   const version = '#!/bin/sh\necho "Redis server v=98.7.6 sha=00000000:0 bits=64"\n';

@@ -12,6 +12,7 @@ import {
 import { settled } from "../../packages/tidegate/test/support/manual-timer.ts";
 import { eventually } from "../support/eventually.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../support/redis-server.ts";
+import { onlyLong } from "../support/size.ts";
 
 const HOUR_MS = 3_600_000;
 const limits = [fixedWindow({ limit: 100, window: "1h" })];
@@ -86,7 +87,7 @@ describe("a store that fails on command", () => {
     ]);
   });
 
-  test("trap 8: an outage of an hour with ever new keys costs one probe per back-off step, and no memory", async () => {
+  test("trap 8: an outage of an hour with ever new keys costs one probe per back-off step, and no memory", { skip: onlyLong }, async () => {
     const { limiter, store, timer, goAway } = createGuardedLimiter(POLICIES);
     await goAway();
     // Until the report of the first failures is over.

@@ -12,6 +12,7 @@ import { createProgressBar } from "../../src/cli/progress-bar.ts";
 import { writeFiles } from "../../src/cli/simulate-files.ts";
 import { writeCsv } from "../../src/simulation/report-csv.ts";
 import { execute, runHere } from "./support.ts";
+import { onlyLong } from "../../../../test/support/size.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "tidegate-simulate-"));
 after(() => rmSync(directory, { recursive: true, force: true }));
@@ -35,7 +36,7 @@ const filesOf = () => {
   return ["a.json", "a.csv", "a.html"].map((file) => readFileSync(join(directory, file), "utf8"));
 };
 
-test("prints a table and writes the files, equal in each run", async () => {
+test("prints a table and writes the files, equal in each run", { skip: onlyLong }, async () => {
   const args = ["simulate", "two.yaml", "--json", "a.json", "--csv", "a.csv", "--html", "a.html"];
   const outcome = await execute(args, { directory });
   assert.deepEqual([outcome.code, outcome.stderr], [0, ""]);

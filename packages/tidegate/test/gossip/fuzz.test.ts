@@ -3,13 +3,13 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { onlyLong } from "../../../../test/support/size.ts";
 import { type Header, MAX_UNITS, MAX_VERSION } from "../../src/gossip/message.ts";
 import { CountedKey } from "../../src/gossip/register.ts";
 import { fixedWindow, slidingWindow, tokenBucket } from "../../src/index.ts";
 import { below, createSeededRandom } from "../../src/simulation/seeded-random.ts";
 import { Cluster, type ClusterNode } from "./cluster.ts";
 import { headerOf, messageOf, nodeStateOf, readWhole, writeRegister } from "./messages.ts";
+import { onlyLong } from "../../../../test/support/size.ts";
 
 const policies = {
   api: {
@@ -75,7 +75,7 @@ const counts = (events: readonly { readonly direction: string }[], direction: st
   return events.filter((event) => event.direction === direction).length;
 };
 
-test("random bytes are rejected, with and without a secret", async () => {
+test("random bytes are rejected, with and without a secret", { skip: onlyLong }, async () => {
   for (const secret of [undefined, SECRET]) {
     const { cluster, random, node } = await createTarget(1, secret);
     node.messages.length = 0;

@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { concurrency, fixedWindow, type Limiter } from "tidegate";
 import { settled } from "../support/manual-timer.ts";
 import { brief, createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
+import { onlyLong } from "../../../../test/support/size.ts";
 
 const HOUR_MS = 3_600_000;
 const request = { policy: "allow", key: "k" };
@@ -133,7 +134,7 @@ test("trap 6: a raised limit applies at once", async () => {
   assert.equal(asked(), 1);
 });
 
-test("while the store is unavailable, a denial applies for its whole time to retry, also for peeks", async () => {
+test("while the store is unavailable, a denial applies for its whole time to retry, also for peeks", { skip: onlyLong }, async () => {
   for (const policy of ["allow", "deny", "local"]) {
     const one = createGuardedLimiter();
     await settled();

@@ -14,6 +14,7 @@ import {
 import { heapUsed } from "../support/heap-used.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
+import { onlyLong } from "../../../../test/support/size.ts";
 
 /** Sizes of a key with a log, of one with a permit, and of a recorded answer with a short key and id, in bytes. */
 const LOG = 500;
@@ -233,7 +234,7 @@ test("an id for several keys takes more room than one for a single key", async (
   assert.equal((await limiter.peek({ ...a, cost: 0 })).remaining, 949, "it had to go");
 });
 
-test("records of reset keys and of reservations are bounded", async () => {
+test("records of reset keys and of reservations are bounded", { skip: onlyLong }, async () => {
   const limits = [tokenBucket({ capacity: 10, refill: "1/h" })];
   const { limiter } = create({ api: { limits } }, 1_000_000);
   const before = heapUsed();
@@ -263,7 +264,7 @@ for (const limits of [
   [slidingLog({ limit: 2, window: "1s" })],
 ]) {
   const name = limits[0]!.algorithm;
-  test(`trap 8: expired keys release their memory, and others keep their counts: ${name}`, () => {
+  test(`trap 8: expired keys release their memory, and others keep their counts: ${name}`, { skip: onlyLong }, () => {
     const { limiter, clock, store } = create({ api: { limits } }, 500_000_000);
     const check = (key: string, cost = 1) => limiter.checkNow({ policy: "api", key, cost })!;
     const before = heapUsed();
