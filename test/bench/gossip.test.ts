@@ -7,6 +7,7 @@ import { type Answers, judgeRun } from "../../bench/src/gossip/judge.ts";
 import { boundWhileCut, type Phase, type Scenario } from "../../bench/src/gossip/scenario.ts";
 import { simulateScenario } from "../../bench/src/gossip/simulated.ts";
 import { encodeBatch, readAdmitted } from "../../bench/src/grpc/messages.ts";
+import { onlyLong } from "../support/size.ts";
 
 const NONE = { bytesPerSecond: 0, messagesPerSecond: 0, cpu: 0, allSeenMs: 0 };
 
@@ -51,7 +52,9 @@ test("the bounds during a partition are the documented ones", () => {
   );
 });
 
-test("the simulator follows the scenario's partitions and crashes", async () => {
+test("the simulator follows the scenario's partitions and crashes", {
+  skip: onlyLong,
+}, async () => {
   const phases: readonly Phase[] = [
     { name: "steady", seconds: 2, begins: undefined },
     { name: "cut", seconds: 2, begins: "cut" },

@@ -8,6 +8,7 @@ import { CONTENDERS, type Workload } from "../../bench/src/hybrid/workloads.ts";
 import { admittedByIdeal } from "../../bench/src/traffic/ideal.ts";
 import { createSchedule } from "../../bench/src/traffic/schedule.ts";
 import { withoutRedis } from "../support/redis-server.ts";
+import { onlyLong } from "../support/size.ts";
 
 const WORKLOAD: Workload = {
   title: "Small",
@@ -50,7 +51,7 @@ test("a schedule follows its rate and Zipf's law, in order of time", () => {
 
 for (const contender of CONTENDERS) {
   test(`${contender}: sends requests to all nodes and counts the admitted ones`, {
-    skip: withoutRedis,
+    skip: onlyLong || withoutRedis,
   }, async () => {
     const result = await runWorkload({
       ...{ contender, workload: WORKLOAD, nodes: 2, perSecond: 600, durationMs: 1_000 },

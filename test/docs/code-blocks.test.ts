@@ -6,11 +6,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { type CodeBlock, codeBlocks, parseCodeBlocks } from "../support/code-blocks.ts";
+import { onlyLong } from "../support/size.ts";
 import { allFiles } from "../tidy/repository-files.ts";
 import { checkBlock } from "./check-block.ts";
 import { compile, programsOf } from "./programs.ts";
 import { runExamples } from "./run-examples.ts";
-import { onlyLong } from "../support/size.ts";
 
 const fence = (info: string, code: string) => `~~~${info}\n${code}\n~~~\n`;
 /** Pages with one mistake each, to show that this test can fail. */

@@ -11,8 +11,8 @@ import { POLICIES } from "../../packages/server/test/config/support.ts";
 import { eventually } from "../support/eventually.ts";
 import { followPage } from "../support/follow-page.ts";
 import { startRedis, withoutRedis } from "../support/redis-server.ts";
-import { ROOT, read } from "../tidy/repository-files.ts";
 import { onlyLong } from "../support/size.ts";
+import { ROOT, read } from "../tidy/repository-files.ts";
 
 const LOGIN = `curl -s localhost:8080/v1/check -H content-type:application/json -d '{"policy":"login","key":"ada"}'`;
 
@@ -37,7 +37,8 @@ test("an admin token protects admin calls, and a command calls over TLS", { skip
       .replace("…", token)
       .replace("limits.example.org", "127.0.0.1");
     await eventually(() => terminal.run(check));
-  }));
+  }),
+);
 
 test("the id of a denial leads to its key", () =>
   followPage("docs/admin.md", async (terminal, block) => {
@@ -57,7 +58,8 @@ test("the service sends spans to the collector", { skip: onlyLong }, (t) =>
     collector.on("request", ({ url }) => paths.push(url));
     await terminal.run(`${LOGIN} -H traceparent:00-${"a".repeat(32)}-${"b".repeat(16)}-01`);
     await eventually(() => assert.equal(paths[0], "/v1/traces"));
-  }));
+  }),
+);
 
 test(
   "files of envoyproxy/ratelimit are checked, served and imported",

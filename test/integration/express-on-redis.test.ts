@@ -76,7 +76,10 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
     assert.ok(times.length >= 10, `${times.length} were admitted`);
     // A busy machine delays requests, but cannot bring one before its turn. Half a turn is for the rounding of timers.
     for (const [turn, atMs] of times.entries())
-      assert.ok(atMs - startMs >= (turn - 0.5) * PACE_MS, `turn ${turn} after ${atMs - startMs} ms`);
+      assert.ok(
+        atMs - startMs >= (turn - 0.5) * PACE_MS,
+        `turn ${turn} after ${atMs - startMs} ms`,
+      );
   });
 
   test("permits are shared and extended, and released when the client disconnects", async () => {

@@ -87,7 +87,9 @@ describe("a store that fails on command", () => {
     ]);
   });
 
-  test("trap 8: an outage of an hour with ever new keys costs one probe per back-off step, and no memory", { skip: onlyLong }, async () => {
+  test("trap 8: an outage of an hour with ever new keys costs one probe per back-off step, and no memory", {
+    skip: onlyLong,
+  }, async () => {
     const { limiter, store, timer, goAway } = createGuardedLimiter(POLICIES);
     await goAway();
     // Until the report of the first failures is over.

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { eventually } from "../../../../test/support/eventually.ts";
 import { startRedis, withoutRedis } from "../../../../test/support/redis-server.ts";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { execute, start } from "./support.ts";
 
 const REDIS_SERVER = process.env.TIDEGATE_REDIS_SERVER;
@@ -42,7 +43,9 @@ const PHASES = [
 ];
 
 describe("demo", { skip: withoutRedis, concurrency: true }, () => {
-  test("starts, kills, restarts, freezes, resumes and stops a redis-server of its own", async () => {
+  test("starts, kills, restarts, freezes, resumes and stops a redis-server of its own", {
+    skip: onlyLong,
+  }, async () => {
     const { code, stdout, stderr } = await execute(demo("--seconds", "8"), { environment });
     assert.deepEqual([code, stderr], [0, ""]);
     assertInOrder(stdout, [
@@ -82,7 +85,9 @@ describe("demo", { skip: withoutRedis, concurrency: true }, () => {
     assert.equal(lives(pid), false);
   });
 
-  test("with --redis, cuts the connections and keeps the Redis running", async (context) => {
+  test("with --redis, cuts the connections and keeps the Redis running", {
+    skip: onlyLong,
+  }, async (context) => {
     const redis = await startRedis();
     context.after(() => redis.stop());
     await redis.client.config("SET", "requirepass", "p@ss");

@@ -8,6 +8,7 @@ import { connect, createServer } from "node:net";
 import { type TestContext, test } from "node:test";
 import { eventually } from "../../../../test/support/eventually.ts";
 import { freePort } from "../../../../test/support/free-port.ts";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { inDirectory } from "../config/support.ts";
 import {
   AS_TERMINAL,
@@ -18,7 +19,6 @@ import {
   runHere,
   start,
 } from "./support.ts";
-import { onlyLong } from "../../../../test/support/size.ts";
 
 const ANY_PORTS = {
   TIDEGATE_HTTP_PORT: "0",
@@ -162,7 +162,9 @@ test("the fourth concurrent job is denied until one is released", { skip: onlyLo
   assert.match(checked.stderr, /^tidegate: policy must have no concurrency limit/);
 });
 
-test("reserve, settle and check-every work from the command line", { skip: onlyLong }, async (t) => {
+test("reserve, settle and check-every work from the command line", {
+  skip: onlyLong,
+}, async (t) => {
   const { url } = await serve(t);
   const ask = (...args: string[]) => runHere(["check", ...args, "--url", url, "--json"]);
   const json = async (...args: string[]): Promise<Record<string, unknown>> => {
@@ -222,7 +224,9 @@ test("the command in the banner works", async (t) => {
   assert.deepEqual([decision.allowed, decision.policy], [true, "login"]);
 });
 
-test("SIGTERM and SIGINT drain and exit with 0; the log is JSON on standard error", { skip: onlyLong }, async (t) => {
+test("SIGTERM and SIGINT drain and exit with 0; the log is JSON on standard error", {
+  skip: onlyLong,
+}, async (t) => {
   for (const signal of ["SIGTERM", "SIGINT"] as const) {
     const { child, ended, banner } = await serve(t);
     child.kill(signal);
@@ -335,7 +339,9 @@ test("without a terminal, each line is JSON: also warnings, and the last error",
   assert.equal(child.exitCode, 1);
 });
 
-test("without a terminal, a wrong file and a wrong host are JSON, at any log level", { skip: onlyLong }, async () => {
+test("without a terminal, a wrong file and a wrong host are JSON, at any log level", {
+  skip: onlyLong,
+}, async () => {
   const environment = { ...ANY_PORTS, TIDEGATE_HOST: "192.0.2.1", TIDEGATE_LOG_LEVEL: "silent" };
   await inDirectory({ "tidegate.yaml": "policies: { api: 1 }\n" }, async (directory) => {
     const [file, host] = await Promise.all([

@@ -7,12 +7,12 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { tokenBucket } from "tidegate";
 import { type Report, simulate } from "tidegate/simulation";
+import { onlyLong } from "../../../../test/support/size.ts";
 import type { Context } from "../../src/cli/context.ts";
 import { createProgressBar } from "../../src/cli/progress-bar.ts";
 import { writeFiles } from "../../src/cli/simulate-files.ts";
 import { writeCsv } from "../../src/simulation/report-csv.ts";
 import { execute, runHere } from "./support.ts";
-import { onlyLong } from "../../../../test/support/size.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "tidegate-simulate-"));
 after(() => rmSync(directory, { recursive: true, force: true }));

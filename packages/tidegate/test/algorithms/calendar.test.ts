@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { onlyLong } from "../../../../test/support/size.ts";
 import {
   CALENDAR_PERIODS,
   type CalendarPeriod,
@@ -13,7 +14,6 @@ import {
   USUAL_STARTS,
   WEEKDAYS,
 } from "../../src/algorithms/calendar.ts";
-import { onlyLong } from "../../../../test/support/size.ts";
 
 const SECOND_US = 1_000_000;
 const HOUR_US = 3_600 * SECOND_US;
@@ -251,7 +251,9 @@ function isFirstDay(period: CalendarPeriod, startsOn: CalendarStart | undefined,
   return date.getUTCDate() === startsOn || (isLast && date.getUTCDate() < Number(startsOn));
 }
 
-test("a window starts when the wall clock first shows 00:00 of its first date, or skips it", { skip: onlyLong }, () => {
+test("a window starts when the wall clock first shows 00:00 of its first date, or skips it", {
+  skip: onlyLong,
+}, () => {
   everywhere((period, zone, nowUs, startsOn) => {
     for (const startUs of createCalendar(period, zone, startsOn).boundariesAround(nowUs)) {
       const shownUs = wallUs(zone, startUs);

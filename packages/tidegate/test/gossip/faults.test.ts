@@ -3,11 +3,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { fixedWindow, tokenBucket } from "../../src/index.ts";
 import { createSeededRandom } from "../../src/simulation/seeded-random.ts";
 import { Cluster, type ClusterOptions } from "./cluster.ts";
 import { ask, idealOf } from "./load.ts";
-import { onlyLong } from "../../../../test/support/size.ts";
 
 const CAPACITY = 100;
 const RATE = 100;
@@ -42,7 +42,9 @@ async function take(cluster: Cluster, node: number, units: number, policy: strin
   assert.equal(left, 0, "admitted in the end");
 }
 
-test("in steady overload all nodes together admit the limit in every second", { skip: onlyLong }, async () => {
+test("in steady overload all nodes together admit the limit in every second", {
+  skip: onlyLong,
+}, async () => {
   const cluster = await createCluster();
   const keys = Array.from({ length: 20 }, (_, index) => `user:${index}`);
   const ideal = idealOf(cluster, []);

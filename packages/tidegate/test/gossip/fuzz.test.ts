@@ -3,13 +3,13 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { type Header, MAX_UNITS, MAX_VERSION } from "../../src/gossip/message.ts";
 import { CountedKey } from "../../src/gossip/register.ts";
 import { fixedWindow, slidingWindow, tokenBucket } from "../../src/index.ts";
 import { below, createSeededRandom } from "../../src/simulation/seeded-random.ts";
 import { Cluster, type ClusterNode } from "./cluster.ts";
 import { headerOf, messageOf, nodeStateOf, readWhole, writeRegister } from "./messages.ts";
-import { onlyLong } from "../../../../test/support/size.ts";
 
 const policies = {
   api: {

@@ -3,12 +3,12 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { fixedWindow, tokenBucket } from "../../src/index.ts";
 import type { PolicyOptions } from "../../src/policy/policy.ts";
 import { createSeededRandom } from "../../src/simulation/seeded-random.ts";
 import { Cluster } from "./cluster.ts";
 import { ask } from "./load.ts";
-import { onlyLong } from "../../../../test/support/size.ts";
 
 const RATE = 100;
 const bucket = tokenBucket({ capacity: RATE, refill: `${RATE}/s` });
@@ -141,7 +141,9 @@ test("split by weights: each region admits its part, and sends nothing to others
   assert.deepEqual([...count.policies], ["day"], "others travel");
 });
 
-test("partitioned regions each continue, and share the limit again after the partition", { skip: onlyLong }, async () => {
+test("partitioned regions each continue, and share the limit again after the partition", {
+  skip: onlyLong,
+}, async () => {
   const cluster = await createCluster({ limits: [bucket] });
   const load = { policy: "api", keys: ["k"], perSecond: 60, random: createSeededRandom(5) };
   await ask(cluster, load, 5_000);

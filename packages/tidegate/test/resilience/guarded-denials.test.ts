@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { concurrency, fixedWindow, type Limiter } from "tidegate";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { settled } from "../support/manual-timer.ts";
 import { brief, createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
-import { onlyLong } from "../../../../test/support/size.ts";
 
 const HOUR_MS = 3_600_000;
 const request = { policy: "allow", key: "k" };
@@ -134,7 +134,9 @@ test("trap 6: a raised limit applies at once", async () => {
   assert.equal(asked(), 1);
 });
 
-test("while the store is unavailable, a denial applies for its whole time to retry, also for peeks", { skip: onlyLong }, async () => {
+test("while the store is unavailable, a denial applies for its whole time to retry, also for peeks", {
+  skip: onlyLong,
+}, async () => {
   for (const policy of ["allow", "deny", "local"]) {
     const one = createGuardedLimiter();
     await settled();

@@ -61,7 +61,9 @@ const EVERY_FAULT: readonly FaultOptions[] = [
   { fault: "partition", at: "4500ms", for: "500ms", nodes: [1, 2], lost: "answers" },
 ];
 
-test("the same seed gives the same report to the byte, and another seed a different one", { skip: onlyLong }, async () => {
+test("the same seed gives the same report to the byte, and another seed a different one", {
+  skip: onlyLong,
+}, async () => {
   const configurations = {
     central: { limits, onStoreFailure: "local" },
     hybrid: { limits, coordination: "hybrid", maxOvershoot: 0.1 },
@@ -343,7 +345,9 @@ test("convergence is checked only for limits that guarantee it", { skip: onlyLon
   assert.equal(await isJudged(slidingWindow({ limit: 500, window: "1s" })), false);
 });
 
-test("a limit split by weights is kept in each region, with gossip or with a store in each", { skip: onlyLong }, async () => {
+test("a limit split by weights is kept in each region, with gossip or with a store in each", {
+  skip: onlyLong,
+}, async () => {
   const weights = { limits, regions: { eu: 4, us: 1 } };
   const cut = [{ fault: "partition", at: "1s", for: "4s", sides: ["eu", "us"] }] as const;
   const { configurations } = await simulate(

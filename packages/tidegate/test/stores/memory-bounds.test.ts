@@ -11,10 +11,10 @@ import {
   slidingLog,
   tokenBucket,
 } from "tidegate";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { heapUsed } from "../support/heap-used.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
-import { onlyLong } from "../../../../test/support/size.ts";
 
 /** Sizes of a key with a log, of one with a permit, and of a recorded answer with a short key and id, in bytes. */
 const LOG = 500;
@@ -264,7 +264,9 @@ for (const limits of [
   [slidingLog({ limit: 2, window: "1s" })],
 ]) {
   const name = limits[0]!.algorithm;
-  test(`trap 8: expired keys release their memory, and others keep their counts: ${name}`, { skip: onlyLong }, () => {
+  test(`trap 8: expired keys release their memory, and others keep their counts: ${name}`, {
+    skip: onlyLong,
+  }, () => {
     const { limiter, clock, store } = create({ api: { limits } }, 500_000_000);
     const check = (key: string, cost = 1) => limiter.checkNow({ policy: "api", key, cost })!;
     const before = heapUsed();
