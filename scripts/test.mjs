@@ -1,8 +1,9 @@
 // `npm test`: installs missing packages, checks types and lint, and runs the tests that need only npm packages and
 // Redis, at a small size. `--fast` runs only the quick tests, which need no Redis. Other arguments (files, or options
 // of Node's test runner) run only those tests, without the checks.
-// `npm run test:long` passes `--long` first: the same tests at their full size, and the packed packages.
+// `npm run test:long` passes `--long` first: the tests that have a full size, at that size, and the packed packages.
 
+import { readdirSync, readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { ensurePackages, root } from "./shared/packages.mjs";
@@ -10,7 +11,7 @@ import { ensureRedisServer } from "./shared/redis-server.mjs";
 import { endWithNpm, runNode, runTests } from "./shared/test-runner.mjs";
 
 const TESTS = ["packages/*/test/**/*.test.ts", "test/!(outside|package)/**/*.test.ts"];
-const LONG_TESTS = [...TESTS, "test/package/*.test.ts"];
+const PACKAGE_TESTS = "test/package/*.test.ts";
 /** No test of these starts another process. */
 const FAST_TESTS = [
   "packages/tidegate/test/**/*.test.ts",
@@ -40,14 +41,34 @@ if (!isLong && (given.length === 0 || isFast)) {
 }
 // Many tests wait for servers, so twice as many files as cores keep the cores busy.
 const parallel = Math.min(2 * availableParallelism(), 8);
-const size = isLong ? { all: LONG_TESTS, timeoutMinutes: 20 } : { all: TESTS, timeoutMinutes: 5 };
+const size = isLong ? { all: longTests(), timeoutMinutes: 20 } : { all: TESTS, timeoutMinutes: 5 };
 const chosen = isFast ? { given: [], all: FAST_TESTS } : { given };
 const status = await runTests({ parallel, ...size, ...chosen, env });
 const seconds = Math.round(performance.now() / 1_000);
 console.log(`The run took ${Math.floor(seconds / 60)} min ${seconds % 60} s.`);
 if (!isLong)
-  console.log("`npm run test:long` runs all tests at their full size, also the skipped ones.");
+  console.log(
+    "`npm run test:long` runs the skipped tests, and the random ones at their full size.",
+  );
 process.exit(status !== 0 ? status : failed ? 1 : 0);
+
+/** Leaves out the files that `npm test` runs whole, unless the arguments select tests. */
+function longTests() {
+  if (given.length > 0) return [...TESTS, PACKAGE_TESTS];
+  const sized = [
+    ...readdirSync(join(root, "packages")).map((name) => `packages/${name}/test`),
+    "test",
+  ]
+    .flatMap((folder) =>
+      readdirSync(join(root, folder), { recursive: true }).map((name) => join(folder, name)),
+    )
+    .filter(
+      (file) =>
+        file.endsWith(".test.ts") &&
+        /from "[^"]*\/size\.ts"/.test(readFileSync(join(root, file), "utf8")),
+    );
+  return [...sized, PACKAGE_TESTS];
+}
 
 function redisEnvironment() {
   if (process.env.TIDEGATE_TEST_WITHOUT_REDIS === "1") {

@@ -6,12 +6,16 @@ import { inspect, styleText } from "node:util";
 // biome-ignore lint/style/noDefaultExport: Node reads the default export.
 export default async function* report(events) {
   const failures = [];
+  const lateErrors = [];
   /** Text that the tests printed, such as the command that replays a failure, by file. */
   const outputs = new Map();
   for await (const { type, data } of events) {
     const file = data.file === undefined ? undefined : relative(process.cwd(), data.file);
     if (type === "test:stdout" || type === "test:stderr") {
       outputs.set(file, (outputs.get(file) ?? "") + data.message);
+    } else if (type === "test:diagnostic" && data.message.startsWith("Error: ")) {
+      // An exception after the end of its test. Node names no file, and the file's own failure has no reason.
+      lateErrors.push(`${data.message}\n`);
     } else if (type === "test:fail" && data.details.error.failureType !== "subtestsFailed") {
       failures.push({ ...data, file });
       const [reason] = data.details.error.message.split("\n");
@@ -21,6 +25,7 @@ export default async function* report(events) {
       yield `${mark} ${file} ${styleText("dim", `(${describe(data)})`)}\n`;
     } else if (type === "test:summary") {
       yield* details(failures, outputs);
+      yield* lateErrors;
       yield `\n${describe(data)}\n`;
     }
   }

@@ -91,7 +91,19 @@ async function takeTurn(lock) {
     if (error.code === "EEXIST") return takeTurn(lock);
     throw error;
   }
-  if (wasInterrupted) removePackages(lock);
+  if (wasInterrupted && directory !== root) removePackages(lock);
+  else if (wasInterrupted) removeRemains(lock);
+}
+
+/** Keeps the packages of the service if an earlier install finished them: npm writes its record last. */
+function removeRemains(lock) {
+  const service = serviceEntries(lock);
+  if (!isRecorded(directory, service)) return removePackages(lock);
+  for (const path of Object.keys(lock))
+    if (path.includes("node_modules/") && !(path in service)) remove(join(directory, path));
+  const recorded = Object.entries(readPackages(join(directory, RECORD)));
+  const packages = Object.fromEntries(recorded.filter(([path]) => path in service));
+  write(join(directory, RECORD), { lockfileVersion: 3, packages });
 }
 
 function isBusy() {

@@ -41,7 +41,7 @@ test("the summary counts wins, and names every other result", () => {
 
 test("the README names the weakest result beside the best", () => {
   const sentence = readmeSentence(answersOf({ a: 0.5, b: 4, c: 2 }));
-  assert.match(sentence, /: 4\.00 × X \(b\)\. The weakest of all: 0\.50 × X \(a\)\.$/);
+  assert.match(sentence, /Beside X: 0\.50 × \(a\) to 4\.00 × \(b\)\.$/);
 });
 
 test("twice and half are bars of equal length, on either side of the line at 1 ×", () => {

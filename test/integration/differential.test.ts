@@ -11,7 +11,7 @@ import { holdEqual } from "../support/hold-equal.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../support/redis-server.ts";
 import { onlyLong, sized } from "../support/size.ts";
 
-const HISTORIES = sized(2_000, 60);
+const HISTORIES = sized(2_000, 40);
 const SEEDS = JSON.parse(
   readFileSync(new URL("../fixtures/differential-seeds.json", import.meta.url), "utf8"),
 ) as { algorithm: Limit["algorithm"]; seed: number; restarts: boolean; numRuns?: number }[];

@@ -178,7 +178,9 @@ describe("a Redis that hangs", options, () => {
     await server.stop();
   });
 
-  test("one master of a Cluster: only its keys reject, in time, and they recover", async () => {
+  test("one master of a Cluster: only its keys reject, in time, and they recover", {
+    skip: onlyLong,
+  }, async () => {
     const cluster = await startRedisCluster();
     const [hung] = cluster.nodes;
     const fresh = open({ url: cluster.url });

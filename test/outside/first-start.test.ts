@@ -1,7 +1,7 @@
 // `npm start` and `npm test` in a fresh copy of the repository, in the order in which a newcomer runs them.
 
 import assert from "node:assert/strict";
-import { execFileSync, spawn } from "node:child_process";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
 import {
   cpSync,
@@ -20,16 +20,11 @@ import { assertServesDashboard } from "../support/dashboard-files.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePort } from "../support/free-port.ts";
 import { userEnvironment } from "../support/packed.ts";
-import { ROOT, read } from "../tidy/repository-files.ts";
+import { allFiles, ROOT, read } from "../tidy/repository-files.ts";
 
 const clone = mkdtempSync(join(tmpdir(), "tidegate first start "));
 const at = (path: string) => join(clone, path);
-const listed = execFileSync("git", ["ls-files", "-coz", "--exclude-standard"], {
-  cwd: ROOT,
-  encoding: "utf8",
-});
-for (const path of listed.split("\0").filter((one) => one !== "" && existsSync(join(ROOT, one))))
-  cpSync(join(ROOT, path), at(path));
+for (const path of allFiles()) cpSync(join(ROOT, path), at(path));
 mkdirSync(at("node_modules/.cache/kept"), { recursive: true });
 
 /** Makes Node pass for one that is too old, unless it is one that the scripts installed. */
@@ -70,8 +65,11 @@ async function serve(variables?: Record<string, string>) {
 }
 
 /** The first step of `npm test`. */
-const installAll = () =>
-  start(["-e", 'import("./scripts/shared/packages.mjs").then((m) => m.ensurePackages())']).ended();
+const INSTALL_ALL = [
+  "-e",
+  'import("./scripts/shared/packages.mjs").then((m) => m.ensurePackages())',
+];
+const installAll = () => start(INSTALL_ALL).ended();
 const fileIds = () =>
   ["node_modules/preact/package.json", "packages/server/node_modules/commander/package.json"].map(
     (path) => statSync(at(path)).ctimeMs,
@@ -94,12 +92,15 @@ test("a killed install heals; two starts at once install only the service, once,
   await Promise.all(services.map((service) => service.stop()));
 });
 
-test("an old Node gets the pinned one; its service survives the install of all packages", async () => {
+test("an old Node gets the pinned one; its service survives installs of all packages, also a killed one", async () => {
   const port = await freePort();
   const service = await serve({ NODE_OPTIONS: OLD_NODE, TIDEGATE_ADMIN_PORT: String(port) });
   const { node } = JSON.parse(read("package.json")).devDependencies;
   assert.ok(service.output.startsWith(`Installing Node ${node} `), service.output);
   const before = fileIds();
+  const killed = start(INSTALL_ALL);
+  await eventually(() => assert.ok(existsSync(at("node_modules/koa"))), 240_000);
+  await killed.stop("SIGKILL");
   const { code, output } = await installAll();
   assert.equal(code, 0, output);
   assert.match(output, /^ {2}\d+ s: \d+ of \d+ packages$/m);

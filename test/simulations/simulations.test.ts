@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { onlyLong, sized } from "../support/size.ts";
 import { runSeed } from "./run-seed.ts";
 
-const SEEDS = sized(500, 12);
+const SEEDS = sized(500, 8);
 /** A test has a time limit, so each runs a part of the seeds. */
 const SEEDS_IN_TEST = sized(50, 4);
 const checks = new Set<string>();

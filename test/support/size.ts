@@ -1,5 +1,5 @@
-// `npm run test:long` runs every test at its full size. `npm test` runs the same tests with fewer random cases, and
-// leaves out those that are slow at any size.
+// `npm run test:long` runs the files that import this one at their full size. `npm test` gives them fewer random
+// cases, and leaves out tests that are slow at any size.
 
 /** Whether tests run at their full size. */
 export const isLong = process.env.TIDEGATE_TEST_LONG === "1";

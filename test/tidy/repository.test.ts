@@ -118,6 +118,17 @@ test("the Redis script has the current Lua files", () => {
   assert.equal(status, 0, stderr);
 });
 
+test("no ignored file is committed", () => {
+  const args = ["ls-files", "--cached", "--ignored", "--exclude-standard"];
+  assert.equal(spawnSync("git", args, { cwd: ROOT, encoding: "utf8" }).stdout, "");
+});
+
+holds(
+  "only test files ask for the size of the run, because `npm run test:long` finds them by that",
+  files.filter((path) => path.endsWith(".ts") && !path.endsWith(".test.ts")),
+  (_path, text) => (text.includes('/size.ts"') ? ["imports size.ts"] : []),
+);
+
 const referable = { exists, read, scripts: Object.keys(manifestOf(".").scripts ?? {}) };
 const documents = files.filter((path) => path.endsWith(".md"));
 holds("links in documents resolve", documents, (path, text) => linkProblems(path, text, referable));

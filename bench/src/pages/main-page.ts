@@ -64,14 +64,18 @@ export function ratiosChart(answers: readonly Answer[]): Chart {
   };
 }
 
-/** Returns the best ratio to each other limiter, and the worst of all. */
+/** Returns the range of the ratios to each other limiter, as text for those who cannot see the chart. */
 export function readmeSentence(answers: readonly Answer[]): string {
-  const all = comparisonsOf(answers);
-  const best = all.filter(({ other }, at) => all.findIndex((one) => one.other === other) === at);
-  return (
-    `The best ratio to each, [in one run](docs/benchmarks.md): ${best.map(describe).join(", ")}. ` +
-    `The weakest of all: ${describe(all.at(-1)!)}.`
+  const ranges = Array.from(
+    Map.groupBy(comparisonsOf(answers), ({ other }) => other),
+    ([other, own]) => {
+      const ends = new Set(
+        [own.at(-1)!, own[0]!].map(({ ratio, work }) => `${show(ratio, "ratio")} (${work})`),
+      );
+      return `${other}: ${[...ends].join(" to ")}`;
+    },
   );
+  return `All from [one run](docs/benchmarks.md). Beside ${ranges.join("; ")}.`;
 }
 
 function comparisonsOf(answers: readonly Answer[]): Comparison[] {

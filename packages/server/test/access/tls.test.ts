@@ -14,6 +14,7 @@ import { credentials } from "@grpc/grpc-js";
 import { Redis } from "ioredis";
 import { httpTransport } from "tidegate/gossip";
 import { eventually } from "../../../../test/support/eventually.ts";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { hashToken } from "../../src/access/token.ts";
 import { loadConfiguration } from "../../src/config/load-configuration.ts";
 import { execute, runHere } from "../cli/support.ts";
@@ -207,7 +208,9 @@ for (const wrong of [{ key: NEW.key }, { ca: "" }, { cert: "half" }]) {
   });
 }
 
-test("a node sends and receives gossip with its renewed certificate", async (context) => {
+test("a node sends and receives gossip with its renewed certificate", {
+  skip: onlyLong,
+}, async (context) => {
   const other = await httpTransport({ listen: "127.0.0.1:0", members: [], tls: NEW });
   context.after(() => other.close());
   let received = 0;

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import type { Decision } from "tidegate";
 import { eventually } from "../../../../test/support/eventually.ts";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { adminOf, bucket, temporaryDirectory } from "../admin/support.ts";
 import { start } from "../cli/support.ts";
 import { createHttpClient } from "../service-support.ts";
@@ -79,7 +80,9 @@ test("a swapped link is a change, as in a ConfigMap", async (context) => {
   }
 });
 
-test("changes survive a kill, and are reported if they hide or no longer fit the file", async (context) => {
+test("changes survive a kill, and are reported if they hide or no longer fit the file", {
+  skip: onlyLong,
+}, async (context) => {
   const directory = temporaryDirectory(context);
   const file = join(directory, "tidegate.yaml");
   writeFileSync(file, fileWith(10));

@@ -9,6 +9,7 @@ import {
   type Limiter,
   type LimiterOptions,
 } from "tidegate";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { countedKey } from "../../src/policy/counted-key.ts";
 import { heapUsed } from "../support/heap-used.ts";
 import { createManualClock } from "../support/manual-clock.ts";
@@ -93,7 +94,9 @@ for (const [name, call] of Object.entries(calls)) {
   });
 }
 
-test("trap 8: 60,000 keys of 1,024 characters take less than 20 MB", async () => {
+test("trap 8: 60,000 keys of 1,024 characters take less than 20 MB", {
+  skip: onlyLong,
+}, async () => {
   const limiter = createLimiter({ policies: { api: { limits } } });
   const before = heapUsed();
   for (let index = 0; index < 60_000; index += 1) {

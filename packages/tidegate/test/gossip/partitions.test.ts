@@ -114,7 +114,9 @@ test('a window in a partition: "full" admits it at most once per side, "share" o
   }
 });
 
-test("a one-way partition admits no more than a full one, and heals", async () => {
+test("a one-way partition admits no more than a full one, and heals", {
+  skip: onlyLong,
+}, async () => {
   for (const partition of ["full", "share"] as const) {
     const cluster = await createCluster(partition, 6);
     const load = loadOf(6);

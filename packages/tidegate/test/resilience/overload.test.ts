@@ -69,7 +69,9 @@ for (const coordination of ["central", "hybrid"] as const) {
   for (const onStoreFailure of ANSWERS) {
     for (const [name, call] of Object.entries(CALLS)) {
       test(`trap 32: a flood of ${name} gets its limit (${coordination}, ${onStoreFailure})`, {
-        skip: onStoreFailure !== "allow" && onlyLong,
+        skip:
+          (onStoreFailure !== "allow" || (coordination === "hybrid" && name !== "checks")) &&
+          onlyLong,
       }, async () => {
         const { paced, limiter, events } = createPaced({ coordination, onStoreFailure });
         await assertFloodIsLimited(paced, async (keys) => {

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import v8 from "node:v8";
 import { type Clock, fixedWindow, memoryStore, slidingLog, tokenBucket } from "tidegate";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { createPolicy } from "../../src/policy/policy.ts";
 import { defaultMaxBytes } from "../../src/stores/memory.ts";
 import { createManualClock } from "../support/manual-clock.ts";
@@ -71,7 +72,9 @@ test("drops the key with the least usage, so a flood of new keys evicts itself",
   assert.ok(kept >= 495, `${kept} of 500: all 16 samples are heavy ones once in 65,536 evictions`);
 });
 
-test("trap 9: new keys have room in shared counts if every other key is being limited", () => {
+test("trap 9: new keys have room in shared counts if every other key is being limited", {
+  skip: onlyLong,
+}, () => {
   const clock = createManualClock();
   const { store, told } = createBounded(50, clock);
   for (let index = 10; index < 60; index += 1) store.decide(bucket, `k${index}`, 10, true);

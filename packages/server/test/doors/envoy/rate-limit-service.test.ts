@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { freePort } from "../../../../../test/support/free-port.ts";
 import { extendDeadlines } from "../../../../../test/support/patient.ts";
 import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
-import { sized } from "../../../../../test/support/size.ts";
+import { onlyLong, sized } from "../../../../../test/support/size.ts";
 import { hashToken } from "../../../src/access/token.ts";
 import { keyOf, toBytes } from "../../../src/doors/envoy/descriptor-key.ts";
 import { createRuleTree, findRule } from "../../../src/doors/envoy/rule-tree.ts";
@@ -176,7 +176,9 @@ test("256 descriptors are decided as one, and a request with more is denied", as
   assert.match(JSON.stringify(log.lines), /descriptors must be at most 256 with a limit, got 257/);
 });
 
-test("a message that is too large is denied, because Envoy would admit after an error", async (context) => {
+test("a message that is too large is denied, because Envoy would admit after an error", {
+  skip: onlyLong,
+}, async (context) => {
   const { ask, log } = await serve(context);
   assert.equal(await ask(...Array(80).fill(`user=${"x".repeat(58_000)}`)), "OVER_LIMIT");
   assert.match(JSON.stringify(log.lines), /a message must have at most 4194304 bytes/);
