@@ -178,9 +178,7 @@ describe("a Redis that hangs", options, () => {
     await server.stop();
   });
 
-  test("one master of a Cluster: only its keys reject, in time, and they recover", {
-    skip: onlyLong,
-  }, async () => {
+  test("one master of a Cluster: only its keys reject, in time, and they recover", async () => {
     const cluster = await startRedisCluster();
     const [hung] = cluster.nodes;
     const fresh = open({ url: cluster.url });

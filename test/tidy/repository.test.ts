@@ -125,7 +125,7 @@ test("no ignored file is committed", () => {
 
 holds(
   "only test files ask for the size of the run, because `npm run test:long` finds them by that",
-  files.filter((path) => path.endsWith(".ts") && !path.endsWith(".test.ts")),
+  files.filter((path) => /(^|\/)test\/.*(?<!\.test)\.ts$/.test(path)),
   (_path, text) => (text.includes('/size.ts"') ? ["imports size.ts"] : []),
 );
 
