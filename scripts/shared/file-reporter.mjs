@@ -18,7 +18,10 @@ export default async function* report(events) {
       lateErrors.push(`${data.message}\n`);
     } else if (type === "test:fail" && data.details.error.failureType !== "subtestsFailed") {
       failures.push({ ...data, file });
-      const [reason] = data.details.error.message.split("\n");
+      const { cause, message } = data.details.error;
+      const reason = String(cause?.message ?? message)
+        .replace(/\s+/g, " ")
+        .slice(0, 300);
       yield styleText("red", `✖ ${file}: ${data.name}: ${reason}\n`);
     } else if (type === "test:summary" && file !== undefined) {
       const mark = data.success ? styleText("green", "✔") : styleText("red", "✖");

@@ -6,10 +6,11 @@ import { test } from "node:test";
 import { codeBlocks } from "../support/code-blocks.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePort } from "../support/free-port.ts";
+import { onlyLong } from "../support/size.ts";
 import { ROOT } from "../tidy/repository-files.ts";
 
 for (const name of ["express", "fastify", "hono", "koa", "fetch"]) {
-  test(`the start page for ${name} denies the fourth request`, async (t) => {
+  test(`the start page for ${name} denies the fourth request`, { skip: onlyLong }, async (t) => {
     const port = String(await freePort());
     const code = codeBlocks(`docs/start/${name}.md`).find(
       ({ language }) => language === "js",

@@ -17,6 +17,7 @@ import { redisStore } from "tidegate/redis";
 import { startNode } from "../../packages/server/test/admin/support.ts";
 import { eventually } from "../support/eventually.ts";
 import { startRedis, startRedisCluster, withoutRedis } from "../support/redis-server.ts";
+import { onlyLong } from "../support/size.ts";
 
 const SECURITY = new URL("../../SECURITY.md", import.meta.url);
 const SCRIPTS = new URL("../../packages/tidegate/src/stores/redis/", import.meta.url);
@@ -103,7 +104,7 @@ test("trap 24: a ping fails without a permission that the policies need", {
 });
 
 test("in a Redis Cluster the user needs the two commands that SECURITY.md adds", {
-  skip: withoutRedis,
+  skip: onlyLong || withoutRedis,
 }, async (context) => {
   const added = /a Redis Cluster `([^`]*)`/.exec(readFileSync(SECURITY, "utf8"));
   assert.ok(added, "SECURITY.md has the commands");

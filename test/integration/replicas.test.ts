@@ -75,7 +75,9 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
     },
   };
   for (const [name, connect] of Object.entries(clients)) {
-    test(`${name}: while the replica is frozen, the failure policy answers`, async (context) => {
+    test(`${name}: while the replica is frozen, the failure policy answers`, {
+      skip: onlyLong,
+    }, async (context) => {
       const { master, replica } = await startPair();
       context.after(() => Promise.all([master.stop(), replica.stop()]));
       const { options, end } = await connect(master);

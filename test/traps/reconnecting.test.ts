@@ -49,7 +49,9 @@ const freeze = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0
 const closeOthers = ({ client }: RedisServer) => client.call("CLIENT", "KILL", "TYPE", "normal");
 
 describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
-  test("trap 37: a process that wakes counts its first check, with every client", async (context) => {
+  test("trap 37: a process that wakes counts its first check, with every client", {
+    skip: onlyLong,
+  }, async (context) => {
     const [server, cluster] = await Promise.all([startRedis(), startRedisCluster()]);
     const ioredis = new Redis(server.port, { autoResendUnfulfilledCommands: false });
     const redis = await createClient({ url: server.url })

@@ -16,6 +16,7 @@ import {
   startRedisCluster,
   withoutRedis,
 } from "../support/redis-server.ts";
+import { onlyLong } from "../support/size.ts";
 
 const limits = [fixedWindow({ limit: 100, window: "36500d" })];
 const request = { policy: "api", key: "a" };
@@ -77,7 +78,9 @@ const CLIENTS: Readonly<Record<string, (port: number, context: TestContext) => R
 describe("a first check", { skip: withoutRedis }, () => {
   for (const [name, optionsOf] of Object.entries(CLIENTS)) {
     for (const coordination of ["central", "hybrid"] as const) {
-      test(`trap 23: is counted after a slow connection: ${name}, ${coordination}`, async (context) => {
+      test(`trap 23: is counted after a slow connection: ${name}, ${coordination}`, {
+        skip: coordination === "hybrid" && onlyLong,
+      }, async (context) => {
         const isCluster = name.includes("Cluster");
         const cluster = isCluster ? await startRedisCluster() : undefined;
         const server = cluster === undefined ? await startRedis() : cluster.nodes[0]!;

@@ -189,7 +189,9 @@ for (const [name, door] of Object.entries(DOORS)) {
 }
 
 for (const onStoreFailure of ["allow", "deny", "local"] as const) {
-  test(`trap 32: the client denies the calls of a burst that find no turn (${onStoreFailure})`, async (context) => {
+  test(`trap 32: the client denies the calls of a burst that find no turn (${onStoreFailure})`, {
+    skip: onStoreFailure !== "allow" && onlyLong,
+  }, async (context) => {
     const { paced, service } = await start(context, {
       coordination: "local",
     });

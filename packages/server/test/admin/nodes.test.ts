@@ -48,7 +48,7 @@ const isBlocked = async (node: Node, key: string) =>
 
 for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
   const options = {
-    skip: (kind === "Redis Cluster" && onlyLong) || (kind !== "gossip" && withoutRedis),
+    skip: (kind !== "Redis" && onlyLong) || (kind !== "gossip" && withoutRedis),
   };
 
   test(

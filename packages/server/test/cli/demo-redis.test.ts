@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { eventually } from "../../../../test/support/eventually.ts";
 import { startRedis, withoutRedis } from "../../../../test/support/redis-server.ts";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { execute, type Outcome, start } from "./support.ts";
 
 /** Runs the first part of the demo, and stops it like Ctrl-C. */
@@ -31,7 +32,7 @@ test("nodes with separate connections share one limit in Redis", {
 });
 
 test("a Redis that refuses writes is reported", {
-  skip: withoutRedis,
+  skip: onlyLong || withoutRedis,
 }, async (t) => {
   const redis = await startRedis();
   t.after(() => redis.stop());
@@ -42,7 +43,7 @@ test("a Redis that refuses writes is reported", {
   assert.match(full.stderr, /cannot be used: .*OOM/);
 });
 
-test("the error names a missing Redis password", { skip: withoutRedis }, async (t) => {
+test("the error names a missing Redis password", { skip: onlyLong || withoutRedis }, async (t) => {
   const redis = await startRedis();
   t.after(() => redis.stop());
   await redis.client.config("SET", "requirepass", "hunter2");

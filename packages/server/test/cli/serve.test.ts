@@ -105,7 +105,7 @@ for (const [name, output] of [
   ["the pipe is closed", "pipe"],
 ] as const) {
   test(`a service keeps running if it cannot write its log: ${name}`, {
-    skip: output === FULL && !existsSync(FULL),
+    skip: onlyLong || (output === FULL && !existsSync(FULL)),
   }, async (t) => {
     const port = await freePort();
     const target = output === "pipe" ? output : openSync(output, "w");
@@ -194,7 +194,9 @@ test("reserve, settle and check-every work from the command line", {
   assert.ok((refunded.remaining as number) >= (before.remaining as number) + 5);
 });
 
-test("--peek takes nothing, and a real process has the same exit code", async (t) => {
+test("--peek takes nothing, and a real process has the same exit code", {
+  skip: onlyLong,
+}, async (t) => {
   const { url } = await serve(t);
   const args = ["check", "login", "a key/ü&x=1", "--url", url];
   const first = await execute([...args, "--peek", "--cost", "5"]);
@@ -243,7 +245,9 @@ test("SIGTERM and SIGINT drain and exit with 0; the log is JSON on standard erro
   }
 });
 
-test("a second signal exits with 1 at once, even with calls in flight", async (t) => {
+test("a second signal exits with 1 at once, even with calls in flight", {
+  skip: onlyLong,
+}, async (t) => {
   const { child, ended, url, stderr } = await serve(t, { TIDEGATE_DRAIN_TIMEOUT: "1h" });
   const { hostname, port } = new URL(url);
   const socket = connect(Number(port), hostname);
@@ -321,7 +325,9 @@ function logOf({ stdout, stderr }: Outcome): Record<string, unknown>[] {
     .map((line) => JSON.parse(line));
 }
 
-test("without a terminal, each line is JSON: also warnings, and the last error", async () => {
+test("without a terminal, each line is JSON: also warnings, and the last error", {
+  skip: onlyLong,
+}, async () => {
   const hook =
     'process.on("SIGUSR2", () => { process.emitWarning("odd"); setImmediate(() => null.x); })';
   const nodeOptions = [`--import=data:text/javascript,${encodeURIComponent(hook)}`];

@@ -134,7 +134,7 @@ for (const [args, expected] of mistakes) {
   });
 }
 
-test("Ctrl-C ends it early with a summary", async (t) => {
+test("Ctrl-C ends it early with a summary", { skip: onlyLong }, async (t) => {
   const { grpc } = await startService(t);
   const running = start(["load", "--url", grpc, "--rate", "10", "--duration", "1h"]);
   await eventually(() => assert.match(running.stdout(), /\n +\d+ s /, running.stderr()));

@@ -85,7 +85,9 @@ test("a service can stop before it has joined, and a failed start closes everyth
   await assert.rejects(startTestService(context, wrong), { field: "defaultPolicy" });
 });
 
-test("a service joins and is ready even if the store of other policies is away", async (context) => {
+test("a service joins and is ready even if the store of other policies is away", {
+  skip: onlyLong,
+}, async (context) => {
   const store = createManualStore();
   store.pingAnswer = async () => {
     throw new TidegateError("STORE_UNAVAILABLE", "refused");

@@ -7,6 +7,7 @@ import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
 import { eventually } from "../../../../test/support/eventually.ts";
+import { onlyLong } from "../../../../test/support/size.ts";
 import type { Configuration } from "../../src/configuration.ts";
 import { accepted, load, refused } from "../config/support.ts";
 import { createManualStore, createManualTimers, startTestService } from "../service-support.ts";
@@ -96,7 +97,9 @@ test("there is no span without a valid, sampled trace of an accepted caller", as
   assert.deepEqual(await spans(), []);
 });
 
-test("a failing collector is logged once, and checks go on", async (context) => {
+test("a failing collector is logged once, and checks go on", {
+  skip: onlyLong,
+}, async (context) => {
   const { grpc, collector, log, spans } = await start(context);
   for (const [index, status] of [404, 404, 200].entries()) {
     collector.status = status;

@@ -107,7 +107,9 @@ test("a node that restarts with empty memory recovers its admissions from peers"
   assert.ok(cluster.nodes[0]!.status().peers.every(({ state }) => state === "reachable"));
 });
 
-test("a node that restarts every second adds little load, and its admissions stay counted", async () => {
+test("a node that restarts every second adds little load, and its admissions stay counted", {
+  skip: onlyLong,
+}, async () => {
   const cluster = await createCluster();
   for (let life = 0; life < 9; life += 1) {
     await take(cluster, 4, 10, "day");
@@ -171,7 +173,9 @@ test("a closed node sends and answers nothing", async () => {
   assert.equal(sent, 0);
 });
 
-test("a node that slept for 30 s continues, without wrong denials or extra admissions", async () => {
+test("a node that slept for 30 s continues, without wrong denials or extra admissions", {
+  skip: onlyLong,
+}, async () => {
   const cluster = await createCluster();
   const load = loadOf(60);
   await ask(cluster, load, 3_000);
@@ -186,7 +190,9 @@ test("a node that slept for 30 s continues, without wrong denials or extra admis
   assert.ok(Math.abs(then.units / (5 * RATE) - 1) <= 0.03, `${then.units}`);
 });
 
-test("clock skew and a clock step do not affect buckets, and hardly affect windows", async () => {
+test("clock skew and a clock step do not affect buckets, and hardly affect windows", {
+  skip: onlyLong,
+}, async () => {
   const skews = [0, 40_000, -250_000, 3_600_000_000, 7];
   const policies = {
     api: bucket,

@@ -92,7 +92,9 @@ test("random bytes are rejected, with and without a secret", { skip: onlyLong },
   }
 });
 
-test("corrupted, truncated, joined or repeated messages crash no node", async () => {
+test("corrupted, truncated, joined or repeated messages crash no node", {
+  skip: onlyLong,
+}, async () => {
   for (const seed of [2, 3, 4]) {
     const { cluster, messages, random, node } = await createTarget(seed);
     const before = node.status().keys;

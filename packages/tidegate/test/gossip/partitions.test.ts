@@ -95,7 +95,9 @@ for (const [name, sides] of Object.entries(SIDES)) {
   });
 }
 
-test('a window in a partition: "full" admits it at most once per side, "share" once in total', async () => {
+test('a window in a partition: "full" admits it at most once per side, "share" once in total', {
+  skip: onlyLong,
+}, async () => {
   for (const [partition, most] of [
     ["full", 600],
     ["share", 330],
@@ -131,7 +133,9 @@ test("a one-way partition admits no more than a full one, and heals", {
   }
 });
 
-test("if the sides change during a partition, the worst split bounds the admissions", async () => {
+test("if the sides change during a partition, the worst split bounds the admissions", {
+  skip: onlyLong,
+}, async () => {
   const cluster = await createCluster("full", 7);
   const load = loadOf(7);
   await ask(cluster, load, 3_000);
@@ -145,7 +149,9 @@ test("if the sides change during a partition, the worst split bounds the admissi
   await requireHealed(cluster, load);
 });
 
-test('an idle side keeps its part under "share", and has it when requests arrive', async () => {
+test('an idle side keeps its part under "share", and has it when requests arrive', {
+  skip: onlyLong,
+}, async () => {
   const cluster = await createCluster("share", 8);
   const load = loadOf(8);
   await ask(cluster, load, 3_000);

@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { concurrency } from "tidegate";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { settled } from "../support/manual-timer.ts";
 import { createGuardedLimiter, type GuardedLimiter, POLICIES } from "./guarded-limiter.ts";
 
@@ -145,7 +146,9 @@ test("after close() every call is rejected, in any state of the circuit", async 
   await assert.rejects(one.limiter.ping(), closed);
 });
 
-test("an outage of an hour under load has a bounded number of timers, and one probe per step", async () => {
+test("an outage of an hour under load has a bounded number of timers, and one probe per step", {
+  skip: onlyLong,
+}, async () => {
   const one = createGuardedLimiter(policies);
   await settled();
   await one.goAway();

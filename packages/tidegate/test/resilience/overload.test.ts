@@ -87,7 +87,9 @@ for (const coordination of ["central", "hybrid"] as const) {
     }
   }
 
-  test(`a lasting flood of new keys is denied in part, and is no outage (${coordination})`, async () => {
+  test(`a lasting flood of new keys is denied in part, and is no outage (${coordination})`, {
+    skip: onlyLong,
+  }, async () => {
     const { check, advanceMs, events } = createPaced({ coordination });
     const answers: Promise<Decision>[] = [];
     for (const ms of range(300)) {

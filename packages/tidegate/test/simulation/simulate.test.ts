@@ -273,7 +273,9 @@ test("requests are replayed in order of time, at a given speed, with their costs
 
 const GOSSIP = { limits, coordination: "gossip" } as const;
 
-test("nodes with gossip keep the limit without a store, and their messages are counted", async () => {
+test("nodes with gossip keep the limit without a store, and their messages are counted", {
+  skip: onlyLong,
+}, async () => {
   const report = await only({ GOSSIP }, [], { network: { duplication: 0.1 } });
   assert.ok(Math.abs(report.admittedOverIdeal! - 1) < 0.05, `${report.admittedOverIdeal}`);
   assert.deepEqual(Object.keys(report.sources), ["local"]);
@@ -289,7 +291,7 @@ test("nodes with gossip keep the limit without a store, and their messages are c
   assert.deepEqual(memory?.held, true, memory?.detail);
 });
 
-test("gossip with every fault gives a reproducible report", async () => {
+test("gossip with every fault gives a reproducible report", { skip: onlyLong }, async () => {
   const faults: readonly FaultOptions[] = [
     ...EVERY_FAULT,
     { fault: "partition", at: "5s", for: "500ms", sides: [[1], [2, 3]], lost: "forward" },
