@@ -23,7 +23,11 @@ after(() => browser.close());
 
 export async function startNode(t: TestContext, yaml = POLICIES): Promise<TidegateProcess> {
   const node = await startTidegate(yaml);
-  t.after(() => node.stop());
+  t.after(async () => {
+    // An open page would log the end of the service as an error.
+    await Promise.all(browser.contexts().map((context) => context.close()));
+    await node.stop();
+  });
   return node;
 }
 

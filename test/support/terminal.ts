@@ -35,12 +35,7 @@ export class Terminal {
   readonly #stops = new Set<() => Promise<unknown>>();
 
   async withPorts(text: string): Promise<string> {
-    for (const [port] of text.matchAll(PORT)) {
-      while (this.ports[port] === undefined) {
-        const free = await freePort();
-        if (!Object.values(this.ports).includes(free)) this.ports[port] = free;
-      }
-    }
+    for (const [port] of text.matchAll(PORT)) this.ports[port] ??= await freePort();
     return text.replace(PORT, (port) => String(this.ports[port]));
   }
 

@@ -64,7 +64,7 @@ async function startOnce(
   const directory = mkdtempSync(join(tmpdir(), "tidegate-service-"));
   const file = join(directory, "tidegate.yaml");
   writeFileSync(file, yaml);
-  const [httpPort, grpcPort, adminPort] = await freePorts();
+  const [httpPort, grpcPort, adminPort] = [await freePort(), await freePort(), await freePort()];
   const startedMs = performance.now();
   const child = spawn(process.execPath, [...command, "serve", "--config", file], {
     stdio: ["ignore", "ignore", "pipe"],
@@ -104,13 +104,6 @@ async function startOnce(
   if (!ready) throw new Error(`tidegate ended: ${log}`);
   const readyMs = performance.now() - startedMs;
   return { pid: child.pid!, httpPort, grpcPort, adminPort, file, readyMs, stop, drain };
-}
-
-/** Returns three different ports. A port that was just closed may be returned again. */
-async function freePorts(): Promise<[number, number, number]> {
-  const ports = new Set<number>();
-  while (ports.size < 3) ports.add(await freePort());
-  return [...ports] as [number, number, number];
 }
 
 async function isReady(port: number): Promise<boolean> {
