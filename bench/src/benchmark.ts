@@ -40,7 +40,7 @@ export interface Answer {
 export interface Comparison {
   readonly work: string;
   readonly other: string;
-  /** Tidegate ÷ the other, of a quantity of which more is better. */
+  /** Tidegate ÷ the other. Above 1, Tidegate is better. */
   readonly ratio: number;
 }
 
