@@ -4,9 +4,9 @@
 import { spawnSync } from "node:child_process";
 import { cpSync, existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { ensurePackages, root } from "./shared/packages.mjs";
-import { writePackedDocs } from "./shared/packed-docs.mjs";
-import { pinnedNode } from "./shared/pinned-node.mjs";
+import { writePackedDocs } from "./packing/packed-docs.mjs";
+import { ensurePackages, root } from "./setup/packages.mjs";
+import { pinnedNode } from "./setup/pinned-node.mjs";
 
 // The other packages are compiled against the library's declarations, so the library comes first.
 const ORDER = {
@@ -43,7 +43,7 @@ function compile(directory) {
     "--log-level",
     "warn",
     "--config",
-    join(root, "scripts", "shared", "tsdown-config.mjs"),
+    join(root, "scripts", "packing", "tsdown-config.mjs"),
   ];
   // Standard output belongs to npm pack --json.
   const { status } = spawnSync(pinnedNode(), args, { cwd: directory, stdio: ["ignore", 2, 2] });

@@ -2,8 +2,8 @@
 // builds it.
 
 import { join } from "node:path";
-import { ensurePackages, root } from "./shared/packages.mjs";
-import { endWithNpm, runNode } from "./shared/test-runner.mjs";
+import { ensurePackages, root } from "./setup/packages.mjs";
+import { endWithNpm, runNode } from "./testing/test-runner.mjs";
 
 const given = process.argv.slice(2).join(" ");
 if (given !== "" && given !== "--build") {

@@ -4,7 +4,7 @@
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { root } from "./shared/packages.mjs";
+import { root } from "./setup/packages.mjs";
 
 const directory = join(root, "packages", "tidegate", "src", "stores", "redis");
 

@@ -2,7 +2,7 @@
 
 import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
-import { root } from "./shared/packages.mjs";
+import { root } from "./setup/packages.mjs";
 
 const HEADER = `\
 # Tidegate in Kubernetes without Helm: 3 to 10 pods, which keep their counts in your Redis or Valkey.

@@ -1,4 +1,4 @@
-// `npm run races -- --calls N --seconds S`: runs the tests in test/races. Each repeats rounds of N calls for S seconds,
+// `npm run races -- --calls N --seconds S`: runs the tests in test/behaviour/races. Each repeats rounds of N calls for S seconds,
 // every round with another seed. `--seed X` starts with the seed of a failed round.
 
 import { parseArgs } from "node:util";
@@ -18,7 +18,7 @@ for (const [name, least] of Object.entries(NUMBERS)) {
 }
 
 // The rest is the same as `npm run test:long -- FILES`.
-process.argv.splice(2, Number.POSITIVE_INFINITY, "--long", "test/races/*.test.ts");
+process.argv.splice(2, Number.POSITIVE_INFINITY, "--long", "test/behaviour/races/*.test.ts");
 await import("./test.mjs");
 
 function parse() {

@@ -4,11 +4,11 @@
 import { spawn } from "node:child_process";
 import { constants } from "node:os";
 import { join } from "node:path";
-import { ensurePackages, root } from "./shared/packages.mjs";
-import { pinnedNode, SOURCE_CONDITION } from "./shared/pinned-node.mjs";
+import { ensurePackages, root } from "./setup/packages.mjs";
+import { pinnedNode, SOURCE_CONDITION } from "./setup/pinned-node.mjs";
 
 ensurePackages();
-const program = join(root, "test/simulations/main.ts");
+const program = join(root, "test/behaviour/simulations/main.ts");
 const child = spawn(pinnedNode(), [SOURCE_CONDITION, program, ...process.argv.slice(2)], {
   cwd: root,
   stdio: "inherit",

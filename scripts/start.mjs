@@ -5,10 +5,10 @@ import { spawn } from "node:child_process";
 import { constants } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { whenOrphaned } from "./shared/orphaned.mjs";
-import { root } from "./shared/packages.mjs";
-import { pinnedNode, SOURCE_CONDITION } from "./shared/pinned-node.mjs";
-import { ensureService } from "./shared/service-packages.mjs";
+import { whenOrphaned } from "./setup/orphaned.mjs";
+import { root } from "./setup/packages.mjs";
+import { pinnedNode, SOURCE_CONDITION } from "./setup/pinned-node.mjs";
+import { ensureService } from "./setup/service-packages.mjs";
 
 // One Ctrl-C arrives here twice: from the terminal, and forwarded by npm. The service treats a second signal as "at
 // once", so the echo must not reach it.
@@ -17,7 +17,7 @@ const ECHO_MS = 300;
 ensureService();
 const args = [
   SOURCE_CONDITION,
-  `--import=${pathToFileURL(join(root, "scripts", "shared", "end-with-parent.mjs"))}`,
+  `--import=${pathToFileURL(join(root, "scripts", "setup", "end-with-parent.mjs"))}`,
   join(root, "packages", "server", "bin", "tidegate.js"),
   "serve",
   "--banner",

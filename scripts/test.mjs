@@ -6,16 +6,20 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
-import { ensurePackages, root } from "./shared/packages.mjs";
-import { ensureRedisServer } from "./shared/redis-server.mjs";
-import { endWithNpm, runNode, runTests } from "./shared/test-runner.mjs";
+import { ensureRedisServer } from "./programs/redis-server.mjs";
+import { ensurePackages, root } from "./setup/packages.mjs";
+import { endWithNpm, runNode, runTests } from "./testing/test-runner.mjs";
 
-const TESTS = ["packages/*/test/**/*.test.ts", "test/!(outside|package)/**/*.test.ts"];
-const PACKAGE_TESTS = "test/package/*.test.ts";
+const TESTS = [
+  "packages/*/test/**/*.test.ts",
+  "test/!(outside|project)/**/*.test.ts",
+  "test/project/!(package)/*.test.ts",
+];
+const PACKAGE_TESTS = "test/project/package/*.test.ts";
 /** No test of these starts another process. */
 const FAST_TESTS = [
   "packages/tidegate/test/**/*.test.ts",
-  "packages/server/test/{config,grpc,http,telemetry}/*.test.ts",
+  "packages/server/test/{config,doors/grpc,doors/http,telemetry}/*.test.ts",
   "test/tidy/*.test.ts",
 ];
 

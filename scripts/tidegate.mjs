@@ -4,10 +4,10 @@
 import { spawn } from "node:child_process";
 import { constants } from "node:os";
 import { join } from "node:path";
-import { root } from "./shared/packages.mjs";
-import { pinnedNode, SOURCE_CONDITION } from "./shared/pinned-node.mjs";
-import { findRedisServer } from "./shared/redis-server.mjs";
-import { ensureService } from "./shared/service-packages.mjs";
+import { findRedisServer } from "./programs/redis-server.mjs";
+import { root } from "./setup/packages.mjs";
+import { pinnedNode, SOURCE_CONDITION } from "./setup/pinned-node.mjs";
+import { ensureService } from "./setup/service-packages.mjs";
 
 ensureService();
 const command = join(root, "packages", "server", "bin", "tidegate.js");

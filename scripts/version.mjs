@@ -4,7 +4,7 @@
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { root } from "./shared/packages.mjs";
+import { root } from "./setup/packages.mjs";
 
 /** The text before a version of Tidegate. Other software may have the same number. */
 const BEFORE = [

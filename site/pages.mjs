@@ -11,8 +11,8 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join, posix } from "node:path";
-import { replaceLinks } from "../scripts/shared/markdown-links.mjs";
-import { root } from "../scripts/shared/packages.mjs";
+import { replaceLinks } from "../scripts/packing/markdown-links.mjs";
+import { root } from "../scripts/setup/packages.mjs";
 
 const CONTENTS = "docs/README.md";
 const LANDING = "site/landing.md";

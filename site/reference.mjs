@@ -4,7 +4,7 @@
 import { readFileSync } from "node:fs";
 import { join, relative, sep } from "node:path";
 import { Application, Converter, ReflectionKind } from "typedoc";
-import { root } from "../scripts/shared/packages.mjs";
+import { root } from "../scripts/setup/packages.mjs";
 
 /** The name that users import, by source file. */
 const ENTRY_POINTS = new Map(

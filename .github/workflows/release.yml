@@ -1,5 +1,5 @@
 # Publishes the packages, the image and the chart of a tag. CONTRIBUTING.md has the procedure, under "Releases".
-# test/outside/release.test.ts runs the steps that have an id and a script.
+# test/outside/project/release.test.ts runs the steps that have an id and a script.
 name: Release
 
 on:

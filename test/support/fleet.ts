@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { fileURLToPath } from "node:url";
 import type { Answer, Ask, Method, WorkerCalls } from "./worker-calls.ts";
 
-const WORKER = fileURLToPath(new URL("../races/worker.ts", import.meta.url));
+const WORKER = fileURLToPath(new URL("../behaviour/races/worker.ts", import.meta.url));
 
 /** Number of racing processes. */
 export const FLEET_SIZE = 8;

@@ -2,9 +2,9 @@
 
 import { connect, type Socket } from "node:net";
 import { gzipSync } from "node:zlib";
-import { FRAME, PREFACE, SETTING } from "../../packages/server/src/rpc/frames.ts";
-import { literal } from "../../packages/server/src/rpc/hpack.ts";
-import { frame, head, prefixedWith } from "../../packages/server/test/rpc/raw-client.ts";
+import { FRAME, PREFACE, SETTING } from "../../packages/server/src/net/http2/frames.ts";
+import { literal } from "../../packages/server/src/net/http2/hpack.ts";
+import { frame, head, prefixedWith } from "../../packages/server/test/net/http2/raw-client.ts";
 
 export interface Flood {
   readonly port: "http" | "grpc" | "admin" | "resp" | "peers";

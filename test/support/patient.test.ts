@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { manualClock } from "tidegate";
-import { Deadline } from "../../packages/tidegate/src/resilience/deadline.ts";
 import { systemTimer } from "../../packages/tidegate/src/runtime/system.ts";
+import { Deadline } from "../../packages/tidegate/src/stores/guarded/deadline.ts";
 import { extendDeadlines } from "./patient.ts";
 
 test("an extended deadline of 1 s lasts 30 s", (t) => {

@@ -3,8 +3,8 @@
 
 import type { PolicyOptions } from "tidegate";
 import type { Timer } from "../../packages/tidegate/src/ports/timer.ts";
-import { STEPS } from "../../packages/tidegate/src/resilience/deadline.ts";
 import { systemTimer } from "../../packages/tidegate/src/runtime/system.ts";
+import { STEPS } from "../../packages/tidegate/src/stores/guarded/deadline.ts";
 
 /** The longest deadline, and the time limit of a Redis call. */
 const LONGEST_MS = 1_000;

@@ -87,6 +87,9 @@ const CLOCKS_AND_CHANCE: readonly (readonly [RegExp, string])[] = [
 ];
 const TIMER_MODULES = /^(node:)?(timers(\/promises)?|perf_hooks)$/;
 
+/** The files with the real clock, timers and random numbers. */
+const RUNTIME = /\/src\/(runtime\/|base\/(dates|random|timers)\.ts)/;
+
 /** Bans calls for time, chance, the environment and the terminal, except in the files that are meant for them. */
 export function callProblems(path: string, text: string): string[] {
   const source = readSource(text);
@@ -100,9 +103,8 @@ export function callProblems(path: string, text: string): string[] {
   const [, scope, directory] = /^packages\/([^/]+)\/src\/(?:([^/]+)\/)?/.exec(path) ?? [];
   if (scope === undefined) return [];
   const isCommandLine = scope === "server" && directory === "cli";
-  if (directory !== "runtime" && !isCommandLine) {
-    for (const [pattern, what] of CLOCKS_AND_CHANCE)
-      forbid(pattern, what, `packages/${scope}/src/runtime`);
+  if (!RUNTIME.test(path) && !isCommandLine) {
+    for (const [pattern, what] of CLOCKS_AND_CHANCE) forbid(pattern, what, "runtime");
     for (const { specifier } of importsOf(text)) {
       if (TIMER_MODULES.test(specifier))
         problems.push(`imports ${specifier}, which only runtime may`);

@@ -17,9 +17,16 @@ interface Layer {
   readonly packages: readonly string[];
 }
 
-const DOWN = ["algorithms/", "policy/", "ports/", "decision.ts", "errors.ts"];
+const DOWN = ["options/", "algorithms/", "policy/", "ports/", "decision.ts", "errors.ts"];
 
-const BELOW_MIDDLEWARE = ["limiter.ts", "decision.ts", "errors.ts", "policy/", "runtime/"];
+const BELOW_MIDDLEWARE = [
+  "limiter.ts",
+  "decision.ts",
+  "errors.ts",
+  "options/",
+  "policy/",
+  "runtime/",
+];
 
 /** Only the files of a framework may import its packages. */
 function framework(name: string, packages: readonly string[]): Layer {
@@ -29,12 +36,17 @@ function framework(name: string, packages: readonly string[]): Layer {
 /** Imports point down. If a layer needs anything else, the caller passes it. */
 export const LAYERS: readonly Layer[] = [
   { files: ["errors.ts"], may: [], packages: [] },
+  { files: ["options/"], may: ["errors.ts", "algorithms/limit-base.ts"], packages: [] },
   { files: ["algorithms/"], may: [], packages: [] },
   { files: ["decision.ts"], may: ["algorithms/", "policy/policy.ts"], packages: [] },
   { files: ["limiter.ts"], may: ["decision.ts", "policy/policy.ts"], packages: [] },
-  { files: ["policy/"], may: ["algorithms/", "errors.ts", "runtime/sha256.ts"], packages: [] },
+  {
+    files: ["policy/"],
+    may: ["options/", "algorithms/", "errors.ts", "runtime/sha256.ts"],
+    packages: [],
+  },
   { files: ["ports/"], may: ["algorithms/", "policy/", "decision.ts"], packages: [] },
-  { files: ["runtime/"], may: ["ports/", "policy/options.ts"], packages: ["node:"] },
+  { files: ["runtime/"], may: ["ports/", "options/"], packages: ["node:"] },
   {
     files: ["stores/redis/"],
     may: [...DOWN, "runtime/", "stores/share-store.ts", "stores/request-identity.ts"],
@@ -42,29 +54,46 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     files: ["stores/share-store.ts"],
-    may: [...DOWN, "runtime/", "stores/memory.ts", "resilience/", "leases/"],
+    may: [
+      ...DOWN,
+      "runtime/",
+      "stores/memory/memory-store.ts",
+      "stores/guarded/",
+      "stores/leasing/",
+    ],
+    packages: [],
+  },
+  { files: ["stores/guarded/"], may: DOWN, packages: [] },
+  { files: ["stores/leasing/"], may: [...DOWN, "stores/guarded/"], packages: [] },
+  {
+    files: ["stores/gossip/index.ts", "stores/gossip/counting-store.ts"],
+    may: [
+      ...DOWN,
+      "stores/gossip/",
+      "runtime/",
+      "stores/memory/memory-store.ts",
+      "stores/memory/key-table.ts",
+    ],
+    packages: [],
+  },
+  { files: ["stores/gossip/http/"], may: [...DOWN, "runtime/"], packages: ["node:"] },
+  {
+    files: ["stores/gossip/signed-transport.ts"],
+    may: [...DOWN, "stores/gossip/"],
+    packages: ["node:"],
+  },
+  {
+    files: ["stores/gossip/"],
+    may: [...DOWN, "stores/gossip/counting-store.ts", "stores/gossip/signed-transport.ts"],
     packages: [],
   },
   { files: ["stores/"], may: [...DOWN, "runtime/"], packages: [] },
-  { files: ["resilience/"], may: DOWN, packages: [] },
-  { files: ["leases/"], may: [...DOWN, "resilience/"], packages: [] },
-  {
-    files: ["gossip/index.ts", "gossip/counting-store.ts"],
-    may: [...DOWN, "gossip/", "runtime/", "stores/memory.ts", "stores/key-table.ts"],
-    packages: [],
-  },
-  { files: ["gossip/http/"], may: [...DOWN, "runtime/"], packages: ["node:"] },
-  { files: ["gossip/signed-transport.ts"], may: [...DOWN, "gossip/"], packages: ["node:"] },
-  {
-    files: ["gossip/"],
-    may: [...DOWN, "gossip/counting-store.ts", "gossip/signed-transport.ts"],
-    packages: [],
-  },
+  { files: ["validation.ts"], may: DOWN, packages: [] },
   { files: ["quota/"], may: DOWN, packages: [] },
   { files: ["calls/"], may: [...DOWN, "limiter.ts", "runtime/"], packages: [] },
   {
     files: ["create-limiter.ts"],
-    may: [...DOWN, "limiter.ts", "calls/", "runtime/", "stores/memory.ts"],
+    may: [...DOWN, "limiter.ts", "calls/", "runtime/", "stores/memory/memory-store.ts"],
     packages: [],
   },
   framework("express", ["express"]),
@@ -73,24 +102,24 @@ export const LAYERS: readonly Layer[] = [
   framework("hono", ["hono"]),
   framework("koa", ["koa"]),
   framework("nest", ["@nestjs/"]),
-  framework("node-exchange", ["node:"]),
+  framework("core/node-exchange", ["node:"]),
   framework("socket-io", ["socket.io"]),
   framework("ws", ["node:", "ws"]),
-  { files: ["middleware/"], may: BELOW_MIDDLEWARE, packages: [] },
   {
-    files: ["drop-in/"],
+    files: ["middleware/drop-in/"],
     may: [...DOWN, "limiter.ts", "create-limiter.ts", "runtime/"],
     packages: [],
   },
+  { files: ["middleware/"], may: BELOW_MIDDLEWARE, packages: [] },
   {
     files: ["simulation/"],
     may: [
-      ...[...DOWN, "limiter.ts", "create-limiter.ts", "gossip/", "quota/"],
-      ...["stores/memory.ts", "stores/share-store.ts", "runtime/settled.ts"],
+      ...[...DOWN, "limiter.ts", "create-limiter.ts", "stores/gossip/", "quota/"],
+      ...["stores/memory/memory-store.ts", "stores/share-store.ts", "runtime/settled.ts"],
     ],
     packages: [],
   },
-  { files: ["internal.ts"], may: [...DOWN, "calls/", "resilience/", "runtime/"], packages: [] },
+  { files: ["internal.ts"], may: [...DOWN, "calls/", "stores/guarded/", "runtime/"], packages: [] },
   {
     files: ["index.ts"],
     may: [
@@ -98,9 +127,9 @@ export const LAYERS: readonly Layer[] = [
       "limiter.ts",
       "create-limiter.ts",
       "runtime/manual-clock.ts",
-      "stores/memory.ts",
-      "middleware/problem-details.ts",
-      "middleware/rate-limit-headers.ts",
+      "stores/memory/memory-store.ts",
+      "middleware/core/problem-details.ts",
+      "middleware/core/rate-limit-headers.ts",
     ],
     packages: [],
   },

@@ -1,7 +1,7 @@
 // Sends requests at random times to two real Envoys, each on a node of its own.
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { startQuotaEnvoy, sumOfMetric } from "../../../test/outside/quota-envoy.ts";
+import { startQuotaEnvoy, sumOfMetric } from "../../../test/outside/proxies/quota-envoy.ts";
 import { startRedis } from "../../../test/support/redis-server.ts";
 import { startTidegate } from "../../../test/support/tidegate-process.ts";
 

@@ -1,7 +1,7 @@
 // Three real Envoys share a limit through the quota service, and are replaced one after the other.
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { startQuotaEnvoy } from "../../../test/outside/quota-envoy.ts";
+import { startQuotaEnvoy } from "../../../test/outside/proxies/quota-envoy.ts";
 import type { Benchmark } from "../benchmark.ts";
 import { sendAtRandom, startQuotaNodes } from "./real-envoys.ts";
 

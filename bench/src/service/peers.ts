@@ -18,7 +18,7 @@ export interface Peer {
 
 type ProgramName = "h2load" | "redis-benchmark" | "ghz" | "esbuild" | "throttlecrab" | "gubernator";
 
-/** The programs of scripts/shared/peers.mjs: each has a path, or the reason why it is missing. */
+/** The programs of scripts/programs/peers.mjs: each has a path, or the reason why it is missing. */
 const PROGRAMS: Partial<
   Record<ProgramName, { path?: string; problem?: string; version?: string }>
 > = JSON.parse(process.env.TIDEGATE_BENCH_PEERS ?? "{}");

@@ -5,32 +5,32 @@ import { createLimiter, type Limiter, type Store, type Warning } from "tidegate"
 import { messageOf, redactRedisUrl } from "tidegate/validation";
 import { createAccess } from "./access/access.ts";
 import { type Certificates, watchCertificates } from "./access/certificates.ts";
-import { type AdminServer, startAdminServer } from "./admin/admin-server.ts";
-import { type AdminNode, createAdminNode } from "./cluster/admin-node.ts";
+import { systemTimers, type Timers, within } from "./base/timers.ts";
 import type { Configuration } from "./configuration.ts";
-import { openControl, type Reloaded } from "./control/control.ts";
+import { type AdminServer, startAdminServer } from "./doors/admin/admin-server.ts";
+import { type GrpcServer, startGrpcServer } from "./doors/grpc/grpc-server.ts";
 import { openGrpcDoors } from "./doors/grpc-doors.ts";
-import { type GrpcServer, startGrpcServer } from "./grpc/grpc-server.ts";
-import { type HttpServer, startHttpServer } from "./http/http-server.ts";
-import type { HttpOptions } from "./http/routes.ts";
+import { type HttpServer, startHttpServer } from "./doors/http/http-server.ts";
+import type { HttpOptions } from "./doors/http/routes.ts";
 import { ConnectionBudget } from "./net/connection-budget.ts";
 import type { TcpServer } from "./net/tcp-server.ts";
-import type { ServiceGossip } from "./peers/service-gossip.ts";
-import { createReadiness, type Readiness } from "./readiness.ts";
-import { systemTimers, type Timers, within } from "./runtime/timers.ts";
-import { type CircuitLog, createCircuitLog } from "./telemetry/circuit-log.ts";
-import { ROTATE_EVERY_MS } from "./telemetry/distinct-keys.ts";
+import { type AdminNode, createAdminNode } from "./node/admin-node.ts";
+import { openControl, type Reloaded } from "./node/control/control.ts";
+import { ROTATE_EVERY_MS } from "./node/insight/distinct-keys.ts";
+import type { ServiceGossip } from "./node/peers/service-gossip.ts";
+import { createReadiness, type Readiness } from "./node/readiness.ts";
+import { factsOf, ServiceTelemetry } from "./node/service-telemetry.ts";
+import { type CircuitLog, createCircuitLog } from "./node/store/circuit-log.ts";
+import { createMemoryLog } from "./node/store/memory-log.ts";
+import { StoreCircuits } from "./node/store/store-circuits.ts";
+import { type StoreState, type StoreWatch, watchStore } from "./node/store/store-watch.ts";
 import { createFaultLog } from "./telemetry/fault-log.ts";
 import { createLogger, type Logger } from "./telemetry/logger.ts";
-import { createMemoryLog } from "./telemetry/memory-log.ts";
 import { createOverloadLog } from "./telemetry/overload-log.ts";
-import { factsOf, ServiceTelemetry } from "./telemetry/service-telemetry.ts";
-import { StoreCircuits } from "./telemetry/store-circuits.ts";
-import { type StoreState, type StoreWatch, watchStore } from "./telemetry/store-watch.ts";
 import type { Tracing } from "./telemetry/tracing.ts";
 
 /** Loaded on demand, so that a service without gossip starts sooner. */
-const loadGossip = () => import("./peers/service-gossip.ts");
+const loadGossip = () => import("./node/peers/service-gossip.ts");
 
 /** The address that a port listens on. */
 export interface Address {

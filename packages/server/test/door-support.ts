@@ -3,12 +3,12 @@
 import type { TestContext } from "node:test";
 import type { Decision, Limiter, PolicyDescription } from "tidegate";
 import { type Access, createAccess } from "../src/access/access.ts";
-import { startGrpcServer } from "../src/grpc/grpc-server.ts";
-import { startHttpServer } from "../src/http/http-server.ts";
-import type { HttpOptions } from "../src/http/routes.ts";
+import { systemTimers } from "../src/base/timers.ts";
+import { startGrpcServer } from "../src/doors/grpc/grpc-server.ts";
+import { startHttpServer } from "../src/doors/http/http-server.ts";
+import type { HttpOptions } from "../src/doors/http/routes.ts";
 import { ConnectionBudget } from "../src/net/connection-budget.ts";
-import { systemTimers } from "../src/runtime/timers.ts";
-import { ServiceTelemetry } from "../src/telemetry/service-telemetry.ts";
+import { ServiceTelemetry } from "../src/node/service-telemetry.ts";
 import {
   createGrpcClient,
   createHttpClient,

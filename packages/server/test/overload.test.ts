@@ -17,11 +17,11 @@ import {
 import { freePort } from "../../../test/support/free-port.ts";
 import { onlyLong } from "../../../test/support/size.ts";
 import { settled } from "../../tidegate/test/support/manual-timer.ts";
-import { FRAME } from "../src/rpc/frames.ts";
-import { systemTimers } from "../src/runtime/timers.ts";
+import { systemTimers } from "../src/base/timers.ts";
+import { FRAME } from "../src/net/http2/frames.ts";
 import type { Service } from "../src/service.ts";
 import { encode } from "./doors/resp/support.ts";
-import { connectRaw, data, frame, head } from "./rpc/raw-client.ts";
+import { connectRaw, data, frame, head } from "./net/http2/raw-client.ts";
 import {
   createHttpClient,
   createManualTimers,

@@ -8,8 +8,8 @@ import { fileURLToPath } from "node:url";
 import { Client, credentials, Metadata, type ServiceError } from "@grpc/grpc-js";
 import { type Decision, fixedWindow, type Policy, type Store, tokenBucket } from "tidegate";
 import { shareStore } from "tidegate/redis";
+import { systemTimers, type Timers } from "../src/base/timers.ts";
 import type { Configuration } from "../src/configuration.ts";
-import { systemTimers, type Timers } from "../src/runtime/timers.ts";
 import { type Service, type ServicePorts, startService } from "../src/service.ts";
 import type { Logger } from "../src/telemetry/logger.ts";
 

@@ -10,8 +10,8 @@ import { createReservations } from "./calls/reservations.ts";
 import { createSchedule } from "./calls/schedule.ts";
 import { TidegateError } from "./errors.ts";
 import type { Limiter } from "./limiter.ts";
+import { optionError, positiveInteger, validateOptions, validatePort } from "./options/options.ts";
 import { countedKey } from "./policy/counted-key.ts";
-import { optionError, positiveInteger, validateOptions, validatePort } from "./policy/options.ts";
 import type { CoordinationName, PolicyOptions } from "./policy/policy.ts";
 import { validateKey, validateRequest } from "./policy/request.ts";
 import type { Clock, SteadyClock } from "./ports/clock.ts";
@@ -25,7 +25,7 @@ import { validateClock, withSteady } from "./runtime/steady-clock.ts";
 import { systemRandom, systemScheduler, systemTimer } from "./runtime/system.ts";
 import { createSystemClock } from "./runtime/system-clock.ts";
 import { createWarningTelemetry } from "./runtime/warnings.ts";
-import { memoryStore } from "./stores/memory.ts";
+import { memoryStore } from "./stores/memory/memory-store.ts";
 
 /** Options of createLimiter(). */
 export interface LimiterOptions<Name extends string = string> {

@@ -26,12 +26,12 @@ export {
   denialProblem,
   type QuotaExceededProblem,
   type ReducedCapacityProblem,
-} from "./middleware/problem-details.ts";
+} from "./middleware/core/problem-details.ts";
 export {
   type HeaderVersion,
   type RateLimitHeaders,
   rateLimitHeaders,
-} from "./middleware/rate-limit-headers.ts";
+} from "./middleware/core/rate-limit-headers.ts";
 export {
   type BurstOptions,
   burst,
@@ -92,4 +92,8 @@ export type {
 } from "./ports/telemetry.ts";
 export type { Timer } from "./ports/timer.ts";
 export { type ManualClock, manualClock } from "./runtime/manual-clock.ts";
-export { type MemoryStore, type MemoryStoreOptions, memoryStore } from "./stores/memory.ts";
+export {
+  type MemoryStore,
+  type MemoryStoreOptions,
+  memoryStore,
+} from "./stores/memory/memory-store.ts";

@@ -6,7 +6,7 @@ export { Turns } from "./calls/schedule.ts";
 export { withPermit } from "./calls/with-permit.ts";
 export { createUnlimited, withDegraded } from "./decision.ts";
 export { isUnavailable, OVERLOADED } from "./errors.ts";
-export { positiveInteger, validateOptions, validatePort } from "./policy/options.ts";
+export { positiveInteger, validateOptions, validatePort } from "./options/options.ts";
 export {
   validateCost,
   validateId,
@@ -14,11 +14,11 @@ export {
   validateRequest,
   validateRequests,
 } from "./policy/request.ts";
-export { CallQueue, type QueuedKind } from "./resilience/call-queue.ts";
-export { Circuit } from "./resilience/circuit.ts";
-export { Deadline, PendingCall, type Timing } from "./resilience/deadline.ts";
-export { FailureAnswers, shedCheck } from "./resilience/failure-answers.ts";
 export { IS_NODE } from "./runtime/node-module.ts";
 export { createSystemId, systemRandom, systemScheduler, systemTimer } from "./runtime/system.ts";
 export { createSystemClock } from "./runtime/system-clock.ts";
 export { createWarningTelemetry, emitWarning } from "./runtime/warnings.ts";
+export { CallQueue, type QueuedKind } from "./stores/guarded/call-queue.ts";
+export { Circuit } from "./stores/guarded/circuit.ts";
+export { Deadline, PendingCall, type Timing } from "./stores/guarded/deadline.ts";
+export { FailureAnswers, shedCheck } from "./stores/guarded/failure-answers.ts";

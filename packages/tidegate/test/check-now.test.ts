@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { concurrency, createLimiter, fixedWindow } from "tidegate";
-import { createHybridNodes } from "./leases/hybrid-nodes.ts";
+import { createHybridNodes } from "./stores/leasing/hybrid-nodes.ts";
 
 const LIMITS = [fixedWindow({ limit: 2, window: "1h" })];
 

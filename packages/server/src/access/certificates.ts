@@ -5,9 +5,9 @@ import { readFileSync } from "node:fs";
 import { createSecureContext, type Server, type TlsOptions } from "node:tls";
 import type { HttpTransport } from "tidegate/gossip";
 import { asTrustAnchors, messageOf } from "tidegate/validation";
+import type { Timers } from "../base/timers.ts";
 import { watchFiles } from "../config/watch-files.ts";
 import type { Configuration, TlsFiles } from "../configuration.ts";
-import type { Timers } from "../runtime/timers.ts";
 import type { Logger } from "../telemetry/logger.ts";
 
 /** Creates a server with the current certificate, and gives it each renewed one. */

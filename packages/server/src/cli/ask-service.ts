@@ -3,8 +3,8 @@
 import { type IncomingMessage, request as requestPlainly } from "node:http";
 import { request as requestSecurely } from "node:https";
 import { text as readText } from "node:stream/consumers";
-import { redactText } from "../config/redact.ts";
-import { sayDuration } from "../words.ts";
+import { redactText } from "../base/redact.ts";
+import { sayDuration } from "../base/words.ts";
 import { CommandError, type Context } from "./context.ts";
 import { describeDistrust, readCredentials } from "./credentials.ts";
 

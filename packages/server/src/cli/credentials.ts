@@ -5,8 +5,8 @@ import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { createSecureContext } from "node:tls";
 import { messageOf } from "tidegate/validation";
-import type { Credentials } from "../load/load-client.ts";
 import { CommandError, type Context } from "./context.ts";
+import type { Credentials } from "./load/load-client.ts";
 
 const FILES = { ca: "TIDEGATE_CA", cert: "TIDEGATE_CERT", key: "TIDEGATE_KEY" };
 

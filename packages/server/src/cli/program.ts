@@ -2,8 +2,8 @@
 // fast.
 
 import { Argument, Command, Option } from "commander";
-import { readVersion } from "../version.ts";
-import { addAdminCommands } from "./admin-commands.ts";
+import { readVersion } from "../base/version.ts";
+import { addAdminCommands } from "./admin/admin-commands.ts";
 import { type Context, HELP_HINT, UsageError } from "./context.ts";
 import { collect, MAX_UNITS, wholeNumber } from "./option-values.ts";
 
@@ -95,7 +95,7 @@ function addServe(program: Command, context: Context, done: (code: number) => vo
     .option("-c, --config <file>", "the configuration file (default: tidegate.yaml, if present)")
     .option("--banner", "print how to call the service, also without a terminal")
     .action(async (options: { config?: string; banner?: true }) => {
-      const { serve } = await import("./serve.ts");
+      const { serve } = await import("./serve/serve.ts");
       done(await serve(options, context));
     });
 }
@@ -138,7 +138,7 @@ function addCheck(program: Command, context: Context, done: (code: number) => vo
     .option("--url <url>", "address of the service", "http://127.0.0.1:8080")
     .option("--json", "print the answer as JSON")
     .action(async (policy: string | undefined, key: string | undefined, options) => {
-      const { check } = await import("./check.ts");
+      const { check } = await import("./check/check.ts");
       done(await check({ ...options, policy, key }, context));
     });
 }
@@ -151,7 +151,7 @@ function addReady(program: Command, context: Context, done: (code: number) => vo
     )
     .option("--url <url>", "address of the service (default: the one that `tidegate serve` uses)")
     .action(async ({ url }: { url?: string }) => {
-      const { ready } = await import("./ready.ts");
+      const { ready } = await import("./ready/ready.ts");
       done(await ready(url, context));
     });
 }
@@ -163,7 +163,7 @@ function addConfig(program: Command, context: Context, done: (code: number) => v
     .description("Check a file and print its settings. Exits with 0 valid, 2 invalid.")
     .argument("<file>", "the configuration file")
     .action(async (file: string) => {
-      const { checkConfig } = await import("./config-check.ts");
+      const { checkConfig } = await import("./config/config-check.ts");
       done(await checkConfig(file, context));
     });
   config
@@ -171,7 +171,7 @@ function addConfig(program: Command, context: Context, done: (code: number) => v
     .description("Print files of envoyproxy/ratelimit as a tidegate.yaml.")
     .argument("<paths...>", "the files, or their folders")
     .action(async (paths: string[]) => {
-      const { importConfig } = await import("./config-import.ts");
+      const { importConfig } = await import("./config/config-import.ts");
       done(importConfig(paths, context));
     });
 }
@@ -183,7 +183,7 @@ function addToken(program: Command, context: Context, done: (code: number) => vo
     .command("new")
     .description("Print a new token, and on standard error the lines that configure it.")
     .action(async () => {
-      const { newToken } = await import("./token-new.ts");
+      const { newToken } = await import("./token/token-new.ts");
       done(newToken(context));
     });
 }
@@ -242,7 +242,7 @@ function addLoad(program: Command, context: Context, done: (code: number) => voi
     .option("--json", "print the summary as JSON, and all else on standard error")
     .addHelpText("after", LOAD_NOTES)
     .action(async (policy: string, options) => {
-      const { load } = await import("./load.ts");
+      const { load } = await import("./load/load-command.ts");
       done(await load({ ...options, policy }, context));
     });
 }
@@ -268,7 +268,7 @@ function addSimulate(program: Command, context: Context, done: (code: number) =>
       if (options.list !== true && scenario === undefined) {
         throw new UsageError("pass a scenario, or --list");
       }
-      const { simulate } = await import("./simulate.ts");
+      const { simulate } = await import("./simulate/simulate.ts");
       done(await simulate({ ...options, scenario }, context));
     });
 }
@@ -280,9 +280,9 @@ function addCompletion(program: Command, { stdout }: Context): void {
     .addArgument(new Argument("<shell>", "the shell").choices(["bash", "zsh", "fish"]))
     .addHelpText("after", COMPLETION_NOTES)
     .action(async (shell: string) => {
-      stdout.write((await import("./completion.ts")).completionScript(shell));
+      stdout.write((await import("./completion/completion.ts")).completionScript(shell));
     });
   program.command("complete [words...]", { hidden: true }).action(async (words: string[]) => {
-    stdout.write((await import("./completion.ts")).complete(program, words));
+    stdout.write((await import("./completion/completion.ts")).complete(program, words));
   });
 }

@@ -2,9 +2,9 @@
 
 import type { PolicyOptions } from "tidegate";
 import { formatPeerAddress, parseDuration, redactRedisUrl } from "tidegate/validation";
+import { sayDuration, sayLimit, sayNumber, sayPercent } from "../base/words.ts";
 import type { Configuration } from "../configuration.ts";
-import { sayQuotas } from "../doors/quota/quota-rules.ts";
-import { sayDuration, sayLimit, sayNumber, sayPercent } from "../words.ts";
+import { sayQuotas } from "../doors/envoy/quota/quota-rules.ts";
 
 const MAX_POLICIES = 12;
 const MAX_MEMBERS = 5;

@@ -2,9 +2,9 @@
 
 import { resolve } from "node:path";
 import { messageOf } from "tidegate/validation";
+import type { Timers } from "../base/timers.ts";
 import type { Configuration } from "../configuration.ts";
-import type { Reloaded } from "../control/control.ts";
-import type { Timers } from "../runtime/timers.ts";
+import type { Reloaded } from "../node/control/control.ts";
 import { DEFAULT_FILE, type LoadOptions, loadConfiguration } from "./load-configuration.ts";
 import { watchFiles } from "./watch-files.ts";
 

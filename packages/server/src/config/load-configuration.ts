@@ -5,7 +5,7 @@ import { readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { show } from "tidegate/validation";
 import type { Configuration } from "../configuration.ts";
-import { findQuotaWarnings } from "../doors/quota/quota-rules.ts";
+import { findQuotaWarnings } from "../doors/envoy/quota/quota-rules.ts";
 import { DEFAULT_SETTINGS, EXAMPLE_POLICIES } from "./default-configuration.ts";
 import { CONFIG_VARIABLE, type Environment, findSlips, readEnvironment } from "./environment.ts";
 import { findOddWindows } from "./odd-windows.ts";

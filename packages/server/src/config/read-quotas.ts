@@ -2,7 +2,7 @@
 
 import { optionError, unknownName } from "tidegate/validation";
 import type { QuotaRule } from "../doors/envoy/envoy-configuration.ts";
-import { isTokenBucket } from "../doors/quota/quota-rules.ts";
+import { isTokenBucket } from "../doors/envoy/quota/quota-rules.ts";
 import type { ReadPolicies } from "./read-policies.ts";
 import { validateText } from "./rule-reader.ts";
 import type { Field, YamlFile } from "./yaml-file.ts";

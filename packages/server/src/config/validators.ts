@@ -14,7 +14,7 @@ import {
   validateNumber,
   validateWord,
 } from "tidegate/validation";
-import { redactValue } from "./redact.ts";
+import { redactValue } from "../base/redact.ts";
 
 /** Returns the value of a setting, or throws a TidegateError that names `field`, the value and the remedy. */
 export type Check<T> = (field: string, value: unknown) => T;

@@ -2,7 +2,7 @@
 // on network mounts.
 
 import { stat } from "node:fs/promises";
-import type { Timers } from "../runtime/timers.ts";
+import type { Timers } from "../base/timers.ts";
 
 export const POLL_FILES_MS = 250;
 /** Files that have stayed the same for this long count as complete. */

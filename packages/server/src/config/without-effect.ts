@@ -4,11 +4,11 @@
 import type { CoordinationName, PolicyOptions } from "tidegate";
 import { didYouMean, show } from "tidegate/validation";
 import { createCaller } from "../access/caller.ts";
+import { toMs } from "../base/dates.ts";
+import { systemTimers } from "../base/timers.ts";
 import type { Configuration } from "../configuration.ts";
 import { flattenRules } from "../doors/door-policies.ts";
 import { findMisfit, keyFormsOf } from "../doors/key-forms.ts";
-import { toMs } from "../runtime/dates.ts";
-import { systemTimers } from "../runtime/timers.ts";
 
 const MAX_WARNINGS = 20;
 

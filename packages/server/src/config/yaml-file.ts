@@ -16,8 +16,8 @@ import {
   visit,
   type YAMLError,
 } from "yaml";
+import { redactText, redactValue } from "../base/redact.ts";
 import type { Place, Problem } from "./problem.ts";
-import { redactText, redactValue } from "./redact.ts";
 import { attempt, type Check, ungrouped, validateUnit } from "./validators.ts";
 
 /** The largest file, in bytes. */

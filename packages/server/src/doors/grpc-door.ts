@@ -1,11 +1,11 @@
 // A service of the gRPC port besides Tidegate's own.
 
-import type { AdminNode } from "../cluster/admin-node.ts";
 import type { Configuration } from "../configuration.ts";
-import type { LivePolicies } from "../control/live-policies.ts";
-import type { RateLimiterServiceOptions } from "../grpc/rate-limiter-service.ts";
-import type { Method } from "../rpc/method.ts";
+import type { Method } from "../net/http2/method.ts";
+import type { AdminNode } from "../node/admin-node.ts";
+import type { LivePolicies } from "../node/control/live-policies.ts";
 import type { Logger } from "../telemetry/logger.ts";
+import type { RateLimiterServiceOptions } from "./grpc/rate-limiter-service.ts";
 
 export interface GrpcDoor {
   /** Full name of the service, for health checks. */

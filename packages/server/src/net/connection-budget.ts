@@ -4,7 +4,7 @@
 import type { Server, Socket } from "node:net";
 import { Server as TlsServer } from "node:tls";
 import { getHeapStatistics } from "node:v8";
-import type { Timers } from "../runtime/timers.ts";
+import type { Timers } from "../base/timers.ts";
 import type { RefusedCounts } from "../telemetry/overload-log.ts";
 import { Account, type Ledger, type PortRules, RANK } from "./account.ts";
 

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { type AddressInfo, createServer, type Server } from "node:net";
 import { createServer as createTlsServer } from "node:tls";
 import type { Secure } from "../access/certificates.ts";
-import type { Timers } from "../runtime/timers.ts";
+import type { Timers } from "../base/timers.ts";
 import { type Account, ARRIVAL_MS, HIGH_WATER_MARK, type PortRules } from "./account.ts";
 import type { ConnectionBudget } from "./connection-budget.ts";
 

@@ -2,7 +2,7 @@
 // must not write a line for every request.
 
 import { TidegateError } from "tidegate";
-import type { Timers } from "../runtime/timers.ts";
+import type { Timers } from "../base/timers.ts";
 import type { Logger } from "./logger.ts";
 
 const QUIET_MS = 10_000;

@@ -16,10 +16,10 @@ import { OTLPTraceExporter } from "@opentelemetry/exporter-trace-otlp-http";
 import { detectResources, envDetector, resourceFromAttributes } from "@opentelemetry/resources";
 import { BatchSpanProcessor, type SpanExporter, TracerProvider } from "@opentelemetry/sdk-trace";
 import type { Decision } from "tidegate";
-import type { Field } from "../rpc/hpack.ts";
-import { STATUS } from "../rpc/status.ts";
-import { type Timers, within } from "../runtime/timers.ts";
-import { readVersion } from "../version.ts";
+import { type Timers, within } from "../base/timers.ts";
+import { readVersion } from "../base/version.ts";
+import type { Field } from "../net/http2/hpack.ts";
+import { STATUS } from "../net/http2/status.ts";
 import type { Logger } from "./logger.ts";
 
 /** Ends a span with the status of HTTP or gRPC, and the result of the limiter. */

@@ -5,8 +5,8 @@ import type { IncomingMessage } from "node:http";
 import { test } from "node:test";
 import { createAccess } from "../../src/access/access.ts";
 import { hashToken } from "../../src/access/token.ts";
+import type { ProblemError } from "../../src/base/problem.ts";
 import type { AccessConfiguration } from "../../src/configuration.ts";
-import type { ProblemError } from "../../src/http/problem.ts";
 import { createFakeLimiter, startDoors } from "../door-support.ts";
 import { createHttpClient, createLogLines, startTestService } from "../service-support.ts";
 

@@ -6,7 +6,7 @@ import { concurrency } from "tidegate";
 import { type Grant, RIGHTS } from "../../src/access/caller.ts";
 import { hashToken } from "../../src/access/token.ts";
 import type { Configuration } from "../../src/configuration.ts";
-import { LIMITER_ROUTES } from "../../src/http/limiter-routes.ts";
+import { LIMITER_ROUTES } from "../../src/doors/http/limiter-routes.ts";
 import { POLICIES, PROTO_FILE, protobuf, startTestService } from "../service-support.ts";
 
 const rate = (team: string) => ({ policy: `${team}-api`, key: "k" });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { startNode, temporaryDirectory } from "../admin/support.ts";
+import { startNode, temporaryDirectory } from "../doors/admin/support.ts";
 import { runHere } from "./support.ts";
 
 test("each admin command does its work, or exits with 2 and the remedy", async (context) => {

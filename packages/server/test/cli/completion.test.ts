@@ -1,4 +1,4 @@
-// The candidates of shell completion. test/outside/completion.test.ts presses Tab in real shells.
+// The candidates of shell completion. test/outside/project/completion.test.ts presses Tab in real shells.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -10,7 +10,7 @@ import { type Report, simulate } from "tidegate/simulation";
 import { onlyLong } from "../../../../test/support/size.ts";
 import type { Context } from "../../src/cli/context.ts";
 import { createProgressBar } from "../../src/cli/progress-bar.ts";
-import { writeFiles } from "../../src/cli/simulate-files.ts";
+import { writeFiles } from "../../src/cli/simulate/simulate-files.ts";
 import { writeCsv } from "../../src/simulation/report-csv.ts";
 import { execute, runHere } from "./support.ts";
 

@@ -12,9 +12,9 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
-import { writeBanner } from "../../src/cli/banner.ts";
+import { sayDuration, sayLimit } from "../../src/base/words.ts";
+import { writeBanner } from "../../src/cli/serve/banner.ts";
 import { sayPolicies } from "../../src/cli/summary.ts";
-import { sayDuration, sayLimit } from "../../src/words.ts";
 import { accepted, load, POLICIES } from "../config/support.ts";
 
 const durations: readonly (readonly [number, string])[] = [

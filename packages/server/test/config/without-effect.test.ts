@@ -5,7 +5,7 @@ import { test } from "node:test";
 import type { KeyPart } from "../../src/doors/gate/gate.ts";
 import { gateKey } from "../../src/doors/gate/gate-key.ts";
 import { findMisfit, keyFormsOf } from "../../src/doors/key-forms.ts";
-import { adminOf, bucket } from "../admin/support.ts";
+import { adminOf, bucket } from "../doors/admin/support.ts";
 import { serveFiles } from "../doors/envoy/support.ts";
 import { accepted, load, POLICIES, refused } from "./support.ts";
 

@@ -9,11 +9,17 @@ import { gzipSync } from "node:zlib";
 import { httpTransport } from "tidegate/gossip";
 import { eventually } from "../../../../test/support/eventually.ts";
 import { hashToken } from "../../src/access/token.ts";
-import { FRAME } from "../../src/rpc/frames.ts";
-import { literal } from "../../src/rpc/hpack.ts";
-import { STATUS } from "../../src/rpc/status.ts";
+import { FRAME } from "../../src/net/http2/frames.ts";
+import { literal } from "../../src/net/http2/hpack.ts";
+import { STATUS } from "../../src/net/http2/status.ts";
 import { accepted, load, POLICIES } from "../config/support.ts";
 import { encode } from "../doors/resp/support.ts";
+import {
+  createHttpClient,
+  createManualTimers,
+  startTestService,
+  until,
+} from "../service-support.ts";
 import {
   answerOf,
   connectRaw,
@@ -22,13 +28,7 @@ import {
   goAwayCode,
   head,
   prefixedWith,
-} from "../rpc/raw-client.ts";
-import {
-  createHttpClient,
-  createManualTimers,
-  startTestService,
-  until,
-} from "../service-support.ts";
+} from "./http2/raw-client.ts";
 
 const ACCESS = `access: { callers: { shop: { tokenHash: "${hashToken("shop")}", rights: [check] } } }`;
 const PORTS = `

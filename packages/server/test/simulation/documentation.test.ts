@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { simulate } from "tidegate/simulation";
-import { sayReport } from "../../src/cli/simulate-report.ts";
+import { sayReport } from "../../src/cli/simulate/simulate-report.ts";
 import { readScenario } from "../../src/simulation/read-scenario.ts";
 import { listScenarios } from "../../src/simulation/shipped-scenarios.ts";
 

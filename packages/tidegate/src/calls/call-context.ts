@@ -3,7 +3,7 @@
 import type { Decision } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
 import type { CheckOptions, CheckRequest, Held } from "../limiter.ts";
-import { show } from "../policy/options.ts";
+import { show } from "../options/options.ts";
 import {
   requestError,
   validateCost,

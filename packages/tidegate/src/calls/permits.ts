@@ -3,8 +3,8 @@
 import { type Decision, isCounted } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
 import type { CheckRequest, Held, Limiter } from "../limiter.ts";
+import { show } from "../options/options.ts";
 import { countedKey } from "../policy/counted-key.ts";
-import { show } from "../policy/options.ts";
 import type { Policy } from "../policy/policy.ts";
 import { requestError } from "../policy/request.ts";
 import { createSystemId } from "../runtime/system.ts";

@@ -3,10 +3,10 @@
 import { createBlocked, createUnlimited, type Decision } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
 import type { CheckRequest, LimitDescription, PolicyDescription } from "../limiter.ts";
+import { optionError, unknownName, validateWord } from "../options/options.ts";
 import { compilePolicy } from "../policy/compile-policy.ts";
 import { countedKey } from "../policy/counted-key.ts";
 import { memoize } from "../policy/memoize.ts";
-import { optionError, unknownName, validateWord } from "../policy/options.ts";
 import { couldAdmit, type Overrides } from "../policy/overrides.ts";
 import {
   CANDIDATE,

@@ -2,15 +2,15 @@
 
 import type { NextFunction, Request, RequestHandler, Response } from "express";
 import type { Decision } from "../decision.ts";
+import { follow, Guard } from "./core/guard.ts";
+import type { CommonOptions, HeaderOptions } from "./core/options.ts";
+import { denialProblem, PROBLEM_HEADERS } from "./core/problem-details.ts";
 import { EXPRESS } from "./express-framework.ts";
-import { follow, Guard } from "./guard.ts";
-import type { CommonOptions, HeaderOptions } from "./options.ts";
-import { denialProblem, PROBLEM_HEADERS } from "./problem-details.ts";
 
 export type { Decision } from "../decision.ts";
 export type { Warning } from "../runtime/warnings.ts";
-export type { KeyFunction } from "./options.ts";
-export type { HeaderVersion } from "./rate-limit-headers.ts";
+export type { KeyFunction } from "./core/options.ts";
+export type { HeaderVersion } from "./core/rate-limit-headers.ts";
 
 declare global {
   namespace Express {

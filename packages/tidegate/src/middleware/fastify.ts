@@ -3,15 +3,15 @@
 import type { FastifyPluginCallback, FastifyReply, FastifyRequest } from "fastify";
 import type { Decision } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
-import { validateWord } from "../policy/options.ts";
+import { validateWord } from "../options/options.ts";
+import { follow, Guard } from "./core/guard.ts";
+import type { CommonOptions, HeaderOptions } from "./core/options.ts";
+import { denialProblem, PROBLEM_HEADERS } from "./core/problem-details.ts";
+import { createRoutes, type Defaults, type Override } from "./core/routes.ts";
 import { FASTIFY } from "./fastify-framework.ts";
-import { follow, Guard } from "./guard.ts";
-import type { CommonOptions, HeaderOptions } from "./options.ts";
-import { denialProblem, PROBLEM_HEADERS } from "./problem-details.ts";
-import { createRoutes, type Defaults, type Override } from "./routes.ts";
 
-export type { KeyFunction } from "./options.ts";
-export type { Defaults, Override } from "./routes.ts";
+export type { KeyFunction } from "./core/options.ts";
+export type { Defaults, Override } from "./core/routes.ts";
 
 declare module "fastify" {
   interface FastifyRequest {

@@ -1,11 +1,11 @@
 // "tidegate/fetch": limits any function from Request to Response, on any runtime.
 
-import { requireFunction } from "./options.ts";
-import { limitHandler, type RateLimitOptions } from "./web-handler.ts";
+import { requireFunction } from "./core/options.ts";
+import { limitHandler, type RateLimitOptions } from "./core/web-handler.ts";
 
-export type { KeyFunction } from "./options.ts";
-export type { WebOutcome } from "./web-exchange.ts";
-export { clientAddress, decisionOf, type RateLimitOptions } from "./web-handler.ts";
+export type { KeyFunction } from "./core/options.ts";
+export type { WebOutcome } from "./core/web-exchange.ts";
+export { clientAddress, decisionOf, type RateLimitOptions } from "./core/web-handler.ts";
 
 /**
  * Returns a handler that limits its requests and adds the headers to its responses. Call it once, at start. A denial is

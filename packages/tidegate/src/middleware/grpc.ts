@@ -8,18 +8,18 @@ import {
   status,
 } from "@grpc/grpc-js";
 import type { Decision } from "../decision.ts";
-import { optionError } from "../policy/options.ts";
+import { optionError } from "../options/options.ts";
 import { dateAfter } from "../runtime/system-clock.ts";
-import { type AdmissionOptions, createAdmission, type Refusal } from "./admission.ts";
-import { forwardedKey } from "./client.ts";
-import { ManualExchange, type Outcome } from "./exchange.ts";
-import { headersOf } from "./guard.ts";
-import { HEADER_OPTIONS, type HeaderOptions } from "./options.ts";
-import { createNamedRoutes, type Defaults, type Override } from "./routes.ts";
-import { lastDecision } from "./visit.ts";
+import { type AdmissionOptions, createAdmission, type Refusal } from "./core/admission.ts";
+import { forwardedKey } from "./core/client.ts";
+import { ManualExchange, type Outcome } from "./core/exchange.ts";
+import { headersOf } from "./core/guard.ts";
+import { HEADER_OPTIONS, type HeaderOptions } from "./core/options.ts";
+import { createNamedRoutes, type Defaults, type Override } from "./core/routes.ts";
+import { lastDecision } from "./core/visit.ts";
 
-export type { KeyFunction } from "./options.ts";
-export type { Defaults, Override } from "./routes.ts";
+export type { KeyFunction } from "./core/options.ts";
+export type { Defaults, Override } from "./core/routes.ts";
 
 /** A call, before its first message. */
 export interface Call {

@@ -2,8 +2,8 @@
 
 import type { Context, MiddlewareHandler, Next } from "hono";
 import type { Decision } from "../decision.ts";
-import { type Framework, Guard, headersOf } from "./guard.ts";
-import type { CommonOptions, HeaderOptions, ProxyOptions } from "./options.ts";
+import { type Framework, Guard, headersOf } from "./core/guard.ts";
+import type { CommonOptions, HeaderOptions, ProxyOptions } from "./core/options.ts";
 import {
   CLIENT_GONE,
   denialResponse,
@@ -13,10 +13,10 @@ import {
   type WebOutcome,
   webKey,
   withHeaders,
-} from "./web-exchange.ts";
+} from "./core/web-exchange.ts";
 
-export type { KeyFunction } from "./options.ts";
-export type { WebOutcome } from "./web-exchange.ts";
+export type { KeyFunction } from "./core/options.ts";
+export type { WebOutcome } from "./core/web-exchange.ts";
 
 declare module "hono" {
   interface ContextVariableMap {

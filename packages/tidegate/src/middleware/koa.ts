@@ -2,13 +2,13 @@
 
 import type { ParameterizedContext as Context, Middleware, Next } from "koa";
 import type { Decision } from "../decision.ts";
-import { clientKey } from "./client.ts";
-import { type Framework, Guard, headersOf } from "./guard.ts";
-import { fingerprintOf, setHeaders, watchExchange } from "./node-exchange.ts";
-import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./options.ts";
-import { denialProblem, PROBLEM_HEADERS } from "./problem-details.ts";
+import { clientKey } from "./core/client.ts";
+import { type Framework, Guard, headersOf } from "./core/guard.ts";
+import { fingerprintOf, setHeaders, watchExchange } from "./core/node-exchange.ts";
+import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./core/options.ts";
+import { denialProblem, PROBLEM_HEADERS } from "./core/problem-details.ts";
 
-export type { KeyFunction } from "./options.ts";
+export type { KeyFunction } from "./core/options.ts";
 
 /** Options of `rateLimit()`. */
 export interface RateLimitOptions<Name extends string = string>

@@ -13,18 +13,18 @@ import {
 } from "@nestjs/common";
 import { APP_GUARD, MetadataScanner, ModulesContainer, Reflector } from "@nestjs/core";
 import type { Decision } from "../decision.ts";
-import { validateFlag, validateOptions } from "../policy/options.ts";
+import { validateFlag, validateOptions } from "../options/options.ts";
 import { emitWarning } from "../runtime/warnings.ts";
+import { type Framework, Guard, PROCEED } from "./core/guard.ts";
+import { reportOnce } from "./core/misuse.ts";
+import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./core/options.ts";
+import { denialProblem } from "./core/problem-details.ts";
+import { createRoutes, type Defaults, type Override } from "./core/routes.ts";
 import { EXPRESS } from "./express-framework.ts";
 import { FASTIFY } from "./fastify-framework.ts";
-import { type Framework, Guard, PROCEED } from "./guard.ts";
-import { reportOnce } from "./misuse.ts";
-import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./options.ts";
-import { denialProblem } from "./problem-details.ts";
-import { createRoutes, type Defaults, type Override } from "./routes.ts";
 
-export type { KeyFunction } from "./options.ts";
-export type { Defaults, Override } from "./routes.ts";
+export type { KeyFunction } from "./core/options.ts";
+export type { Defaults, Override } from "./core/routes.ts";
 
 /** A request or response of Express or Fastify. Annotate the parameter with the type of your platform. */
 // biome-ignore lint/suspicious/noExplicitAny: Nest's own getRequest() has this type too.

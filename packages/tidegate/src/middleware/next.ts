@@ -1,12 +1,12 @@
 // "tidegate/next": limits route handlers and the proxy (formerly middleware) of Next.js.
 
 import { TidegateError } from "../errors.ts";
-import { requireFunction } from "./options.ts";
-import { limitHandler, type RateLimitOptions } from "./web-handler.ts";
+import { requireFunction } from "./core/options.ts";
+import { limitHandler, type RateLimitOptions } from "./core/web-handler.ts";
 
-export type { KeyFunction } from "./options.ts";
-export type { WebOutcome } from "./web-exchange.ts";
-export { clientAddress, decisionOf, type RateLimitOptions } from "./web-handler.ts";
+export type { KeyFunction } from "./core/options.ts";
+export type { WebOutcome } from "./core/web-exchange.ts";
+export { clientAddress, decisionOf, type RateLimitOptions } from "./core/web-handler.ts";
 
 /**
  * Returns a route handler or proxy that limits its requests. A denial is a 429 or 503; errors reject the promise.

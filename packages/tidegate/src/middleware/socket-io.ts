@@ -2,17 +2,17 @@
 
 import type { Event, Socket } from "socket.io";
 import type { Decision } from "../decision.ts";
-import { type AdmissionOptions, createAdmission, requireJson } from "./admission.ts";
-import { forwardedKey } from "./client.ts";
-import { ManualExchange, type Outcome } from "./exchange.ts";
-import { Inbox } from "./inbox.ts";
-import { createNamedRoutes, type Defaults, type Override } from "./routes.ts";
-import { lastDecision } from "./visit.ts";
+import { type AdmissionOptions, createAdmission, requireJson } from "./core/admission.ts";
+import { forwardedKey } from "./core/client.ts";
+import { ManualExchange, type Outcome } from "./core/exchange.ts";
+import { Inbox } from "./core/inbox.ts";
+import { createNamedRoutes, type Defaults, type Override } from "./core/routes.ts";
+import { lastDecision } from "./core/visit.ts";
 
-export type { AdmissionOptions, Refusal } from "./admission.ts";
-export type { Outcome } from "./exchange.ts";
-export type { KeyFunction } from "./options.ts";
-export type { Defaults, Override } from "./routes.ts";
+export type { AdmissionOptions, Refusal } from "./core/admission.ts";
+export type { Outcome } from "./core/exchange.ts";
+export type { KeyFunction } from "./core/options.ts";
+export type { Defaults, Override } from "./core/routes.ts";
 
 /** An event from a client. */
 export interface Message {

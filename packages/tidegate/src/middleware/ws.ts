@@ -3,18 +3,23 @@
 import type { IncomingMessage } from "node:http";
 import type { RawData, VerifyClientCallbackAsync, WebSocket } from "ws";
 import type { Decision } from "../decision.ts";
-import { type AdmissionOptions, createAdmission, reportError, requireJson } from "./admission.ts";
-import { forwardedKey } from "./client.ts";
-import { ManualExchange, type Outcome } from "./exchange.ts";
-import { headersOf } from "./guard.ts";
-import { Inbox } from "./inbox.ts";
-import { HEADER_OPTIONS, type HeaderOptions, requireFunction } from "./options.ts";
-import { PROBLEM_HEADERS } from "./problem-details.ts";
-import { lastDecision } from "./visit.ts";
+import {
+  type AdmissionOptions,
+  createAdmission,
+  reportError,
+  requireJson,
+} from "./core/admission.ts";
+import { forwardedKey } from "./core/client.ts";
+import { ManualExchange, type Outcome } from "./core/exchange.ts";
+import { headersOf } from "./core/guard.ts";
+import { Inbox } from "./core/inbox.ts";
+import { HEADER_OPTIONS, type HeaderOptions, requireFunction } from "./core/options.ts";
+import { PROBLEM_HEADERS } from "./core/problem-details.ts";
+import { lastDecision } from "./core/visit.ts";
 
-export type { AdmissionOptions, Refusal } from "./admission.ts";
-export type { Outcome } from "./exchange.ts";
-export type { KeyFunction } from "./options.ts";
+export type { AdmissionOptions, Refusal } from "./core/admission.ts";
+export type { Outcome } from "./core/exchange.ts";
+export type { KeyFunction } from "./core/options.ts";
 
 /** A message from a client. */
 export interface Message {

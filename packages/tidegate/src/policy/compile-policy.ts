@@ -1,7 +1,7 @@
 // Checks a policy against the rules of its coordination. Limiters, configuration files and scenarios all use it.
 
 import { TidegateError } from "../errors.ts";
-import { optionError, validateWord } from "./options.ts";
+import { optionError, validateWord } from "../options/options.ts";
 import { createOverrides } from "./overrides.ts";
 import {
   COORDINATIONS,

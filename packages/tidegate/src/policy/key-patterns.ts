@@ -1,9 +1,9 @@
 // Finds the most specific entry for a key, among exact keys, address ranges and patterns. The time depends on the
 // number of pattern shapes, not on the number of entries.
 
-import { AddressRanges, isAddressRange } from "./address-ranges.ts";
+import { AddressRanges, isAddressRange } from "../options/address-ranges.ts";
+import { optionError } from "../options/options.ts";
 import { countedKey, MAX_COUNTED } from "./counted-key.ts";
-import { optionError } from "./options.ts";
 
 /** Maximum length of a pattern, in UTF-16 code units. Keys may be longer. */
 const MAX_LENGTH = 1_024;

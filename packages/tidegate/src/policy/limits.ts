@@ -24,7 +24,7 @@ import {
   MAX_FILL_US,
 } from "../algorithms/token-bucket.ts";
 import { TidegateError } from "../errors.ts";
-import { parseDuration } from "./duration.ts";
+import { parseDuration } from "../options/duration.ts";
 import {
   BLOCKED_OR_UNLIMITED,
   optionError,
@@ -33,8 +33,8 @@ import {
   validateNumber,
   validateOptions,
   validateWord,
-} from "./options.ts";
-import { parseRate } from "./rate.ts";
+} from "../options/options.ts";
+import { parseRate } from "../options/rate.ts";
 
 /** Names of policies and limits appear in Redis keys, metric labels and HTTP headers. */
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;

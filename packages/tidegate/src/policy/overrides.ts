@@ -2,8 +2,8 @@
 // applies, until it ends. A check costs one look-up, even with ten thousand overrides.
 
 import { daysFromCivil } from "../algorithms/calendar.ts";
+import { optionError, validateFlag, validateOptions } from "../options/options.ts";
 import { KeyPatterns } from "./key-patterns.ts";
-import { optionError, validateFlag, validateOptions } from "./options.ts";
 import {
   isNever,
   type OverrideOptions,

@@ -5,8 +5,7 @@ import { isPlain } from "../algorithms/decide.ts";
 import type { Limit } from "../algorithms/dispatch.ts";
 import { rulesOf } from "../algorithms/limit-base.ts";
 import { TidegateError } from "../errors.ts";
-import { parseDuration, validateDuration } from "./duration.ts";
-import { isLimit, LIMIT_FACTORIES, type LimitOption, validateName } from "./limits.ts";
+import { parseDuration, validateDuration } from "../options/duration.ts";
 import {
   optionError,
   show,
@@ -14,7 +13,8 @@ import {
   validateNumber,
   validateOptions,
   validateWord,
-} from "./options.ts";
+} from "../options/options.ts";
+import { isLimit, LIMIT_FACTORIES, type LimitOption, validateName } from "./limits.ts";
 import { validateRegions } from "./regions.ts";
 import { partOfLimit } from "./share.ts";
 

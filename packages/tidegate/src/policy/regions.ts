@@ -1,6 +1,6 @@
 // Regions that split the limits of a policy by fixed weights.
 
-import { optionError, positiveInteger } from "./options.ts";
+import { optionError, positiveInteger } from "../options/options.ts";
 
 const MAX_WEIGHT = 1_000;
 

@@ -3,8 +3,8 @@
 
 import { MAX_UNITS } from "../algorithms/limit-base.ts";
 import { TidegateError } from "../errors.ts";
+import { show } from "../options/options.ts";
 import { countedKey, MAX_COUNTED } from "./counted-key.ts";
-import { show } from "./options.ts";
 
 export { MAX_UNITS };
 

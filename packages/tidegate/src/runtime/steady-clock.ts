@@ -1,6 +1,6 @@
 // Checks the clock of an application, and adds the parts that it lacks.
 
-import { optionError } from "../policy/options.ts";
+import { optionError } from "../options/options.ts";
 import type { Clock, SteadyClock } from "../ports/clock.ts";
 
 /** Smaller differences between now() and steady() are jitter, not changes of the date. */

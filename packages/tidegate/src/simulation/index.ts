@@ -1,6 +1,6 @@
 // The entry point "tidegate/simulation".
 
-export type { OptionProblem as ScenarioProblem } from "../policy/option-reader.ts";
+export type { OptionProblem as ScenarioProblem } from "../options/option-reader.ts";
 export type {
   ConfigurationReport,
   FaultReport,

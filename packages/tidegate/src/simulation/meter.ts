@@ -2,7 +2,7 @@
 // request without delay.
 
 import type { Decision, Source } from "../decision.ts";
-import { memoryStore } from "../stores/memory.ts";
+import { memoryStore } from "../stores/memory/memory-store.ts";
 import type { Subject } from "./checks/subject.ts";
 import { LatencyHistogram } from "./latency-histogram.ts";
 import type { ConfigurationReport, Timeline, TrafficReport, WorstSecond } from "./report.ts";

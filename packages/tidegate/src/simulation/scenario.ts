@@ -1,7 +1,7 @@
 // The options of a simulation: nodes, network, traffic, faults, and the configurations to compare.
 
-import type { GossipOptions } from "../gossip/gossip-options.ts";
 import type { PolicyOptions } from "../policy/policy.ts";
+import type { GossipOptions } from "../stores/gossip/gossip-options.ts";
 
 /** A scenario for `simulate`. Durations are strings such as "10s", or numbers in milliseconds. */
 export interface Scenario {

@@ -2,10 +2,10 @@
 
 import { createLimiter } from "../create-limiter.ts";
 import type { Decision } from "../decision.ts";
-import { gossip } from "../gossip/index.ts";
 import type { Limiter } from "../limiter.ts";
 import type { Random } from "../ports/random.ts";
 import type { GossipStatus } from "../ports/telemetry.ts";
+import { gossip } from "../stores/gossip/index.ts";
 import { type ConnectedStore, connect, type SimulatedStore } from "./simulated-store.ts";
 import { SimulatedTransport } from "./simulated-transport.ts";
 import { addTo, sum } from "./sums.ts";

@@ -1,6 +1,6 @@
 // The data of a simulated store: the library's memory store, and the limiters that have announced themselves.
 
-import { type MemoryStore, memoryStore } from "../stores/memory.ts";
+import { type MemoryStore, memoryStore } from "../stores/memory/memory-store.ts";
 import { createSeededRandom } from "./seeded-random.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 

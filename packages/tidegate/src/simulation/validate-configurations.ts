@@ -1,8 +1,7 @@
 // Checks the configurations that a scenario compares.
 
-import { validateGossip } from "../gossip/gossip-options.ts";
+import type { OptionReader } from "../options/option-reader.ts";
 import { compilePolicy } from "../policy/compile-policy.ts";
-import type { OptionReader } from "../policy/option-reader.ts";
 import {
   COORDINATIONS,
   type CoordinationName,
@@ -10,6 +9,7 @@ import {
   type Policy,
   type PolicyOptions,
 } from "../policy/policy.ts";
+import { validateGossip } from "../stores/gossip/gossip-options.ts";
 import { type CheckedEnvoys, validateEnvoys } from "./envoys/validate-envoys.ts";
 import type { ConfigurationOptions, Scenario } from "./scenario.ts";
 import type { CheckedNodes } from "./validate-nodes.ts";

@@ -1,6 +1,6 @@
 // Checks the faults of a scenario. Two faults of one kind must not overlap on a node: only one could apply.
 
-import type { OptionReader } from "../policy/option-reader.ts";
+import type { OptionReader } from "../options/option-reader.ts";
 import type { FaultOptions, FaultTime, NetworkOptions } from "./scenario.ts";
 import type { Cut, Partition } from "./simulated-network.ts";
 import { NETWORK_OPTIONS, validateNetworkOptions } from "./validate-network.ts";

@@ -1,7 +1,7 @@
 // Checks network options, of a scenario and of "network" faults.
 
-import type { OptionReader } from "../policy/option-reader.ts";
-import type { NumberBounds } from "../policy/options.ts";
+import type { OptionReader } from "../options/option-reader.ts";
+import type { NumberBounds } from "../options/options.ts";
 import type { LinkOptions, NetworkOptions } from "./scenario.ts";
 
 /** Network options with all defaults filled in. */

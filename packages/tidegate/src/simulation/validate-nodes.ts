@@ -1,6 +1,6 @@
 // Checks the nodes of a scenario and assigns each to its region.
 
-import type { OptionReader } from "../policy/option-reader.ts";
+import type { OptionReader } from "../options/option-reader.ts";
 import type { NodesOptions } from "./scenario.ts";
 
 export interface CheckedNodes {

@@ -1,6 +1,6 @@
 // Checks recorded requests, such as those of an access log, and prepares them for replay.
 
-import type { OptionReader } from "../policy/option-reader.ts";
+import type { OptionReader } from "../options/option-reader.ts";
 import { validateCost, validateKey } from "../policy/request.ts";
 import type { ReplayedRequest, TrafficOptions } from "./scenario.ts";
 

@@ -1,6 +1,6 @@
 // Checks a scenario and fills in its defaults.
 
-import { type OptionProblem, OptionReader } from "../policy/option-reader.ts";
+import { type OptionProblem, OptionReader } from "../options/option-reader.ts";
 import type { Scenario } from "./scenario.ts";
 import { type CheckedConfiguration, validateConfigurations } from "./validate-configurations.ts";
 import { type CheckedFault, validateFaults } from "./validate-faults.ts";

@@ -1,6 +1,6 @@
 // Checks a partition between groups of nodes.
 
-import type { OptionReader } from "../policy/option-reader.ts";
+import type { OptionReader } from "../options/option-reader.ts";
 import type { FaultOptions } from "./scenario.ts";
 import type { Partition } from "./simulated-network.ts";
 import type { CheckedNodes } from "./validate-nodes.ts";

@@ -1,6 +1,6 @@
 // Checks the traffic of a scenario.
 
-import type { OptionReader } from "../policy/option-reader.ts";
+import type { OptionReader } from "../options/option-reader.ts";
 import { validateKey } from "../policy/request.ts";
 import type { KeysOptions, TrafficOptions } from "./scenario.ts";
 import { type Replay, validateReplay } from "./validate-replay.ts";

@@ -1,7 +1,7 @@
 // Identifies requests, so that every store detects an id that was reused for a different request.
 
 import { TidegateError } from "../errors.ts";
-import { show } from "../policy/options.ts";
+import { show } from "../options/options.ts";
 import type { Part, TakeCommand } from "../ports/store.ts";
 
 /** Returns a text that identifies a request. The first policy and key are missing: they are in the record's name. */

@@ -1,10 +1,10 @@
 // Lets limiters use a store that nodes share: each call ends by its deadline, and nodes can lease units.
 
-import { LeasingStore } from "../leases/leasing-store.ts";
 import type { Store, StoreContext } from "../ports/store.ts";
-import { GuardedStore } from "../resilience/guarded-store.ts";
 import { createSystemId } from "../runtime/system.ts";
-import { memoryStore } from "./memory.ts";
+import { GuardedStore } from "./guarded/guarded-store.ts";
+import { LeasingStore } from "./leasing/leasing-store.ts";
+import { memoryStore } from "./memory/memory-store.ts";
 
 /**
  * Adds `open` to a store that nodes share, for the option `store` of createLimiter(). Returns the same object.

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { it } from "node:test";
 import type { Decision } from "tidegate";
-import { combineHeaders } from "../../src/middleware/combined-headers.ts";
+import { combineHeaders } from "../../src/middleware/core/combined-headers.ts";
 
 function answer(limitName: string, remaining: number, allowed = true) {
   const decision: Decision = {

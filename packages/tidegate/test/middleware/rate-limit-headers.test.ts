@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { parseList } from "structured-headers";
 import type { AlgorithmName, Decision, LimitDescription, PolicyDescription } from "tidegate";
-import { HEADER_VERSIONS, rateLimitHeaders } from "../../src/middleware/rate-limit-headers.ts";
+import { HEADER_VERSIONS, rateLimitHeaders } from "../../src/middleware/core/rate-limit-headers.ts";
 
 const API: PolicyDescription = {
   name: "api",

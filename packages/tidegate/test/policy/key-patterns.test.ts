@@ -5,7 +5,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { sized } from "../../../../test/support/size.ts";
 import { KeyPatterns } from "../../src/policy/key-patterns.ts";
-import { assertRefused } from "./spellings.ts";
+import { assertRefused } from "../options/spellings.ts";
 
 /** Each entry is its own pattern, so that the result shows which one matched. */
 function patternsOf(patterns: readonly string[]): KeyPatterns<string> {

@@ -3,8 +3,8 @@
 
 import { randomUUID } from "node:crypto";
 import type { CircuitState, Limiter } from "tidegate";
-import { systemTimers, type Timers, within } from "../../runtime/timers.ts";
-import { sayDuration } from "../../words.ts";
+import { systemTimers, type Timers, within } from "../../base/timers.ts";
+import { sayDuration } from "../../base/words.ts";
 import { type Context, EXIT, type Output } from "../context.ts";
 import { createPaint, type Paint } from "../paint.ts";
 import { stopSignal } from "../stop-signal.ts";

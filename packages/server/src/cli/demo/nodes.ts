@@ -5,9 +5,9 @@ import "ioredis";
 import { createLimiter, type Limiter, type PolicyOptions, type Telemetry } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { redactRedisUrl } from "tidegate/validation";
-import { redactText } from "../../config/redact.ts";
-import { type Timers, within } from "../../runtime/timers.ts";
-import { sayDuration } from "../../words.ts";
+import { redactText } from "../../base/redact.ts";
+import { type Timers, within } from "../../base/timers.ts";
+import { sayDuration } from "../../base/words.ts";
 import { CommandError } from "../context.ts";
 
 const CONNECT_DEADLINE_MS = 3_000;

@@ -1,7 +1,7 @@
 // The lines of `tidegate demo`: one for each second, one for each phase, and a verdict on the time of the answers.
 
 import type { CircuitState } from "tidegate";
-import { sayDuration, sayNumber } from "../../words.ts";
+import { sayDuration, sayNumber } from "../../base/words.ts";
 import type { Paint } from "../paint.ts";
 import { DEADLINE_MS, MODES, type Tally, TOLERANCE_MS } from "./traffic.ts";
 

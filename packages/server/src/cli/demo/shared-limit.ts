@@ -1,8 +1,8 @@
 // The first part of the demo: all nodes race for one limit. They count alone first, for comparison, and then in Redis.
 
 import { createLimiter, type Limiter, type PolicyOptions, slidingLog } from "tidegate";
-import type { Timers } from "../../runtime/timers.ts";
-import { sayNumber } from "../../words.ts";
+import type { Timers } from "../../base/timers.ts";
+import { sayNumber } from "../../base/words.ts";
 import { CommandError } from "../context.ts";
 import type { Paint } from "../paint.ts";
 

@@ -1,6 +1,6 @@
 // Measures the time in which this process was due to run, but did not: the evidence that the machine is busy.
 
-import type { Timers } from "../../runtime/timers.ts";
+import type { Timers } from "../../base/timers.ts";
 
 const BEAT_MS = 1;
 /** A timer fires this late on an idle machine too. */

@@ -7,7 +7,7 @@ import {
   type Source,
   tokenBucket,
 } from "tidegate";
-import type { Timers } from "../../runtime/timers.ts";
+import type { Timers } from "../../base/timers.ts";
 import { watchStalls } from "./stalls.ts";
 
 /** The policies, each named after its `onStoreFailure`. */

@@ -3,11 +3,11 @@
 
 import { MAX_EVERY, messageOf, requestError, show } from "tidegate/validation";
 import type { Caller } from "../../access/caller.ts";
+import { ProblemError } from "../../base/problem.ts";
 import type { Configuration } from "../../configuration.ts";
-import { statusOf } from "../../grpc/status.ts";
-import { ProblemError } from "../../http/problem.ts";
-import type { ServerCall } from "../../rpc/method.ts";
-import { STATUS } from "../../rpc/status.ts";
+import { statusOf } from "../../net/http2/error-status.ts";
+import type { ServerCall } from "../../net/http2/method.ts";
+import { STATUS } from "../../net/http2/status.ts";
 import { seldom } from "../../telemetry/fault-log.ts";
 import type { GrpcDoor, GrpcDoorOptions } from "../grpc-door.ts";
 import { askLimiter, type Question } from "./ask-limiter.ts";

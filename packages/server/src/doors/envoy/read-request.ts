@@ -1,7 +1,7 @@
 // Decodes the RateLimitRequest of proto/envoy/service/ratelimit/v3/rls.proto. Texts are Latin-1: see descriptor-key.ts.
 
 import { MAX_EVERY, MAX_UNITS } from "tidegate/validation";
-import { bytesTag, varintTag, WireError, WireReader } from "../../grpc/wire-reader.ts";
+import { bytesTag, varintTag, WireError, WireReader } from "../../net/protobuf/wire-reader.ts";
 
 export interface RateLimitRequest {
   domain: string;

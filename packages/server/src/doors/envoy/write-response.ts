@@ -8,8 +8,8 @@ import {
   rateLimitHeaders,
 } from "tidegate";
 import { MAX_WAIT_MS } from "tidegate/validation";
-import { bytesTag, varintTag } from "../../grpc/wire-reader.ts";
-import { WireWriter } from "../../grpc/wire-writer.ts";
+import { bytesTag, varintTag } from "../../net/protobuf/wire-reader.ts";
+import { WireWriter } from "../../net/protobuf/wire-writer.ts";
 import { MAX_UINT32, UNITS } from "./units.ts";
 
 /** The answer for one descriptor. */

@@ -4,7 +4,7 @@ import type { IncomingHttpHeaders } from "node:http";
 import { posix } from "node:path";
 import { unescape as percentDecode } from "node:querystring";
 import { addressKey, countedKey, DEFAULT_IPV6_PREFIX, MAX_KEY_LENGTH } from "tidegate/validation";
-import { ProblemError } from "../../http/problem.ts";
+import { ProblemError } from "../../base/problem.ts";
 import type { Gate } from "./gate.ts";
 
 /**

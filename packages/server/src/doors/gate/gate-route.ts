@@ -3,9 +3,9 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Decision, denialProblem, rateLimitHeaders } from "tidegate";
 import { show } from "tidegate/validation";
-import { sendJson } from "../../http/answer.ts";
-import { PROBLEM_TYPE, ProblemError } from "../../http/problem.ts";
-import type { HttpOptions } from "../../http/routes.ts";
+import { PROBLEM_TYPE, ProblemError } from "../../base/problem.ts";
+import { sendJson } from "../../net/http/answer.ts";
+import type { HttpOptions } from "../http/routes.ts";
 import { GATE_PREFIX, type Gate } from "./gate.ts";
 import { gateKey } from "./gate-key.ts";
 

@@ -1,6 +1,6 @@
 // The commands that Redis clients send when they connect, and to test a connection.
 
-import { readVersion } from "../../version.ts";
+import { readVersion } from "../../base/version.ts";
 import type { Command } from "./command.ts";
 import { bulk, failure, integer, OK } from "./replies.ts";
 

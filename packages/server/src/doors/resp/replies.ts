@@ -1,6 +1,6 @@
 // Encodes replies. These types are the same in RESP2 and RESP3.
 
-import { problemOf } from "../../http/problem.ts";
+import { problemOf } from "../../base/problem.ts";
 
 /** An encoded reply; a promise if the command must wait. */
 export type Reply = string | Promise<string>;

@@ -1,8 +1,8 @@
 // The port of the Redis protocol (RESP). The service loads this file only if `resp.port` is set.
 
-import type { HttpOptions } from "../../http/routes.ts";
-import { listenError } from "../../listen-error.ts";
+import { listenError } from "../../net/listen-error.ts";
 import { type Listening, startTcpServer, type TcpServer } from "../../net/tcp-server.ts";
+import type { HttpOptions } from "../http/routes.ts";
 import type { Command } from "./command.ts";
 import { CONNECTION_COMMANDS } from "./connection-commands.ts";
 import { createLimiterCommands } from "./limiter-commands.ts";

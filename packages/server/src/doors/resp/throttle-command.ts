@@ -2,7 +2,7 @@
 
 import { type Decision, type Limit, type Limiter, tokenBucket } from "tidegate";
 import { MAX_UNITS, messageOf } from "tidegate/validation";
-import { ProblemError } from "../../http/problem.ts";
+import { ProblemError } from "../../base/problem.ts";
 import { enforcesOwnLimits, ownLimitsOf } from "../own-limits.ts";
 import type { Command } from "./command.ts";
 import { failure } from "./replies.ts";

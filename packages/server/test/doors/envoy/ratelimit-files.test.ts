@@ -3,11 +3,11 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
-import { importConfig } from "../../../src/cli/config-import.ts";
+import { systemTimers } from "../../../src/base/timers.ts";
+import { importConfig } from "../../../src/cli/config/config-import.ts";
 import { followFile } from "../../../src/config/follow-file.ts";
 import { loadConfiguration } from "../../../src/config/load-configuration.ts";
 import { formatProblem } from "../../../src/config/problem.ts";
-import { systemTimers } from "../../../src/runtime/timers.ts";
 import { requestOf, serveFiles, writeFiles } from "./support.ts";
 
 const EDGE = `---

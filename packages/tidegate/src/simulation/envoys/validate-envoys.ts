@@ -1,6 +1,6 @@
 // Checks the option `envoys` of a configuration.
 
-import type { OptionReader } from "../../policy/option-reader.ts";
+import type { OptionReader } from "../../options/option-reader.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { ConfigurationOptions } from "../scenario.ts";
 import type { CheckedTraffic } from "../validate-traffic.ts";

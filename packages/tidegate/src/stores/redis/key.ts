@@ -1,8 +1,8 @@
 // Names of keys in Redis, and their Cluster slots. Two different policy keys never share a name.
 
 import type { LimitBase } from "../../algorithms/limit-base.ts";
+import { optionError } from "../../options/options.ts";
 import { countedKey, MAX_COUNTED } from "../../policy/counted-key.ts";
-import { optionError } from "../../policy/options.ts";
 
 /** Version of the stored format. Values of other versions are never read. */
 const KEY_VERSION = "v2";

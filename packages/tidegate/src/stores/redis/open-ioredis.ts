@@ -5,7 +5,7 @@ import * as nodeModule from "node:module";
 import type { ConnectionOptions } from "node:tls";
 import type * as Ioredis from "ioredis";
 import { invalidOption } from "../../errors.ts";
-import type { RedisAddress } from "../../policy/redis-url.ts";
+import type { RedisAddress } from "../../options/redis-url.ts";
 import type { Random } from "../../ports/random.ts";
 import { isReadOnly } from "./faults.ts";
 

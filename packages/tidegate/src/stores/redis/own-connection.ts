@@ -3,7 +3,7 @@
 
 import type { Cluster, Redis } from "ioredis";
 import { messageOf } from "../../errors.ts";
-import { parseRedisUrl } from "../../policy/redis-url.ts";
+import { parseRedisUrl } from "../../options/redis-url.ts";
 import { systemRandom, systemTimer } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import type { ConnectionEvents, RedisCommands } from "./client.ts";

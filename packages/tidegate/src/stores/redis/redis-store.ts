@@ -6,8 +6,8 @@ import {
   positiveInteger,
   validateOptions,
   validatePort,
-} from "../../policy/options.ts";
-import { validateKeyPrefix } from "../../policy/redis-url.ts";
+} from "../../options/options.ts";
+import { validateKeyPrefix } from "../../options/redis-url.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import type { Store } from "../../ports/store.ts";

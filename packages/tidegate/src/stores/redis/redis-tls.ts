@@ -3,8 +3,8 @@
 import { X509Certificate } from "node:crypto";
 import { type ConnectionOptions, createSecureContext } from "node:tls";
 import { invalidOption } from "../../errors.ts";
-import { optionError, validateOptions } from "../../policy/options.ts";
-import type { RedisAddress } from "../../policy/redis-url.ts";
+import { optionError, validateOptions } from "../../options/options.ts";
+import type { RedisAddress } from "../../options/redis-url.ts";
 
 /** Certificates for a `rediss://` address; texts in PEM. */
 export interface RedisTls {

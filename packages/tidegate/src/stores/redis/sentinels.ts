@@ -2,7 +2,7 @@
 // seconds, and then drops them. Only for connections that Tidegate opens.
 
 import type { Redis, RedisOptions } from "ioredis";
-import type { RedisAddress } from "../../policy/redis-url.ts";
+import type { RedisAddress } from "../../options/redis-url.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import { loadIoredis } from "./open-ioredis.ts";
 

@@ -1,4 +1,4 @@
-// The test for a proxy that shards Redis. test/outside/redis-servers.test.ts has real proxies.
+// The test for a proxy that shards Redis. test/outside/stores/redis-servers.test.ts has real proxies.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

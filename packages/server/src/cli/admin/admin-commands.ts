@@ -1,0 +1,98 @@
+// The commands that call the admin API of a running service, and their options.
+
+import { type Command, Option } from "commander";
+import type { Context } from "../context.ts";
+import { collect, MAX_UNITS, wholeNumber } from "../option-values.ts";
+import type { AdminActions } from "./admin.ts";
+
+const LIMIT = 'such as "token-bucket capacity=100 refill=10/s"; repeat it for more';
+
+/** Adds a command that runs an action of admin.ts. */
+type Add = (parent: Command, usage: string, action: keyof AdminActions) => Command;
+
+export function addAdminCommands(
+  program: Command,
+  context: Context,
+  done: (code: number) => void,
+): void {
+  const add: Add = (parent, usage, action) => {
+    const url = new Option("--url <url>", "address of the admin port").env("TIDEGATE_ADMIN_URL");
+    const command = parent.command(usage).addOption(url.default("http://127.0.0.1:8082"));
+    if (action !== "exportPolicies") command.option("--json", "print the answer as JSON");
+    return command.action(async () => {
+      const { runAdmin } = await import("./admin.ts");
+      done(await runAdmin(action, command.args, command.opts(), context));
+    });
+  };
+  add(program, "explain <policy-or-id> [key]", "explain")
+    .description(
+      "Show why a key is denied or admitted, or look up the id of a denial. Takes nothing.",
+    )
+    .option("--cost <units>", "units of the request (default: 1)", wholeNumber(0, MAX_UNITS));
+  addPolicy(program, add);
+  addOverride(program, add);
+  withEnd(add(program, "block <policy> <key>", "block")).description(
+    "Deny all requests of a key or pattern.",
+  );
+  withReason(add(program, "reset <policy> <key>", "reset")).description(
+    "Clear the counts of a key. This cannot be undone.",
+  );
+  add(program, "changes", "listChanges").description(
+    "List the changes made while the service runs, newest first.",
+  );
+  withReason(add(program, "undo <id>", "undo")).description("Undo a change.");
+}
+
+function addPolicy(program: Command, add: Add): void {
+  const policy = program
+    .command("policy")
+    .description("Show and change the policies of a running service.");
+  add(policy, "list", "listPolicies").description("List the policies in force.");
+  add(policy, "export", "exportPolicies").description(
+    "Print the policies and overrides in force as a file to commit.",
+  );
+  withRevision(add(policy, "set <policy>", "setPolicy"))
+    .description("Add a policy, or change one. Counts and overrides stay.")
+    .option("--limit <limit>", `replaces the limits, ${LIMIT}`, collect)
+    .option("--candidate <limit>", "a limit to count, but not enforce; repeat it for more", collect)
+    .option("--no-candidate", "remove the candidate")
+    .option("--file <file>", "the whole policy in YAML, as below its name in the configuration");
+  withRevision(add(policy, "revert <policy>", "revertPolicy")).description(
+    "Return to the policy in the file; remove it if the file has none.",
+  );
+}
+
+function addOverride(program: Command, add: Add): void {
+  const override = program.command("override").description("Give a key or pattern other limits.");
+  add(override, "list [policy]", "listOverrides").description(
+    "List the overrides and blocks in force.",
+  );
+  withEnd(add(override, "set <policy> <key>", "setOverride"))
+    .description("Set other limits for a key or pattern. Counts stay.")
+    .option("--limit <limit>", `a limit ${LIMIT}`, collect)
+    .addOption(new Option("--unlimited", "admit all requests").conflicts("limit"));
+  withRevision(add(override, "remove <policy> <key>", "removeOverride")).description(
+    "Remove an override or a block.",
+  );
+}
+
+function withReason(command: Command): Command {
+  return command
+    .requiredOption("--reason <text>", "the reason, for the list of changes")
+    .option("--author <name>", "default: your user name");
+}
+
+function withRevision(command: Command): Command {
+  const description = "the revision that you have seen; needed to replace an earlier change";
+  return withReason(command).option("--revision <number>", description, wholeNumber(0, MAX_UNITS));
+}
+
+function withEnd(command: Command): Command {
+  return withRevision(command)
+    .option("--for <duration>", "end after this time, such as 2h (default: no end)")
+    .addOption(
+      new Option("--until <time>", "end at this time, such as 2027-01-31T12:00:00Z").conflicts(
+        "for",
+      ),
+    );
+}

@@ -1,0 +1,110 @@
+// Formats the answers of the admin API for a terminal.
+
+import { sayDuration, sayNumber } from "../../base/words.ts";
+import type {
+  ChangeEntry,
+  ChangeList,
+  Denial,
+  Explanation,
+  Origin,
+  PolicyList,
+  Verdict,
+} from "../../node/resources.ts";
+import { writeTable } from "../summary.ts";
+
+export function writeExplanation(explanation: Explanation): string {
+  const { summary, policy, key, override, candidate, denial, node, revision, fileHash } =
+    explanation;
+  return `${summary}\n\n${writeTable([
+    ["Key", [`${quote(key)} in ${policy}`]],
+    ["Limits", sayLimits(explanation)],
+    [
+      "Override",
+      override ? [`${quote(override.key)}: ${override.summary}`, sayOrigin(override.origin)] : [],
+    ],
+    [
+      "Candidate",
+      candidate
+        ? [`would ${candidate.allowed ? "admit" : "deny"} it`, ...sayLimits(candidate)]
+        : [],
+    ],
+    ["Denial", denial ? sayDenial(denial) : []],
+    ["Node", [`${node}, revision ${revision}, file ${fileHash}`, explanation.freshness]],
+  ])}`;
+}
+
+export function writePolicies({ revision, policies }: PolicyList): string {
+  const rows = policies.map(({ name, summary, coordination, candidateSummary, origin }) => {
+    const candidate = candidateSummary === undefined ? [] : [`candidate: ${candidateSummary}`];
+    return [
+      name,
+      [`${summary} (${coordination})`, ...candidate, ...(origin ? [sayOrigin(origin)] : [])],
+    ] as const;
+  });
+  return `Policies at revision ${revision}:\n${writeTable(rows)}`;
+}
+
+export function writeOverrides({ revision, policies }: PolicyList): string {
+  const rows = policies.flatMap(({ name, overrides }) => {
+    return overrides.map(
+      ({ key, summary, origin }) =>
+        [name, [`${quote(key)}: ${summary}`, sayOrigin(origin)]] as const,
+    );
+  });
+  return rows.length === 0
+    ? "No overrides.\n"
+    : `Overrides at revision ${revision}:\n${writeTable(rows)}`;
+}
+
+export function writeChanges({ changes }: ChangeList): string {
+  const rows = changes.map((change) => {
+    const conflict = change.conflict
+      ? ["conflict: replaced by a change from the other side of a partition"]
+      : [];
+    return [change.id, [sayChange(change), sayOrigin(change), ...conflict]] as const;
+  });
+  return rows.length === 0 ? "No changes.\n" : writeTable(rows);
+}
+
+export function writeChange(change: ChangeEntry): string {
+  const undo = change.canUndo ? `To undo it: tidegate undo ${change.id} --reason "..."\n` : "";
+  return `Revision ${change.revision}: ${sayChange(change)}\n${undo}`;
+}
+
+function sayChange({ kind, policy, key, summary, undoes }: ChangeEntry): string {
+  const target = key === undefined ? policy : `of ${quote(key)} in ${policy}`;
+  return `${kind} ${target}: ${summary}${undoes === undefined ? "" : ` (undoes ${undoes})`}`;
+}
+
+function sayOrigin(origin: Origin | undefined): string {
+  if (origin === undefined) return "from the configuration file";
+  const { revision, at, author, caller, reason } = origin;
+  return `revision ${revision}, by ${author}${author === caller ? "" : ` (as ${caller})`} at ${at}: ${reason}`;
+}
+
+function sayLimits({ limits }: Verdict): string[] {
+  return limits.map(({ name, remaining, limit, resetAfterMs, summary }) => {
+    const full = resetAfterMs === 0 ? "" : `, all back in ${sayDuration(resetAfterMs)}`;
+    return `${name}: ${sayNumber(remaining)} of ${sayNumber(limit)} left${full} (${summary})`;
+  });
+}
+
+function sayDenial({ at, node, revision, limitName, remaining, limit, source }: Denial): string[] {
+  const left =
+    limit === 0
+      ? "the key was blocked"
+      : `${limitName} had ${sayNumber(remaining)} of ${sayNumber(limit)} left`;
+  const reason = source === "overload" ? "the node was overloaded" : left;
+  return [
+    `at ${at}, by ${node} at revision ${revision}`,
+    source === "fail-closed" ? "the store did not answer" : reason,
+  ];
+}
+
+/** Keys come from strangers, so control characters must not reach the terminal. */
+function quote(key: string): string {
+  return JSON.stringify(key).replace(
+    /[\p{Cc}\p{Cf}]/gu,
+    (one) => `\\u{${one.codePointAt(0)!.toString(16)}}`,
+  );
+}

@@ -1,0 +1,197 @@
+// Runs the admin commands. Each is a call of the admin API.
+
+import { readFileSync } from "node:fs";
+import { resolve } from "node:path";
+import { messageOf, optionError, unknownName } from "tidegate/validation";
+import { parse } from "yaml";
+import type {
+  ChangeEntry,
+  ChangeList,
+  Explanation,
+  LimitDefinition,
+  PolicyList,
+} from "../../node/resources.ts";
+import {
+  askService,
+  describeRefusal,
+  type ServiceRequest,
+  type ServiceResponse,
+} from "../ask-service.ts";
+import { CommandError, type Context, EXIT } from "../context.ts";
+import {
+  writeChange,
+  writeChanges,
+  writeExplanation,
+  writeOverrides,
+  writePolicies,
+} from "./admin-report.ts";
+
+interface AdminOptions {
+  readonly url: string;
+  readonly json?: boolean;
+  readonly reason?: string;
+  readonly author?: string;
+  readonly revision?: number;
+  readonly cost?: number;
+  readonly limit?: readonly string[];
+  readonly candidate?: readonly string[] | false;
+  readonly file?: string;
+  readonly unlimited?: boolean;
+  readonly for?: string;
+  readonly until?: string;
+}
+
+/** @throws CommandError if the service does not answer or refuses the call. */
+export async function runAdmin(
+  action: keyof AdminActions,
+  args: readonly string[],
+  options: AdminOptions,
+  context: Context,
+): Promise<number> {
+  try {
+    context.stdout.write(await new AdminActions(options, context)[action](args[0]!, args[1]!));
+    return EXIT.ok;
+  } catch (error) {
+    const remedy = /the request with revision(?= \d+\.$)/;
+    throw new CommandError(messageOf(error).replace(remedy, "the command with --revision"));
+  }
+}
+
+/** Each method takes the arguments of its command, and returns the output. */
+export class AdminActions {
+  readonly #options: AdminOptions;
+  readonly #context: Context;
+
+  constructor(options: AdminOptions, context: Context) {
+    this.#options = options;
+    this.#context = context;
+  }
+
+  async explain(policy: string, key?: string): Promise<string> {
+    if (key === undefined && !policy.includes("tgd_"))
+      throw new Error("pass a policy and a key, or the id of a denial");
+    const query = new URLSearchParams(key === undefined ? { id: policy } : { policy, key });
+    if (this.#options.cost !== undefined) query.set("cost", String(this.#options.cost));
+    return this.#show(await this.#get<Explanation>(`/explain?${query}`), writeExplanation);
+  }
+
+  async listPolicies(): Promise<string> {
+    return this.#show(await this.#get<PolicyList>("/policies"), writePolicies);
+  }
+
+  async exportPolicies(): Promise<string> {
+    return (await this.#ask("/policies?format=yaml")).text;
+  }
+
+  async setPolicy(policy: string): Promise<string> {
+    const { file, limit, candidate } = this.#options;
+    if ((file ?? limit ?? candidate) === undefined)
+      throw new Error("pass --limit, --candidate, --no-candidate or --file");
+    const base =
+      file === undefined
+        ? (await this.#get<PolicyList>("/policies")).policies.find(({ name }) => name === policy)
+            ?.definition
+        : parse(readFileSync(resolve(this.#context.directory, file), "utf8"));
+    const definition = {
+      ...base,
+      ...(limit && { limits: limit.map(parseLimit) }),
+      ...(candidate !== undefined && {
+        candidate: candidate === false ? undefined : candidate.map(parseLimit),
+      }),
+    };
+    return this.#change("PUT", pathOf(policy), { definition });
+  }
+
+  revertPolicy(policy: string): Promise<string> {
+    return this.#change("DELETE", pathOf(policy), {});
+  }
+
+  async listOverrides(policy?: string): Promise<string> {
+    const { revision, policies: all } = await this.#get<PolicyList>("/policies");
+    const policies = all.filter(({ name }) => name === (policy ?? name));
+    if (policy !== undefined && policies.length === 0) {
+      const names = all.map(({ name }) => name);
+      throw new Error(unknownName("policy", policy, "this service", names));
+    }
+    return this.#show({ revision, policies }, writeOverrides);
+  }
+
+  setOverride(policy: string, key: string): Promise<string> {
+    const { limit, unlimited } = this.#options;
+    if ((limit ?? unlimited) === undefined) throw new Error("pass --limit or --unlimited");
+    return this.#override(policy, { key, limits: limit?.map(parseLimit), unlimited });
+  }
+
+  block(policy: string, key: string): Promise<string> {
+    return this.#override(policy, { key, blocked: true });
+  }
+
+  removeOverride(policy: string, key: string): Promise<string> {
+    return this.#change("DELETE", `${pathOf(policy)}/overrides`, { key });
+  }
+
+  reset(policy: string, key: string): Promise<string> {
+    return this.#change("POST", `${pathOf(policy)}/reset`, { key });
+  }
+
+  async listChanges(): Promise<string> {
+    return this.#show(await this.#get<ChangeList>("/changes"), writeChanges);
+  }
+
+  undo(id: string): Promise<string> {
+    return this.#change("POST", `/changes/${encodeURIComponent(id)}/undo`, {});
+  }
+
+  #override(policy: string, fields: object): Promise<string> {
+    const { for: duration, until } = this.#options;
+    return this.#change("PUT", `${pathOf(policy)}/overrides`, { ...fields, for: duration, until });
+  }
+
+  async #change(method: string, path: string, fields: object): Promise<string> {
+    const { USER, USERNAME } = this.#context.environment;
+    const { reason, author = USER || USERNAME || undefined, revision } = this.#options;
+    const json = { ...fields, reason, author, revision };
+    const response = await this.#ask(path, { method, json });
+    return this.#show(response.body as ChangeEntry, writeChange);
+  }
+
+  async #get<Body>(path: string): Promise<Body> {
+    const response = await this.#ask(path);
+    if (response.body === undefined) throw new Error(describeRefusal(response));
+    return response.body as Body;
+  }
+
+  async #ask(path: string, request: ServiceRequest = {}): Promise<ServiceResponse> {
+    const response = await askService(
+      this.#context,
+      this.#options.url,
+      `/admin/v1${path}`,
+      request,
+    );
+    if (!response.ok) throw new Error(describeRefusal(response));
+    return response;
+  }
+
+  #show<Body>(body: Body, write: (body: Body) => string): string {
+    return this.#options.json === true ? `${JSON.stringify(body)}\n` : write(body);
+  }
+}
+
+const pathOf = (policy: string) => `/policies/${encodeURIComponent(policy)}`;
+
+/** Reads "token-bucket capacity=100 refill=10/s". The service checks the names and values. */
+function parseLimit(text: string): LimitDefinition {
+  const [algorithm = "", ...pairs] = text.trim().split(/[\s,]+(?=\w+=)/);
+  if (pairs.length === 0) {
+    throw optionError(
+      "a limit",
+      'an algorithm and its options, such as "token-bucket capacity=100 refill=10/s"',
+      text,
+    );
+  }
+  const options = pairs.map((pair) => {
+    const [name, value = ""] = pair.split(/=(.*)/s);
+    return [name, /^(0|[1-9]\d*|true|false)$/.test(value) ? JSON.parse(value) : value];
+  });
+  return { algorithm, ...Object.fromEntries(options) };
+}

@@ -1,0 +1,30 @@
+// `tidegate check POLICY KEY`: sends one request to a running service over HTTP, and prints the result for people or as
+// JSON.
+
+import { askService, describeRefusal } from "../ask-service.ts";
+import { CommandError, type Context } from "../context.ts";
+import { createPaint } from "../paint.ts";
+import { sayBody } from "./check-answer.ts";
+import { type CheckOptions, type Question, questionOf } from "./check-question.ts";
+
+/**
+ * Sends the request. Returns 0 if it was allowed or done, 1 if it was denied or the permit or reservation has expired.
+ * @throws CommandError if the service rejected it or did not respond.
+ */
+export async function check(options: CheckOptions, context: Context): Promise<number> {
+  const { stdout, environment } = context;
+  const question = questionOf(options);
+  const response = await send(context, options.url, question);
+  const { ok, body, text } = response;
+  const said = ok ? sayBody(question, body, createPaint(stdout, environment)) : undefined;
+  if (said === undefined) throw new CommandError(describeRefusal(response));
+  stdout.write(`${options.json ? text : said.text}\n`);
+  return said.code;
+}
+
+function send(context: Context, url: string, { kind, path, fields }: Question) {
+  if (kind !== "peek") return askService(context, url, path, { method: "POST", json: fields });
+  const pairs = Object.entries(fields).filter(([, value]) => value !== undefined);
+  const query = pairs.map(([name, value]) => `${name}=${encodeURIComponent(String(value))}`);
+  return askService(context, url, `${path}?${query.join("&")}`);
+}

@@ -1,0 +1,41 @@
+// `tidegate ready`: asks whether the service on this machine is ready. It is the health check of the container.
+
+import { loadHttpAddress } from "../../config/load-configuration.ts";
+import type { ReadinessAnswer } from "../../node/readiness.ts";
+import { askService, describeRefusal } from "../ask-service.ts";
+import { CommandError, type Context, EXIT } from "../context.ts";
+import { authority } from "../serve/banner.ts";
+
+/** Prints one line; returns 0 if the service is ready, else 1. Without a URL it asks where `serve` would listen. */
+export async function ready(url: string | undefined, context: Context): Promise<number> {
+  try {
+    // The certificate of the local service rarely has the name 127.0.0.1.
+    const request = { isProbe: url === undefined };
+    const response = await askService(context, url ?? (await findUrl(context)), "/readyz", request);
+    const answer = response.body as ReadinessAnswer | null | undefined;
+    if (answer?.ready === false) throw new CommandError(reasonIn(answer));
+    if (answer?.ready !== true) throw new CommandError(describeRefusal(response));
+    const { store, reason } = answer;
+    const part = store === "unavailable" ? "the store" : "a node of the store";
+    const away = reason === undefined ? "" : `, but ${part} does not answer: ${reason}`;
+    context.stdout.write(`ready${away}\n`);
+    return EXIT.ok;
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    context.stdout.write(`not ready: ${error.message.split(/\.?\n/)[0]}\n`);
+    return EXIT.failed;
+  }
+}
+
+async function findUrl({ environment, directory }: Context): Promise<string> {
+  const address = await loadHttpAddress({ environment, directory });
+  // "::" includes IPv4. A container may have neither the address ::1 nor the name localhost.
+  const host = address.host === "::" ? "127.0.0.1" : address.host;
+  return `${address.hasTls ? "https" : "http"}://${authority({ ...address, host })}`;
+}
+
+function reasonIn({ draining, gossip }: ReadinessAnswer): string {
+  if (draining) return "the service is stopping";
+  if (gossip?.joined === false) return "the service has not joined its peers yet";
+  return "the service is starting";
+}

@@ -1,0 +1,106 @@
+// The banner of `tidegate serve`: the addresses, the policies, and commands to paste that send a first request.
+
+import { ANONYMOUS, createCaller, type Right } from "../../access/caller.ts";
+import type { Configuration } from "../../configuration.ts";
+import type { Service } from "../../service.ts";
+import type { Paint } from "../paint.ts";
+import { sayAccess, sayPeers, sayResp, sayRules, sayStore, writeTable } from "../summary.ts";
+
+/** The contents of a banner. */
+export interface BannerFacts {
+  readonly version: string;
+  readonly addresses: Service["addresses"];
+  readonly configuration: Configuration;
+  /** The configuration file; undefined if there is none. */
+  readonly file: string | undefined;
+  readonly storeAnswers: boolean;
+  readonly paint: Paint;
+}
+
+const MINIMAL_FILE = `
+    policies:
+      api:
+        limits:
+          - { algorithm: token-bucket, capacity: 100, refill: 10/s }
+`;
+
+/** Returns the banner. It contains no password. */
+export function writeBanner(facts: BannerFacts): string {
+  const { addresses, configuration, file, paint } = facts;
+  const { http, grpc, admin } = addresses;
+  const { policy, path, method } = whatToAsk(configuration);
+  const body = `{"policy":"${policy}","key":"user:42"}`;
+  const scheme = configuration.tls === undefined ? "http" : "https";
+  const flags = flagsOf(configuration, method === "Acquire" ? "hold" : "check", policy);
+  const url = `${scheme}://${authority(http)}`;
+  const away = facts.storeAnswers
+    ? ""
+    : paint("yellow", ", not reachable yet (see the log): until then, onStoreFailure answers");
+  const table = writeTable([
+    [
+      "HTTP",
+      [paint("cyan", url), ...(configuration.socket ? [`unix:${configuration.socket}`] : [])],
+    ],
+    ["gRPC", [authority(grpc)]],
+    ["RESP", sayResp(configuration, addresses.resp && authority(addresses.resp))],
+    ["Admin", [`${scheme}://${authority(admin)} (dashboard)`]],
+    ["Metrics", [`${scheme}://${authority(admin)}/metrics`]],
+    ["Store", [`${sayStore(configuration)}${away}`]],
+    ...sayAccess(configuration),
+    ...sayPeers(configuration, addresses.peers?.port),
+    ...sayRules(configuration),
+    ["From", [file ?? "no file: example policies"]],
+  ]);
+  const plain = configuration.tls ? "" : " -plaintext";
+  const ask = [
+    `curl -sw '\\n'${flags} ${quoteHost(url)}${path} -H 'content-type: application/json' -d '${body}'`,
+    `grpcurl${plain}${flags} -d '${body}' ${quoteHost(authority(grpc))} tidegate.v1.RateLimiter/${method}`,
+  ];
+  const hint =
+    file === undefined
+      ? `\n  To serve your own limits, write them to tidegate.yaml. They apply at once:\n${MINIMAL_FILE}`
+      : "";
+  const invitation =
+    file === undefined ? "Send a request. The sixth in a row is denied:" : "Send a request:";
+  return (
+    `\n  ${paint("bold", `Tidegate ${facts.version}`)} is listening.\n\n${table}\n` +
+    `  ${invitation}\n\n${ask.map((line) => `    ${line}\n`).join("")}${hint}\n  Ctrl-C stops it.\n\n`
+  );
+}
+
+/** Returns the options of curl and grpcurl for credentials, with the variables that the commands of Tidegate read. */
+function flagsOf({ access, tls }: Configuration, right: Right, policy: string): string {
+  const anonymous = createCaller(ANONYMOUS, access?.anonymous ? [access.anonymous] : []);
+  const hasTokens = Object.values(access?.callers ?? {}).some((one) => one.tokenHashes?.length);
+  const needsCertificate = tls?.ca && (tls.clientCertificate !== "optional" || !hasTokens);
+  return [
+    tls ? ' --cacert "$TIDEGATE_CA"' : "",
+    needsCertificate ? ' --cert "$TIDEGATE_CERT" --key "$TIDEGATE_KEY"' : "",
+    hasTokens && !anonymous.may(right, policy) ? ' -H "authorization: Bearer $TIDEGATE_TOKEN"' : "",
+  ].join("");
+}
+
+/** Returns a request that works: a policy with a concurrency limit needs `acquire` instead of `check`. */
+function whatToAsk({ policies }: Configuration) {
+  const names = ["login", ...Object.keys(policies)];
+  const policy = names.find((name) => {
+    return policies[name]?.limits.every(({ algorithm }) => algorithm !== "concurrency");
+  });
+  return policy === undefined
+    ? { policy: names[1]!, path: "/v1/acquire", method: "Acquire" }
+    : { policy, path: "/v1/check", method: "CheckLimit" };
+}
+
+/**
+ * Formats an address for callers on this machine. Replaces 0.0.0.0 and "::", which mean all addresses of the machine.
+ */
+export function authority({ host, port }: Service["addresses"]["http"]): string {
+  if (host === "0.0.0.0") return `127.0.0.1:${port}`;
+  if (host === "::") return `localhost:${port}`;
+  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+}
+
+/** Quotes text with brackets, because shells expand them. */
+function quoteHost(text: string): string {
+  return text.includes("[") ? `'${text}'` : text;
+}

@@ -1,0 +1,126 @@
+// `tidegate serve`: starts the service, prints the banner, and stops the service on a signal.
+
+import { TidegateError } from "tidegate";
+import { systemTimers } from "../../base/timers.ts";
+import { readVersion } from "../../base/version.ts";
+import { followFile, withChangesFile } from "../../config/follow-file.ts";
+import { type LoadedConfiguration, loadConfiguration } from "../../config/load-configuration.ts";
+import { formatProblem } from "../../config/problem.ts";
+import type { Configuration } from "../../configuration.ts";
+import type { Service } from "../../service.ts";
+import { createLogger, type Logger } from "../../telemetry/logger.ts";
+import { type Context, EXIT } from "../context.ts";
+import { createPaint } from "../paint.ts";
+import { reportProblems, reportWarnings } from "../report-problems.ts";
+import { stopSignal } from "../stop-signal.ts";
+import { writeBanner } from "./banner.ts";
+
+type Accepted = Extract<LoadedConfiguration, { configuration: Configuration }>;
+
+/**
+ * Runs the service until a signal. The log is JSON on standard error. A terminal gets the banner, and problems as
+ * plain text. Returns 0, 1 if the service cannot start, or 2 if the configuration is wrong.
+ */
+export async function serve(
+  { config: file, banner }: { readonly config?: string; readonly banner?: true },
+  context: Context,
+): Promise<number> {
+  const { environment, directory, stdout, stderr } = context;
+  const log = stderr.isTTY === true ? undefined : logEverything();
+  let follower: ReturnType<typeof followFile> | undefined;
+  const stopped = stopSignal(() => follower?.reload());
+  const [loaded, { startService }] = await Promise.all([
+    loadConfiguration({ file, environment, directory }),
+    import("../../service.ts"),
+  ]);
+  for (const warning of loaded.warnings ?? []) log?.warn({ warning }, "check the configuration");
+  if ("problems" in loaded) {
+    if (log === undefined) reportProblems(loaded, context);
+    for (const problem of loaded.problems)
+      log?.error({ problem: formatProblem(problem) }, "the configuration is wrong");
+    return EXIT.unusable;
+  }
+  if (log === undefined) reportWarnings(loaded.warnings, stderr);
+  const source = { file: loaded.file, environment, directory };
+  const configuration = withChangesFile(loaded.configuration, source);
+  let service: Service;
+  try {
+    service = await startService(configuration);
+  } catch (error) {
+    const reason = describeStartError(error, configuration);
+    if (log === undefined) stderr.write(`tidegate: ${reason}\n`);
+    else log.error({ reason }, "cannot start");
+    return EXIT.failed;
+  }
+  follower = followFile(source, systemTimers, service.reload);
+  if (banner || stdout.isTTY === true) await showBanner(service, loaded, context);
+  await stopped;
+  follower.stop();
+  if (stdout.isTTY === true) {
+    stdout.write("\n  Stopping: calls in flight finish first. Ctrl-C again stops at once.\n");
+  }
+  await service.drain();
+  return EXIT.ok;
+}
+
+/** Returns a log that no level silences. It also takes the warnings and the last error of the process. */
+function logEverything(): Logger {
+  const log = createLogger("warn");
+  process.removeAllListeners("warning");
+  process.on("warning", ({ name, message }) => log.warn({ name }, message));
+  process.on("uncaughtException", (err) => {
+    log.error({ err }, "stopped by an internal error");
+    process.exit(EXIT.failed);
+  });
+  return log;
+}
+
+async function showBanner(service: Service, loaded: Accepted, context: Context): Promise<void> {
+  const { stdout, environment } = context;
+  const banner = writeBanner({
+    version: readVersion(),
+    addresses: service.addresses,
+    configuration: loaded.configuration,
+    file: loaded.file,
+    // Waits for a second at most. If the store does not answer, the banner says so.
+    storeAnswers: await service.storeAnswers(),
+    paint: createPaint(stdout, environment),
+  });
+  stdout.write(banner);
+}
+
+const HOST = "TIDEGATE_HOST or host";
+const PORTS: Readonly<
+  Record<string, readonly [name: string, variable: string, key: string, host: string]>
+> = {
+  httpPort: ["HTTP", "TIDEGATE_HTTP_PORT", "ports.http", HOST],
+  grpcPort: ["gRPC", "TIDEGATE_GRPC_PORT", "ports.grpc", HOST],
+  adminPort: ["metrics", "TIDEGATE_ADMIN_PORT", "ports.admin", HOST],
+  respPort: ["the Redis protocol", "TIDEGATE_RESP_PORT", "resp.port", HOST],
+  peersPort: [
+    "peers",
+    "TIDEGATE_PEERS_PORT",
+    "peers.port",
+    "TIDEGATE_PEERS_HOST, peers.host or host",
+  ],
+};
+
+/** Describes why the service did not start, and how to fix it. */
+function describeStartError(error: unknown, configuration: Configuration): string {
+  if (!(error instanceof TidegateError)) throw error;
+  const port = PORTS[error.field ?? ""];
+  if (port === undefined) return error.message;
+  const [name, variable, key, hostKey] = port;
+  const { host, port: number } = listenedOn(error.field!, configuration);
+  const reason = /, got \d+ on \S+: (.*)$/s.exec(error.message)?.[1] ?? error.message;
+  const remedy = /EADDRNOTAVAIL|ENOTFOUND|EAI_AGAIN/.test(reason)
+    ? `Set ${hostKey} to an address of this machine.`
+    : `Stop that program, or choose another port with ${variable} or ${key} (0: any free port).`;
+  return `cannot listen on port ${number} of ${host} for ${name}: ${reason}.\n${remedy}`;
+}
+
+function listenedOn(field: string, configuration: Configuration) {
+  const { host, gossip } = configuration;
+  if (field === "peersPort") return { host: gossip!.peers.host, port: gossip!.peers.port };
+  return { host, port: configuration[field as "httpPort" | "grpcPort" | "adminPort" | "respPort"] };
+}

@@ -1,0 +1,23 @@
+// `tidegate token new`: prints a token, and the lines that configure it. It stores nothing.
+
+import { hashToken } from "../../access/token.ts";
+import { drawBytes } from "../../base/random.ts";
+import { type Context, EXIT } from "../context.ts";
+
+/** Standard output has only the token, so that a script can read it. */
+export function newToken({ stdout, stderr }: Context): number {
+  // The prefix lets scanners find a leaked token.
+  const token = `tg_${drawBytes(24).toString("base64url")}`;
+  stdout.write(`${token}\n`);
+  stderr.write(`
+Give the token to its caller; it cannot be shown again. Add its hash to the configuration file:
+
+access:
+  callers:
+    my-team:
+      tokenHash: ${hashToken(token)}
+      rights: [check, hold] # of check, hold, admin
+      policies: ["*"] # names, or prefixes such as "shop-*"
+`);
+  return EXIT.ok;
+}

@@ -1,0 +1,129 @@
+// Small components that several pages use.
+
+import { useEffect, useState } from "preact/hooks";
+import { exact, linkTo, localTime, percent, short } from "./format.js";
+import { html } from "./html.js";
+
+/** @import { ComponentChildren as Children } from "preact" */
+/** @import { Origin, PolicyTraffic } from "../../../../node/resources.ts" */
+
+/** @param {{ title: string, heading?: Children, note?: Children, children?: Children }} props */
+export function PageHead({ title, heading = title, note, children }) {
+  useEffect(() => {
+    document.title = `${title} · Tidegate`;
+  }, [title]);
+  return html`<div class="page-head">
+    <div><h1>${heading}</h1><p class="muted">${note}</p></div>
+    ${children && html`<div class="actions">${children}</div>`}
+  </div>`;
+}
+
+/** @param {{ title: Children, aside?: Children, children: Children }} props */
+export function Card({ title, aside, children }) {
+  return html`<section class="card">
+    <div class="card-head"><h2>${title}</h2><div class="actions muted">${aside}</div></div>
+    ${children}
+  </section>`;
+}
+
+/** Strangers choose keys, so invisible characters are shown as escapes. @param {{ value: string }} props */
+export function Key({ value }) {
+  const visible = value.replace(
+    /[\p{C}\u2028\u2029]|^\s|\s$/gu,
+    (character) => `\\u{${character.codePointAt(0)?.toString(16)}}`,
+  );
+  return html`<bdi class="key" title=${visible}>${visible}</bdi>`;
+}
+
+/** @param {{ policy: string, value: string }} props */
+export function KeyLink({ policy, value }) {
+  return html`<a class="cut" href=${linkTo("key", { policy, key: value })}><${Key} value=${value} /></a>`;
+}
+
+/** @param {{ name: string }} props */
+export const PolicyLink = ({ name }) => html`<a href=${linkTo("policy", { name })}>${name}</a>`;
+
+/** @param {{ origin: Origin | undefined }} props */
+export function Byline({ origin }) {
+  if (origin === undefined) return html`<p class="muted">From the configuration file</p>`;
+  const { reason, author, caller, at } = origin;
+  const by = author === caller ? author : `${author} (as ${caller})`;
+  return html`<p class="muted">“${reason}” · ${by} · ${localTime(at)}</p>`;
+}
+
+/** @param {{ problem: import("./api.js").Problem | undefined }} props */
+export const ProblemNotice = ({ problem }) =>
+  problem && html`<p class="notice bad" role="alert">${problem.detail}</p>`;
+
+/** @param {{ problem: import("./api.js").Problem | undefined }} props */
+export function Loading({ problem }) {
+  return ProblemNotice({ problem }) ?? html`<p class="empty" aria-busy="true">Loading…</p>`;
+}
+
+/** Names with values. Omits undefined values. @param {{ of: Record<string, Children>, kind?: string }} props */
+export function Facts({ of, kind = "facts" }) {
+  const facts = Object.entries(of).filter(([, value]) => value !== undefined);
+  return html`<dl class=${kind}>
+    ${facts.map(([name, value]) => html`<div key=${name}><dt>${name}</dt><dd>${value}</dd></div>`)}
+  </dl>`;
+}
+
+/** Returns the sums of some traffic, for Facts. @param {readonly (PolicyTraffic | undefined)[]} traffic */
+export function trafficFacts(traffic) {
+  /** @param {"allowed" | "denied" | "distinctKeys" | "degraded"} name */
+  const sum = (name) => traffic.reduce((total, one) => total + (one?.[name] ?? 0), 0);
+  const denied = sum("denied");
+  const requests = sum("allowed") + denied;
+  const share = html`<small>${percent(denied, requests)}</small>`;
+  return {
+    Requests: short(requests),
+    Denied: denied > 0 ? html`<span class="bad">${short(denied)}</span> ${share}` : "0",
+    "Distinct keys": short(sum("distinctKeys")),
+    Degraded:
+      sum("degraded") > 0 ? html`<span class="warn">${short(sum("degraded"))}</span>` : undefined,
+  };
+}
+
+/** Illustrates a number that stands beside it. @param {{ share: number, tone: string }} props */
+export function Bar({ share, tone }) {
+  return html`<div class="bar ${tone}"><div style=${{ width: `${100 * share}%` }} /></div>`;
+}
+
+/**
+ * A list that renders a limited number of rows, and more on demand.
+ * @template T
+ * @param {{ items: readonly T[], row: (item: T) => Children, empty: string, size?: number }} props
+ */
+export function Rows({ items, row, empty, size = 25 }) {
+  const [shown, setShown] = useState(size);
+  if (items.length === 0) return html`<p class="empty">${empty}</p>`;
+  const more = html`<button class="more" onClick=${() => setShown(2 * shown)}>
+    Show more (${exact(items.length - shown)} left)
+  </button>`;
+  return html`<ul class="rows">${items.slice(0, shown).map(row)}</ul>${items.length > shown && more}`;
+}
+
+/** Returns a search field, and a test for its text. @param {string} label */
+export function useFilter(label) {
+  const [text, setText] = useState("");
+  return {
+    field: html`<input type="search" class="filter" aria-label=${label} placeholder=${label}
+      value=${text} onInput=${withValue(setText)} />`,
+    matches: (/** @type {(string | undefined)[]} */ ...values) =>
+      values.some((value) => value?.toLowerCase().includes(text.toLowerCase())),
+  };
+}
+
+/** Returns a listener that passes the value of its field. @param {(value: string) => void} receive */
+export function withValue(receive) {
+  return (/** @type {{ currentTarget: HTMLInputElement }} */ event) =>
+    receive(event.currentTarget.value);
+}
+
+/** Returns a listener that passes the fields of its form. @param {(fields: FormData) => void} receive */
+export function withFields(receive) {
+  return (/** @type {SubmitEvent & { currentTarget: HTMLFormElement }} */ event) => {
+    event.preventDefault();
+    receive(new FormData(event.currentTarget));
+  };
+}

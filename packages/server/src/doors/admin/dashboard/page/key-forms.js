@@ -1,0 +1,129 @@
+// The forms that change a key: override, block and reset.
+
+import { useState } from "preact/hooks";
+import { Facts, Key, withValue } from "./components.js";
+import { localTime, otherMatches, withLocalTimes } from "./format.js";
+import { html } from "./html.js";
+import { LimitFields, readLimits } from "./limit-fields.js";
+import { useService } from "./service.js";
+
+/** @import { LimitDefinition, OverrideEntry } from "../../../../node/resources.ts" */
+/** @import { Form } from "./service.js" */
+/** @typedef {{ policy: string, key: string, revision: number }} Target */
+
+/**
+ * @typedef {object} Draft
+ * @property {string} policy
+ * @property {number} revision
+ * @property {string} [key] without it, the form has a field for the key
+ * @property {readonly LimitDefinition[]} limits
+ * @property {OverrideEntry | undefined} [existing] the override to edit
+ * @property {number} [exceeded] index of the limit that denies
+ * @property {boolean} [isBlock]
+ */
+
+const EFFECTS = { limits: "Other limits", unlimited: "Unlimited", blocked: "Blocked" };
+const DURATIONS = ["15 minutes", "1 hour", "1 day", "7 days", "30 days"];
+
+/** @param {Draft} draft @returns {Form} */
+export function overrideForm(draft) {
+  const { policy, revision, key, existing, isBlock = false } = draft;
+  return {
+    title: isBlock ? "Block a key" : "Override the limits",
+    action: isBlock ? "Block" : "Save override",
+    isDangerous: isBlock,
+    content: html`<${OverrideFields} draft=${draft} />`,
+    method: "PUT",
+    path: `policies/${policy}/overrides`,
+    revision,
+    read(fields) {
+      const effect = isBlock ? "blocked" : String(fields.get("effect"));
+      const end = fields.get("end");
+      return {
+        key: key ?? String(fields.get("key")).trim(),
+        [effect]: effect === "limits" ? readLimits(fields) : true,
+        ...(end !== "never" && { [end === existing?.until ? "until" : "for"]: end }),
+      };
+    },
+  };
+}
+
+/** @param {{ draft: Draft }} props */
+function OverrideFields({ draft }) {
+  const { existing, isBlock } = draft;
+  const [key, setKey] = useState(draft.key ?? "");
+  const [effect, setEffect] = useState(
+    isBlock || existing?.blocked ? "blocked" : existing?.unlimited ? "unlimited" : "limits",
+  );
+  const [end, setEnd] = useState(existing ? (existing.until ?? "never") : "1 hour");
+  const others = otherMatches(key.trim());
+  const keyField = html`<label>Key, pattern or address range
+    <input name="key" required placeholder="e.g. user:42, trial-* or 10.0.0.0/8" onInput=${withValue(setKey)} />
+  </label>`;
+  const warning = html`<label class="notice warn choice">
+    <input type="checkbox" required />This is more than one key. Apply the override to ${others}.
+  </label>`;
+  const effects = Object.entries(EFFECTS).map(
+    ([value, label]) => html`<label class="choice">
+      <input type="radio" name="effect" value=${value} checked=${effect === value} onChange=${withValue(setEffect)} />
+      ${label}
+    </label>`,
+  );
+  return html`${describe(draft)}
+    ${draft.key === undefined && keyField}
+    ${others && warning}
+    ${!existing && html`<${Replaced} policy=${draft.policy} value=${key} />`}
+    ${!isBlock && html`<div class="choices" role="radiogroup" aria-label="Effect">${effects}</div>`}
+    ${effect === "limits" && html`<${LimitFields} initial=${draft.limits} exceeded=${draft.exceeded} />`}
+    <label>Ends
+      <select name="end" value=${end} onChange=${withValue(setEnd)}>
+        ${existing?.until && html`<option value=${existing.until}>${localTime(existing.until)}</option>`}
+        ${DURATIONS.map((value) => html`<option value=${value}>in ${value}</option>`)}
+        <option>never</option>
+      </select>
+    </label>`;
+}
+
+/** A key has one override, so a block for an hour ends a raise. @param {{ policy: string, value: string }} props */
+function Replaced({ policy, value }) {
+  const { overrides = [] } = useService().policies.find(({ name }) => name === policy) ?? {};
+  const replaced = overrides.find(({ key, origin }) => origin && key === value);
+  if (replaced === undefined) return undefined;
+  return html`<p class="notice warn">
+    This replaces the override “${withLocalTimes(replaced.summary)}”. Only an undo brings it back.
+  </p>`;
+}
+
+/** @param {Target} target @returns {Form} */
+export function removeOverrideForm(target) {
+  const others = otherMatches(target.key);
+  return {
+    title: "Remove the override",
+    action: "Remove",
+    content: html`${describe(target)}${others && html`<p class="notice warn">This affects ${others}.</p>`}`,
+    method: "DELETE",
+    path: `policies/${target.policy}/overrides`,
+    revision: target.revision,
+    read: () => ({ key: target.key }),
+  };
+}
+
+/** @param {Target} target @returns {Form} */
+export function resetForm(target) {
+  return {
+    title: "Reset a key",
+    action: "Reset",
+    isDangerous: true,
+    content: html`${describe(target)}
+      <p class="notice warn">The key gets all its units back. A reset cannot be undone.</p>`,
+    method: "POST",
+    path: `policies/${target.policy}/reset`,
+    revision: target.revision,
+    read: () => ({ key: target.key }),
+  };
+}
+
+/** @param {{ policy: string, key?: string }} target */
+function describe({ policy, key }) {
+  return html`<${Facts} of=${{ Policy: policy, Key: key && html`<${Key} value=${key} />` }} />`;
+}

@@ -1,0 +1,132 @@
+// The frame of the dashboard: navigation, warnings, the current page, and the open form.
+
+import { render } from "preact";
+import { useLayoutEffect, useState } from "preact/hooks";
+import { hasToken, isAccessProblem, setToken, useResource } from "./api.js";
+import { ChangeDialog } from "./change-dialog.js";
+import { ChangesPage, undoForm } from "./changes-page.js";
+import { Loading, PageHead } from "./components.js";
+import { withLocalTimes } from "./format.js";
+import { html } from "./html.js";
+import { KeyPage } from "./key-page.js";
+import { NodesPage } from "./nodes-page.js";
+import { OverviewPage } from "./overview-page.js";
+import { PolicyPage } from "./policy-page.js";
+import { SearchForm, SearchPage } from "./search-page.js";
+import { Service } from "./service.js";
+import { SignInPage } from "./sign-in-page.js";
+
+/** @import { ChangeEntry, PolicyList, Status } from "../../../../node/resources.ts" */
+/** @import { Problem } from "./api.js" */
+/** @import { Form } from "./service.js" */
+
+const PAGES = new Map([
+  ["#/", OverviewPage],
+  ["#/policy", PolicyPage],
+  ["#/search", SearchPage],
+  ["#/key", KeyPage],
+  ["#/nodes", NodesPage],
+  ["#/changes", ChangesPage],
+]);
+const MENU = { "#/": "Overview", "#/nodes": "Nodes", "#/changes": "Changes" };
+
+const UnknownPage = () =>
+  html`<${PageHead} title="Unknown page" note="Choose a page from the menu." />`;
+
+function Dashboard() {
+  const hash = useHash();
+  const [form, open] = useState(/** @type {Form | undefined} */ (undefined));
+  const [saved, setSaved] = useState(/** @type {ChangeEntry | undefined} */ (undefined));
+  useLayoutEffect(() => setSaved(undefined), [hash]);
+  /** @type {ReturnType<typeof useResource<Status>>} */
+  const status = useResource("status", undefined);
+  const revisions = new Set(status.data?.nodes.map((node) => `${node.revision} ${node.fileHash}`));
+  const version = [saved?.id, ...revisions].sort().join();
+  // The list can be large. Between changes, it is polled for overrides that have ended.
+  /** @type {ReturnType<typeof useResource<PolicyList>>} */
+  const policies = useResource("policies", version, 10_000);
+  const problem = status.problem ?? policies.problem;
+  if (isAccessProblem(problem)) return html`<${SignInPage} problem=${problem} />`;
+  if (!status.data || !policies.data) return html`<main><${Loading} problem=${problem} /></main>`;
+
+  const [path = ""] = hash.split("?", 1);
+  const query = new URLSearchParams(hash.slice(path.length));
+  return html`<${Service.Provider} value=${{ ...policies.data, status: status.data, version, open }}>
+    <${Header} path=${path} caller=${status.data.caller} isLive=${!problem} />
+    <main tabindex="-1">
+      <${Warnings} status=${status.data} problem=${problem} />
+      <${PAGES.get(path) ?? UnknownPage} key=${hash} query=${query} />
+      <div class="toast" role="status">
+        ${saved && html`<${Saved} change=${saved} open=${open} dismiss=${() => setSaved(undefined)} />`}
+      </div>
+    </main>
+    ${form && html`<${ChangeDialog} form=${form} saved=${setSaved} closed=${() => open(undefined)} />`}
+  <//>`;
+}
+
+/** Returns the fragment of the URL. After a navigation, the keyboard continues at the top of the new page. */
+function useHash() {
+  const [hash, setHash] = useState(location.hash);
+  useLayoutEffect(() => {
+    addEventListener("hashchange", () => {
+      setHash(location.hash);
+      document.querySelector("main")?.focus();
+      scrollTo(0, 0);
+    });
+  }, []);
+  return hash || "#/";
+}
+
+/** @param {{ path: string, caller: string, isLive: boolean }} props */
+function Header({ path, caller, isLive }) {
+  const links = Object.entries(MENU).map(
+    ([href, label]) => html`<a href=${href} aria-current=${href === path && "page"}>${label}</a>`,
+  );
+  return html`<header>
+    <p class="brand"><img src="dashboard/icon.svg" alt="" />Tidegate</p>
+    <nav>${links}</nav>
+    <${SearchForm} />
+    <div class="actions caller">
+      <span class="badge ${isLive ? "good" : "bad"}">${isLive ? "live" : "offline"}</span>
+      <span class="muted">${caller}</span>
+      ${hasToken() && html`<button onClick=${() => setToken()}>Sign out</button>`}
+    </div>
+  </header>`;
+}
+
+/** @param {{ status: Status, problem: Problem | undefined }} props */
+function Warnings({ status, problem }) {
+  const problems = new Set(status.nodes.flatMap((node) => node.problems));
+  const withNodes = [...problems].map((sentence) => {
+    const nodes = status.nodes.filter((node) => node.problems.includes(sentence));
+    return `${nodes.map(({ name }) => name).join(", ")}: ${sentence}`;
+  });
+  return html`${problem && warning("These figures are out of date", [`${problem.detail} Retrying…`], "bad")}
+    ${warning("Degraded", status.degraded)}
+    ${warning("Needs attention", withNodes)}`;
+}
+
+/** Many nodes can fail at once, so later sentences are folded. @param {string} title @param {readonly string[]} all */
+function warning(title, all, tone = "warn") {
+  const [first, ...others] = all.map((sentence) => html`<p>${withLocalTimes(sentence)}</p>`);
+  const more = html`<details><summary>${others.length} more</summary>${others}</details>`;
+  return (
+    first &&
+    html`<div class="notice ${tone}" role="alert">
+      <strong>${title}</strong>${first}${others.length > 0 && more}
+    </div>`
+  );
+}
+
+/** @param {{ change: ChangeEntry, open: (form: Form) => void, dismiss: () => void }} props */
+function Saved({ change, open, dismiss }) {
+  return html`<div class="notice good entry">
+    <p><strong>Saved:</strong> ${withLocalTimes(change.summary)}</p>
+    <div class="actions">
+      ${change.canUndo && html`<button onClick=${() => open(undoForm(change, change.revision))}>Undo</button>`}
+      <button onClick=${dismiss}>Dismiss</button>
+    </div>
+  </div>`;
+}
+
+render(html`<${Dashboard} />`, document.body);

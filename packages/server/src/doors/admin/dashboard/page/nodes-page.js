@@ -1,0 +1,63 @@
+// The nodes that answer: their versions, store, leases and gossip.
+
+import { Card, Facts, PageHead } from "./components.js";
+import { duration, exact, localTime, plural } from "./format.js";
+import { html } from "./html.js";
+import { useService } from "./service.js";
+
+/** @import { NodeStatus } from "../../../../node/resources.ts" */
+
+export function NodesPage() {
+  const { nodes, node: own } = useService().status;
+  const reference = nodes.find(({ name }) => name === own);
+  const cards = nodes
+    .toSorted((first, second) => first.name.localeCompare(second.name))
+    .map(
+      (node) => html`<li key=${node.name}><${NodeCard} node=${node} reference=${reference} /></li>`,
+    );
+  return html`<${PageHead} title="Nodes" note="${plural(nodes.length, "node")}, as seen by ${own}" />
+    <div class="cards"><ul class="rows">${cards}</ul></div>`;
+}
+
+/** @param {{ node: NodeStatus, reference?: NodeStatus }} props */
+function NodeCard({ node, reference = node }) {
+  const { ready, draining, store, reason, circuits, gossip } = node.readiness;
+  /** @param {"version" | "revision" | "fileHash"} name */
+  const compared = (name) =>
+    html`${node[name]} ${node[name] !== reference[name] && badge("differs", false)}`;
+  const circuitLines = circuits.map(({ node: address, state, since }) => {
+    const isClosed = state === "closed";
+    return html`<p>${address} ${badge(state, isClosed)} ${!isClosed && `since ${localTime(since)}`}</p>`;
+  });
+  const leases = Object.entries(node.leases).map(
+    ([policy, units]) => html`<p>${policy}: ${plural(units, "unit")}</p>`,
+  );
+  const peers = (gossip?.peers ?? []).map(
+    ({ address, state, reason: cause }) =>
+      html`<p>${address} ${badge(state, state === "reachable")} ${cause}</p>`,
+  );
+  const facts = {
+    Version: compared("version"),
+    Started: localTime(node.startedAt),
+    Revision: compared("revision"),
+    File: compared("fileHash"),
+    Store: html`${node.store} ${node.store !== "memory" && badge(store, store === "reachable")}`,
+    Cause: reason,
+    Circuit: circuits.length > 0 ? circuitLines : undefined,
+    Leases: leases.length > 0 ? leases : "none",
+    Gossip:
+      gossip &&
+      `${exact(gossip.reachable)} of ${exact(gossip.nodes)} reachable, lag ${duration(gossip.lagMs)}`,
+    Address: gossip?.address,
+    Region: gossip?.region || undefined,
+    Peers: peers.length > 0 ? peers : undefined,
+  };
+  return html`<${Card} title=${node.name} aside=${badge(ready ? "ready" : draining ? "draining" : "starting", ready)}>
+    ${node.problems.map((problem) => html`<p class="notice warn">${problem}</p>`)}
+    <${Facts} of=${facts} />
+  <//>`;
+}
+
+/** @param {string} text @param {boolean} isGood */
+const badge = (text, isGood) =>
+  html`<span class="badge ${isGood ? "good" : "warn"}">${text}</span>`;

@@ -1,0 +1,126 @@
+// A policy: its limits and candidate, its traffic, its top keys and its overrides.
+
+import { Chart, OUTCOMES } from "./chart.js";
+import {
+  Byline,
+  Card,
+  Facts,
+  KeyLink,
+  PageHead,
+  Rows,
+  trafficFacts,
+  useFilter,
+} from "./components.js";
+import { exact, percent, plural, withLocalTimes } from "./format.js";
+import { html } from "./html.js";
+import { overrideForm, removeOverrideForm } from "./key-forms.js";
+import { policyForms } from "./policy-forms.js";
+import { useService, useTraffic } from "./service.js";
+import { TopKeys } from "./top-keys.js";
+
+/** @import { OverrideEntry, PolicyEntry } from "../../../../node/resources.ts" */
+
+/** @param {{ query: URLSearchParams }} props */
+export function PolicyPage({ query }) {
+  const name = query.get("name") ?? "";
+  const policy = useService().policies.find((entry) => entry.name === name);
+  const traffic = useTraffic(name);
+  if (policy === undefined) {
+    return html`<${PageHead} title="Unknown policy" note="The overview lists all policies that you may see." />`;
+  }
+  const candidateKeys = html`<${TopKeys} title="Candidate would deny" unit="requests" tone="candidate"
+    policy=${name} keys=${traffic?.mostCandidateDenied} />`;
+  return html`<${PageHead} title=${name} note="Coordination: ${policy.coordination} · Traffic of the last minute" />
+    <${Facts} kind="figures tiles" of=${trafficFacts([traffic])} />
+    <div class="columns"><${Limits} policy=${policy} /><${Candidate} policy=${policy} /></div>
+    <div class="columns"><${Charts} policy=${policy} /></div>
+    <div class="columns">
+      <${TopKeys} title="Most denied" unit="denials" tone="bad" policy=${name} keys=${traffic?.mostDenied} />
+      <${TopKeys} title="Most used" unit="units" tone="accent" policy=${name} keys=${traffic?.mostUsed} />
+      ${policy.definition.candidate && candidateKeys}
+    </div>
+    <${Overrides} policy=${policy} />`;
+}
+
+/** @param {{ policy: PolicyEntry }} props */
+function Limits({ policy }) {
+  const { open, revision } = useService();
+  const { edit, revert } = policyForms(policy, revision);
+  const buttons = html`${policy.origin && html`<button onClick=${() => open(revert)}>Revert to file</button>`}
+    <button onClick=${() => open(edit)}>Edit limits</button>`;
+  return html`<${Card} title="Limits" aside=${buttons}>
+    <div><p class="lead">${policy.summary}</p><${Byline} origin=${policy.origin} /></div>
+    ${policy.definition.shadow && html`<p class="notice warn">Shadow mode: these limits deny nothing.</p>`}
+  <//>`;
+}
+
+/** @param {{ policy: PolicyEntry }} props */
+function Candidate({ policy }) {
+  const { open, revision } = useService();
+  const { allowed = 0, denied = 0, candidateDenied = 0 } = useTraffic(policy.name) ?? {};
+  const { tryCandidate, enforce, discard } = policyForms(policy, revision);
+  if (policy.definition.candidate === undefined) {
+    const button = html`<button onClick=${() => open(tryCandidate)}>Try a candidate</button>`;
+    return html`<${Card} title="Candidate" aside=${button}>
+      <p class="muted">See the effect of other limits on real traffic before you enforce them.</p>
+    <//>`;
+  }
+  const buttons = html`<button onClick=${() => open(discard)}>Discard</button>
+    <button aria-label="Edit candidate" onClick=${() => open(tryCandidate)}>Edit</button>
+    <button class="primary" onClick=${() => open(enforce)}>Enforce</button>`;
+  const effect = `${plural(candidateDenied, "request")} (${percent(candidateDenied, allowed + denied)})`;
+  return html`<${Card} title="Candidate" aside=${buttons}>
+    <div>
+      <p class="lead">${policy.candidateSummary}</p>
+      <p class="muted">It would have denied ${effect}. The limits denied ${exact(denied)}.</p>
+    </div>
+  <//>`;
+}
+
+/** @param {{ policy: PolicyEntry }} props */
+function Charts({ policy: { name, definition, rate, candidateRate } }) {
+  const points = useTraffic(name)?.series ?? [];
+  const requests = [...OUTCOMES];
+  if (definition.candidate)
+    requests.push({ label: "Candidate would deny", tone: "candidate", value: "candidateDenied" });
+  if (points.some(({ degraded }) => degraded > 0))
+    requests.push({ label: "Degraded", tone: "warn", value: "degraded" });
+  const busiest = [
+    { label: "Busiest key", tone: "accent", value: "busiestKey" },
+    { label: "Long-run limit", tone: "bad", value: rate },
+    { label: "Candidate", tone: "candidate", value: candidateRate },
+  ].filter(({ value }) => value !== undefined);
+  return html`<${Card} title="Requests" aside="per second">
+      <${Chart} title="Requests" points=${points} lines=${requests} />
+    <//>
+    <${Card} title="Busiest key and limit" aside="units per second">
+      <${Chart} title="Units" points=${points} lines=${busiest} />
+    <//>`;
+}
+
+/** @param {{ policy: PolicyEntry }} props */
+function Overrides({ policy: { name, definition, overrides } }) {
+  const { open, revision } = useService();
+  const filter = useFilter("Filter overrides");
+  const draft = { policy: name, revision, limits: definition.limits };
+  /** @param {OverrideEntry} existing */
+  const row = (existing) => {
+    const { key, origin, summary, limits = definition.limits } = existing;
+    const remove = () => open(removeOverrideForm({ ...draft, key }));
+    return html`<li key=${key} class="entry">
+      <div>
+        <${KeyLink} policy=${name} value=${key} /><p>${withLocalTimes(summary)}</p><${Byline} origin=${origin} />
+      </div>
+      <div class="actions">
+        ${origin && html`<button onClick=${remove}>Remove</button>`}
+        <button onClick=${() => open(overrideForm({ ...draft, key, limits, existing }))}>Edit</button>
+      </div>
+    </li>`;
+  };
+  const found = overrides.filter(({ key }) => filter.matches(key));
+  const aside = html`${overrides.length > 0 && filter.field}
+    <button onClick=${() => open(overrideForm(draft))}>Add override</button>`;
+  return html`<${Card} title="Overrides" aside=${aside}>
+    <${Rows} items=${found} row=${row} empty="No overrides found." />
+  <//>`;
+}

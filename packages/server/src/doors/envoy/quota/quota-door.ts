@@ -1,0 +1,143 @@
+// envoy.service.rate_limit_quota.v3.RateLimitQuotaService: Envoy reports its usage, and receives its share of a limit.
+
+import { type ClaimLog, QuotaNode, type Usage } from "tidegate/quota";
+import { messageOf, show } from "tidegate/validation";
+import { drawBytes } from "../../../base/random.ts";
+import { within } from "../../../base/timers.ts";
+import type { Configuration } from "../../../configuration.ts";
+import { statusOf } from "../../../net/http2/error-status.ts";
+import type { Method, ServerCall, StreamHandler } from "../../../net/http2/method.ts";
+import { STATUS } from "../../../net/http2/status.ts";
+import type { GrpcDoor, GrpcDoorOptions } from "../../grpc-door.ts";
+import type { QuotaRule } from "../envoy-configuration.ts";
+import { createQuotaKeys } from "./quota-keys.ts";
+import { type BucketReport, nameOf, readReports, writeActions } from "./quota-messages.ts";
+import { matchQuota } from "./quota-rules.ts";
+import { QuotaTelemetry } from "./quota-telemetry.ts";
+
+const LOG_DEADLINE_MS = 1_000;
+
+export class QuotaDoor implements GrpcDoor {
+  readonly service = "envoy.service.rate_limit_quota.v3.RateLimitQuotaService";
+  readonly protoFile = "envoy/service/quota/v3/rlqs.proto";
+  readonly methods: readonly [string, Method][] = [
+    [
+      `/${this.service}/StreamRateLimitQuotas`,
+      { kind: "stream", open: (call) => this.#open(call) },
+    ],
+  ];
+  readonly #options: GrpcDoorOptions;
+  readonly #name = drawBytes(9).toString("base64url");
+  readonly #keyOf: ReturnType<typeof createQuotaKeys>;
+  readonly #telemetry: QuotaTelemetry;
+  #rules: readonly QuotaRule[] = [];
+  /** Starts with the first stream, so that a service without one does not poll the log. */
+  #node: QuotaNode | undefined;
+
+  constructor(options: GrpcDoorOptions) {
+    this.#options = options;
+    this.#keyOf = createQuotaKeys(options, this.#name);
+    this.#telemetry = new QuotaTelemetry(options, () => this.#node);
+    this.update(options.configuration);
+  }
+
+  update({ envoy }: Configuration): void {
+    this.#rules = envoy?.quotas ?? [];
+    this.#telemetry.setPolicies(this.#rules.map(({ policy }) => policy));
+  }
+
+  drain(): void {
+    this.#node?.close();
+    this.#telemetry.stop();
+  }
+
+  #open(call: ServerCall): StreamHandler {
+    const { access, configuration, timers, node } = this.#options;
+    if (node.readiness.draining)
+      call.end({ code: STATUS.unavailable, details: "the service is stopping" });
+    if (
+      node.readiness.draining ||
+      !this.#attempt(call, () => access.identify(call.socket, call.head))
+    ) {
+      return { message: () => undefined };
+    }
+    const { expectedNodes } = configuration;
+    const { messages } = this.#telemetry;
+    this.#node ??= new QuotaNode({
+      name: this.#name,
+      log: this.#log,
+      timer: timers,
+      expectedNodes,
+    });
+    const stream = this.#node.open({
+      send(assignments) {
+        messages.sent += 1;
+        call.send(writeActions(assignments));
+      },
+      confirm: (received) => call.confirm(received),
+    });
+    let domain = "";
+    const receive = (bytes: Buffer) => {
+      messages.received += 1;
+      const message = readReports(bytes);
+      // The protocol needs the domain only in the first message.
+      domain ||= message.domain;
+      stream.report(this.#usagesOf(call, domain, message.reports));
+    };
+    return {
+      message: (bytes) => this.#attempt(call, () => receive(bytes)),
+      ended: () => call.end(),
+      closed: stream.close,
+    };
+  }
+
+  /** Ends the call, and returns false, if `work` throws. */
+  #attempt(call: ServerCall, work: () => void): boolean {
+    try {
+      work();
+      return true;
+    } catch (error) {
+      const status = statusOf(error, this.#options.unexpected);
+      this.#telemetry.problem(
+        "rejected",
+        `a quota stream was rejected, so its Envoy gets no limits: ${messageOf(error)}`,
+      );
+      call.end(status);
+      return false;
+    }
+  }
+
+  #usagesOf(call: ServerCall, domain: string, reports: readonly BucketReport[]): Usage[] {
+    const { access } = this.#options;
+    // A token may be revoked while its stream is open.
+    const caller = access.identify(call.socket, call.head);
+    return reports.flatMap(({ id, ...counts }): Usage | [] => {
+      if (id === undefined) {
+        this.#telemetry.problem(
+          "invalid",
+          "a quota bucket gets no limit, because its id is empty or not UTF-8",
+        );
+        return [];
+      }
+      const match = matchQuota(this.#rules, domain, id);
+      if (match === undefined) {
+        // Without the values, which may be secret or personal.
+        const bucket = `domain ${show(domain)} with the entries ${show([...id.keys()].sort().join(", "))}`;
+        this.#telemetry.problem(
+          "unmatched",
+          `a bucket of ${bucket} is not limited: no rule of envoy.quotas matches`,
+        );
+      } else {
+        access.require(caller, "check", match);
+        this.#telemetry.count(match.policy, counts);
+      }
+      return { ...counts, bucket: nameOf(id), key: match && this.#keyOf(match.policy, match.key) };
+    });
+  }
+
+  readonly #log: ClaimLog = async (text, after) => {
+    const page = this.#options.node.claims(text, after);
+    if (await within(LOG_DEADLINE_MS, this.#options.timers, page)) return page;
+    throw new Error(`no answer within ${LOG_DEADLINE_MS} ms`);
+  };
+}

@@ -1,0 +1,30 @@
+// Finds the limit of a key in the policies that are in force.
+
+import { hash } from "node:crypto";
+import type { PolicyOptions } from "tidegate";
+import { type QuotaKey, quotaLimits, UNLIMITED } from "tidegate/quota";
+import { toMs } from "../../../base/dates.ts";
+import type { GrpcDoorOptions } from "../../grpc-door.ts";
+
+/** Returns a function that creates the key for the node `nodeName`. */
+export function createQuotaKeys(
+  { policies, configuration: { region = "" }, timers }: GrpcDoorOptions,
+  nodeName: string,
+): (policy: string, key: string) => QuotaKey {
+  const compiled = new WeakMap<PolicyOptions, ReturnType<typeof quotaLimits>>();
+  const nowUs = () => 1_000 * toMs(timers.timestamp());
+  const limitOf = (policy: string, key: string) => {
+    const options = policies.byName.get(policy)?.options;
+    if (options === undefined) return UNLIMITED;
+    if (!compiled.has(options)) compiled.set(options, quotaLimits(policy, options, region));
+    // Only overrides need the date.
+    return compiled.get(options)!(key, options.overrides?.length ? nowUs() : 0);
+  };
+  return (policy, key) => {
+    const options = policies.byName.get(policy)?.options;
+    const isLocal = options !== undefined && policies.coordinationOf(options) === "local";
+    const scope = isLocal ? nodeName : options?.regions && region;
+    const id = hash("sha256", JSON.stringify([scope, policy, key]), "base64url").slice(0, 20);
+    return { id, limit: () => limitOf(policy, key) };
+  };
+}

@@ -1,0 +1,132 @@
+// Reads and writes the messages of proto/envoy/service/quota/v3/rlqs.proto.
+
+import type { Assignment } from "tidegate/quota";
+import { bytesTag, varintTag, WireError, WireReader } from "../../../net/protobuf/wire-reader.ts";
+import { WireWriter } from "../../../net/protobuf/wire-writer.ts";
+import { MAX_UINT32 } from "../units.ts";
+
+/** The entries of a bucket's id. */
+export type BucketId = ReadonlyMap<string, string>;
+
+export interface BucketReport {
+  /** Undefined if the id is empty or not UTF-8. No valid answer can name such a bucket. */
+  id: BucketId | undefined;
+  seconds: number;
+  allowed: number;
+  denied: number;
+}
+
+const DAY_SECONDS = 86_400;
+const [ALLOW_ALL, DENY_ALL] = [0, 1];
+
+/** @throws WireError if the message is invalid. */
+export function readReports(message: Buffer): { domain: string; reports: BucketReport[] } {
+  const reader = new WireReader(message);
+  const reports: BucketReport[] = [];
+  let domain = "";
+  for (const field of fieldsOf(reader, reader.end)) {
+    if (field === bytesTag(1)) domain = reader.string("domain", "");
+    if (field === bytesTag(2)) reports.push(readReport(reader));
+  }
+  return { domain, reports };
+}
+
+/** Yields the tags of a message, and skips each value that the caller does not read. */
+function* fieldsOf(reader: WireReader, end = reader.lengthDelimitedEnd()): Generator<number> {
+  while (reader.position < end) {
+    const field = reader.uint32();
+    const { position } = reader;
+    yield field;
+    if (reader.position === position) reader.skip(field & 7);
+  }
+  if (reader.position > end) throw new WireError("the message is cut off");
+}
+
+function readReport(reader: WireReader): BucketReport {
+  const report: BucketReport = { id: undefined, seconds: 0, allowed: 0, denied: 0 };
+  const count = () => Math.max(0, reader.int64());
+  for (const field of fieldsOf(reader)) {
+    if (field === bytesTag(1)) report.id = readId(reader);
+    if (field === varintTag(3)) report.allowed = count();
+    if (field === varintTag(4)) report.denied = count();
+    if (field !== bytesTag(2)) continue;
+    for (const part of fieldsOf(reader)) if (part === varintTag(1)) report.seconds = count();
+  }
+  return report;
+}
+
+function readId(reader: WireReader): BucketId | undefined {
+  const end = reader.lengthDelimitedEnd();
+  const id = new Map<string, string>();
+  try {
+    for (const field of fieldsOf(reader, end))
+      if (field === bytesTag(1)) id.set(...readEntry(reader));
+    return id.size > 0 ? id : undefined;
+  } catch {
+    reader.position = end;
+    return undefined;
+  }
+}
+
+function readEntry(reader: WireReader): [string, string] {
+  const entry: [string, string] = ["", ""];
+  for (const field of fieldsOf(reader)) {
+    if (field === bytesTag(1)) entry[0] = reader.string("key", "");
+    if (field === bytesTag(2)) entry[1] = reader.string("value", "");
+  }
+  return entry;
+}
+
+/** Returns the name of a bucket. It does not depend on the order of the entries, which Envoy changes. */
+export function nameOf(id: BucketId): string {
+  return JSON.stringify([...id].sort(([one], [other]) => (one < other ? -1 : 1)));
+}
+
+const writer = new WireWriter();
+
+/** Writes assignments, by the names from `nameOf`. Undefined abandons a bucket. */
+export function writeActions(assignments: ReadonlyMap<string, Assignment | undefined>): Buffer {
+  writer.begin();
+  for (const [name, assignment] of assignments) {
+    writer.reserve(3 * name.length + 64);
+    nested(1, () => {
+      nested(1, () => (JSON.parse(name) as [string, string][]).forEach(writeEntry));
+      if (assignment === undefined) nested(3, () => undefined);
+      else nested(2, () => writeAssignment(assignment));
+    });
+  }
+  return writer.finish();
+}
+
+function nested(field: number, write: () => void): void {
+  const start = writer.startMessage(bytesTag(field));
+  write();
+  writer.endMessage(start);
+}
+
+function wrapped(field: number, value: number): void {
+  nested(field, () => writer.int64(varintTag(1), value));
+}
+
+function writeEntry([key, value]: [string, string]): void {
+  nested(1, () => {
+    writer.string(bytesTag(1), key);
+    writer.string(bytesTag(2), value);
+  });
+}
+
+function writeAssignment({ capacity, perSecond, seconds }: Assignment): void {
+  wrapped(2, seconds);
+  if (perSecond === 0 || perSecond > MAX_UINT32) {
+    nested(3, () => writer.presentInt64(varintTag(1), perSecond === 0 ? DENY_ALL : ALLOW_ALL));
+    return;
+  }
+  // Envoy refills evenly, so a long interval only makes the rate exact. It ignores a change of the interval alone.
+  const interval = perSecond * DAY_SECONDS <= MAX_UINT32 ? DAY_SECONDS : 1;
+  const writeBucket = () => {
+    writer.int64(varintTag(1), Math.min(capacity, MAX_UINT32));
+    wrapped(2, Math.max(1, Math.round(perSecond * interval)));
+    wrapped(3, interval);
+  };
+  nested(3, () => nested(3, writeBucket));
+}

@@ -1,0 +1,73 @@
+// The rules of `envoy.quotas`, which give Envoy's buckets a policy and a key.
+
+import type { PolicyOptions } from "tidegate";
+import { createPolicy } from "tidegate/validation";
+import { sayNumber } from "../../../base/words.ts";
+import type { Configuration } from "../../../configuration.ts";
+import type { QuotaRule } from "../envoy-configuration.ts";
+
+/** Returns the policy and the key by the first rule that matches. */
+export function matchQuota(
+  rules: readonly QuotaRule[],
+  domain: string,
+  id: ReadonlyMap<string, string>,
+): { readonly policy: string; readonly key: string } | undefined {
+  for (const { policy, bucket = {}, ...rule } of rules) {
+    const key = rule.key === undefined ? "all" : id.get(rule.key);
+    if (rule.domain !== domain || key === undefined) continue;
+    if (Object.entries(bucket).every(([name, value]) => id.get(name) === value))
+      return { policy, key };
+  }
+  return undefined;
+}
+
+/** With less for each Envoy, buckets are so small that much of the limit stays unused. */
+const LEAST_PER_SECOND = 2;
+const HINT = `below ${LEAST_PER_SECOND}/s per Envoy, a call per request fits better`;
+const ONLY_FOR_CHECKS = ["blockFor", "candidate", "onStoreFailure", "partition"] as const;
+
+type Quotas = Pick<Configuration, "envoy" | "policies" | "region">;
+
+/** Returns a line for each policy with quotas. */
+export function sayQuotas(configuration: Quotas): string[] {
+  return policiesOf(configuration).map(({ name, envoys }) => {
+    return `${name}: ${envoys < 2 ? "too low to share" : `for up to ${sayNumber(envoys)} Envoys`}; ${HINT}`;
+  });
+}
+
+/** Warns of limits that are too low for two Envoys, and of options that quotas cannot follow. */
+export function findQuotaWarnings(configuration: Quotas): string[] {
+  return policiesOf(configuration).flatMap(({ name, options, envoys }) => {
+    const unused = ONLY_FOR_CHECKS.filter((option) => options[option] !== undefined);
+    return [
+      ...(envoys < 2
+        ? [`policies.${name} is too low to share by envoy.quotas: ${HINT}; see docs/envoy.md`]
+        : []),
+      ...unused.map(
+        (option) => `policies.${name}.${option} applies to checks, but not to envoy.quotas`,
+      ),
+    ];
+  });
+}
+
+/** Whether Envoy can enforce the limits of a policy, and those of its overrides, as they are. */
+export function isTokenBucket({ limits, overrides = [] }: PolicyOptions): boolean {
+  return [limits, ...overrides.map((one) => one.limits ?? [])].every((list) => {
+    return (
+      list.length <= 1 && list.every(({ algorithm, soft }) => algorithm === "token-bucket" && !soft)
+    );
+  });
+}
+
+function policiesOf({ envoy, policies, region = "" }: Quotas) {
+  return Array.from(new Set(envoy?.quotas?.map(({ policy }) => policy)), (name) => {
+    const options = policies[name]!;
+    const { limit, windowUs } = createPolicy(name, options, region).limits[0]!;
+    // The time to refill is rounded up, so 6/s could seem too low for three Envoys.
+    return {
+      name,
+      options,
+      envoys: Math.floor((1e6 * limit) / Math.max(1, windowUs - 1) / LEAST_PER_SECOND),
+    };
+  });
+}

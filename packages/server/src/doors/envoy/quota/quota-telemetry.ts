@@ -1,0 +1,73 @@
+// The metrics and the problems of the quota service. Envoy reports no error if it gets no limit, so this side does.
+
+import type { QuotaNode } from "tidegate/quota";
+import { messageOf } from "tidegate/validation";
+import { by, type Metric } from "../../../telemetry/exposition.ts";
+import type { GrpcDoorOptions } from "../../grpc-door.ts";
+
+type ProblemKind = "rejected" | "invalid" | "unmatched" | "full" | "log";
+type Requests = { allowed: number; denied: number };
+
+export class QuotaTelemetry {
+  readonly messages = { received: 0, sent: 0 };
+  readonly stop: () => void;
+  readonly #options: GrpcDoorOptions;
+  #requests = new Map<string, Requests>();
+  #overflows = 0;
+
+  constructor(options: GrpcDoorOptions, node: () => QuotaNode | undefined) {
+    this.#options = options;
+    this.stop = options.timers.every(1_000, () => this.#showProblems(node()));
+    options.node.telemetry.quotaMetrics = () => this.#metrics(node());
+  }
+
+  setPolicies(names: readonly string[]): void {
+    this.#requests = new Map(
+      names.map((name) => [name, this.#requests.get(name) ?? { allowed: 0, denied: 0 }]),
+    );
+  }
+
+  count(policy: string, { allowed, denied }: Requests): void {
+    const total = this.#requests.get(policy)!;
+    total.allowed += allowed;
+    total.denied += denied;
+  }
+
+  problem(kind: ProblemKind, text: string): void {
+    this.#options.node.control.problems.recur("quota", kind, text);
+  }
+
+  #showProblems(node: QuotaNode | undefined): void {
+    const { failure, overflows = 0 } = node ?? {};
+    if (failure)
+      this.problem("log", `quota shares cannot move between nodes: ${messageOf(failure.cause)}`);
+    if (overflows > this.#overflows)
+      this.problem("full", "the memory for quota buckets is full; new ones get equal shares");
+    this.#overflows = overflows;
+  }
+
+  *#metrics(node: QuotaNode | undefined): Generator<Metric> {
+    if (this.#requests.size === 0) return;
+    yield {
+      name: "rate_limiter_quota_requests_total",
+      help: "Requests that Envoys have decided by their shares, and reported.",
+      type: "counter",
+      samples: [...this.#requests].flatMap(([policy, { allowed, denied }]) => [
+        { labels: { policy, allowed: "true" }, value: allowed },
+        { labels: { policy, allowed: "false" }, value: denied },
+      ]),
+    };
+    yield {
+      name: "rate_limiter_quota_messages_total",
+      help: "Messages of the quota service: reports received, and assignments sent.",
+      type: "counter",
+      samples: by("direction", this.messages),
+    };
+    yield {
+      name: "rate_limiter_quota_buckets",
+      help: "Buckets of Envoys that hold a share from this node.",
+      type: "gauge",
+      samples: node?.buckets ?? 0,
+    };
+  }
+}

@@ -1,0 +1,103 @@
+// The descriptors that reflection serves. protobufjs makes two mistakes in them, and strict clients such as grpcurl
+// reject the whole file for either: the entry type of a map lacks the suffix "Entry", and optional fields of proto3 are
+// not marked as optional. This file repairs both.
+
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import protobuf from "protobufjs";
+import descriptor from "protobufjs/ext/descriptor/index.js";
+
+const { FileDescriptorProto } = descriptor;
+const FOLDER = fileURLToPath(new URL("../../../proto/", import.meta.url));
+const FILES = ["tidegate/v1/rate_limiter.proto", "grpc/health/v1/health.proto"];
+
+/** Encoded descriptors of proto files. */
+export interface Descriptors {
+  /** Full names of the services. */
+  readonly services: readonly string[];
+  readonly files: ReadonlyMap<string, Buffer>;
+  /** The file that defines a message, an enum, a service or a method, by full name. */
+  readonly symbols: ReadonlyMap<string, Buffer>;
+}
+
+interface FieldDescriptor {
+  name: string;
+  typeName?: string;
+  oneofIndex?: number | null;
+  proto3Optional?: boolean;
+}
+
+interface MessageDescriptor {
+  name: string;
+  field: FieldDescriptor[];
+  nestedType: MessageDescriptor[];
+  enumType: { readonly name: string }[];
+  oneofDecl: { readonly name: string }[];
+  options?: { readonly mapEntry?: boolean } | null;
+}
+
+interface FileDescriptor {
+  readonly package: string;
+  readonly messageType: MessageDescriptor[];
+  readonly enumType: { readonly name: string }[];
+  readonly service: { readonly name: string; readonly method: { readonly name: string }[] }[];
+}
+
+/** Reads the proto files of all services, with `others` below proto/. None of them imports another. */
+export function loadDescriptors(others: readonly string[] = []): Descriptors {
+  const services: string[] = [];
+  const files = new Map<string, Buffer>();
+  const symbols = new Map<string, Buffer>();
+  for (const name of [...FILES, ...others]) {
+    const root = new protobuf.Root().loadSync(join(FOLDER, name), { keepCase: true });
+    root.resolveAll();
+    const file = onlyFile(root);
+    for (const message of file.messageType) repairMessage(message);
+    const bytes = Buffer.from(FileDescriptorProto.encode({ ...file, name }).finish());
+    files.set(name, bytes);
+    for (const symbol of symbolsOf(file)) symbols.set(symbol, bytes);
+    services.push(...file.service.map((service) => `${file.package}.${service.name}`));
+  }
+  return { services, files, symbols };
+}
+
+function onlyFile(root: protobuf.Root): FileDescriptor {
+  // The extension adds this method, and the types of protobufjs do not have it.
+  const { toDescriptor } = root as unknown as { toDescriptor(version: string): unknown };
+  const { file } = toDescriptor.call(root, "proto3") as { file: FileDescriptor[] };
+  return file.find(({ messageType }) => messageType.length > 0)!;
+}
+
+function symbolsOf({ package: scope, messageType, enumType, service }: FileDescriptor): string[] {
+  const inside = (outer: string, message: MessageDescriptor): string[] => {
+    const name = `${outer}.${message.name}`;
+    const enums = message.enumType.map((nested) => `${name}.${nested.name}`);
+    return [name, ...enums, ...message.nestedType.flatMap((nested) => inside(name, nested))];
+  };
+  return [
+    ...messageType.flatMap((message) => inside(scope, message)),
+    ...enumType.map(({ name }) => `${scope}.${name}`),
+    ...service.flatMap(({ name, method }) => [
+      `${scope}.${name}`,
+      ...method.map((each) => `${scope}.${name}.${each.name}`),
+    ]),
+  ];
+}
+
+function repairMessage(message: MessageDescriptor): void {
+  for (const nested of message.nestedType) {
+    repairMessage(nested);
+    if (nested.options?.mapEntry !== true) continue;
+    // In protobuf, the entry type of the map field `some_name` is the nested message `SomeNameEntry`.
+    const field = message.field.find(({ typeName }) => typeName === nested.name);
+    if (field === undefined) continue;
+    nested.name = `${field.name.replace(/(?:^|_)(.)/g, (_, letter) => letter.toUpperCase())}Entry`;
+    field.typeName = nested.name;
+  }
+  for (const field of message.field) {
+    // An optional field `name` of proto3 is the only member of a oneof `_name`.
+    const { oneofIndex } = field;
+    if (!Object.hasOwn(field, "oneofIndex") || typeof oneofIndex !== "number") continue;
+    if (message.oneofDecl[oneofIndex]?.name === `_${field.name}`) field.proto3Optional = true;
+  }
+}

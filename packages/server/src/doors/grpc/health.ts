@@ -1,0 +1,102 @@
+// grpc.health.v1.Health for the whole server ("") and each of its services.
+
+import { show } from "tidegate/validation";
+import { invalidArgument } from "../../net/http2/error-status.ts";
+import type { Method, ServerCall } from "../../net/http2/method.ts";
+import { STATUS } from "../../net/http2/status.ts";
+import { tag, WIRE, WireError, WireReader } from "../../net/protobuf/wire-reader.ts";
+import { WireWriter } from "../../net/protobuf/wire-writer.ts";
+import { RATE_LIMITER_SERVICE } from "./rate-limiter-service.ts";
+
+export interface HealthService {
+  readonly methods: readonly [string, Method][];
+  /** Sets all statuses, and sends them to the clients that watch them. */
+  set(serving: boolean): void;
+}
+
+const SERVING = 1;
+const NOT_SERVING = 2;
+const SERVICE_UNKNOWN = 3;
+const FIRST = tag(1, WIRE.bytes);
+const SECOND = tag(2, WIRE.bytes);
+const STATUS_FIELD = tag(1, WIRE.varint);
+const MAX_LIST_BYTES = 1_024;
+
+const writer = new WireWriter();
+
+/** Creates the service. Its first status is NOT_SERVING. */
+export function createHealthService(otherServices: readonly string[] = []): HealthService {
+  const names = ["", RATE_LIMITER_SERVICE, ...otherServices];
+  let status = NOT_SERVING;
+  const watchers = new Set<ServerCall>();
+  const check = (message: Buffer, call: ServerCall) => {
+    const name = readName(message, call);
+    if (name === undefined) return;
+    if (names.includes(name)) call.reply(encodeStatus(status));
+    else call.end({ code: STATUS.notFound, details: `unknown service ${show(name)}` });
+  };
+  const list = (message: Buffer, call: ServerCall) => {
+    if (readName(message, call) !== undefined) call.reply(encodeList(names, status));
+  };
+  const watch = (call: ServerCall) => ({
+    message(bytes: Buffer) {
+      const name = readName(bytes, call);
+      if (name === undefined) return;
+      const isKnown = names.includes(name);
+      if (isKnown) watchers.add(call);
+      call.send(encodeStatus(isKnown ? status : SERVICE_UNKNOWN));
+    },
+    closed: () => watchers.delete(call),
+  });
+  return {
+    methods: [
+      ["/grpc.health.v1.Health/Check", { kind: "unary", isPublic: true, handle: check }],
+      ["/grpc.health.v1.Health/List", { kind: "unary", isPublic: true, handle: list }],
+      ["/grpc.health.v1.Health/Watch", { kind: "stream", isPublic: true, open: watch }],
+    ],
+    set(serving) {
+      const next = serving ? SERVING : NOT_SERVING;
+      if (next === status) return;
+      status = next;
+      for (const call of watchers) call.send(encodeStatus(status));
+    },
+  };
+}
+
+/** Reads the name of the service. Ends the call and returns undefined if the message is invalid. */
+function readName(message: Buffer, call: ServerCall): string | undefined {
+  const reader = new WireReader(message);
+  let name = "";
+  try {
+    while (reader.position < reader.end) {
+      const field = reader.uint32();
+      if (field === FIRST) name = reader.string("service", "");
+      else reader.skip(field & 7);
+    }
+    return name;
+  } catch (error) {
+    if (!(error instanceof WireError)) throw error;
+    call.end(invalidArgument(error.message));
+    return undefined;
+  }
+}
+
+function encodeStatus(status: number): Buffer {
+  writer.begin();
+  writer.int64(STATUS_FIELD, status);
+  return writer.finish();
+}
+
+function encodeList(names: readonly string[], status: number): Buffer {
+  writer.begin();
+  writer.reserve(MAX_LIST_BYTES);
+  for (const name of names) {
+    const entry = writer.startMessage(FIRST);
+    writer.string(FIRST, name);
+    const value = writer.startMessage(SECOND);
+    writer.int64(STATUS_FIELD, status);
+    writer.endMessage(value);
+    writer.endMessage(entry);
+  }
+  return writer.finish();
+}

@@ -1,0 +1,44 @@
+// The policies as a client receives them. The catalog has no overrides, because their keys may be secret or personal.
+
+import { hash } from "node:crypto";
+import type { PolicyOptions } from "tidegate";
+import { definitionOfLimit } from "tidegate/validation";
+import { type Caller, RIGHTS } from "../../access/caller.ts";
+
+/** The policies in force. */
+export interface PolicySet {
+  readonly policies: Readonly<Record<string, PolicyOptions>>;
+  readonly defaultPolicy?: string | undefined;
+  readonly region?: string | undefined;
+}
+
+type Catalog = ReturnType<typeof createCatalog>;
+
+const catalogs = new WeakMap<Caller, { readonly set: PolicySet; readonly catalog: Catalog }>();
+
+/** Returns the policies for which the caller has a right. Nodes with equal policies return the same `version`. */
+export function catalogOf(set: PolicySet, caller: Caller): Catalog {
+  const known = catalogs.get(caller);
+  if (known?.set === set) return known.catalog;
+  const catalog = createCatalog(set, caller);
+  catalogs.set(caller, { set, catalog });
+  return catalog;
+}
+
+function createCatalog({ policies, defaultPolicy, region }: PolicySet, caller: Caller) {
+  const names = Object.keys(policies).filter((name) =>
+    RIGHTS.some((right) => caller.may(right, name)),
+  );
+  const content = {
+    policies: Object.fromEntries(names.sort().map((name) => [name, define(policies[name]!)])),
+    defaultPolicy: names.find((name) => name === defaultPolicy),
+    region,
+  };
+  return { version: hash("sha256", JSON.stringify(content)).slice(0, 16), ...content };
+}
+
+function define(policy: PolicyOptions) {
+  const { shadow, nearLimit, blockFor, idTtl, onStoreFailure, regions } = policy;
+  const limits = policy.limits.map(definitionOfLimit);
+  return { limits, shadow, nearLimit, blockFor, idTtl, onStoreFailure, regions };
+}

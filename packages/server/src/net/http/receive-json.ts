@@ -1,0 +1,66 @@
+// Receives the JSON body of a request.
+
+import { isUtf8 } from "node:buffer";
+import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
+import { ProblemError } from "../../base/problem.ts";
+
+/** Maximum size of a body, in bytes. */
+const BODY_LIMIT = 65_536;
+
+/**
+ * Receives and parses the body.
+ * @throws ProblemError if the body is too large, compressed, or not JSON in UTF-8.
+ */
+export function receiveJson(request: IncomingMessage, maxBytes = BODY_LIMIT): Promise<unknown> {
+  return new Promise((resolve, reject) => {
+    validateHeaders(request.headers);
+    const chunks: Buffer[] = [];
+    let length = 0;
+    request.on("data", (chunk: Buffer) => {
+      length += chunk.length;
+      if (length <= maxBytes) chunks.push(chunk);
+      else {
+        const detail = `The body may have ${maxBytes} bytes at most.`;
+        reject(new ProblemError("body-too-large", detail));
+      }
+    });
+    request.on("end", () => {
+      try {
+        resolve(parse(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks)));
+      } catch (error) {
+        reject(error);
+      }
+    });
+    request.on("error", () => reject(invalid("The request ended before the end of its body.")));
+  });
+}
+
+function parse(body: Buffer): unknown {
+  // Without this check, different keys with invalid bytes would become the same one.
+  if (!isUtf8(body)) throw invalid("The body is not JSON: it is not UTF-8.");
+  if (body.length === 0) throw invalid("The body is empty; it must be JSON.");
+  try {
+    return JSON.parse(body.toString("utf8"));
+  } catch (error) {
+    throw invalid(`The body is not JSON: ${(error as Error).message}`);
+  }
+}
+
+function validateHeaders(headers: IncomingHttpHeaders): void {
+  const { "content-type": type = "", "content-encoding": encoding = "identity" } = headers;
+  if (!/^application\/json\s*(;|$)/i.test(type)) {
+    throw new ProblemError("unsupported-media-type", "The body must be application/json.");
+  }
+  if (encoding.toLowerCase() !== "identity") {
+    const detail = `The body must not be compressed, got Content-Encoding ${encoding}.`;
+    throw new ProblemError("unsupported-media-type", detail);
+  }
+  const charset = /;\s*charset="?([^";\s]+)/i.exec(type)?.[1] ?? "utf-8";
+  if (!/^utf-?8$/i.test(charset)) {
+    throw new ProblemError("unsupported-media-type", `The body must be UTF-8, got ${charset}.`);
+  }
+}
+
+function invalid(detail: string): ProblemError {
+  return new ProblemError("invalid-request", detail);
+}

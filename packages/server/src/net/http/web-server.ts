@@ -1,0 +1,35 @@
+// Creates an HTTP server, with or without TLS, under the budget of connections.
+
+import { createServer, type RequestListener, type Server, type ServerOptions } from "node:http";
+import { createServer as createSecureServer } from "node:https";
+import { ARRIVAL_MS, HIGH_WATER_MARK } from "../account.ts";
+import type { Listening } from "../tcp-server.ts";
+import { watchHttp } from "./http-connection.ts";
+
+/** A gate gets the cookies of the proxy's client. By default, nginx accepts 32 KiB of headers, and Envoy 60 KiB. */
+export const MAX_HEADER_BYTES = 65_536;
+
+const LIMITS = {
+  headersTimeout: ARRIVAL_MS,
+  requestTimeout: ARRIVAL_MS,
+  // A late request is found within a second more.
+  connectionsCheckingInterval: 1_000,
+  maxHeaderSize: MAX_HEADER_BYTES,
+  highWaterMark: HIGH_WATER_MARK,
+};
+
+export function createWebServer(
+  { secure, budget, access }: Listening,
+  listener: RequestListener,
+  own: ServerOptions = {},
+): Server & { readonly closeUnlessAnswering: () => void } {
+  const settings = { ...LIMITS, ...own };
+  const server =
+    secure === undefined
+      ? createServer(settings)
+      : secure((tls) => createSecureServer({ ...settings, ...tls, handshakeTimeout: ARRIVAL_MS }));
+  server.on("request", (request, response) => {
+    if (!request.socket.destroyed) listener(request, response);
+  });
+  return Object.assign(server, { closeUnlessAnswering: watchHttp(server, budget, access) });
+}

@@ -1,0 +1,139 @@
+// Nodes that gossip. The reachable node with the lowest address has the primary copy of the log. There is no election:
+// if nodes choose different primaries for a while, their logs are merged later.
+
+import { createHmac, timingSafeEqual } from "node:crypto";
+import type { Peer } from "tidegate";
+import type { HttpTransport } from "tidegate/gossip";
+import type { ClaimLog, ClaimPage } from "tidegate/quota";
+import { messageOf } from "tidegate/validation";
+import { drawBytes } from "../../base/random.ts";
+import type { Timers } from "../../base/timers.ts";
+import type { Cluster, OwnNode, Replica, Version } from "./cluster.ts";
+
+export interface ThroughPeersOptions {
+  readonly transport: Pick<HttpTransport, "address" | "request" | "serve">;
+  readonly peers: () => readonly Pick<Peer, "address" | "state">[];
+  /** Undefined if mutual TLS authenticates the peers. */
+  readonly secret: string | undefined;
+  readonly timers: Timers;
+}
+
+type Request =
+  | { readonly kind: "read"; readonly known: string }
+  | { readonly kind: "swap"; readonly expected: string; readonly next: Version }
+  | { readonly kind: "claims"; readonly text: string; readonly after: number }
+  | { readonly kind: "report" };
+
+/** After a failed request, a peer is not the primary for this long. */
+const BACK_OFF_MS = 5_000;
+const SIGNATURE_BYTES = 32;
+/** Signed with each request, so that no other signed message passes as one. */
+const REQUEST = Buffer.from("admin request");
+
+export function throughPeers(node: OwnNode, options: ThroughPeersOptions): Cluster {
+  const { transport, peers, secret = "", timers } = options;
+  const backOffs = new Map<string, number>();
+  let turn = 0;
+  transport.serve(async (bytes) => {
+    const request = verify<Request>(secret, REQUEST, bytes);
+    const response = await answer(node, request).then(
+      (value) => ({ value }),
+      (error: unknown) => ({ error: messageOf(error) }),
+    );
+    return sign(secret, bytes.subarray(0, SIGNATURE_BYTES), response);
+  });
+  async function ask<Value>(address: string, request: Request): Promise<Value> {
+    // The response is signed with the request's signature, which is unique. So a recorded response is of no use.
+    const bytes = sign(secret, REQUEST, { ...request, nonce: drawBytes(12).toString("hex") });
+    try {
+      const response = await transport.request(address, bytes);
+      const context = bytes.subarray(0, SIGNATURE_BYTES);
+      const { value, error } = verify<{ value: Value; error?: string }>(secret, context, response);
+      if (error !== undefined) throw new Error(error);
+      backOffs.delete(address);
+      return value;
+    } catch (cause) {
+      backOffs.set(address, timers.now() + BACK_OFF_MS);
+      throw new Error(`peer ${address}: ${messageOf(cause)}`, { cause });
+    }
+  }
+  const replicaOf = (address: string): Replica => ({
+    read: (known) => ask(address, { kind: "read", known }),
+    swap: (expected, next) => ask(address, { kind: "swap", expected, next }),
+  });
+  const addressesOf = (state: Peer["state"]) =>
+    peers()
+      .flatMap((peer) => (peer.state === state ? peer.address : []))
+      .sort();
+  /** Returns undefined if this node is the primary. */
+  const findPrimary = () => {
+    for (const [address, endMs] of backOffs) if (endMs <= timers.now()) backOffs.delete(address);
+    return addressesOf("reachable").find((one) => one < transport.address && !backOffs.has(one));
+  };
+  return {
+    primary() {
+      const address = findPrimary();
+      return address === undefined ? node.replica : replicaOf(address);
+    },
+    claims: primaryClaims(node, findPrimary, ask),
+    next() {
+      const all = addressesOf("reachable");
+      turn += 1;
+      return all.length === 0 ? undefined : replicaOf(all[turn % all.length]!);
+    },
+    async reports() {
+      const asked = addressesOf("reachable").map(async (address) => {
+        return [
+          address,
+          await ask<string>(address, { kind: "report" }).catch(() => undefined),
+        ] as const;
+      });
+      const away = addressesOf("away").map((address) => [address, undefined] as const);
+      return new Map([...away, ...(await Promise.all(asked))]);
+    },
+    close: async () => undefined,
+  };
+}
+
+function primaryClaims(
+  node: OwnNode,
+  findPrimary: () => string | undefined,
+  ask: (address: string, request: Request) => Promise<ClaimPage>,
+): ClaimLog {
+  let last: string | undefined;
+  return async (text, position) => {
+    const address = findPrimary();
+    // A position means nothing in the log of another node.
+    const after = address === last ? position : 0;
+    const page = await (address
+      ? ask(address, { kind: "claims", text, after })
+      : node.claims(text, after));
+    last = address;
+    return page;
+  };
+}
+
+function answer(node: OwnNode, request: Request): Promise<unknown> {
+  if (request.kind === "read") return node.replica.read(request.known);
+  if (request.kind === "swap") return node.replica.swap(request.expected, request.next);
+  if (request.kind === "claims") return node.claims(request.text, request.after);
+  return node.report();
+}
+
+function signatureOf(secret: string, context: Uint8Array, body: Uint8Array): Buffer {
+  return createHmac("sha256", secret).update(context).update(body).digest();
+}
+
+function sign(secret: string, context: Uint8Array, message: object): Buffer {
+  const body = Buffer.from(JSON.stringify(message));
+  return Buffer.concat([signatureOf(secret, context, body), body]);
+}
+
+function verify<Message>(secret: string, context: Uint8Array, bytes: Uint8Array): Message {
+  const body = bytes.subarray(SIGNATURE_BYTES);
+  const expected = signatureOf(secret, context, body);
+  if (body.length === 0 || !timingSafeEqual(expected, bytes.subarray(0, SIGNATURE_BYTES))) {
+    throw new Error("the signature is wrong: is peers.secret the same on all nodes?");
+  }
+  return JSON.parse(new TextDecoder().decode(body));
+}

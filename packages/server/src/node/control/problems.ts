@@ -1,0 +1,76 @@
+// The current problems of a node, for the dashboard. Each is logged once when it begins.
+
+import type { Timers } from "../../base/timers.ts";
+import type { Logger } from "../../telemetry/logger.ts";
+
+/** The dashboard folds all problems but the first. Those of Envoy go first, because they switch limits off. */
+export const TOPICS = [
+  "envoy",
+  "file",
+  "restart",
+  "changes",
+  "sync",
+  "lost",
+  "save",
+  "quota",
+] as const;
+type Topic = (typeof TOPICS)[number];
+
+/** A problem of requests has ended if it has not recurred for this long. */
+const RECUR_MS = 30_000;
+
+export class Problems {
+  readonly #byTopic = new Map<Topic, readonly string[]>();
+  /** By topic and kind. */
+  readonly #recurring = new Map<string, { topic: Topic; text: string; atMs: number }>();
+  readonly #logger: Logger;
+  readonly #timers: Pick<Timers, "now">;
+
+  constructor(logger: Logger, timers: Pick<Timers, "now">) {
+    this.#logger = logger;
+    this.#timers = timers;
+  }
+
+  /** Reports a problem of a request. Each kind keeps its first text while it recurs, so that it is logged once. */
+  recur(topic: Topic, kind: string, text: string): void {
+    const known = this.#recurring.get(`${topic} ${kind}`);
+    this.#recurring.set(`${topic} ${kind}`, {
+      topic,
+      text: known?.text ?? text,
+      atMs: this.#timers.now(),
+    });
+    if (known === undefined) this.set(topic, [...this.of(topic), text]);
+  }
+
+  /** Ends the problems that no longer recur. Call it every second, or more often. */
+  expire(): void {
+    for (const [name, { topic, text, atMs }] of this.#recurring) {
+      if (this.#timers.now() - atMs <= RECUR_MS) continue;
+      this.#recurring.delete(name);
+      this.set(
+        topic,
+        this.of(topic).filter((other) => other !== text),
+      );
+    }
+  }
+
+  /** Replaces the problems of a topic. */
+  set(topic: Topic, problems: readonly string[]): void {
+    const before = this.of(topic);
+    this.#byTopic.set(topic, problems);
+    for (const problem of problems) {
+      if (!before.includes(problem)) this.#logger.warn({ topic }, problem);
+    }
+    if (before.length > 0 && problems.length === 0) {
+      this.#logger.info({ topic, problem: before[0] }, "the problem has ended");
+    }
+  }
+
+  of(topic: Topic): readonly string[] {
+    return this.#byTopic.get(topic) ?? [];
+  }
+
+  all(): string[] {
+    return TOPICS.flatMap((topic) => this.of(topic));
+  }
+}

@@ -1,0 +1,96 @@
+// Explains why a key is admitted or denied. Takes nothing.
+
+import { type CoordinationName, type Decision, isCounted, type Limit } from "tidegate";
+import { definitionOfLimit } from "tidegate/validation";
+import { toIso, toMs } from "../../base/dates.ts";
+import { sayDuration, sayLimit, sayNumber } from "../../base/words.ts";
+import type { AdminNode } from "../admin-node.ts";
+import type { Explanation, OverrideEntry, Verdict } from "../resources.ts";
+import { showOverride } from "./policy-list.ts";
+
+/** @param request names a policy that exists. */
+export async function explain(
+  node: AdminNode,
+  request: Pick<Explanation, "policy" | "key" | "cost">,
+): Promise<Explanation> {
+  const { policies } = node.control;
+  const { revision, fileHash } = policies;
+  const { options, changes } = policies.byName.get(request.policy)!;
+  const { decision, override: pattern, candidate } = await node.limiter.explain(request);
+  const applied = options.overrides?.find(({ key }) => key === pattern);
+  const override =
+    applied &&
+    showOverride(
+      applied,
+      changes.find(({ key }) => key === pattern),
+    );
+  const isFixed = applied !== undefined && applied.limits === undefined;
+  const limits = applied?.limits ?? options.limits;
+  const { retryAfterMs, source } = decision;
+  const misfit = policies.findMisfit(request.policy, request.key, false);
+  const note = misfit === undefined ? "" : ` This is no key of ${misfit}.`;
+  return {
+    ...request,
+    summary: summarize(decision, request.cost, override) + note,
+    ...verdictOf(decision, isFixed ? [] : limits),
+    admittedAt: retryAfterMs === null ? null : toIso(toMs(node.timers.timestamp()) + retryAfterMs),
+    definitions: limits.map(definitionOfLimit),
+    ...(override && { override }),
+    ...(candidate &&
+      isCounted(candidate) && { candidate: verdictOf(candidate, options.candidate!) }),
+    ...{ revision, fileHash, node: node.name, source },
+    freshness: isFixed
+      ? "The override decides; no count is needed."
+      : freshnessOf(node, decision, policies.coordinationOf(options)),
+  };
+}
+
+function verdictOf(decision: Required<Decision>, limits: readonly Limit[]): Verdict {
+  const { allowed, limitName, retryAfterMs } = decision;
+  const isWhole = isCounted(decision) && decision.limits.length === limits.length;
+  const states = isWhole ? decision.limits : [];
+  return {
+    allowed,
+    limitName,
+    retryAfterMs,
+    limits: states.map((one, index) => ({ ...one, summary: sayLimit(limits[index]!) })),
+  };
+}
+
+function summarize(decision: Decision, cost: number, override: OverrideEntry | undefined): string {
+  const { allowed, shadow, retryAfterMs } = decision;
+  const reason = reasonOf(decision, cost, override);
+  if (allowed) return `Admitted${shadow ? " only because of shadow mode" : ""}: ${reason}.`;
+  if (!isCounted(decision)) return `Denied: ${reason}.`;
+  const wait =
+    retryAfterMs === null
+      ? "Waiting does not help"
+      : `Admitted again in ${sayDuration(retryAfterMs)}`;
+  return `Denied: ${reason}. ${wait}.`;
+}
+
+function reasonOf(decision: Decision, cost: number, override: OverrideEntry | undefined): string {
+  const { limitName, limit, remaining, soft } = decision;
+  if (override?.blocked) return "an override blocks the key";
+  if (override?.unlimited) return "an override makes the key unlimited";
+  if (decision.source === "overload") return "this node has more calls than it can decide in time";
+  if (!isCounted(decision)) return "the store does not answer, so onStoreFailure decides";
+  if (limit === 0) return "an earlier denial has blocked the key (blockFor)";
+  const left = `the ${soft ? "soft " : ""}limit "${limitName}" has ${sayNumber(remaining)} of ${sayNumber(limit)} left`;
+  return cost === 1 ? left : `${left}, and the request costs ${sayNumber(cost)}`;
+}
+
+function freshnessOf(node: AdminNode, decision: Decision, coordination: CoordinationName): string {
+  if (!isCounted(decision)) return "The counts are unknown, because the store gave no answer.";
+  if (decision.source === "fallback")
+    return "Counted by this node alone, with its share of the limits, because the store does not answer.";
+  if (decision.source === "cache")
+    return "From an earlier denial that this node has cached, because the store does not answer.";
+  if (coordination === "local")
+    return "Current, from the memory of this node. Each node counts alone.";
+  if (coordination === "central") return "Read from the store just now.";
+  if (coordination === "hybrid")
+    return "Read from the store just now. Units that other nodes have leased count as used.";
+  const { reachable, nodes, lagMs } = node.readiness.check().gossip!;
+  return `From the counts of ${reachable} of ${nodes} nodes, at most ${sayDuration(lagMs)} old.`;
+}

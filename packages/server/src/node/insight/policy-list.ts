@@ -1,0 +1,54 @@
+// The policies in force, as the admin API shows them.
+
+import type { Limit, OverrideOptions } from "tidegate";
+import { toMs } from "../../base/dates.ts";
+import type { Change } from "../control/change-log.ts";
+import {
+  defineOverride,
+  definePolicy,
+  summarizeLimits,
+  summarizeOverride,
+} from "../control/definitions.ts";
+import type { LivePolicies } from "../control/live-policies.ts";
+import type { Origin, OverrideEntry, PolicyEntry } from "../resources.ts";
+
+export function showPolicy(policies: LivePolicies, name: string, nowMs: number): PolicyEntry {
+  const { options, changes } = policies.byName.get(name)!;
+  const { limits, candidate, overrides = [] } = options;
+  const byKey = new Map(changes.map((change) => [change.key, change]));
+  const [rate, candidateRate] = [rateOf(limits), rateOf(candidate ?? [])];
+  return {
+    name,
+    coordination: policies.coordinationOf(options),
+    definition: definePolicy(options),
+    summary: summarizeLimits(limits),
+    ...(candidate && { candidateSummary: summarizeLimits(candidate) }),
+    ...(Number.isFinite(rate) && { rate }),
+    ...(Number.isFinite(candidateRate) && { candidateRate }),
+    ...originOf(byKey.get(undefined)),
+    overrides: overrides
+      .filter(({ until }) => until === undefined || toMs(until) > nowMs)
+      .map((override) => showOverride(override, byKey.get(override.key))),
+  };
+}
+
+export function showOverride(override: OverrideOptions, change: Change | undefined): OverrideEntry {
+  return {
+    key: override.key,
+    ...defineOverride(override),
+    summary: summarizeOverride(override),
+    ...originOf(change),
+  };
+}
+
+function originOf(change: Change | undefined): { origin?: Origin } {
+  if (change === undefined) return {};
+  const { id, revision, at, author, caller, reason } = change;
+  return { origin: { id, revision, at, author, caller, reason } };
+}
+
+/** Returns the units per second that the limits admit in the long run; Infinity if none bounds them. */
+function rateOf(limits: readonly Limit[]): number {
+  const rates = limits.filter(({ algorithm, soft }) => algorithm !== "concurrency" && !soft);
+  return Math.min(...rates.map(({ limit, windowUs }) => (1_000_000 * limit) / windowUs));
+}

@@ -1,0 +1,57 @@
+// Finds the most frequent keys in constant memory. Source: Metwally et al., "Efficient computation of frequent
+// and top-k elements in data streams" (Space-Saving), 2005. Each key competes within one small set, as in a processor's
+// cache, so that a decision needs no look-up in a Map.
+
+import type { KeyCount } from "../resources.ts";
+
+const SETS = 64;
+const WAYS = 8;
+
+/** Keeps each key that has more than an eighth of the counts of its set: about 0.2 % of all counts. */
+export class TopKeys {
+  readonly #keys = new Array<string>(SETS * WAYS).fill("");
+  readonly #hashes = new Uint32Array(SETS * WAYS);
+  /** The count of each place, and the part of it that earlier keys have left. */
+  readonly #counts = new Float64Array(SETS * WAYS);
+  readonly #inherited = new Float64Array(SETS * WAYS);
+
+  add(key: string, hash: number, count: number): void {
+    const counts = this.#counts;
+    const first = (hash & (SETS - 1)) * WAYS;
+    let least = first;
+    for (let place = first; place < first + WAYS; place += 1) {
+      if (this.#hashes[place] === hash && this.#keys[place] === key) {
+        counts[place]! += count;
+        return;
+      }
+      if (counts[place]! < counts[least]!) least = place;
+    }
+    this.#keys[least] = key;
+    this.#hashes[least] = hash;
+    this.#inherited[least] = counts[least]!;
+    counts[least]! += count;
+  }
+
+  /** Returns the keys with the counts that are certainly theirs. */
+  list(): KeyCount[] {
+    return this.#keys.flatMap((key, place) => {
+      const count = this.#counts[place]! - this.#inherited[place]!;
+      return count > 0 ? { key, count } : [];
+    });
+  }
+
+  clear(): void {
+    this.#keys.fill("");
+    this.#counts.fill(0);
+    this.#inherited.fill(0);
+  }
+}
+
+/** Adds up the counts of equal keys, and returns the highest. */
+export function highestCounts(counts: readonly KeyCount[], most: number): KeyCount[] {
+  const sums = new Map<string, number>();
+  for (const { key, count } of counts) sums.set(key, (sums.get(key) ?? 0) + count);
+  return Array.from(sums, ([key, count]) => ({ key, count }))
+    .sort((a, b) => b.count - a.count || (a.key < b.key ? -1 : 1))
+    .slice(0, most);
+}

@@ -1,0 +1,318 @@
+// The metrics of the service, read from its counters when they are scraped. Their names are public: they do not change.
+
+import { X509Certificate } from "node:crypto";
+import type { Access } from "../access/access.ts";
+import { lastOf, nextTurn, type Timers } from "../base/timers.ts";
+import {
+  by,
+  END,
+  type Format,
+  type Metric,
+  type Sample,
+  writeMetric,
+} from "../telemetry/exposition.ts";
+import type { PlainHistogram } from "../telemetry/plain-histogram.ts";
+import type { Control } from "./control/control.ts";
+import { TOPICS } from "./control/problems.ts";
+import { gossipMetrics } from "./peers/gossip-metrics.ts";
+import {
+  DEGRADED_MODES,
+  isStored,
+  LEASE_EVENTS,
+  type PolicyCounts,
+  type ServiceTelemetry,
+  SOURCES,
+} from "./service-telemetry.ts";
+import { CIRCUIT_LEVELS } from "./store/store-circuits.ts";
+
+/** Sources of the metrics. */
+export interface MetricsOptions {
+  readonly telemetry: ServiceTelemetry;
+  readonly access: Pick<Access, "rejected">;
+  /** Certificates in PEM, by the name of the port that uses them. */
+  readonly certificates: Readonly<Record<string, string>>;
+  readonly control?: Control;
+  /** Reads the metrics of the process. */
+  readonly readProcess: () => Promise<Iterable<Metric>>;
+  readonly timers: Pick<Timers, "afterTurn">;
+}
+
+/** Writes all metrics. Pauses after each one, so that a scrape does not delay checks. */
+export async function writeMetrics(options: MetricsOptions, format: Format): Promise<string> {
+  let text = "";
+  for await (const metric of allMetrics(options)) {
+    text += writeMetric(metric, format);
+    await nextTurn(options.timers);
+  }
+  return text + END[format];
+}
+
+async function* allMetrics(options: MetricsOptions): AsyncGenerator<Metric> {
+  const { telemetry, certificates, readProcess } = options;
+  yield* callMetrics(telemetry);
+  yield* requestMetrics(telemetry);
+  yield* controlMetrics(options);
+  yield* failureMetrics(telemetry);
+  yield* leaseMetrics(telemetry, await lastOf(telemetry.heldUnits(), options.timers));
+  yield* telemetry.quotaMetrics?.() ?? [];
+  const status = telemetry.gossip?.counts.status();
+  if (telemetry.gossip !== undefined && status !== undefined) {
+    const debts = await lastOf(status.debts(), options.timers);
+    yield* gossipMetrics(telemetry.gossip.counts, status, debts!);
+  }
+  yield {
+    name: "rate_limiter_certificate_expiry_timestamp_seconds",
+    help: "End of the validity of this node's certificate, by port, in Unix time.",
+    type: "gauge",
+    samples: Object.entries(certificates).map(([port, pem]) => {
+      return { labels: { port }, value: new X509Certificate(pem).validToDate.getTime() / 1_000 };
+    }),
+  };
+  yield {
+    name: "rate_limiter_access_rejected_total",
+    help: "Calls without valid credentials, or without the right. They took nothing from any limit.",
+    type: "counter",
+    samples: by("reason", options.access.rejected),
+  };
+  yield* await readProcess();
+}
+
+function* controlMetrics({ telemetry, control }: MetricsOptions): Generator<Metric> {
+  yield ofPolicies(
+    telemetry.policies,
+    "rate_limiter_candidate_denied_total",
+    "Requests that the candidate of the policy would have denied.",
+    ({ candidateDenied, facts }) => ifAny(candidateDenied, facts.hasCandidate === true),
+  );
+  if (control === undefined) return;
+  yield {
+    name: "rate_limiter_config_revision",
+    help: "Revision of the last change made at run time that this node has applied.",
+    type: "gauge",
+    samples: control.policies.revision,
+  };
+  yield {
+    name: "rate_limiter_config_problems",
+    help: "Current problems with the configuration of this node, such as a wrong file. The log describes them.",
+    type: "gauge",
+    samples: TOPICS.map((topic) => ({
+      labels: { topic },
+      value: control.problems.of(topic).length,
+    })),
+  };
+}
+
+function* callMetrics(telemetry: ServiceTelemetry): Generator<Metric> {
+  yield {
+    name: "rate_limiter_request_duration_seconds",
+    help: "Time from the parsed request to the answer, inside the service.",
+    type: "histogram",
+    samples: telemetry.calls.flatMap(({ transport, method, durations }) => {
+      return histogramSamples({ transport, method }, durations);
+    }),
+  };
+  yield {
+    name: "rate_limiter_refused_total",
+    help: "Calls shed because of overload, and connections cut for their memory or work.",
+    type: "counter",
+    samples: by("kind", telemetry.refused),
+  };
+  if (telemetry.envoyMisses.size === 0) return;
+  yield {
+    name: "rate_limiter_envoy_misses_total",
+    help: "Calls or descriptors of Envoy that were not counted as they asked, by reason.",
+    type: "counter",
+    samples: Array.from(telemetry.envoyMisses, ([reason, value]) => ({
+      labels: { reason },
+      value,
+    })),
+  };
+}
+
+function* requestMetrics(telemetry: ServiceTelemetry): Generator<Metric> {
+  const { policies } = telemetry;
+  yield {
+    name: "rate_limiter_request_total",
+    help: "Requests decided. Calls of GetStatus are not counted.",
+    type: "counter",
+    samples: Array.from(policies).flatMap(requestSamples),
+  };
+  yield ofPolicies(
+    policies,
+    "rate_limiter_hits_total",
+    "Requests that were denied.",
+    ({ denied }) => denied.reduce((sum, count) => sum + count, 0),
+  );
+  yield ofPolicies(
+    policies,
+    "rate_limiter_soft_limited_total",
+    "Requests that were admitted above a soft limit.",
+    ({ softLimited, facts }) => ifAny(softLimited, facts.soft),
+  );
+  yield ofPolicies(
+    policies,
+    "rate_limiter_near_limit_total",
+    "Requests that left a limit at or above the nearLimit of the policy.",
+    ({ nearLimit }) => nearLimit,
+  );
+  yield ofPolicies(
+    policies,
+    "rate_limiter_shadow_denied_total",
+    "Requests that were admitted only because the policy is in shadow mode.",
+    ({ shadowDenied, facts }) => ifAny(shadowDenied, facts.shadow),
+  );
+  yield {
+    name: "rate_limiter_active_clients",
+    help: "Different keys checked on this node in the last 60 to 70 seconds, estimated (standard error 1.6 %).",
+    type: "gauge",
+    samples: telemetry.keys.estimate(),
+  };
+  yield {
+    name: "rate_limiter_token_bucket_size",
+    help: "Units remaining after a check, for the limit that decided.",
+    type: "histogram",
+    samples: Array.from(policies).flatMap(([policy, { remaining }]) => {
+      return histogramSamples({ policy }, remaining);
+    }),
+  };
+  yield ofPolicies(
+    policies,
+    "rate_limiter_memory_evictions_total",
+    "Keys evicted from the full memory store. Keys that are being limited stay.",
+    ({ evictions }) => evictions,
+  );
+  yield ofPolicies(
+    policies,
+    "rate_limiter_memory_overflow_total",
+    "Checks of new keys counted in a shared bucket, because the memory was full of keys being limited.",
+    ({ overflows }) => overflows,
+  );
+}
+
+/**
+ * If a counter appears with its first event, Prometheus misses that event in rates. So the usual source of a policy has
+ * both series from the start. Any other source gets them with its first decision.
+ */
+function requestSamples([policy, { facts, allowed, denied }]: [string, PolicyCounts]): Sample[] {
+  return SOURCES.flatMap((source, index) => {
+    const counts = [allowed[index]!, denied[index]!] as const;
+    if (source !== facts.source && counts[0] + counts[1] === 0) return [];
+    return [
+      { labels: { policy, allowed: "true", source }, value: counts[0] },
+      { labels: { policy, allowed: "false", source }, value: counts[1] },
+    ];
+  });
+}
+
+/** Returns the cumulative buckets, the sum and the count. */
+function histogramSamples(
+  labels: Readonly<Record<string, string>>,
+  histogram: PlainHistogram,
+): Sample[] {
+  const cumulative = histogram.cumulative();
+  return [
+    ...cumulative.map((value, index) => {
+      const le = histogram.bounds[index] ?? "+Inf";
+      return { suffix: "_bucket", labels: { ...labels, le }, value };
+    }),
+    { suffix: "_sum", labels, value: histogram.sum },
+    { suffix: "_count", labels, value: cumulative.at(-1)! },
+  ];
+}
+
+/** Creates a counter with one series per policy. `read` returns undefined for a policy without a series. */
+function ofPolicies(
+  policies: ReadonlyMap<string, PolicyCounts>,
+  name: string,
+  help: string,
+  read: (counts: PolicyCounts) => number | undefined,
+): Metric {
+  const samples = Array.from(policies).flatMap(([policy, counts]) => {
+    const value = read(counts);
+    return value === undefined ? [] : [{ labels: { policy }, value }];
+  });
+  return { name, help, type: "counter", samples };
+}
+
+/** Omits the series of a policy that cannot have such events, unless one was counted. */
+function ifAny(count: number, isPossible: boolean): number | undefined {
+  return isPossible || count !== 0 ? count : undefined;
+}
+
+function* failureMetrics({ policies, storeCalls, circuits }: ServiceTelemetry): Generator<Metric> {
+  yield {
+    name: "rate_limiter_redis_operations_total",
+    help: "Calls to Redis. One script call can decide many requests.",
+    type: "counter",
+    samples: Array.from(storeCalls).flatMap(([operation, { ok, error }]) => [
+      { labels: { operation, status: "ok" }, value: ok },
+      { labels: { operation, status: "error" }, value: error },
+    ]),
+  };
+  yield {
+    name: "rate_limiter_store_circuit_state",
+    help: "Circuit of each store node: 0 closed (in use), 1 half-open (probing), 2 open (not in use).",
+    type: "gauge",
+    samples: circuits.list().map(({ node, state }) => {
+      return { labels: { node }, value: CIRCUIT_LEVELS[state] };
+    }),
+  };
+  yield {
+    name: "rate_limiter_degraded_total",
+    help: "Requests answered by the policy's onStoreFailure, because the store did not answer.",
+    type: "counter",
+    samples: Array.from(policies).flatMap(([policy, { facts, allowed, denied }]) => {
+      return DEGRADED_MODES.flatMap(([source, mode]) => {
+        const value = allowed[source]! + denied[source]!;
+        const isConfigured = isStored(facts) && facts.onStoreFailure === mode;
+        return isConfigured || value !== 0 ? [{ labels: { policy, mode }, value }] : [];
+      });
+    }),
+  };
+  yield ofPolicies(
+    policies,
+    "rate_limiter_late_answers_total",
+    "Requests that the store admitted after their deadline. Their units stay charged.",
+    ({ lateAnswers, facts }) => ifAny(lateAnswers, isStored(facts)),
+  );
+}
+
+function* leaseMetrics(
+  { policies }: ServiceTelemetry,
+  held: ReadonlyMap<string, number> | undefined,
+): Generator<Metric> {
+  const leasing = Array.from(policies).filter(([, { facts, leases }]) => {
+    return facts.source === "lease" || leases[0] !== 0;
+  });
+  const ofEvents = (read: (counts: PolicyCounts) => Float64Array) => {
+    return leasing.flatMap(([policy, counts]) => {
+      return LEASE_EVENTS.map((event, index) => {
+        return { labels: { policy, event }, value: read(counts)[index]! };
+      });
+    });
+  };
+  yield {
+    name: "rate_limiter_lease_events_total",
+    help: "Leases by event: granted to this node, returned with unspent units, or expired with unspent units.",
+    type: "counter",
+    samples: ofEvents(({ leases }) => leases),
+  };
+  yield {
+    name: "rate_limiter_lease_units_total",
+    help: "Units of leases, by the same events.",
+    type: "counter",
+    samples: ofEvents(({ leaseUnits }) => leaseUnits),
+  };
+  yield ofPolicies(
+    policies,
+    "rate_limiter_lease_waits_total",
+    "Requests that waited for a lease. Memory decided all other requests with the source lease.",
+    ({ leaseWaits, facts }) => ifAny(leaseWaits, facts.source === "lease"),
+  );
+  yield {
+    name: "rate_limiter_lease_held_units",
+    help: "Leased units that this node can still spend.",
+    type: "gauge",
+    samples: leasing.map(([policy]) => ({ labels: { policy }, value: held?.get(policy) ?? 0 })),
+  };
+}

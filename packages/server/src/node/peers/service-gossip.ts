@@ -1,0 +1,181 @@
+// The gossip of a service: its transport, its counters and log lines, and its state for /readyz.
+
+import type { GossipStatus, Peer, PeerChange, PeerState, TidegateError } from "tidegate";
+import { type Gossip, gossip, type HttpTransport, httpTransport } from "tidegate/gossip";
+import { formatPeerAddress } from "tidegate/validation";
+import type { Timers } from "../../base/timers.ts";
+import type { GossipConfiguration, PeersConfiguration } from "../../configuration.ts";
+import { RANK } from "../../net/account.ts";
+import type { ConnectionBudget } from "../../net/connection-budget.ts";
+import { watchHttp } from "../../net/http/http-connection.ts";
+import { listenError } from "../../net/listen-error.ts";
+import type { Logger } from "../../telemetry/logger.ts";
+import { GossipCounts } from "./gossip-counts.ts";
+import { createPeersLog, type PeersLog } from "./peers-log.ts";
+
+/** Interval at which the node checks whether it has joined. `limiter.ping()` is not enough: it also needs the store. */
+const CHECK_EVERY_MS = 1_000;
+
+/** Another node in the response of /readyz. */
+export interface PeerReadiness {
+  readonly address: string;
+  readonly region: string;
+  readonly state: PeerState;
+  /** When it changed to this state, in ISO 8601. */
+  readonly since: string;
+  /** Age of the newest data from it; null if there is none. */
+  readonly lagMs: number | null;
+  /** Why a node is away, if that is known. */
+  readonly reason?: string;
+}
+
+/** The state of gossip in the response of /readyz. */
+export interface GossipReadiness {
+  /** Whether this node has the counts of the others. */
+  readonly joined: boolean;
+  readonly address: string;
+  readonly region: string;
+  /** Reachable nodes and all nodes, both with this one. */
+  readonly reachable: number;
+  readonly nodes: number;
+  readonly lagMs: number;
+  readonly peers: readonly PeerReadiness[];
+}
+
+/** The gossip of a service. */
+export interface ServiceGossip {
+  /** The option of the limiter. */
+  readonly gossip: Gossip;
+  readonly transport: HttpTransport;
+  readonly counts: GossipCounts;
+  /** Logs the change of another node. */
+  changed(change: PeerChange): void;
+  /** Whether the node has the counts of the others, or found that there are no others. */
+  readonly hasJoined: boolean;
+  /**
+   * Resolves once the node has joined, or stops. Call it once.
+   * @param ping the ping of the limiter, which resolves after that.
+   */
+  whenJoined(ping: () => Promise<void>): Promise<void>;
+  readiness(): GossipReadiness;
+  /** Ends the wait of `whenJoined`. */
+  stop(): void;
+}
+
+/**
+ * Opens the gossip of a service.
+ * @throws TidegateError INVALID_OPTION, field "peersPort", if the port is not available.
+ */
+export async function openGossip(
+  configuration: GossipConfiguration,
+  budget: ConnectionBudget,
+  timers: Timers,
+  logger: Logger,
+): Promise<ServiceGossip> {
+  let transport: HttpTransport | undefined;
+  const whyAway = (address: string) => transport?.whyAway(address);
+  const log = createPeersLog(logger, timers, whyAway);
+  const counts = new GossipCounts(log.refused);
+  transport = await openTransport(configuration.peers, { budget, timer: timers, counts, log });
+  const { intervalMs, fanout, regionIntervalMs, maxMessageBytes } = configuration;
+  const { secret } = configuration.peers;
+  // The library reports the age of a peer's state. A time computed from it differs in each call, so the first is kept.
+  const times = new Map<string, string>();
+  const sinceOf = ({ address, sinceMs }: Peer) => {
+    if (!times.has(address)) times.set(address, timers.timestamp(sinceMs));
+    return times.get(address)!;
+  };
+  let endWait = (): void => undefined;
+  let hasJoined = false;
+  return {
+    gossip: gossip({
+      ...{ transport, fanout, maxMessageBytes, secret },
+      interval: intervalMs,
+      regionInterval: regionIntervalMs,
+    }),
+    transport,
+    counts,
+    changed(change) {
+      times.delete(change.peer.address);
+      log.changed(change);
+    },
+    get hasJoined() {
+      return hasJoined;
+    },
+    whenJoined(ping) {
+      return new Promise((resolve) => {
+        const check = () => {
+          hasJoined = counts.status()?.joined === true;
+          if (hasJoined) endWait();
+        };
+        const stopChecks = timers.every(CHECK_EVERY_MS, check);
+        endWait = () => {
+          stopChecks();
+          resolve();
+        };
+        ping().then(check, () => undefined);
+      });
+    },
+    readiness() {
+      const status = counts.status();
+      if (status !== undefined) return readinessOf(status, sinceOf, whyAway);
+      const { address } = transport;
+      return { joined: false, address, region: "", reachable: 1, nodes: 1, lagMs: 0, peers: [] };
+    },
+    stop: () => endWait(),
+  };
+}
+
+async function openTransport(
+  { host, port, members, dns, advertise, tls }: PeersConfiguration,
+  {
+    budget,
+    timer,
+    counts,
+    log,
+  }: { budget: ConnectionBudget; timer: Timers; counts: GossipCounts; log: PeersLog },
+): Promise<HttpTransport> {
+  try {
+    return await httpTransport({
+      listen: formatPeerAddress({ host, port }),
+      members: members ?? { dns: dns! },
+      advertise,
+      tls,
+      timer,
+      connections: {
+        // With TLS, only peers complete the handshake.
+        watch: (server, extraBytes) =>
+          watchHttp(server, budget, { admits: () => tls !== undefined, extraBytes }),
+        trust: (socket) => budget.trust(socket, RANK.named),
+      },
+      telemetry: {
+        lost: (reason) => {
+          counts.lost[reason] += 1;
+        },
+        refused: (reason, bytes) => counts.gossiped({ direction: "refused", bytes, reason }),
+        resolved: log.resolved,
+      },
+    });
+  } catch (error) {
+    const { field, cause } = error as TidegateError;
+    throw field === "listen" ? listenError("peersPort", host, port, cause) : error;
+  }
+}
+
+function readinessOf(
+  { joined, address, region, lagMs, peers }: GossipStatus,
+  sinceOf: (peer: Peer) => string,
+  whyAway: HttpTransport["whyAway"],
+): GossipReadiness {
+  const shown = peers.map((peer): PeerReadiness => {
+    const reason = joined && peer.state === "away" ? whyAway(peer.address) : undefined;
+    return {
+      ...{ address: peer.address, region: peer.region, state: peer.state },
+      since: sinceOf(peer),
+      lagMs: peer.lagMs ?? null,
+      ...(reason === undefined ? {} : { reason }),
+    };
+  });
+  const reachable = 1 + peers.filter(({ state }) => state === "reachable").length;
+  return { joined, address, region, reachable, nodes: 1 + peers.length, lagMs, peers: shown };
+}

@@ -1,0 +1,350 @@
+// The counters of the service. They are plain numbers, which costs some tens of nanoseconds per decision, and become
+// metrics only in a scrape. Labels come from the configuration, so their number is bounded. Keys are never labels.
+
+import type {
+  CircuitChange,
+  CoordinationName,
+  Decision,
+  GossipMessage,
+  GossipStatus,
+  LeaseEvent,
+  OnStoreFailure,
+  PeerChange,
+  PolicyOptions,
+  Source,
+  Telemetry,
+  Warning,
+} from "tidegate";
+import { isCounted } from "tidegate";
+import type { Metric } from "../telemetry/exposition.ts";
+import type { RefusedCounts } from "../telemetry/overload-log.ts";
+import { PlainHistogram } from "../telemetry/plain-histogram.ts";
+import { DistinctKeys, hashOf } from "./insight/distinct-keys.ts";
+import { Traffic } from "./insight/traffic.ts";
+import type { GossipCounts } from "./peers/gossip-counts.ts";
+import { StoreCircuits } from "./store/store-circuits.ts";
+
+const SOURCE_INDEX: Readonly<Record<Source, number>> = {
+  local: 0,
+  store: 1,
+  cache: 2,
+  "fail-open": 3,
+  "fail-closed": 4,
+  fallback: 5,
+  lease: 6,
+  overload: 7,
+};
+/** All sources of decisions, in the order of the counters. */
+export const SOURCES = Object.keys(SOURCE_INDEX) as readonly Source[];
+
+/** The sources of degraded decisions (an index in SOURCES), each with the `onStoreFailure` that leads to it. */
+export const DEGRADED_MODES: readonly (readonly [source: number, mode: OnStoreFailure])[] = [
+  [SOURCE_INDEX["fail-open"], "allow"],
+  [SOURCE_INDEX["fail-closed"], "deny"],
+  [SOURCE_INDEX.fallback, "local"],
+];
+
+const IS_DEGRADED = SOURCES.map((_, index) => DEGRADED_MODES.some(([source]) => source === index));
+
+/** Histogram bounds for the units that remain after a check. */
+export const REMAINING_BOUNDS: readonly number[] = [
+  0, 1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 100_000, 1_000_000,
+];
+
+/** Histogram bounds for the duration of a call, in seconds. */
+export const DURATION_BOUNDS: readonly number[] = [
+  0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1,
+];
+
+/** Redis operations of every service with a shared store. */
+const STORE_OPERATIONS = ["evalsha", "eval", "ping"];
+/** Used only if a policy divides its limits or its overshoot by the number of live nodes. */
+const ANNOUNCE = "announce";
+
+/** Properties of a policy that decide which of its series exist before their first event. */
+export interface PolicyFacts {
+  /** Source of its decisions in normal operation. */
+  readonly source: Source;
+  /** Whether the policy or one of its overrides has a soft limit. */
+  readonly soft: boolean;
+  readonly shadow: boolean;
+  /** Has no effect if the policy does not use the store. */
+  readonly onStoreFailure: OnStoreFailure;
+  /** Whether `maxOvershoot` lets the policy admit requests without a lease. */
+  readonly lends: boolean;
+  readonly hasCandidate?: boolean;
+}
+
+/** The usual source of decisions, by coordination. */
+const USUAL_SOURCES = {
+  local: "local",
+  central: "store",
+  hybrid: "lease",
+  gossip: "local",
+} as const;
+
+export function factsOf(policy: PolicyOptions, coordination: CoordinationName): PolicyFacts {
+  const {
+    limits,
+    overrides = [],
+    shadow = false,
+    onStoreFailure = "allow",
+    maxOvershoot = 0,
+  } = policy;
+  const all = [...limits, ...overrides.flatMap((override) => override.limits ?? [])];
+  return {
+    source: USUAL_SOURCES[coordination],
+    soft: all.some((limit) => limit.soft),
+    shadow,
+    onStoreFailure,
+    lends: maxOvershoot > 0,
+    hasCandidate: policy.candidate !== undefined,
+  };
+}
+
+/** All kinds of lease events, in the order of the counters. */
+export const LEASE_EVENTS: readonly LeaseEvent["kind"][] = ["granted", "returned", "expired"];
+
+/** Returns whether the policy uses the store in normal operation, for each decision or for leases. */
+export function isStored({ source }: PolicyFacts): boolean {
+  return source === "store" || source === "lease";
+}
+
+/** Receives the events of gossip. */
+export interface GossipListener {
+  readonly counts: GossipCounts;
+  changed(change: PeerChange): void;
+}
+
+export interface PolicyCounts {
+  facts: PolicyFacts;
+  /** Undefined before the first request. */
+  traffic: Traffic | undefined;
+  candidateDenied: number;
+  /** One counter per source, in the order of SOURCES; so is `denied`. */
+  readonly allowed: Float64Array;
+  readonly denied: Float64Array;
+  readonly remaining: PlainHistogram;
+  softLimited: number;
+  nearLimit: number;
+  shadowDenied: number;
+  evictions: number;
+  overflows: number;
+  /** Requests that the store admitted after their deadline. */
+  lateAnswers: number;
+  /** Lease events, and below them their units, in the order of LEASE_EVENTS. */
+  readonly leases: Float64Array;
+  readonly leaseUnits: Float64Array;
+  /** Checks that waited for a lease. */
+  leaseWaits: number;
+}
+
+/** Durations of the calls to one method over one transport, in seconds. */
+export interface CallDurations {
+  readonly transport: string;
+  readonly method: string;
+  readonly durations: PlainHistogram;
+}
+
+/** Counts the events of the library in memory. */
+export class ServiceTelemetry implements Telemetry {
+  readonly keys = new DistinctKeys();
+  readonly policies = new Map<string, PolicyCounts>();
+  /** Calls to the store, by operation. */
+  readonly storeCalls = new Map<string, { ok: number; error: number }>();
+  readonly calls: CallDurations[] = [];
+  readonly refused: RefusedCounts = { calls: 0, connections: 0 };
+  /** By reason. Empty without the section `envoy`. */
+  readonly envoyMisses = new Map<string, number>();
+  /** Set by the quota service. */
+  quotaMetrics: (() => Iterable<Metric>) | undefined;
+  readonly circuits: StoreCircuits;
+  /** Undefined if no policy gossips. */
+  readonly gossip: GossipListener | undefined;
+  readonly warned: (warning: Warning) => void;
+  /** Counts events of policies that are not configured. Never exported, because labels come from the configuration. */
+  readonly #others = createPolicyCounts(factsOf({ limits: [] }, "local"));
+  /** Adds up the units of all leases, by policy. Yields the sums so far; the last ones are the total. */
+  heldUnits: () => Iterable<ReadonlyMap<string, number>> = () => [];
+  /** Above 0 for about a minute after a call was shed. */
+  overloadedRotations = 0;
+  #lastName = "";
+  #lastCounts = this.#others;
+
+  /**
+   * @param policies all configured policies; their counters start at 0 before the first request.
+   * @param warned logs a problem of the store.
+   */
+  constructor(
+    policies: Readonly<Record<string, PolicyFacts>>,
+    circuits: StoreCircuits = new StoreCircuits(),
+    gossip?: GossipListener,
+    warned: (warning: Warning) => void = () => undefined,
+  ) {
+    this.circuits = circuits;
+    this.gossip = gossip;
+    this.warned = warned;
+    const stored = Object.values(policies).filter(isStored);
+    const announces = stored.some(
+      ({ onStoreFailure, lends }) => onStoreFailure === "local" || lends,
+    );
+    for (const operation of announces ? [...STORE_OPERATIONS, ANNOUNCE] : STORE_OPERATIONS) {
+      if (stored.length > 0) this.storeCalls.set(operation, { ok: 0, error: 0 });
+    }
+    for (const [name, facts] of Object.entries(policies)) this.setPolicy(name, facts);
+  }
+
+  /** Adds or changes a policy; without facts, removes it. */
+  setPolicy(name: string, facts: PolicyFacts | undefined): void {
+    const counts = this.policies.get(name);
+    if (facts === undefined) this.policies.delete(name);
+    else if (counts === undefined) this.policies.set(name, createPolicyCounts(facts));
+    else counts.facts = facts;
+    this.#lastName = "";
+  }
+
+  /** Call this every ten seconds. */
+  rotate(): void {
+    this.keys.rotate();
+    this.overloadedRotations = Math.max(this.overloadedRotations - 1, 0);
+    for (const { traffic } of this.policies.values()) traffic?.rotate();
+  }
+
+  decided(decision: Decision, cost = 1): void {
+    const counts = this.#countsOf(decision.policy);
+    const bySource = decision.allowed ? counts.allowed : counts.denied;
+    const index = SOURCE_INDEX[decision.source];
+    bySource[index] = bySource[index]! + 1;
+    if (decision.soft) counts.softLimited += 1;
+    if (decision.nearLimit) counts.nearLimit += 1;
+    if (decision.shadow) counts.shadowDenied += 1;
+    counts.remaining.observe(decision.remaining);
+    const { key } = decision;
+    const hash = hashOf(key);
+    const { keys, outcomes, top } = trafficOf(counts);
+    this.keys.addHash(hash);
+    keys.addHash(hash);
+    if (IS_DEGRADED[index]) outcomes.degraded += 1;
+    if (decision.allowed) {
+      outcomes.allowed += 1;
+      top.mostUsed.add(key, hash, cost);
+    } else {
+      outcomes.denied += 1;
+      top.mostDenied.add(key, hash, 1);
+    }
+  }
+
+  alsoCharged(policy: string, key: string, cost: number): void {
+    const { keys, outcomes, top } = trafficOf(this.#countsOf(policy));
+    keys.add(key);
+    outcomes.allowed += 1;
+    top.mostUsed.add(key, hashOf(key), cost);
+  }
+
+  candidateDecided(decision: Decision): void {
+    const { policy, key, allowed } = decision;
+    if (allowed || !isCounted(decision)) return;
+    const counts = this.#countsOf(policy);
+    const { outcomes, top } = trafficOf(counts);
+    counts.candidateDenied += 1;
+    outcomes.candidateDenied += 1;
+    top.mostCandidateDenied.add(key, hashOf(key), 1);
+  }
+
+  storeCalled(operation: string, status: "ok" | "error"): void {
+    let calls = this.storeCalls.get(operation);
+    if (calls === undefined) {
+      calls = { ok: 0, error: 0 };
+      this.storeCalls.set(operation, calls);
+    }
+    calls[status] += 1;
+  }
+
+  evicted(policy: string): void {
+    this.#countsOf(policy).evictions += 1;
+  }
+
+  overflowed(policy: string): void {
+    this.#countsOf(policy).overflows += 1;
+  }
+
+  circuitChanged(change: CircuitChange): void {
+    this.circuits.change(change);
+  }
+
+  shed(): void {
+    this.refused.calls += 1;
+    this.overloadedRotations = 6;
+  }
+
+  answeredLate(decision: Decision): void {
+    this.#countsOf(decision.policy).lateAnswers += 1;
+  }
+
+  leased({ policy, kind, units }: LeaseEvent): void {
+    const counts = this.#countsOf(policy);
+    const index = LEASE_EVENTS.indexOf(kind);
+    counts.leases[index] = counts.leases[index]! + 1;
+    counts.leaseUnits[index] = counts.leaseUnits[index]! + units;
+  }
+
+  leaseAwaited(policy: string): void {
+    this.#countsOf(policy).leaseWaits += 1;
+  }
+
+  leasesHeld(unitsHeld: () => Iterable<ReadonlyMap<string, number>>): void {
+    this.heldUnits = unitsHeld;
+  }
+
+  gossiped(event: GossipMessage): void {
+    this.gossip?.counts.gossiped(event);
+  }
+
+  peerChanged(change: PeerChange): void {
+    this.gossip?.changed(change);
+  }
+
+  gossipWatched(status: () => GossipStatus): void {
+    if (this.gossip !== undefined) this.gossip.counts.status = status;
+  }
+
+  /** Returns a function that records the duration of a call in milliseconds. Call `timer` once for each method. */
+  timer(transport: string, method: string): (durationMs: number) => void {
+    const durations = new PlainHistogram(DURATION_BOUNDS);
+    this.calls.push({ transport, method, durations });
+    return (durationMs) => durations.observe(durationMs / 1_000);
+  }
+
+  /** Most requests use the same policy as the one before, so the last lookup is cached. */
+  #countsOf(policy: string): PolicyCounts {
+    if (policy === this.#lastName) return this.#lastCounts;
+    this.#lastName = policy;
+    this.#lastCounts = this.policies.get(policy) ?? this.#others;
+    return this.#lastCounts;
+  }
+}
+
+function trafficOf(counts: PolicyCounts): Traffic {
+  counts.traffic ??= new Traffic();
+  return counts.traffic;
+}
+
+function createPolicyCounts(facts: PolicyFacts): PolicyCounts {
+  return {
+    facts,
+    traffic: undefined,
+    candidateDenied: 0,
+    allowed: new Float64Array(SOURCES.length),
+    denied: new Float64Array(SOURCES.length),
+    remaining: new PlainHistogram(REMAINING_BOUNDS),
+    softLimited: 0,
+    nearLimit: 0,
+    shadowDenied: 0,
+    evictions: 0,
+    overflows: 0,
+    lateAnswers: 0,
+    leases: new Float64Array(LEASE_EVENTS.length),
+    leaseUnits: new Float64Array(LEASE_EVENTS.length),
+    leaseWaits: 0,
+  };
+}

@@ -1,0 +1,28 @@
+// Logs when new keys find no room in memory, and when they find room again.
+
+import type { Logger } from "../../telemetry/logger.ts";
+import type { ServiceTelemetry } from "../service-telemetry.ts";
+
+/** Creates the function that logs a change since its last call. Call it every few seconds. */
+export function createMemoryLog(
+  logger: Logger,
+  telemetry: Pick<ServiceTelemetry, "policies">,
+): () => void {
+  const known = new Map<string, number>();
+  let isFull = false;
+  return () => {
+    const policies: string[] = [];
+    for (const [policy, { overflows }] of telemetry.policies) {
+      if (overflows > (known.get(policy) ?? 0)) policies.push(policy);
+      known.set(policy, overflows);
+    }
+    const wasFull = isFull;
+    isFull = policies.length > 0;
+    if (isFull && !wasFull) {
+      logger.warn(
+        { policies },
+        "memory is full of limited keys: new keys share counts; raise maxMemory",
+      );
+    } else if (wasFull && !isFull) logger.info({}, "memory has room for new keys again");
+  };
+}

@@ -1,0 +1,115 @@
+// Checks once per second whether the store answers, for readiness and the log. Requests never wait for these pings.
+
+import { messageOf } from "tidegate/validation";
+import type { Timers } from "../../base/timers.ts";
+
+/** Interval between pings. */
+export const PING_EVERY_MS = 1_000;
+/** Time after which a ping without an answer marks the store as unavailable. */
+export const PING_DEADLINE_MS = 1_000;
+/** Time after which a ping without an answer is abandoned and the next one is sent. */
+const PING_ABANDONED_MS = 5_000;
+
+/** "unknown" until the first ping succeeds, fails or misses its deadline. */
+export type StoreState = "unknown" | "reachable" | "unavailable";
+
+export interface StoreWatch {
+  readonly state: StoreState;
+  /** Why the last ping failed; undefined if it did not. */
+  readonly reason: string | undefined;
+  /** Sends a ping, or joins the one in flight. Resolves to whether the store answers in time. */
+  check(): Promise<boolean>;
+  stop(): void;
+}
+
+export interface StoreWatchOptions {
+  /** Resolves if the store can decide; rejects otherwise. */
+  readonly ping: () => Promise<void>;
+  readonly timers: Timers;
+  /** Called on each change of state, with the error of the ping if it failed. */
+  readonly changed: (state: StoreState, cause: unknown) => void;
+}
+
+/** Starts the pings; the first one is sent immediately. */
+export function watchStore({ ping, timers, changed }: StoreWatchOptions): StoreWatch {
+  let state: StoreState = "unknown";
+  let reason: string | undefined;
+  let stopped = false;
+  let lastPing = 0;
+  let pending: { readonly answer: Promise<boolean>; readonly sentMs: number } | undefined;
+
+  function become(next: StoreState, cause: unknown): void {
+    if (stopped) return;
+    reason = next === "reachable" ? undefined : messageOf(cause);
+    if (next === state) return;
+    state = next;
+    changed(next, cause);
+  }
+
+  async function send(id: number): Promise<boolean> {
+    let cause: unknown;
+    let reachable = true;
+    try {
+      await ping();
+    } catch (error) {
+      cause = error;
+      reachable = false;
+    }
+    // The result of an abandoned ping is out of date.
+    if (id === lastPing) {
+      pending = undefined;
+      become(reachable ? "reachable" : "unavailable", cause);
+    }
+    return reachable;
+  }
+
+  function check(): Promise<boolean> {
+    const sentMs = timers.now();
+    if (pending !== undefined && sentMs - pending.sentMs < PING_ABANDONED_MS) return pending.answer;
+    lastPing += 1;
+    const answer = withDeadline(send(lastPing), timers, () => {
+      become("unavailable", new Error(`no answer within ${PING_DEADLINE_MS} ms`));
+    });
+    pending = { answer, sentMs };
+    return pending.answer;
+  }
+
+  const cancel = timers.every(PING_EVERY_MS, () => {
+    check();
+  });
+  check();
+  return {
+    get state() {
+      return state;
+    },
+    get reason() {
+      return reason;
+    },
+    check,
+    stop() {
+      stopped = true;
+      cancel();
+    },
+  };
+}
+
+/** Resolves to the answer of a ping; after the deadline, calls `missed` and resolves to false. */
+function withDeadline(
+  answer: Promise<boolean>,
+  timers: Timers,
+  missed: () => void,
+): Promise<boolean> {
+  return new Promise((resolve) => {
+    let cancel = timers.after(PING_DEADLINE_MS, () => {
+      // After a pause of the process, the deadline fires before the answer in the socket is read. So read it first.
+      cancel = timers.after(1, () => {
+        missed();
+        resolve(false);
+      });
+    });
+    answer.then((reachable) => {
+      cancel();
+      resolve(reachable);
+    });
+  });
+}

@@ -1,0 +1,162 @@
+// Three nodes, on one Redis or as peers, share their changes and their reports.
+
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { eventually } from "../../../../../test/support/eventually.ts";
+import { extendDeadlines } from "../../../../../test/support/patient.ts";
+import {
+  startRedis,
+  startRedisCluster,
+  withoutRedis,
+} from "../../../../../test/support/redis-server.ts";
+import { onlyLong } from "../../../../../test/support/size.ts";
+import { gossipWith } from "../../node/peers/support.ts";
+import { PATIENT_POLICIES, POLICIES } from "../../service-support.ts";
+import { startNode, temporaryDirectory } from "./support.ts";
+
+extendDeadlines();
+
+type Node = Awaited<ReturnType<typeof startNode>>;
+const policies = { ...PATIENT_POLICIES, own: { ...POLICIES.api!, coordination: "local" as const } };
+
+/** Returns a function that starts three nodes. */
+async function prepare(context: TestContext, kind: string): Promise<() => Promise<Node[]>> {
+  const directory = temporaryDirectory(context);
+  const redis =
+    kind === "gossip" ? undefined : await (kind === "Redis" ? startRedis() : startRedisCluster());
+  context.after(() => redis?.stop());
+  return async () => {
+    const nodes: Node[] = [];
+    for (const index of [0, 1, 2]) {
+      const members = nodes.map(({ service }) => `127.0.0.1:${service.addresses.peers?.port}`);
+      const changesFile = join(directory, `${index}.json`);
+      const asPeer = { coordination: "gossip" as const, ...gossipWith({ members }), changesFile };
+      nodes.push(
+        await startNode(context, { policies, ...(redis ? { store: redis.url } : asPeer) }),
+      );
+    }
+    await onAll(nodes, async (node) => assert.equal((await node.status()).nodes.length, 3));
+    return nodes;
+  };
+}
+
+const onAll = (nodes: Node[], check: (node: Node) => Promise<void>) =>
+  eventually(() => Promise.all(nodes.map(check)));
+const isBlocked = async (node: Node, key: string) =>
+  (await node.explain({ policy: "api", key })).limitName === "blocked";
+
+for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
+  const options = {
+    skip: (kind !== "Redis" && onlyLong) || (kind !== "gossip" && withoutRedis),
+  };
+
+  test(
+    `${kind}: a change reaches all nodes, outlasts them, and is undone on another`,
+    options,
+    async (context) => {
+      const start = await prepare(context, kind);
+      const first = await start();
+      const change = await first[1]!.override({ key: "a", blocked: true });
+      await onAll(first, async (node) => assert.ok(await isBlocked(node, "a")));
+      const { instance } = (await first[0]!.check("a")).problem;
+      await Promise.all(first.map(({ service }) => service.drain()));
+      const second = await start();
+      for (const node of second)
+        assert.equal((await node.explain({ id: instance })).override?.origin?.id, change.id);
+      await second[2]!.undo(change);
+      await onAll(second, async (node) => assert.equal((await node.check("a")).allowed, true));
+    },
+  );
+
+  test(
+    `${kind}: admins on three nodes lose no change, and overwrite none unnoticed`,
+    options,
+    async (context) => {
+      const nodes = await (await prepare(context, kind))();
+      await Promise.all(
+        Array.from({ length: 15 }, (_, index) =>
+          nodes[index % 3]!.override({ key: `k${index}`, blocked: true }),
+        ),
+      );
+      const race = await Promise.allSettled(
+        nodes.map((node) => node.override({ key: "a", blocked: true })),
+      );
+      const accepted = race.filter(({ status }) => status === "fulfilled").length;
+      // On a busy machine, peers may lose each other as in a partition.
+      if (kind !== "gossip") assert.equal(accepted, 1);
+      await onAll(nodes, async (node) => {
+        const changes = await node.changes();
+        assert.deepEqual(
+          [changes.length, changes.filter(({ conflict }) => conflict).length],
+          [15 + accepted, accepted - 1],
+        );
+      });
+    },
+  );
+
+  test(
+    `${kind}: traffic adds up over the nodes, and a reset clears the counts of each`,
+    options,
+    async (context) => {
+      const nodes = await (await prepare(context, kind))();
+      for (const node of nodes) for (const key of ["a", "a", "b"]) await node.check(key, 60, "own");
+      await onAll(nodes, async (node) => {
+        assert.partialDeepStrictEqual((await node.status()).traffic.at(-1), {
+          ...{ allowed: 6, denied: 3, distinctKeys: 2, mostDenied: [{ key: "a", count: 3 }] },
+          mostUsed: [
+            { key: "a", count: 180 },
+            { key: "b", count: 180 },
+          ],
+        });
+      });
+      await nodes[0]!.call("POST", "/policies/own/reset", { key: "a" });
+      await onAll(nodes, async (node) =>
+        assert.equal((await node.check("a", 0, "own")).remaining, 100),
+      );
+    },
+  );
+}
+
+test("while Redis is away, changes stay and new ones are refused; an empty Redis gets them back", {
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis();
+  const node = await startNode(context, { policies, store: redis.url });
+  await node.override({ key: "a", blocked: true });
+  await redis.stop();
+  await assert.rejects(node.override({ key: "b", blocked: true }), /503 Nothing was changed/);
+  assert.ok(await isBlocked(node, "a"));
+  assert.partialDeepStrictEqual(await node.explain({ policy: "api", key: "b" }), {
+    summary: "Admitted: the store does not answer, so onStoreFailure decides.",
+  });
+  await eventually(async () =>
+    assert.match((await node.status()).degraded[0]!, /^The store does not answer/),
+  );
+  const empty = await startRedis({ port: redis.port });
+  context.after(() => empty.stop());
+  await eventually(async () =>
+    assert.match((await empty.client.get("tidegate:{admin}:changes"))!, /blocked/),
+  );
+  await node.service.drain();
+  assert.ok(await isBlocked(await startNode(context, { policies, store: empty.url }), "a"));
+});
+
+test("if Redis evicts the log or its digest, a node writes it back and reports it", {
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis();
+  context.after(() => redis.stop());
+  const keys = ["tidegate:{admin}:changes", "tidegate:{admin}:digest"];
+  for (const key of keys) {
+    const node = await startNode(context, { policies, store: redis.url });
+    await node.override({ key, blocked: true });
+    assert.deepEqual((await node.status()).nodes.at(-1)!.problems, []);
+    await redis.client.del(key);
+    await eventually(async () => assert.equal(await redis.client.exists(...keys), 2));
+    assert.match(JSON.stringify(node.log.lines), /"warn".*Redis has lost the log of changes/);
+    await node.service.drain();
+  }
+  const restarted = await startNode(context, { policies, store: redis.url });
+  for (const key of keys) assert.ok(await isBlocked(restarted, key));
+});

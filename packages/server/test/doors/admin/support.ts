@@ -1,0 +1,88 @@
+// A service with a client for its admin API. The client holds every response against the OpenAPI document.
+
+import assert from "node:assert/strict";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { TestContext } from "node:test";
+import { Ajv2020 } from "ajv/dist/2020.js";
+import type { Decision } from "tidegate";
+import type {
+  ChangeEntry,
+  ChangeList,
+  Explanation,
+  PolicyList,
+  Status,
+} from "../../../src/node/resources.ts";
+import { createHttpClient, startTestService } from "../../service-support.ts";
+
+type Content = { content: Record<string, { schema: { $ref: string } }> };
+export const OPENAPI: {
+  paths: Record<string, Record<string, { responses: { 200: Content }; requestBody?: Content }>>;
+} = JSON.parse(readFileSync(new URL("../../../admin-openapi.json", import.meta.url), "utf8"));
+const ajv = new Ajv2020({ strict: false, validateFormats: false }).addSchema(OPENAPI, "admin");
+
+function assertValid({ content }: Content, value: unknown): void {
+  assert.ok(
+    ajv.validate(`admin${content["application/json"]!.schema.$ref}`, value),
+    ajv.errorsText(),
+  );
+}
+
+/** Returns a client that resolves to the body, or rejects with the status and the detail. */
+export function adminOf(port: number, token?: string) {
+  const http = createHttpClient(port);
+  const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
+  async function call<Body = ChangeEntry>(
+    method: string,
+    path: string,
+    fields?: object,
+  ): Promise<Body> {
+    const body = fields && { reason: "a test", ...fields };
+    const length = body && { "content-length": Buffer.byteLength(JSON.stringify(body)) };
+    const { status, json, text } = await http(method, `/admin/v1${path}`, body, {
+      headers: { ...headers, ...length },
+    });
+    if (status !== 200) throw new Error(`${status} ${(json as { detail: string }).detail}`);
+    const template = path
+      .split("?")[0]!
+      .replace(/(?<=policies\/)[^/]+/, "{policy}")
+      .replace(/(?<=changes\/)[^/]+/, "{id}");
+    const { responses, requestBody } = OPENAPI.paths[template]![method.toLowerCase()]!;
+    if (json !== undefined) assertValid(responses[200], json);
+    if (body !== undefined) assertValid(requestBody!, body);
+    return (json ?? text) as Body;
+  }
+  return {
+    call,
+    status: () => call<Status>("GET", "/status"),
+    policies: async () => (await call<PolicyList>("GET", "/policies")).policies,
+    changes: async () => (await call<ChangeList>("GET", "/changes")).changes,
+    explain: (query: Record<string, string>) =>
+      call<Explanation>("GET", `/explain?${new URLSearchParams(query)}`),
+    override: (fields: object, policy = "api") =>
+      call("PUT", `/policies/${policy}/overrides`, fields),
+    undo: ({ id }: { id: string }) => call("POST", `/changes/${id}/undo`, {}),
+  };
+}
+
+export async function startNode(...given: Parameters<typeof startTestService>) {
+  const started = await startTestService(...given);
+  await started.service.ready();
+  const check = async (key: string, cost = 1, policy = "api") => {
+    const { json } = await started.http("POST", "/v1/check", { policy, key, cost });
+    return json as Decision & { problem: { instance: string; status: number }; status?: number };
+  };
+  return { ...started, ...adminOf(started.service.addresses.admin.port), check };
+}
+
+/** Returns the definition of a bucket that does not refill during a test. */
+export const bucket = (capacity: number) => [
+  { algorithm: "token-bucket", capacity, refill: "1/d" },
+];
+
+export function temporaryDirectory(context: TestContext): string {
+  const directory = mkdtempSync(join(tmpdir(), "tidegate-admin-"));
+  context.after(() => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }));
+  return directory;
+}

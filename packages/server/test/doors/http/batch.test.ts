@@ -1,0 +1,83 @@
+// POST /v1/batch and the Unix socket. The tests of packages/client make every call through both.
+
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { test } from "node:test";
+import { memoryStore, type Store } from "tidegate";
+import { API, connect, serve, socketPath } from "../../../../client/test/support.ts";
+import { validateSocket } from "../../../src/config/validators.ts";
+import { until } from "../../service-support.ts";
+
+const CHECK = { method: "check", body: API };
+
+test("the catalog has no key of an override, and is left out if the client has it", async (t) => {
+  const { http } = await serve(t);
+  const { text, json } = await http("POST", "/v1/batch", { calls: [] });
+  assert.match(text, /"api":\{"limits":\[\{"algorithm":"token-bucket"/);
+  assert.doesNotMatch(text, /mallory|vip/);
+  const catalogVersion = (json as { catalog: { version: string } }).catalog.version;
+  assert.deepEqual((await http("POST", "/v1/batch", { calls: [], catalogVersion })).json, {
+    answers: [],
+  });
+});
+
+test("a malformed or oversized batch is rejected, and a wrong call has a problem of its own", async (t) => {
+  const { http } = await serve(t);
+  const all = { method: "checkAll", body: { requests: Array(1_000).fill(API) } };
+  for (const calls of [
+    undefined,
+    [null],
+    [{ method: "check" }],
+    Array(101).fill(CHECK),
+    [all, CHECK],
+  ]) {
+    assert.equal((await http("POST", "/v1/batch", { calls })).status, 400);
+  }
+  assert.equal((await http("POST", "/v1/batch", " ".repeat(524_289))).status, 413);
+  const calls = [{ ...CHECK, method: "constructor" }, { ...CHECK, body: null }, CHECK];
+  const { text } = await http("POST", "/v1/batch", { calls });
+  assert.match(text, /method must be check.*The body must be an object.*"remaining":3/);
+});
+
+test("a burst of batches waits for a slow store, and no call is refused", async (t) => {
+  const memory = memoryStore();
+  const { promise: opened, resolve: open } = Promise.withResolvers<void>();
+  let asked = 0;
+  const store: Store = {
+    ...{ run: (command) => memory.run(command), split: (parts) => [parts] },
+    ...{ ping() {}, attach() {}, detach() {}, decideNow: () => undefined },
+    async decide(...request) {
+      asked += 1;
+      await opened;
+      return memory.decide(...request);
+    },
+  };
+  const client = connect(t, { url: (await serve(t, {}, { store })).url });
+  const burst = Promise.all(Array.from({ length: 2_000 }, () => client.check(API)));
+  await until(() => asked >= 300);
+  await client.ping();
+  open();
+  assert.equal((await burst).filter(({ allowed }) => allowed).length, 4);
+});
+
+test("the service replaces the socket of a crashed one, and removes its own", async (t) => {
+  const socket = socketPath(t);
+  const crash = "net.createServer().listen(process.argv[1], () => process.kill(process.pid, 9))";
+  spawnSync(process.execPath, ["-e", crash, socket]);
+  assert.ok(existsSync(socket));
+  const { service } = await serve(t, { socket });
+  await assert.rejects(serve(t, { socket }), /socket must be an unused path.*EADDRINUSE/);
+  await connect(t, { url: `unix:${socket}` }).ping();
+  await service.drain();
+  assert.equal(existsSync(socket), false);
+});
+
+test("the service never replaces another file, and needs a short absolute path", async (t) => {
+  const socket = socketPath(t);
+  writeFileSync(socket, "data");
+  await assert.rejects(serve(t, { socket }), { field: "socket" });
+  assert.equal(readFileSync(socket, "utf8"), "data");
+  for (const path of ["a.sock", 8080, "/".padEnd(104, "a")])
+    assert.throws(() => validateSocket("socket", path), /absolute path/);
+});

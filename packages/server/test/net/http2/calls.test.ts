@@ -1,0 +1,146 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { gzipSync } from "node:zlib";
+import { ERROR, FLAG, FRAME, SETTING } from "../../../src/net/http2/frames.ts";
+import { literal } from "../../../src/net/http2/hpack.ts";
+import { STATUS } from "../../../src/net/http2/status.ts";
+import { createManualTimers, until } from "../../service-support.ts";
+import {
+  answerOf,
+  connectRaw,
+  data,
+  frame,
+  head,
+  prefixedWith,
+  startTestServer,
+} from "./raw-client.ts";
+
+const GZIP = literal("grpc-encoding", "gzip");
+
+test("a request may come byte by byte", async (context) => {
+  const { port } = await startTestServer(context);
+  const client = await connectRaw(context, port);
+  client.socket.setNoDelay(true);
+  for (const byte of Buffer.concat([head(1, "/test/Echo"), data(1, Buffer.from("hello"))])) {
+    client.socket.write(Buffer.from([byte]));
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  await until(() => answerOf(client, 1).status === STATUS.ok);
+  assert.equal(answerOf(client, 1).body.toString(), "hello");
+});
+
+test("a message may come in many frames, and with padding", async (context) => {
+  const { port } = await startTestServer(context);
+  const client = await connectRaw(context, port);
+  client.socket.write(head(1, "/test/Echo"));
+  const message = Buffer.alloc(60_000, "long ");
+  const bytes = prefixedWith(0, message);
+  for (let at = 0; at < bytes.length; at += 1_000) {
+    const part = bytes.subarray(at, at + 1_000);
+    const padded = Buffer.concat([Buffer.from([3]), part, Buffer.alloc(3)]);
+    client.socket.write(frame(FRAME.data, FLAG.padded, 1, padded));
+  }
+  client.socket.write(frame(FRAME.data, FLAG.endStream, 1));
+  await until(() => answerOf(client, 1).status === STATUS.ok);
+  assert.ok(answerOf(client, 1).body.equals(message));
+});
+
+test("a compressed message is read, and a bomb is refused", async (context) => {
+  const server = await startTestServer(context);
+  const client = await connectRaw(context, server.port);
+  client.socket.write(head(1, "/test/Echo", GZIP));
+  client.socket.write(data(1, gzipSync("hello"), 1));
+  client.socket.write(head(3, "/test/Echo", GZIP));
+  client.socket.write(data(3, gzipSync(Buffer.alloc(4_000_000)), 1));
+  client.socket.write(Buffer.concat([head(5, "/test/Echo"), data(5, gzipSync("no header"), 1)]));
+  await until(() => answerOf(client, 5).status !== undefined);
+  assert.equal(answerOf(client, 1).body.toString(), "hello");
+  assert.equal(answerOf(client, 3).status, STATUS.invalidArgument);
+  assert.equal(answerOf(client, 5).status, STATUS.internal);
+  assert.equal(server.received, 1);
+});
+
+test("a call that breaks a rule of gRPC fails alone, with a status", async (context) => {
+  const { port } = await startTestServer(context);
+  const client = await connectRaw(context, port);
+  const two = Buffer.concat([prefixedWith(0, Buffer.from("a")), prefixedWith(0, Buffer.from("b"))]);
+  const huge = Buffer.from([0, 0x7f, 0xff, 0xff, 0xff]);
+  const cases: readonly (readonly [number, Buffer])[] = [
+    [STATUS.unimplemented, Buffer.concat([head(1, "/test/Nope"), data(1, Buffer.alloc(0))])],
+    [STATUS.unimplemented, Buffer.concat([head(3, "/test/Echo"), frame(0, 1, 3)])],
+    [STATUS.unimplemented, Buffer.concat([head(5, "/test/Echo"), frame(0, 1, 5, two)])],
+    [STATUS.resourceExhausted, Buffer.concat([head(7, "/test/Echo"), frame(0, 0, 7, huge)])],
+    [STATUS.unimplemented, head(9, "/test/Echo", literal("grpc-encoding", "zstd"))],
+    [STATUS.invalidArgument, head(11, "/test/Echo", literal("grpc-timeout", "soon"))],
+    [STATUS.resourceExhausted, head(13, "/test/Echo", literal("x", "y".repeat(16_200)))],
+  ];
+  for (const [, bytes] of cases) client.socket.write(bytes);
+  client.call(15, "/test/Echo");
+  await until(() => answerOf(client, 15).status === STATUS.ok);
+  cases.forEach(([status], index) => {
+    assert.equal(answerOf(client, 2 * index + 1).status, status, `case ${index}`);
+  });
+});
+
+test("a stream answers each message, and ends with the client", async (context) => {
+  const { port } = await startTestServer(context);
+  const client = await connectRaw(context, port);
+  client.socket.write(head(1, "/test/Stream"));
+  client.socket.write(frame(FRAME.data, 0, 1, prefixedWith(0, Buffer.from("one"))));
+  await until(() => answerOf(client, 1).body.toString() === "one");
+  assert.equal(answerOf(client, 1).status, undefined);
+  client.socket.write(frame(FRAME.data, FLAG.endStream, 1));
+  await until(() => answerOf(client, 1).status === STATUS.ok);
+});
+
+test("a stream can wait until the client has received a message", async (context) => {
+  const server = await startTestServer(context);
+  const client = await connectRaw(context, server.port, [[SETTING.initialWindow, 10]]);
+  const pings = () => client.frames.flatMap(({ type }, at) => (type === FRAME.ping ? [at] : []));
+  client.socket.write(head(1, "/test/Stream"));
+  client.socket.write(frame(FRAME.data, 0, 1, prefixedWith(0, Buffer.from("a long message"))));
+  await until(() => answerOf(client, 1).body.length === 5);
+  assert.deepEqual(pings(), [], "a part of the message waits for the window");
+  client.socket.write(frame(FRAME.windowUpdate, 0, 1, Buffer.from([0, 0, 0, 100])));
+  await until(() => pings().length === 1);
+  assert.equal(answerOf(client, 1).body.toString(), "a long message");
+  assert.equal(server.confirmed, 0);
+  client.socket.write(frame(FRAME.ping, FLAG.ack, 0, Buffer.alloc(8)));
+  await until(() => server.confirmed === 1);
+});
+
+test("a call ends after its deadline, though its handler still works", async (context) => {
+  const timers = createManualTimers();
+  const server = await startTestServer(context, { timers });
+  const client = await connectRaw(context, server.port);
+  client.call(1, "/test/Hang", undefined, literal("grpc-timeout", "3S"));
+  await until(() => server.hanging.length === 1);
+  timers.advance(2_000);
+  assert.equal(answerOf(client, 1).status, undefined);
+  timers.advance(2_000);
+  await until(() => answerOf(client, 1).status === STATUS.deadlineExceeded);
+  server.hanging[0]!();
+  client.call(3, "/test/Echo");
+  await until(() => answerOf(client, 3).status === STATUS.ok);
+});
+
+test("a request that does not arrive in 10 s is cancelled", async (context) => {
+  const timers = createManualTimers();
+  const { port } = await startTestServer(context, { timers });
+  const client = await connectRaw(context, port);
+  client.socket.write(head(1, "/test/Echo"));
+  client.call(3, "/test/Echo");
+  await until(() => answerOf(client, 3).status === STATUS.ok);
+  timers.advance(12_000);
+  await until(() => answerOf(client, 1).reset === ERROR.cancel);
+});
+
+test("a handler that throws ends only its call, and reports its error", async (context) => {
+  const server = await startTestServer(context);
+  const client = await connectRaw(context, server.port);
+  client.call(1, "/test/Throw");
+  client.call(3, "/test/Echo");
+  await until(() => answerOf(client, 3).status === STATUS.ok);
+  assert.equal(answerOf(client, 1).status, STATUS.internal);
+  assert.match(String(server.errors), /a defect/);
+});

@@ -1,0 +1,98 @@
+// The life of a connection: TLS, age, and the end of the server.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { Client, credentials } from "@grpc/grpc-js";
+import { FLAG, FRAME } from "../../../src/net/http2/frames.ts";
+import { STATUS } from "../../../src/net/http2/status.ts";
+import { createManualTimers, until } from "../../service-support.ts";
+import { answerOf, connectRaw, frame, goAwayCode, head, startTestServer } from "./raw-client.ts";
+
+const TLS = new URL("../../../../../test/fixtures/tls/", import.meta.url);
+const same = (bytes: Buffer) => bytes;
+
+test("grpc-js calls the server over TLS", async (context) => {
+  const cert = readFileSync(new URL("certificate.pem", TLS));
+  const tls = { cert, key: readFileSync(new URL("key.pem", TLS)) };
+  const { port } = await startTestServer(context, { secure: (create) => create(tls) });
+  const trusted = credentials.createSsl(cert);
+  const client = new Client(`127.0.0.1:${port}`, trusted, {
+    "grpc.ssl_target_name_override": "localhost",
+  });
+  context.after(() => client.close());
+  const answer = await new Promise((resolve, reject) => {
+    client.makeUnaryRequest("/test/Echo", same, same, Buffer.from("hi"), (error, value) => {
+      if (error) reject(error);
+      else resolve(value);
+    });
+  });
+  assert.equal(String(answer), "hi");
+});
+
+test("a drain answers the calls that are on their way, and then ends the connection", async (context) => {
+  const server = await startTestServer(context);
+  const client = await connectRaw(context, server.port);
+  client.call(1, "/test/Hang");
+  await until(() => server.hanging.length === 1);
+  const drained = server.drain(60_000);
+  await until(() => goAwayCode(client) === 0);
+  const ping = client.frames.find(({ type, flags }) => type === FRAME.ping && flags === 0);
+  // The client sent this call before it received GOAWAY.
+  client.call(3, "/test/Echo");
+  client.socket.write(frame(FRAME.ping, FLAG.ack, 0, ping!.payload));
+  await until(() => client.frames.filter(({ type }) => type === FRAME.goAway).length === 2);
+  assert.equal(answerOf(client, 3).status, STATUS.ok);
+  assert.equal(client.frames.findLast(({ type }) => type === FRAME.goAway)!.payload[3], 3);
+  server.hanging[0]!();
+  await drained;
+  await until(() => client.isClosed);
+  assert.equal(answerOf(client, 1).body.toString(), "done");
+});
+
+test("old and idle connections end, busy ones do not", async (context) => {
+  const timers = createManualTimers();
+  const server = await startTestServer(context, { timers });
+  const idle = await connectRaw(context, server.port);
+  const busy = await connectRaw(context, server.port);
+  busy.call(1, "/test/Hang");
+  await until(() => server.hanging.length === 1);
+  idle.call(1, "/test/Echo");
+  await until(() => answerOf(idle, 1).status === STATUS.ok);
+  timers.advance(20 * 60_000);
+  await until(() => idle.isClosed);
+  assert.equal(goAwayCode(busy), undefined);
+  timers.advance(60 * 60_000);
+  await until(() => goAwayCode(busy) === 0);
+  assert.equal(busy.isClosed, false);
+  server.hanging[0]!();
+  await until(() => busy.isClosed);
+  assert.equal(answerOf(busy, 1).status, STATUS.ok);
+});
+
+test("a drain does not wait for a request that does not arrive", async (context) => {
+  const timers = createManualTimers();
+  const server = await startTestServer(context, { timers });
+  const client = await connectRaw(context, server.port);
+  client.socket.write(head(1, "/test/Echo"));
+  client.call(3, "/test/Echo");
+  await until(() => answerOf(client, 3).status === STATUS.ok);
+  const drained = server.drain(60_000);
+  timers.advance(3_000);
+  await drained;
+  await until(() => client.isClosed);
+});
+
+test("a connection that sends nothing, or does not speak HTTP/2, ends", async (context) => {
+  const timers = createManualTimers();
+  const server = await startTestServer(context, { timers });
+  const { createConnection } = await import("node:net");
+  const ends: string[] = [];
+  for (const text of ["GET / HTTP/1.1\r\n\r\n", "PRI", ""]) {
+    const socket = createConnection(server.port, "127.0.0.1", () => socket.write(text));
+    socket.resume().on("close", () => ends.push(text));
+  }
+  await until(() => ends.length === 1);
+  timers.advance(12_000);
+  await until(() => ends.length === 3);
+});

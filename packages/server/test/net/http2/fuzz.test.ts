@@ -1,0 +1,53 @@
+// Mutated frames from a seed. RPC_FUZZ_FRAMES and RPC_FUZZ_SEED set the number of frames and the seed.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  createSeededRandom,
+  type SeededRandom,
+} from "../../../../../test/support/seeded-random.ts";
+import { sized } from "../../../../../test/support/size.ts";
+import { FRAME } from "../../../src/net/http2/frames.ts";
+import { literal } from "../../../src/net/http2/hpack.ts";
+import { STATUS } from "../../../src/net/http2/status.ts";
+import { until } from "../../service-support.ts";
+import { answerOf, connectRaw, data, frame, head, startTestServer } from "./raw-client.ts";
+
+const FRAMES = Number(process.env.RPC_FUZZ_FRAMES ?? sized(20_000));
+const SEED = Number(process.env.RPC_FUZZ_SEED ?? 1);
+const PATHS = ["/test/Echo", "/test/Stream", "/test/Big", "/test/Nope"];
+
+test(`the server survives ${FRAMES} mutated frames`, async (context) => {
+  const server = await startTestServer(context);
+  const random = createSeededRandom(SEED);
+  for (let sent = 0; sent < FRAMES; ) {
+    const client = await connectRaw(context, server.port);
+    const frames = Array.from({ length: random.between(1, 100) }, (_, index) => {
+      return mutate(random, drawFrame(random, 2 * index + 1));
+    });
+    sent += frames.length;
+    client.socket.end(Buffer.concat(frames));
+    await until(() => client.isClosed);
+  }
+  assert.deepEqual(server.errors, []);
+  const client = await connectRaw(context, server.port);
+  client.call(1, "/test/Echo");
+  await until(() => answerOf(client, 1).status === STATUS.ok);
+});
+
+function drawFrame(random: SeededRandom, next: number): Buffer {
+  const id = random.below(3) === 0 ? random.below(next + 2) : next;
+  const bytes = Buffer.from(Array.from({ length: random.below(20) }, () => random.below(256)));
+  const kind = random.below(4);
+  if (kind === 0) return Buffer.concat([head(id, random.pick(PATHS)), data(id, bytes)]);
+  if (kind === 1) return head(id, random.pick(PATHS), literal("grpc-timeout", "1S"), bytes);
+  if (kind === 2) return data(id, bytes, random.below(2));
+  const type = random.below(FRAME.continuation + 2);
+  return frame(type, random.below(256), random.below(2) * id, bytes);
+}
+
+/** Changes one byte of every fourth frame. More would end each connection at its first frames. */
+function mutate(random: SeededRandom, bytes: Buffer): Buffer {
+  if (random.below(4) === 0) bytes[random.below(bytes.length)] = random.below(256);
+  return bytes;
+}

@@ -1,0 +1,130 @@
+// Clients that do harm. The server keeps its memory bounded, and serves the others.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { eventually } from "../../../../../test/support/eventually.ts";
+import { MAX_CONNECTION_BYTES } from "../../../src/net/account.ts";
+import { ERROR, FRAME, SETTING } from "../../../src/net/http2/frames.ts";
+import { MAX_STREAMS } from "../../../src/net/http2/settings.ts";
+import { STATUS } from "../../../src/net/http2/status.ts";
+import { createManualTimers, until } from "../../service-support.ts";
+import {
+  answerOf,
+  connectRaw,
+  frame,
+  goAwayCode,
+  head,
+  prefixedWith,
+  startTestServer,
+} from "./raw-client.ts";
+
+const LARGEST_WINDOW = 0x7fff_ffff;
+const code = (value: number) => {
+  const payload = Buffer.alloc(4);
+  payload.writeUInt32BE(value);
+  return payload;
+};
+
+test("a client that reads no answers is read no further, and disconnected after 10 s", async (context) => {
+  const timers = createManualTimers();
+  const server = await startTestServer(context, { timers });
+  const client = await connectRaw(context, server.port, [[SETTING.initialWindow, LARGEST_WINDOW]]);
+  client.socket.write(frame(FRAME.windowUpdate, 0, 0, code(LARGEST_WINDOW - 65_535)));
+  client.socket.pause();
+  let id = 1;
+  let before = -1;
+  // Each answer has 100 KB. The system buffers some megabytes, then the server must stop.
+  await eventually(() => {
+    const { received } = server;
+    for (let more = 0; more < 100; more += 1, id += 2) client.call(id, "/test/Big");
+    const hasStopped = received === before;
+    before = received;
+    assert.ok(hasStopped);
+  });
+  assert.ok(server.received < 1_000, `${server.received} answers`);
+  const other = await connectRaw(context, server.port);
+  other.call(1, "/test/Echo");
+  await until(() => answerOf(other, 1).status === STATUS.ok);
+  timers.advance(12_000);
+  client.socket.resume();
+  await until(() => client.isClosed);
+});
+
+test("answers wait for the window of the client, up to a limit", async (context) => {
+  const server = await startTestServer(context);
+  const client = await connectRaw(context, server.port, [[SETTING.initialWindow, 10]]);
+  client.call(1, "/test/Big");
+  await until(() => answerOf(client, 1).body.length === 5);
+  client.socket.write(frame(FRAME.windowUpdate, 0, 1, code(10_000)));
+  await until(() => answerOf(client, 1).body.length === 10_005);
+  for (let id = 3; id < 2 * MAX_STREAMS; id += 2) client.call(id, "/test/Big");
+  await until(() => client.isClosed);
+  assert.ok(server.received * 100_000 < MAX_CONNECTION_BYTES * 1.1);
+});
+
+test("unfinished messages are kept up to a limit", async (context) => {
+  const server = await startTestServer(context);
+  const client = await connectRaw(context, server.port);
+  const start = prefixedWith(0, Buffer.alloc(4_000_000)).subarray(0, 16_000);
+  let sent = 0;
+  for (let id = 1; id < 2 * MAX_STREAMS; id += 2) {
+    client.socket.write(head(id, "/test/Echo"));
+    for (let part = 0; part < 4; part += 1, sent += start.length) {
+      client.socket.write(frame(FRAME.data, 0, id, start));
+    }
+  }
+  assert.ok(sent > 2 * MAX_CONNECTION_BYTES);
+  await until(() => client.isClosed);
+});
+
+test("a client that resets every call cannot start more than the limit", async (context) => {
+  const server = await startTestServer(context);
+  const client = await connectRaw(context, server.port);
+  let id = 1;
+  for (; id < 2 * MAX_STREAMS + 200; id += 2) {
+    client.call(id, "/test/Hang");
+    client.socket.write(frame(FRAME.reset, 0, id, code(ERROR.cancel)));
+  }
+  await until(() => answerOf(client, id - 2).reset === ERROR.refusedStream);
+  assert.equal(server.hanging.length, MAX_STREAMS);
+  for (const finish of server.hanging) finish();
+  client.call(id, "/test/Echo");
+  await until(() => answerOf(client, id).status === STATUS.ok);
+});
+
+test("floods of frames that cost nothing end the connection", async (context) => {
+  const { port } = await startTestServer(context);
+  const floods = [
+    frame(FRAME.ping, 0, 0, Buffer.alloc(8)),
+    frame(FRAME.settings, 0, 0),
+    frame(FRAME.priority, 0, 1, Buffer.alloc(5)),
+    frame(FRAME.data, 0, 1),
+  ];
+  for (const flood of floods) {
+    const client = await connectRaw(context, port);
+    client.socket.write(head(1, "/test/Echo"));
+    client.socket.write(Buffer.concat(Array.from({ length: 20_000 }, () => flood)));
+    await until(() => client.isClosed);
+    assert.equal(goAwayCode(client), ERROR.enhanceYourCalm);
+  }
+});
+
+test("an endless header block ends the connection", async (context) => {
+  const { port } = await startTestServer(context);
+  const client = await connectRaw(context, port);
+  client.socket.write(frame(FRAME.headers, 0, 1, Buffer.alloc(1)));
+  for (let part = 0; part < 10; part += 1) {
+    client.socket.write(frame(FRAME.continuation, 0, 1, Buffer.alloc(16_000)));
+  }
+  await until(() => client.isClosed);
+  assert.equal(goAwayCode(client), ERROR.enhanceYourCalm);
+});
+
+test("a header block in tiny frames ends the connection", async (context) => {
+  const { port } = await startTestServer(context);
+  const client = await connectRaw(context, port);
+  const tiny = Array.from({ length: 40 }, () => frame(FRAME.continuation, 0, 1, Buffer.alloc(1)));
+  client.socket.write(Buffer.concat([frame(FRAME.headers, 0, 1, Buffer.alloc(1)), ...tiny]));
+  await until(() => client.isClosed);
+  assert.equal(goAwayCode(client), ERROR.enhanceYourCalm);
+});

@@ -1,0 +1,123 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { tokenBucket } from "tidegate";
+import { hashOf } from "../../../src/node/insight/distinct-keys.ts";
+import { highestCounts, TopKeys } from "../../../src/node/insight/top-keys.ts";
+import { startNode } from "../../doors/admin/support.ts";
+import { createHttpClient, createManualTimers, POLICIES } from "../../service-support.ts";
+
+test("heavy keys are found among 200,000 others, and never counted too high", () => {
+  const top = new TopKeys();
+  const add = (key: string) => top.add(key, hashOf(key), 1);
+  for (let index = 0; index < 200_000; index += 1) {
+    add(`rare:${index}`);
+    if (index % 10 === 0) add(`heavy:${(index / 10) % 20}`);
+  }
+  assert.equal(top.list().length, 512);
+  for (const { key, count } of highestCounts(top.list(), 20)) {
+    assert.ok(key.startsWith("heavy:") && count > 950 && count <= 1_000, `${key} ${count}`);
+  }
+});
+
+test("keys leave the lists after a minute, and the series after 15", async (context) => {
+  const timers = createManualTimers();
+  const node = await startNode(context, {}, { timers });
+  for (const cost of [70, 70]) await node.check("a", cost);
+  await node.http("POST", "/v1/check-every", {
+    requests: [
+      { policy: "api", key: "b", cost: 5 },
+      { policy: "login", key: "c" },
+    ],
+  });
+  const after = async (ms: number) => {
+    timers.advance(ms);
+    return (await node.status()).traffic[0]!;
+  };
+  const recent = await after(60_000);
+  assert.deepEqual(recent.mostUsed, [
+    { key: "a", count: 70 },
+    { key: "b", count: 5 },
+  ]);
+  assert.partialDeepStrictEqual(recent.series[0], {
+    at: timers.timestamp(60_000),
+    allowed: 0.2,
+    denied: 0.1,
+    busiestKey: 7,
+  });
+  const { mostDenied, denied, distinctKeys } = await after(10_000);
+  assert.deepEqual([mostDenied, denied, distinctKeys], [[], 0, 0]);
+  assert.deepEqual(
+    (await after(900_000)).series.map(({ allowed }) => allowed),
+    new Array(90).fill(0),
+  );
+});
+
+test("explain has every limit and the author of the override, and takes nothing", async (context) => {
+  const node = await startNode(context);
+  await node.check("user:1", 1, "login");
+  const query = { policy: "login", key: "user:1" };
+  await node.explain(query);
+  const { limits, summary } = await node.explain({ ...query, cost: "2" });
+  assert.deepEqual(
+    limits.map(({ name, remaining }) => [name, remaining]),
+    [
+      ["short", 1],
+      ["long", 4],
+    ],
+  );
+  assert.match(
+    summary,
+    /^Denied: the limit "short" has 1 of 2 left, and the request costs 2. Admitted again in/,
+  );
+  await node.override({ key: "user:*", blocked: true, author: "ada" }, "login");
+  assert.partialDeepStrictEqual(await node.explain(query), {
+    summary: "Denied: an override blocks the key. Waiting does not help.",
+    ...{ admittedAt: null, revision: 1, override: { key: "user:*", origin: { author: "ada" } } },
+  });
+});
+
+test("explain has the limits of a key that a denial has blocked", async (context) => {
+  const node = await startNode(context, {
+    policies: { api: { ...POLICIES.api!, blockFor: "1h" } },
+  });
+  for (const cost of [70, 70]) await node.check("a", cost);
+  const { summary, limits } = await node.explain({ policy: "api", key: "a" });
+  assert.match(summary, /^Denied: an earlier denial has blocked the key/);
+  assert.equal(limits[0]!.remaining, 30);
+});
+
+test("the id of a denial finds it an hour later, and does not show the key", async (context) => {
+  const timers = createManualTimers();
+  const node = await startNode(context, {}, { timers });
+  assert.equal((await node.check("customer", 99)).problem, undefined);
+  const { instance, status } = (await node.check("customer", 5)).problem;
+  const id = instance.split(":").at(-1)!;
+  assert.equal(status, 429);
+  assert.ok(!Buffer.from(id.slice(4), "base64url").includes("customer"));
+  timers.advance(3_600_000);
+  await node.call("POST", "/policies/api/reset", { key: "customer" });
+  const denial = { at: timers.timestamp(3_600_000), remaining: 1, revision: 0 };
+  assert.partialDeepStrictEqual(await node.explain({ id }), {
+    key: "customer",
+    cost: 5,
+    allowed: true,
+    denial,
+  });
+  await assert.rejects(node.explain({ id: id.slice(0, -3) }), /404 This id is incomplete/);
+  await assert.rejects((await startNode(context)).explain({ id }), /404/);
+});
+
+test("metrics, explain and the status show the requests that a candidate would deny", async (context) => {
+  const candidate = [tokenBucket({ capacity: 2, refill: "1/d" })];
+  const node = await startNode(context, { policies: { api: { ...POLICIES.api!, candidate } } });
+  for (let count = 0; count < 5; count += 1) assert.equal((await node.check("a")).allowed, true);
+  const { text } = await createHttpClient(node.service.addresses.admin.port)("GET", "/metrics");
+  assert.match(text, /^rate_limiter_candidate_denied_total\{policy="api"\} 3$/m);
+  assert.partialDeepStrictEqual(await node.explain({ policy: "api", key: "a" }), {
+    allowed: true,
+    candidate: { allowed: false },
+  });
+  assert.partialDeepStrictEqual((await node.status()).traffic, [
+    { allowed: 5, denied: 0, mostCandidateDenied: [{ key: "a", count: 3 }] },
+  ]);
+});

@@ -1,0 +1,262 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { writeMetrics } from "../../src/node/metrics.ts";
+import { type PolicyFacts, ServiceTelemetry } from "../../src/node/service-telemetry.ts";
+import { StoreCircuits } from "../../src/node/store/store-circuits.ts";
+import { decisionWith } from "../service-support.ts";
+import { readSeries } from "../telemetry/read-series.ts";
+
+const LOCAL: PolicyFacts = {
+  source: "local",
+  soft: false,
+  shadow: false,
+  onStoreFailure: "allow",
+  lends: false,
+};
+
+const CERTIFICATE = new URL("../../../../test/fixtures/tls/certificate.pem", import.meta.url);
+
+const SOURCES = {
+  timers: { afterTurn: (work: () => void) => work() },
+  certificates: {},
+  access: { rejected: { unauthenticated: 0, forbidden: 0 } },
+  readProcess: async () => [],
+};
+
+/** Returns the metrics of the service as text, without those of the process. */
+function metricsOf(telemetry: ServiceTelemetry): Promise<string> {
+  return writeMetrics({ ...SOURCES, telemetry }, "prometheus");
+}
+
+test("a name with quotes, backslashes and line breaks stays one label", async () => {
+  const telemetry = new ServiceTelemetry({ 'a"b\\c\nd': LOCAL });
+  assert.match(
+    await metricsOf(telemetry),
+    /^rate_limiter_hits_total\{policy="a\\"b\\\\c\\nd"\} 0$/m,
+  );
+});
+
+test("the expiry of a certificate is a metric", async () => {
+  const certificates = { peers: readFileSync(CERTIFICATE, "utf8") };
+  const telemetry = new ServiceTelemetry({ api: LOCAL });
+  const series = readSeries(
+    await writeMetrics({ ...SOURCES, telemetry, certificates }, "prometheus"),
+  );
+  const end = series.get('rate_limiter_certificate_expiry_timestamp_seconds{port="peers"}')!;
+  assert.equal(new Date(1_000 * end).toISOString(), "2126-10-28T04:44:52.000Z");
+});
+
+test("a scrape does not block checks", async () => {
+  const telemetry = new ServiceTelemetry({ hot: { ...LOCAL, source: "lease" } });
+  const steps: string[] = [];
+  telemetry.leasesHeld(function* () {
+    for (const units of [1, 2]) {
+      steps.push("sum");
+      yield new Map([["hot", units]]);
+    }
+  });
+  const timers = {
+    afterTurn(work: () => void) {
+      steps.push("pause");
+      work();
+    },
+  };
+  await writeMetrics({ ...SOURCES, telemetry, timers }, "prometheus");
+  assert.match(steps.join(), /sum,pause,sum,pause/);
+});
+
+test("calls to Redis are counted by operation and status", async () => {
+  const telemetry = new ServiceTelemetry({ api: LOCAL });
+  telemetry.storeCalled("evalsha", "ok");
+  telemetry.storeCalled("evalsha", "ok");
+  telemetry.storeCalled("evalsha", "error");
+  telemetry.storeCalled("ping", "ok");
+  const series = readSeries(await metricsOf(telemetry));
+  assert.deepEqual(
+    [...series].filter(([name]) => name.startsWith("rate_limiter_redis")),
+    [
+      ['rate_limiter_redis_operations_total{operation="evalsha",status="ok"}', 2],
+      ['rate_limiter_redis_operations_total{operation="evalsha",status="error"}', 1],
+      ['rate_limiter_redis_operations_total{operation="ping",status="ok"}', 1],
+      ['rate_limiter_redis_operations_total{operation="ping",status="error"}', 0],
+    ],
+  );
+});
+
+/** Returns the counters of all decision flags but `allowed`. */
+async function flagSeries(telemetry: ServiceTelemetry): Promise<Record<string, number>> {
+  const series = readSeries(await metricsOf(telemetry));
+  const names = /^rate_limiter_(hits|soft_limited|near_limit|shadow_denied)_total/;
+  return Object.fromEntries([...series].filter(([name]) => names.test(name)));
+}
+
+test("flags that a policy can set have a series from the start", async () => {
+  const telemetry = new ServiceTelemetry({
+    api: LOCAL,
+    softly: { ...LOCAL, soft: true },
+    trial: { ...LOCAL, shadow: true },
+  });
+  const start = {
+    'rate_limiter_hits_total{policy="api"}': 0,
+    'rate_limiter_hits_total{policy="softly"}': 0,
+    'rate_limiter_hits_total{policy="trial"}': 0,
+    'rate_limiter_soft_limited_total{policy="softly"}': 0,
+    'rate_limiter_near_limit_total{policy="api"}': 0,
+    'rate_limiter_near_limit_total{policy="softly"}': 0,
+    'rate_limiter_near_limit_total{policy="trial"}': 0,
+    'rate_limiter_shadow_denied_total{policy="trial"}': 0,
+  };
+  assert.deepEqual(await flagSeries(telemetry), start);
+  telemetry.decided(decisionWith({ soft: true, nearLimit: true }));
+  telemetry.decided(decisionWith({ allowed: false, nearLimit: true }));
+  telemetry.decided(decisionWith({ shadow: true, nearLimit: true, policy: "trial" }));
+  telemetry.decided(decisionWith({ policy: "trial" }));
+  assert.deepEqual(await flagSeries(telemetry), {
+    ...start,
+    'rate_limiter_hits_total{policy="api"}': 1,
+    'rate_limiter_soft_limited_total{policy="api"}': 1,
+    'rate_limiter_near_limit_total{policy="api"}': 2,
+    'rate_limiter_near_limit_total{policy="trial"}': 1,
+    'rate_limiter_shadow_denied_total{policy="trial"}': 1,
+  });
+  const series = readSeries(await metricsOf(telemetry));
+  const count = (allowed: boolean) => {
+    return series.get(
+      `rate_limiter_request_total{policy="trial",allowed="${allowed}",source="local"}`,
+    );
+  };
+  assert.deepEqual([count(true), count(false)], [2, 0], "what a shadow denied was admitted");
+});
+
+test("policies with leases have lease metrics from the start", async () => {
+  const telemetry = new ServiceTelemetry({
+    hot: { ...LOCAL, source: "lease", lends: true },
+    api: { ...LOCAL, source: "store" },
+  });
+  const leaseSeries = async () => {
+    const series = readSeries(await metricsOf(telemetry));
+    return Object.fromEntries(
+      [...series].filter(([name]) => name.startsWith("rate_limiter_lease")),
+    );
+  };
+  const start = {
+    'rate_limiter_lease_events_total{policy="hot",event="granted"}': 0,
+    'rate_limiter_lease_events_total{policy="hot",event="returned"}': 0,
+    'rate_limiter_lease_events_total{policy="hot",event="expired"}': 0,
+    'rate_limiter_lease_units_total{policy="hot",event="granted"}': 0,
+    'rate_limiter_lease_units_total{policy="hot",event="returned"}': 0,
+    'rate_limiter_lease_units_total{policy="hot",event="expired"}': 0,
+    'rate_limiter_lease_waits_total{policy="hot"}': 0,
+    'rate_limiter_lease_held_units{policy="hot"}': 0,
+  };
+  assert.deepEqual(await leaseSeries(), start);
+  assert.ok(telemetry.storeCalls.has("announce"), "nodes that lend count each other");
+  telemetry.leasesHeld(() => [new Map([["hot", 5]]), new Map([["hot", 13]])]);
+  telemetry.leased({ policy: "hot", kind: "granted", units: 25 });
+  telemetry.leased({ policy: "hot", kind: "granted", units: 5 });
+  telemetry.leased({ policy: "hot", kind: "returned", units: 4 });
+  telemetry.leased({ policy: "hot", kind: "expired", units: 3 });
+  telemetry.leased({ policy: "nope", kind: "granted", units: 1 });
+  telemetry.leaseAwaited("hot");
+  assert.deepEqual(await leaseSeries(), {
+    'rate_limiter_lease_events_total{policy="hot",event="granted"}': 2,
+    'rate_limiter_lease_events_total{policy="hot",event="returned"}': 1,
+    'rate_limiter_lease_events_total{policy="hot",event="expired"}': 1,
+    'rate_limiter_lease_units_total{policy="hot",event="granted"}': 30,
+    'rate_limiter_lease_units_total{policy="hot",event="returned"}': 4,
+    'rate_limiter_lease_units_total{policy="hot",event="expired"}': 3,
+    'rate_limiter_lease_waits_total{policy="hot"}': 1,
+    'rate_limiter_lease_held_units{policy="hot"}': 13,
+  });
+});
+
+test("an unknown policy creates no series", async () => {
+  const telemetry = new ServiceTelemetry({ api: LOCAL });
+  const before = Object.keys(await flagSeries(telemetry));
+  for (let index = 0; index < 100; index += 1) {
+    telemetry.decided(decisionWith({ policy: `unknown-${index}`, allowed: false, soft: true }));
+    telemetry.evicted(`unknown-${index}`);
+    telemetry.overflowed("__proto__");
+  }
+  telemetry.decided(decisionWith({ allowed: false }));
+  assert.deepEqual(Object.keys(await flagSeries(telemetry)), before);
+  assert.equal((await flagSeries(telemetry))['rate_limiter_hits_total{policy="api"}'], 1);
+});
+
+test("the usual sources have a series before the first request", async () => {
+  const telemetry = new ServiceTelemetry({ api: { ...LOCAL, source: "store" }, login: LOCAL });
+  const series = readSeries(await metricsOf(telemetry));
+  const names = /^rate_limiter_(request|redis_operations)_total/;
+  const zeros = [...series].filter(([name]) => names.test(name));
+  assert.deepEqual(
+    zeros.map(([name]) => name.replace(names, "")),
+    [
+      '{policy="api",allowed="true",source="store"}',
+      '{policy="api",allowed="false",source="store"}',
+      '{policy="login",allowed="true",source="local"}',
+      '{policy="login",allowed="false",source="local"}',
+      '{operation="evalsha",status="ok"}',
+      '{operation="evalsha",status="error"}',
+      '{operation="eval",status="ok"}',
+      '{operation="eval",status="error"}',
+      '{operation="ping",status="ok"}',
+      '{operation="ping",status="error"}',
+    ],
+  );
+  assert.ok(zeros.every(([, value]) => value === 0));
+});
+
+/** Returns the series about an unavailable store. */
+async function failureSeries(telemetry: ServiceTelemetry): Promise<Record<string, number>> {
+  const series = readSeries(await metricsOf(telemetry));
+  const names = /^rate_limiter_(degraded|late_answers)_total|^rate_limiter_store_circuit_state/;
+  return Object.fromEntries([...series].filter(([name]) => names.test(name)));
+}
+
+test("store failures have a series from the start, only for possible modes", async () => {
+  const stored: PolicyFacts = { ...LOCAL, source: "store" };
+  const circuits = new StoreCircuits();
+  circuits.expect("");
+  const telemetry = new ServiceTelemetry(
+    {
+      api: stored,
+      login: { ...stored, onStoreFailure: "deny" },
+      search: { ...stored, onStoreFailure: "local" },
+      node: LOCAL,
+    },
+    circuits,
+  );
+  const start = {
+    'rate_limiter_store_circuit_state{node=""}': 0,
+    'rate_limiter_degraded_total{policy="api",mode="allow"}': 0,
+    'rate_limiter_degraded_total{policy="login",mode="deny"}': 0,
+    'rate_limiter_degraded_total{policy="search",mode="local"}': 0,
+    'rate_limiter_late_answers_total{policy="api"}': 0,
+    'rate_limiter_late_answers_total{policy="login"}': 0,
+    'rate_limiter_late_answers_total{policy="search"}': 0,
+  };
+  assert.deepEqual(await failureSeries(telemetry), start);
+  assert.ok(telemetry.storeCalls.has("announce"), "nodes that share are counted");
+  telemetry.decided(decisionWith({ source: "fail-open" }));
+  telemetry.decided(decisionWith({ source: "fail-open", allowed: false }));
+  telemetry.decided(decisionWith({ source: "fail-closed", allowed: false, policy: "login" }));
+  telemetry.decided(decisionWith({ source: "fallback", policy: "search" }));
+  telemetry.decided(decisionWith({ source: "cache", allowed: false }));
+  telemetry.decided(decisionWith({ source: "store" }));
+  telemetry.decided(decisionWith({ source: "fail-open", policy: "nope" }));
+  telemetry.answeredLate(decisionWith({ policy: "login" }));
+  telemetry.answeredLate(decisionWith({ policy: "nope" }));
+  telemetry.circuitChanged({ node: "", deadlineMs: 50, state: "open", reason: "refused" });
+  assert.deepEqual(await failureSeries(telemetry), {
+    ...start,
+    'rate_limiter_store_circuit_state{node=""}': 2,
+    'rate_limiter_degraded_total{policy="api",mode="allow"}': 2,
+    'rate_limiter_degraded_total{policy="login",mode="deny"}': 1,
+    'rate_limiter_degraded_total{policy="search",mode="local"}': 1,
+    'rate_limiter_late_answers_total{policy="login"}': 1,
+  });
+  telemetry.circuitChanged({ node: "", deadlineMs: 50, state: "half-open", reason: undefined });
+  const state = 'rate_limiter_store_circuit_state{node=""}';
+  assert.equal((await failureSeries(telemetry))[state], 1);
+});

@@ -1,0 +1,181 @@
+// Three real services that gossip: one count, killed and frozen nodes, strangers, and the log lines and metrics of it.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { eventually } from "../../../../../test/support/eventually.ts";
+import { onlyLong } from "../../../../../test/support/size.ts";
+import { type ClusterNode, withCluster } from "./cluster.ts";
+
+const FILE = `
+coordination: gossip
+gossip: { interval: 200ms }
+policies:
+  api:
+    limits: [{ algorithm: fixed-window, limit: 100, window: 365d }]
+  shared:
+    partition: share
+    limits: [{ algorithm: fixed-window, limit: 100, window: 365d }]
+`;
+
+const ALONE = "found no peers: counting alone until one connects";
+
+/** Waits until all nodes have received the used units of a policy. */
+async function allKnow(nodes: readonly ClusterNode[], policy: string, used: number): Promise<void> {
+  for (const node of nodes) {
+    await eventually(async () => assert.equal(await node.used(policy), used));
+  }
+}
+
+/** Takes units one by one until so many were admitted, or it denies for good; resolves to how many were. */
+async function takeUpTo(node: ClusterNode, policy: string, units: number): Promise<number> {
+  let admitted = 0;
+  let denied = 0;
+  while (admitted < units && denied < 50) {
+    if (await node.check(policy)) {
+      admitted += 1;
+      denied = 0;
+    } else denied += 1;
+  }
+  return admitted;
+}
+
+test("three services share one count and report their peers", async (context) => {
+  await withCluster(context, FILE, async (nodes) => {
+    let used = 0;
+    for (const node of [...nodes, ...nodes].slice(0, 5)) {
+      await eventually(async () => assert.equal(await node.check("api", 20), true));
+      used += 20;
+      await allKnow(nodes, "api", used);
+    }
+    for (const node of nodes) assert.equal(await node.check("api"), false);
+    const [first] = nodes;
+    const { gossip } = await first!.ready();
+    assert.deepEqual([gossip.joined, gossip.address, gossip.nodes], [true, first!.address, 3]);
+    for (const { state, lagMs, since } of gossip.peers) {
+      assert.equal(state, "reachable");
+      assert.ok(lagMs !== null && lagMs >= 0);
+      assert.ok(Number.isFinite(Date.parse(since)));
+    }
+    const metric = (name: string) => first!.metric(`rate_limiter_gossip_${name}`);
+    assert.equal(await metric('peers{state="reachable"}'), 2);
+    assert.equal(await metric("keys"), 1);
+    assert.equal(await metric("keys_in_debt"), 0);
+    assert.equal(await metric("forgiven_units_total"), 0);
+    for (const name of ["rounds_total", 'messages_total{direction="received"}', "lag_seconds"]) {
+      assert.ok((await metric(name))! > 0, name);
+    }
+    for (const reason of ["malformed", "unsigned", "version", "too-large"]) {
+      assert.equal(await metric(`refused_total{reason="${reason}"}`), 0);
+    }
+    for (const node of nodes) {
+      const joined = node.log("joined: received the counts of the other nodes");
+      // A node that started long before the others found none.
+      assert.equal([...joined, ...node.log(ALONE)].length, 1);
+      for (const other of nodes) {
+        if (other !== node) assert.equal(node.changesOf(other).at(-1), "reachable");
+      }
+    }
+  });
+});
+
+test("a killed node is logged once, and receives the counts after its restart", {
+  skip: onlyLong,
+}, async (context) => {
+  await withCluster(context, FILE, async (nodes) => {
+    const [a, b, c] = nodes as [ClusterNode, ClusterNode, ClusterNode];
+    await eventually(async () => assert.equal(await b.check("api", 5), true));
+    await allKnow(nodes, "api", 5);
+    await b.kill("SIGKILL");
+    for (const node of [a, c]) {
+      await node.waitForReachable(2);
+      const gone = await node.peer(b);
+      assert.equal(gone?.state, "away");
+      assert.match(gone!.reason!, /ECONNREFUSED/);
+      assert.equal(node.changesOf(b).at(-1), "away");
+      const line = node.log("peer is away").at(-1)!;
+      assert.deepEqual([line.peer, line.reachable, line.nodes], [b.address, 2, 3]);
+      assert.equal(line.level, "warn");
+    }
+    await eventually(async () => assert.equal(await a.check("api", 5), true));
+    b.restart();
+    for (const node of nodes) await node.waitForReachable(3);
+    await allKnow(nodes, "api", 10);
+    assert.deepEqual(a.changesOf(b).slice(-2), ["away", "reachable"]);
+    await eventually(async () =>
+      assert.equal(await a.metric('rate_limiter_gossip_peers{state="away"}'), 0),
+    );
+  });
+});
+
+test("a stopping node sends its remaining counts and leaves", async (context) => {
+  await withCluster(context, FILE, async (nodes) => {
+    const [a, b, c] = nodes as [ClusterNode, ClusterNode, ClusterNode];
+    await eventually(async () => assert.equal(await c.check("api", 7), true));
+    await c.kill("SIGTERM");
+    assert.equal(c.log("stopped").length, 1);
+    await allKnow([a, b], "api", 7);
+    for (const node of [a, b]) {
+      await eventually(() => assert.equal(node.log("peer left").length, 1));
+      assert.equal(node.changesOf(c).at(-1), "reachable", "it left, and is not reported as away");
+    }
+  });
+});
+
+test("a frozen node is away; each side uses the whole limit or its share, by policy", {
+  skip: onlyLong,
+}, async (context) => {
+  await withCluster(context, FILE, async (nodes) => {
+    const [a, b, c] = nodes as [ClusterNode, ClusterNode, ClusterNode];
+    for (const node of [b, c]) node.freeze();
+    await a.waitForReachable(1);
+    assert.match((await a.peer(b))!.reason!, /^no (answer|connection) (for|within)/);
+    assert.equal(await takeUpTo(a, "api", 100), 100, "the whole");
+    const share = await takeUpTo(a, "shared", 100);
+    assert.ok(share >= 1 && share <= 34, `${share}, which is more than a third of 100`);
+    for (const node of [b, c]) node.thaw();
+    for (const node of nodes) await node.waitForReachable(3);
+    await allKnow(nodes, "api", 100);
+    let admitted = share;
+    for (const [index, node] of nodes.entries()) {
+      admitted += await takeUpTo(node, "shared", 100);
+      // A node that does not have the latest counts yet may admit a unit too many.
+      await allKnow(nodes.slice(index + 1), "shared", admitted);
+    }
+    assert.ok(admitted <= 100, `${admitted} of 100`);
+    for (const node of nodes) assert.equal(await node.check("api"), false);
+  });
+});
+
+test("messages with another secret are rejected, counted and logged", {
+  skip: onlyLong,
+}, async (context) => {
+  await withCluster(context, FILE, async (nodes, add) => {
+    const stranger = add({ TIDEGATE_PEERS_SECRET: "another secret, as long" });
+    await stranger.waitForReachable(1);
+    await eventually(() => {
+      const [alone] = stranger.log(ALONE);
+      assert.deepEqual([alone?.level, alone?.reachable, alone?.nodes], ["warn", 1, 4]);
+    });
+    await eventually(async () => assert.equal(await stranger.check("api", 100), true));
+    const [a] = nodes;
+    for (const node of nodes) {
+      const { state, reason } = (await stranger.peer(node))!;
+      assert.equal(state, "away");
+      assert.match(
+        reason!,
+        /^the peer receives messages but sends no valid ones: does it have the same secret/,
+      );
+    }
+    await eventually(async () => {
+      const series = 'rate_limiter_gossip_refused_total{reason="unsigned"}';
+      assert.ok((await a!.metric(series))! > 5);
+    });
+    const [line] = a!.log("rejected a gossip message");
+    assert.deepEqual([line!.level, line!.reason], ["warn", "unsigned"]);
+    assert.equal(await a!.peer(stranger), undefined);
+    for (const node of nodes) {
+      await node.waitForReachable(3);
+      assert.equal(await node.used("api"), 0);
+    }
+  });
+});

@@ -1,0 +1,197 @@
+// A service that gossips, in this process: its readiness, its addresses and its log.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Client, credentials } from "@grpc/grpc-js";
+import { fixedWindow, type PeerChange, type PolicyOptions, TidegateError } from "tidegate";
+import type { PeerTls } from "tidegate/gossip";
+import { eventually } from "../../../../../test/support/eventually.ts";
+import { startFaultProxy } from "../../../../../test/support/fault-proxy.ts";
+import { freePort } from "../../../../../test/support/free-port.ts";
+import { NODE_TLS, STRANGER_TLS, startNode } from "../../../../../test/support/gossip-node.ts";
+import { onlyLong } from "../../../../../test/support/size.ts";
+import { createPeersLog } from "../../../src/node/peers/peers-log.ts";
+import type { GossipReadiness } from "../../../src/node/peers/service-gossip.ts";
+import {
+  createLogLines,
+  createManualStore,
+  createManualTimers,
+  type HttpClient,
+  startTestService,
+} from "../../service-support.ts";
+import { gossipWith } from "./support.ts";
+
+const GOSSIP = {
+  coordination: "gossip" as const,
+  policies: { login: { limits: [fixedWindow({ limit: 2, window: "365d" })] } },
+};
+
+async function ready(http: HttpClient) {
+  const { status, json } = await http("GET", "/readyz");
+  return { status, gossip: (json as { gossip: GossipReadiness }).gossip };
+}
+
+/** Returns whether the gRPC health status is SERVING. */
+function isServing(port: number): Promise<boolean> {
+  const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure());
+  const same = (bytes: Buffer) => bytes;
+  return new Promise<boolean>((resolve, reject) => {
+    const path = "/grpc.health.v1.Health/Check";
+    client.makeUnaryRequest(path, same, same, Buffer.alloc(0), (error, answer) => {
+      client.close();
+      // Field 1, of value 1.
+      if (error === null) resolve(answer!.equals(Buffer.from([8, 1])));
+      else reject(error);
+    });
+  });
+}
+
+test("a service is ready after it has joined or found no peers, over HTTP and gRPC", {
+  skip: onlyLong,
+}, async (context) => {
+  const silent = await startNode(context);
+  const proxy = await startFaultProxy({ target: silent.transport.port });
+  context.after(() => proxy.stop());
+  await proxy.turn({ kind: "mute" });
+  const settings = { ...GOSSIP, ...gossipWith({ members: [`127.0.0.1:${proxy.port}`] }) };
+  // A node waits ten intervals for its peers: long enough for the requests below on a busy machine.
+  const gossip = { ...settings.gossip, intervalMs: 1_000 };
+  const { http, service, log } = await startTestService(context, { ...settings, gossip });
+  const { grpc, peers } = service.addresses;
+  const starting = await ready(http);
+  assert.deepEqual([starting.status, starting.gossip.joined], [503, false]);
+  assert.equal(starting.gossip.address, `127.0.0.1:${peers!.port}`);
+  assert.equal(await isServing(grpc.port), false);
+  assert.equal((await http("GET", "/healthz")).status, 200);
+  assert.equal(await service.ready(), true);
+  const joined = await ready(http);
+  assert.deepEqual([joined.status, joined.gossip.reachable, joined.gossip.nodes], [200, 1, 2]);
+  assert.equal(await isServing(grpc.port), true);
+  const lines = log.lines.map(({ message }) => message);
+  assert.equal(lines.filter((line) => line.startsWith("found no peers: ")).length, 1);
+  await service.drain();
+  assert.equal(log.lines.at(-1)!.message, "stopped");
+});
+
+test("a service can stop before it has joined, and a failed start closes everything", async (context) => {
+  const node = await startNode(context);
+  const members = [`127.0.0.1:${node.transport.port}`];
+  const { service } = await startTestService(context, { ...GOSSIP, ...gossipWith({ members }) });
+  await service.drain();
+  assert.equal(await service.ready(), false);
+  const taken = { ...GOSSIP, ...gossipWith({ members, port: node.transport.port }) };
+  await assert.rejects(startTestService(context, taken), { field: "peersPort" });
+  const wrong = { ...GOSSIP, ...gossipWith({ members }), defaultPolicy: "none" };
+  await assert.rejects(startTestService(context, wrong), { field: "defaultPolicy" });
+});
+
+test("a service joins and is ready even if the store of other policies is away", {
+  skip: onlyLong,
+}, async (context) => {
+  const store = createManualStore();
+  store.pingAnswer = async () => {
+    throw new TidegateError("STORE_UNAVAILABLE", "refused");
+  };
+  const node = await startNode(context);
+  const { gossip } = gossipWith({ members: [node.transport.address] });
+  const login: PolicyOptions = { ...GOSSIP.policies.login, coordination: "gossip" };
+  const policies = { login, api: { limits: [fixedWindow({ limit: 2, window: "1m" })] } };
+  const { http, service } = await startTestService(context, { gossip, policies }, { store });
+  assert.equal(await service.ready(), true);
+  const { status, json } = await http("GET", "/readyz");
+  const { store: storeState, gossip: shown } = json as { store: string; gossip: GossipReadiness };
+  assert.deepEqual([status, storeState, shown.joined], [200, "unavailable", true]);
+  const check = await http("POST", "/v1/check", { policy: "login", key: "k" });
+  assert.equal((check.json as { allowed: boolean }).allowed, true);
+});
+
+test("the time of a peer's last change stays the same until its next change", async (context) => {
+  const ports = [await freePort(), await freePort()];
+  const members = ports.map((port) => `127.0.0.1:${port}`);
+  const start = (port: number) =>
+    startTestService(context, { ...GOSSIP, ...gossipWith({ members, port }) });
+  const { http } = await start(ports[0]!);
+  const peer = async () =>
+    (await ready(http)).gossip.peers.find(({ address }) => address === members[1])!;
+  const away = await peer();
+  for (let call = 0; call < 30; call += 1) assert.equal((await peer()).since, away.since);
+  await start(ports[1]!);
+  await eventually(async () => assert.equal((await peer()).state, "reachable"));
+  assert.ok((await peer()).since > away.since);
+});
+
+test("mutual TLS needs no secret and rejects other certificates", async (context) => {
+  const ports = [await freePort(), await freePort(), await freePort()];
+  const members = ports.map((port) => `127.0.0.1:${port}`);
+  const start = async (place: number, tls: PeerTls) => {
+    const { gossip } = gossipWith({ members, tls, port: ports[place]! });
+    const { secret: _, ...peers } = gossip.peers;
+    return startTestService(context, { ...GOSSIP, gossip: { ...gossip, peers } });
+  };
+  const a = await start(0, NODE_TLS);
+  const b = await start(1, NODE_TLS);
+  const stranger = await start(2, STRANGER_TLS);
+  await eventually(async () => {
+    const { gossip } = await ready(a.http);
+    assert.deepEqual([gossip.reachable, gossip.nodes], [2, 3]);
+    const { reason } = gossip.peers.find(({ address }) => address === members[2])!;
+    assert.match(reason!, /certificate/i);
+  });
+  await eventually(async () => assert.equal((await ready(stranger.http)).status, 200));
+  await stranger.http("POST", "/v1/check", { policy: "login", key: "k", cost: 2 });
+  await eventually(async () => {
+    const { json } = await a.http("POST", "/v1/check", { policy: "login", key: "k" });
+    assert.equal((json as { allowed: boolean }).allowed, true);
+  });
+  await eventually(async () => {
+    const { json } = await b.http("GET", "/v1/status?policy=login&key=k");
+    assert.equal((json as { remaining: number }).remaining, 1);
+  });
+});
+
+test("changes of peers and DNS are logged; rejected messages at most every ten seconds", () => {
+  const logger = createLogLines();
+  const timers = createManualTimers();
+  const log = createPeersLog(logger, timers, (address) =>
+    address === "a:1" ? "refused" : undefined,
+  );
+  const change = (address: string, region: string, state: PeerChange["peer"]["state"]) => {
+    const peer = { address, region, state, instance: "", sinceMs: 0, lagMs: 0 };
+    log.changed({ peer, reachable: 2, nodes: 3 });
+  };
+  change("a:1", "", "reachable");
+  change("a:1", "", "away");
+  change("b:1", "eu", "away");
+  change("b:1", "eu", "left");
+  for (let times = 0; times < 5; times += 1) log.refused("unsigned");
+  log.refused("version");
+  timers.advance(10_000);
+  log.refused("unsigned");
+  log.resolved(new Error("ENOTFOUND"), ["a:1", "b:1"]);
+  log.resolved(undefined, ["a:1"]);
+  const counts = { reachable: 2, nodes: 3 };
+  const refused = "rejected a gossip message";
+  const from = "a node with a different peers.secret, or another program";
+  assert.deepEqual(
+    logger.lines.map(({ level, message, fields }) => [level, message, fields]),
+    [
+      ["info", "peer is reachable", { peer: "a:1", ...counts }],
+      ["warn", "peer is away", { peer: "a:1", ...counts, reason: "refused" }],
+      ["warn", "peer is away", { peer: "b:1", region: "eu", ...counts }],
+      ["info", "peer left", { peer: "b:1", region: "eu", ...counts }],
+      ["warn", refused, { reason: "unsigned", from, leftOut: 0 }],
+      [
+        "warn",
+        refused,
+        { reason: "version", from: "a node with a different version of Tidegate", leftOut: 0 },
+      ],
+      ["warn", refused, { reason: "unsigned", from, leftOut: 4 }],
+      [
+        "warn",
+        "DNS lookup of peers.dns failed; keeping the last known members",
+        { nodes: 2, reason: "ENOTFOUND" },
+      ],
+      ["info", "DNS lookup of peers.dns succeeded again", { nodes: 1 }],
+    ],
+  );
+});

@@ -1,0 +1,28 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { ServiceTelemetry } from "../../../src/node/service-telemetry.ts";
+import { createMemoryLog } from "../../../src/node/store/memory-log.ts";
+import { createLogLines } from "../../service-support.ts";
+
+test("full memory is logged once, and once when there is room again", () => {
+  const facts = { source: "local", soft: false, shadow: false, lends: false } as const;
+  const policy = { ...facts, onStoreFailure: "allow" } as const;
+  const telemetry = new ServiceTelemetry({ api: policy, login: policy });
+  const log = createLogLines();
+  const look = createMemoryLog(log, telemetry);
+  look();
+  for (let turn = 0; turn < 3; turn += 1) {
+    telemetry.overflowed("login");
+    look();
+  }
+  look();
+  look();
+  assert.deepEqual(log.lines, [
+    {
+      level: "warn",
+      fields: { policies: ["login"] },
+      message: "memory is full of limited keys: new keys share counts; raise maxMemory",
+    },
+    { level: "info", fields: {}, message: "memory has room for new keys again" },
+  ]);
+});

@@ -1,0 +1,106 @@
+// Decides connections, messages and calls of sockets and gRPC. These servers have no error handler for a middleware, so
+// an error is logged and becomes a refusal.
+
+import type { Decision } from "../../decision.ts";
+import { MAX_WAIT_MS } from "../../options/duration.ts";
+import { logError } from "../../runtime/warnings.ts";
+import type { ManualExchange, Outcome } from "./exchange.ts";
+import { Guard, PROCEED } from "./guard.ts";
+import type { CommonOptions, ProxyOptions } from "./options.ts";
+import { denialProblem } from "./problem-details.ts";
+
+/** The reason that a client receives. It never contains the key or the text of an error. */
+export interface Refusal {
+  /** 429: over the limit. 503: the store did not answer and the policy denies. 500: an error in the server. */
+  readonly status: 429 | 500 | 503;
+  readonly detail: string;
+  /** Milliseconds until a retry can succeed; null if no wait of up to 20 days helps. */
+  readonly retryAfterMs: number | null;
+}
+
+/** Options for sockets and gRPC. */
+export interface AdmissionOptions<Request, Answer, Result, Name extends string = string>
+  extends CommonOptions<Request, Name>,
+    ProxyOptions {
+  /** Called for a denial. Return an answer, or `next()` to proceed. Any other result sends the default answer. */
+  readonly onDenied?: (
+    request: Request,
+    decision: Decision,
+    next: () => symbol,
+  ) => Choice<Answer> | Promise<Choice<Answer>>;
+  /** Called once, when the connection, message or call is over. Return true to refund it. */
+  readonly refundWhen?: (request: Request, outcome: Result) => boolean;
+  /** Receives errors, such as those of a key function. The request is refused. Default: the console. */
+  readonly onError?: (error: unknown, request: Request) => void;
+}
+
+// biome-ignore lint/suspicious/noConfusingVoidType: a function without a return statement must fit.
+type Choice<Answer> = Answer | symbol | void;
+
+/** A request that must not proceed. */
+export interface Refused<Answer> {
+  readonly refusal: Refusal;
+  /** The result of `onDenied`. */
+  readonly answer?: Answer | undefined;
+}
+
+export type Admission<Answer> = "proceed" | "gone" | Refused<Answer>;
+
+/** For `isAnswer`. Throws if the value cannot be serialized, so that the error reaches `onError` and not the server. */
+export function requireJson(value: unknown): true {
+  JSON.stringify(value);
+  return true;
+}
+
+/** Passes an error to `onError`. Never rejects, because that would end the process. */
+export async function reportError<Request>(
+  { onError = logError }: { readonly onError?: (error: unknown, request: Request) => unknown },
+  error: unknown,
+  request: Request,
+): Promise<void> {
+  try {
+    await onError(error, request);
+  } catch (failure) {
+    logError(failure);
+  }
+}
+
+/**
+ * Creates a function that decides requests. It never rejects.
+ * @param isAnswer whether a result of `onDenied` can be sent. An arrow function may return any value by accident, such
+ * as the socket from `socket.disconnect()`.
+ * @param own names of further options.
+ */
+export function createAdmission<Request extends object, Answer, Result extends Outcome>(
+  options: AdmissionOptions<Request, Answer, Result>,
+  clientAddress: (request: Request) => string,
+  isAnswer: (result: unknown) => boolean,
+  own: readonly string[] = [],
+): (request: Request, exchange: ManualExchange<Result>) => Promise<Admission<Answer>> {
+  const guard = new Guard<Request, ManualExchange<Result>>(
+    {
+      options: ["trustProxy", "onError", ...own],
+      clientAddress,
+      exchange: (_request, exchange) => exchange,
+      outcome: (exchange) => exchange.outcome,
+    },
+    options,
+  );
+  return async (request, exchange) => {
+    try {
+      const verdict = await guard.decide(request, exchange);
+      if (typeof verdict === "string") return verdict;
+      const answer = await options.onDenied?.(request, verdict, () => PROCEED);
+      if (answer === PROCEED) return "proceed";
+      const { status, detail } = denialProblem(verdict);
+      const waitMs = verdict.retryAfterMs ?? Number.POSITIVE_INFINITY;
+      return {
+        refusal: { status, detail, retryAfterMs: waitMs > MAX_WAIT_MS ? null : waitMs },
+        answer: isAnswer(answer) ? (answer as Answer) : undefined,
+      };
+    } catch (error) {
+      void reportError(options, error, request);
+      return { refusal: { status: 500, detail: "The rate limiter failed.", retryAfterMs: null } };
+    }
+  };
+}

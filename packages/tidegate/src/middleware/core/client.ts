@@ -1,0 +1,65 @@
+// The client's address as a key. Proxy settings that make addresses useless as keys are reported.
+
+import { TidegateError } from "../../errors.ts";
+import { addressKey, DEFAULT_IPV6_PREFIX } from "../../options/client-address.ts";
+import { show } from "../../options/options.ts";
+import { emitWarning } from "../../runtime/warnings.ts";
+import { reportOnce } from "./misuse.ts";
+import { visitOf } from "./visit.ts";
+
+/** A client as its framework reports it. */
+export interface Client {
+  readonly address: unknown;
+  /** Whether the application accepts X-Forwarded-For from everybody. */
+  readonly trustsAll: boolean;
+  /** Whether the request has X-Forwarded-For and the application ignores it. */
+  readonly ignoresProxy: boolean;
+  /** An example of the framework's setting for proxies, for messages. */
+  readonly example: string;
+}
+
+const DEFAULTS = { ipv6Prefix: DEFAULT_IPV6_PREFIX, warn: emitWarning };
+
+/**
+ * Returns the key for a client, by the settings of the middleware that handles `request`.
+ * @throws TidegateError INVALID_REQUEST, field "key", if the address is no IP address.
+ */
+export function clientKey(request: object, client: Client): string {
+  const { ipv6Prefix, warn } = visitOf(request)?.settings ?? DEFAULTS;
+  const { address, example } = client;
+  if (client.trustsAll) {
+    const message =
+      "The application trusts X-Forwarded-For from everybody, so clients can choose their own address and bypass " +
+      `every limit. Trust only your own proxies, as in ${example}.`;
+    reportOnce(warn, "TIDEGATE_TRUST_PROXY_TRUE", message);
+  } else if (client.ignoresProxy) {
+    const message =
+      "A request has the header X-Forwarded-For, but its sender is not a trusted proxy. If this application is " +
+      `behind a proxy, all clients share one limit, under the proxy's address: trust it, as in ${example}. If it ` +
+      "is not, the header is forged, and ignored.";
+    reportOnce(warn, "TIDEGATE_FORWARDED_FOR_IGNORED", message);
+  }
+  const key = typeof address === "string" ? addressKey(address, ipv6Prefix) : undefined;
+  if (key !== undefined) return key;
+  throw new TidegateError(
+    "INVALID_REQUEST",
+    `key must come from an IPv4 or IPv6 address, got ${show(address)}; behind a proxy, trust it, as in ` +
+      `${example}; without an address, as in a test that opens no connection, pass a key function`,
+    { field: "key" },
+  );
+}
+
+/**
+ * Like `clientKey`, by the option `trustProxy`. Each proxy appends its peer to X-Forwarded-For, so only the last
+ * entries can be trusted.
+ */
+export function forwardedKey(request: object, peer: unknown, forwardedFor: unknown): string {
+  const proxies = visitOf(request)?.settings.trustProxy ?? 0;
+  const hops = forwardedFor ? String(forwardedFor).split(",") : [];
+  return clientKey(request, {
+    address: proxies === 0 ? peer : (hops.at(-proxies) ?? hops[0] ?? peer),
+    trustsAll: false,
+    ignoresProxy: proxies === 0 && hops.length > 0,
+    example: "trustProxy: 1",
+  });
+}

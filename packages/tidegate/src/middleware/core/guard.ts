@@ -1,0 +1,302 @@
+// The part of a middleware that is the same in every framework: from a request to its decision and headers.
+
+import type { Decision } from "../../decision.ts";
+import { TidegateError } from "../../errors.ts";
+import type { Held, PolicyDescription } from "../../limiter.ts";
+import { show } from "../../options/options.ts";
+import { validateCost } from "../../policy/request.ts";
+import { systemTimer } from "../../runtime/system.ts";
+import { dateAfter } from "../../runtime/system-clock.ts";
+import { askAtOnce, askInTurn, createQuestion, type Question } from "./ask-limiter.ts";
+import { combineDescriptions, combineHeaders } from "./combined-headers.ts";
+import type { Exchange } from "./exchange.ts";
+import { reportCountedTwice, reportOnce, watchCreation } from "./misuse.ts";
+import {
+  type AnyOptions,
+  type KeyFunction,
+  policyList,
+  type Settings,
+  validatePolicy,
+  validateSettings,
+} from "./options.ts";
+import { type RateLimitHeaders, rateLimitHeaders, retryHeaders } from "./rate-limit-headers.ts";
+import { refundIf } from "./refund-when.ts";
+import { type Check, setVisit, type Visit, visitOf } from "./visit.ts";
+
+/** Translates the objects of one framework. */
+export interface Framework<Request, Response> {
+  /** Names of its options besides the common ones. */
+  readonly options: readonly string[];
+  /** The default key. */
+  clientAddress(request: Request): string;
+  exchange(request: Request, response: Response): Exchange;
+  /** Returns the second argument of `refundWhen`. Default: the response. */
+  outcome?(response: Response): unknown;
+  /** Passes the decision to the handler, and sets the headers. */
+  publish?(
+    request: Request,
+    response: Response,
+    decision: Decision,
+    headers: RateLimitHeaders,
+  ): void;
+  /** Returns all data by which an application could choose a middleware; undefined for a mocked request. */
+  readonly fingerprint?: (request: Request) => string | undefined;
+}
+
+/** The request may proceed; or its client is gone, so it must neither proceed nor be answered; or it is denied. */
+export type Verdict = "proceed" | "gone" | Decision;
+
+/** The result of `next()` in an `onDenied` of Nest, sockets or gRPC. Not `true`, which `socket.emit()` returns too. */
+export const PROCEED = Symbol("proceed");
+
+type Later<Value> = Value | Promise<Value>;
+type Decide<Request, Response> = (request: Request, response: Response) => Later<Verdict>;
+
+const NO_CHECKS: readonly Check[] = [];
+
+/** Decides the requests of one middleware. */
+export class Guard<Request extends object, Response> {
+  /** Decides a request. Never throws: an error is a rejected promise. */
+  readonly decide: Decide<Request, Response>;
+  readonly #framework: Framework<Request, Response>;
+  readonly #options: AnyOptions<Request>;
+  readonly #settings: Settings;
+  readonly #watch: (request: Request) => void;
+
+  /** @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY. */
+  constructor(framework: Framework<Request, Response>, options: AnyOptions<Request>) {
+    this.#settings = validateSettings(options, framework.options);
+    this.#framework = framework;
+    this.#options = { ...options };
+    this.#watch = watchCreation(this.#settings.warn, framework.fingerprint);
+    const { limiter, policy, key, skip } = options;
+    for (const name of typeof policy === "function" ? [] : policyList(policy))
+      validatePolicy(options, name);
+    const isSimple =
+      typeof policy === "string" && typeof key !== "object" && !skip && !options.refundWhen;
+    this.decide =
+      isSimple && !limiter.connecting
+        ? this.#createFastPath(policy, key ?? framework.clientAddress)
+        : (request, response) =>
+            this.#orFail(request, response, this.#decideAny(request, response));
+  }
+
+  /**
+   * Creates `decide` for one fixed policy: no promise if the key is synchronous and memory decides. In the benchmark
+   * "middleware", it takes at least 20 % less time than a synchronous path for all options.
+   */
+  #createFastPath(policy: string, keyOf: KeyFunction<Request>): Decide<Request, Response> {
+    const { limiter } = this.#options;
+    const { publish } = this.#framework;
+    const settings = this.#settings;
+    return (request, response) => {
+      try {
+        const visit = this.#begin(request);
+        const key = keyOf(request);
+        if (typeof key !== "string")
+          return this.#orFail(request, response, this.#count(request, response, [policy], [key]));
+        const question = createQuestion(limiter, policy, validateKey(key), this.#costOf(request));
+        const questions = [question];
+        const decision = question.call === "check" ? limiter.checkNow(question.request) : undefined;
+        if (decision === undefined)
+          return this.#orFail(request, response, this.#decideLater(request, response, questions));
+        if (visit.checks.length > 0) return this.#conclude(request, response, questions, decision);
+        const headers = formatHeaders(settings, question.description, decision);
+        visit.checks = [{ limiter, questions, decision, headers }];
+        publish?.(request, response, decision, headers);
+        return decision.allowed ? "proceed" : decision;
+      } catch (error) {
+        return this.#fail(request, response, error);
+      }
+    };
+  }
+
+  #begin(request: Request): Visit {
+    this.#watch(request);
+    const visit = { settings: this.#settings, checks: visitOf(request)?.checks ?? NO_CHECKS };
+    setVisit(request, visit);
+    return visit;
+  }
+
+  #orFail(request: Request, response: Response, verdict: Promise<Verdict>): Promise<Verdict> {
+    return verdict.catch((error) => this.#fail(request, response, error));
+  }
+
+  async #decideAny(request: Request, response: Response): Promise<Verdict> {
+    this.#begin(request);
+    const { clientAddress } = this.#framework;
+    const { limiter, skip, policy, key = clientAddress } = this.#options;
+    if (await skip?.(request)) return "proceed";
+    await limiter.connecting?.();
+    const policies = policyList(typeof policy === "function" ? policy(request) : policy);
+    const keys =
+      typeof key === "function"
+        ? Array(policies.length).fill(key(request))
+        : policies.map(async (name) =>
+            ((Object.hasOwn(key, name) && key[name]) || clientAddress)(request),
+          );
+    return this.#count(request, response, policies, keys);
+  }
+
+  async #count(
+    request: Request,
+    response: Response,
+    policies: readonly string[],
+    keys: readonly unknown[],
+  ): Promise<Verdict> {
+    const found = (await Promise.all(keys)).map(validateKey);
+    const cost = this.#costOf(request);
+    const questions = policies.map((policy, index) =>
+      createQuestion(this.#options.limiter, policy, found[index]!, cost),
+    );
+    return this.#decideLater(request, response, questions);
+  }
+
+  #costOf(request: Request): number {
+    const { cost = 1 } = this.#options;
+    const units = typeof cost === "function" ? cost(request) : cost;
+    validateCost(units);
+    return units;
+  }
+
+  #ask(
+    request: Request,
+    response: Response,
+    questions: readonly Question[],
+  ): Promise<Decision | undefined> {
+    const { limiter, refundWhen } = this.#options;
+    const framework = this.#framework;
+    if (typeof refundWhen !== "function") {
+      return (
+        askAtOnce(limiter, questions) ??
+        askInTurn(limiter, questions, framework.exchange(request, response))
+      );
+    }
+    for (const { description } of questions) validatePolicy(this.#options, description.name);
+    const exchange = framework.exchange(request, response);
+    const wants = () => refundWhen(request, framework.outcome?.(response) ?? response);
+    const report = (message: string) =>
+      reportOnce(this.#settings.warn, "TIDEGATE_REFUND_WHEN", message);
+    const onCharged = (charges: readonly Held[]) =>
+      exchange.onceOver(() => refundIf(limiter, charges, wants, report));
+    return askInTurn(limiter, questions, exchange, onCharged);
+  }
+
+  async #decideLater(
+    request: Request,
+    response: Response,
+    asked: readonly Question[],
+  ): Promise<Verdict> {
+    const decision = await this.#ask(request, response, asked);
+    if (decision === undefined) return "gone";
+    if (this.#options.limiter.connecting === undefined)
+      return this.#conclude(request, response, asked, decision);
+    // A client of the service receives the override of a key only with its decision. The override may have a queue.
+    const questions = asked.map(({ request: { policy, key, cost } }) =>
+      createQuestion(this.#options.limiter, policy, key, cost),
+    );
+    const queues = ({ call }: Question) => call === "schedule";
+    if (decision.delayMs > 0 && questions.some(queues) && !asked.some(queues)) {
+      const exchange = this.#framework.exchange(request, response);
+      await new Promise<void>((resolve) => systemTimer.after(decision.delayMs, resolve));
+      if (exchange.abandoned()) return "gone";
+    }
+    return this.#conclude(request, response, questions, decision);
+  }
+
+  #conclude(
+    request: Request,
+    response: Response,
+    questions: readonly Question[],
+    decision: Decision,
+  ): Verdict {
+    const descriptions = questions.map(({ description }) => description);
+    const headers = formatHeaders(
+      this.#settings,
+      combineDescriptions(descriptions, decision),
+      decision,
+    );
+    const check = { limiter: this.#options.limiter, questions, decision, headers };
+    const visit = visitOf(request)!;
+    for (const earlier of visit.checks) {
+      const policy = countedByBoth(earlier, check);
+      if (policy !== undefined) reportCountedTwice(this.#settings.warn, policy);
+    }
+    visit.checks = visit.checks.length === 0 ? [check] : [...visit.checks, check];
+    this.#framework.publish?.(request, response, decision, combineHeaders(visit.checks));
+    return decision.allowed ? "proceed" : decision;
+  }
+
+  async #fail(request: Request, response: Response, error: unknown): Promise<Verdict> {
+    // A closed connection has no address any more. That is no fault of the application.
+    const isAboutKey = error instanceof TidegateError && error.field === "key";
+    if (isAboutKey && this.#framework.exchange(request, response).abandoned()) return "gone";
+    throw errorFor(error);
+  }
+}
+
+/** Continues a middleware that takes a callback: proceeds, calls `deny`, or passes an error to `next`. */
+export function follow(
+  verdict: Later<Verdict>,
+  next: (error?: Error) => void,
+  deny: (decision: Decision) => unknown,
+): void {
+  if (verdict === "proceed") next();
+  else {
+    Promise.resolve(verdict)
+      .then((one) => (one === "proceed" ? next() : one === "gone" ? undefined : deny(one)))
+      .catch((error) => next(errorFor(error)));
+  }
+}
+
+/** Returns the header fields of all middlewares that have counted a request. */
+export function headersOf(request: object): Record<string, string> {
+  return { ...combineHeaders(visitOf(request)?.checks ?? []) };
+}
+
+function formatHeaders(
+  { version, legacyHeaders }: Settings,
+  description: PolicyDescription,
+  decision: Decision,
+): RateLimitHeaders {
+  const headers =
+    version === undefined
+      ? retryHeaders(decision, description)
+      : rateLimitHeaders(decision, description, version);
+  if (!legacyHeaders) return headers;
+  const all = { ...headers, ...rateLimitHeaders(decision, description, "legacy") };
+  const seconds = all["X-RateLimit-Reset"];
+  if (legacyHeaders === "unix-time" && seconds !== undefined)
+    all["X-RateLimit-Reset"] = String(
+      Math.ceil(dateAfter(1_000 * Number(seconds)).getTime() / 1_000),
+    );
+  return all;
+}
+
+/** Returns a policy that both checks have charged under the same key. */
+function countedByBoth(first: Check, second: Check): string | undefined {
+  if (first.limiter !== second.limiter) return undefined;
+  const charged = ({ questions }: Check) =>
+    questions.map(({ request }) => request).filter(({ cost }) => cost > 0);
+  return charged(first).find((a) =>
+    charged(second).some((b) => a.policy === b.policy && a.key === b.key),
+  )?.policy;
+}
+
+function validateKey(key: unknown): string {
+  if (typeof key === "string" && key.length > 0) return key;
+  throw new TidegateError(
+    "INVALID_REQUEST",
+    `key must be a non-empty string, and the key function returned ${show(key)}; return a key for every ` +
+      "request, such as clientAddress(req) for anonymous callers, or exclude requests with skip",
+    { field: "key" },
+  );
+}
+
+/** Frameworks take undefined as permission to proceed, and Express also "route" and "router". */
+function errorFor(thrown: unknown): Error {
+  if (typeof thrown === "object" && thrown !== null) return thrown as Error;
+  return new Error(`rateLimit() failed: ${show(thrown)} was thrown, which is not an error`, {
+    cause: thrown,
+  });
+}

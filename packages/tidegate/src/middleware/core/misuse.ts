@@ -1,0 +1,83 @@
+// Detects middlewares that are set up wrongly but seem to work. Each mistake is reported once, with its remedy. Nothing
+// here changes a decision or stops a request.
+
+import type { Warning } from "../../runtime/warnings.ts";
+
+/** Codes of the warnings. Each has a section in docs/middleware.md. */
+export type MisuseCode =
+  | "TIDEGATE_COUNTED_TWICE"
+  | "TIDEGATE_CREATED_PER_REQUEST"
+  | "TIDEGATE_REFUND_WHEN"
+  | "TIDEGATE_TRUST_PROXY_TRUE"
+  | "TIDEGATE_FORWARDED_FOR_IGNORED"
+  | "TIDEGATE_NOT_HTTP";
+
+export type Warn = (warning: Warning) => void;
+
+const messagesByReceiver = new WeakMap<Warn, Set<string>>();
+
+/** Sends a warning, unless `warn` has received it for this `subject` before. */
+export function reportOnce(warn: Warn, code: MisuseCode, message: string, subject = ""): void {
+  const sent = messagesByReceiver.get(warn) ?? new Set();
+  const id = `${code} ${subject}`;
+  if (sent.has(id)) return;
+  messagesByReceiver.set(warn, sent.add(id));
+  warn({ code, message });
+}
+
+export function reportCountedTwice(warn: Warn, policy: string): void {
+  const message =
+    `The policy "${policy}" counted one request twice under the same key, so callers get half of its limit. ` +
+    "The middleware is mounted twice on the path of that request, for instance on the application and on a route: " +
+    "remove one of them, or give each its own policy.";
+  reportOnce(warn, "TIDEGATE_COUNTED_TWICE", message, policy);
+}
+
+const IDENTICAL_REQUESTS = 3;
+const FINGERPRINTS_KEPT = 32;
+
+/** Number of consecutive identical requests that each created a middleware, by fingerprint. */
+const creations = new Map<string, number>();
+const creatingRequests = new WeakSet<object>();
+
+/**
+ * Detects middlewares that are created per request. Call it when a middleware is created, and call the returned
+ * function for each of its requests.
+ *
+ * If a middleware runs right after its creation, a request handler created it. That alone proves nothing: an
+ * application may create one on first use, or one per tenant, and keep it. But it would not create another one for an
+ * identical request. So three identical requests in a row, each with a new middleware, are the proof. A middleware that
+ * first runs after an `await` is not detected. That is better than a false warning.
+ */
+export function watchCreation<Request extends object>(
+  warn: Warn,
+  fingerprintOf: ((request: Request) => string | undefined) | undefined,
+): (request: Request) => void {
+  let state: "new" | "suspect" | "sound" = "new";
+  // Not a timer: Cloudflare Workers forbid timers while a module loads.
+  void Promise.resolve().then(() => {
+    if (state === "new") state = "sound";
+  });
+  return (request) => {
+    const fingerprint = state === "sound" ? undefined : fingerprintOf?.(request);
+    if (fingerprint === undefined) return;
+    if (state === "suspect") {
+      creations.delete(fingerprint);
+      return;
+    }
+    state = "suspect";
+    // Several new middlewares for one request count once.
+    if (creatingRequests.has(request)) return;
+    creatingRequests.add(request);
+    const count = (creations.get(fingerprint) ?? 0) + 1;
+    creations.delete(fingerprint);
+    creations.set(fingerprint, count);
+    if (creations.size > FINGERPRINTS_KEPT) creations.delete(creations.keys().next().value!);
+    if (count === IDENTICAL_REQUESTS) reportOnce(warn, "TIDEGATE_CREATED_PER_REQUEST", PER_REQUEST);
+  };
+}
+
+const PER_REQUEST =
+  "The rate limit middleware is created for every request: each of several identical requests got a new one. If " +
+  "createLimiter() is called there too, every request starts with the full limit, and none is ever denied. Create " +
+  "both once, when the application starts.";

@@ -1,0 +1,159 @@
+// The options of all middlewares. They are checked when a middleware is created, so that mistakes show at start.
+
+import { TidegateError } from "../../errors.ts";
+import type { Limiter } from "../../limiter.ts";
+import { DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "../../options/client-address.ts";
+import { optionError, show, validateNumber, validateOptions } from "../../options/options.ts";
+import { MAX_EVERY, MAX_UNITS } from "../../policy/request.ts";
+import { emitWarning, type Warning } from "../../runtime/warnings.ts";
+import { holdsPermits } from "./ask-limiter.ts";
+import { HEADER_VERSIONS, type HeaderVersion } from "./rate-limit-headers.ts";
+
+/** Returns the caller to count. Undefined and "" are errors. */
+export type KeyFunction<Request> = (
+  request: Request,
+) => string | undefined | Promise<string | undefined>;
+
+/** Options of every middleware. `Name` is the union of the limiter's policy names. */
+export interface CommonOptions<Request, Name extends string = string> {
+  /** A limiter from createLimiter(). Create it once, at start. */
+  readonly limiter: Limiter<Name>;
+  /**
+   * Name of a policy, a list of names, or a function that returns either. A list is decided as one: if one policy
+   * denies, the others are not charged.
+   */
+  readonly policy:
+    | NoInfer<Name>
+    | readonly NoInfer<Name>[]
+    | ((request: Request) => string | readonly string[]);
+  /**
+   * The caller to count: a function, or one for each policy, as in `{ user: (req) => req.user.id }`. Default, also for
+   * the policies that such an object leaves out: the client's address.
+   */
+  readonly key?:
+    | KeyFunction<Request>
+    | { readonly [Policy in NoInfer<Name>]?: KeyFunction<Request> };
+  /** Units that the request costs, in each of its policies. Default 1. */
+  readonly cost?: number | ((request: Request) => number);
+  /** If this returns true, the request is not counted and gets no headers. */
+  readonly skip?: (request: Request) => boolean | Promise<boolean>;
+  /** Length of the IPv6 prefix that counts as one client, 32 to 128 bits. Default 64. */
+  readonly ipv6Prefix?: number;
+  /** Called once for each setting that seems to work but does not. Default: a process warning. */
+  readonly onWarning?: (warning: Warning) => void;
+}
+
+/** Options of the middlewares that can send headers. */
+export interface HeaderOptions {
+  /** Version of RateLimit and RateLimit-Policy. Default true: the newest. False: none; a denial keeps Retry-After. */
+  readonly headers?: boolean | HeaderVersion;
+  /** Sends X-RateLimit-Limit, -Remaining and -Reset: in seconds from now, or as a Unix time. Default false. */
+  readonly legacyHeaders?: boolean | "unix-time";
+}
+
+export const HEADER_OPTIONS = ["headers", "legacyHeaders"];
+
+/** Option of the middlewares whose framework has no setting for proxies. */
+export interface ProxyOptions {
+  /**
+   * Number of proxies in front of the application that append to X-Forwarded-For, 0 to 16. Default 0: the header is
+   * ignored. Set it only if clients cannot reach the application directly.
+   */
+  readonly trustProxy?: number;
+}
+
+/** The options as the shared code reads them. Only the file of each framework calls its callbacks. */
+export interface AnyOptions<Request> extends CommonOptions<Request>, HeaderOptions, ProxyOptions {
+  readonly refundWhen?: unknown;
+}
+
+/** The checked options that have defaults. */
+export interface Settings {
+  readonly version: HeaderVersion | undefined;
+  readonly legacyHeaders: boolean | "unix-time";
+  readonly ipv6Prefix: number;
+  readonly trustProxy: number;
+  readonly warn: (warning: Warning) => void;
+}
+
+const CALLBACKS = ["skip", "onDenied", "refundWhen", "onWarning"];
+const COMMON = ["limiter", "policy", "key", "cost", "ipv6Prefix", ...CALLBACKS];
+
+/**
+ * Checks all options but `policy`.
+ * @param own names of the options that the framework has besides the common ones.
+ * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ */
+export function validateSettings(
+  options: Omit<AnyOptions<never>, "policy">,
+  own: readonly string[],
+): Settings {
+  validateOptions("rateLimit", options, [...COMMON, ...own]);
+  const { limiter, key, cost = 1, headers = own.includes("headers"), trustProxy = 0 } = options;
+  const given: Partial<Limiter> | null | undefined = limiter;
+  if (typeof given?.check !== "function" || typeof given.describe !== "function") {
+    throw optionError("limiter", "a limiter made by createLimiter()", limiter);
+  }
+  if (typeof cost !== "function" && !(Number.isInteger(cost) && cost >= 0 && cost <= MAX_UNITS)) {
+    const expected = `a whole number from 0 to ${MAX_UNITS}, or a function that returns one`;
+    throw optionError("cost", expected, cost);
+  }
+  for (const field of [...CALLBACKS, "onError", "address"])
+    validateFunction(field, Reflect.get(options, field));
+  if (typeof key !== "object" || key === null) validateFunction("key", key);
+  else {
+    for (const [policy, keyOf] of Object.entries(key)) {
+      limiter.describe(policy);
+      validateFunction(`key.${policy}`, keyOf);
+    }
+  }
+  const version = validateSwitch("headers", headers, HEADER_VERSIONS);
+  return {
+    version: version === true ? HEADER_VERSIONS.at(-1) : version || undefined,
+    legacyHeaders: validateSwitch("legacyHeaders", options.legacyHeaders, ["unix-time"]),
+    ipv6Prefix: validateIpv6Prefix("ipv6Prefix", options.ipv6Prefix ?? DEFAULT_IPV6_PREFIX),
+    trustProxy: validateNumber("trustProxy", trustProxy, { least: 0, most: 16, whole: true }),
+    warn: options.onWarning ?? emitWarning,
+  };
+}
+
+/** Returns the option `policy`, or the result of its function, as a list. */
+export function policyList(policy: string | readonly string[]): readonly string[] {
+  if (typeof policy === "string") return [policy];
+  const isList = Array.isArray(policy) && policy.length > 0 && policy.length <= MAX_EVERY;
+  if (isList && new Set(policy).size === policy.length) return policy;
+  const expected = `a policy's name, a list of 1 to ${MAX_EVERY} different names, or a function that returns either`;
+  throw optionError("policy", expected, policy);
+}
+
+/**
+ * Rejects unknown policies, and `refundWhen` for policies with a concurrency limit. Their permits are released anyway,
+ * and units taken from their other limits are not refunded.
+ */
+export function validatePolicy({ limiter, refundWhen }: AnyOptions<never>, policy: string): void {
+  if (!holdsPermits(limiter.describe(policy)) || refundWhen === undefined) return;
+  const message =
+    "refundWhen must be left out for policies with a concurrency limit, whose permits are released when the response " +
+    `ends, got it with ${show(policy)}`;
+  throw new TidegateError("INVALID_OPTION", message, { field: "refundWhen" });
+}
+
+function validateFunction(field: string, value: unknown): void {
+  if (value !== undefined) requireFunction(field, value);
+}
+
+/** @throws TidegateError INVALID_OPTION unless the value is a function. */
+export function requireFunction(field: string, value: unknown): void {
+  if (typeof value !== "function") throw optionError(field, "a function", value);
+}
+
+/** Checks an option that is true, false or one of some words. Default false. */
+function validateSwitch<Word extends string>(
+  field: string,
+  value: boolean | Word | undefined,
+  words: readonly Word[],
+): boolean | Word {
+  if (value === undefined) return false;
+  if (typeof value === "boolean" || words.includes(value)) return value;
+  throw optionError(field, [true, false, ...words].map(show).join(" or "), value);
+}

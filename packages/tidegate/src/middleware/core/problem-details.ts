@@ -1,0 +1,74 @@
+// The body of a denial: a problem document (RFC 9457). It never contains the key, which may be secret or personal, nor
+// the address of the store.
+
+import { type Decision, isCounted } from "../../decision.ts";
+
+export const PROBLEM_MEDIA_TYPE = "application/problem+json";
+
+/** Header fields of a response with a problem document. */
+export const PROBLEM_HEADERS = { "Content-Type": PROBLEM_MEDIA_TYPE, "Cache-Control": "no-store" };
+
+/** A denial because a limit is exceeded, as registered by draft-ietf-httpapi-ratelimit-headers-11 §5.1. */
+export interface QuotaExceededProblem {
+  readonly type: "https://iana.org/assignments/http-problem-types#quota-exceeded";
+  readonly title: string;
+  readonly status: 429;
+  readonly detail: string;
+  /** Names of the exceeded limits, as in `RateLimit-Policy`. */
+  readonly "violated-policies": readonly string[];
+}
+
+/** A denial because the store did not answer or is overloaded, as registered by §5.2 of the draft. */
+export interface ReducedCapacityProblem {
+  readonly type: "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity";
+  readonly title: string;
+  readonly status: 503;
+  readonly detail: string;
+}
+
+/** Describes a denial: an exceeded quota, or reduced capacity if nothing was counted and a retry may succeed. */
+export function denialProblem(decision: Decision): QuotaExceededProblem | ReducedCapacityProblem {
+  const { retryAfterMs } = decision;
+  // A denial is "fail-open" only if another part of its request was, so a limit has denied it.
+  return !isCounted(decision) && decision.source !== "fail-open" && retryAfterMs !== null
+    ? reducedCapacityProblem(retryAfterMs)
+    : quotaExceededProblem(decision);
+}
+
+function reducedCapacityProblem(retryAfterMs: number): ReducedCapacityProblem {
+  return {
+    type: "https://iana.org/assignments/http-problem-types#temporary-reduced-capacity",
+    title: "Request cannot be satisfied due to temporary server capacity constraints",
+    status: 503,
+    detail: `The rate limiter is temporarily unavailable; ${helps(retryAfterMs)}.`,
+  };
+}
+
+/** The seconds in `detail` are those of `Retry-After`. */
+function quotaExceededProblem(decision: Decision): QuotaExceededProblem {
+  return {
+    type: "https://iana.org/assignments/http-problem-types#quota-exceeded",
+    title: "Request cannot be satisfied as assigned quota has been exceeded",
+    status: 429,
+    detail: detailOf(decision),
+    "violated-policies": [decision.limitName],
+  };
+}
+
+function detailOf({ limitName, limit, remaining, retryAfterMs }: Decision): string {
+  // Only a blocked key has a limit of 0.
+  if (limit === 0) return `Requests of this caller are blocked; ${helps(retryAfterMs)}.`;
+  if (retryAfterMs === null) {
+    return `The request costs more than the limit "${limitName}" of ${limit} can ever admit; ${helps(null)}.`;
+  }
+  return (
+    `The limit "${limitName}" of ${limit} has ${remaining} left, which is less than the request costs; ` +
+    `${helps(retryAfterMs)}.`
+  );
+}
+
+function helps(retryAfterMs: number | null): string {
+  if (retryAfterMs === null) return "waiting does not help";
+  const seconds = Math.max(1, Math.ceil(retryAfterMs / 1_000));
+  return `try again in ${seconds} ${seconds === 1 ? "second" : "seconds"}`;
+}

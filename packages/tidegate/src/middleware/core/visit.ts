@@ -1,0 +1,36 @@
+// The state that all middlewares on the path of one request share.
+
+import type { Decision } from "../../decision.ts";
+import type { Limiter } from "../../limiter.ts";
+import type { Question } from "./ask-limiter.ts";
+import type { Answer } from "./combined-headers.ts";
+import type { Settings } from "./options.ts";
+
+/** The answer of one middleware, and its charges. */
+export interface Check extends Answer {
+  readonly limiter: Limiter;
+  readonly questions: readonly Question[];
+}
+
+export interface Visit {
+  /** Settings of the latest middleware, for `clientAddress()`. */
+  settings: Settings;
+  checks: readonly Check[];
+}
+
+// A property of the request, because a WeakMap with an entry for each request burdens the garbage collector.
+const VISIT = Symbol("tidegate");
+type Visited = { [VISIT]?: Visit | undefined };
+
+export function visitOf(request: object): Visit | undefined {
+  return (request as Visited)[VISIT];
+}
+
+export function setVisit(request: object, visit: Visit | undefined): void {
+  (request as Visited)[VISIT] = visit;
+}
+
+/** Returns the decision of the last middleware that counted the request. */
+export function lastDecision(request: object): Decision | undefined {
+  return visitOf(request)?.checks.at(-1)?.decision;
+}

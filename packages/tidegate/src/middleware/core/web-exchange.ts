@@ -1,0 +1,157 @@
+// The standard Request and Response, for "tidegate/fetch", "tidegate/next" and "tidegate/hono".
+
+import type { Decision } from "../../decision.ts";
+import { systemTimer } from "../../runtime/system.ts";
+import { forwardedKey } from "./client.ts";
+import { ManualExchange, type Outcome } from "./exchange.ts";
+import { HEADER_OPTIONS } from "./options.ts";
+import { denialProblem, PROBLEM_HEADERS } from "./problem-details.ts";
+import { visitOf } from "./visit.ts";
+
+/** How a request ended. */
+export interface WebOutcome extends Outcome {
+  /** Status of the response; 500 if the handler threw, 499 if the client disconnected before there was one. */
+  readonly status: number;
+}
+
+/** The status that nginx logs for a client that has disconnected. */
+export const CLIENT_GONE = 499;
+
+/** A body without a reader after this time was discarded, for example by an outer middleware. */
+const UNREAD_MS = 1_000;
+
+/** Time for a client of the service to release a permit or to refund, after the response. */
+const LINGER_MS = 2_000;
+
+/** The third argument of a handler in Cloudflare Workers. */
+interface WorkerContext {
+  waitUntil?(work: Promise<void>): void;
+}
+
+/** An exchange that ends with the last byte of the response, or when the request's signal aborts. */
+export class WebExchange extends ManualExchange<WebOutcome> {
+  readonly #request: Request;
+  #status = CLIENT_GONE;
+  readonly #context: () => unknown;
+
+  /** @param context returns the WorkerContext, if there is one. */
+  constructor(request: Request, context: () => unknown) {
+    super();
+    this.#request = request;
+    this.#context = context;
+  }
+
+  override end(outcome: WebOutcome): void {
+    // Without this, a Worker cancels all calls of a request with its response.
+    if (this.isWatched) {
+      const context = this.#context() as WorkerContext | undefined;
+      context?.waitUntil?.(new Promise((resolve) => systemTimer.after(LINGER_MS, resolve)));
+    }
+    super.end(outcome);
+  }
+
+  /** Listens for a disconnect. Only on demand, because servers create the signal on first use. */
+  listen(): this {
+    const { signal } = this.#request;
+    if (signal.aborted) this.#finish(false);
+    else signal.addEventListener("abort", () => this.#finish(false), { once: true });
+    return this;
+  }
+
+  /** Returns the response to send: the same one, unless a permit or a refund waits for its end. */
+  until(response: Response): Response {
+    if (!this.isWatched) return response;
+    // Headers first: Bun derives Content-Type from the body only until `body` is read.
+    const { status, statusText, headers, body } = response;
+    this.#status = status;
+    if (body === null || this.#request.method === "HEAD") {
+      this.#finish(true);
+      return response;
+    }
+    // With room for two chunks, a body that is no stream ends at once, even if nobody reads it.
+    const { readable, writable } = new TransformStream({}, undefined, { highWaterMark: 2 });
+    body.pipeTo(writable).then(
+      () => this.#finish(true),
+      () => this.#finish(false),
+    );
+    this.onceOver(systemTimer.after(UNREAD_MS, () => readable.locked || this.#finish(false)));
+    return new Response(readable, { status, statusText, headers });
+  }
+
+  #finish(sent: boolean): void {
+    this.end({ status: this.#status, sent });
+  }
+}
+
+/** The part of a `Framework` that these entry points share. */
+export const WEB = {
+  options: [...HEADER_OPTIONS, "trustProxy", "address"],
+  exchange: (_request: unknown, exchange: WebExchange) => exchange.listen(),
+  outcome: (exchange: WebExchange) => exchange.outcome,
+};
+
+/** See `Framework.fingerprint`. A request from the network has a Host header. */
+export function fingerprintOf({ method, url, headers }: Request): string | undefined {
+  return headers.has("host") ? [method, url, ...headers].join("\n") : undefined;
+}
+
+/** The second argument of a handler in @hono/node-server, Deno and Bun. */
+interface Server {
+  readonly incoming?: { readonly socket?: { readonly remoteAddress?: string } };
+  readonly remoteAddr?: { readonly hostname?: string };
+  requestIP?(request: Request): { readonly address: string } | null;
+}
+
+/** The client of a request. */
+export interface WebClient {
+  readonly request: Request;
+  /** The second argument of the handler. */
+  readonly server: unknown;
+  /** Calls the option `address`, if it is set. */
+  readonly address: (() => unknown) | undefined;
+}
+
+/** Returns the key for a client. `visitor` is the object that the guard receives. */
+export function webKey(visitor: object, { request, server, address }: WebClient): string {
+  const forwardedFor = request.headers.get("x-forwarded-for");
+  // Only on Cloudflare: anywhere else, clients could set that header themselves.
+  const isWorker = globalThis.navigator?.userAgent === "Cloudflare-Workers";
+  if (address !== undefined || isWorker) {
+    const peer = address === undefined ? request.headers.get("cf-connecting-ip") : address();
+    // The platform's proxy always sends X-Forwarded-For, which deserves no warning.
+    return forwardedKey(
+      visitor,
+      peer,
+      visitOf(visitor)?.settings.trustProxy ? forwardedFor : undefined,
+    );
+  }
+  const known = server as Server | undefined;
+  const peer =
+    known?.incoming?.socket?.remoteAddress ??
+    known?.remoteAddr?.hostname ??
+    known?.requestIP?.(request)?.address;
+  return forwardedKey(visitor, peer, forwardedFor);
+}
+
+/** Creates the default answer to a denied request. */
+export function denialResponse(decision: Decision): Response {
+  const problem = denialProblem(decision);
+  return new Response(JSON.stringify(problem), {
+    status: problem.status,
+    headers: { ...PROBLEM_HEADERS },
+  });
+}
+
+/** Sets header fields. Copies a response whose headers are immutable, as those of fetch() and redirect() are. */
+export function withHeaders(response: Response, headers: Record<string, string>): Response {
+  const set = (target: Response) => {
+    for (const name in headers) target.headers.set(name, headers[name]!);
+    return target;
+  };
+  try {
+    return set(response);
+  } catch {
+    // An upgrade to WebSocket and Response.error() cannot be copied.
+    return response.status < 200 ? response : set(new Response(response.body, response));
+  }
+}

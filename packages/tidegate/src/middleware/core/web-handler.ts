@@ -1,0 +1,99 @@
+// Wraps a function from Request to Response, for "tidegate/fetch" and "tidegate/next".
+
+import type { Decision } from "../../decision.ts";
+import { Guard, headersOf } from "./guard.ts";
+import type { CommonOptions, HeaderOptions, ProxyOptions } from "./options.ts";
+import { lastDecision, setVisit } from "./visit.ts";
+import {
+  CLIENT_GONE,
+  denialResponse,
+  fingerprintOf,
+  WEB,
+  type WebClient,
+  WebExchange,
+  type WebOutcome,
+  webKey,
+  withHeaders,
+} from "./web-exchange.ts";
+
+/** Options of `withRateLimit()`. `Input` and `Rest` are the parameters of the handler. */
+export interface RateLimitOptions<
+  Name extends string = string,
+  Input extends Request = Request,
+  Rest extends unknown[] = unknown[],
+> extends CommonOptions<Input, Name>,
+    HeaderOptions,
+    ProxyOptions {
+  /** Returns the client's IP address. Default: the address from Bun, Deno, Cloudflare Workers or @hono/node-server. */
+  readonly address?: (request: Input, ...rest: Rest) => string | null | undefined;
+  /** Returns a response instead of the default 429 or 503, or lets the request proceed by returning `next()`. */
+  readonly onDenied?: (
+    request: Input,
+    decision: Decision,
+    next: () => Promise<Response>,
+  ) => Response | Promise<Response>;
+  /** Called once, when the body has ended or the client has disconnected. Return true to refund the request. */
+  readonly refundWhen?: (request: Input, outcome: WebOutcome) => boolean;
+}
+
+/** The requests in progress. */
+const clients = new WeakMap<Request, WebClient>();
+
+/** Limits a handler, which also receives the exchange. */
+export function limitHandler<Input extends Request, Rest extends unknown[]>(
+  handler: (request: Input, rest: Rest, exchange: WebExchange) => Promise<Response>,
+  options: RateLimitOptions<string, Input, Rest>,
+): (request: Input, ...rest: Rest) => Promise<Response> {
+  const guard = new Guard<Input, WebExchange>(
+    { ...WEB, clientAddress, fingerprint: fingerprintOf },
+    options,
+  );
+  const { address, onDenied } = options;
+  return async function rateLimited(request, ...rest) {
+    const outer = clients.get(request);
+    // Tests often send the same Request again.
+    if (outer === undefined) setVisit(request, undefined);
+    const server = rest[0] ?? outer?.server;
+    clients.set(request, {
+      request,
+      server,
+      address: address ? () => address(request, ...rest) : outer?.address,
+    });
+    const exchange = new WebExchange(request, () => rest[1]);
+    const next = () => handler(request, rest, exchange);
+    try {
+      const verdict = await guard.decide(request, exchange);
+      if (verdict === "gone") return new Response(null, { status: CLIENT_GONE });
+      const response =
+        verdict === "proceed"
+          ? await next()
+          : ((await onDenied?.(request, verdict, next)) ?? denialResponse(verdict));
+      if (response !== undefined) return exchange.until(withHeaders(response, headersOf(request)));
+      // After an upgrade to WebSocket, a handler of Bun returns nothing.
+      exchange.end({ status: 101, sent: true });
+      return response;
+    } catch (error) {
+      exchange.end({ status: 500, sent: true });
+      throw error;
+    } finally {
+      if (outer === undefined) clients.delete(request);
+    }
+  };
+}
+
+/**
+ * Returns the default key: the client's IPv4 address, or the prefix of its IPv6 address. A key function can use it for
+ * anonymous callers. It follows the options `trustProxy` and `address` of `withRateLimit()`.
+ * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
+ */
+export function clientAddress(request: Request): string {
+  return webKey(
+    request,
+    clients.get(request) ?? { request, server: undefined, address: undefined },
+  );
+}
+
+/** Returns the decision of the last rate limiter that ran. Undefined if the request was skipped. */
+export function decisionOf(request: Request): Decision | undefined {
+  return lastDecision(request);
+}

@@ -1,0 +1,145 @@
+// The limiter behind a drop-in store. The other library passes its numbers with each call, so they are `ownLimits`.
+
+import { createLimiter } from "../../create-limiter.ts";
+import type { Decision } from "../../decision.ts";
+import { TidegateError } from "../../errors.ts";
+import type { CheckRequest, Limiter } from "../../limiter.ts";
+import { MAX_DURATION_MS } from "../../options/duration.ts";
+import { optionError, validateOptions, validateWord } from "../../options/options.ts";
+import {
+  type LimitOption,
+  slidingLog,
+  slidingWindow,
+  windowFromFirstRequest,
+} from "../../policy/limits.ts";
+import type { PolicyOptions } from "../../policy/policy.ts";
+import { MAX_UNITS } from "../../policy/request.ts";
+import type { Store } from "../../ports/store.ts";
+
+/** Options of all drop-in stores. */
+export interface DropInOptions {
+  /** Keeps the counts: `redisStore({ url })` of "tidegate/redis". Several drop-in stores can share one. */
+  readonly store: Store;
+  /** Separates the counts of limiters that have the same numbers. It must be equal on all nodes. Default "". */
+  readonly prefix?: string;
+  /** Timeout of a call to the store, "1ms" to "1s". Default "1s". */
+  readonly deadline?: string | number;
+  /** If the store does not answer: "error", the default, passes STORE_UNAVAILABLE to the library; "allow" admits. */
+  readonly onStoreFailure?: "error" | "allow";
+}
+
+/** The numbers of one call. */
+export interface Rule {
+  readonly windowMs: number;
+  /** Most hits in a window. By default, all hits are counted, and none is denied. */
+  readonly limit?: number;
+  /** Whether the window slides. By default, the first hit of a key starts it. */
+  readonly slides?: boolean;
+  /** Number of hits to add or remove. Default 1. */
+  readonly cost?: number;
+  /** How long a denial blocks the key. Default 0. */
+  readonly blockMs?: number;
+}
+
+/** The numbers may come from a function of the request, so their cache is bounded. */
+const MAX_RULES = 1_000;
+/** Above this limit, a log of all hits would take too much memory. */
+const MAX_LOGGED = 10_000;
+
+export class Counter {
+  readonly #name: string;
+  readonly #options: DropInOptions;
+  readonly #policy: PolicyOptions;
+  #limiter!: Limiter;
+  #isOpen = false;
+  readonly #limits = new Map<string, readonly LimitOption[]>();
+  readonly #blockingPolicies = new Set<string>();
+
+  /** @param name of the other library; it becomes the name of the policy. */
+  constructor(name: string, options: DropInOptions) {
+    validateOptions(`the store for ${name}`, options, [
+      "store",
+      "prefix",
+      "deadline",
+      "onStoreFailure",
+    ]);
+    const { store, prefix = "", deadline = "1s", onStoreFailure = "error" } = options;
+    if (store === undefined) throw optionError("store", "a store made by redisStore()", store);
+    if (typeof prefix !== "string") throw optionError("prefix", "a string", prefix);
+    validateWord("onStoreFailure", onStoreFailure, ["error", "allow"]);
+    this.#name = name;
+    this.#options = { store, prefix, onStoreFailure };
+    this.#policy = { limits: [limitOf({ windowMs: 60_000 })], deadline };
+    this.open();
+  }
+
+  /** Opens the counter again after close(), because tests start one application several times. */
+  open(): void {
+    if (this.#isOpen) return;
+    this.#limiter = createLimiter({
+      store: this.#options.store,
+      policies: { [this.#name]: this.#policy },
+    });
+    this.#blockingPolicies.clear();
+    this.#isOpen = true;
+  }
+
+  /** Adds a hit, reads the count, or removes a hit. `key` has the parts that identify the count. */
+  async call(
+    method: "check" | "peek" | "refund",
+    key: readonly unknown[],
+    rule: Rule,
+  ): Promise<Decision & { readonly hits: number }> {
+    const decision = await this.#limiter[method](this.#requestOf(key, rule));
+    if (decision.source === "fail-open" && this.#options.onStoreFailure === "error") {
+      throw new TidegateError("STORE_UNAVAILABLE", "the store of the rate limiter does not answer");
+    }
+    // A hit that the store has missed counts as the first.
+    return {
+      ...decision,
+      hits: Math.max(decision.limit - decision.remaining, method === "check" ? 1 : 0),
+    };
+  }
+
+  reset(key: readonly unknown[]): Promise<void> {
+    return this.#limiter.reset({ policy: this.#name, key: this.#keyOf(key) });
+  }
+
+  close(): Promise<void> {
+    this.#isOpen = false;
+    return this.#limiter.close();
+  }
+
+  #keyOf(parts: readonly unknown[]): string {
+    return JSON.stringify([this.#options.prefix, ...parts.map(String)]);
+  }
+
+  #requestOf(key: readonly unknown[], rule: Rule): CheckRequest {
+    const { windowMs, limit, slides, cost = 1, blockMs = 0 } = rule;
+    if (this.#limits.size + this.#blockingPolicies.size >= MAX_RULES) {
+      // The counts stay in the store.
+      for (const name of this.#blockingPolicies) this.#limiter.deletePolicy(name);
+      this.#blockingPolicies.clear();
+      this.#limits.clear();
+    }
+    const numbers = `${limit}/${windowMs}/${slides}`;
+    if (!this.#limits.has(numbers)) this.#limits.set(numbers, [limitOf(rule)]);
+    const policy = blockMs > 0 ? `${this.#name}-${durationOf(blockMs)}` : this.#name;
+    if (blockMs > 0 && !this.#blockingPolicies.has(policy)) {
+      this.#limiter.setPolicy(policy, { ...this.#policy, blockFor: durationOf(blockMs) });
+      this.#blockingPolicies.add(policy);
+    }
+    return { policy, key: this.#keyOf(key), cost, ownLimits: this.#limits.get(numbers)! };
+  }
+}
+
+function limitOf({ limit = MAX_UNITS, windowMs, slides }: Rule): LimitOption {
+  const options = { limit: Math.min(Math.floor(limit), MAX_UNITS), window: durationOf(windowMs) };
+  if (!slides || limit >= MAX_UNITS) return windowFromFirstRequest(options);
+  return limit <= MAX_LOGGED ? slidingLog(options) : slidingWindow(options);
+}
+
+/** The other libraries accept any number, such as Number.MAX_SAFE_INTEGER for "for ever". */
+function durationOf(milliseconds: number): number {
+  return Math.min(Math.max(Math.ceil(milliseconds), 1), MAX_DURATION_MS);
+}

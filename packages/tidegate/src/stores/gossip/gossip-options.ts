@@ -1,0 +1,78 @@
+// The options of `gossip()`, and their validation.
+
+import { validateDuration } from "../../options/duration.ts";
+import {
+  optionError,
+  positiveInteger,
+  validateNumber,
+  validateOptions,
+} from "../../options/options.ts";
+import type { Transport } from "../../ports/transport.ts";
+import { MAX_ADDRESS } from "./message.ts";
+
+/** Options of the coordination "gossip". */
+export interface GossipOptions {
+  /** Carries the messages, and lists the members of the cluster. */
+  readonly transport: Transport;
+  /** How often a node exchanges counts with others of its region, "10ms" to "1m"; default "100ms". */
+  readonly interval?: string | number;
+  /** Number of nodes to exchange counts with in each round, 1 to 16; default 2. */
+  readonly fanout?: number;
+  /** How often regions exchange counts, through two nodes of each; at least `interval`, default "1s". */
+  readonly regionInterval?: string | number;
+  /**
+   * A text of at least 16 characters that all nodes share. It signs all messages, and unsigned ones are refused. If
+   * left out, every message is accepted, which is safe only in a private network.
+   */
+  readonly secret?: string | undefined;
+  /** The largest message in bytes, 1,024 to 4,000,000; default 1,048,576. Later messages carry the rest. */
+  readonly maxMessageBytes?: number;
+}
+
+/** The validated options. */
+export type CheckedGossip = Readonly<ReturnType<typeof validateGossip>>;
+
+const OPTIONS = ["transport", "interval", "fanout", "regionInterval", "secret", "maxMessageBytes"];
+const MESSAGE_BYTES = { least: 1_024, most: 4_000_000, whole: true };
+
+/** @throws TidegateError INVALID_OPTION naming the option. */
+export function validateGossip(options: GossipOptions) {
+  validateOptions("gossip", options, OPTIONS);
+  const { transport, interval = 100, fanout = 2, maxMessageBytes = 1_048_576, secret } = options;
+  validateTransport(transport);
+  if (secret !== undefined && (typeof secret !== "string" || secret.length < 16)) {
+    // The error must not contain the secret.
+    throw optionError(
+      "gossip.secret",
+      "a text of at least 16 characters",
+      `${String(secret).length} characters`,
+    );
+  }
+  const intervalMs = validateDuration("gossip.interval", interval, upToMinute(10));
+  const { regionInterval = Math.max(1_000, intervalMs) } = options;
+  const regionIntervalMs = validateDuration(
+    "gossip.regionInterval",
+    regionInterval,
+    upToMinute(intervalMs),
+  );
+  positiveInteger("gossip.fanout", fanout, 16);
+  validateNumber("gossip.maxMessageBytes", maxMessageBytes, MESSAGE_BYTES);
+  return { transport, intervalMs, fanout, regionIntervalMs, secret, maxMessageBytes };
+}
+
+function validateTransport(transport: Transport): void {
+  const methods = ["open", "send", "members", "close"] as const;
+  if (!methods.every((method) => typeof transport?.[method] === "function")) {
+    const expected = "a transport with address, open(), send(), members() and close()";
+    throw optionError("gossip.transport", expected, transport);
+  }
+  const { address } = transport;
+  if (typeof address !== "string" || address.length > MAX_ADDRESS) {
+    const expected = `a text of at most ${MAX_ADDRESS} characters`;
+    throw optionError("gossip.transport.address", expected, address);
+  }
+}
+
+function upToMinute(leastMs: number) {
+  return { range: `from ${leastMs}ms to 1m`, leastMs, mostMs: 60_000 };
+}

@@ -1,0 +1,355 @@
+// Runs the gossip rounds of a node: chooses the peers to ask, answers their messages, joins the cluster and leaves it.
+
+import { type Timer, waitAtMost } from "../../ports/timer.ts";
+import { ByteWriter } from "./bytes.ts";
+import type { CheckedGossip } from "./gossip-options.ts";
+import { type Header, MAX_VERSION, type MessageKind, MessageWriter } from "./message.ts";
+import type { NodeContext } from "./node-context.ts";
+import type { Peers } from "./peers.ts";
+import type { Publisher } from "./publisher.ts";
+import type { Register } from "./register.ts";
+import type { ReceivedMessage, Replica } from "./replica.ts";
+import { RequestQueue } from "./request-queue.ts";
+import type { SignedTransport } from "./signed-transport.ts";
+
+/** Options of a gossiper. */
+export interface GossiperOptions {
+  readonly gossip: CheckedGossip;
+  readonly replica: Replica;
+  readonly peers: Peers;
+  readonly publisher: Publisher;
+  readonly transport: SignedTransport;
+  readonly timer: Timer;
+  /** Called before a message is read. */
+  readonly eachMessage: () => void;
+  /** Called in each round, after changed counts were published. */
+  readonly eachRound: () => void;
+}
+
+/** Nodes of a region that exchange counts with other regions. */
+const BRIDGES = 2;
+
+/** Longest wait for an answer before the next request, in rounds. */
+const MAX_TIMEOUT_ROUNDS = 2;
+
+/** Follow-up requests to one node in a round, if its counts do not fit one message. */
+const MAX_FOLLOW_UPS = 16;
+
+/** Nodes that are away and that a joining node asks in each round. */
+const MAX_PROBES = 16;
+
+/** Joining ends after ten rounds or this time, whichever is longer. */
+const JOIN_MS = 2_000;
+
+/** Longest wait for a confirmation when the node leaves. */
+const LEAVE_MS = 500;
+const LEAVE_STEP_MS = 20;
+/** A leaving node asks a peer again if there was no answer for this time, in microseconds. */
+const ASK_AGAIN_US = 50_000;
+
+/** Range of the random zero of the timestamps: 142 years, so that the timestamps of two runs practically never meet. */
+const TIMESTAMP_RANGE_US = 2 ** 52;
+
+/** Runs the gossip rounds of one node. */
+export class Gossiper {
+  readonly #context: NodeContext;
+  readonly #options: GossiperOptions;
+  readonly #requests: RequestQueue;
+  /** Buffer of all outgoing messages. Each one is sent before the next is written. */
+  readonly #writer = new ByteWriter();
+  #cancel: (() => void) | undefined;
+  /** Whether the transport is open. */
+  #isOpen = false;
+  #isClosed = false;
+  #isLeaving = false;
+  #nextFarAt = Number.NEGATIVE_INFINITY;
+  #joinUntil = Number.POSITIVE_INFINITY;
+  /** Addresses that have sent all their counts since this node began to join. */
+  readonly #received = new Set<string>();
+  readonly #joining = Promise.withResolvers<void>();
+  /** Resolves when the node has received the existing counts, or has waited long enough. */
+  readonly joined = this.#joining.promise;
+  /** Resolves when a peer confirms that this node has left. */
+  readonly #departure = Promise.withResolvers<void>();
+  /** While the node leaves: time of the last request or answer, by address. */
+  readonly #contactedAt = new Map<string, number>();
+  /** Follow-up requests in the present round, by address. */
+  readonly #followUps = new Map<string, number>();
+  /** Zero of the timestamps in messages. Random, so that timestamps of an earlier run are out of range. */
+  readonly #timestampZero: number;
+  readonly #startedAt: number;
+
+  constructor(context: NodeContext, options: GossiperOptions) {
+    this.#context = context;
+    this.#options = options;
+    const { steady, random } = context;
+    this.#startedAt = steady();
+    this.#timestampZero = this.#startedAt - Math.floor(random.next() * TIMESTAMP_RANGE_US) - 1;
+    const { intervalMs, fanout } = options.gossip;
+    this.#requests = new RequestQueue({
+      ...{ timer: options.timer, steady, send: (address) => this.#ask(address) },
+      ...{ timeoutMs: intervalMs / fanout, maxTimeoutMs: MAX_TIMEOUT_ROUNDS * intervalMs },
+    });
+  }
+
+  /**
+   * Starts the rounds at once, and the exchange of messages when the transport is open.
+   * @throws the transport's error if it cannot be opened. The node then works alone.
+   */
+  async open(): Promise<void> {
+    this.#round();
+    try {
+      await this.#options.transport.open((message) => this.#receive(message));
+    } catch (error) {
+      this.#setJoined();
+      throw error;
+    }
+    if (this.#isLeaving) return;
+    this.#isOpen = true;
+    const joinMs = Math.max(JOIN_MS, 10 * this.#options.gossip.intervalMs);
+    this.#joinUntil = this.#context.steady() + 1_000 * joinMs;
+    this.#cancel?.();
+    this.#round();
+  }
+
+  /** Sends the remaining counts to a peer, and closes the transport. */
+  async close(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#cancel?.();
+    this.#requests.stop();
+    this.#isLeaving = true;
+    await this.#leave();
+    this.#isClosed = true;
+    this.#setJoined();
+    await this.#options.transport.close();
+  }
+
+  #round(): void {
+    const { steady, cluster, random } = this.#context;
+    const { gossip, publisher, peers, eachRound, timer, replica } = this.#options;
+    if (this.#isLeaving) return;
+    const now = steady();
+    // Vary the interval, so that nodes that started together do not stay in step.
+    const nextMs = gossip.intervalMs * (0.9 + 0.2 * random.next());
+    this.#cancel = timer.after(nextMs, () => this.#round());
+    cluster.round += 1;
+    cluster.nextRoundAt = now + 1_000 * nextMs;
+    replica.own.asOf = now;
+    publisher.publish(now);
+    peers.refresh(now);
+    this.#followUps.clear();
+    if (this.#isOpen) {
+      // Also ask nodes that are away, and own addresses that may belong to another node by now.
+      const away = this.#chooseRandom(peers.away(), cluster.hasJoined ? 1 : MAX_PROBES);
+      for (const address of [...away, ...peers.startOwnAddressChecks(now)]) this.#request(address);
+      this.#requests.start(this.#chooseTargets(now), nextMs);
+      if (now > this.#joinUntil || cluster.nodes === 1) this.#setJoined();
+    }
+    eachRound();
+  }
+
+  /** Returns the nodes to ask, in order: some of this region, and every `regionInterval` one of each other region. */
+  #chooseTargets(now: number): string[] {
+    const { peers, gossip, replica } = this.#options;
+    const near = this.#chooseRandom(peers.near(), gossip.fanout);
+    if (now < this.#nextFarAt) return near;
+    this.#nextFarAt = now + 1_000 * gossip.regionIntervalMs;
+    const isBridge = peers.nearInstances().indexOf(replica.own.instance) < BRIDGES;
+    if (!isBridge) return near;
+    const far = [...peers.far().values()].flatMap((addresses) => this.#chooseRandom(addresses, 1));
+    // Other regions go first: a round may end before its last requests, and near nodes are asked again in the next one.
+    return [...far, ...near];
+  }
+
+  #chooseRandom(addresses: readonly string[], count: number): string[] {
+    const { random } = this.#context;
+    const rest = [...addresses];
+    return Array.from({ length: Math.min(count, rest.length) }, () => {
+      const index = Math.floor(random.next() * rest.length);
+      const chosen = rest[index]!;
+      rest[index] = rest[0]!;
+      rest.shift();
+      return chosen;
+    });
+  }
+
+  /** Sends a request whose answer the queue waits for. */
+  #ask(address: string): void {
+    this.#requests.expectAnswer(address);
+    this.#request(address);
+  }
+
+  #request(address: string): void {
+    const writer = this.#startMessage("syn", address);
+    writer.end(false);
+    this.#options.transport.send(address, writer.bytes);
+  }
+
+  #receive(message: Uint8Array): void {
+    if (this.#isClosed) return;
+    const { peers, replica, eachMessage } = this.#options;
+    const { own } = replica;
+    const now = this.#context.steady();
+    eachMessage();
+    const received = replica.receive(message, now, (timestamp) => this.#timeOf(timestamp));
+    const { header, versions } = received;
+    if (header.instance === own.instance) {
+      peers.addOwnAddress(header.to, now);
+      return;
+    }
+    // Recorded by an attacker, or meant for the previous run of this node.
+    if (header.kind !== "syn" && !received.isAnswer) return;
+    peers.addAlias(header.askedAddress, header.address);
+    const ownVersion = versions.get(own.instance) ?? 0;
+    // A peer has a higher version of this node than the node itself: the process was restored to an earlier state, or
+    // the message is forged.
+    if (ownVersion > own.version && ownVersion <= MAX_VERSION) own.raiseVersion(ownVersion);
+    const node = replica.find(header.instance);
+    const wasAway = node?.isAway !== false;
+    if (header.kind === "syn") {
+      // Ask a node that has just appeared at once. Its answer contains all counts, so the ack may decline a push.
+      if (wasAway) this.#followUp(header.address);
+      this.#answer("ack", received);
+      return;
+    }
+    this.#requests.recordAnswer(header.askedAddress, message.length);
+    if (wasAway && node !== undefined && !peers.isAway(node, now)) peers.refresh(now);
+    if (header.kind === "ack") this.#receiveAck(received);
+    if (!this.#isLeaving) this.#requests.sendNext();
+  }
+
+  /** Pushes the counts that a node lacks according to its answer, and asks again if the answer was incomplete. */
+  #receiveAck(received: ReceivedMessage): void {
+    const { header, versions, isComplete } = received;
+    const { own } = this.#options.replica;
+    // Push before the next request: the node's next digest then includes these counts, and they are not sent twice.
+    const isPushed = (!header.declinesPush || this.#isLeaving) && this.#answer("push", received);
+    if (isComplete) this.#recordComplete(header);
+    else this.#followUp(header.address);
+    if (!this.#isLeaving) return;
+    this.#contactedAt.set(header.askedAddress, this.#context.steady());
+    if ((versions.get(own.instance) ?? 0) >= own.version) this.#departure.resolve();
+    else if (!isPushed) this.#followUp(header.address);
+  }
+
+  /**
+   * Records that a node has sent all its counts. This node has then joined if the other one is of the same region and
+   * has joined itself, or if all nodes have sent theirs.
+   */
+  #recordComplete({ address, region, hasJoined }: Header): void {
+    if (this.#context.cluster.hasJoined) return;
+    const { peers, replica } = this.#options;
+    this.#received.add(address);
+    const isEnough = hasJoined && region === replica.own.region;
+    if (isEnough || peers.addresses().every((one) => this.#received.has(one))) this.#setJoined();
+  }
+
+  #followUp(address: string): void {
+    const count = this.#followUps.get(address) ?? 0;
+    if (count >= MAX_FOLLOW_UPS) return;
+    this.#followUps.set(address, count + 1);
+    this.#ask(address);
+  }
+
+  /** Sends the counts that a node lacks, and returns whether all of them fitted. */
+  #answer(kind: MessageKind, { header, versions }: ReceivedMessage): boolean {
+    const { replica, transport } = this.#options;
+    const isFar = header.region !== replica.own.region;
+    // If another node is already sending its counts, a push would repeat them.
+    const declinesPush = kind === "ack" && this.#requests.isBusy;
+    if (kind === "ack" && !declinesPush && !isFar && this.#isBehind(versions)) {
+      this.#requests.expectAnswer(header.address);
+    }
+    const writer = this.#startMessage(kind, header.address, header, declinesPush);
+    const emptyLength = writer.bytes.length + 1;
+    const isComplete = replica.writeDeltas(writer, versions, (node, register) => {
+      // A region has the latest counts of its own nodes, and needs none for limits that are split by region.
+      return !isFar || (node.region !== header.region && !isRegional(register));
+    });
+    if (kind === "ack" || writer.bytes.length > emptyLength) {
+      transport.send(header.address, writer.bytes);
+    }
+    return isComplete;
+  }
+
+  /** Whether a node with these versions has newer counts than this one. */
+  #isBehind(versions: ReadonlyMap<string, number>): boolean {
+    return [...versions].some(([instance, version]) => {
+      return version > (this.#options.replica.find(instance)?.version ?? 0);
+    });
+  }
+
+  #startMessage(
+    kind: MessageKind,
+    to: string,
+    answered?: Header,
+    declinesPush = false,
+  ): MessageWriter {
+    const { replica, gossip } = this.#options;
+    const { instance, address, region } = replica.own;
+    const now = this.#context.steady();
+    replica.own.asOf = now;
+    const header = {
+      ...{ kind, instance, address, region, to, hasJoined: this.#context.cluster.hasJoined },
+      ...{ askedAddress: answered?.to ?? "", declinesPush },
+      timestamp: Math.floor(now - this.#timestampZero),
+      echo: answered?.timestamp ?? 0,
+    };
+    const writer = new MessageWriter(this.#writer, header, now, gossip.maxMessageBytes);
+    writer.digest(kind === "push" ? [] : [...replica.nodes()].filter(({ version }) => version > 0));
+    return writer;
+  }
+
+  /**
+   * Returns when this node wrote the message with a given timestamp; -Infinity if it wrote none. The answer to it was
+   * written later, so the ages in the answer are counted from this time. Counted from its arrival, slow messages would
+   * look too recent, and a node that has stopped would never be away.
+   */
+  #timeOf(timestamp: number): number {
+    const time = this.#timestampZero + timestamp;
+    const isValid = time >= this.#startedAt && time <= this.#context.steady();
+    return isValid ? time : Number.NEGATIVE_INFINITY;
+  }
+
+  #setJoined(): void {
+    this.#context.cluster.hasJoined = true;
+    this.#received.clear();
+    this.#joining.resolve();
+  }
+
+  /** Sends all counts and the departure to up to three nodes, and waits until one of them confirms. */
+  async #leave(): Promise<void> {
+    const { peers, publisher, replica, timer } = this.#options;
+    const { steady } = this.#context;
+    const near = peers.near();
+    publisher.publish(steady(), Number.POSITIVE_INFINITY);
+    replica.own.hasLeft = true;
+    replica.own.version += 1;
+    const targets = this.#chooseRandom(
+      near.length > 0 ? near : [...peers.far().values()].flat(),
+      3,
+    );
+    if (targets.length === 0) return;
+    // Messages may be lost, and only an answer written after the push confirms it. So ask repeatedly.
+    const ask = () => {
+      const now = steady();
+      for (const address of targets) {
+        if (now - (this.#contactedAt.get(address) ?? Number.NEGATIVE_INFINITY) < ASK_AGAIN_US)
+          continue;
+        this.#contactedAt.set(address, now);
+        this.#ask(address);
+      }
+    };
+    const cancels: (() => void)[] = [];
+    for (let ms = LEAVE_STEP_MS; ms < LEAVE_MS; ms += LEAVE_STEP_MS) {
+      cancels.push(timer.after(ms, ask));
+    }
+    ask();
+    await waitAtMost(LEAVE_MS, timer, this.#departure.promise);
+    for (const cancel of cancels) cancel();
+  }
+}
+
+function isRegional(register: Register | undefined): boolean {
+  return register?.key.policy?.isRegional === true;
+}

@@ -1,0 +1,359 @@
+// The coordination "gossip": this node decides in its own memory. It sends its counts to the other nodes, and adds
+// theirs. docs/coordination/gossip.md describes the protocol and its cost.
+
+import type { Decision } from "../../decision.ts";
+import { isHash } from "../../policy/counted-key.ts";
+import { isNever, type Policy, shareOfPolicy } from "../../policy/policy.ts";
+import type { GossipContext } from "../../ports/gossip-context.ts";
+import type { Command, Outcome, Part, Store, TakeCommand } from "../../ports/store.ts";
+import type { GossipDebts, GossipStatus, Telemetry } from "../../ports/telemetry.ts";
+import { CountedKeys } from "./counted-keys.ts";
+import type { CountingStore } from "./counting-store.ts";
+import type { CheckedGossip } from "./gossip-options.ts";
+import { Gossiper } from "./gossiper.ts";
+import { createClusterView, type NodeContext } from "./node-context.ts";
+import { Peers } from "./peers.ts";
+import { Publisher } from "./publisher.ts";
+import { type CountedKey, NodeState } from "./register.ts";
+import { createAvailability } from "./remote-units.ts";
+import { RemoteUsage } from "./remote-usage.ts";
+import { Replica } from "./replica.ts";
+import { addRefill, estimateWaitUs, Shares } from "./shares.ts";
+import { withSignatures } from "./signed-transport.ts";
+
+/** Options of a node. */
+export interface GossipingOptions extends GossipContext {
+  readonly gossip: CheckedGossip;
+  readonly store: CountingStore;
+  /** Identifies this start of the node, in 16 hexadecimal digits. */
+  readonly instance: string;
+  /** Largest number of keys to count; default 1,000,000. */
+  readonly maxKeys?: number;
+}
+
+/** Smallest size of a key's counts in a message, in bytes. */
+const BYTES_OF_KEY = 8;
+/** The counts of an unused key are removed after at least this time; those of other nodes after twice that. */
+const RETENTION_US = 30_000_000;
+/** Each round checks at least `SWEPT_KEYS` keys for removal, and enough to check all keys within `SWEEP_MS`. */
+const SWEPT_KEYS = 100;
+const SWEEP_MS = 60_000;
+
+/** Keys in each step of `debts()`. */
+const KEYS_PER_STEP = 1_000;
+
+/** A node that shares its limits with others by gossip. */
+export class GossipingStore implements Store {
+  readonly #options: GossipingOptions;
+  readonly #store: CountingStore;
+  readonly #context: NodeContext;
+  readonly #keys: CountedKeys;
+  readonly #replica: Replica;
+  readonly #publisher: Publisher;
+  readonly #shares: Shares;
+  readonly #usage: RemoteUsage;
+  readonly #peers: Peers;
+  readonly #gossiper: Gossiper;
+  #freshChangedAt = 0;
+  readonly #opening: Promise<void>;
+
+  constructor(options: GossipingOptions) {
+    const { gossip, store, clock, random, telemetry, instance, timer, region } = options;
+    const { transport, intervalMs, regionIntervalMs, maxMessageBytes } = gossip;
+    this.#options = options;
+    this.#store = store;
+    store.commands.onCharge = (policy, key, units) => this.#addCharge(policy, key, units);
+    this.#keys = new CountedKeys(options.maxKeys);
+    const cluster = createClusterView();
+    const intervalUs = 1_000 * intervalMs;
+    const slowestUs = 1_000 * Math.max(regionIntervalMs, intervalMs);
+    this.#context = {
+      ...{ store, random, region, cluster, intervalUs },
+      policyOf: (key) => this.#policyOf(key),
+      basePolicyOf: (key) => options.policyOf(key.policyName),
+      wall: () => clock.now(),
+      steady: () => clock.steady(),
+      horizonUs: Math.max(4 * intervalUs, 500_000),
+      retentionUs: Math.max(10 * slowestUs, RETENTION_US),
+    };
+    const own = new NodeState(instance);
+    Object.assign(own, { address: transport.address, region, version: 1 });
+    this.#usage = new RemoteUsage(this.#context);
+    this.#replica = new Replica(own, this.#keys, (register, previous) => {
+      this.#usage.add(register, previous);
+    });
+    const maxKeys = Math.floor((4 * maxMessageBytes) / BYTES_OF_KEY);
+    this.#publisher = new Publisher(this.#context, own, maxKeys);
+    this.#shares = new Shares(this.#context);
+    this.#peers = new Peers(
+      {
+        ...{ replica: this.#replica, cluster },
+        members: () => transport.members(),
+        changed: (change) => telemetry?.peerChanged?.(change),
+        awayAfterUs: awayAfter(intervalUs),
+        farAwayAfterUs: awayAfter(slowestUs),
+      },
+      clock.steady(),
+    );
+    this.#gossiper = new Gossiper(this.#context, {
+      ...{ gossip, timer },
+      ...{ replica: this.#replica, peers: this.#peers, publisher: this.#publisher },
+      transport: withSignatures(gossip, telemetry),
+      eachMessage: () => this.#usage.startMessage(),
+      eachRound: () => {
+        this.#keepShares();
+        this.#sweep();
+      },
+    });
+    telemetry?.gossipWatched?.(() => this.#status());
+    this.#opening = this.#gossiper.open();
+    // ping() reports the error. Without this line it would also be an unhandled rejection.
+    this.#opening.catch(() => undefined);
+  }
+
+  decide(policy: Policy, key: string, cost: number, consume: boolean): Decision {
+    if (!consume || cost === 0) return this.#peek(policy, key, cost, consume);
+    // A cost of 1 fits every limit.
+    if (cost > 1 && isNever(policy, cost)) return this.#store.decide(policy, key, cost, true);
+    const counted = this.#findOrAddKey(policy, key);
+    if (counted === undefined)
+      return this.#store.decide(this.#equalShareOf(policy), key, cost, true);
+    counted.requested += cost;
+    if (!this.#canSpend(counted, policy, cost)) return this.#deny(counted, policy, cost);
+    const decision = this.#store.decide(policy, key, cost, true);
+    if (decision.allowed && !decision.shadow) {
+      counted.allowance -= cost;
+      counted.units += cost;
+    }
+    return decision;
+  }
+
+  run(command: Command): Outcome {
+    if (command.kind === "take") return this.#take(command);
+    const outcome = this.#store.run(command);
+    if (command.kind === "reset") {
+      const { policy, key } = command.part;
+      const counted = this.#findOrAddKey(policy, key);
+      if (counted !== undefined) this.#publisher.reset(counted, policy, this.#context.steady());
+    }
+    return outcome;
+  }
+
+  #take(command: TakeCommand): Outcome {
+    let deniedUs = 0;
+    const parts = command.parts.map((part) => {
+      const { policy, key, cost } = part;
+      if (cost === 0) return part;
+      const counted = this.#findOrAddKey(policy, key);
+      if (counted === undefined) return { ...part, policy: this.#equalShareOf(policy) };
+      counted.requested += cost;
+      if (!this.#canSpend(counted, policy, cost)) {
+        deniedUs = Math.max(deniedUs, this.#estimateWaitUs(counted, cost));
+      }
+      return part;
+    });
+    return this.#store.run({ ...command, parts, deniedUs });
+  }
+
+  split(parts: readonly Part[]): readonly (readonly Part[])[] {
+    return [parts];
+  }
+
+  /** Resolves once the node has joined. */
+  async ping(): Promise<void> {
+    await this.#opening;
+    await this.#gossiper.joined;
+  }
+
+  attach(telemetry: Telemetry | undefined): void {
+    this.#store.attach(telemetry);
+  }
+
+  /** Sends the last counts to the other nodes first. */
+  async detach(telemetry: Telemetry | undefined): Promise<void> {
+    await this.#opening.catch(() => undefined);
+    await this.#gossiper.close();
+    await this.#store.detach(telemetry);
+  }
+
+  /** Decides a request that takes nothing. */
+  #peek(policy: Policy, key: string, cost: number, consume: boolean): Decision {
+    const counted = this.#keys.find(policy.name, key);
+    if (counted !== undefined && counted.policy !== policy) this.#setPolicy(counted, policy);
+    // This also gives back units that were charged for a node that is reachable again, so it comes before the look.
+    const isCovered = counted === undefined || this.#canSpend(counted, policy, Math.max(cost, 1));
+    const decision = this.#store.decide(policy, key, cost, consume);
+    if (isCovered || !decision.allowed || cost === 0 || decision.shadow) return decision;
+    const own = ownUnits(counted);
+    const limits = decision.limits!.map((limit) => ({
+      ...limit,
+      remaining: Math.min(limit.remaining, own),
+    }));
+    return { ...this.#deny(counted, policy, cost), limits };
+  }
+
+  /** Denies a cost that the limits may admit, but that exceeds this node's allowance. */
+  #deny(counted: CountedKey, policy: Policy, cost: number): Decision {
+    const decision = this.#store.deny(policy, counted, cost, this.#estimateWaitUs(counted, cost));
+    const own = ownUnits(counted);
+    return own < decision.remaining ? { ...decision, remaining: own } : decision;
+  }
+
+  /** Returns a key, and starts to count it if it is new; undefined if there is no room. */
+  #findOrAddKey(policy: Policy, name: string): CountedKey | undefined {
+    const slot = this.#store.slotOf(policy, name);
+    const key =
+      this.#keys.findBySlot(policy.name, name, slot) ?? this.#keys.findOrAdd(policy.name, name);
+    if (key !== undefined && key.policy !== policy) this.#setPolicy(key, policy);
+    return key;
+  }
+
+  /** Whether this node's allowance of a key, once updated, covers a cost. Always true for shadow policies. */
+  #canSpend(key: CountedKey, policy: Policy, cost: number): boolean {
+    const { cluster, wall, steady } = this.#context;
+    const isValid =
+      key.round === cluster.round &&
+      (key.validUntil === Number.POSITIVE_INFINITY || wall() < key.validUntil);
+    if (isValid && key.allowance >= cost) return true;
+    const now = steady();
+    if (isValid) addRefill(key, now);
+    else {
+      this.#publisher.startWindows(key, policy);
+      this.#publisher.activate(key, now);
+      this.#shares.setAllowance(key, policy, cost, now);
+    }
+    return key.allowance >= cost || policy.shadow;
+  }
+
+  /** Estimates how long until this node may spend a cost, in microseconds. */
+  #estimateWaitUs(key: CountedKey, cost: number): number {
+    return estimateWaitUs(key, cost, this.#context.steady(), this.#context.cluster);
+  }
+
+  /** Returns the policy for keys that cannot be counted for lack of room: its limits divided by the number of nodes. */
+  #equalShareOf(policy: Policy): Policy {
+    return shareOfPolicy(policy, this.#context.cluster.nodes);
+  }
+
+  /** Adds units that the store charged outside of `decide`; below 0 for a refund. */
+  #addCharge(policy: Policy, name: string, units: number): void {
+    const key = this.#keys.findOrAdd(policy.name, name);
+    if (key === undefined) return;
+    this.#publisher.activate(key, this.#context.steady());
+    // `policy` may come from equalShareOf(), with smaller limits. Publish the whole ones.
+    this.#publisher.startWindows(key, this.#policyOf(key) ?? policy);
+    key.units += units;
+    // This node may spend a refund at once.
+    key.allowance -= units;
+  }
+
+  #status(): GossipStatus {
+    const { address, instance, region } = this.#replica.own;
+    const { cluster, steady } = this.#context;
+    const now = steady();
+    return {
+      ...{ address, instance, region, joined: cluster.hasJoined },
+      peers: this.#peers.all(now),
+      rounds: cluster.round,
+      lagMs: Math.round(this.#peers.lagUs(now) / 1_000),
+      keys: this.#keys.size,
+      keysWaiting: this.#publisher.waiting,
+      forgivenUnits: this.#usage.forgivenUnits,
+      debts: () => this.#debts(),
+    };
+  }
+
+  *#debts(): Generator<GossipDebts> {
+    const availability = createAvailability();
+    const debts = { keys: 0, units: 0 };
+    let count = 0;
+    for (const key of this.#keys.all()) {
+      count += 1;
+      if (count % KEYS_PER_STEP === 0) yield debts;
+      const policy = this.#policyOf(key);
+      if (policy === undefined) continue;
+      this.#store.measureAvailability(policy, key, 0, availability);
+      if (availability.remaining >= 0) continue;
+      debts.keys += 1;
+      debts.units -= availability.remaining;
+    }
+    yield debts;
+  }
+
+  /** Applies new limits to a key. */
+  #setPolicy(key: CountedKey, policy: Policy): void {
+    // Windows of other limits begin at other times.
+    if (key.policy?.rules !== policy.rules) key.windows = [];
+    key.policy = policy;
+    key.generation = this.#generationOf(key);
+    key.round = -1;
+    key.allowance = 0;
+    key.granted = 0;
+    this.#usage.restoreForgiven(key, policy);
+  }
+
+  /** Returns the present policy of a key; undefined if gossip does not decide the key on this node. */
+  #policyOf(key: CountedKey): Policy | undefined {
+    if (key.generation === this.#options.generation()) return key.policy;
+    // Patterns of overrides match the whole key, which is unknown here. So the limits of its last check apply.
+    if (key.policy !== undefined && isHash(key.name) && this.#options.hasOverrides(key.policyName))
+      return key.policy;
+    const policy = this.#options.policyOf(key.policyName, key.name);
+    if (policy !== undefined && policy !== key.policy) this.#setPolicy(key, policy);
+    key.policy = policy;
+    key.generation = this.#generationOf(key);
+    return policy;
+  }
+
+  /** Returns the generation for which a key's policy is valid: -1, for none, if an override may end at any time. */
+  #generationOf({ policyName }: CountedKey): number {
+    return this.#options.hasOverrides(policyName) ? -1 : this.#options.generation();
+  }
+
+  /** Updates the shares of the active keys if nodes became unreachable or came back. */
+  #keepShares(): void {
+    const { freshChangedAt, near } = this.#context.cluster;
+    const changedAt = Math.max(freshChangedAt, near.freshChangedAt);
+    if (changedAt === this.#freshChangedAt) return;
+    this.#freshChangedAt = changedAt;
+    for (const key of this.#publisher.active) {
+      const policy = this.#policyOf(key);
+      if (policy?.partition === "share") this.#shares.updateShares(key, policy);
+    }
+  }
+
+  /** Removes unused keys that have not changed for a while. */
+  #sweep(): void {
+    const { steady, retentionUs } = this.#context;
+    const now = steady();
+    const part = this.#options.gossip.intervalMs / SWEEP_MS;
+    const count = Math.max(SWEPT_KEYS, Math.ceil(this.#keys.size * part));
+    for (const key of this.#keys.sweep(count)) {
+      if (key.activeSince !== Number.POSITIVE_INFINITY || !this.#isUnused(key)) continue;
+      const { own } = key;
+      if (own !== undefined) {
+        if (now - own.updatedAt <= retentionUs) continue;
+        own.node.removeRegister(own);
+        Object.assign(key, { own: undefined, units: 0, resets: 0, windows: [] });
+      }
+      if (key.registers.some(({ updatedAt }) => now - updatedAt <= 2 * retentionUs)) continue;
+      for (const register of key.registers) register.node.removeRegister(register);
+      this.#keys.remove(key);
+    }
+  }
+
+  #isUnused(key: CountedKey): boolean {
+    const policy = this.#policyOf(key);
+    if (policy === undefined) return true;
+    return this.#store.decide(policy, key.name, 0, false).resetAfterMs === 0;
+  }
+}
+
+function awayAfter(intervalUs: number): number {
+  return Math.max(8 * intervalUs, 1_000_000);
+}
+
+/** Returns the whole units that this node may still spend. */
+function ownUnits({ allowance }: CountedKey): number {
+  return Math.max(Math.floor(allowance), 0);
+}

@@ -1,0 +1,269 @@
+// Carries gossip from node to node over HTTP: a server for incoming messages, and a link to each peer.
+
+import { Agent, type IncomingMessage, request } from "node:http";
+import { request as requestSecurely, Agent as SecureAgent } from "node:https";
+import { optionError, validateOptions, validatePort } from "../../../options/options.ts";
+import {
+  formatPeerAddress,
+  type PeerAddress,
+  parseListenAddress,
+  parsePeerAddress,
+} from "../../../options/peer-address.ts";
+import { type Timer, waitAtMost } from "../../../ports/timer.ts";
+import type { Transport } from "../../../ports/transport.ts";
+import { systemTimer } from "../../../runtime/system.ts";
+import { watchDns } from "./dns-members.ts";
+import { findOwnHost, isAnyHost } from "./own-host.ts";
+import { DEADLINE_MS, type LossReason, PeerLink } from "./peer-link.ts";
+import {
+  MAX_REQUEST_BYTES,
+  PATH,
+  type PeerConnections,
+  type PeerTls,
+  REQUEST_PATH,
+  type Receiver,
+  type RefusalReason,
+  type RequestHandler,
+  startPeerServer,
+} from "./peer-server.ts";
+
+/** Peers whose state is kept. The link that was used least recently is removed first. */
+const MAX_LINKS = 2_048;
+/** How long a connection without requests stays open. */
+const IDLE_MS = 60_000;
+/** How long close() waits for messages in flight. */
+const FLUSH_MS = 800;
+
+/** Why a peer is away that accepts messages: it does not answer, or this node refuses the answers. */
+const NO_VALID_ANSWER =
+  "the peer receives messages but sends no valid ones: does it have the same secret?";
+
+/** Receives events of a transport. Every method is optional, is called synchronously, and must not throw. */
+export interface HttpTransportTelemetry {
+  /** A message to a peer did not arrive, as far as is known. */
+  lost?(reason: LossReason): void;
+  /** A request was refused before gossip read its message. `bytes` is 0 if its size is not known. */
+  refused?(reason: RefusalReason, bytes: number): void;
+  /**
+   * Lookups of `members.dns` began to fail, with this error, or succeed again, without one. `members` are those of the
+   * last answer.
+   */
+  resolved?(error: Error | undefined, members: readonly string[]): void;
+}
+
+/** Options of httpTransport(). */
+export interface HttpTransportOptions {
+  /** The address to listen on, such as "0.0.0.0:8083". Port 0 is any free port. */
+  readonly listen: string;
+  /**
+   * All nodes, as a list of addresses or as a DNS name that has the address of each: `{ dns: "tidegate-peers:8083" }`.
+   * The node itself may be among them. The default port is 8083.
+   */
+  readonly members: readonly string[] | { readonly dns: string };
+  /**
+   * The address under which other nodes reach this one, with or without a port. Default: the host of `listen`, or if
+   * that is 0.0.0.0 or "::", the first address of this machine that is not a loopback address.
+   */
+  readonly advertise?: string | undefined;
+  /** Mutual TLS between nodes: each accepts only certificates that `ca` signed. */
+  readonly tls?: PeerTls | undefined;
+  /** For a program that limits the connections of all its ports together. Default: 4,096 connections at most. */
+  readonly connections?: PeerConnections;
+  /** Hooks for lost and refused messages, and for DNS lookups. Default: none. */
+  readonly telemetry?: HttpTransportTelemetry;
+  /** Timer for deadlines and back-offs. Default: real time. */
+  readonly timer?: Timer;
+}
+
+/** A transport that listens. Until gossip opens it, it answers that the node is starting. */
+export interface HttpTransport extends Transport {
+  /**
+   * Replaces the certificate, key and authority of `tls` for new connections. Requests in flight finish.
+   * @throws TidegateError INVALID_OPTION; the old ones then stay in use.
+   */
+  setTls(tls: Omit<PeerTls, "name">): void;
+  readonly port: number;
+  /** Returns why nothing comes from a peer that is away; undefined if nothing was sent to it yet. */
+  whyAway(address: string): string | undefined;
+  /**
+   * Sends a request of the application to the `serve` handler of a peer, and returns the response; 16 MiB each at most.
+   * Rejects after 2 s. The secret of gossip does not sign these requests: without TLS, sign them yourself.
+   */
+  request(address: string, body: Uint8Array): Promise<Uint8Array>;
+  /** Sets the handler for the requests of peers. */
+  serve(handler: RequestHandler): void;
+}
+
+const OPTIONS = ["listen", "members", "advertise", "tls", "connections", "telemetry", "timer"];
+
+/**
+ * Creates the transport of `gossip()` for nodes that reach each other over a network, and starts to listen.
+ * @throws TidegateError INVALID_OPTION naming the option, also if `listen` is not available.
+ */
+export async function httpTransport(options: HttpTransportOptions): Promise<HttpTransport> {
+  validateOptions("httpTransport", options, OPTIONS);
+  const { advertise, tls, connections, telemetry, timer = systemTimer } = options;
+  validatePort("timer", timer, "after");
+  for (const method of ["watch", "trust"]) validatePort("connections", connections, method);
+  const listen = validateAddress("listen", options.listen, parseListenAddress);
+  const members = validateMembers(options.members);
+  if (advertise !== undefined) validateAddress("advertise", advertise);
+  let receiver: Receiver | undefined;
+  let handler: RequestHandler | undefined;
+  const server = await startPeerServer({
+    ...{ listen, tls, connections, receiver: () => receiver, handler: () => handler },
+    refused: (reason, bytes) => telemetry?.refused?.(reason, bytes),
+  });
+  const { port } = server;
+  const host = isAnyHost(listen.host) ? findOwnHost() : listen.host;
+  const address = formatPeerAddress(parsePeerAddress(advertise ?? "", port) ?? { host, port });
+  const known = Array.isArray(members)
+    ? { members: () => members, close: () => undefined }
+    : await watchDns({
+        name: members,
+        timer,
+        resolved: (...result) => telemetry?.resolved?.(...result),
+      });
+  const links = new PeerLinks(tls, timer, (reason) => telemetry?.lost?.(reason));
+  const close = async () => {
+    known.close();
+    await links.close();
+    receiver = undefined;
+    server.close();
+  };
+  let closing: Promise<void> | undefined;
+  return {
+    port,
+    address,
+    setTls(renewed) {
+      server.setTls(renewed);
+      links.setTls(renewed);
+    },
+    open(receive, maxBytes) {
+      receiver = { receive, maxBytes };
+    },
+    send(to, message) {
+      const isTooLarge = receiver !== undefined && message.length > receiver.maxBytes;
+      if (isTooLarge) telemetry?.lost?.("too-large");
+      else links.send(to, message);
+    },
+    members: () => known.members(),
+    request: (peer, body) => links.request(peer, body),
+    serve(given) {
+      handler = given;
+    },
+    whyAway: (peer) => links.whyAway(peer),
+    close() {
+      closing ??= close();
+      return closing;
+    },
+  };
+}
+
+function validateAddress(field: string, value: unknown, parse = parsePeerAddress): PeerAddress {
+  const address = typeof value === "string" ? parse(value) : undefined;
+  if (address !== undefined) return address;
+  throw optionError(field, 'an address such as "10.0.0.1:8083"', value);
+}
+
+/** Returns the addresses of a list, or the DNS name. */
+function validateMembers(members: HttpTransportOptions["members"]): string[] | PeerAddress {
+  if (Array.isArray(members)) {
+    return members.map((member, index) => {
+      return formatPeerAddress(validateAddress(`members[${index}]`, member));
+    });
+  }
+  if (typeof members !== "object" || members === null) {
+    throw optionError("members", 'a list of addresses, or { dns: "tidegate-peers:8083" }', members);
+  }
+  return validateAddress("members.dns", (members as { readonly dns: string }).dns);
+}
+
+/** The links to all peers, by address. The link that was used last is last. */
+class PeerLinks {
+  readonly #links = new Map<string, PeerLink>();
+  readonly #agent: Agent;
+  readonly #timer: Timer;
+  readonly #lost: (reason: LossReason) => void;
+  #isClosed = false;
+
+  constructor(tls: PeerTls | undefined, timer: Timer, lost: (reason: LossReason) => void) {
+    this.#agent = createAgent(tls);
+    this.#timer = timer;
+    this.#lost = lost;
+  }
+
+  /** The agent pools connections by these options, so the old ones become idle and close. */
+  setTls({ cert, key, ca }: PeerTls): void {
+    Object.assign((this.#agent as SecureAgent).options, { cert, key, ca });
+  }
+
+  send(address: string, message: Uint8Array): void {
+    const link = this.#isClosed ? undefined : this.#linkTo(address);
+    if (link === undefined) this.#lost("unreachable");
+    else link.send(message);
+  }
+
+  async request(address: string, body: Uint8Array): Promise<Uint8Array> {
+    const target = validateAddress("address", address);
+    if (this.#isClosed) throw new Error("the transport is closed");
+    const sent = this.#post(target, REQUEST_PATH).end(body);
+    const cancel = this.#timer.after(DEADLINE_MS, () => {
+      sent.destroy(new Error(`no answer within ${DEADLINE_MS} ms`));
+    });
+    sent.on("close", cancel);
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      sent.on("response", resolve).on("error", reject);
+    });
+    const fits = Number(response.headers["content-length"]) <= MAX_REQUEST_BYTES;
+    if (response.statusCode === 200 && fits) return Buffer.concat(await response.toArray());
+    sent.destroy();
+    throw new Error(`the peer refused the request with HTTP status ${response.statusCode}`);
+  }
+
+  whyAway(address: string): string | undefined {
+    const link = this.#links.get(address);
+    return link === undefined ? undefined : (link.reason ?? NO_VALID_ANSWER);
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    const links = [...this.#links.values()];
+    const idle = Promise.all(links.map((link) => link.idle()));
+    await waitAtMost(FLUSH_MS, this.#timer, idle);
+    for (const link of links) link.close();
+    // Ends the requests that are still in flight.
+    this.#agent.destroy();
+    await idle;
+  }
+
+  #post(target: PeerAddress, path: string) {
+    const send = this.#agent instanceof SecureAgent ? requestSecurely : request;
+    return send({ ...target, agent: this.#agent, method: "POST", path });
+  }
+
+  #linkTo(address: string): PeerLink | undefined {
+    let link = this.#links.get(address);
+    if (link === undefined) {
+      // The address may come from a message, and be anything.
+      const target = parsePeerAddress(address);
+      if (target === undefined) return undefined;
+      const post = () => this.#post(target, PATH);
+      link = new PeerLink({ post, timer: this.#timer, lost: this.#lost });
+    }
+    this.#links.delete(address);
+    this.#links.set(address, link);
+    const [oldest] = this.#links.keys();
+    if (this.#links.size > MAX_LINKS) this.#links.delete(oldest!);
+    return link;
+  }
+}
+
+function createAgent(tls: PeerTls | undefined): Agent {
+  const settings = { keepAlive: true, timeout: IDLE_MS };
+  if (tls === undefined) return new Agent(settings);
+  const { cert, key, ca, name } = tls;
+  const servername = name === undefined ? {} : { servername: name };
+  const trust = { ca, rejectUnauthorized: true, allowPartialTrustChain: true };
+  return new SecureAgent({ ...settings, cert, key, ...servername, ...trust });
+}

@@ -1,0 +1,158 @@
+// Sends messages to one peer, with a short queue, a deadline for each request, and a back-off after a failure.
+
+import type { ClientRequest, IncomingMessage } from "node:http";
+import type { Timer } from "../../../ports/timer.ts";
+import { systemScheduler } from "../../../runtime/system.ts";
+
+/** Messages that wait at most. The newest stay: they repeat the content of older ones. */
+export const MAX_QUEUE = 8;
+/** Requests in flight at most, and so connections to the peer. */
+export const MAX_IN_FLIGHT = 4;
+/** The deadline of a request, with the time to connect. */
+export const DEADLINE_MS = 2_000;
+/** Time without an answer after which `reason` is set. A peer may count as away before the deadline passes. */
+export const QUIET_MS = 500;
+const BACK_OFF_MS_MIN = 100;
+const BACK_OFF_MS_MAX = 1_000;
+
+/**
+ * Why a message did not arrive: too many waited for a slow peer, the peer could not be reached, it refused the message,
+ * or the message was too large.
+ */
+export type LossReason = "queue" | "unreachable" | "refused" | "too-large";
+
+/** Options of a link. */
+export interface PeerLinkOptions {
+  /** Opens a request to the peer, without its body. */
+  readonly post: () => ClientRequest;
+  readonly timer: Timer;
+  /** Called for each message that is given up. */
+  readonly lost: (reason: LossReason) => void;
+}
+
+/** Sends messages to one peer. */
+export class PeerLink {
+  /** Why the last message did not arrive; undefined if it did. */
+  reason: string | undefined;
+  readonly #options: PeerLinkOptions;
+  readonly #queue: Uint8Array[] = [];
+  readonly #inFlight = new Set<Promise<void>>();
+  /** Failures in a row. */
+  #failures = 0;
+  /** Cancels the timer that ends the back-off; undefined if there is no back-off. */
+  #cancelBackOff: (() => void) | undefined;
+
+  constructor(options: PeerLinkOptions) {
+    this.#options = options;
+  }
+
+  /** Sends a message, or gives it up: at once during a back-off, else by the queue's limit or the deadline. */
+  send(message: Uint8Array): void {
+    if (this.#cancelBackOff !== undefined) {
+      this.#options.lost("unreachable");
+      return;
+    }
+    this.#queue.push(message);
+    this.#sendQueued();
+    if (this.#queue.length <= MAX_QUEUE) return;
+    this.#queue.shift();
+    this.#options.lost("queue");
+  }
+
+  /** Resolves when the queue is empty and no request is in flight. */
+  async idle(): Promise<void> {
+    while (this.#inFlight.size > 0) await Promise.all(this.#inFlight);
+  }
+
+  /** Gives up all messages that wait, and backs off for good. */
+  close(): void {
+    this.#cancelBackOff?.();
+    this.#cancelBackOff = () => undefined;
+    this.#dropQueue();
+  }
+
+  #sendQueued(): void {
+    // After a failure one request tries the peer: a frozen one would collect four connections each time.
+    const most = this.#failures === 0 ? MAX_IN_FLIGHT : 1;
+    while (this.#queue.length > 0 && this.#inFlight.size < most) {
+      const delivery = this.#deliver(this.#queue.shift()!).then(() => {
+        this.#inFlight.delete(delivery);
+        this.#sendQueued();
+      });
+      this.#inFlight.add(delivery);
+    }
+  }
+
+  async #deliver(message: Uint8Array): Promise<void> {
+    const answer = await this.#request(message);
+    if (answer instanceof Error) {
+      this.#fail(answer);
+      return;
+    }
+    this.#failures = 0;
+    const { statusCode, statusMessage } = answer;
+    if (statusCode === 204) {
+      this.reason = undefined;
+      return;
+    }
+    this.reason = clip(`the peer answered with HTTP status ${statusCode}: ${statusMessage}`);
+    this.#options.lost("refused");
+  }
+
+  /** Resolves to the answer, or to the reason why there is none. */
+  #request(message: Uint8Array): Promise<IncomingMessage | Error> {
+    const { post, timer } = this.#options;
+    return new Promise((resolve) => {
+      const request = post();
+      let outcome: IncomingMessage | Error = new Error("the connection was closed");
+      const silence = (ms: number) => {
+        const awaited = request.socket?.connecting === false ? "answer" : "connection";
+        return `no ${awaited} within ${ms} ms`;
+      };
+      const cancelQuiet = timer.after(QUIET_MS, () => {
+        this.reason = silence(QUIET_MS);
+      });
+      const cancelDeadline = timer.after(DEADLINE_MS, () => {
+        // If this process was busy, an answer may have arrived and not be read yet.
+        systemScheduler.afterTurn(() => request.destroy(new Error(silence(DEADLINE_MS))));
+      });
+      request.on("response", (response) => {
+        outcome = response;
+        response.resume();
+      });
+      request.on("error", (error) => {
+        if (outcome instanceof Error) outcome = error;
+      });
+      // Also after an answer: the connection is free for the next request only then.
+      request.on("close", () => {
+        cancelQuiet();
+        cancelDeadline();
+        resolve(outcome);
+      });
+      request.end(message);
+    });
+  }
+
+  /** Gives up all that waits, and sends nothing for a while. */
+  #fail(error: Error): void {
+    // A host with several addresses fails with an AggregateError, which has a code but no message.
+    this.reason = clip(error.message || (error as NodeJS.ErrnoException).code || error.name);
+    this.#options.lost("unreachable");
+    this.#dropQueue();
+    if (this.#cancelBackOff !== undefined) return;
+    const backOffMs = Math.min(BACK_OFF_MS_MIN * 2 ** this.#failures, BACK_OFF_MS_MAX);
+    this.#failures += 1;
+    this.#cancelBackOff = this.#options.timer.after(backOffMs, () => {
+      this.#cancelBackOff = undefined;
+    });
+  }
+
+  #dropQueue(): void {
+    for (const _ of this.#queue.splice(0)) this.#options.lost("unreachable");
+  }
+}
+
+/** Shortens text that another machine may have written, for a line of the log. */
+function clip(text: string): string {
+  return text.length > 200 ? `${text.slice(0, 197)}...` : text;
+}

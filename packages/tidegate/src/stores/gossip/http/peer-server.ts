@@ -1,0 +1,186 @@
+// Receives messages: one HTTP request each. Strangers can connect, so time, size and connections are limited.
+
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import { createServer as createSecureServer, Server as SecureServer } from "node:https";
+import type { AddressInfo, Socket } from "node:net";
+import { invalidOption, messageOf } from "../../../errors.ts";
+import type { PeerAddress } from "../../../options/peer-address.ts";
+import { asTrustAnchors } from "../../../options/trust-anchors.ts";
+
+/** The paths of gossip, and of the application's own requests. */
+export const PATH = "/gossip";
+export const REQUEST_PATH = "/request";
+/** Size of the largest request of the application, and of the largest response. */
+export const MAX_REQUEST_BYTES = 16_777_216;
+
+/** Answers a request of the application on another node. If it rejects, the request is refused. */
+export type RequestHandler = (request: Uint8Array) => Promise<Uint8Array>;
+
+const MAX_CONNECTIONS = 4_096;
+/** Bytes of all messages that have not arrived as a whole. */
+const MAX_UNFINISHED_BYTES = 67_108_864;
+/** Memory of a Buffer besides its content. */
+const PIECE_BYTES = 512;
+/** Longer than peers keep an idle connection, so that a server never closes one that is about to be used. */
+const KEEP_ALIVE_MS = 65_000;
+/** A request, or a TLS handshake, has five seconds to arrive. */
+const ARRIVAL = {
+  headersTimeout: 5_000,
+  requestTimeout: 5_000,
+  handshakeTimeout: 5_000,
+  connectionsCheckingInterval: 1_000,
+};
+
+/** The certificate of a node, its key, and the authority that signed the certificates of all nodes; texts in PEM. */
+export interface PeerTls {
+  readonly cert: string;
+  readonly key: string;
+  readonly ca: string;
+  /** The name in the certificates of all nodes; default: the host of each address. */
+  readonly name?: string;
+}
+
+/** Why a request was refused before gossip read its message. */
+export type RefusalReason = "malformed" | "too-large";
+
+/** Receives the messages of a server. */
+export interface Receiver {
+  readonly maxBytes: number;
+  /** Returns false if it refuses the message. */
+  receive(message: Uint8Array): unknown;
+}
+
+/** Limits the connections of a server in its place. */
+export interface PeerConnections {
+  /** Receives the server before it listens, and the size of the largest request. */
+  watch(server: Server, maxRequestBytes: number): void;
+  /** Called for each message that was accepted: the client of this socket is a peer. */
+  trust(socket: Socket): void;
+}
+
+/** Options of a server. */
+export interface PeerServerOptions {
+  /** Port 0 is any free port. */
+  readonly listen: PeerAddress;
+  readonly tls: PeerTls | undefined;
+  readonly connections: PeerConnections | undefined;
+  /** Returns undefined while the node starts or stops. */
+  readonly receiver: () => Receiver | undefined;
+  readonly handler: () => RequestHandler | undefined;
+  /** Called for each request that is refused. `bytes` is 0 if its size is not known. */
+  readonly refused: (reason: RefusalReason, bytes: number) => void;
+}
+
+/**
+ * Starts to listen.
+ * @throws TidegateError INVALID_OPTION, field "listen" or "tls".
+ */
+export async function startPeerServer(options: PeerServerOptions) {
+  const { listen, connections } = options;
+  const server = openServer(options);
+  if (connections === undefined) server.maxConnections = MAX_CONNECTIONS;
+  else connections.watch(server, MAX_REQUEST_BYTES);
+  await new Promise<void>((resolve, reject) => {
+    // Stays: without a listener, a later error would end the process.
+    server.on("error", (error) => {
+      const message = `listen must be a free address of this machine: ${error.message}`;
+      reject(invalidOption("listen", message, error));
+    });
+    // Without a host, Node listens on "::", or on 0.0.0.0 if the machine has no IPv6.
+    server.listen(listen.host === "::" ? { port: listen.port } : { ...listen }, resolve);
+  });
+  return {
+    port: (server.address() as AddressInfo).port,
+    /** @throws TidegateError INVALID_OPTION, field "tls". */
+    setTls(tls: PeerTls) {
+      useTls(tls, (identity) => {
+        if (!(server instanceof SecureServer)) throw new Error("the transport has no TLS to renew");
+        server.setSecureContext(identity);
+      });
+    },
+    /** Closes the port and all connections. */
+    close() {
+      server.close();
+      server.closeAllConnections();
+    },
+  };
+}
+
+function openServer(options: PeerServerOptions): Server {
+  const { tls } = options;
+  const settings = { ...ARRIVAL, keepAliveTimeout: KEEP_ALIVE_MS, highWaterMark: 1_024 };
+  const listener = createListener(options);
+  if (tls === undefined) return createServer(settings, listener);
+  return useTls(tls, (identity) => createSecureServer({ ...settings, ...identity }, listener));
+}
+
+function useTls<T>({ cert, key, ca }: PeerTls, use: (identity: PeerTls) => T): T {
+  try {
+    // Without `ca`, a certificate of any public authority would do.
+    if (!ca?.includes("-----BEGIN")) throw new Error("there is no certificate in ca");
+    const identity = {
+      cert,
+      key,
+      ca: asTrustAnchors(ca),
+      requestCert: true,
+      rejectUnauthorized: true,
+    };
+    return use(identity);
+  } catch (error) {
+    // The message does not show the texts: one is the key.
+    throw invalidOption("tls", `tls must be cert, key and ca in PEM: ${messageOf(error)}`, error);
+  }
+}
+
+function createListener({ receiver, handler, refused, connections }: PeerServerOptions) {
+  let unfinishedBytes = 0;
+  /** Returns undefined if the message did not arrive as a whole. */
+  const read = async (request: IncomingMessage): Promise<Buffer | undefined> => {
+    const chunks: Buffer[] = [];
+    let bytes = 0;
+    try {
+      for await (const chunk of request as AsyncIterable<Buffer>) {
+        chunks.push(chunk);
+        bytes += chunk.length;
+        unfinishedBytes += chunk.length + PIECE_BYTES;
+        if (unfinishedBytes <= MAX_UNFINISHED_BYTES || connections !== undefined) continue;
+        refused("too-large", bytes);
+        return undefined;
+      }
+      return Buffer.concat(chunks);
+    } catch {
+      return undefined;
+    } finally {
+      unfinishedBytes -= bytes + chunks.length * PIECE_BYTES;
+    }
+  };
+  return async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
+    const answer = (status: number, reason: string) => response.writeHead(status, reason).end();
+    const { method, url, headers, socket } = request;
+    if (socket.destroyed) return;
+    const bytes = Number(headers["content-length"]);
+    const target = receiver();
+    if (method === "POST" && url === REQUEST_PATH && bytes <= MAX_REQUEST_BYTES) {
+      const body = await read(request);
+      const result = body && (await handler()?.(body).catch(() => undefined));
+      if (result === undefined) answer(503, "the node is starting, or refuses the request");
+      else {
+        connections?.trust(socket);
+        response.end(result);
+      }
+    } else if (method !== "POST" || url !== PATH || Number.isNaN(bytes)) {
+      refused("malformed", 0);
+      answer(400, `only POST ${PATH} with a length`);
+    } else if (target === undefined) {
+      answer(503, "the node is starting or stopping");
+    } else if (bytes > target.maxBytes) {
+      refused("too-large", bytes);
+      answer(413, `at most ${target.maxBytes} bytes`);
+    } else {
+      const message = await read(request);
+      if (message === undefined) return;
+      if (target.receive(message) !== false) connections?.trust(socket);
+      answer(204, "received");
+    }
+  };
+}

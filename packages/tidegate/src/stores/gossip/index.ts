@@ -1,0 +1,54 @@
+// The entry point "tidegate/gossip": nodes without a store share their limits by exchanging their counts.
+
+import type { Gossip } from "../../ports/gossip-context.ts";
+import type { Random } from "../../ports/random.ts";
+import { defaultMaxBytes } from "../memory/memory-store.ts";
+import { countingStore } from "./counting-store.ts";
+import { type GossipOptions, validateGossip } from "./gossip-options.ts";
+import { GossipingStore } from "./gossiping-store.ts";
+
+export type { Gossip } from "../../ports/gossip-context.ts";
+export type { Transport } from "../../ports/transport.ts";
+export type { GossipOptions } from "./gossip-options.ts";
+export {
+  type HttpTransport,
+  type HttpTransportOptions,
+  type HttpTransportTelemetry,
+  httpTransport,
+} from "./http/http-transport.ts";
+export type { LossReason } from "./http/peer-link.ts";
+export type {
+  PeerConnections,
+  PeerTls,
+  RefusalReason,
+  RequestHandler,
+} from "./http/peer-server.ts";
+
+/** Size of an average key in the store, in bytes. */
+const BYTES_OF_KEY = 128;
+
+/**
+ * Creates the option `gossip` of createLimiter().
+ * @throws TidegateError INVALID_OPTION naming the option.
+ */
+export function gossip(options: GossipOptions): Gossip {
+  const checked = validateGossip(options);
+  return {
+    open: (context) => {
+      const { clock, random, maxBytes = defaultMaxBytes() } = context;
+      const store = countingStore({ clock, random, maxBytes });
+      const instance = createInstance(random);
+      const maxKeys = Math.ceil(maxBytes / BYTES_OF_KEY);
+      return new GossipingStore({ ...context, store, instance, gossip: checked, maxKeys });
+    },
+  };
+}
+
+/** Returns an id for this start of the node: 16 hexadecimal digits. */
+function createInstance(random: Random): string {
+  const part = () =>
+    Math.floor(random.next() * 2 ** 32)
+      .toString(16)
+      .padStart(8, "0");
+  return part() + part();
+}

@@ -1,0 +1,220 @@
+// Publishes the counts of this node once per round: for each key the units admitted and the demand. It looks only at
+// active keys. If more keys changed than one round may publish, those that changed most go first.
+
+import { consumed } from "../../algorithms/dispatch.ts";
+import { stateOfLimit } from "../../algorithms/state.ts";
+import type { Policy } from "../../policy/policy.ts";
+import { decodeDemand, encodeDemand, IDLE_HORIZONS, MAX_DEMAND } from "./demand.ts";
+import { MAX_UNITS } from "./message.ts";
+import type { NodeContext } from "./node-context.ts";
+import type { CountedKey, NodeState, Register, WindowCount } from "./register.ts";
+import { isWindow, windowStart } from "./remote-units.ts";
+
+/** A change of demand alone is published only if it is larger than this factor. */
+const DEMAND_FACTOR = 1.5;
+
+/** A register with this total is replaced by a new one, long before the total is too large for a message. */
+const MAX_REGISTER_UNITS = MAX_UNITS / 2;
+
+/** Publishes the counts of one node. */
+export class Publisher {
+  /** Changed keys that the last round had no room for. */
+  waiting = 0;
+  /** Keys that are in use. */
+  readonly active: CountedKey[] = [];
+  readonly #context: NodeContext;
+  readonly #own: NodeState;
+  readonly #maxKeys: number;
+  #ids = 0;
+  #publishedAt: number | undefined;
+
+  /** @param maxKeys largest number of keys that one round publishes. */
+  constructor(context: NodeContext, own: NodeState, maxKeys: number) {
+    this.#context = context;
+    this.#own = own;
+    this.#maxKeys = maxKeys;
+  }
+
+  /** Looks at a key in each round from now on, until it is idle. */
+  activate(key: CountedKey, now: number): void {
+    if (key.activeSince !== Number.POSITIVE_INFINITY) return;
+    key.activeSince = now;
+    this.active.push(key);
+  }
+
+  /** Publishes changed keys. */
+  publish(now: number, maxKeys = this.#maxKeys): void {
+    const elapsedUs = Math.max(now - (this.#publishedAt ?? now - 1), 1);
+    this.#publishedAt = now;
+    const kept = Math.exp(-elapsedUs / this.#context.horizonUs);
+    const changed: CountedKey[] = [];
+    const { active } = this;
+    let remain = 0;
+    for (let index = 0; index < active.length; index += 1) {
+      const key = active[index]!;
+      this.#updateDemand(key, kept, elapsedUs, now);
+      const isChanged = this.#isChanged(key, now);
+      if (isChanged) changed.push(key);
+      if (key.demand > 0 || isChanged) active[remain++] = key;
+      else key.activeSince = Number.POSITIVE_INFINITY;
+    }
+    active.length = remain;
+    const chosen = changed.length > maxKeys ? mostChanged(changed, maxKeys) : changed;
+    this.waiting = changed.length - chosen.length;
+    if (this.waiting > 0) for (const key of changed) key.roundsWaited += 1;
+    for (const key of chosen) this.#write(key, key.policy!, now);
+  }
+
+  /** Records a reset of a key at once, without waiting for the next round. */
+  reset(key: CountedKey, policy: Policy, now: number): void {
+    key.units = 0;
+    key.resets += 1;
+    key.allowance = 0;
+    key.granted = 0;
+    key.recentUnits = 0;
+    key.recentUnitsLate = 0;
+    key.round = -1;
+    for (const window of key.windows) {
+      window.base = 0;
+      window.baseBefore = 0;
+    }
+    this.#write(key, policy, now);
+  }
+
+  /** Starts the windows that are due. Call it before a request is counted. */
+  startWindows(key: CountedKey, policy: Policy): void {
+    const now = this.#context.wall();
+    let index = 0;
+    for (const limit of policy.limits) {
+      if (!isWindow(limit)) continue;
+      const start = windowStart(limit, now);
+      const window = key.windows[index++];
+      if (window === undefined) {
+        // Units that are not published yet are assumed to belong to this window.
+        const published = key.own?.units ?? 0;
+        key.windows.push({ start, base: published, baseBefore: published });
+      } else if (window.start - start > limit.windowUs) {
+        // The clock was set back. Keep the counts and move the window, as the store does.
+        window.start = start;
+      } else if (start > window.start) {
+        const isNext = start - window.start < 1.5 * limit.windowUs;
+        window.baseBefore = isNext ? window.base : key.units;
+        window.base = key.units;
+        window.start = start;
+        // Spending in the old window does not reduce the new one.
+        if (policy.limits.length === 1) {
+          key.recentUnits = 0;
+          key.recentUnitsLate = 0;
+          key.divided = 0;
+          key.presumed = 0;
+          key.expectedRemaining -= key.granted - key.allowance;
+          key.granted = key.allowance;
+        }
+      }
+    }
+  }
+
+  /** Updates the demand of a key: an average over the horizon, and 0 after two horizons without a request. */
+  #updateDemand(key: CountedKey, kept: number, elapsedUs: number, now: number): void {
+    if (key.requested > 0) key.demandAt = now;
+    const demand = key.demand * kept + (key.requested * 1_000_000 * (1 - kept)) / elapsedUs;
+    key.demand = Math.min(demand, MAX_DEMAND);
+    key.requested = 0;
+    if (now - key.demandAt > IDLE_HORIZONS * this.#context.horizonUs) key.demand = 0;
+  }
+
+  #isChanged(key: CountedKey, now: number): boolean {
+    const { own } = key;
+    const { horizonUs, policyOf } = this.#context;
+    if (policyOf(key) === undefined) return false;
+    if (own === undefined) return key.units !== 0 || key.demand > 0;
+    if (own.units !== key.units) return true;
+    // A node that denies all requests still publishes its level now and then.
+    if (key.demandAt === now && now - own.updatedAt > horizonUs / 2) return true;
+    const published = decodeDemand(own.demand, (now - own.updatedAt) / horizonUs);
+    if (key.demand > published) return key.demand > DEMAND_FACTOR * published;
+    return key.demand > 0 && key.demand * DEMAND_FACTOR < published;
+  }
+
+  #write(key: CountedKey, policy: Policy, now: number): void {
+    const own = this.#own;
+    const version = own.version + 1;
+    const register = this.#prepareRegister(key, policy, version, now);
+    key.roundsWaited = 0;
+    register.units = key.units;
+    register.demand = encodeDemand(key.demand);
+    register.resets = key.resets;
+    this.#setLevels(register, policy, now);
+    own.version = version;
+    own.recordWrite(register, version, now);
+  }
+
+  /** Returns the register of a key, or a new one if there is none or it cannot be continued. */
+  #prepareRegister(key: CountedKey, policy: Policy, version: number, now: number): Register {
+    const { own } = key;
+    const { length } = policy.limits;
+    if (own?.limits === length && Math.abs(key.units) < MAX_REGISTER_UNITS) {
+      if (now - own.updatedAt > this.#context.retentionUs) {
+        own.namedAt = version;
+        own.base = own.units;
+      }
+      return own;
+    }
+    if (own !== undefined) this.#removeRegister(key, own);
+    key.own = this.#own.addRegister(++this.#ids, key, version, length);
+    return key.own;
+  }
+
+  /** Removes a register. The next one starts with the units that this one did not publish. */
+  #removeRegister(key: CountedKey, own: Register): void {
+    this.#own.removeRegister(own);
+    if (key.resets > own.resets) {
+      // After a reset that is not published yet, `units` already starts at 0.
+      key.resets = 1;
+      return;
+    }
+    key.resets = 0;
+    key.units -= own.units;
+    for (const window of key.windows) {
+      window.base -= own.units;
+      window.baseBefore -= own.units;
+    }
+  }
+
+  /** Sets the levels and windows of a register. */
+  #setLevels(register: Register, policy: Policy, now: number): void {
+    const { store, wall } = this.#context;
+    const { key } = register;
+    const state = store.stateOf(policy, key);
+    const wallNow = wall();
+    const windows: WindowCount[] = [];
+    for (let index = 0; index < policy.limits.length; index += 1) {
+      const limit = policy.limits[index]!;
+      const used =
+        state === undefined ? 0 : consumed(limit, stateOfLimit(policy.limits, state, index));
+      register.setLevel(index, Math.min(Math.ceil((100 * used) / limit.limit), 255));
+      if (!isWindow(limit)) continue;
+      const own = key.windows[windows.length];
+      if (own === undefined) continue;
+      windows.push({
+        startedAt: now - (wallNow - own.start),
+        present: key.units - own.base,
+        before: own.base - own.baseBefore,
+      });
+    }
+    register.windows = windows;
+  }
+}
+
+/**
+ * Returns the keys that changed most, roughly: by powers of two. Each round of waiting counts as one more unit, so that
+ * every key has its turn.
+ */
+function mostChanged(keys: readonly CountedKey[], count: number): CountedKey[] {
+  const bySize: CountedKey[][] = Array.from({ length: 32 }, () => []);
+  for (const key of keys) {
+    const pending = Math.abs(key.units - (key.own?.units ?? 0)) + key.roundsWaited;
+    bySize[31 - Math.clz32(Math.min(pending, 0x7fff_ffff) + 1)]!.push(key);
+  }
+  return bySize.reverse().flat().slice(0, count);
+}

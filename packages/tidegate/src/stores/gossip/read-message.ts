@@ -1,0 +1,160 @@
+// Reads gossip messages; message.ts has their layout. Messages may come from anyone, so each value is checked, and each
+// size before memory is allocated for it.
+
+import { MAX_COUNTED } from "../../policy/counted-key.ts";
+import { CANDIDATE, MAX_LIMITS } from "../../policy/policy.ts";
+import { ByteReader, MalformedMessage } from "./bytes.ts";
+import {
+  type Header,
+  KINDS,
+  MAGIC,
+  MAX_ADDRESS,
+  MAX_AGE_MS,
+  MAX_READ_VERSION,
+  MAX_REGION,
+  MAX_UNITS,
+  MESSAGE_VERSION,
+  type MessageSink,
+  type ReceivedNames,
+  type ReceivedRegister,
+  type ReceivedWindow,
+} from "./message.ts";
+
+/** No cluster has more nodes than this. */
+const MAX_NODES = 10_000;
+const MAX_POLICY = 64 + CANDIDATE.length;
+
+/**
+ * Reads a message.
+ * @returns whether it had no room for some nodes.
+ * @throws MalformedMessage if it is invalid. `sink` may have received parts of it by then, each valid by itself.
+ */
+export function readMessage(bytes: Uint8Array, sink: MessageSink): boolean {
+  const reader = new ByteReader(bytes);
+  const header = readHeader(reader);
+  const digest = Array.from({ length: reader.count(MAX_NODES, 10) }, () => {
+    const instance = readInstance(reader);
+    return { instance, version: readVersion(reader), ageUs: readAge(reader) };
+  });
+  sink.start(header, digest);
+  const policies: string[] = [];
+  let next = reader.byte();
+  for (; next === 1; next = reader.byte()) readDelta(reader, policies, sink);
+  if (next !== 0 && next !== 2) throw new MalformedMessage("no end marker");
+  if (reader.left > 0) throw new MalformedMessage("data after the end marker");
+  return next === 2;
+}
+
+/** Returns the layout version of a message; undefined if the bytes do not begin like one. */
+export function versionOf(bytes: Uint8Array): number | undefined {
+  return bytes.length > 4 && bytes[0] === MAGIC[0] && bytes[1] === MAGIC[1] ? bytes[2] : undefined;
+}
+
+function readHeader(reader: ByteReader): Header {
+  if (reader.byte() !== MAGIC[0] || reader.byte() !== MAGIC[1])
+    throw new MalformedMessage("not a message");
+  if (reader.byte() !== MESSAGE_VERSION) throw new MalformedMessage("unsupported version");
+  const kind = KINDS[reader.byte()];
+  if (kind === undefined) throw new MalformedMessage("unknown kind");
+  const flags = reader.byte();
+  return {
+    ...{ kind, hasJoined: (flags & 1) !== 0, declinesPush: (flags & 2) !== 0 },
+    instance: readInstance(reader),
+    address: reader.text(MAX_ADDRESS),
+    region: reader.text(MAX_REGION),
+    to: reader.text(MAX_ADDRESS),
+    askedAddress: reader.text(MAX_ADDRESS),
+    timestamp: reader.number(),
+    echo: reader.number(),
+  };
+}
+
+function readDelta(reader: ByteReader, policies: string[], sink: MessageSink): void {
+  const instance = readInstance(reader);
+  const hasLeft = reader.byte() === 1;
+  const address = reader.text(MAX_ADDRESS);
+  const region = reader.text(MAX_REGION);
+  const from = readVersion(reader);
+  const isNeeded = sink.startDelta({ instance, hasLeft, address, region, from });
+  let version = from;
+  for (let step = reader.number(); step > 0; step = reader.number()) {
+    version += step;
+    if (version > MAX_READ_VERSION) throw new MalformedMessage("a version is too large");
+    readRegister(reader, version, policies);
+    if (isNeeded) sink.register(received);
+  }
+  const to = readVersion(reader);
+  if (to < version) throw new MalformedMessage("the last version is too small");
+  sink.endDelta({ to, isComplete: reader.byte() === 1, ageUs: readAge(reader) });
+}
+
+const NO_WINDOWS: readonly ReceivedWindow[] = [];
+const received: ReceivedRegister = {
+  version: 0,
+  id: 0,
+  names: undefined,
+  units: 0,
+  demand: 0,
+  levels: new Uint8Array(1),
+  resets: 0,
+  windows: NO_WINDOWS,
+};
+/** One array for each number of limits. All registers share them. */
+const LEVELS = Array.from({ length: MAX_LIMITS }, (_, index) => new Uint8Array(index + 1));
+
+function readRegister(reader: ByteReader, version: number, policies: string[]): void {
+  const head = reader.number();
+  const flags = head % 4;
+  received.version = version;
+  received.id = Math.floor(head / 32);
+  received.names = flags % 2 === 1 ? readNames(reader, policies) : undefined;
+  received.units = readUnits(reader);
+  received.demand = reader.byte();
+  received.levels = LEVELS[Math.floor(head / 4) % 8]!;
+  const { levels } = received;
+  for (let index = 0; index < levels.length; index += 1) levels[index] = reader.byte();
+  received.resets = 0;
+  received.windows = NO_WINDOWS;
+  if (flags < 2) return;
+  received.resets = reader.number();
+  const windows = reader.count(MAX_LIMITS, 3);
+  received.windows = Array.from({ length: windows }, () => {
+    return { ageUs: readAge(reader), present: reader.number(), before: reader.number() };
+  });
+}
+
+function readNames(reader: ByteReader, policies: string[]): ReceivedNames {
+  const policy = readPolicy(reader, policies);
+  const key = reader.text(MAX_COUNTED);
+  return { policy, key, base: readUnits(reader), ageUs: readAge(reader) };
+}
+
+function readPolicy(reader: ByteReader, policies: string[]): string {
+  const number = reader.number();
+  if (number === 0) policies.push(reader.text(MAX_POLICY));
+  const name = number === 0 ? policies.at(-1) : policies[number - 1];
+  if (name === undefined) throw new MalformedMessage("unknown policy number");
+  return name;
+}
+
+function readUnits(reader: ByteReader): number {
+  const units = reader.signed();
+  if (Math.abs(units) > MAX_UNITS) throw new MalformedMessage("too many units");
+  return units;
+}
+
+function readVersion(reader: ByteReader): number {
+  const version = reader.number();
+  if (version > MAX_READ_VERSION) throw new MalformedMessage("a version is too large");
+  return version;
+}
+
+function readAge(reader: ByteReader): number {
+  return 1_000 * Math.min(reader.number(), MAX_AGE_MS);
+}
+
+function readInstance(reader: ByteReader): string {
+  let instance = "";
+  for (const byte of reader.raw(8)) instance += byte.toString(16).padStart(2, "0");
+  return instance;
+}

@@ -1,0 +1,144 @@
+// Counts units that other nodes admitted and reported later. They count even if they are not available, down to a debt
+// of the limit, and in the window in which they were taken.
+
+import {
+  advance,
+  assume,
+  charge,
+  consumed,
+  give,
+  type Limit,
+  windowEnd,
+} from "../../algorithms/dispatch.ts";
+import { type State, stateOfLimit } from "../../algorithms/state.ts";
+
+/** The units of a key that a node may spend a share of. */
+export interface Availability {
+  /** Units that all limits have left; below 0 in debt. */
+  remaining: number;
+  /** Units that all limits regain within the requested span, whatever is taken meanwhile. */
+  refill: number;
+  /** Time at which the first window of a limit ends; Infinity if none does. */
+  windowsEndAt: number;
+}
+
+export function createAvailability(): Availability {
+  return { remaining: 0, refill: 0, windowsEndAt: 0 };
+}
+
+/**
+ * Brings plain limits to `now` and writes their availability to `into`. `refill` covers the next `spanUs` microseconds.
+ */
+export function measureAvailability(
+  limits: readonly Limit[],
+  key: State,
+  spanUs: number,
+  into: Availability,
+): void {
+  into.remaining = Number.POSITIVE_INFINITY;
+  into.refill = Number.POSITIVE_INFINITY;
+  into.windowsEndAt = Number.POSITIVE_INFINITY;
+  for (let index = 0; index < limits.length; index += 1) {
+    const limit = limits[index]!;
+    const state = stateOfLimit(limits, key, index);
+    advance(limit, state);
+    const remaining = limit.limit - consumed(limit, state);
+    const refill = refillOf(limit, state, spanUs);
+    into.remaining = Math.min(into.remaining, remaining);
+    into.refill = Math.min(into.refill, refill);
+    into.windowsEndAt = Math.min(into.windowsEndAt, windowEnd(limit, state));
+  }
+}
+
+/** Returns the units that a limit regains within a span in which no window ends. */
+function refillOf(limit: Limit, { numbers, at }: State, spanUs: number): number {
+  if (limit.algorithm === "token-bucket") return (spanUs * limit.units) / limit.periodUs;
+  // The previous window counts for less and less while the current one goes on.
+  if (limit.algorithm === "sliding-window") return (spanUs * numbers[at + 2]!) / limit.windowUs;
+  return 0;
+}
+
+/** Whether the limit counts each window by itself. */
+export function isWindow(limit: Limit): boolean {
+  return limit.algorithm !== "token-bucket";
+}
+
+/** Returns the start of the window that contains `now`. */
+export function windowStart(limit: Limit, now: number): number {
+  return limit.algorithm === "calendar-window"
+    ? limit.calendar.boundariesAround(now)[1]!
+    : now - (now % limit.windowUs);
+}
+
+/** Units that other nodes admitted, by limit. */
+export interface RemoteUnits {
+  /** For a bucket: all of them. For a window: those of the current one. Below 0 if units were given back. */
+  readonly present: Float64Array;
+  /** For a sliding window: those of the previous window. */
+  readonly before: Float64Array;
+}
+
+export function createRemoteUnits(limits: number): RemoteUnits {
+  return { present: new Float64Array(limits), before: new Float64Array(limits) };
+}
+
+/**
+ * Counts units that other nodes admitted.
+ * @returns how many of them exceed the debt that can be repaid, which ends at the limit.
+ */
+export function addRemoteUnits(limits: readonly Limit[], key: State, units: RemoteUnits): number {
+  let forgiven = 0;
+  for (let index = 0; index < limits.length; index += 1) {
+    const limit = limits[index]!;
+    const state = stateOfLimit(limits, key, index);
+    advance(limit, state);
+    const present = units.present[index]!;
+    if (present < 0) give(limit, state, -present, Number.POSITIVE_INFINITY);
+    if (present > 0) {
+      // Buckets and sliding windows repay an overshoot. Other windows start at 0 again, so they take no debt.
+      const most = isRepaid(limit) ? 2 * limit.limit : limit.limit;
+      const beyond = consumed(limit, state) + present - most;
+      forgiven = Math.max(forgiven, Math.min(beyond, present));
+      charge(limit, state, present);
+    }
+    const before = units.before[index]!;
+    if (before > 0 && limit.algorithm === "sliding-window") {
+      state.numbers[state.at + 2] = Math.min(
+        state.numbers[state.at + 2]! + before,
+        2 * limit.limit,
+      );
+    }
+  }
+  return forgiven;
+}
+
+function isRepaid({ algorithm }: Limit): boolean {
+  return algorithm === "token-bucket" || algorithm === "sliding-window";
+}
+
+/** The units in use on another node. */
+export interface SeenUsage {
+  /** By limit; 0 for a window that has ended here. */
+  readonly used: Float64Array;
+  /** Microseconds since the other node counted them. */
+  readonly ageUs: number;
+  /** Largest number of units to add here. */
+  readonly most: number;
+}
+
+/** Raises the units in use to at least those of another node, less the refill since. */
+export function raiseUsage(
+  limits: readonly Limit[],
+  key: State,
+  { used, ageUs, most }: SeenUsage,
+): void {
+  for (let index = 0; index < limits.length; index += 1) {
+    const limit = limits[index]!;
+    const state = stateOfLimit(limits, key, index);
+    advance(limit, state);
+    const back = limit.algorithm === "token-bucket" ? (ageUs * limit.units) / limit.periodUs : 0;
+    const present = consumed(limit, state);
+    const units = Math.min(Math.ceil(used[index]! - back), 2 * limit.limit, present + most);
+    if (units > present) assume(limit, state, units);
+  }
+}

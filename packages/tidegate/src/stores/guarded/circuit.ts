@@ -1,0 +1,322 @@
+// Circuit breakers: a circuit stops the calls to a store node that does not answer, and probes the node until it does.
+// Probes are separate calls on a timer, so no request waits for one. There is a circuit for each node and deadline, so
+// neither a failed shard nor a policy with a short deadline affects the others. Source: M. Nygard, "Release It!", 2007.
+
+import { messageOf, TidegateError } from "../../errors.ts";
+import { MAX_DEADLINE_MS, type Policy } from "../../policy/policy.ts";
+import type { Random } from "../../ports/random.ts";
+import type { Store } from "../../ports/store.ts";
+import type { CircuitState, Telemetry } from "../../ports/telemetry.ts";
+import { CallQueue } from "./call-queue.ts";
+import {
+  Deadline,
+  DeadlineError,
+  type ResultCounter,
+  type TimedCall,
+  type Timing,
+  within,
+} from "./deadline.ts";
+import { FailureReport } from "./failure-report.ts";
+
+/** Consecutive failures that open the circuit, and late answers that are worth a warning. */
+const CONSECUTIVE = 5;
+/** Share of failed calls that opens it too, among at least CALLS_MIN calls in the last 5 to 10 s. */
+const SHARE = 0.5;
+/** Share of failed calls from which late answers are worth a warning, even if the circuit stays closed. */
+const WARN_SHARE = 0.1;
+const CALLS_MIN = 20;
+const SPAN_US = 5_000_000;
+
+/** Longest delay before the first probe, and before any later one. A recovery goes unnoticed for about the latter. */
+const PROBE_MS_MIN = 100;
+const PROBE_MS_MAX = 500;
+
+/**
+ * Number of unanswered probes at which most others are skipped. A client that the application provides may queue them
+ * during an outage, and send them all when it is over.
+ */
+const MAX_UNANSWERED = 8;
+/** Probes skipped for each one still sent, about every half minute. The unanswered ones may never get an answer. */
+const SKIPPED = 59;
+
+/** Shortest time between two warnings about late answers, for a store that is sometimes in time. */
+const WARN_EVERY_US = 60_000_000;
+
+/** Maximum number of circuits. No Cluster has that many nodes, and policies use few different deadlines. */
+const MAX_CIRCUITS = 10_000;
+
+export interface CircuitOptions extends Timing {
+  readonly store: Pick<Store, "ping" | "nodeOf" | "connecting">;
+  readonly telemetry: Telemetry | undefined;
+  readonly random: Random;
+  /** Of all calls to the store. Default: the deadline of the circuit. */
+  readonly shortestDeadlineMs?: () => number;
+}
+
+/** The circuit to one node, for one deadline. */
+export class Circuit implements ResultCounter {
+  /** The node is called only if the state is "closed". */
+  state: CircuitState = "closed";
+  /** Increases whenever the circuit opens. Results of calls from an earlier generation are out of date and ignored. */
+  generation = 0;
+  /** Error message of the call or probe that opened the circuit last. */
+  reason = "";
+  /** Deadline of all calls to the node. */
+  readonly deadline: Deadline;
+  /** Shared by all circuits of the node: the load of one delays the calls of the others. */
+  readonly queue: CallQueue;
+  readonly node: string;
+  readonly deadlineMs: number;
+  readonly #options: CircuitOptions;
+  readonly #failures: FailureReport;
+  #consecutive = 0;
+  #span = { good: 0, bad: 0 };
+  #spanBefore = { good: 0, bad: 0 };
+  #spanStartUs = 0;
+  /** Probes since the last successful call. The delay grows with each, up to PROBE_MS_MAX. */
+  #probes = 0;
+  #probeAtUs = 0;
+  #cancelProbe: (() => void) | undefined;
+  #probe: TimedCall<void> | undefined;
+  /** Probes without an answer, including those past their deadline. */
+  #unanswered = 0;
+  /** Consecutive probes that were skipped. */
+  #skipped = 0;
+  #stopped = false;
+  /** Late answers since the last one in time. */
+  #late = 0;
+  /** When late answers may be reported again. Infinity while the circuit stays open after a report. */
+  #warnAt = Number.NEGATIVE_INFINITY;
+
+  constructor(node: string, deadlineMs: number, options: CircuitOptions, queue?: CallQueue) {
+    this.node = node;
+    this.deadlineMs = deadlineMs;
+    this.#options = options;
+    this.#failures = new FailureReport(node, options);
+    this.deadline = new Deadline(deadlineMs, options, this);
+    const { shortestDeadlineMs = () => deadlineMs, telemetry } = options;
+    this.queue = queue ?? new CallQueue({ shortestDeadlineMs, shed: () => telemetry?.shed?.() });
+  }
+
+  /** Milliseconds until the next probe; 0 if the circuit is closed or a probe is in flight. */
+  get untilProbeMs(): number {
+    if (this.state !== "open") return 0;
+    const leftUs = this.#probeAtUs - this.#options.clock.now();
+    // If the clock was stepped back, the difference is too large.
+    return Math.min(Math.max(Math.ceil(leftUs / 1_000), 0), PROBE_MS_MAX);
+  }
+
+  /** Creates the error for a call that is not sent, because the node is unavailable. */
+  awayError(): TidegateError {
+    const where = this.node === "" ? "the store" : `the store's node ${this.node}`;
+    const next =
+      this.state === "open" ? `next probe in at most ${this.untilProbeMs} ms` : "probe in flight";
+    const message = `${where} is unavailable (${this.reason}); ${next}`;
+    return new TidegateError("STORE_UNAVAILABLE", message);
+  }
+
+  /** Counts a call that the node answered. */
+  succeeded(generation: number, startedAt = this.#options.clock.now()): void {
+    if (generation !== this.generation) return;
+    this.#consecutive = 0;
+    this.#late = 0;
+    this.#probes = 0;
+    const age = startedAt - this.#spanStartUs;
+    // The call may have begun before this span. A larger difference means that the clock was stepped back.
+    if (age >= SPAN_US || age < -SPAN_US) this.#beginSpan(age);
+    this.#span.good += 1;
+  }
+
+  /** Counts a call that failed. */
+  failed(generation: number, reason: string): void {
+    if (generation !== this.generation || this.state !== "closed") return;
+    this.#consecutive += 1;
+    const age = this.#options.clock.now() - this.#spanStartUs;
+    if (age >= SPAN_US || age < 0) this.#beginSpan(age);
+    this.#span.bad += 1;
+    if (this.#consecutive >= CONSECUTIVE || this.#hasFailed(SHARE))
+      this.#open(this.#failures.reason ?? reason);
+  }
+
+  /** Logs the reason of a degraded answer. While the circuit is open, its changes do that. */
+  report(error: Error, isLate = false): void {
+    if (this.state !== "closed" || this.#stopped) return;
+    if (isLate) this.#failures.explain(error.message);
+    else this.#failures.add(error.message, error instanceof DeadlineError);
+  }
+
+  /** Whether at least this share of the last calls has failed. */
+  #hasFailed(share: number): boolean {
+    const good = this.#span.good + this.#spanBefore.good;
+    const bad = this.#span.bad + this.#spanBefore.bad;
+    return good + bad >= CALLS_MIN && bad >= CONSECUTIVE && bad >= share * (good + bad);
+  }
+
+  /** Opens the circuit, without waiting for more failures: no call could succeed. */
+  unreachable(reason: string): void {
+    if (this.state === "closed") this.#open(reason);
+  }
+
+  /**
+   * Warns if the store does answer, but too late: so often that the circuit is open, or in a tenth of the calls. At
+   * most once for each time that the circuit opens, and once a minute.
+   */
+  answeredLate(startedAt: number): void {
+    const { clock, telemetry } = this.#options;
+    const now = clock.now();
+    const tookMs = Math.ceil((now - startedAt) / 1_000);
+    this.#late += 1;
+    const isClosed = this.state === "closed";
+    // Fewer may only have waited for a new connection. No deadline may be longer than MAX_DEADLINE_MS.
+    const isOften = isClosed ? this.#hasFailed(WARN_SHARE) : this.#late >= CONSECUTIVE;
+    if (!isOften || tookMs > MAX_DEADLINE_MS || now < this.#warnAt) return;
+    this.#warnAt = isClosed ? now + WARN_EVERY_US : Number.POSITIVE_INFINITY;
+    const enoughMs = Math.min(Math.ceil(tookMs / 5) * 10, MAX_DEADLINE_MS);
+    const message =
+      `The shared store answered after ${tookMs} ms. The deadline is ${this.deadlineMs} ms, so onStoreFailure ` +
+      `decides instead. If the store is always that slow, set the policy's deadline to "${enoughMs}ms", or use a ` +
+      "closer store.";
+    telemetry?.warned?.({ code: "TIDEGATE_STORE_SLOW", message });
+  }
+
+  /** Stops the probes, including one in flight. */
+  stop(): void {
+    this.#stopped = true;
+    this.#failures.flush();
+    this.#cancelProbe?.();
+    this.#probe?.end(new Error("the circuit was stopped"));
+  }
+
+  /** Begins the next 5 s of counts, if these are over. */
+  #beginSpan(age: number): void {
+    const isNext = age >= 0 && age < 2 * SPAN_US;
+    this.#spanBefore = isNext ? this.#span : { good: 0, bad: 0 };
+    this.#span = { good: 0, bad: 0 };
+    this.#spanStartUs += isNext ? SPAN_US : age;
+  }
+
+  #open(reason: string): void {
+    if (this.#stopped) return;
+    this.generation += 1;
+    this.#failures.opened(reason);
+    this.reason = reason;
+    const { clock, random, timer } = this.#options;
+    const ceiling = Math.min(PROBE_MS_MIN * 2 ** Math.min(this.#probes, 8), PROBE_MS_MAX);
+    const delayMs = Math.ceil(ceiling * (0.5 + 0.5 * random.next()));
+    this.#probes += 1;
+    this.#probeAtUs = clock.now() + delayMs * 1_000;
+    this.#cancelProbe = timer.after(delayMs, () => void this.#sendProbe());
+    this.#change("open", reason);
+  }
+
+  async #sendProbe(): Promise<void> {
+    this.#change("half-open", undefined);
+    try {
+      if (this.#unanswered >= MAX_UNANSWERED && this.#skipped < SKIPPED) {
+        this.#skipped += 1;
+        throw new Error(`no answer to ${this.#unanswered} probes yet`);
+      }
+      this.#skipped = 0;
+      const connecting = this.#options.store.connecting?.();
+      if (connecting !== undefined) await connecting;
+      this.#probe = within(this.deadlineMs, this.#options, () => this.#ping());
+      await this.#probe.answer;
+    } catch (error) {
+      // The ping goes on after the deadline, and sets the reason when it ends.
+      this.#open(error instanceof DeadlineError ? this.reason : messageOf(error));
+      return;
+    }
+    if (this.#stopped) return;
+    this.#consecutive = 0;
+    this.#late = 0;
+    this.#span = { good: 0, bad: 0 };
+    this.#spanBefore = { good: 0, bad: 0 };
+    if (this.#warnAt === Number.POSITIVE_INFINITY) {
+      this.#warnAt = this.#options.clock.now() + WARN_EVERY_US;
+    }
+    this.#change("closed", undefined);
+  }
+
+  async #ping(): Promise<void> {
+    const { clock, store } = this.#options;
+    const startedAt = clock.now();
+    this.#unanswered += 1;
+    try {
+      await store.ping(this.node);
+    } catch (error) {
+      this.reason = messageOf(error);
+      throw error;
+    } finally {
+      this.#unanswered -= 1;
+    }
+    const tookUs = clock.now() - startedAt;
+    const tookMs = Math.ceil(tookUs / 1_000);
+    this.reason = `an answer after ${tookMs} ms, and the deadline is ${this.deadlineMs} ms`;
+    if (tookUs > this.deadlineMs * 1_000) this.answeredLate(startedAt);
+  }
+
+  #change(state: CircuitState, reason: string | undefined): void {
+    this.state = state;
+    const change = { node: this.node, deadlineMs: this.deadlineMs, state, reason };
+    this.#options.telemetry?.circuitChanged?.(change);
+  }
+}
+
+/** The circuits of a store. */
+export class Circuits {
+  readonly #options: CircuitOptions;
+  #all: Circuit[] = [];
+  #byNode = new Map<string, Circuit[]>();
+  /** The circuit of the last look-up, if the store has a single node. */
+  #last: Circuit | undefined;
+  #stopped = false;
+
+  constructor(options: CircuitOptions) {
+    this.#options = options;
+  }
+
+  /** Any circuit, if none is closed: the whole store is unavailable. Undefined otherwise. */
+  get away(): Circuit | undefined {
+    return this.#all.some(({ state }) => state === "closed") ? undefined : this.#all.at(-1);
+  }
+
+  /** Returns the circuit for calls about a key. */
+  of(policy: Policy, key: string, deadlineMs = policy.deadlineMs): Circuit {
+    const { store } = this.#options;
+    if (store.nodeOf !== undefined) return this.#find(store.nodeOf(policy, key), deadlineMs);
+    if (this.#last?.deadlineMs !== deadlineMs) this.#last = this.#find("", deadlineMs);
+    return this.#last;
+  }
+
+  /** Stops all probes for good, and sends the calls that wait. */
+  stop(): void {
+    this.#stopped = true;
+    for (const circuit of this.#all) {
+      circuit.stop();
+      circuit.queue.sendWaiting(Number.POSITIVE_INFINITY);
+    }
+  }
+
+  #find(node: string, deadlineMs: number): Circuit {
+    const ofNode = this.#byNode.get(node);
+    const known = ofNode?.find((one) => one.deadlineMs === deadlineMs);
+    if (known !== undefined) return known;
+    if (this.#all.length >= MAX_CIRCUITS) this.#forget();
+    const circuit = new Circuit(node, deadlineMs, this.#options, ofNode?.[0]?.queue);
+    if (this.#stopped) circuit.stop();
+    this.#all.push(circuit);
+    this.#byNode.set(node, [...(this.#byNode.get(node) ?? []), circuit]);
+    return circuit;
+  }
+
+  /** Drops all closed circuits, to make room for nodes under new addresses. */
+  #forget(): void {
+    const closed = this.#all.filter(({ state }) => state === "closed");
+    // If none is closed, drop an old one. Its node is most likely gone for good.
+    const dropped = new Set(closed.length > 0 ? closed : this.#all.slice(0, 1));
+    // Their last calls may still fail, and would start probes that nobody stops.
+    for (const circuit of dropped) circuit.stop();
+    this.#all = this.#all.filter((circuit) => !dropped.has(circuit));
+    this.#byNode = Map.groupBy(this.#all, ({ node }) => node);
+  }
+}

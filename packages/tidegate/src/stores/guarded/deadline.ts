@@ -1,0 +1,306 @@
+// Deadlines of calls to a store. Many calls can share a deadline: those that begin in one turn of the event loop then
+// share a timer, which is cheaper than a timer for each.
+
+import { isUnavailable } from "../../errors.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Scheduler } from "../../ports/scheduler.ts";
+import type { Store, Thenable } from "../../ports/store.ts";
+import type { Timer } from "../../ports/timer.ts";
+
+/** A call exceeded its deadline. */
+export class DeadlineError extends Error {
+  constructor(deadlineMs: number) {
+    super(`no answer within the deadline of ${deadlineMs} ms`);
+  }
+}
+
+/** The parts of a limiter that measure time. */
+export interface Timing {
+  readonly clock: Clock;
+  readonly timer: Timer;
+  readonly scheduler: Scheduler;
+}
+
+/**
+ * Counts the results of calls, as a circuit does. The calls of a turn are sent together, so only the first result
+ * counts: a store that answers some of them in time is not away, but has more to do than it can.
+ */
+export interface ResultCounter {
+  /** Passed back with the results of the calls that begin now. */
+  readonly generation: number;
+  succeeded(generation: number, startedAt: number): void;
+  failed(generation: number, reason: string): void;
+  /** Called for each call that fails, and again if its own error arrives after the deadline. */
+  report(error: Error, isLate: boolean): void;
+  /** Called for each answer that arrives after the deadline. */
+  answeredLate(startedAt: number): void;
+  /** Called if a connection that calls wait for fails. */
+  unreachable(reason: string): void;
+}
+
+/** The load on a store, which tells overload from an outage. */
+export interface Load {
+  /** Number of answers that arrived in time at full load. */
+  readonly busyAnswers: number;
+  /** Called at the end of a call that was sent with a weight. */
+  ended(weight: number, isAnswered: boolean): void;
+  /** Counts a call that overload leaves without an answer, and returns its error. */
+  shed(): Error;
+}
+
+/** A deadline begins when the store has a connection. */
+export interface DeadlineOptions extends Timing {
+  readonly store: Pick<Store, "connecting">;
+}
+
+/**
+ * A deadline passes in steps. A process that is busy for longer than a step can send and read before the next one, so
+ * it does not take its own delay for one of the store.
+ */
+export const STEPS = 5;
+
+/** Calls that began in the same turn. */
+interface Turn {
+  readonly startedAt: number;
+  readonly generation: number;
+  readonly calls: { giveUp(error: Error): void }[];
+  /** Number of calls without an answer. */
+  pending: number;
+  cancelTimer: (() => void) | undefined;
+  isCounted: boolean;
+  /** Share of the deadline that has passed, in whole steps. */
+  age: number;
+}
+
+/** A deadline for many calls. */
+export class Deadline {
+  /** Number of calls without an answer. */
+  pending = 0;
+  readonly counter: ResultCounter | undefined;
+  readonly #ms: number;
+  readonly #timing: DeadlineOptions;
+  #turn: Turn | undefined;
+
+  constructor(ms: number, timing: DeadlineOptions, counter?: ResultCounter) {
+    this.#ms = ms;
+    this.#timing = timing;
+    this.counter = counter;
+  }
+
+  /** Adds a call to the present turn, and returns the turn. */
+  add(call: { giveUp(error: Error): void }): Turn {
+    const turn = this.#turn ?? this.#begin();
+    turn.calls.push(call);
+    turn.pending += 1;
+    this.pending += 1;
+    return turn;
+  }
+
+  #begin(): Turn {
+    const { clock, scheduler, store } = this.#timing;
+    const turn: Turn = {
+      startedAt: clock.now(),
+      generation: this.counter === undefined ? 0 : this.counter.generation,
+      calls: [],
+      pending: 0,
+      cancelTimer: undefined,
+      isCounted: false,
+      age: 0,
+    };
+    this.#turn = turn;
+    const connect = () => {
+      return store
+        .connecting?.()
+        ?.catch((error: Error) => this.counter?.unreachable(error.message));
+    };
+    const first = connect();
+    // The store receives the calls at the end of the turn, so their time begins then, however long the turn was.
+    scheduler.afterTurn(async () => {
+      this.#turn = undefined;
+      // The connection may have been closed in this turn.
+      const connected = first ?? connect();
+      if (connected !== undefined) await connected;
+      if (turn.pending > 0) this.#startTimer(turn);
+    });
+    return turn;
+  }
+
+  #startTimer(turn: Turn, passed = 1): void {
+    const { timer, scheduler } = this.#timing;
+    // No timer is shorter than a millisecond.
+    const steps = Math.min(STEPS, Math.ceil(this.#ms));
+    turn.cancelTimer = timer.after(this.#ms / steps, () => {
+      if (passed < steps) {
+        turn.age = passed / steps;
+        this.#startTimer(turn, passed + 1);
+        return;
+      }
+      // If this process was blocked, answers may have arrived already: read them first.
+      scheduler.afterTurn(() => {
+        const error = new DeadlineError(this.#ms);
+        for (const late of turn.calls.splice(0)) late.giveUp(error);
+      });
+    });
+  }
+}
+
+/** Handles the results of one kind of calls. */
+export interface CallKind<Request, Answer> {
+  /** Returns an answer in place of the store's, after its failure or the deadline. May throw. */
+  fallback(request: Request, error: Error): Answer;
+  /**
+   * Called if the answer arrives in time.
+   * @param startedAt when the call began, in microseconds.
+   */
+  arrived?(request: Request, answer: Answer, startedAt: number): void;
+  /** Called if the answer arrives after the deadline. */
+  late?(request: Request, answer: Answer): void;
+}
+
+/** A call that ends by its deadline. */
+export class PendingCall<Request, Answer> {
+  readonly request: Request;
+  /** The store's answer or its fallback. */
+  readonly answer: Promise<Answer>;
+  /** Whether the call has been answered or rejected. */
+  isOver: boolean;
+  /** Its part of the load; 0 until a queue sends it. */
+  weight = 0;
+  readonly #kind: CallKind<Request, Answer>;
+  readonly #deadline: Deadline;
+  readonly #turn: Turn;
+  readonly #load: Load | undefined;
+  /** `busyAnswers` of the load when the call began. */
+  readonly #busyAnswers: number | undefined;
+  #resolve!: (answer: Answer) => void;
+  #reject!: (error: unknown) => void;
+
+  constructor(deadline: Deadline, kind: CallKind<Request, Answer>, request: Request, load?: Load) {
+    this.request = request;
+    this.#load = load;
+    this.#busyAnswers = load?.busyAnswers;
+    this.isOver = false;
+    this.#kind = kind;
+    this.#deadline = deadline;
+    // Not withResolvers(), which takes longer.
+    this.answer = new Promise((resolve, reject) => {
+      this.#resolve = resolve;
+      this.#reject = reject;
+    });
+    this.#turn = deadline.add(this);
+  }
+
+  /** Share of its deadline that has passed, in whole steps. */
+  get age(): number {
+    return this.#turn.age;
+  }
+
+  /** Passes on the result of the store, and returns `this.answer`. */
+  wait(answer: Answer | Thenable<Answer>): Promise<Answer> {
+    const isLater = (answer as Partial<Thenable<Answer>>).then !== undefined;
+    const later = isLater ? (answer as Thenable<Answer>) : Promise.resolve(answer);
+    later.then(
+      (value) => this.resolve(value),
+      (error) => this.reject(error),
+    );
+    return this.answer;
+  }
+
+  /** Passes on the store's answer. */
+  resolve(answer: Answer): void {
+    if (this.isOver) {
+      this.#deadline.counter?.answeredLate(this.#turn.startedAt);
+      this.#kind.late?.(this.request, answer);
+      return;
+    }
+    this.#end(true);
+    this.#count(undefined);
+    this.#kind.arrived?.(this.request, answer, this.#turn.startedAt);
+    this.#resolve(answer);
+  }
+
+  /** Ends the call after an error. If the store is unavailable, the fallback answers. */
+  reject(error: unknown): void {
+    if (isUnavailable(error)) {
+      if (this.isOver) this.#deadline.counter?.report(error, true);
+      this.giveUp(error);
+    } else if (!this.isOver) {
+      this.#end(true);
+      this.#count(undefined);
+      this.#reject(error);
+    }
+  }
+
+  /** Answers a call that was never sent. */
+  answerAlone(answer: Answer): void {
+    this.#end(false);
+    this.#resolve(answer);
+  }
+
+  /**
+   * Answers with the fallback, unless the call is over. If the store has answered other calls at full load meanwhile,
+   * it is not away: the call is shed, and does not count as a failure.
+   */
+  giveUp(error: Error, isShed = this.#load?.busyAnswers !== this.#busyAnswers): void {
+    if (this.isOver) return;
+    this.#end(false);
+    if (!isShed) this.#count(error);
+    try {
+      this.#resolve(this.#kind.fallback(this.request, isShed ? this.#load!.shed() : error));
+    } catch (failure) {
+      this.#reject(failure);
+    }
+  }
+
+  #end(isAnswered: boolean): void {
+    const turn = this.#turn;
+    this.isOver = true;
+    this.#deadline.pending -= 1;
+    turn.pending -= 1;
+    if (turn.pending === 0) {
+      turn.cancelTimer?.();
+      turn.calls.length = 0;
+    }
+    if (this.weight > 0) this.#load!.ended(this.weight, isAnswered);
+  }
+
+  /** @param error undefined if the store answered, even with an error about the request. */
+  #count(error: Error | undefined): void {
+    const turn = this.#turn;
+    const deadline = this.#deadline;
+    if (error !== undefined) deadline.counter?.report(error, false);
+    if (turn.isCounted) return;
+    turn.isCounted = true;
+    if (error === undefined) deadline.counter?.succeeded(turn.generation, turn.startedAt);
+    else deadline.counter?.failed(turn.generation, error.message);
+  }
+}
+
+/** A single call with a deadline of its own. */
+export interface TimedCall<T> {
+  readonly answer: Promise<T>;
+  /** Rejects the answer now. */
+  end(error: Error): void;
+}
+
+/** Starts a call. Its answer rejects with a DeadlineError after `deadlineMs`. */
+export function within<T>(
+  deadlineMs: number,
+  { timer, scheduler }: Pick<Timing, "timer" | "scheduler">,
+  call: () => T | Promise<T>,
+): TimedCall<T> {
+  const { promise, resolve, reject } = Promise.withResolvers<T>();
+  const cancel = timer.after(deadlineMs, () => {
+    // As above: read the answers that have arrived first.
+    scheduler.afterTurn(() => reject(new DeadlineError(deadlineMs)));
+  });
+  const end = (error: Error) => {
+    cancel();
+    reject(error);
+  };
+  (async () => call())().then((answer) => {
+    cancel();
+    resolve(answer);
+  }, end);
+  return { answer: promise, end };
+}

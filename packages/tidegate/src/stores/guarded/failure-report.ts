@@ -1,0 +1,65 @@
+// Reports calls that failed while their circuit stayed closed. Their answers are degraded, but no change of the circuit
+// would show that. The report waits, because the true reason may arrive after the deadline, or the circuit may open.
+
+import type { Telemetry } from "../../ports/telemetry.ts";
+import type { Timing } from "./deadline.ts";
+
+const DELAY_MS = 1_500;
+/** Shortest time between two reports. */
+const QUIET_MS = 10_000;
+
+export interface FailureReportOptions extends Pick<Timing, "clock" | "timer"> {
+  readonly telemetry: Telemetry | undefined;
+}
+
+export class FailureReport {
+  /** The last error since the last report; a missed deadline only if there was no other. */
+  reason: string | undefined;
+  readonly #where: string;
+  readonly #options: FailureReportOptions;
+  #calls = 0;
+  /** The reason with which the circuit has opened meanwhile. */
+  #reported: string | undefined;
+  #reportedAt = Number.NEGATIVE_INFINITY;
+  #cancel: (() => void) | undefined;
+
+  constructor(node: string, options: FailureReportOptions) {
+    this.#where = node === "" ? "the shared store" : node;
+    this.#options = options;
+  }
+
+  /** Counts a failed call. `isDeadline` is true if it had no answer in time, which is often not the true reason. */
+  add(reason: string, isDeadline: boolean): void {
+    this.#calls += 1;
+    if (!isDeadline || this.reason === undefined) this.reason = reason;
+    const { clock, timer } = this.#options;
+    if (this.#cancel !== undefined) return;
+    const sinceMs = Math.abs(clock.now() - this.#reportedAt) / 1_000;
+    this.#cancel = timer.after(Math.max(DELAY_MS, QUIET_MS - sinceMs), () => this.flush());
+  }
+
+  /** Sets the reason of calls that were counted before. */
+  explain(reason: string): void {
+    if (this.#calls > 0) this.reason = reason;
+  }
+
+  /** Notes that the circuit has opened, and reported this reason itself. */
+  opened(reason: string): void {
+    this.#reported ??= this.#calls > 0 ? reason : undefined;
+  }
+
+  /** Reports the calls so far. */
+  flush(): void {
+    const { clock, telemetry } = this.#options;
+    this.#cancel?.();
+    if (this.reason !== this.#reported) {
+      this.#reportedAt = clock.now();
+      const message =
+        `${this.#calls === 1 ? "1 call" : `${this.#calls} calls`} to ${this.#where} failed (${this.reason}). ` +
+        "Checks without an answer are not limited as configured: their policy for failures decides.";
+      telemetry?.warned?.({ code: "TIDEGATE_STORE_FAILED", message });
+    }
+    this.#calls = 0;
+    this.#cancel = this.reason = this.#reported = undefined;
+  }
+}

@@ -1,0 +1,372 @@
+// Wraps the store that nodes share, so that every call ends in time. If the store misses a check's deadline, the
+// policy's `onStoreFailure` answers. An unavailable store is not asked, and recent denials come from a cache. Overload
+// is no failure: calls wait in the queue of their server, and are denied if they find no turn.
+
+import type { Decision } from "../../decision.ts";
+import { isUnavailable, OVERLOADED, TidegateError } from "../../errors.ts";
+import { memoize } from "../../policy/memoize.ts";
+import { isNever, MAX_DEADLINE_MS, type Policy } from "../../policy/policy.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type {
+  Command,
+  LeaseCommand,
+  Outcome,
+  Part,
+  Store,
+  StoreContext,
+  TakeCommand,
+} from "../../ports/store.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import type { CallQueue, QueuedKind } from "./call-queue.ts";
+import { type Circuit, Circuits } from "./circuit.ts";
+import { DeadlineError, type TimedCall, within } from "./deadline.ts";
+import { DenialCache } from "./denial-cache.ts";
+import {
+  type Change,
+  FailureAnswers,
+  shedCheck,
+  shedTake,
+  uncountedOutcome,
+} from "./failure-answers.ts";
+import { type CertainNodes, LiveNodes } from "./live-nodes.ts";
+
+/** Timeout of a ping, because a client that the application provides may wait for ever. */
+const PING_MS = 1_000;
+/** Weight of one key of a command, or of a check that is not plain. A plain check has 1. */
+const HEAVY = 2;
+
+export interface GuardOptions extends StoreContext {
+  /** The store that all nodes share. */
+  readonly store: Store;
+  /** Counts this node's share of each limit while the shared store is unavailable. */
+  readonly memory: Store;
+  /** Unique ID of this node. */
+  readonly id: string;
+}
+
+/** A check or a peek. */
+interface Check extends Part {
+  readonly consume: boolean;
+  readonly circuit: Circuit;
+}
+
+/** A command with the circuit of its server. */
+interface Routed<Kind extends Command> {
+  readonly command: Kind;
+  readonly circuit: Circuit;
+}
+
+export class GuardedStore implements Store {
+  readonly #options: GuardOptions;
+  readonly #store: Store;
+  readonly #clock: Clock;
+  readonly #denials = new DenialCache();
+  readonly #circuits: Circuits;
+  readonly #nodes: LiveNodes;
+  readonly #answers: FailureAnswers;
+  #users = 0;
+  #shortestDeadlineMs = MAX_DEADLINE_MS;
+  /** The ping in flight, which concurrent callers share. */
+  #ping: TimedCall<void> | undefined;
+
+  constructor(options: GuardOptions) {
+    const { store, memory, clock } = options;
+    this.#options = options;
+    this.#store = store;
+    this.#clock = clock;
+    this.#circuits = new Circuits({
+      ...options,
+      shortestDeadlineMs: () => this.#shortestDeadlineMs,
+    });
+    this.#nodes = new LiveNodes({
+      ...options,
+      clock: { now: clock.steady.bind(clock) },
+      isAway: () => this.#circuits.away !== undefined,
+    });
+    this.#answers = new FailureAnswers(memory, clock, () => this.#nodes.count);
+  }
+
+  /** Registers a policy. Starts to count the nodes if the policy depends on their number. */
+  use(policy: Policy): void {
+    this.#store.use?.(policy);
+    this.#shortestDeadlineMs = Math.min(this.#shortestDeadlineMs, policy.deadlineMs);
+    if (policy.onStoreFailure === "local" || policy.maxOvershoot > 0) this.#nodes.start();
+  }
+
+  decide(
+    policy: Policy,
+    key: string,
+    cost: number,
+    consume: boolean,
+  ): Decision | Promise<Decision> {
+    const circuit = this.#circuits.of(policy, key);
+    const check = { policy, key, cost, consume, circuit };
+    const known = this.#decideKnown(check, circuit.state !== "closed");
+    if (known !== undefined) return known;
+    return circuit.queue.add(circuit.deadline, this.#checks, check, policy.plain ? 1 : HEAVY);
+  }
+
+  decideNow(policy: Policy, key: string, cost: number): Decision | undefined {
+    const circuit = this.#circuits.of(policy, key);
+    const check = { policy, key, cost, consume: true, circuit };
+    return this.#decideKnown(check, circuit.state !== "closed");
+  }
+
+  /** Decides without the store: by a recent denial, or by the policy's `onStoreFailure` while the store is away. */
+  #decideKnown({ policy, key, cost, consume, circuit }: Check, away: boolean) {
+    // While the store is away, a peek must return the same as a check, so it uses the cache too.
+    if ((consume || away) && !this.#denials.isEmpty) {
+      const denial = this.#denials.find(policy, key, cost, this.#clock.now(), away);
+      if (denial !== undefined) return denial;
+    }
+    if (!away) return undefined;
+    return this.#answers.decide(policy, key, cost, consume, circuit.untilProbeMs);
+  }
+
+  readonly #checks: QueuedKind<Check, Decision> = {
+    send: ({ policy, key, cost, consume }) => this.#store.decide(policy, key, cost, consume),
+    namesOf: (check) => [nameOf(check)],
+    known: (check) => this.#decideKnown(check, check.circuit.state !== "closed"),
+    // Without an answer of the store, cached denials hold until their time to retry.
+    fallback: (check, error) => {
+      if (error !== OVERLOADED) return this.#decideKnown(check, true)!;
+      const { policy, key, cost } = check;
+      const now = this.#clock.now();
+      return this.#denials.find(policy, key, cost, now, true) ?? shedCheck(check, now);
+    },
+    arrived: ({ policy, key, cost, consume }, decision, startedAt) => {
+      if (consume && !decision.allowed) this.#denials.add(policy, key, cost, decision, startedAt);
+    },
+    late: ({ cost, consume }, decision) => {
+      // Beyond its limits, a shadow policy allows requests but takes nothing.
+      const taken = consume && decision.allowed && !decision.shadow && cost > 0;
+      if (taken) this.#options.telemetry?.answeredLate?.(decision);
+    },
+  };
+
+  run(command: Command): Outcome | Promise<Outcome> {
+    switch (command.kind) {
+      case "take":
+        return this.#take(command);
+      case "lease":
+        return this.#lease(command);
+      default:
+        return this.#answers.change(command) ?? this.#change(command);
+    }
+  }
+
+  /** The number of nodes that share the store, if it is certain and all nodes have it; otherwise undefined. */
+  get certainNodes(): CertainNodes | undefined {
+    return this.#nodes.certain;
+  }
+
+  /** Whether the server of a key is known to be unavailable, so that it gets no requests. */
+  isAway(policy: Policy, key: string): boolean {
+    return this.#circuits.of(policy, key).state !== "closed";
+  }
+
+  /** Returns the queue of a key's server. */
+  queueOf(policy: Policy, key: string): CallQueue {
+    return this.#circuits.of(policy, key).queue;
+  }
+
+  /** Decides a check without the store: denies it if the error is OVERLOADED, else by `onStoreFailure`. */
+  decideAlone(check: Part, error?: Error): Decision {
+    if (error === OVERLOADED) return shedCheck(check, this.#clock.now());
+    const { policy, key, cost } = check;
+    const circuit = this.#circuits.of(policy, key);
+    if (error !== undefined) circuit.report(error);
+    return this.#answers.decide(policy, key, cost, true, circuit.untilProbeMs);
+  }
+
+  connecting(): Promise<void> | undefined {
+    return this.#store.connecting?.();
+  }
+
+  split(parts: readonly Part[]): readonly (readonly Part[])[] {
+    return this.#store.split(parts);
+  }
+
+  /** Resolves if the store answers within a second. Rejects at once if the whole store is known to be away. */
+  async ping(): Promise<void> {
+    const { away } = this.#circuits;
+    if (away !== undefined) throw away.awayError();
+    const ping = this.#ping ?? within(PING_MS, this.#options, () => this.#store.ping());
+    this.#ping = ping;
+    try {
+      await ping.answer;
+    } catch (error) {
+      if (!(error instanceof DeadlineError)) throw error;
+      throw new TidegateError("STORE_UNAVAILABLE", `the store gave ${error.message}`);
+    } finally {
+      if (this.#ping === ping) this.#ping = undefined;
+    }
+  }
+
+  attach(telemetry: Telemetry | undefined): void {
+    this.#users += 1;
+    this.#store.attach(telemetry);
+    this.#options.memory.attach(telemetry);
+  }
+
+  async detach(telemetry: Telemetry | undefined): Promise<void> {
+    this.#users -= 1;
+    if (this.#users === 0) {
+      this.#nodes.stop();
+      this.#circuits.stop();
+      this.#denials.clear();
+      const message = "the limiter was closed before the store answered";
+      this.#ping?.end(new TidegateError("STORE_UNAVAILABLE", message));
+    }
+    this.#options.memory.detach(telemetry);
+    await this.#store.detach(telemetry);
+  }
+
+  #take(take: TakeCommand): Outcome | Promise<Outcome> {
+    const [first] = take.parts as [Part];
+    const deadlines = take.parts.map(({ policy }) => policy.deadlineMs);
+    const circuit = this.#circuits.of(first.policy, first.key, Math.min(...deadlines));
+    const routed = { command: take, circuit };
+    const weight = HEAVY * take.parts.length;
+    const known = this.#takeKnown(routed, circuit.state !== "closed");
+    return known ?? circuit.queue.add(circuit.deadline, this.#takes, routed, weight);
+  }
+
+  /** Like #decideKnown(), for a take. */
+  #takeKnown({ command, circuit }: Routed<TakeCommand>, away: boolean): Outcome | undefined {
+    const denial = this.#denialOf(command, away);
+    return denial ?? (away ? this.#answers.take(command, circuit.untilProbeMs) : undefined);
+  }
+
+  readonly #takes: QueuedKind<Routed<TakeCommand>, Outcome> = {
+    send: ({ command }) => this.#store.run(command),
+    namesOf: ({ command: { whole, parts, chargeDenied } }) => {
+      // Apart from the other checks of the key: a flood of those must not make finished work free.
+      if (chargeDenied) return parts.map((part) => `+${nameOf(part)}`);
+      return whole === undefined ? parts.map(nameOf) : namesOfList(whole);
+    },
+    known: (routed) => this.#takeKnown(routed, routed.circuit.state !== "closed"),
+    fallback: (routed, error) => {
+      if (error !== OVERLOADED) return this.#takeKnown(routed, true)!;
+      return this.#denialOf(routed.command, true) ?? shedTake(routed.command, this.#clock.now());
+    },
+    arrived: ({ command: take }, { decision }, startedAt) => {
+      if (decision.allowed || mayBeRecorded(take)) return;
+      const denied = take.parts.find(({ policy, key }) => {
+        return policy.name === decision.policy && key === decision.key;
+      });
+      if (denied === undefined) return;
+      this.#denials.add(denied.policy, denied.key, denied.cost, decision, startedAt);
+    },
+    late: ({ command: take }, { decision, done }) => {
+      if (!done || take.parts.every(({ cost }) => cost === 0)) return;
+      this.#options.telemetry?.answeredLate?.(decision);
+      const { parts, permit, freshPermit } = take;
+      // Under the caller's own id, the permit may have been acquired again since.
+      if (permit === undefined || freshPermit !== true) return;
+      for (const part of parts) {
+        this.#undo({ kind: "release", part: { ...part, cost: 0 }, permit });
+      }
+    },
+  };
+
+  /** Returns a cached denial of any part. Undefined if the store may have a recorded answer, or must charge. */
+  #denialOf(take: TakeCommand, away: boolean): Outcome | undefined {
+    if (this.#denials.isEmpty || mayBeRecorded(take)) return undefined;
+    if (take.chargeDenied && !away) return undefined;
+    const now = this.#clock.now();
+    const denials: Decision[] = [];
+    for (const { policy, key, cost } of take.parts) {
+      const denial = this.#denials.find(policy, key, cost, now, away);
+      if (denial !== undefined) denials.push(denial);
+      // This part can never be admitted, so it decides the answer. Its numbers are not cached: ask the store.
+      else if (isNever(policy, cost)) return undefined;
+    }
+    return denials.length === 0 ? undefined : uncountedOutcome(take, denials, now);
+  }
+
+  /** Requests a lease. Rejects with STORE_UNAVAILABLE within the policy's deadline; `onStoreFailure` does not apply. */
+  #lease(command: LeaseCommand): Promise<Outcome> {
+    // Not async, which would cost each lease another promise.
+    try {
+      const circuit = this.#circuits.of(command.part.policy, command.part.key);
+      return circuit.queue.add(circuit.deadline, this.#leases, { command, circuit }, 1);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  readonly #changes: QueuedKind<Routed<Change | LeaseCommand>, Outcome> = {
+    send: ({ command, circuit }) => {
+      if (circuit.state !== "closed") throw circuit.awayError();
+      return this.#store.run(command);
+    },
+    // Apart from the checks of the key: a flood of those must not keep its permits from being released.
+    namesOf: ({ command }) => [` ${nameOf(command.part)}`],
+    // These return units that the store has granted, so callers cannot make more of them than it answers.
+    isUrgent: ({ command }) =>
+      command.kind === "lease" ? command.ask.backs.length > 0 : "receipt" in command,
+    fallback: throwUnavailable,
+  };
+
+  readonly #leases: QueuedKind<Routed<LeaseCommand>, Outcome> = {
+    ...this.#changes,
+    // Undoes the request: returns its units, and refunds the debt, which is charged again.
+    late: ({ command: { part, ask } }, { lease, receipts, at }) => {
+      const [receipt] = receipts;
+      if (lease !== undefined && receipt !== undefined) {
+        const backs = [{ units: lease.units, takenAt: at, receipt }];
+        this.#undo({ kind: "lease", part, ask: { ...ask, want: 0, owed: 0, backs } });
+      }
+      if (ask.owed > 0) {
+        const owed = { ...part, cost: ask.owed };
+        this.#undo({ kind: "give", part: owed, takenAt: Number.POSITIVE_INFINITY });
+      }
+    },
+  };
+
+  /** Undoes a command answered too late. If this fails, units return with time, and permits when their lease ends. */
+  #undo(command: Command): void {
+    Promise.resolve(this.#store.run(command)).catch(() => undefined);
+  }
+
+  /** Changes a key in the store. If the store gives no answer in time, rejects with STORE_UNAVAILABLE. */
+  async #change(command: Change): Promise<Outcome> {
+    const { policy, key } = command.part;
+    const circuit = this.#circuits.of(policy, key);
+    if (circuit.state !== "closed") throw circuit.awayError();
+    try {
+      const outcome = await circuit.queue.add(
+        circuit.deadline,
+        this.#changes,
+        { command, circuit },
+        HEAVY,
+      );
+      // Only after the store: if it fails, the caller gets the error and nothing is cleared.
+      if (command.kind === "reset") this.#answers.reset(command);
+      return outcome;
+    } finally {
+      // Also after an error, since the store may still carry out the change.
+      this.#denials.drop(policy, key, this.#clock.now());
+    }
+  }
+}
+
+/** Unique, because a policy's name has no colon. */
+function nameOf({ policy, key }: Part): string {
+  return `${policy.name}:${key}`;
+}
+
+/** In a Cluster, a list of 256 keys becomes as many takes, and each has the names of all. */
+const namesOfList = memoize((whole: readonly Part[]) => whole.map(nameOf));
+
+/** Whether the store may have recorded an answer under this command's id. */
+function mayBeRecorded({ record }: TakeCommand): boolean {
+  return record !== undefined && record.fresh !== true;
+}
+
+function throwUnavailable(_request: unknown, error: Error): never {
+  if (isUnavailable(error)) throw error;
+  const message = `the store gave ${error.message}; it may still process the request`;
+  throw new TidegateError("STORE_UNAVAILABLE", message, { cause: error });
+}

@@ -1,0 +1,127 @@
+// Counts the nodes that share the store. Each limiter announces itself about once a second. While the store is
+// unavailable, the last count stays in use.
+
+import type { Random } from "../../ports/random.ts";
+import type { Store } from "../../ports/store.ts";
+import { type TimedCall, type Timing, within } from "./deadline.ts";
+
+/** Longest time between announcements, and the silence after which a node is no longer counted. */
+const ANNOUNCE_MS = 1_000;
+const GONE_MS = 5_000;
+/** Timeout of an announcement. A client that the application provides may queue it for long, or lose its answer. */
+const ANSWER_MS = 30_000;
+/**
+ * Consecutive lower answers before the count falls. They span about GONE_MS: after an outage the store's list is empty,
+ * so the first node to announce itself only seems to be alone.
+ */
+const LOWER_ANSWERS = Math.ceil(GONE_MS / (0.75 * ANNOUNCE_MS));
+
+/** Consecutive answers after which the count is certain: by then all nodes have announced themselves. */
+const CERTAIN_ANSWERS = 4;
+/** How long an answer is valid after its request was sent. Other nodes count this one for more than twice as long. */
+const FRESH_US = 2_000_000;
+
+export interface LiveNodesOptions extends Timing {
+  readonly store: Store;
+  /** Unique ID of this limiter. */
+  readonly id: string;
+  /** Number of nodes to assume until the store has reported it. */
+  readonly expectedNodes: number;
+  readonly random: Random;
+  /** Whether the store is unavailable. Announcements are then skipped. */
+  readonly isAway: () => boolean;
+}
+
+export interface CertainNodes {
+  readonly count: number;
+  /** Since when the number has been valid and certain, in microseconds of this node's steady clock. */
+  readonly since: number;
+}
+
+export class LiveNodes {
+  /** Number of nodes, from the last announcements that were answered. */
+  count: number;
+  /** Consecutive answers below `count`. */
+  #lower: number[] = [];
+  /** Consecutive announcements that were answered. */
+  #answered = 0;
+  /** When the last of them was sent. Nodes that joined later may be missing from its answer. */
+  #askedAt = 0;
+  /** Since when the count has been certain and unchanged. */
+  #since = 0;
+  readonly #options: LiveNodesOptions;
+  #cancelNext: (() => void) | undefined;
+  #announcement: TimedCall<number> | undefined;
+  #started = false;
+  #stopped = false;
+
+  constructor(options: LiveNodesOptions) {
+    this.#options = options;
+    this.count = options.expectedNodes;
+  }
+
+  /** The count, and since when it has been certain. Undefined if some nodes may not have counted each other yet. */
+  get certain(): CertainNodes | undefined {
+    const isCertain = this.#answered >= CERTAIN_ANSWERS && this.#isFresh;
+    return isCertain ? { count: this.count, since: this.#since } : undefined;
+  }
+
+  get #isFresh(): boolean {
+    const age = this.#options.clock.now() - this.#askedAt;
+    return age >= 0 && age < FRESH_US;
+  }
+
+  /** Starts the announcements, if the store supports them. */
+  start(): void {
+    if (this.#started || this.#options.store.announce === undefined) return;
+    this.#started = true;
+    void this.#announce();
+  }
+
+  /** Announces that this node leaves, without waiting for an answer. */
+  stop(): void {
+    this.#stopped = true;
+    this.#cancelNext?.();
+    this.#announcement?.end(new Error("the limiter was closed"));
+    if (!this.#started || this.#options.isAway()) return;
+    const { store, id } = this.#options;
+    // If this fails, the other nodes stop counting this one after GONE_MS.
+    store.announce!(id, 0).catch(() => undefined);
+  }
+
+  async #announce(): Promise<void> {
+    const { store, id, timer, random, clock, isAway } = this.#options;
+    if (!isAway()) {
+      const askedAt = clock.now();
+      try {
+        const announce = () => store.announce!(id, GONE_MS);
+        this.#announcement = within(ANSWER_MS, this.#options, announce);
+        this.#update(await this.#announcement.answer);
+        if (!this.#isFresh) this.#answered = 0;
+        this.#answered += 1;
+        this.#askedAt = askedAt;
+        if (this.#answered === CERTAIN_ANSWERS) this.#since = clock.now();
+      } catch {
+        // `count` stays as it is.
+        this.#lower = [];
+        this.#answered = 0;
+      }
+    } else {
+      this.#lower = [];
+      this.#answered = 0;
+    }
+    if (this.#stopped) return;
+    const delayMs = Math.ceil(ANNOUNCE_MS * (0.75 + 0.25 * random.next()));
+    this.#cancelNext = timer.after(delayMs, () => void this.#announce());
+  }
+
+  #update(answer: number): void {
+    // Also rejects NaN.
+    if (!(answer >= 1)) return;
+    if (answer < this.count && this.#lower.push(answer) < LOWER_ANSWERS) return;
+    const count = Math.max(answer, ...this.#lower);
+    if (count !== this.count) this.#since = this.#options.clock.now();
+    this.count = count;
+    this.#lower = [];
+  }
+}

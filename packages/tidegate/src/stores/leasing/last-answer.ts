@@ -1,0 +1,148 @@
+// The store's last answer about a key, and the decisions that a node derives from it until the next answer.
+
+import { longestReset } from "../../algorithms/decide.ts";
+import { waitFor } from "../../algorithms/dispatch.ts";
+import { createState, mapLimits, type State } from "../../algorithms/state.ts";
+import { createDecision, type Decision } from "../../decision.ts";
+import type { Policy } from "../../policy/policy.ts";
+import type { Outcome } from "../../ports/store.ts";
+
+/** Cap on the wait that sets a back-off, since another node may return units earlier. */
+const BACK_OFF_US_MAX = 900_000;
+
+/** Denials from memory outlast the back-off by up to this long, so that the next answer can arrive meanwhile. */
+const LEAD_US_MAX = 50_000;
+
+/** The key's state for one cost, if `missing` of its units are not held. */
+interface CostState {
+  readonly cost: number;
+  readonly missing: number;
+  /** Microseconds until the limits have regained the missing units. Infinity: never. */
+  readonly waitUs: number;
+  readonly decision: Decision;
+}
+
+export class LastAnswer {
+  /** When the answer arrived, on this node's clock. */
+  readonly receivedAt: number;
+  /** Microseconds until all limits are as if never used. */
+  readonly resetUs: number;
+  readonly #policy: Policy;
+  /** Kept only for the denials of a back-off. */
+  readonly #state: State | undefined;
+  readonly #key: string;
+  // The key's numbers after the grant, copied here so that an admission needs no look-up.
+  readonly #limitName: string;
+  readonly #limit: number;
+  readonly #remaining: number;
+  readonly #resetAfterMs: number;
+  readonly #nearRemaining: number;
+  /** Length of the back-off, in which the store is not asked and costs beyond the held units are denied. */
+  #backOffUs = 0;
+  /** Cached for the last cost. Undefined until needed, since most answers never need it. */
+  #costState: CostState | undefined;
+
+  /** @param backOff factor on the back-off time; 0 if the store granted everything. */
+  constructor(policy: Policy, { decision, lease, at }: Outcome, backOff: number, now: number) {
+    this.#policy = policy;
+    this.#key = decision.key;
+    this.#limitName = decision.limitName;
+    this.#limit = decision.limit;
+    this.#remaining = decision.remaining;
+    this.#resetAfterMs = decision.resetAfterMs;
+    this.receivedAt = now;
+    const state = createState(lease!.numbers, at);
+    this.#nearRemaining = policy.nearRemaining[policy.limitNames.indexOf(decision.limitName)]!;
+    this.resetUs = longestReset(policy.limits, state);
+    if (backOff === 0) return;
+    this.#state = state;
+    const leastUs = policy.syncIntervalMs * 1_000;
+    const { waitUs } = this.#costStateFor(1, 1);
+    this.#backOffUs = backOff * Math.max(leastUs, Math.min(waitUs, BACK_OFF_US_MAX));
+  }
+
+  /** Whether the back-off is still running. */
+  isBackingOff(now: number): boolean {
+    const age = now - this.receivedAt;
+    return age >= 0 && age < this.#backOffUs;
+  }
+
+  /** Ends the back-off, because units may have come back early. */
+  endBackOff(): void {
+    this.#backOffUs = 0;
+  }
+
+  /** Creates the decision for an admitted cost, with `held` units left on this node. */
+  admission(held: number, now: number): Decision {
+    const remaining = Math.min(this.#limit, this.#remaining + held);
+    return {
+      allowed: true,
+      policy: this.#policy.name,
+      key: this.#key,
+      limitName: this.#limitName,
+      limit: this.#limit,
+      remaining,
+      retryAfterMs: 0,
+      resetAfterMs: this.#leftOf(this.#resetAfterMs, now),
+      delayMs: 0,
+      soft: false,
+      nearLimit: remaining <= this.#nearRemaining,
+      shadow: false,
+      source: "lease",
+    };
+  }
+
+  /** Creates the denial of a cost, with `held` units left on this node. Undefined if the store must be asked. */
+  denial(cost: number, held: number, now: number): Decision | undefined {
+    if (this.#backOffUs === 0) return undefined;
+    const age = now - this.receivedAt;
+    const missing = cost - held;
+    const { waitUs, decision } = this.#costStateFor(cost, missing);
+    const leadUs = Math.min(this.#policy.syncIntervalMs * 500, LEAD_US_MAX);
+    const leftUs = Math.max(this.#backOffUs + leadUs, waitUs) - age;
+    if (age < 0 || leftUs <= 0) return undefined;
+    const { shadow } = this.#policy;
+    return {
+      allowed: shadow,
+      policy: decision.policy,
+      key: decision.key,
+      limitName: decision.limitName,
+      limit: decision.limit,
+      remaining: Math.min(held, decision.limit),
+      retryAfterMs: shadow ? 0 : Math.ceil(leftUs / 1_000),
+      resetAfterMs: this.#leftOf(decision.resetAfterMs, now),
+      delayMs: 0,
+      soft: false,
+      nearLimit: true,
+      shadow,
+      source: "lease",
+    };
+  }
+
+  /** Returns the rest of a duration that came with the answer, in milliseconds. */
+  #leftOf(givenMs: number, now: number): number {
+    const age = now - this.receivedAt;
+    return age > 0 ? Math.max(givenMs - Math.floor(age / 1_000), 0) : givenMs;
+  }
+
+  #costStateFor(cost: number, missing: number): CostState {
+    const known = this.#costState;
+    if (known !== undefined && known.cost === cost && known.missing === missing) return known;
+    this.#costState = this.#costStateOf(cost, missing);
+    return this.#costState;
+  }
+
+  #costStateOf(cost: number, missing: number): CostState {
+    const { limits } = this.#policy;
+    const waits = mapLimits(limits, this.#state!, (limit, state) => {
+      const waitUs = waitFor(limit, state, missing);
+      if (waitUs === 0 || limit.algorithm !== "sliding-window") return waitUs;
+      // The held units may be returned by then. In the previous window they weigh less, so they free less room.
+      return waitFor(limit, state, cost);
+    });
+    const waitUs = Math.max(...waits);
+    const verdict = { cost: missing, wait: waitUs, waits, source: "lease" } as const;
+    const decision = createDecision(this.#policy, this.#key, this.#state!, verdict);
+    return { cost, missing, waitUs, decision };
+  }
+}

@@ -1,0 +1,325 @@
+// The state of one key on one node: units to spend, demand, waiting checks, debt, and the store's last answer.
+
+import { createFailOpen, type Decision } from "../../decision.ts";
+import type { Policy } from "../../policy/policy.ts";
+import type { LeaseRequest, Outcome } from "../../ports/store.ts";
+import type { PendingCall } from "../guarded/deadline.ts";
+import { Debt } from "./debt.ts";
+import { Demand } from "./demand.ts";
+import { type HeldGrant, HeldUnits } from "./held-units.ts";
+import { LastAnswer } from "./last-answer.ts";
+
+/** Lifetime of a lease; twice the policy's `syncInterval` if that is longer. */
+const LEASE_US = 1_000_000;
+
+/** Seconds of demand that one lease request covers. */
+const HORIZON_S = 0.2;
+
+/** A lease is renewed when this share of its units is left, or this many seconds of demand, whichever is more. */
+const LOW_SHARE = 0.2;
+const LOW_S = 0.02;
+
+/** A lease is also renewed after this share of its lifetime, so that no check has to wait for the next one. */
+const RENEW_SHARE = 0.8;
+
+/** Units requested since the last measurement that make a key busy. Busy keys renew their lease ahead of need. */
+const BUSY_UNITS = 3;
+
+/**
+ * Largest random extension of a back-off, as a share. Without it, a node whose requests always follow those of others
+ * would get less.
+ */
+const JITTER = 0.25;
+
+/** Lease requests that a check waits for at most. After that the store decides it directly. */
+const MAX_REQUESTS = 2;
+
+/** A check that waits for a lease. */
+export interface WaitingCheck {
+  readonly policy: Policy;
+  readonly key: string;
+  readonly cost: number;
+  /** Lease requests sent while it waited. */
+  requests: number;
+}
+
+/** A lease request to the store. */
+export interface SentLeaseRequest {
+  readonly ask: LeaseRequest;
+  /** Smallest useful grant: enough for the check that has waited longest. 0 if no units are wanted. */
+  readonly least: number;
+  /** Units that all waiting checks lack together. May exceed the limit. */
+  readonly missing: number;
+  /** On this node's clock, in microseconds. */
+  readonly requestedAt: number;
+  /** Microseconds after `requestedAt` until the grant expires. */
+  readonly lastsUs: number;
+}
+
+/** Shared by all leases without waiting checks. Do not write to it. */
+const NO_CHECKS: PendingCall<WaitingCheck, Decision>[] = [];
+
+export class Lease {
+  readonly policy: Policy;
+  readonly key: string;
+  readonly held = new HeldUnits();
+  readonly demand: Demand;
+  /** Whether a request to the store is pending or in flight. */
+  isRequested = false;
+  /** Whether this lease is out of use: the key was reset or idle, or its limits changed. */
+  isDropped = false;
+  /** Whether the next request is for waiting checks only, and leaves all other units to other nodes. */
+  isYielding = false;
+  /** Latest time at which the key's debt is paid, by the store's last answer. 0: no debt. Infinity: unknown. */
+  debtEndsAt = 0;
+  /** Whether demand was high when the last answer arrived. */
+  #isBusy = false;
+  /** When the request for the store's last answer was sent, on this node's clock. */
+  requestedAt = Number.NEGATIVE_INFINITY;
+  readonly #debt: Debt;
+  /** Whether a newer lease of this key reports the debt. */
+  #isReplaced = false;
+  #waiting = NO_CHECKS;
+  #answer: LastAnswer | undefined;
+  /** Units held after the last grant or admission. If fewer are held now, some have expired or were returned. */
+  #unspent = 0;
+
+  /** @param before the lease that this one replaces. Both share one debt. */
+  constructor(policy: Policy, key: string, now: number, before?: Lease) {
+    this.policy = policy;
+    this.key = key;
+    this.#debt = before === undefined ? new Debt() : before.#debt;
+    if (before !== undefined) before.#isReplaced = true;
+    this.demand = new Demand(now);
+  }
+
+  /** Units admitted without a lease that the store has not confirmed yet. */
+  get owed(): number {
+    return this.#debt.units;
+  }
+
+  /** Whether to renew the lease ahead of need. */
+  get isBusy(): boolean {
+    return this.#isBusy || this.demand.requested >= BUSY_UNITS;
+  }
+
+  /** Whether there was no demand for the lifetime of a lease. */
+  isIdle(now: number): boolean {
+    const age = this.demand.idleUs(now);
+    return age < 0 || age >= leaseUs(this.policy);
+  }
+
+  /** Whether the key's debt is unknown. The store must then be asked, even without demand. */
+  get isDebtUnknown(): boolean {
+    const isUnknown = this.debtEndsAt === Number.POSITIVE_INFINITY;
+    return isUnknown && !this.isDropped && !this.isBeingReset;
+  }
+
+  /** Whether checks wait for a grant. */
+  get isAwaited(): boolean {
+    return this.#waiting.length > 0;
+  }
+
+  /** Queues a check for the next grant. */
+  wait(check: PendingCall<WaitingCheck, Decision>): void {
+    if (this.#waiting.length === 0) this.#waiting = [check];
+    else this.#waiting.push(check);
+  }
+
+  /** Removes answered checks. The oldest reaches its deadline first, so it is enough to test that one. */
+  dropAnswered(): void {
+    if (this.#waiting[0]?.isOver) this.#waiting = this.#waiting.filter(({ isOver }) => !isOver);
+  }
+
+  /** Whether there are units to return or debt to report. */
+  hasReport(now: number): boolean {
+    return this.#unreported > 0 || this.held.hasReturns(now);
+  }
+
+  /** Whether an idle lease must be kept: in its back-off, in debt, and for one more lifetime if it can deny a retry. */
+  mustStay(now: number): boolean {
+    if (this.isDropped) return false;
+    if (this.isBackingOff(now) || this.debtEndsAt > now) return true;
+    return this.deny(1, now) !== undefined && this.demand.idleUs(now) < 2 * leaseUs(this.policy);
+  }
+
+  /** Whether the lease is in its back-off time, in which the store is not asked. */
+  isBackingOff(now: number): boolean {
+    return this.#answer?.isBackingOff(now) === true;
+  }
+
+  /** Ends the back-off, because units may have come back early, for example by a refund. */
+  endBackOff(): void {
+    this.#answer?.endBackOff();
+  }
+
+  /** Whether a reset of the key is in flight. */
+  get isBeingReset(): boolean {
+    return this.#debt.isBeingReset;
+  }
+
+  /** Sets the held units aside, before the key is reset. */
+  beginReset(): void {
+    this.held.setAside();
+    this.#debt.beginReset();
+  }
+
+  /** Drops units and debt if the reset succeeded. */
+  endReset(isDone: boolean): void {
+    if (isDone) this.held.forfeit();
+    this.#debt.endReset(isDone);
+  }
+
+  /** Creates the decision for a cost that was just spent. */
+  admitted(now: number): Decision {
+    this.#unspent = this.held.unitsAt(now);
+    return this.#answer!.admission(this.#unspent, now);
+  }
+
+  /** Creates a denial for a cost that exceeds the held units. Undefined if only the store can decide. */
+  deny(cost: number, now: number): Decision | undefined {
+    const held = this.held.unitsAt(now);
+    // The last answer counts returned units as taken, so its wait would be too long.
+    if (held < this.#unspent && !this.isBackingOff(now)) return undefined;
+    return this.#answer?.denial(cost, held, now);
+  }
+
+  /** Admits a cost without held units. The next request to the store charges it. */
+  overshoot(cost: number, now: number): Decision {
+    this.#debt.unreported += cost;
+    const decision =
+      this.#answer?.admission(this.held.unitsAt(now), now) ??
+      createFailOpen(this.policy, this.key, cost, now);
+    const remaining = Math.max(decision.remaining - this.owed, 0);
+    return { ...decision, remaining, source: "lease" };
+  }
+
+  /** Creates the next request to the store: units to return, debt to charge, and units wanted (0 without demand). */
+  createRequest(node: string, now: number): SentLeaseRequest {
+    this.held.expire(now);
+    if (!this.isBackingOff(now)) this.held.makeRoom();
+    const lastsUs = leaseUs(this.policy);
+    const yields = this.isYielding || this.isDropped;
+    this.isYielding = false;
+    const want = this.#want(yields, now);
+    const first = this.#waiting[0];
+    const missing = first === undefined ? 1 : first.request.cost - this.held.unitsAt(now);
+    for (const { request } of this.#waiting) request.requests += 1;
+    const ask = {
+      node,
+      want,
+      spare: yields ? 0 : this.policy.leaseFraction,
+      // At most the demand of a whole lifetime. Of a large limit, more would lie here unused. If it could not be
+      // returned, it would be lost until the limit refills.
+      most: Math.ceil((want * lastsUs) / (HORIZON_S * 1e6)),
+      keepUs: 4 * lastsUs,
+      // The answer to a charge reports the key's debt. The lease that lends needs that answer.
+      owed: this.#isReplaced ? 0 : this.#debt.beginReport(),
+      backs: this.held.takeReturns(now),
+    };
+    return {
+      ask,
+      least: Math.min(Math.max(missing, 1), want),
+      missing: this.#waitingUnits() - this.held.unitsAt(now),
+      requestedAt: now,
+      lastsUs,
+    };
+  }
+
+  get #unreported(): number {
+    return this.#isReplaced ? 0 : this.#debt.unreported;
+  }
+
+  #waitingUnits(): number {
+    return this.#waiting.reduce((sum, { request }) => sum + request.cost, 0);
+  }
+
+  #want(yields: boolean, now: number): number {
+    const soon = this.demand.rateAt(now) * HORIZON_S;
+    const waiting = this.#waitingUnits();
+    // Keys with hardly any demand are not renewed ahead.
+    const isAhead = !yields && !this.isBackingOff(now) && (soon >= 1 || this.#unreported > 0);
+    if (waiting === 0 && !isAhead) return 0;
+    const ahead = isAhead ? Math.ceil(soon) : 0;
+    return Math.min(Math.max(waiting - this.held.unitsAt(now), ahead, 1), this.policy.maxCost);
+  }
+
+  /**
+   * Adds a grant and answers the waiting checks.
+   * @param chance random number from 0 to 1, so that nodes back off for different times.
+   */
+  receive(request: SentLeaseRequest, outcome: Outcome, now: number, chance: number): void {
+    const { ask } = request;
+    const { units, debt } = outcome.lease!;
+    const isShort = units < ask.want || units < request.missing;
+    const answer = new LastAnswer(this.policy, outcome, isShort ? 1 + JITTER * chance : 0, now);
+    this.#debt.endReport(ask.owed, true);
+    this.requestedAt = request.requestedAt;
+    // A request that wants no units cannot be denied any, so its answer must not end a back-off.
+    if (ask.want > 0) this.#answer = answer;
+    // An answer that arrives during a reset may describe the key before it.
+    const wasReset = this.debtEndsAt === Number.POSITIVE_INFINITY && this.isBeingReset;
+    if (!wasReset) this.debtEndsAt = debt > 0 ? now + answer.resetUs : 0;
+    const soon = this.demand.rateAt(now) * HORIZON_S;
+    this.#isBusy = soon >= 2;
+    this.held.low = Math.max((soon / HORIZON_S) * LOW_S, units * LOW_SHARE);
+    if (units > 0) this.held.add(grantOf(request, outcome, answer.resetUs));
+    if (ask.want > 0) this.#unspent = this.held.unitsAt(now);
+    this.#serve(isShort, now);
+  }
+
+  #serve(isShort: boolean, now: number): void {
+    const checks = this.#waiting;
+    if (checks.length === 0) return;
+    this.#waiting = NO_CHECKS;
+    for (const check of checks) {
+      if (check.isOver) continue;
+      const { cost } = check.request;
+      if (this.held.spend(cost, now)) check.resolve(this.admitted(now));
+      else if (isShort) check.resolve(this.deny(cost, now)!);
+      // The check arrived while the request was in flight, or the grant expired before it arrived.
+      else this.wait(check);
+    }
+  }
+
+  /** Removes and returns the checks that MAX_REQUESTS did not serve: windows are shorter than a round trip. */
+  takeUnserved(): readonly PendingCall<WaitingCheck, Decision>[] {
+    if (this.#waiting.length === 0) return this.#waiting;
+    const unserved = this.#waiting.filter(({ request }) => request.requests >= MAX_REQUESTS);
+    if (unserved.length > 0) {
+      this.#waiting = this.#waiting.filter(({ request }) => request.requests < MAX_REQUESTS);
+    }
+    return unserved;
+  }
+
+  /** Handles a failed request. Its debt will be charged again. Removes and returns all waiting checks. */
+  fail({ ask }: SentLeaseRequest): readonly PendingCall<WaitingCheck, Decision>[] {
+    this.#debt.endReport(ask.owed, false);
+    const checks = this.#waiting;
+    this.#waiting = NO_CHECKS;
+    return checks;
+  }
+}
+
+/** @param resetUs microseconds until the key is as if never used. */
+function grantOf(
+  { requestedAt, lastsUs }: SentLeaseRequest,
+  outcome: Outcome,
+  resetUs: number,
+): HeldGrant {
+  const { units, windowLeftUs } = outcome.lease!;
+  return {
+    units,
+    from: requestedAt,
+    lastsUs: Math.min(lastsUs, windowLeftUs),
+    // If the lease ends with a window, so would the next one: do not renew it early.
+    renewUs: windowLeftUs > lastsUs ? lastsUs * RENEW_SHARE : Number.POSITIVE_INFINITY,
+    returnsUs: Math.min(resetUs, 3 * lastsUs),
+    takenAt: outcome.at,
+    receipt: outcome.receipts[0]!,
+  };
+}
+
+function leaseUs({ syncIntervalMs }: Policy): number {
+  return Math.max(LEASE_US, 2_000 * syncIntervalMs);
+}

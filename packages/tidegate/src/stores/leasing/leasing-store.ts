@@ -1,0 +1,161 @@
+// The coordination "hybrid": this node decides in its own memory, with units that the shared store has leased to it.
+// All nodes together keep the limit. Calls to the store are rare, and each serves many keys.
+// docs/coordination/hybrid.md describes the protocol.
+
+import type { Decision } from "../../decision.ts";
+import { isNever, type Policy } from "../../policy/policy.ts";
+import type { Clock, SteadyClock } from "../../ports/clock.ts";
+import type { Command, Outcome, Part, Store } from "../../ports/store.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import type { GuardedStore } from "../guarded/guarded-store.ts";
+import type { Lease } from "./lease.ts";
+import { LeaseKeeper, type LeaseKeeperOptions } from "./lease-keeper.ts";
+import { Lending } from "./lending.ts";
+
+export interface LeasingStoreOptions extends LeaseKeeperOptions {
+  /** The clock of `store`, which also measures its `certainNodes`. */
+  readonly clock: SteadyClock;
+}
+
+export class LeasingStore implements Store {
+  readonly #store: GuardedStore;
+  readonly #clock: Clock;
+  readonly #keeper: LeaseKeeper;
+  readonly #lending: Lending;
+
+  constructor(options: LeasingStoreOptions) {
+    const { store, clock } = options;
+    this.#store = store;
+    // Leases use steady time: after a step back of the wall clock, a lease could be spent in the next window.
+    this.#clock = { now: clock.steady.bind(clock) };
+    this.#keeper = new LeaseKeeper({ ...options, clock: this.#clock });
+    this.#lending = new Lending(store);
+  }
+
+  use(policy: Policy): void {
+    this.#lending.use(policy, this.#clock.now());
+    this.#store.use(policy);
+  }
+
+  decide(
+    policy: Policy,
+    key: string,
+    cost: number,
+    consume: boolean,
+  ): Decision | Promise<Decision> {
+    if (!consume || cost === 0) return this.#peek(policy, key, cost, consume);
+    return this.decideNow(policy, key, cost) ?? this.#ask(policy, key, cost);
+  }
+
+  /** Decides from the lease of a key. */
+  decideNow(policy: Policy, key: string, cost: number): Decision | undefined {
+    // An override may have limits that only the store can decide.
+    if (!policy.leasable || cost === 0) return undefined;
+    const now = this.#clock.now();
+    const lease = this.#keeper.leaseOf(policy, key, now);
+    const { held, demand } = lease;
+    if (!held.spend(cost, now)) return this.#decideBeyond(lease, cost, now);
+    demand.requested += cost;
+    if (held.isLow(now) && lease.isBusy) this.#keeper.request(lease, now);
+    return lease.admitted(now);
+  }
+
+  async run(command: Command): Promise<Outcome> {
+    if (command.kind === "reset") return this.#reset(command);
+    if (command.kind === "take") {
+      const now = this.#clock.now();
+      // Sent first, because the store may need the units of these leases to admit the request.
+      for (const { policy, key } of command.parts) this.#giveBack(policy, key, now);
+      return this.#store.run(command);
+    }
+    try {
+      return await this.#store.run(command);
+    } finally {
+      // The units that came back may admit a request that was denied before.
+      const { policy, key } = command.part;
+      this.#keeper.find(policy.name, key)?.endBackOff();
+    }
+  }
+
+  async #reset(command: Extract<Command, { kind: "reset" }>): Promise<Outcome> {
+    const { policy, key } = command.part;
+    const end = this.#keeper.beginReset(policy.name, key);
+    let isDone = false;
+    try {
+      const outcome = await this.#store.run(command);
+      isDone = true;
+      return outcome;
+    } finally {
+      end(isDone);
+    }
+  }
+
+  split(parts: readonly Part[]): readonly (readonly Part[])[] {
+    return this.#store.split(parts);
+  }
+
+  ping(): void | Promise<void> {
+    return this.#store.ping();
+  }
+
+  attach(telemetry: Telemetry | undefined): void {
+    this.#store.attach(telemetry);
+  }
+
+  /** Returns all leases to the store first. */
+  async detach(telemetry: Telemetry | undefined): Promise<void> {
+    await this.#keeper.close();
+    await this.#store.detach(telemetry);
+  }
+
+  /**
+   * Decides a request that takes nothing. Asks the store, and adds the units leased to this node, which the store has
+   * counted as taken.
+   */
+  async #peek(policy: Policy, key: string, cost: number, consume: boolean): Promise<Decision> {
+    const held = this.#keeper.find(policy.name, key)?.held.unitsAt(this.#clock.now()) ?? 0;
+    const missing = isNever(policy, cost) ? cost : Math.max(cost - held, 0);
+    const decision = await this.#store.decide(policy, key, missing, consume);
+    if (held === 0 || decision.source !== "store") return decision;
+    const whole = addHeld(decision, held);
+    if (whole.limits === undefined) return whole;
+    return { ...whole, limits: whole.limits.map((limit) => addHeld(limit, held)) };
+  }
+
+  #giveBack(policy: Policy, key: string, now: number): void {
+    const lease = this.#keeper.find(policy.name, key);
+    if (lease !== undefined) this.#keeper.giveBack(lease, now);
+  }
+
+  /** Decides a cost that exceeds the held units. Undefined if only the store can. */
+  #decideBeyond(lease: Lease, cost: number, now: number): Decision | undefined {
+    const { policy, demand } = lease;
+    if (isNever(policy, cost)) return undefined;
+    const lends =
+      policy.maxOvershoot > 0 && this.#keeper.mayLend && this.#lending.allows(lease, cost, now);
+    const decision = lends ? lease.overshoot(cost, now) : lease.deny(cost, now);
+    if (decision === undefined) return undefined;
+    demand.requested += cost;
+    this.#keeper.request(lease, now);
+    return decision;
+  }
+
+  /** Requests units for a check, or lets the store decide it if a lease cannot. */
+  #ask(policy: Policy, key: string, cost: number): Decision | Promise<Decision> {
+    const now = this.#clock.now();
+    if (!policy.leasable) this.#giveBack(policy, key, now);
+    if (!policy.leasable || isNever(policy, cost))
+      return this.#store.decide(policy, key, cost, true);
+    const lease = this.#keeper.leaseOf(policy, key, now);
+    lease.demand.requested += cost;
+    return this.#keeper.wait(lease, cost);
+  }
+}
+
+/** Adds the units that this node holds to those that remain in the store. */
+function addHeld<Numbers extends Pick<Decision, "limit" | "remaining">>(
+  numbers: Numbers,
+  held: number,
+): Numbers {
+  return { ...numbers, remaining: Math.min(numbers.limit, numbers.remaining + held) };
+}

@@ -1,0 +1,68 @@
+// The history of each key in memory: data besides its state. It has the last reset, the demands of nodes, by which
+// leases are shared out, and the refunds: units given back to a token bucket. Lua twin: history.lua.
+
+import type { Demand } from "../../algorithms/lease.ts";
+import { createRefunds, mergedRefunds, type Refunds } from "../../algorithms/refunds.ts";
+import type { Policy } from "../../policy/policy.ts";
+import { Records, type Remembered, recordName } from "./records.ts";
+
+export interface KeyHistory extends Remembered {
+  /** Instant of the last reset. Units taken before it cannot be given back. */
+  readonly resetAt: number;
+  /** Rules of the limits, and the refunds to each limit. */
+  readonly rules: string;
+  readonly refunds: readonly Refunds[];
+  /** Demands of nodes, the latest last. */
+  readonly demands: readonly Demand[];
+}
+
+/** Sizes in memory, in bytes, as measured: of a history without its name, and of each refund or demand. */
+const HISTORY_BYTES = 350;
+const ENTRY_BYTES = 100;
+
+export class KeyHistories {
+  readonly #records: Records<KeyHistory>;
+
+  constructor(maxBytes: number, sweeps: boolean) {
+    this.#records = new Records(maxBytes, sweeps);
+  }
+
+  /** Finds a key's history. Of one written under other rules, only the sums of the refunds are kept. */
+  find(policy: Policy, key: string, now: number): KeyHistory | undefined {
+    const found = this.#records.find(recordName(policy.name, key, ""), now);
+    return found === undefined || found.rules === policy.rules ? found : carry(found, policy);
+  }
+
+  /** Finds a key's history, or creates an empty one. */
+  of(policy: Policy, key: string, now: number): KeyHistory {
+    return this.find(policy, key, now) ?? carry({ ...NONE, refunds: [] }, policy);
+  }
+
+  /** Keeps the receipts of token buckets valid after the date was changed by `us`, since their states move by it. */
+  followDate(us: number): void {
+    this.#records.followDate(us);
+    for (const { refunds } of this.#records.values()) {
+      for (const refund of refunds) refund.passed -= us;
+    }
+  }
+
+  /** Stores a key's history for `us` microseconds or longer. */
+  remember(policy: Policy, key: string, history: KeyHistory, us: number, now: number): void {
+    const expiresAt = Math.max(history.expiresAt, now + us);
+    const name = recordName(policy.name, key, "");
+    const { demands, refunds } = history;
+    const entries = refunds.reduce((sum, { places }) => sum + 1 + places.length, demands.length);
+    const bytes = HISTORY_BYTES + ENTRY_BYTES * entries + 2 * name.length;
+    this.#records.set(name, { ...history, expiresAt, bytes }, now);
+  }
+}
+
+const NONE = { resetAt: 0, rules: "", demands: [], expiresAt: 0, bytes: 0 };
+
+/** Adapts a history to other rules, with only the sums of its refunds. */
+function carry(history: KeyHistory, { rules, limits }: Policy): KeyHistory {
+  const refunds = limits.map((_limit, index) =>
+    mergedRefunds(history.refunds[index] ?? createRefunds()),
+  );
+  return { ...history, rules, refunds };
+}

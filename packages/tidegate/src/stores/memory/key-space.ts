@@ -1,0 +1,259 @@
+// All keys of a memory store, by policy. Finds a key's state or makes room for it, even if it was written under other
+// limits. A key is in one table at most: the table for the width of its state.
+
+import { carryOver, freshState } from "../../algorithms/key-state.ts";
+import type { State } from "../../algorithms/state.ts";
+import type { Policy } from "../../policy/policy.ts";
+import type { Random } from "../../ports/random.ts";
+import { type CountName, KeyTable, type MemoryUsage } from "./key-table.ts";
+import { recordName } from "./records.ts";
+
+/** Tables of one policy name, by width: the count of numbers per key. */
+type Tables = Map<number, KeyTable>;
+
+/** A table, and the name of its policy. */
+interface NamedTable {
+  readonly name: string;
+  readonly table: KeyTable;
+}
+
+/** Called when the store is full. */
+export interface RoomListener {
+  /** A key of the policy was removed. */
+  evicted(policy: string): void;
+  /** A new key of the policy found no room. */
+  overflowed(policy: string): void;
+}
+
+/** Number of counts that keys without room share. */
+const SHARED_COUNTS = 65_536;
+
+/** Most keys to evict for one request. Several are needed if they are smaller than the new one. */
+const MAX_EVICTIONS = 16;
+
+/** Position of a key's state. */
+export interface Place {
+  readonly table: KeyTable;
+  readonly slot: number;
+}
+
+export function stateAt({ table, slot }: Place, now: number): State {
+  return table.stateOf(slot, now);
+}
+
+/** Whether keys that found no room share this place. */
+export function isShared({ table, slot }: Place): boolean {
+  return table.isShared(slot);
+}
+
+/** Returns the name of a permit at a place. If keys share the place, the name includes the key. */
+export function permitName(place: Place, key: string, permit: string): string {
+  return isShared(place) ? recordName("", key, permit) : permit;
+}
+
+/** Protects a place from eviction. */
+export function keep(kept: Map<KeyTable, Set<number>>, { table, slot }: Place): void {
+  const slots = kept.get(table) ?? new Set();
+  kept.set(table, slots.add(slot));
+}
+
+/** Slots that must not be evicted, by table. */
+export type KeptSlots = ReadonlyMap<KeyTable, ReadonlySet<number>>;
+
+export class KeySpace {
+  readonly #maxBytes: number;
+  readonly #random: Random;
+  readonly #sweepSlots: number;
+  readonly #listener: RoomListener;
+  readonly #usage: MemoryUsage = { bytes: 0 };
+  readonly #byName = new Map<string, Tables>();
+  /** Start of the hash that chooses a shared count, so that callers cannot choose one. */
+  #hashStart: number | undefined;
+  /** Policy of the last call, and its table. Most checks use the same policy again. */
+  lastPolicy: Policy | undefined;
+  lastTable: KeyTable | undefined;
+
+  constructor(maxBytes: number, random: Random, sweepSlots: number, listener: RoomListener) {
+    this.#maxBytes = maxBytes;
+    this.#random = random;
+    this.#sweepSlots = sweepSlots;
+    this.#listener = listener;
+  }
+
+  /** Number of counts, over all policies. */
+  get size(): number {
+    let size = 0;
+    for (const { table } of this.#tables()) size += table.size;
+    return size;
+  }
+
+  /** Adapts all states after the date was changed by `us`. */
+  followDate(us: number): void {
+    for (const { table } of this.#tables()) table.followDate(us);
+  }
+
+  *#tables(): Iterable<NamedTable> {
+    for (const [name, tables] of this.#byName) {
+      for (const table of tables.values()) yield { name, table };
+    }
+  }
+
+  /** Returns the table for a policy's keys. */
+  tableOf(policy: Policy): KeyTable {
+    return policy === this.lastPolicy ? this.lastTable! : this.#openTable(policy);
+  }
+
+  #openTable(policy: Policy): KeyTable {
+    let tables = this.#byName.get(policy.name);
+    if (tables === undefined) {
+      tables = new Map();
+      this.#byName.set(policy.name, tables);
+    }
+    let table = tables.get(policy.width);
+    if (table === undefined) {
+      table = new KeyTable(policy.limits, this.#usage);
+      tables.set(policy.width, table);
+    }
+    table.use(policy.limits);
+    this.lastPolicy = policy;
+    this.lastTable = table;
+    return table;
+  }
+
+  /** Checks the next slot of the policy's table, and frees it if its state is as if never used. */
+  sweep(policy: Policy, now: number): void {
+    if (this.#sweepSlots > 0) this.tableOf(policy).sweep(1, now);
+  }
+
+  /** Finds a key, and converts its state to the policy's limits, even if that moves it from another table. */
+  find(policy: Policy, key: string, now: number, kept?: KeptSlots): Place | undefined {
+    const place = this.#findInTable(policy, key, now);
+    const carried = place === undefined ? this.takeCarried(policy, key, now, kept) : undefined;
+    return carried === undefined ? place : this.add(policy, key, carried, kept);
+  }
+
+  #findInTable(policy: Policy, key: CountName, now: number): Place | undefined {
+    const table = this.tableOf(policy);
+    const slot = table.find(key);
+    if (slot === undefined) return undefined;
+    if (table.mixed) table.adopt(slot, policy.limits, now);
+    return { table, slot };
+  }
+
+  /**
+   * Removes a key from tables of another width, and returns its state converted to the policy's limits; undefined if
+   * there is none. If any slots are `kept`, other keys are not swept.
+   */
+  takeCarried(policy: Policy, key: string, now: number, kept?: KeptSlots): State | undefined {
+    const tables = this.#byName.get(policy.name)!;
+    if (tables.size === 1) return undefined;
+    let carried: State | undefined;
+    for (const [width, other] of tables) {
+      if (width === policy.width) continue;
+      const slot = other.find(key);
+      if (slot !== undefined) {
+        carried = carryOver(other.limitsOf(slot), other.stateOf(slot, now), policy.limits);
+        other.remove(slot);
+      }
+      if (isAny(kept)) continue;
+      if (this.#sweepSlots > 0) other.sweep(this.#sweepSlots, now);
+      if (other.size === 0) tables.delete(width);
+    }
+    return carried;
+  }
+
+  /**
+   * Makes room for one more key of a policy. If the store is full, it evicts keys that are not being limited, but none
+   * of the `kept` ones.
+   * @returns false if there are none; then use share().
+   */
+  makeRoom(policy: Policy, now: number, kept?: KeptSlots): boolean {
+    const own = this.tableOf(policy);
+    if (this.#sweepSlots > 0 && !isAny(kept)) own.sweep(this.#sweepSlots, now);
+    if (this.#evict(policy, this.#maxBytes - 1, now, kept)) return true;
+    this.#listener.overflowed(policy.name);
+    return false;
+  }
+
+  /** Evicts other keys than the `located` ones, if their logs, permits or limits have outgrown the store. */
+  trim(policy: Policy, located: readonly { readonly place: Place }[], now: number): void {
+    if (this.#usage.bytes <= this.#maxBytes) return;
+    const kept = new Map<KeyTable, Set<number>>();
+    for (const { place } of located) keep(kept, place);
+    this.#evict(policy, this.#maxBytes, now, kept);
+  }
+
+  /** Whether makeRoom() would succeed. Evicts nothing. */
+  hasRoom(policy: Policy, now: number): boolean {
+    return this.#usage.bytes < this.#maxBytes || this.#victim(policy, now) !== undefined;
+  }
+
+  /** Evicts keys until the store has at most `maxBytes`. Returns false if it found none that may be evicted. */
+  #evict(policy: Policy, maxBytes: number, now: number, kept?: KeptSlots): boolean {
+    for (let count = 0; this.#usage.bytes > maxBytes && count < MAX_EVICTIONS; count += 1) {
+      const victim = this.#victim(policy, now, kept);
+      if (victim === undefined) return false;
+      victim.table.remove(victim.slot);
+      this.#listener.evicted(victim.name);
+    }
+    return true;
+  }
+
+  /** Chooses a key to evict, of the largest table or else of the policy's own. */
+  #victim(policy: Policy, now: number, kept?: KeptSlots): (NamedTable & Place) | undefined {
+    const own = { name: policy.name, table: this.tableOf(policy) };
+    // A flood of keys fills the largest table, so it evicts itself.
+    let largest = own;
+    for (const one of this.#tables()) if (one.table.size > largest.table.size) largest = one;
+    for (const { name, table } of [largest, own]) {
+      const slot = table.victim(this.#random, now, kept?.get(table));
+      if (slot !== undefined) return { name, table, slot };
+    }
+    return undefined;
+  }
+
+  /** Adds a key with a copy of its state. If there is no room, returns a shared place instead. */
+  add(policy: Policy, key: string, state: State, kept?: KeptSlots): Place {
+    if (!this.makeRoom(policy, state.now, kept)) return this.share(policy, key, state.now);
+    return this.insert(policy, key, state);
+  }
+
+  /** Adds a count. Call makeRoom() before. */
+  insert(policy: Policy, key: CountName, state: State): Place {
+    const table = this.tableOf(policy);
+    return { table, slot: table.insert(key, policy.limits, state) };
+  }
+
+  /** Returns the place that a key without room shares with others. */
+  share(policy: Policy, key: string, now: number): Place {
+    const known = this.findShared(policy, key, now);
+    return known ?? this.insert(policy, this.#sharedName(key), freshState(policy.limits, now));
+  }
+
+  /** Like share(), but returns undefined if the place is unused. */
+  findShared(policy: Policy, key: string, now: number): Place | undefined {
+    return this.#findInTable(policy, this.#sharedName(key), now);
+  }
+
+  /** Chooses one of the shared counts by a hash of the key (FNV-1a). */
+  #sharedName(key: string): number {
+    this.#hashStart ??= Math.floor(this.#random.next() * 2 ** 32);
+    let hash = this.#hashStart;
+    for (let index = 0; index < key.length; index += 1) {
+      hash = Math.imul(hash ^ key.charCodeAt(index), 0x01000193);
+    }
+    return (hash >>> 8) % SHARED_COUNTS;
+  }
+
+  /** Removes a key from all tables. */
+  remove(policy: Policy, key: string): void {
+    for (const table of this.#byName.get(policy.name)?.values() ?? []) {
+      const slot = table.find(key);
+      if (slot !== undefined) table.remove(slot);
+    }
+  }
+}
+
+function isAny(kept: KeptSlots | undefined): boolean {
+  return kept !== undefined && kept.size > 0;
+}

@@ -1,0 +1,315 @@
+// The keys of one policy in memory. Each key has a slot of plain numbers, in chunks: a million keys cost the garbage
+// collector nothing, and growth copies nothing. A key that is being limited is never evicted.
+
+import { longestReset, peek } from "../../algorithms/decide.ts";
+import { followDate, type Limit, remainingOf } from "../../algorithms/dispatch.ts";
+import { carryOver } from "../../algorithms/key-state.ts";
+import { rulesOf } from "../../algorithms/limit-base.ts";
+import { createState, type KeyEntries, mapLimits, type State } from "../../algorithms/state.ts";
+import { ownCopy } from "../../policy/counted-key.ts";
+import type { Random } from "../../ports/random.ts";
+
+const CHUNK_BITS = 10;
+const CHUNK_SLOTS = 1 << CHUNK_BITS;
+const CHUNK_MASK = CHUNK_SLOTS - 1;
+
+/** Random slots compared for an eviction. The best of 16 is in the best 6 % on average. */
+const EVICTION_SAMPLES = 16;
+
+/** Number of no slot. */
+export const NO_SLOT = 0;
+
+/** Size of a key in memory, in bytes, as measured: without its text, its numbers, its log and its permits. */
+const KEY_BYTES = 64;
+/** Size of a limit in a list, in bytes, as measured. With `ownLimits`, each key may have its own list. */
+const LIMIT_BYTES = 400;
+
+/** The name of a count: a key, or a number if keys share the count for lack of room. */
+export type CountName = string | number;
+
+/** Size of the counts of all tables of a store, in bytes. */
+export interface MemoryUsage {
+  bytes: number;
+}
+
+/** The keys of one policy with the same state width. A slot is a number. */
+export class KeyTable {
+  /** Whether keys have different limits. Then call adopt() before deciding on a slot. */
+  mixed = false;
+  /** Limits of all slots, unless `mixed`. */
+  #limits: readonly Limit[];
+  /** Limits by slot, if `mixed`. */
+  #definitions: (readonly Limit[])[] = [];
+  /** Number of slots with each list of limits other than #limits. */
+  readonly #holders = new Map<readonly Limit[], number>();
+  /** Logs and permits by slot; undefined until there are any. */
+  #entries: (KeyEntries | undefined)[] | undefined;
+  /** Size of the entries by slot, as counted in #usage. */
+  readonly #entryBytes: number[] = [];
+  readonly #usage: MemoryUsage;
+  readonly #stride: number;
+  readonly #slots = new Map<CountName, number>();
+  #lastKey: CountName | undefined;
+  #lastSlot = NO_SLOT;
+  readonly #keys: (CountName | undefined)[] = [undefined];
+  readonly #chunks: Float64Array[] = [];
+  /** 1 if the key's last request was denied. */
+  readonly #denied: Uint8Array[] = [];
+  #deniedCount = 0;
+  readonly #free: number[] = [];
+  #hand = 0;
+
+  constructor(limits: readonly Limit[], usage: MemoryUsage) {
+    this.#limits = limits;
+    this.#usage = usage;
+    this.#stride = limits.reduce((sum, { width }) => sum + width, 0);
+    this.#grow();
+  }
+
+  get size(): number {
+    return this.#slots.size;
+  }
+
+  find(key: CountName): number | undefined {
+    // Requests for one key often come in a row.
+    if (key === this.#lastKey) return this.#lastSlot;
+    const slot = this.#slots.get(key);
+    if (slot !== undefined) {
+      this.#lastKey = key;
+      this.#lastSlot = slot;
+    }
+    return slot;
+  }
+
+  /** Like find(), but tries an earlier slot of the key first. */
+  findAt(key: string, slot: number): number | undefined {
+    return slot !== NO_SLOT && this.#keys[slot] === key ? slot : this.find(key);
+  }
+
+  /** Whether keys without room share the slot. */
+  isShared(slot: number): boolean {
+    return typeof this.#keys[slot] === "number";
+  }
+
+  limitsOf(slot: number): readonly Limit[] {
+    return this.mixed ? this.#definitions[slot]! : this.#limits;
+  }
+
+  stateOf(slot: number, now: number): State {
+    const numbers = this.#chunks[slot >> CHUNK_BITS]!;
+    const at = (slot & CHUNK_MASK) * this.#stride;
+    return { numbers, at, now, entries: this.#entries?.[slot], index: 0 };
+  }
+
+  /** Sets the limits for the next decisions. Keys with other limits make the table `mixed`. */
+  use(limits: readonly Limit[]): void {
+    if (this.mixed || limits === this.#limits) return;
+    if (this.#slots.size === 0 || sameLimits(limits, this.#limits)) {
+      this.#limits = limits;
+    } else {
+      this.mixed = true;
+      this.#definitions = this.#keys.map(() => this.#limits);
+    }
+  }
+
+  /** Converts the state of a slot to `limits`. Units in use stay in use. Returns whether the list has changed. */
+  adopt(slot: number, limits: readonly Limit[], now: number): boolean {
+    const before = this.#definitions[slot]!;
+    if (before === limits) return false;
+    this.#define(slot, limits);
+    if (!sameRules(before, limits))
+      this.#write(slot, carryOver(before, this.stateOf(slot, now), limits));
+    return true;
+  }
+
+  #define(slot: number, limits: readonly Limit[]): void {
+    this.#countHolder(this.#definitions[slot] ?? this.#limits, -1);
+    this.#countHolder(limits, 1);
+    this.#definitions[slot] = limits;
+  }
+
+  /** The size of a list counts once, for as long as any slot has it. */
+  #countHolder(limits: readonly Limit[], change: 1 | -1): void {
+    if (limits === this.#limits) return;
+    const before = this.#holders.get(limits) ?? 0;
+    const after = before + change;
+    if (after === 0) this.#holders.delete(limits);
+    else this.#holders.set(limits, after);
+    if (before === 0 || after === 0) this.#usage.bytes += change * LIMIT_BYTES * limits.length;
+  }
+
+  /** Copies a state that has its numbers for itself to a slot. */
+  #write(slot: number, state: State): void {
+    const { numbers, at } = this.stateOf(slot, state.now);
+    for (let index = 0; index < this.#stride; index += 1)
+      numbers[at + index] = state.numbers[index]!;
+    this.#setEntries(slot, state.entries);
+  }
+
+  /** Stores whether the key's last request was denied. A denied key is not evicted. */
+  markDenied(slot: number, denied: boolean): void {
+    // Most of the time no key is denied, and an admission need not touch the slot's flag.
+    if (denied || this.#deniedCount > 0) this.#setDenied(slot, denied ? 1 : 0);
+  }
+
+  /** Adds a key with a copy of its state. The caller has made room. */
+  insert(name: CountName, limits: readonly Limit[], state: State): number {
+    const key = typeof name === "string" ? ownCopy(name) : name;
+    let slot = this.#free.pop();
+    if (slot === undefined) {
+      slot = this.#keys.length;
+      if (slot >> CHUNK_BITS === this.#chunks.length) this.#grow();
+      this.#keys.push(key);
+    } else {
+      this.#keys[slot] = key;
+    }
+    this.#slots.set(key, slot);
+    this.#usage.bytes += this.#bytesOf(key);
+    if (this.mixed) this.#define(slot, limits);
+    this.#write(slot, state);
+    return slot;
+  }
+
+  remove(slot: number): void {
+    const key = this.#keys[slot];
+    if (key === undefined) return;
+    this.markDenied(slot, false);
+    this.#lastKey = undefined;
+    this.#slots.delete(key);
+    this.#usage.bytes -= this.#bytesOf(key);
+    this.#keys[slot] = undefined;
+    if (this.mixed) this.#define(slot, this.#limits);
+    this.#setEntries(slot, undefined);
+    this.#free.push(slot);
+  }
+
+  /** Counts the size of a slot's log and permits again, after units were taken. */
+  weigh(slot: number): void {
+    if (this.#entries === undefined) return;
+    const entries = this.#entries[slot] ?? [];
+    const bytes = entries.reduce((sum, one) => sum + (one?.bytes ?? 0), 0);
+    this.#usage.bytes += bytes - (this.#entryBytes[slot] ?? 0);
+    this.#entryBytes[slot] = bytes;
+  }
+
+  /** Adapts all states after the date was changed by `us`. */
+  followDate(us: number): void {
+    for (let slot = 1; slot < this.#keys.length; slot += 1) {
+      if (this.#keys[slot] === undefined) continue;
+      const key = this.stateOf(slot, 0);
+      mapLimits(this.limitsOf(slot), key, (limit, state) => followDate(limit, state, us));
+    }
+  }
+
+  /**
+   * Checks the next `count` slots, and frees those with a state that is as if never used. This may move keys to other
+   * slots.
+   */
+  sweep(count: number, now: number): void {
+    for (let step = 0; step < count; step += 1) {
+      this.#hand += 1;
+      if (this.#hand >= this.#keys.length) this.#hand = 1;
+      const slot = this.#hand;
+      if (this.#keys[slot] === undefined || this.#resetAfter(slot, now) > 0) continue;
+      this.remove(slot);
+      // Only if half of it stays free, so that a table of steady size does not shrink and grow in turn.
+      if (this.#chunks.length > 1 && this.size < CHUNK_SLOTS / 2) this.#shrink();
+    }
+  }
+
+  /** Moves all keys to the first chunk, and releases the others. */
+  #shrink(): void {
+    const copies = [...this.#slots].map(([name, slot]) => {
+      const { numbers, at, entries } = this.stateOf(slot, 0);
+      const denied = this.#denied[slot >> CHUNK_BITS]![slot & CHUNK_MASK] === 1;
+      const state = createState(numbers.slice(at, at + this.#stride), 0, entries);
+      const limits = this.limitsOf(slot);
+      this.remove(slot);
+      return { name, limits, state, denied };
+    });
+    for (const list of [this.#keys, this.#chunks, this.#denied]) list.length = 1;
+    for (const list of [this.#free, this.#entryBytes, this.#definitions]) list.length = 0;
+    this.#entries = undefined;
+    this.#hand = 0;
+    for (const { name, limits, state, denied } of copies) {
+      this.markDenied(this.insert(name, limits, state), denied);
+    }
+  }
+
+  /**
+   * Chooses a key to evict: of a few random ones that are not being limited, the one that resets first, since it loses
+   * least. Undefined if all of them are being limited, shared or `kept`.
+   */
+  victim(random: Random, now: number, kept?: ReadonlySet<number>): number | undefined {
+    let victim: number | undefined;
+    let least = Number.POSITIVE_INFINITY;
+    for (let sample = 0; sample < EVICTION_SAMPLES; sample += 1) {
+      const slot = 1 + Math.floor(random.next() * (this.#keys.length - 1));
+      if (this.#keys[slot] === undefined || kept?.has(slot)) continue;
+      const resetAfter = this.#resetAfter(slot, now);
+      // Reading the keys of all samples would take a third of the time of a new key.
+      if (resetAfter >= least || this.isShared(slot)) continue;
+      if (resetAfter === 0 || !this.#limited(slot, now)) {
+        victim = slot;
+        least = resetAfter;
+      }
+    }
+    return victim;
+  }
+
+  /** Whether the key's last request was denied, or it has no units left, or holds permits, which must not be lost. */
+  #limited(slot: number, now: number): boolean {
+    if (this.#denied[slot >> CHUNK_BITS]![slot & CHUNK_MASK] === 1) return true;
+    return mapLimits(this.limitsOf(slot), this.stateOf(slot, now), (limit, state) => {
+      const remaining = remainingOf(limit, state);
+      return limit.algorithm === "concurrency" ? remaining < limit.limit : remaining === 0;
+    }).includes(true);
+  }
+
+  /** Microseconds until the slot is as if never used. */
+  #resetAfter(slot: number, now: number): number {
+    const limits = this.limitsOf(slot);
+    const state = this.stateOf(slot, now);
+    peek(limits, state, 0);
+    return longestReset(limits, state);
+  }
+
+  #setEntries(slot: number, entries: KeyEntries | undefined): void {
+    if (entries === undefined && this.#entries === undefined) return;
+    this.#entries ??= [];
+    this.#entries[slot] = entries;
+    this.weigh(slot);
+  }
+
+  #bytesOf(name: CountName): number {
+    // A character takes 1 or 2 bytes.
+    return KEY_BYTES + 8 * this.#stride + (typeof name === "string" ? 2 * name.length : 0);
+  }
+
+  #setDenied(slot: number, denied: 0 | 1): void {
+    const flags = this.#denied[slot >> CHUNK_BITS]!;
+    const at = slot & CHUNK_MASK;
+    this.#deniedCount += denied - flags[at]!;
+    flags[at] = denied;
+  }
+
+  #grow(): void {
+    this.#chunks.push(new Float64Array(CHUNK_SLOTS * this.#stride));
+    this.#denied.push(new Uint8Array(CHUNK_SLOTS));
+  }
+}
+
+/** Whether the numbers of a state have the same meaning under both. */
+function sameRules(a: readonly Limit[], b: readonly Limit[]): boolean {
+  return rulesOf(a) === rulesOf(b);
+}
+
+/** Whether both decide alike on any state. */
+function sameLimits(a: readonly Limit[], b: readonly Limit[]): boolean {
+  return (
+    sameRules(a, b) &&
+    a.every(({ limit, soft }, index) => {
+      return limit === b[index]!.limit && soft === b[index]!.soft;
+    })
+  );
+}

@@ -1,0 +1,199 @@
+// The store of a single process. It decides synchronously, in bounded memory and without a timer: the checks themselves
+// sweep expired keys, a few slots at a time.
+
+import { decide } from "../../algorithms/decide.ts";
+import { createState } from "../../algorithms/state.ts";
+import { createDecision, type Decision } from "../../decision.ts";
+import {
+  positiveInteger,
+  validateNumber,
+  validateOptions,
+  validatePort,
+} from "../../options/options.ts";
+import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
+import type { Clock, SteadyClock } from "../../ports/clock.ts";
+import { Listeners } from "../../ports/listeners.ts";
+import type { Random } from "../../ports/random.ts";
+import type { Command, Outcome, Part, Store } from "../../ports/store.ts";
+import type { Telemetry } from "../../ports/telemetry.ts";
+import { validateClock, withSteady } from "../../runtime/steady-clock.ts";
+import { maxHeapBytes, systemRandom } from "../../runtime/system.ts";
+import { createSystemClock } from "../../runtime/system-clock.ts";
+import { emitWarning } from "../../runtime/warnings.ts";
+import { KeySpace } from "./key-space.ts";
+import { MemoryCommands } from "./memory-commands.ts";
+
+/** Options of the memory store. */
+export interface MemoryStoreOptions {
+  /**
+   * Maximum size of all counts, in bytes, up to 512 MiB. Default: 128 MiB, for about a million keys, or an eighth of
+   * V8's heap if that is less. A key takes about 80 bytes besides its text. A sliding log takes some 400 more, and 16
+   * for each entry beyond the fourth. Permits take some 460 more, and 160 for each beyond the first. If the store is
+   * full, it evicts keys that are not being limited. If all keys are being limited, new keys share 65,536 counts.
+   *
+   * Request ids and reservations take up to as much again. Beyond it, the oldest are dropped first. A repeated request
+   * is then charged again, and a reservation stays charged in full.
+   */
+  readonly maxBytes?: number | undefined;
+  /** Source of time, such as manualClock() in tests. Default: the system's clock. */
+  readonly clock?: Clock;
+  /** Random numbers, to make a test repeatable. Default: the system's. */
+  readonly random?: Random;
+  /**
+   * Slots checked for expiry with each new key, 0 to 1,000; default 4. With 0 there is no sweep, for tests that compare
+   * stores.
+   */
+  readonly sweepSlots?: number;
+}
+
+/** A store that decides synchronously. */
+export interface MemoryStore extends Store {
+  decide(policy: Policy, key: string, cost: number, consume: boolean): Decision;
+  run(command: Command): Outcome;
+  /** Number of keys, over all policies, and of the counts that keys share. */
+  readonly size: number;
+}
+
+/** Room for 7 million keys. V8 throws if a Map of more than 8 million gets new keys for deleted ones. */
+const MOST_BYTES = 2 ** 29;
+const SWEEP_SLOTS = 4;
+/** Checks of existing keys per swept slot. It removes idle keys even if no new ones arrive. */
+const SWEEP_EVERY = 16;
+
+/**
+ * Creates a memory store. Limiters with the same store share its counts.
+ * @throws TidegateError INVALID_OPTION naming the option.
+ */
+export function memoryStore(options: MemoryStoreOptions = {}): MemoryStore {
+  return new InMemory(options);
+}
+
+/** Returns the default of `maxBytes`. */
+export function defaultMaxBytes(): number {
+  return Math.min(2 ** 27, Math.floor(maxHeapBytes() / 8));
+}
+
+/** The public members besides those of MemoryStore are for gossip/counting-store.ts. */
+export class InMemory implements MemoryStore {
+  readonly #clock: SteadyClock;
+  readonly #sweepSlots: number;
+  readonly keys: KeySpace;
+  readonly commands: MemoryCommands;
+  /** State of a key without a slot. */
+  readonly #scratch = new Float64Array(MAX_WIDTH);
+  readonly #listeners = new Listeners();
+  #tick = 0;
+  #hasWarned = false;
+  /** Changes of the date that the states have followed. */
+  #steppedUs: number;
+
+  constructor(options: MemoryStoreOptions) {
+    validateOptions("memoryStore", options, ["maxBytes", "clock", "random", "sweepSlots"]);
+    const {
+      maxBytes = defaultMaxBytes(),
+      random = systemRandom,
+      sweepSlots = SWEEP_SLOTS,
+    } = options;
+    validateClock("clock", options.clock);
+    validatePort("random", random, "next");
+    validateNumber("sweepSlots", sweepSlots, { least: 0, most: 1_000, whole: true });
+    positiveInteger("maxBytes", maxBytes, MOST_BYTES);
+    this.#clock = withSteady(options.clock ?? createSystemClock());
+    this.#steppedUs = this.#clock.steppedUs;
+    this.#sweepSlots = sweepSlots;
+    this.keys = new KeySpace(maxBytes, random, sweepSlots, {
+      evicted: (policy) => {
+        for (const telemetry of this.#listeners.all) telemetry.evicted?.(policy);
+      },
+      overflowed: (policy) => this.#overflowed(policy),
+    });
+    this.commands = new MemoryCommands(this.keys, maxBytes, sweepSlots > 0);
+  }
+
+  /** Returns the time. If the date was changed, moves the states with it first. */
+  now(): number {
+    const now = this.#clock.now();
+    if (this.#clock.steppedUs !== this.#steppedUs) this.#followDate();
+    return now;
+  }
+
+  #followDate(): void {
+    const us = this.#clock.steppedUs - this.#steppedUs;
+    this.#steppedUs += us;
+    this.keys.followDate(us);
+    this.commands.followDate(us);
+  }
+
+  #overflowed(policy: string): void {
+    const { all } = this.#listeners;
+    for (const telemetry of all) telemetry.overflowed?.(policy);
+    if (this.#hasWarned || all.some(({ overflowed }) => overflowed !== undefined)) return;
+    this.#hasWarned = true;
+    const message =
+      `Memory is full of limited keys, so new keys of policy ${policy} share counts, and some are denied too early. ` +
+      "Raise maxBytes, or check that the key does not change with each request.";
+    emitWarning({ code: "TIDEGATE_MEMORY_FULL", message });
+  }
+
+  get size(): number {
+    return this.keys.size;
+  }
+
+  decide(policy: Policy, key: string, cost: number, consume: boolean): Decision {
+    const now = this.now();
+    // The general path, in algorithms/key-state.ts, also answers peeks, soft limits, logs and permits.
+    if (!policy.plain || !consume) return this.commands.decide(policy, key, cost, consume, now);
+    const keys = this.keys;
+    const table = policy === keys.lastPolicy ? keys.lastTable! : keys.tableOf(policy);
+    const slot = table.find(key);
+    if (slot === undefined) return this.#decideNew(policy, key, cost, now);
+    if (table.mixed && table.adopt(slot, policy.limits, now))
+      keys.trim(policy, [{ place: { table, slot } }], now);
+    const state = table.stateOf(slot, now);
+    const wait = decide(policy.limits, state, cost, true);
+    if (cost > 0 && wait !== Number.POSITIVE_INFINITY) table.markDenied(slot, wait > 0);
+    const decision = createDecision(policy, key, state, {
+      cost,
+      wait,
+      taken: true,
+      source: "local",
+    });
+    this.#tick += 1;
+    // After the decision, because the sweep may free the slot of this key.
+    if (this.#tick % SWEEP_EVERY === 0 && this.#sweepSlots > 0) table.sweep(1, now);
+    return decision;
+  }
+
+  run(command: Command): Outcome {
+    return this.commands.run(command, this.now());
+  }
+
+  split(parts: readonly Part[]): readonly (readonly Part[])[] {
+    return [parts];
+  }
+
+  ping(): void {}
+
+  attach(telemetry: Telemetry | undefined): void {
+    this.#listeners.add(telemetry);
+  }
+
+  detach(telemetry: Telemetry | undefined): void {
+    this.#listeners.remove(telemetry);
+  }
+
+  /** Decides for a key without a slot. The key gets one only if there is something to store. */
+  #decideNew(policy: Policy, key: string, cost: number, now: number): Decision {
+    const keys = this.keys;
+    const carried = keys.takeCarried(policy, key, now);
+    const shared = keys.makeRoom(policy, now) ? undefined : keys.share(policy, key, now);
+    const state =
+      shared?.table.stateOf(shared.slot, now) ?? carried ?? createState(this.#scratch.fill(0), now);
+    const wait = decide(policy.limits, state, cost, true);
+    const isUsed = carried !== undefined || (wait === 0 && cost > 0);
+    const place = shared ?? (isUsed ? keys.insert(policy, key, state) : undefined);
+    if (cost > 0 && wait !== Number.POSITIVE_INFINITY)
+      place?.table.markDenied(place.slot, wait > 0);
+    return createDecision(policy, key, state, { cost, wait, taken: true, source: "local" });
+  }
+}

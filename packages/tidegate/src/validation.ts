@@ -1,0 +1,34 @@
+// The entry point "tidegate/validation": the checks of the library, for programs that read options from elsewhere, such
+// as a file. Errors name the path of the option, its value and the remedy.
+
+export { messageOf } from "./errors.ts";
+export { canonicalKey } from "./options/address-ranges.ts";
+export { addressKey, DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "./options/client-address.ts";
+export {
+  type DurationBounds,
+  MAX_WAIT_MS,
+  parseDuration,
+  validateDuration,
+} from "./options/duration.ts";
+export { type OptionProblem, OptionReader } from "./options/option-reader.ts";
+export {
+  didYouMean,
+  joinWords,
+  type NumberBounds,
+  nearest,
+  optionError,
+  show,
+  unknownName,
+  validateNumber,
+  validateWord,
+} from "./options/options.ts";
+export { formatPeerAddress, type PeerAddress, parsePeerAddress } from "./options/peer-address.ts";
+export { redactRedisUrl } from "./options/redact-redis-url.ts";
+export { parseRedisUrl, type RedisAddress, validateKeyPrefix } from "./options/redis-url.ts";
+export { asTrustAnchors } from "./options/trust-anchors.ts";
+export { compilePolicy } from "./policy/compile-policy.ts";
+export { countedKey } from "./policy/counted-key.ts";
+export { definitionOfLimit, validateName } from "./policy/limits.ts";
+export { createOverrides } from "./policy/overrides.ts";
+export { COORDINATIONS, createPolicy } from "./policy/policy.ts";
+export { MAX_EVERY, MAX_KEY_LENGTH, MAX_UNITS, requestError } from "./policy/request.ts";

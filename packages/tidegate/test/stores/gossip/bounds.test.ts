@@ -1,0 +1,120 @@
+// Bounds of gossip: the number of keys, the behaviour if there is no room for another, and the range of the options.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { fixedWindow, type GossipStatus } from "../../../src/index.ts";
+import { createPolicy } from "../../../src/policy/policy.ts";
+import { withSteady } from "../../../src/runtime/steady-clock.ts";
+import { createSeededRandom } from "../../../src/simulation/seeded-random.ts";
+import { CountedKeys } from "../../../src/stores/gossip/counted-keys.ts";
+import { countingStore } from "../../../src/stores/gossip/counting-store.ts";
+import { type GossipOptions, validateGossip } from "../../../src/stores/gossip/gossip-options.ts";
+import { GossipingStore } from "../../../src/stores/gossip/gossiping-store.ts";
+import { createManualClock } from "../../support/manual-clock.ts";
+import { createManualTimer } from "../../support/manual-timer.ts";
+
+const transport = (members: readonly string[] = []) => ({
+  ...{ address: "a:1", open() {}, send() {}, members: () => members, close() {} },
+});
+
+/** Creates a node with room for three keys, in a cluster of five. */
+function createNode() {
+  const clock = createManualClock();
+  const timer = createManualTimer(clock);
+  const random = createSeededRandom(1);
+  let status!: () => GossipStatus;
+  const policy = createPolicy("api", { limits: [fixedWindow({ limit: 50, window: "1m" })] });
+  const store = new GossipingStore({
+    gossip: validateGossip({ transport: transport(["b:1", "c:1", "d:1", "e:1"]) }),
+    store: countingStore({ clock, random }),
+    ...{ clock: withSteady(clock), timer, random, instance: "00000000000000aa", region: "" },
+    maxKeys: 3,
+    telemetry: {
+      gossipWatched: (given) => {
+        status = given;
+      },
+    },
+    policyOf: () => policy,
+    generation: () => 1,
+    hasOverrides: () => false,
+  });
+  return { store, policy, timer, status: () => status() };
+}
+
+test("keys beyond the maximum are decided by this node's share, in every call", async () => {
+  const { store, policy, timer, status } = createNode();
+  await timer.advanceMs(3_000);
+  assert.equal(status().joined, true);
+  const allowed = (key: string, cost = 1) => {
+    const decision = store.decide(policy, key, cost, true);
+    return "allowed" in decision && decision.allowed;
+  };
+  for (const key of ["a", "b", "c"]) assert.equal(allowed(key), true);
+  const admitted = Array.from({ length: 60 }, () => allowed("d")).filter(Boolean);
+  assert.equal(admitted.length, 10, "a fifth of 50");
+  assert.equal(status().keys, 3);
+  const parts = [{ policy, key: "e", cost: 11 }];
+  const whole = await store.run({ kind: "take", parts });
+  assert.equal(whole.decision.allowed, false);
+  const part = await store.run({ kind: "take", parts: [{ policy, key: "e", cost: 10 }] });
+  assert.equal(part.decision.allowed, true);
+  // If windows have ended and no node mentions their keys, the keys are forgotten and free their room.
+  await timer.advanceMs(200_000);
+  assert.equal(status().keys, 0);
+  assert.equal(allowed("d", 40), true);
+  await store.detach(undefined);
+});
+
+test("keys are found by policy and name, counted, bounded, and dropped with their policy", () => {
+  const keys = new CountedKeys(3);
+  const one = keys.findOrAdd("api", "k")!;
+  assert.equal(keys.findOrAdd("api", "k"), one);
+  assert.equal(keys.find("login", "k"), undefined);
+  const other = keys.findOrAdd("login", "k")!;
+  assert.notEqual(other, one);
+  keys.findOrAdd("api", "l");
+  assert.deepEqual([keys.size, keys.isFull, keys.findOrAdd("api", "m")], [3, true, undefined]);
+  assert.equal(keys.findOrAdd("api", "k"), one, "an existing key is still found");
+  assert.equal([...keys.sweep(2)].length, 2);
+  keys.remove(other);
+  keys.remove(other);
+  assert.deepEqual([keys.size, keys.find("login", "k")], [2, undefined]);
+  assert.notEqual(keys.findOrAdd("login", "k"), other);
+  assert.equal([...keys.all()].length, 3);
+});
+
+test("invalid options are rejected by name", () => {
+  const refused = (options: object, message: RegExp) => {
+    assert.throws(
+      () => validateGossip({ transport: transport(), ...options } as GossipOptions),
+      (error: Error & { code?: string }) => {
+        assert.match(error.message, message);
+        return error.code === "INVALID_OPTION";
+      },
+    );
+  };
+  validateGossip({ transport: transport(), interval: 10, fanout: 16, maxMessageBytes: 4_000_000 });
+  refused({ transport: {} }, /^gossip\.transport must/);
+  refused({ transport: { ...transport(), address: 5 } }, /^gossip\.transport\.address must/);
+  refused(
+    { transport: { ...transport(), address: "a".repeat(513) } },
+    /^gossip\.transport\.address/,
+  );
+  refused({ transport: { ...transport(), open: undefined } }, /^gossip\.transport must/);
+  refused({ transport: { ...transport(), close: 1 } }, /^gossip\.transport must/);
+  refused({ interval: "9ms" }, /^gossip\.interval must/);
+  refused({ interval: "2m" }, /^gossip\.interval must/);
+  refused({ interval: "5s", regionInterval: "1s" }, /^gossip\.regionInterval must/);
+  refused({ fanout: 17 }, /^gossip\.fanout must/);
+  refused({ fanout: 0 }, /^gossip\.fanout must/);
+  refused({ maxMessageBytes: 1_023 }, /^gossip\.maxMessageBytes must/);
+  refused({ maxMessageBytes: 4_000_001 }, /^gossip\.maxMessageBytes must/);
+  refused({ interval_ms: 5 }, /interval_ms/);
+  refused({ region: "eu" }, /region/);
+  refused({ secret: "short" }, /^gossip\.secret must be a text of at least 16 characters, got "5/);
+  assert.throws(
+    () => validateGossip({ transport: transport(), secret: "hunter2" }),
+    ({ message }: Error) => !message.includes("hunter2"),
+    "the error does not contain the secret",
+  );
+});

@@ -1,0 +1,143 @@
+// Writes messages like a node, and reads them as plain values.
+
+import { ByteWriter } from "../../../src/stores/gossip/bytes.ts";
+import {
+  type DeltaEnd,
+  type DeltaStart,
+  type DigestEntry,
+  type Header,
+  MessageWriter,
+  type ReceivedRegister,
+} from "../../../src/stores/gossip/message.ts";
+import { readMessage } from "../../../src/stores/gossip/read-message.ts";
+import { CountedKey, NodeState, type Register } from "../../../src/stores/gossip/register.ts";
+import type { Replica } from "../../../src/stores/gossip/replica.ts";
+
+/** Returns a header with default values for the other fields. */
+export function headerOf(fields: Partial<Header> = {}): Header {
+  return {
+    kind: "syn",
+    instance: "00000000000000ab",
+    address: "node-1:9000",
+    region: "eu",
+    to: "node-2:9000",
+    askedAddress: "",
+    hasJoined: true,
+    declinesPush: false,
+    timestamp: 12_345,
+    echo: 0,
+    ...fields,
+  };
+}
+
+/** Content of a delta. */
+export interface ReadDelta {
+  readonly start: DeltaStart;
+  readonly registers: ReceivedRegister[];
+  end: DeltaEnd | undefined;
+}
+
+/** Content of a message. */
+export interface ReadMessage {
+  readonly header: Header;
+  readonly digest: readonly DigestEntry[];
+  readonly deltas: readonly ReadDelta[];
+  readonly isTruncated: boolean;
+}
+
+/** Reads a whole message. */
+export function readWhole(bytes: Uint8Array): ReadMessage {
+  let header!: Header;
+  let digest!: readonly DigestEntry[];
+  const deltas: ReadDelta[] = [];
+  const isTruncated = readMessage(bytes, {
+    start: (...start) => {
+      [header, digest] = start;
+    },
+    startDelta: (start) => deltas.push({ start, registers: [], end: undefined }) > 0,
+    register: (register) => {
+      deltas.at(-1)!.registers.push({ ...register, levels: register.levels.slice() });
+    },
+    endDelta: (end) => {
+      deltas.at(-1)!.end = end;
+    },
+  });
+  return { header, digest, deltas, isTruncated };
+}
+
+/**
+ * Merges a message into a replica.
+ * @param writtenAt when it was written, or earlier, by the replica's clock.
+ */
+export function readInto(
+  replica: Replica,
+  message: Uint8Array,
+  now = 0,
+  writtenAt: number = now,
+): void {
+  replica.receive(message, now, () => writtenAt);
+}
+
+/** Fields of a register that a test sets. */
+export type RegisterFields = Partial<Pick<Register, "units" | "demand" | "resets" | "windows">> & {
+  readonly levels?: Uint8Array;
+};
+
+/** Sets fields of a register. */
+export function setFields(register: Register, fields: RegisterFields): void {
+  const { levels, ...rest } = fields;
+  Object.assign(register, rest);
+  levels?.forEach((level, limit) => void register.setLevel(limit, level));
+}
+
+/** Writes a register like a node with news about a key. */
+export function writeRegister(
+  node: NodeState,
+  key: CountedKey | { readonly policy: string; readonly name: string },
+  fields: RegisterFields = {},
+  now = 0,
+): Register {
+  const counted = key instanceof CountedKey ? key : new CountedKey(key.policy, key.name);
+  const { levels = new Uint8Array(1), ...rest } = fields;
+  node.version += 1;
+  const register = node.addRegister(node.registers.size + 1, counted, node.version, levels.length);
+  setFields(register, { ...rest, levels });
+  node.recordWrite(register, node.version, now);
+  return register;
+}
+
+/** Writes a register again, after a change. */
+export function updateRegister(
+  register: Register,
+  fields: Partial<Pick<Register, "units" | "demand" | "resets" | "windows">>,
+  now = 0,
+): void {
+  const { node } = register;
+  Object.assign(register, fields);
+  node.version += 1;
+  node.recordWrite(register, node.version, now);
+}
+
+/** Creates a node of an address. */
+export function nodeStateOf(instance: string, address = `at-${instance}`, region = ""): NodeState {
+  const node = new NodeState(instance);
+  node.address = address;
+  node.region = region;
+  node.version = 1;
+  node.asOf = 0;
+  return node;
+}
+
+/** Writes a message of deltas alone: the registers of each node after a version. */
+export function messageOf(
+  deltas: readonly (readonly [NodeState, number])[],
+  now = 0,
+  header = headerOf({ kind: "push" }),
+  maxBytes = 1_000_000,
+): Uint8Array {
+  const writer = new MessageWriter(new ByteWriter(), header, now, maxBytes);
+  writer.digest([]);
+  for (const [node, from] of deltas) writer.delta(node, from, () => true);
+  writer.end(false);
+  return writer.bytes.slice();
+}

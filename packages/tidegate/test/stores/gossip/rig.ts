@@ -1,0 +1,51 @@
+// Parts of a node without the rest: a store, a policy, a key and the registers of other nodes, on a manual clock.
+
+import type { Limit } from "../../../src/index.ts";
+import { createPolicy, type Policy, type PolicyOptions } from "../../../src/policy/policy.ts";
+import { createSeededRandom } from "../../../src/simulation/seeded-random.ts";
+import { countingStore } from "../../../src/stores/gossip/counting-store.ts";
+import { encodeDemand } from "../../../src/stores/gossip/demand.ts";
+import { createClusterView, type NodeContext } from "../../../src/stores/gossip/node-context.ts";
+import { CountedKey, type NodeState, type Register } from "../../../src/stores/gossip/register.ts";
+import { createManualClock } from "../../support/manual-clock.ts";
+import { nodeStateOf, type RegisterFields, setFields } from "./messages.ts";
+
+/** Difference between steady time and wall time. */
+export const STEADY_AT_START = 1_000_000_000;
+
+/** Creates the parts. */
+export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions, "limits"> = {}) {
+  const clock = createManualClock();
+  const began = clock.now();
+  const random = createSeededRandom(1);
+  const store = countingStore({ clock, random });
+  const policy: Policy = createPolicy("api", { ...options, limits });
+  const key = new CountedKey("api", "k");
+  key.policy = policy;
+  const cluster = createClusterView();
+  cluster.hasJoined = true;
+  const steady = () => clock.now() - began + STEADY_AT_START;
+  const context: NodeContext = {
+    ...{ store, random, cluster, steady, region: "", wall: () => clock.now() },
+    policyOf: (counted) => counted.policy,
+    basePolicyOf: (counted) => counted.policy,
+    ...{ intervalUs: 100_000, horizonUs: 500_000, retentionUs: 30_000_000 },
+  };
+  let others = 0;
+  return {
+    ...{ clock, random, store, policy, key, cluster, steady, context },
+    /** Adds another node's register for the key. */
+    other(demand: number, fields: RegisterFields = {}): Register {
+      others += 1;
+      const node: NodeState = nodeStateOf(`${others}`.padStart(16, "0"));
+      node.isAway = false;
+      node.isStale = false;
+      const register = node.addRegister(1, key, 1, limits.length);
+      setFields(register, { demand: encodeDemand(demand), ...fields });
+      register.updatedAt = steady();
+      key.registers.push(register);
+      return register;
+    },
+    remaining: () => store.decide(policy, "k", 0, false).remaining,
+  };
+}

@@ -1,0 +1,270 @@
+// Cached denials in a limiter: the calls that they save, and the events that end them.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { concurrency, fixedWindow, type Limiter } from "tidegate";
+import { onlyLong } from "../../../../../test/support/size.ts";
+import { settled } from "../../support/manual-timer.ts";
+import { brief, createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
+
+const HOUR_MS = 3_600_000;
+const request = { policy: "allow", key: "k" };
+
+/** Creates a limiter whose store has denied the key once. */
+async function createDenied() {
+  const one = createGuardedLimiter();
+  await settled();
+  await one.limiter.check({ ...request, cost: 10 });
+  const denied = await one.limiter.check(request);
+  assert.deepEqual(brief(denied), [false, 0, HOUR_MS, "store"]);
+  const asked = one.store.calls.length;
+  return { ...one, asked: () => one.store.calls.length - asked };
+}
+
+test("a denial is requested once, and then answered from memory for 0.9 s", async () => {
+  const { limiter, timer, asked } = await createDenied();
+  for (let time = 0; time < 1_000; time += 1) {
+    assert.deepEqual(brief(await limiter.check(request)), [false, 0, HOUR_MS, "cache"]);
+  }
+  assert.equal(asked(), 0);
+  await timer.advanceMs(899);
+  assert.equal((await limiter.check(request)).retryAfterMs, HOUR_MS - 899);
+  const announced = asked();
+  await timer.advanceMs(1);
+  assert.equal((await limiter.check(request)).source, "store");
+  assert.equal(asked(), announced + 1);
+});
+
+test("a block is answered from memory, and all the time while the store is away", async () => {
+  const { limiter, store, timer, goAway } = createGuardedLimiter({
+    ...POLICIES,
+    login: { limits, blockFor: "2h", onStoreFailure: "local" },
+  });
+  await settled();
+  const login = { policy: "login", key: "k" };
+  await limiter.check({ ...login, cost: 10 });
+  assert.equal((await limiter.check({ ...login, cost: 2 })).source, "store");
+  const asked = store.calls.length;
+  for (let time = 0; time < 100; time += 1) {
+    const decision = await limiter.check({ ...login, cost: time % 3 });
+    assert.deepEqual([decision.limitName, decision.source], ["blocked", "cache"]);
+  }
+  assert.equal(store.calls.length, asked);
+  await goAway();
+  await timer.advanceMs(600_000);
+  for (const cost of [0, 1]) {
+    const decision = await limiter.check({ ...login, cost });
+    assert.deepEqual(brief(decision), [false, 0, 2 * HOUR_MS - 600_000, "cache"]);
+  }
+  const other = { policy: "login", key: "other" };
+  assert.equal((await limiter.check({ ...other, cost: 5 })).allowed, true, "this node's share");
+  assert.deepEqual(brief(await limiter.check(other)), [false, 0, 2 * HOUR_MS, "fallback"]);
+});
+
+test("calls with several parts and reservations are answered from memory too", async () => {
+  const { limiter, asked } = await createDenied();
+  const other = { policy: "deny", key: "other" };
+  assert.equal((await limiter.checkEvery([other, request])).source, "cache");
+  assert.equal((await limiter.reserve(request)).source, "cache");
+  assert.equal((await limiter.checkAll([request]))[0]?.source, "cache");
+  assert.equal((await limiter.schedule(request)).source, "cache");
+  assert.equal(asked(), 0);
+  assert.equal((await limiter.peek(other)).remaining, 10, "nothing was taken of the other");
+});
+
+test("peeks, costs of 0 and requests with an id always go to the store while it answers", async () => {
+  const { limiter, asked } = await createDenied();
+  assert.equal((await limiter.peek(request)).source, "store");
+  assert.deepEqual(brief(await limiter.check({ ...request, cost: 0 })), [true, 0, 0, "store"]);
+  assert.equal((await limiter.check({ ...request, id: "i" })).source, "store");
+  assert.equal((await limiter.reserve({ ...request, id: "r" })).source, "store");
+  assert.equal((await limiter.checkEvery([request], { id: "e" })).source, "store");
+  assert.equal(asked(), 5);
+});
+
+test("a repeated answer for an id is old, and is not cached as a denial", async () => {
+  const { limiter, timer } = await createDenied();
+  const named = { ...request, id: "i" };
+  await limiter.check(named);
+  await limiter.reset(request);
+  await timer.advanceMs(1_000);
+  assert.deepEqual(brief(await limiter.check(named)), [false, 0, HOUR_MS, "store"]);
+  assert.deepEqual(brief(await limiter.check(request)), [true, 9, 0, "store"]);
+});
+
+const CHANGES: Record<string, (limiter: Limiter) => Promise<unknown>> = {
+  reset: (limiter) => limiter.reset(request),
+  refund: (limiter) => limiter.refund({ ...request, cost: 2 }),
+  settle: (limiter) => limiter.settle({ ...request, id: "r" }, 1),
+};
+
+for (const [name, change] of Object.entries(CHANGES)) {
+  test(`trap 6: ${name} drops cached denials, including those of requests in flight`, async () => {
+    const { limiter, store, timer } = createGuardedLimiter();
+    await settled();
+    await limiter.reserve({ ...request, cost: 10, id: "r" });
+    await limiter.check(request);
+    assert.equal((await limiter.check(request)).source, "cache");
+    const other = limiter.check({ ...request, key: "l", cost: 11 });
+    assert.equal((await other).allowed, false);
+    await change(limiter);
+    assert.deepEqual([(await limiter.check(request)).allowed], [true]);
+    assert.equal((await limiter.check({ ...request, key: "l", cost: 11 })).source, "cache");
+    await limiter.check({ ...request, cost: 10 });
+    await limiter.reset(request);
+    await limiter.reserve({ ...request, cost: 10, id: "r2" });
+    await timer.advanceMs(2_000);
+    store.set("hung");
+    const asked = limiter.check({ ...request, cost: 10 });
+    store.set("up");
+    const changed =
+      name === "settle" ? limiter.settle({ ...request, id: "r2" }, 1) : change(limiter);
+    // It is denied as the key stood before: the hung call is done first, and answered last.
+    await changed;
+    store.thaw();
+    await asked;
+    assert.equal((await limiter.check(request)).source, "store");
+  });
+}
+
+test("trap 6: a raised limit applies at once", async () => {
+  const { limiter, asked } = await createDenied();
+  limiter.setPolicy("allow", { limits: [fixedWindow({ limit: 20, window: "1h" })] });
+  assert.deepEqual(brief(await limiter.check(request)), [true, 9, 0, "store"]);
+  assert.equal(asked(), 1);
+});
+
+test("while the store is unavailable, a denial applies for its whole time to retry, also for peeks", {
+  skip: onlyLong,
+}, async () => {
+  for (const policy of ["allow", "deny", "local"]) {
+    const one = createGuardedLimiter();
+    await settled();
+    await one.limiter.check({ policy, key: "k", cost: 10 });
+    await one.limiter.check({ policy, key: "k", cost: 2 });
+    await one.goAway();
+    await one.timer.advanceMs(HOUR_MS - 1);
+    const denied = await one.limiter.check({ policy, key: "k", cost: 2 });
+    assert.deepEqual(brief(denied), [false, 0, 1, "cache"], policy);
+    assert.deepEqual(brief(await one.limiter.peek({ policy, key: "k", cost: 2 })), brief(denied));
+    assert.equal((await one.limiter.check({ policy, key: "k" })).source !== "cache", true);
+    await one.timer.advanceMs(1);
+    const after = await one.limiter.check({ policy, key: "k", cost: 2 });
+    assert.equal(after.allowed, policy !== "deny", "its time is over");
+  }
+});
+
+test("before a circuit opens, a cached denial applies if the store does not answer", async () => {
+  for (const policy of ["allow", "deny", "local"]) {
+    const { limiter, store, timer } = createGuardedLimiter();
+    await settled();
+    await limiter.check({ policy, key: "k", cost: 10 });
+    await limiter.check({ policy, key: "k", cost: 2 });
+    await timer.advanceMs(10_000);
+    store.set("down");
+    const request = { policy, key: "k", cost: 2 };
+    assert.equal((await limiter.check(request)).source, "cache", policy);
+    assert.equal((await limiter.reserve(request)).source, "cache", policy);
+    const every = await limiter.checkEvery([request, { policy, key: "l" }]);
+    assert.deepEqual([every.allowed, every.source], [false, "cache"], policy);
+  }
+});
+
+test("a refund that fails because the store is unavailable keeps the cached denial", async () => {
+  const { limiter, goAway } = await createDenied();
+  await goAway();
+  const away = { code: "STORE_UNAVAILABLE" };
+  await assert.rejects(limiter.refund(request), away);
+  await assert.rejects(limiter.settle({ ...request, id: "r" }, 1), away);
+  await assert.rejects(limiter.reset(request), away);
+  assert.equal((await limiter.check(request)).source, "cache");
+});
+
+test("a refund without an answer may still be processed, so the cached denial is dropped", async () => {
+  const { limiter, store, expire } = await createDenied();
+  store.set("hung");
+  const refund = assert.rejects(limiter.refund(request), { code: "STORE_UNAVAILABLE" });
+  await expire();
+  await refund;
+  store.thaw();
+  store.set("up");
+  assert.deepEqual(brief(await limiter.check(request)), [true, 0, 0, "store"]);
+});
+
+test("of several cached denials, the longest wait is returned, and a permanent one always", async () => {
+  const { limiter, store } = createGuardedLimiter({
+    minute: { limits: [fixedWindow({ limit: 1, window: "1m" })] },
+    hour: { limits: [fixedWindow({ limit: 1, window: "1h" })] },
+    free: { limits: [fixedWindow({ limit: 1, window: "1d" })] },
+  });
+  const minute = { policy: "minute", key: "k" };
+  const hour = { policy: "hour", key: "k" };
+  for (const one of [minute, minute, hour, hour]) await limiter.check(one);
+  const asked = store.calls.length;
+  for (const requests of [
+    [minute, hour],
+    [hour, minute],
+    [{ policy: "free", key: "k" }, minute, hour],
+  ]) {
+    const { policy, source, retryAfterMs } = await limiter.checkEvery(requests);
+    assert.deepEqual([policy, source, retryAfterMs], ["hour", "cache", HOUR_MS]);
+  }
+  const never = await limiter.checkEvery([hour, { ...minute, cost: 2 }]);
+  assert.deepEqual([never.policy, never.source, never.retryAfterMs], ["minute", "cache", null]);
+  assert.equal(store.calls.length, asked);
+  // The cache cannot know that "free" never admits this cost. The cached denial of "hour" would hide that.
+  const unknown = await limiter.checkEvery([hour, { policy: "free", key: "k", cost: 2 }]);
+  assert.deepEqual([unknown.policy, unknown.source, unknown.retryAfterMs], ["free", "store", null]);
+});
+
+test("only the part of a checkEvery that denied is cached", async () => {
+  const { limiter, store } = createGuardedLimiter();
+  await settled();
+  await limiter.check({ ...request, cost: 10 });
+  const other = { policy: "deny", key: "k" };
+  assert.equal((await limiter.checkEvery([other, request])).policy, "allow");
+  const asked = store.calls.length;
+  assert.equal((await limiter.check(request)).source, "cache");
+  assert.deepEqual(brief(await limiter.check(other)), [true, 9, 0, "store"]);
+  assert.equal(store.calls.length, asked + 1);
+});
+
+test("requests of shadow policies and for permits always go to the store", async () => {
+  const { limiter, store } = createGuardedLimiter({
+    shadow: { limits, shadow: true },
+    job: { limits: [concurrency({ limit: 1, lease: "1m" })] },
+  });
+  await limiter.check({ policy: "shadow", key: "k", cost: 10 });
+  const permit = await limiter.acquire({ policy: "job", key: "k" });
+  for (let time = 0; time < 3; time += 1) {
+    const shadow = await limiter.check({ policy: "shadow", key: "k" });
+    assert.deepEqual([shadow.allowed, shadow.shadow, shadow.source], [true, true, "store"]);
+    const denied = await limiter.acquire({ policy: "job", key: "k" });
+    assert.deepEqual([denied.allowed, denied.source], [false, "store"]);
+  }
+  await limiter.release(permit);
+  assert.equal((await limiter.acquire({ policy: "job", key: "k" })).allowed, true);
+  assert.equal(store.calls.length, 10);
+});
+
+test("an override that ends leaves no cached denial", async () => {
+  const until = Date.UTC(2026, 0, 1) + 500;
+  const none = [fixedWindow({ limit: 1, window: "1h" })];
+  const { limiter, timer } = createGuardedLimiter({
+    api: { limits, overrides: [{ key: "k", limits: none, until }] },
+  });
+  const ask = () => limiter.check({ policy: "api", key: "k" });
+  assert.equal((await ask()).allowed, true);
+  assert.deepEqual([(await ask()).source, (await ask()).source], ["store", "cache"]);
+  await timer.advanceMs(500);
+  assert.deepEqual(brief(await ask()), [true, 8, 0, "store"]);
+});
+
+test("after a clock step of an hour, the store is called again", async () => {
+  for (const stepMs of [-HOUR_MS, HOUR_MS]) {
+    const { limiter, clock, asked } = await createDenied();
+    clock.advanceMs(stepMs);
+    assert.equal((await limiter.check(request)).source, "store");
+    assert.equal(asked(), 1);
+  }
+});

@@ -1,0 +1,287 @@
+// More calls than the store can answer in time: they wait or are denied, and the limits stay in force.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  type CheckRequest,
+  concurrency,
+  createLimiter,
+  type Decision,
+  fixedWindow,
+  type Limiter,
+  type PolicyOptions,
+} from "tidegate";
+import {
+  assertFloodIsLimited,
+  createPacedStore,
+  FLOOD_LIMIT,
+} from "../../../../../test/support/flood.ts";
+import { onlyLong } from "../../../../../test/support/size.ts";
+import { OVERLOADED } from "../../../src/errors.ts";
+import { createWarningTelemetry } from "../../../src/runtime/warnings.ts";
+import { settled } from "../../support/manual-timer.ts";
+import { ANSWERS } from "./guarded-limiter.ts";
+
+const limits = [fixedWindow({ limit: FLOOD_LIMIT, window: "1h" })];
+const range = (length: number) => Array.from({ length }, (_, index) => index);
+
+function createPaced(options: Partial<PolicyOptions> = {}, paced = createPacedStore()) {
+  const events = { shed: 0, opened: 0 };
+  const limiter: Limiter = createLimiter({
+    store: paced.store,
+    clock: paced.clock,
+    timer: paced.timer,
+    telemetry: {
+      shed: () => void events.shed++,
+      circuitChanged: () => void events.opened++,
+    },
+    coordination: options.coordination ?? "central",
+    policies: {
+      api: { limits, overrides: [{ key: "bot", blocked: true }], ...options },
+      all: { limits: [fixedWindow({ limit: 1_000_000, window: "1h" })] },
+      jobs: { limits: [concurrency({ limit: FLOOD_LIMIT, lease: "1h" })], coordination: "central" },
+    },
+  });
+  const check = (key: string, policy = "api") => limiter.check({ policy, key });
+  return { ...paced, paced, limiter, events, check };
+}
+
+const tally = async (answers: readonly Promise<Decision>[]) => {
+  const names = (await Promise.all(answers)).map(({ source, allowed }) => `${source} ${allowed}`);
+  return Object.fromEntries(
+    [...Map.groupBy(names, String)].map(([name, all]) => [name, all.length]),
+  );
+};
+
+let ids = 0;
+const CALLS: Record<string, (limiter: Limiter, request: CheckRequest) => Promise<Decision>> = {
+  checks: (limiter, request) => limiter.check(request),
+  "checks with ids": (limiter, request) => limiter.check({ ...request, id: `${ids++}` }),
+  "lists with a common key": (limiter, request) =>
+    limiter.checkEvery([{ policy: "all", key: "all" }, request]),
+  "lists with a new key each": (limiter, request) =>
+    limiter.checkEvery([{ policy: "all", key: `${ids++}` }, request]),
+  reservations: (limiter, request) => limiter.reserve(request),
+  permits: (limiter, request) => limiter.acquire({ ...request, policy: "jobs" }),
+};
+
+for (const coordination of ["central", "hybrid"] as const) {
+  for (const onStoreFailure of ANSWERS) {
+    for (const [name, call] of Object.entries(CALLS)) {
+      test(`trap 32: a flood of ${name} gets its limit (${coordination}, ${onStoreFailure})`, {
+        skip:
+          (onStoreFailure !== "allow" || (coordination === "hybrid" && name !== "checks")) &&
+          onlyLong,
+      }, async () => {
+        const { paced, limiter, events } = createPaced({ coordination, onStoreFailure });
+        await assertFloodIsLimited(paced, async (keys) => {
+          const decisions = await Promise.all(
+            keys.map((key) => call(limiter, { policy: "api", key })),
+          );
+          return decisions.map(({ allowed }) => allowed);
+        });
+        // Leases answer a flood of plain checks from memory.
+        assert.equal(events.shed > 0, coordination === "central" || name !== "checks");
+        assert.equal(events.opened, 0);
+      });
+    }
+  }
+
+  test(`a lasting flood of new keys is denied in part, and is no outage (${coordination})`, {
+    skip: onlyLong,
+  }, async () => {
+    const { check, advanceMs, events } = createPaced({ coordination });
+    const answers: Promise<Decision>[] = [];
+    for (const ms of range(300)) {
+      answers.push(...range(40).map((index) => check(`${ms} ${index}`)));
+      await advanceMs(1);
+    }
+    await advanceMs(100);
+    const { "overload false": shed, ...others } = await tally(answers);
+    assert.deepEqual(Object.keys(others), [
+      coordination === "central" ? "store true" : "lease true",
+    ]);
+    // The store can answer half of them, and wastes little of that on calls that are over.
+    assert.ok(shed! > 4_000 && shed! < 6_600, `${shed} were shed`);
+    assert.equal(events.opened, 0);
+  });
+
+  test(`if the store hangs, waiting calls are answered by onStoreFailure (${coordination})`, async () => {
+    const { check, advanceMs, events } = createPaced({ coordination });
+    const answers = range(6_000).map((index) => check(`${index}`));
+    await advanceMs(50, 0);
+    assert.deepEqual(await tally(answers), { "fail-open true": 6_000 });
+    assert.equal(events.shed, 0);
+  });
+}
+
+test("in a Cluster, shed lists take nothing from a common key, and quiet lists pass", async () => {
+  const { paced, limiter, advanceMs } = createPaced({}, createPacedStore({ slots: 2 }));
+  let admitted = 0;
+  await assertFloodIsLimited(paced, (keys) =>
+    Promise.all(
+      keys.map(async (key) => {
+        const { allowed } = await CALLS["lists with a common key"]!(limiter, {
+          policy: "api",
+          key,
+        });
+        if (allowed) admitted += 1;
+        return allowed;
+      }),
+    ),
+  );
+  const common = limiter.peek({ policy: "all", key: "all" });
+  await advanceMs(50);
+  assert.equal((await common).remaining, 1_000_000 - admitted);
+});
+
+test("in a Cluster, the work for a waiting list grows with its keys, not with their square", async () => {
+  const paced = createPacedStore({ slots: 2 });
+  const { limiter, check, advanceMs } = createPaced({}, paced);
+  for (const _ of range(520)) check("flooder");
+  // The first answers end the burst, so the list waits.
+  await advanceMs(1);
+  const { get } = Map.prototype;
+  let lookUps = 0;
+  Map.prototype.get = function (key) {
+    if (typeof key === "string" && key.startsWith("api:listed")) lookUps += 1;
+    return get.call(this, key);
+  };
+  try {
+    const list = limiter.checkEvery(
+      range(256).map((at) => ({ policy: "api", key: `listed${at}` })),
+    );
+    await advanceMs(50);
+    assert.equal((await list).allowed, true);
+  } finally {
+    Map.prototype.get = get;
+  }
+  assert.ok(lookUps > 0 && lookUps < 20 * 256, `${lookUps} look-ups`);
+});
+
+test("blocks and cached denials answer at once while calls wait", async () => {
+  const { check, limiter, advanceMs, calls } = createPaced();
+  const spent = [FLOOD_LIMIT, 1].map((cost) => limiter.check({ policy: "api", key: "ann", cost }));
+  await advanceMs(1);
+  await Promise.all(spent);
+  for (const index of range(5_000)) check(`${index}`);
+  assert.equal(calls.length, 4_000);
+  const every = (key: string) =>
+    limiter.checkEvery(["all", "api"].map((policy) => ({ policy, key })));
+  const answers = ["ann", "bot"].flatMap((key) => [check(key), every(key)]);
+  assert.deepEqual(await tally(answers), { "cache false": 2, "local false": 2 });
+});
+
+test("a burst of different keys is sent at once; late answers to it are overload, and no outage", async () => {
+  const { check, calls, advanceMs } = createPaced();
+  const answers = range(2_000).flatMap((index) => [check(`${index}`), check("flooder")]);
+  assert.equal(calls.length, 2_000 + 250 + 1);
+  await advanceMs(50, 5);
+  assert.deepEqual(await tally(answers), { "store true": 250, "overload false": 3_750 });
+});
+
+test("with a long deadline too, a burst stays below the calls that Redis may have in flight", () => {
+  const { store, clock, timer, calls } = createPacedStore();
+  const limiter = createLimiter({
+    store,
+    clock,
+    timer,
+    policies: { api: { limits, deadline: "1s" } },
+  });
+  for (const index of range(12_000)) limiter.check({ policy: "api", key: `${index}` });
+  assert.equal(calls.length, 4_000);
+});
+
+test("a flood of a policy with a long deadline is no outage for one with a short deadline", async () => {
+  const { check, advanceMs, events } = createPaced({ deadline: "1s" });
+  const flood = range(3_000).map((index) => check(`${index}`));
+  const others = range(10).map(() => check("eve", "all"));
+  await advanceMs(200);
+  assert.deepEqual(await tally(flood), { "store true": 3_000 });
+  assert.deepEqual(await tally(others), { "overload false": 10 });
+  assert.equal(events.opened, 0);
+});
+
+test("if too many calls wait, those of the busiest key are denied at once", async () => {
+  const { check } = createPaced();
+  const shed: string[] = [];
+  for (const index of range(15_000)) {
+    check(index % 4 === 0 ? `${index}` : "flooder").then(
+      ({ key, source, allowed, retryAfterMs }) => {
+        shed.push(`${key} ${source} ${allowed} ${retryAfterMs}`);
+      },
+    );
+  }
+  await settled();
+  assert.ok(shed.length >= 1_500);
+  assert.deepEqual(new Set(shed), new Set(["flooder overload false 1000"]));
+});
+
+test("a call beyond the store's own bound is denied too", async () => {
+  const { check, store } = createPaced();
+  store.decide = () => Promise.reject(OVERLOADED);
+  assert.deepEqual(await tally([check("ann")]), { "overload false": 1 });
+});
+
+test("a shed list is denied under the key with the smallest limit", async () => {
+  const { limiter, store } = createPaced();
+  store.run = () => Promise.reject(OVERLOADED);
+  const { policy, key } = await CALLS["lists with a common key"]!(limiter, {
+    policy: "api",
+    key: "ann",
+  });
+  assert.deepEqual([policy, key], ["api", "ann"]);
+});
+
+test("a shadow policy admits the calls that are shed", async () => {
+  const { check, advanceMs } = createPaced({ shadow: true });
+  const answers = range(2_000).map(() => check("flooder"));
+  await advanceMs(50);
+  assert.deepEqual(Object.keys(await tally(answers)), ["store true", "overload true"]);
+});
+
+test("a permit is released although its key is flooded", async () => {
+  const { limiter, advanceMs } = createPaced();
+  const request = { policy: "jobs", key: "flooder" };
+  const first = limiter.acquire(request);
+  await advanceMs(1);
+  const permit = await first;
+  for (const _ of range(5_000)) limiter.acquire(request);
+  const released = limiter.release(permit);
+  await advanceMs(50);
+  assert.equal(await released, true);
+});
+
+test("a cost that is reported afterwards is charged although its key is flooded", async () => {
+  const { limiter, advanceMs } = createPaced();
+  const request = { policy: "api", key: "flooder" };
+  for (const _ of range(5_000)) limiter.peek(request);
+  const charged = limiter.check({ ...request, cost: 700 }, { chargeDenied: true });
+  await advanceMs(50);
+  assert.equal((await charged).remaining, FLOOD_LIMIT - 700);
+});
+
+test("a change that is shed rejects, and names the overload", async () => {
+  const { limiter, advanceMs } = createPaced();
+  const refunds = Promise.all(range(2_000).map(() => limiter.refund({ policy: "api", key: "a" })));
+  const rejected = assert.rejects(refunds, { code: "STORE_UNAVAILABLE", message: /^overloaded/ });
+  await advanceMs(50);
+  await rejected;
+});
+
+test("close() sends the calls that wait", async () => {
+  const { check, limiter, advanceMs } = createPaced();
+  const answers = range(700).map(() => check("flooder"));
+  await limiter.close();
+  await advanceMs(1, 700);
+  assert.deepEqual(await tally(answers), { "store true": 700 });
+});
+
+test("without telemetry, overload is a warning every ten seconds", () => {
+  const codes: string[] = [];
+  let nowUs = 0;
+  const clock = { now: () => nowUs, steady: () => nowUs, steppedUs: 0 };
+  const telemetry = createWarningTelemetry(clock, ({ code }) => void codes.push(code));
+  for (nowUs of [0, 9e6, 10e6]) telemetry.shed!();
+  assert.deepEqual(codes, ["TIDEGATE_OVERLOADED", "TIDEGATE_OVERLOADED"]);
+});

@@ -1,0 +1,313 @@
+// The memory store's bounds for all calls beyond a plain check: logs, permits, several keys as one request, ids.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  concurrency,
+  fixedWindow,
+  type Limit,
+  memoryStore,
+  type PolicyOptions,
+  slidingLog,
+  tokenBucket,
+} from "tidegate";
+import { onlyLong } from "../../../../../test/support/size.ts";
+import { heapUsed } from "../../support/heap-used.ts";
+import { createManualClock } from "../../support/manual-clock.ts";
+import { createTestLimiter } from "../../support/test-limiter.ts";
+
+/** Sizes of a key with a log, of one with a permit, and of a recorded answer with a short key and id, in bytes. */
+const LOG = 500;
+const PERMIT = 570;
+const RECORD = 750;
+
+/** A linear congruential generator, so that the sampled slots are the same in every run. */
+function createSeededRandom() {
+  let state = 1;
+  return {
+    next() {
+      state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
+      return state / 2 ** 32;
+    },
+  };
+}
+
+function create(policies: Record<string, PolicyOptions>, maxBytes: number) {
+  const clock = createManualClock();
+  const store = memoryStore({ clock, maxBytes, random: createSeededRandom() });
+  const told = { evicted: 0, overflowed: 0 };
+  const telemetry = {
+    evicted() {
+      told.evicted += 1;
+    },
+    overflowed() {
+      told.overflowed += 1;
+    },
+  };
+  return { ...createTestLimiter(policies, { clock, store, telemetry }), store, told };
+}
+
+const hour = (limit: number) => [fixedWindow({ limit, window: "1h" })];
+const log = (limit: number): Limit[] => [slidingLog({ limit, window: "1h" })];
+
+test("trap 8: logs of many new keys stay within maxBytes", async () => {
+  const { limiter, store, told } = create({ api: { limits: log(3) } }, 100 * LOG);
+  for (let index = 0; index < 5_000; index += 1) {
+    await limiter.check({ policy: "api", key: `k${index}` });
+  }
+  assert.ok(store.size >= 98 && store.size <= 102, `${store.size} logs`);
+  assert.equal(told.evicted, 5_000 - store.size);
+  assert.equal(told.overflowed, 0);
+});
+
+test("trap 8: logs that grow evict other keys, and stay within maxBytes", async () => {
+  const { limiter, clock, store } = create({ api: { limits: log(100_000) } }, 100 * LOG);
+  const usedOf = async (key: string) => {
+    return 100_000 - (await limiter.peek({ policy: "api", key, cost: 0 })).remaining;
+  };
+  for (let index = 0; index < 90; index += 1) {
+    await limiter.check({ policy: "api", key: `k${index}` });
+  }
+  // Requests at different times are separate entries of 16 bytes.
+  for (let count = 1; count <= 2_000; count += 1) {
+    clock.advanceMs(1);
+    await limiter.check({ policy: "api", key: "busy" });
+    assert.equal(await usedOf("busy"), count);
+  }
+  assert.ok(store.size < 40, `${store.size} keys beside a log of 32,000 bytes`);
+  assert.ok(store.size > 10, `${store.size} keys`);
+});
+
+test("a peek at a missing key evicts no other key", async () => {
+  const { limiter, store, told } = create({ api: { limits: log(3) } }, 100 * LOG);
+  for (let index = 0; index < 200; index += 1) {
+    await limiter.check({ policy: "api", key: `k${index}` });
+  }
+  const { size } = store;
+  const { evicted } = told;
+  for (let index = 0; index < 100; index += 1) {
+    const { remaining } = await limiter.peek({ policy: "api", key: `missing${index}` });
+    assert.equal(remaining, 3);
+  }
+  assert.deepEqual([store.size, told.evicted], [size, evicted]);
+});
+
+test("trap 9: a log that denies requests is not dropped", async () => {
+  for (const limits of [log(3), [...log(3), ...hour(100)]]) {
+    const { limiter, store } = create({ api: { limits } }, 50 * LOG);
+    const check = (key: string, cost = 1) => limiter.check({ policy: "api", key, cost });
+    await check("full", 3);
+    await check("denied", 2);
+    assert.equal((await check("denied", 2)).allowed, false);
+    for (let index = 0; index < 20_000; index += 1) await check(`k${index}`);
+    assert.equal((await limiter.peek({ policy: "api", key: "full" })).allowed, false);
+    assert.equal((await limiter.peek({ policy: "api", key: "denied", cost: 2 })).allowed, false);
+    assert.ok(store.size <= 52, `${store.size} logs`);
+  }
+});
+
+test("trap 9: keys with held permits are kept, and keys without are dropped", async () => {
+  const { limiter, clock, store, told } = create(
+    { job: { limits: [concurrency({ limit: 2, lease: "10m" })] } },
+    50 * PERMIT,
+  );
+  const acquire = (key: string) => limiter.acquire({ policy: "job", key });
+  const held = await Promise.all(Array.from({ length: 40 }, (_, index) => acquire(`held${index}`)));
+  for (let index = 0; index < 5_000; index += 1) {
+    await limiter.release(await acquire(`short${index}`));
+  }
+  assert.ok(store.size <= 52, `${store.size} keys`);
+  for (const permit of held) assert.equal(await limiter.extend(permit), true, permit.key);
+  const more = await Promise.all(Array.from({ length: 20 }, (_, index) => acquire(`more${index}`)));
+  assert.ok(
+    more.every(({ allowed }) => allowed),
+    "ten have room, and the others share counts",
+  );
+  assert.ok(told.overflowed > 0);
+  for (const permit of held) assert.equal(await limiter.release(permit), true);
+  for (const permit of more) await limiter.release(permit);
+  clock.advanceMs(600_000);
+  assert.equal((await acquire("late")).allowed, true, "room again");
+});
+
+test("trap 8: keys that share a count and are denied take no room from others", async () => {
+  const policies = { user: { limits: hour(10) }, organisation: { limits: hour(5) } };
+  const { limiter, store, told } = create(policies, 9_400);
+  const every = (user: string, organisation: string) => {
+    return limiter.checkEvery([
+      { policy: "user", key: user },
+      { policy: "organisation", key: organisation },
+    ]);
+  };
+  for (let index = 0; index < 100; index += 1) {
+    await limiter.check({ policy: "user", key: `known${index}`, cost: 2 });
+  }
+  await limiter.check({ policy: "organisation", key: "full", cost: 5 });
+  for (let index = 0; index < 5_000; index += 1) {
+    assert.equal((await every(`crowd${index}`, "full")).allowed, false);
+  }
+  assert.ok(told.evicted <= 2, `${told.evicted} were forgotten`);
+  assert.ok(store.size <= 101);
+  for (let index = 0; index < 5_000; index += 1) {
+    await every(`user${index}`, `organisation${index}`);
+  }
+  assert.ok(store.size <= 110, `${store.size} keys of two policies`);
+});
+
+test("the keys of one checkEvery do not evict each other", async () => {
+  const policies = { user: { limits: hour(10) }, log: { limits: log(10) } };
+  for (const own of [1, 2, 3]) {
+    const { limiter, store } = create(policies, 82 * (own - 1) + 1);
+    const requests = ["user", "log"].flatMap((policy) => {
+      return ["a", "b", "c"].map((key) => ({ policy, key, cost: 2 }));
+    });
+    assert.equal((await limiter.checkEvery(requests)).allowed, true);
+    assert.equal(store.size, 6, "the others share counts");
+    for (const { policy, key } of requests.slice(0, own)) {
+      const { remaining } = await limiter.peek({ policy, key, cost: 0 });
+      assert.equal(remaining, 8, `${policy}:${key} of ${own}`);
+    }
+  }
+});
+
+test("expired keys of both policies of a checkEvery are swept", async () => {
+  const policies = {
+    user: { limits: [fixedWindow({ limit: 5, window: "1s" })] },
+    log: { limits: [slidingLog({ limit: 5, window: "1s" })] },
+  };
+  const { limiter, clock, store } = create(policies, 100_000_000);
+  const every = (key: string) => {
+    return limiter.checkEvery([
+      { policy: "user", key },
+      { policy: "log", key },
+    ]);
+  };
+  for (let index = 0; index < 2_000; index += 1) await every(`old${index}`);
+  assert.equal(store.size, 4_000);
+  clock.advanceMs(1_000);
+  for (let index = 0; index < 2_500; index += 1) await every(`new${index}`);
+  assert.equal(store.size, 5_000, "the old ones of both are gone");
+});
+
+test("keys are swept after their limits get another window", async () => {
+  const { limiter, clock, store } = create({ api: { limits: log(5) } }, 100_000_000);
+  for (let index = 0; index < 1_000; index += 1) {
+    await limiter.check({ policy: "api", key: `old${index}` });
+  }
+  limiter.setPolicy("api", { limits: [...log(5), ...hour(50)] });
+  clock.advanceMs(3_600_000);
+  for (let index = 0; index < 2_000; index += 1) {
+    await limiter.check({ policy: "api", key: `new${index}` });
+  }
+  assert.equal(store.size, 2_000);
+});
+
+test("if there is no room, the oldest id is charged again, and the oldest reservation stays charged", async () => {
+  const { limiter } = create({ api: { limits: hour(1_000) } }, 2 * 10.5 * RECORD);
+  const a = { policy: "api", key: "a" };
+  const left = async () => (await limiter.peek({ ...a, cost: 0 })).remaining;
+  const reservation = await limiter.reserve({ ...a, cost: 50, id: "reservation" });
+  for (let index = 0; index < 9; index += 1) await limiter.check({ ...a, id: `${index}` });
+  await limiter.check({ ...a, id: "0" });
+  assert.equal(await left(), 941, "all ten are remembered");
+  await limiter.check({ ...a, id: "9" });
+  await limiter.check({ ...a, id: "0" });
+  assert.equal(await left(), 940, "the reservation is the one that went");
+  const settlement = await limiter.settle(reservation, 0);
+  assert.deepEqual([settlement.settled, settlement.remaining], [false, 940]);
+  for (let index = 10; index < 20; index += 1) await limiter.check({ ...a, id: `${index}` });
+  await limiter.check({ ...a, id: "0" });
+  assert.equal(await left(), 929, "and so has the first id by now");
+});
+
+test("an id for several keys takes more room than one for a single key", async () => {
+  const { limiter } = create({ api: { limits: hour(1_000) } }, 2 * 60 * RECORD);
+  const requests = Array.from({ length: 64 }, (_, index) => ({ policy: "api", key: `k${index}` }));
+  const a = { policy: "api", key: "a" };
+  for (let index = 0; index < 50; index += 1) await limiter.check({ ...a, id: `${index}` });
+  await limiter.checkEvery(requests, { id: "every" });
+  await limiter.checkEvery(requests, { id: "every" });
+  assert.equal((await limiter.peek({ ...requests[63]!, cost: 0 })).remaining, 999);
+  await limiter.check({ ...a, id: "49" });
+  assert.equal((await limiter.peek({ ...a, cost: 0 })).remaining, 950, "it is remembered");
+  await limiter.check({ ...a, id: "13" });
+  assert.equal((await limiter.peek({ ...a, cost: 0 })).remaining, 949, "it had to go");
+});
+
+test("records of reset keys and of reservations are bounded", { skip: onlyLong }, async () => {
+  const limits = [tokenBucket({ capacity: 10, refill: "1/h" })];
+  const { limiter } = create({ api: { limits } }, 1_000_000);
+  const before = heapUsed();
+  for (let index = 0; index < 50_000; index += 1) {
+    const key = `${index}`.padEnd(1_000, "x");
+    await limiter.reset({ policy: "api", key });
+  }
+  const grown = heapUsed() - before;
+  assert.ok(grown < 10_000_000, `${grown} bytes, where the keys alone are 50 MB`);
+});
+
+test("trap 8: request ids of long keys stay within the room of maxBytes", async () => {
+  const limits = [tokenBucket({ capacity: 10, refill: "1/h" })];
+  const { limiter } = create({ api: { limits } }, 1_000_000);
+  const before = heapUsed();
+  for (let index = 0; index < 10_000; index += 1) {
+    const text = `${index}`.padStart(128, "й");
+    await limiter.check({ policy: "api", key: text, id: text });
+  }
+  const grown = heapUsed() - before;
+  assert.ok(grown < 5_000_000, `${grown} bytes, where all ids are 25 MB`);
+  await limiter.peek({ policy: "api", key: "a" });
+});
+
+for (const limits of [
+  [fixedWindow({ limit: 2, window: "1s" })],
+  [slidingLog({ limit: 2, window: "1s" })],
+]) {
+  const name = limits[0]!.algorithm;
+  test(`trap 8: expired keys release their memory, and others keep their counts: ${name}`, {
+    skip: onlyLong,
+  }, () => {
+    const { limiter, clock, store } = create({ api: { limits } }, 500_000_000);
+    const check = (key: string, cost = 1) => limiter.checkNow({ policy: "api", key, cost })!;
+    const before = heapUsed();
+    for (let index = 0; index < 200_000; index += 1) check(`old${index}`);
+    clock.advanceMs(1_000);
+    check("used");
+    check("full", 2);
+    assert.equal(check("full").allowed, false);
+    // Each request sweeps some slots.
+    while (store.size > 2) check("missing", 0);
+    const grown = heapUsed() - before;
+    assert.ok(grown < 3_000_000, `${grown} bytes for two keys`);
+    assert.equal(check("full").allowed, false);
+    assert.equal(check("used").remaining, 0);
+    for (let index = 0; index < 2_000; index += 1) check(`new${index}`);
+    assert.equal(store.size, 2_002);
+  });
+}
+
+for (const areKeysKnown of [false, true]) {
+  test(`ownLimits of ${areKeysKnown ? "known" : "new"} keys count towards maxBytes`, async () => {
+    const { limiter, store } = create({ api: { limits: hour(10) } }, 100_000);
+    const fill = async (limitsOf: (index: number) => PolicyOptions["limits"]) => {
+      for (let index = 0; index < 1_000; index += 1)
+        await limiter.check({ policy: "api", key: `k${index}`, ownLimits: limitsOf(index) });
+    };
+    const plan = hour(20);
+    if (areKeysKnown) await fill(() => plan);
+    await fill((index) => hour(100 + index));
+    assert.ok(store.size < 300, `${store.size} keys`);
+    for (let round = 0; round < 3; round += 1) await fill(() => plan);
+    assert.equal(store.size, 1_000, "a shared list counts once, and an unused one not at all");
+  });
+}
+
+test("checkEvery rejects different ownLimits for one count", async () => {
+  const { limiter } = create({ api: { limits: hour(10) } }, 100_000);
+  const check = (...limits: number[]) =>
+    limiter.checkEvery(
+      limits.map((limit) => ({ policy: "api", key: "a", ownLimits: hour(limit) })),
+    );
+  await assert.rejects(check(1, 100), { code: "INVALID_REQUEST", field: "ownLimits" });
+  assert.equal((await check(5, 5)).remaining, 3);
+});

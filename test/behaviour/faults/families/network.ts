@@ -1,0 +1,124 @@
+// A network that is slow, loses packets, cuts, swallows or refuses connections, and a name that no longer resolves.
+
+import { type FaultProxy, startFaultProxy, type Weather } from "../../../support/fault-proxy.ts";
+import { startRedis } from "../../../support/redis-server.ts";
+import type { Fault, Scene } from "../fault.ts";
+import type { Nodes } from "../nodes.ts";
+
+/** Host name of the proxy, for faults that need a name. */
+const NAME = "redis.test";
+
+interface Network {
+  readonly proxy: FaultProxy;
+  readonly scene: Scene;
+}
+
+/** A server behind a proxy. */
+export async function openNetwork(
+  host: string,
+  begin: (proxy: FaultProxy, nodes: Nodes) => Promise<void>,
+  end: (proxy: FaultProxy, nodes: Nodes) => Promise<void>,
+): Promise<Network> {
+  const server = await startRedis();
+  let probes = 0;
+  let scripts = 0;
+  const heard = (piece: Buffer) => {
+    const text = piece.toString("latin1");
+    // A probe is a script call too.
+    probes += count(text, /:\{ping\}\r\n/g);
+    scripts += count(text, /\bEVAL(SHA)?\r\n/g);
+  };
+  const proxy = await startFaultProxy({ target: server.port, heard });
+  const scene: Scene = {
+    connection: { kind: "url", url: `redis://${host}:${proxy.port}` },
+    begin: (nodes) => begin(proxy, nodes),
+    end: (nodes) => end(proxy, nodes),
+    heard: () => {
+      const connections = proxy.isListening ? proxy.accepted : Number.NaN;
+      return { connections, probes, checks: scripts - probes };
+    },
+    async stop() {
+      await proxy.stop();
+      await server.stop();
+    },
+  };
+  return { proxy, scene };
+}
+
+function count(text: string, pattern: RegExp): number {
+  return text.match(pattern)?.length ?? 0;
+}
+
+async function weather(kind: Weather): Promise<Scene> {
+  const { scene } = await openNetwork(
+    "127.0.0.1",
+    (proxy) => proxy.turn(kind),
+    (proxy) => proxy.turn({ kind: "pass" }),
+  );
+  return scene;
+}
+
+async function nameless(): Promise<Scene> {
+  const { scene } = await openNetwork(
+    NAME,
+    async (proxy, nodes) => {
+      await nodes.tell({ do: "resolve", works: false });
+      // Names are resolved only for new connections.
+      proxy.disconnect();
+    },
+    async (_proxy, nodes) => void (await nodes.tell({ do: "resolve", works: true })),
+  );
+  return scene;
+}
+
+export const NETWORK_FAULTS: readonly Fault[] = [
+  {
+    name: "slow-20ms",
+    title: "20 ms more in each direction",
+    leaves: "all",
+    open: () => weather({ kind: "delay", ms: 20 }),
+  },
+  {
+    name: "slow-200ms",
+    title: "200 ms more in each direction",
+    leaves: "away",
+    open: () => weather({ kind: "delay", ms: 200 }),
+  },
+  {
+    name: "slow-2000ms",
+    title: "2,000 ms more in each direction",
+    leaves: "away",
+    open: () => weather({ kind: "delay", ms: 2_000 }),
+  },
+  {
+    name: "dropped",
+    title: "3 % of the packets are lost for good",
+    leaves: "some",
+    open: () => weather({ kind: "drop", percent: 3 }),
+  },
+  {
+    name: "cut-mid-reply",
+    title: "Connections closed in the middle of a reply",
+    // If two replies arrive together, half of the data is one complete reply.
+    leaves: "some",
+    open: () => weather({ kind: "cut" }),
+  },
+  {
+    name: "mute",
+    title: "Connections accepted and never answered",
+    leaves: "away",
+    open: () => weather({ kind: "mute" }),
+  },
+  {
+    name: "refused",
+    title: "Connections cut, and refused",
+    leaves: "away",
+    open: () => weather({ kind: "refuse" }),
+  },
+  {
+    name: "name-lost",
+    title: "The name of Redis does not resolve any more",
+    leaves: "away",
+    open: nameless,
+  },
+];

@@ -1,0 +1,78 @@
+// The most important faults, shortened, under the load of three processes: decisions follow the documented failure
+// policy, every call settles, and no rejection stays unhandled. `npm run faults` runs all faults, for longer.
+
+import assert from "node:assert/strict";
+import { after, before, describe, test } from "node:test";
+import { withoutRedis } from "../../support/redis-server.ts";
+import { onlyLong } from "../../support/size.ts";
+import { FAULTS } from "./faults.ts";
+import { Nodes } from "./nodes.ts";
+import { MODES } from "./orders.ts";
+import { runFault } from "./run-fault.ts";
+import { wrongAnswers, wrongNodes } from "./verdict.ts";
+
+const TELLING = [
+  "killed-empty",
+  "killed-with-data",
+  "frozen",
+  "frozen-redis",
+  "refused-at-start",
+  "cut-mid-reply",
+  "mute",
+  "full",
+  "read-only",
+  "scripts-flushed",
+  "busy",
+  "sentinel-failover",
+  "cluster-master-lost",
+  "cluster-slots-move",
+  "rotated-password",
+  "blocked-loop",
+  "clock-back",
+];
+
+/** Those of them for which leases in hand make a difference. */
+const TELLING_OF_LEASES = ["killed-empty", "killed-with-data", "frozen", "blocked-loop"];
+
+/** `npm test` runs these, with `central`. */
+const COMMONEST = ["killed-empty", "frozen", "cut-mid-reply"];
+
+const unhandled: string[] = [];
+const note = (error: unknown) => unhandled.push(String(error));
+
+describe("under load from three nodes", { skip: withoutRedis }, () => {
+  let nodes: Nodes;
+  before(() => {
+    process.on("unhandledRejection", note);
+    nodes = new Nodes(3);
+  });
+  after(async () => {
+    process.off("unhandledRejection", note);
+    await nodes.stop();
+  });
+
+  const runs = [
+    ...TELLING.map((name) => ({ name, coordination: "central" as const })),
+    ...TELLING_OF_LEASES.map((name) => ({ name, coordination: "hybrid" as const })),
+  ];
+  for (const { name, coordination } of runs) {
+    const fault = FAULTS.find((one) => one.name === name);
+    assert.ok(fault !== undefined, `there is no fault ${name}`);
+    const skip = !(COMMONEST.includes(name) && coordination === "central") && onlyLong;
+    test(`${fault.title}, ${coordination}: right answers, nothing pending, few probes`, {
+      skip,
+    }, async () => {
+      const run = await runFault(fault, nodes, {
+        coordination,
+        modes: MODES,
+        deadlineMs: 50,
+        beforeMs: 600,
+        outageMs: 1_000,
+        afterMs: 200,
+      });
+      assert.deepEqual(wrongNodes(run), []);
+      for (const mode of MODES) assert.deepEqual(wrongAnswers(run, mode), [], mode);
+      assert.deepEqual(unhandled, []);
+    });
+  }
+});

@@ -1,0 +1,206 @@
+// The load of one node: checks under every failure policy, for a used-up key, for keys that run out during the run, for
+// ever new keys, and for one that never runs out. Keeps count of all decisions.
+
+import type { Decision, Limiter } from "tidegate";
+import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy.ts";
+import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
+import {
+  HOT_KEY,
+  type ModeReport,
+  monotonicMs,
+  type Phase,
+  POOL_KEYS,
+  policyName,
+  SUM_KEY,
+  sumPolicyName,
+} from "./orders.ts";
+
+/** Interval between two turns. Each turn sends four checks for every failure policy. */
+const EVERY_MS = 10;
+
+/** Enough keys that each of them is practically new when it returns. */
+const COLD_KEYS = 2_000;
+/** Durations kept for each failure policy: the latest ones. They are outside the heap, which is measured. */
+const MAX_TIMES = 2 ** 19;
+
+/** One check. */
+interface Question {
+  readonly mode: OnStoreFailure;
+  readonly policy: string;
+  readonly key: string;
+  readonly id?: string;
+}
+
+export class Load {
+  readonly modes: Record<string, ModeReport> = {};
+  phase: Phase = "before";
+  /** Longest delay of a turn since the fault began. */
+  stallMs = 0;
+  #blockedMs = 0;
+  readonly #limiter: Limiter;
+  readonly #node: string;
+  readonly #times: Record<string, Times> = {};
+  readonly #pending = new Set<Promise<void>>();
+  #turn = 0;
+  #cancel: (() => void) | undefined;
+
+  /** @param node prefix of the keys that only this node uses. */
+  constructor(limiter: Limiter, modes: readonly OnStoreFailure[], node: string) {
+    this.#limiter = limiter;
+    this.#node = node;
+    for (const mode of modes) {
+      this.modes[mode] = emptyReport();
+      this.#times[mode] = new Times();
+    }
+  }
+
+  get isRunning(): boolean {
+    return this.#cancel !== undefined;
+  }
+
+  start(): void {
+    const dueMs = monotonicMs() + EVERY_MS;
+    this.#cancel = systemTimer.after(EVERY_MS, () => {
+      if (this.phase !== "before") this.stallMs = Math.max(this.stallMs, monotonicMs() - dueMs);
+      this.start();
+      this.#askAll();
+    });
+  }
+
+  /** Ends the load, and resolves when every check is settled. */
+  async stop(): Promise<void> {
+    this.#cancel?.();
+    this.#cancel = undefined;
+    await Promise.all(this.#pending);
+    for (const [mode, times] of Object.entries(this.#times)) {
+      this.modes[mode]!.durationsMs = times.durationsMs();
+      this.modes[mode]!.waitsMs = times.waitsMs();
+    }
+  }
+
+  admittedByLeases(): number {
+    const tallies = Object.values(this.modes).flatMap(({ tally }) => Object.entries(tally));
+    const own = tallies.filter(([name]) => name.endsWith(" lease"));
+    return own.reduce((sum, [, { allowed }]) => sum + allowed, 0);
+  }
+
+  /** Blocks the event loop for a while, with checks in flight. */
+  block(ms: number): void {
+    this.#askAll();
+    const endMs = monotonicMs() + ms;
+    // Wait until the checks are sent.
+    setImmediate(() => {
+      while (monotonicMs() < endMs);
+      this.#blockedMs += ms;
+    });
+  }
+
+  #askAll(): void {
+    this.#turn += 1;
+    const pool = `${poolOf(this.phase)}-${this.#turn % POOL_KEYS}`;
+    const cold = `cold-${this.#node}-${this.#turn % COLD_KEYS}`;
+    for (const mode of Object.keys(this.modes) as OnStoreFailure[]) {
+      const policy = policyName(mode);
+      for (const key of [HOT_KEY, pool, cold]) this.#track({ mode, policy, key });
+      // Every second check has an id, which needs a second key in Redis.
+      const id = this.#turn % 2 === 0 ? { id: `${this.#node}-${this.#turn}` } : {};
+      this.#track({ mode, policy: sumPolicyName(mode), key: SUM_KEY, ...id });
+    }
+  }
+
+  #track(question: Question): void {
+    const asked = this.#ask(question).finally(() => this.#pending.delete(asked));
+    this.#pending.add(asked);
+  }
+
+  async #ask({ mode, ...request }: Question): Promise<void> {
+    const report = this.modes[mode]!;
+    const { phase } = this;
+    const blockedMs = this.#blockedMs;
+    report.asked += 1;
+    const askedAtMs = monotonicMs();
+    let decision: Decision;
+    try {
+      decision = await this.#limiter.check(request);
+    } catch (error) {
+      report.answered += 1;
+      report.rejected.push(String(error));
+      return;
+    }
+    report.answered += 1;
+    const atMs = monotonicMs();
+    if (phase !== "before") {
+      this.#times[mode]!.note(atMs - askedAtMs, this.#blockedMs - blockedMs);
+    }
+    note(report, phase, request.key, decision, atMs);
+  }
+}
+
+/** Durations of decisions, and how much of each the node was blocked on purpose. */
+class Times {
+  readonly #durations = new Float64Array(MAX_TIMES);
+  readonly #blocked = new Float64Array(MAX_TIMES);
+  #count = 0;
+
+  note(durationMs: number, blockedMs: number): void {
+    this.#durations[this.#count % MAX_TIMES] = durationMs;
+    this.#blocked[this.#count % MAX_TIMES] = blockedMs;
+    this.#count += 1;
+  }
+
+  durationsMs(): number[] {
+    return Array.from(this.#durations.subarray(0, this.#count));
+  }
+
+  waitsMs(): number[] {
+    return this.durationsMs().map((durationMs, index) => durationMs - this.#blocked[index]!);
+  }
+}
+
+function note(report: ModeReport, phase: Phase, key: string, decision: Decision, atMs: number) {
+  const { source, allowed } = decision;
+  const name = `${phase} ${source}`;
+  report.tally[name] ??= { allowed: 0, denied: 0 };
+  report.tally[name][allowed ? "allowed" : "denied"] += 1;
+  const isCold = key.startsWith("cold-");
+  if (allowed && !isCold) {
+    const taken = `${key} ${phase} ${source}`;
+    report.admitted[taken] = (report.admitted[taken] ?? 0) + 1;
+  }
+  if (phase === "away" && !isCold) {
+    report.outageKeys[key] ??= { all: 0, degraded: 0 };
+    report.outageKeys[key].all += 1;
+    if (!BY_STORE.has(source)) report.outageKeys[key].degraded += 1;
+  }
+  if (phase === "away" && source === "lease" && allowed) report.lastLeaseAtMs = atMs;
+  // HOT_KEY may be denied from the cache, and a lease of SUM_KEY may be older than the fault.
+  const isAnswered = source === "store" || (source === "lease" && key !== SUM_KEY);
+  if (phase === "after" && isAnswered && !isCold && key !== HOT_KEY) {
+    report.recoveredAtMs[key] ??= atMs;
+  }
+}
+
+/** Sources of decisions that come from the store. */
+const BY_STORE = new Set(["store", "cache", "lease"]);
+
+/** The keys of an outage stay the same until it ends. */
+function poolOf(phase: Phase): string {
+  return phase === "before" || phase === "after" ? phase : "outage";
+}
+
+function emptyReport(): ModeReport {
+  return {
+    asked: 0,
+    answered: 0,
+    rejected: [],
+    durationsMs: [],
+    waitsMs: [],
+    tally: {},
+    admitted: {},
+    sumRemaining: Number.NaN,
+    late: 0,
+    lastLeaseAtMs: Number.NaN,
+    outageKeys: {},
+    recoveredAtMs: {},
+  };
+}

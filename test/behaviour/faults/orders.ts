@@ -1,0 +1,144 @@
+// Messages between the fault suite and its processes: orders and reports.
+
+import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy.ts";
+
+/** All failure policies. */
+export const MODES: readonly OnStoreFailure[] = ["allow", "deny", "local"];
+
+/** Coordinations, one set of columns each in the table. */
+export const COORDINATIONS = ["central", "hybrid"] as const;
+export type FaultCoordination = (typeof COORDINATIONS)[number];
+
+/** Duration of a lease from its request on, if the policy has no `syncInterval`. */
+export const LEASE_MS = 1_000;
+
+/** Connection of a node to Redis: by a URL, or with the client of an application. */
+export type Connection =
+  | { readonly kind: "url"; readonly url: string }
+  | { readonly kind: "ioredis" | "redis"; readonly port: number };
+
+/** How a node creates its limiter. */
+export interface Setup {
+  readonly connection: Connection;
+  readonly coordination: FaultCoordination;
+  readonly modes: readonly OnStoreFailure[];
+  /** Deadline of every policy, in milliseconds. */
+  readonly deadlineMs: number;
+  /** Number of nodes. */
+  readonly nodes: number;
+}
+
+/**
+ * Phase of a run. While the fault begins (`failing`) or is repaired (`healing`), the store may or may not respond;
+ * while it is `away`, it must not.
+ */
+export type Phase = "before" | "failing" | "away" | "healing" | "after";
+
+/** Number of keys that a phase uses in turn, and the limit of each. Every phase has its own. */
+export const POOL_KEYS = 6;
+export const POOL_LIMIT = 20;
+/** One key for all nodes and phases. It is used up before the fault. */
+export const HOT_KEY = "hot";
+/** This key never runs out, so Redis holds the sum of all its charges. */
+export const SUM_KEY = "sum";
+export const SUM_LIMIT = 500_000;
+
+/** The two policies for each failure policy: one that runs out quickly, and one that never does. */
+export const policyName = (mode: OnStoreFailure) => `api-${mode}`;
+export const sumPolicyName = (mode: OnStoreFailure) => `sum-${mode}`;
+
+/** Orders to a node. */
+export type Order =
+  /** Creates the limiter. */
+  | { readonly do: "open"; readonly setup: Setup }
+  /** Continues the load in another phase. The first such order starts it. */
+  | { readonly do: "phase"; readonly phase: Phase }
+  /** Creates another limiter, makes one check of each policy, and closes it. */
+  | { readonly do: "newcomer" }
+  /** Blocks the event loop for a while. */
+  | { readonly do: "block"; readonly ms: number }
+  /** Moves the wall clock of the process forward or back. */
+  | { readonly do: "step"; readonly ms: number }
+  /** Resolves host names in the top-level domain "test" to the loopback, or lets their lookup fail. */
+  | { readonly do: "resolve"; readonly works: boolean }
+  /** Returns the number of keys that the store has decided since the fault ended. */
+  | { readonly do: "recovered" }
+  /** Ends the load. Waits for checks in flight, and until all leases are spent, returned or expired. */
+  | { readonly do: "stop" }
+  /** Reads the sums, closes the limiter, and returns the report. */
+  | { readonly do: "report" }
+  /** Collects garbage and returns the heap use. */
+  | { readonly do: "heap" };
+
+/** Numbers of decisions, by phase and source. */
+export type Tally = Record<string, { allowed: number; denied: number }>;
+
+/** Results of one node under one failure policy. */
+export interface ModeReport {
+  asked: number;
+  answered: number;
+  /** Errors of rejected checks; there must be none. */
+  rejected: string[];
+  /** Durations of checks since the fault began, in milliseconds. Filled at the end. */
+  durationsMs: number[];
+  /** The same, less the time for which the node was blocked on purpose. */
+  waitsMs: number[];
+  /** The key is "phase source". */
+  tally: Tally;
+  /** Admitted units. The key is "key phase source". */
+  admitted: Record<string, number>;
+  /** Remaining units of SUM_KEY in the store at the end. */
+  sumRemaining: number;
+  /** Units admitted by the store after the deadline, as reported to telemetry. */
+  late: number;
+  /** Time of the last check admitted by a lease while the store was away; NaN if there was none. */
+  lastLeaseAtMs: number;
+  /** While the store was away, by key: all decisions, and those not made by the store. */
+  outageKeys: Record<string, { all: number; degraded: number }>;
+  /** Time of each key's first decision by the store after the fault. */
+  recoveredAtMs: Record<string, number>;
+}
+
+/** A state change of a circuit. */
+export interface CircuitEvent {
+  readonly atMs: number;
+  readonly circuit: string;
+  readonly state: string;
+}
+
+/** Report of a node. Times are on the monotonic clock, which all processes of a machine share. */
+export interface NodeReport {
+  readonly modes: Record<string, ModeReport>;
+  readonly circuits: readonly CircuitEvent[];
+  /** Store calls that ended while the store was away, by operation. */
+  readonly calls: Readonly<Record<string, number>>;
+  /** Decisions of the limiters that were created during the fault. */
+  readonly newcomers: readonly string[];
+  /** Longest delay of the event loop since the fault began. No check can settle during it. */
+  readonly stallMs: number;
+  /** Number of close() calls that did not settle. */
+  readonly unsettled: number;
+}
+
+/** From the parent to the node. */
+export interface Ask {
+  readonly id: number;
+  readonly order: Order;
+}
+
+/** From the node to the parent. */
+export interface Answer {
+  readonly id: number;
+  readonly value?: unknown;
+  readonly error?: string;
+}
+
+/** An unhandled rejection, reported at once. */
+export interface Unhandled {
+  readonly unhandled: string;
+}
+
+/** Returns the time of the monotonic clock, in milliseconds. */
+export function monotonicMs(): number {
+  return Number(process.hrtime.bigint() / 1_000n) / 1_000;
+}

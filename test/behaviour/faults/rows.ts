@@ -1,0 +1,138 @@
+// Rows of the table in docs/measurements/faults.md: the measurements of a fault for each failure policy.
+
+import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy.ts";
+import { monotonicMs } from "./orders.ts";
+import type { Run } from "./run-fault.ts";
+import {
+  chargedOf,
+  inTimeOf,
+  probesOf,
+  sumOfTallies,
+  wrongAnswers,
+  wrongNodes,
+} from "./verdict.ts";
+
+/** One fault under one coordination and one failure policy. */
+export interface Row {
+  readonly title: string;
+  readonly coordination: string;
+  readonly mode: OnStoreFailure;
+  readonly asked: number;
+  readonly longestMs: number;
+  /** Longest delay of a node's event loop. */
+  readonly stallMs: number;
+  /** By how much 99.9 % of the decisions exceeded the deadline at most; 0 if they did not. */
+  readonly beyondMs: number;
+  /** Part of the decisions by source while the store was away. */
+  readonly degraded: Readonly<Record<string, number>>;
+  readonly wrong: readonly string[];
+  /** Probes per node and second while the store was away. */
+  readonly probesPerSecond: number;
+  /** Store calls that ended per node and second meanwhile, including probes and earlier calls. */
+  readonly callsPerSecond: number;
+  /** Connection attempts per node and second; NaN if unknown. */
+  readonly connectsPerSecond: number;
+  /** Time until the last node had a decision of the store for the last shared key. */
+  readonly recoveredMs: number;
+  /** Units charged in Redis although the failure policy had already decided. */
+  readonly takenUnanswered: number;
+}
+
+const DEGRADED_SOURCES = ["fail-open", "fail-closed", "fallback"];
+
+/** Measures a run. Returns a row for each failure policy. */
+export function rowsOf(run: Run): Row[] {
+  const { fault, options, awayAtMs, awayMs, endedAtMs, heard } = run;
+  const perSecond = 1_000 / awayMs / run.reports.length;
+  return options.modes.map((mode) => {
+    const reports = run.reports.map(({ modes }) => modes[mode]!);
+    const durations = sorted(reports.flatMap(({ durationsMs }) => durationsMs));
+    const waits = sorted(reports.flatMap(({ waitsMs }) => waitsMs));
+    const p999 = waits[Math.ceil(waits.length * 0.999) - 1] ?? 0;
+    const recovered = reports.flatMap(({ recoveredAtMs }) => Object.values(recoveredAtMs));
+    const counts = run.reports.flatMap(({ calls }) => Object.values(calls));
+    const calls = counts.reduce((sum, count) => sum + count, 0);
+    const probes = run.reports.reduce(
+      (sum, report) => sum + probesOf(report, awayAtMs, awayAtMs + awayMs),
+      0,
+    );
+    return {
+      title: fault.title,
+      coordination: options.coordination,
+      mode,
+      asked: reports.reduce((sum, { asked }) => sum + asked, 0),
+      longestMs: durations.at(-1) ?? 0,
+      stallMs: Math.max(...run.reports.map(({ stallMs }) => stallMs)),
+      beyondMs: Math.max(p999 - options.deadlineMs, 0),
+      degraded: sharesOf(run, mode),
+      wrong: [...wrongAnswers(run, mode), ...wrongNodes(run)],
+      probesPerSecond: probes * perSecond,
+      callsPerSecond: calls * perSecond,
+      connectsPerSecond: 4 * (heard?.connections ?? Number.NaN) * perSecond,
+      recoveredMs: Math.max(...recovered.map((atMs) => atMs - endedAtMs), 0),
+      takenUnanswered: (fault.losses ?? 0) > 0 ? 0 : chargedOf(reports) - inTimeOf(reports),
+    };
+  });
+}
+
+function sorted(numbers: number[]): number[] {
+  return numbers.sort((a, b) => a - b);
+}
+
+function sharesOf(run: Run, mode: OnStoreFailure): Record<string, number> {
+  const tally = sumOfTallies(run.reports.map(({ modes }) => modes[mode]!));
+  const shares: Record<string, number> = {};
+  let all = 0;
+  for (const [name, { allowed, denied }] of Object.entries(tally)) {
+    const [phase, source] = name.split(" ") as [string, string];
+    if (phase !== "away") continue;
+    all += allowed + denied;
+    shares[source] = (shares[source] ?? 0) + allowed + denied;
+  }
+  return Object.fromEntries(Object.entries(shares).map(([source, count]) => [source, count / all]));
+}
+
+const HEAD =
+  "| fault | policy | longest | stall | p99.9 | degraded | cache | wrong | probes | calls | connects | back | late |";
+
+/** Writes rows as a Markdown table. */
+export function tableOf(rows: readonly Row[]): string {
+  const lines = rows.map((row) => {
+    const { degraded } = row;
+    const share = DEGRADED_SOURCES.reduce((sum, source) => sum + (degraded[source] ?? 0), 0);
+    const cells = [
+      row.title,
+      `${row.mode}`,
+      row.longestMs.toFixed(0),
+      row.stallMs.toFixed(0),
+      row.beyondMs.toFixed(0),
+      percent(share),
+      percent(degraded.cache ?? 0),
+      String(row.wrong.length),
+      row.probesPerSecond.toFixed(1),
+      row.callsPerSecond.toFixed(1),
+      Number.isNaN(row.connectsPerSecond) ? "–" : row.connectsPerSecond.toFixed(1),
+      row.recoveredMs.toFixed(0),
+      String(row.takenUnanswered),
+    ];
+    return `| ${cells.join(" | ")} |`;
+  });
+  return [HEAD, HEAD.replaceAll(/[^|]+/g, "---"), ...lines].join("\n");
+}
+
+function percent(share: number): string {
+  return `${(100 * share).toFixed(share > 0 && share < 0.01 ? 1 : 0)} %`;
+}
+
+/** Summarizes a run in one line for the terminal. */
+export function lineOf(row: Row, startedMs: number): string {
+  const { title, mode, asked, wrong, longestMs, beyondMs, recoveredMs, degraded } = row;
+  const shares = Object.entries(degraded).map(([source, share]) => `${source} ${percent(share)}`);
+  const seconds = ((monotonicMs() - startedMs) / 1_000).toFixed(0);
+  return (
+    `[${seconds} s] ${title}, ${mode}: ${asked} asked, longest ${longestMs.toFixed(1)} ms, p99.9 ` +
+    `${beyondMs.toFixed(1)} ms beyond the deadline, ${shares.join(", ")}; back after ` +
+    `${recoveredMs.toFixed(0)} ms, ${row.takenUnanswered} taken late, ` +
+    `${row.probesPerSecond.toFixed(1)} probes/s${wrong.map((one) => `\n    WRONG: ${one}`).join("")}`
+  );
+}

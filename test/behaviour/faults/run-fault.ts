@@ -1,0 +1,129 @@
+// Runs one fault under the load of all nodes, and collects their reports.
+
+import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy.ts";
+import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
+import { eventually } from "../../support/eventually.ts";
+import type { Fault, Heard, Scene } from "./fault.ts";
+import type { Nodes } from "./nodes.ts";
+import { type FaultCoordination, monotonicMs, type NodeReport, POOL_KEYS } from "./orders.ts";
+
+/** Options of a run. */
+export interface RunOptions {
+  readonly coordination: FaultCoordination;
+  readonly modes: readonly OnStoreFailure[];
+  readonly deadlineMs: number;
+  /** Duration of the load before the fault: long enough for the nodes to discover each other. */
+  readonly beforeMs: number;
+  readonly outageMs: number;
+  /** Minimum duration of the load after the fault. */
+  readonly afterMs: number;
+  /** Called 40 times while the store is away. */
+  readonly sample?: () => Promise<void>;
+}
+
+/** Results of a run. */
+export interface Run {
+  readonly fault: Fault;
+  readonly options: RunOptions;
+  readonly reports: readonly NodeReport[];
+  /** Whether a key was on a failing part of the store. */
+  readonly isAway: NonNullable<Scene["isAway"]>;
+  /** When the store went away, on the monotonic clock, and for how long. */
+  readonly awayAtMs: number;
+  readonly awayMs: number;
+  /** When the store came back, on the monotonic clock. */
+  readonly endedAtMs: number;
+  /** Traffic to the store during the second quarter of the outage. */
+  readonly heard: Heard | undefined;
+  /** Unhandled errors. */
+  readonly unhandled: readonly string[];
+}
+
+/** Keys that need the store after a fault, since no cached denial can exist for them: the pool, and SUM_KEY. */
+export const RECOVERING_KEYS = POOL_KEYS + 1;
+/** Samples in each quarter of an outage. */
+const SAMPLES = 10;
+
+/** Runs a fault. Throws only if the suite itself fails; errors of the nodes are part of the result. */
+export async function runFault(fault: Fault, nodes: Nodes, options: RunOptions): Promise<Run> {
+  const { coordination, modes, deadlineMs } = options;
+  const unhandledBefore = nodes.unhandled.length;
+  const scene = await fault.open();
+  try {
+    if (fault.fromTheStart === true) await scene.begin(nodes);
+    const { connection } = scene;
+    await nodes.open({ connection, coordination, modes, deadlineMs, nodes: nodes.all.length });
+    if (fault.fromTheStart !== true) {
+      await nodes.phase("before");
+      await pass(options.beforeMs);
+      await nodes.phase("failing");
+      await scene.begin(nodes);
+    }
+    await nodes.phase("away");
+    const awayAtMs = monotonicMs();
+    const heard = await outage(fault.lastsMs ?? options.outageMs, nodes, scene, options);
+    const awayMs = monotonicMs() - awayAtMs;
+    await nodes.phase("healing");
+    await scene.end(nodes);
+    const endedAtMs = monotonicMs();
+    await nodes.phase("after");
+    await pass(options.afterMs);
+    await recovered(nodes, modes.length * RECOVERING_KEYS);
+    await nodes.tell({ do: "stop" });
+    const reports = await nodes.report();
+    const unhandled = nodes.unhandled.slice(unhandledBefore);
+    const { isAway = () => true } = scene;
+    const times = { awayAtMs, awayMs, endedAtMs };
+    return { fault, options, reports, ...times, isAway, heard, unhandled };
+  } finally {
+    await scene.stop();
+  }
+}
+
+/**
+ * Lets the fault last. In the middle a new limiter starts, whose checks must settle and which must be able to close.
+ * Returns the traffic of the second quarter: by then all nodes have noticed the outage, and the new limiter does not
+ * exist yet.
+ */
+async function outage(
+  ms: number,
+  nodes: Nodes,
+  scene: Scene,
+  { sample }: RunOptions,
+): Promise<Heard | undefined> {
+  const quarter = async () => {
+    for (let index = 0; index < SAMPLES; index += 1) {
+      await pass(ms / 4 / SAMPLES);
+      await sample?.();
+    }
+  };
+  await quarter();
+  const before = scene.heard?.();
+  await quarter();
+  const after = scene.heard?.();
+  await nodes.all[0]!.tell({ do: "newcomer" });
+  await quarter();
+  await quarter();
+  if (before === undefined || after === undefined) return undefined;
+  return {
+    connections: after.connections - before.connections,
+    probes: after.probes - before.probes,
+    checks: after.checks - before.checks,
+  };
+}
+
+/** Waits until each node has a decision of the store for each key. If one never gets it, the table shows that. */
+async function recovered(nodes: Nodes, keys: number): Promise<void> {
+  const all = async () => {
+    const counts = (await nodes.tell({ do: "recovered" })) as number[];
+    if (counts.some((count) => count < keys)) throw new Error(`${counts} of ${keys}`);
+  };
+  await eventually(all).catch(() => undefined);
+}
+
+/** Waits while the nodes work. */
+export function pass(ms: number): Promise<void> {
+  return new Promise((resolve) => {
+    systemTimer.after(ms, resolve);
+  });
+}

@@ -1,0 +1,50 @@
+// TypeScript and Lua make the same decisions: random histories run through the memory store and a real Redis, and are
+// compared field by field, for every algorithm alone and mixed, also with restarted limiters. `npm run differential --
+// RUNS` runs more of them, for example a million.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { type TestContext, test } from "node:test";
+import type { Limit } from "tidegate";
+import { ALGORITHMS, BUSY_LEASES, historyArbitrary } from "../../support/histories.ts";
+import { holdEqual } from "../../support/hold-equal.ts";
+import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { onlyLong, sized } from "../../support/size.ts";
+
+const HISTORIES = sized(2_000, 40);
+const SEEDS = JSON.parse(
+  readFileSync(new URL("../../fixtures/differential-seeds.json", import.meta.url), "utf8"),
+) as { algorithm: Limit["algorithm"]; seed: number; restarts: boolean; numRuns?: number }[];
+
+/** Each test has its own Redis. A test that exceeds its time then ends with it, and cannot spoil the next ones. */
+async function startOwnRedis(context: TestContext): Promise<RedisServer> {
+  const server = await startRedis();
+  context.after(() => server.stop());
+  return server;
+}
+
+test("histories that differed in the past", { skip: onlyLong || withoutRedis }, async (context) => {
+  const server = await startOwnRedis(context);
+  assert.ok(SEEDS.length > 0);
+  for (const { algorithm, seed, restarts, numRuns = 60 } of SEEDS) {
+    await holdEqual(server, historyArbitrary(algorithm, restarts), { seed, numRuns });
+  }
+});
+
+test("memory and Redis grant the same leases after many refunds", {
+  skip: withoutRedis,
+}, async (context) => {
+  await holdEqual(await startOwnRedis(context), BUSY_LEASES, { numRuns: sized(300) });
+});
+
+for (const algorithm of ALGORITHMS) {
+  test(`memory and Redis return the same decisions, field by field: ${algorithm}`, {
+    skip: withoutRedis,
+  }, async (context) => {
+    const server = await startOwnRedis(context);
+    const answers = await holdEqual(server, historyArbitrary(algorithm, true), {
+      numRuns: HISTORIES,
+    });
+    assert.ok(answers > HISTORIES, `${answers} answers were compared`);
+  });
+}

@@ -1,0 +1,325 @@
+// The drop-in stores in the real libraries: exact on several nodes with Redis, and each library's own features.
+
+import assert from "node:assert/strict";
+import { after, before, describe, type TestContext, test } from "node:test";
+import fastifyRateLimit from "@fastify/rate-limit";
+import { APP_GUARD } from "@nestjs/core";
+import { ThrottlerGuard, ThrottlerModule, ThrottlerStorageService } from "@nestjs/throttler";
+import express from "express";
+import { MemoryStore, type Options, rateLimit } from "express-rate-limit";
+import fc from "fast-check";
+import Fastify from "fastify";
+import { manualClock, memoryStore } from "tidegate";
+import {
+  type DropInOptions,
+  expressRateLimitStore,
+  fastifyRateLimitStore,
+  nestThrottlerStorage,
+} from "tidegate/drop-in";
+import { redisStore } from "tidegate/redis";
+import { listen } from "../../../packages/tidegate/test/middleware/adapter.ts";
+import {
+  createApplication,
+  createController,
+} from "../../../packages/tidegate/test/middleware/nest-application.ts";
+import { eventually } from "../../support/eventually.ts";
+import { freePort } from "../../support/free-port.ts";
+import { extendDeadlines } from "../../support/patient.ts";
+import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+
+/** No window ends during a test. */
+const CENTURY_MS = 36_500 * 86_400_000;
+const ok = async () => "ok";
+
+async function serve(t: TestContext, application: Parameters<typeof listen>[0]) {
+  const { url, close } = await listen(application);
+  t.after(close);
+  return `${url}/orders`;
+}
+
+/** Each starts a node that admits 20 requests. */
+const NODES: Record<string, (t: TestContext, options: DropInOptions) => Promise<string>> = {
+  "express-rate-limit"(t, options) {
+    const store = expressRateLimitStore(options);
+    t.after(store.shutdown);
+    const app = express()
+      .set("env", "test")
+      .use(rateLimit({ windowMs: CENTURY_MS, limit: 20, store }));
+    return serve(
+      t,
+      app.use((_req, res) => res.end()),
+    );
+  },
+  async "@fastify/rate-limit"(t, options) {
+    const store = fastifyRateLimitStore(options);
+    t.after(store.close);
+    const app = Fastify();
+    await app.register(fastifyRateLimit, {
+      timeWindow: CENTURY_MS,
+      max: 20,
+      store,
+    });
+    await app.get("/orders", ok).ready();
+    return serve(t, app.server);
+  },
+  async "@nestjs/throttler"(t, options) {
+    const throttlers = [{ ttl: 3_600_000, limit: 20 }];
+    const app = await createApplication({
+      imports: [ThrottlerModule.forRoot({ throttlers, storage: nestThrottlerStorage(options) })],
+      controllers: [createController({ orders: [] })],
+      providers: [{ provide: APP_GUARD, useClass: ThrottlerGuard }],
+    });
+    const url = await serve(t, (await app.init()).getHttpServer());
+    t.after(() => app.close());
+    return url;
+  },
+};
+
+describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
+  let redis: RedisServer;
+  before(async () => {
+    redis = await startRedis();
+  });
+  after(() => redis.stop());
+
+  for (const [name, start] of Object.entries(NODES)) {
+    test(`${name} admits exactly its limit on three nodes`, async (t) => {
+      t.after(extendDeadlines());
+      const node = (prefix: string) => start(t, { store: redisStore({ url: redis.url }), prefix });
+      const urls = [await node("a"), await node("a"), await node("a")];
+      const responses = await Promise.all(
+        Array.from({ length: 60 }, (_, index) => fetch(urls[index % 3]!)),
+      );
+      const left = responses
+        .filter(({ ok }) => ok)
+        .map(({ headers }) => Number(headers.get("x-ratelimit-remaining")));
+      assert.deepEqual(
+        left.sort((a, b) => a - b),
+        [...Array(20).keys()],
+      );
+      for (const { status, headers } of responses.filter(({ ok }) => !ok)) {
+        assert.equal(status, 429);
+        assert.ok(Number(headers.get("retry-after")) > 3_000);
+      }
+      assert.equal((await fetch(await node("b"))).status, 200, "another prefix");
+    });
+
+    test(`${name} answers 500 without Redis, or admits if the option is set`, async (t) => {
+      const store = redisStore({ url: `redis://127.0.0.1:${await freePort()}` });
+      assert.equal((await fetch(await start(t, { store }))).status, 500);
+      assert.equal((await fetch(await start(t, { store, onStoreFailure: "allow" }))).status, 200);
+    });
+  }
+
+  test("a Nest module starts again with the same storage, also beside another application", async (t) => {
+    t.after(extendDeadlines());
+    const storage = nestThrottlerStorage({
+      store: redisStore({ url: redis.url }),
+      prefix: "again",
+    });
+    const throttlers = [{ ttl: 3_600_000, limit: 2, blockDuration: Number.MAX_SAFE_INTEGER }];
+    const module = {
+      imports: [ThrottlerModule.forRoot({ throttlers, storage })],
+      controllers: [createController({ orders: [] })],
+      providers: [{ provide: APP_GUARD, useClass: ThrottlerGuard }],
+    };
+    const start = async () => (await createApplication(module)).init();
+    for (const expected of [200, 200, 429]) {
+      const [other, app] = [await start(), await start()];
+      await other.close();
+      const { url, close } = await listen(app.getHttpServer());
+      const { status } = await fetch(`${url}/orders`);
+      await close();
+      await app.close();
+      assert.equal(status, expected);
+    }
+  });
+
+  test("the first hit of a key starts its window, also after a refund and after a restart", async (t) => {
+    t.after(extendDeadlines());
+    const store = expressRateLimitStore({ store: redisStore({ url: redis.url }), prefix: "first" });
+    t.after(store.shutdown);
+    await store.shutdown();
+    store.init({ windowMs: CENTURY_MS });
+    const startMs = Date.now();
+    const first = await store.increment("k");
+    await store.increment("k");
+    await store.decrement("k");
+    for (const count of [first, await store.get("k"), await store.increment("other")]) {
+      assert.equal(count?.totalHits, 1);
+      // A window that is aligned to the clock would end decades earlier.
+      assert.ok(Number(count.resetTime) > startMs + 0.99 * CENTURY_MS);
+    }
+  });
+
+  test("express-rate-limit removes successful hits, reads a count and resets it", async (t) => {
+    t.after(extendDeadlines());
+    const store = expressRateLimitStore({ store: redisStore({ url: redis.url }) });
+    t.after(store.shutdown);
+    const limit = rateLimit({
+      windowMs: CENTURY_MS,
+      limit: () => 2,
+      skipSuccessfulRequests: true,
+      store,
+    });
+    const url = await serve(
+      t,
+      express()
+        .use(limit)
+        .use((req, res) => res.sendStatus(Number(req.query.status))),
+    );
+    await fetch(`${url}?status=401`);
+    assert.equal((await fetch(`${url}?status=200`)).headers.get("x-ratelimit-remaining"), "0");
+    await eventually(async () => assert.equal((await limit.getKey("127.0.0.1"))?.totalHits, 1));
+    await limit.resetKey("127.0.0.1");
+    assert.equal(await limit.getKey("127.0.0.1"), undefined);
+  });
+});
+
+test("express-rate-limit: middlewares with other numbers count apart", async (t) => {
+  const store = memoryStore({ clock: manualClock() });
+  const limits = [9, 1].map((limit) =>
+    rateLimit({ limit, store: expressRateLimitStore({ store }) }),
+  );
+  const url = await serve(
+    t,
+    express()
+      .use(limits)
+      .use((_req, res) => res.end()),
+  );
+  assert.deepEqual([(await fetch(url)).status, (await fetch(url)).status], [200, 429]);
+});
+
+/** Runs hits at random times, with `Date` as the clock of a library's own store and of the drop-in. */
+function compareHits(
+  t: TestContext,
+  start: (options: DropInOptions) => () => Promise<[unknown, unknown]>,
+) {
+  t.mock.timers.enable({ apis: ["Date", "setInterval"], now: 1_234_567 });
+  const gaps = fc.array(fc.oneof(fc.nat(500), fc.nat(12_000)), { maxLength: 30, size: "max" });
+  return fc.assert(
+    fc.asyncProperty(gaps, async (gapsMs) => {
+      const hit = start({ store: memoryStore({ clock: { now: () => 1_000 * Date.now() } }) });
+      for (const gapMs of gapsMs) {
+        t.mock.timers.setTime(Date.now() + gapMs);
+        assert.deepEqual(...(await hit()));
+      }
+    }),
+    { numRuns: 30 },
+  );
+}
+
+test("express-rate-limit: counts and reset times equal those of its own store", (t) =>
+  compareHits(t, (options) => {
+    const [own, theirs] = [expressRateLimitStore(options), new MemoryStore()];
+    for (const store of [own, theirs]) store.init({ windowMs: 10_000 } as Options);
+    return async () => [await own.increment("k"), { ...(await theirs.increment("k")) }];
+  }));
+
+describe("@fastify/rate-limit", () => {
+  async function create() {
+    const store = fastifyRateLimitStore({ store: memoryStore({ clock: manualClock() }) });
+    const app = Fastify();
+    await app.register(fastifyRateLimit, { store, global: false });
+    return app;
+  }
+  const route = (more = {}) => ({ config: { rateLimit: { max: 1, ...more } } });
+
+  test("GET and HEAD share a count, and so does a group; other routes count apart; ban works", async () => {
+    const app = await create();
+    app.get("/a", route({ ban: 1 }), ok).post("/a", route(), ok);
+    app.get("/b", route({ groupId: "g" }), ok).get("/c", route({ groupId: "g" }), ok);
+    assert.throws(() => app.get("/d", route({ continueExceeding: true }), ok), {
+      field: "continueExceeding",
+    });
+    const statuses: number[] = [];
+    for (const line of ["GET /a", "HEAD /a", "GET /a", "POST /a", "GET /b", "GET /c"]) {
+      const [method, url] = line.split(" ") as ["GET", string];
+      statuses.push((await app.inject({ method, url })).statusCode);
+    }
+    assert.deepEqual(statuses, [200, 429, 403, 200, 200, 429]);
+  });
+
+  test("createRateLimit() counts, reads and refunds", async () => {
+    const app = await create();
+    const limit = app.createRateLimit({ max: 5 });
+    app.get("/", async (request) => [
+      await limit(request),
+      await limit(request, { increment: false }),
+      await limit(request, { refund: true }),
+    ]);
+    const counts: { remaining: number; ttl: number }[] = (await app.inject("/")).json();
+    assert.deepEqual(
+      counts.map(({ remaining }) => remaining),
+      [4, 4, 5],
+    );
+    assert.equal(counts[0]!.ttl, 60_000);
+  });
+});
+
+describe("@nestjs/throttler", () => {
+  for (const [blockMs, seconds] of [
+    [0, 10],
+    [30_000, 30],
+  ] as const) {
+    test(`with a blockDuration of ${blockMs}, a denial lasts ${seconds} seconds`, async () => {
+      const clock = manualClock();
+      const storage = nestThrottlerStorage({ store: memoryStore({ clock }) });
+      const hit = () => storage.increment("k", 10_000, 1, blockMs, "default");
+      assert.deepEqual(await hit(), {
+        totalHits: 1,
+        timeToExpire: 10,
+        isBlocked: false,
+        timeToBlockExpire: 0,
+      });
+      assert.equal((await hit()).timeToBlockExpire, seconds);
+      clock.advanceMs(seconds * 1_000 - 1);
+      assert.equal((await hit()).isBlocked, true);
+      clock.advanceMs(1);
+      assert.equal((await hit()).isBlocked, false);
+    });
+  }
+
+  for (const blockMs of [0, 3_000, 10_000, 25_000]) {
+    test(`with a blockDuration of ${blockMs}, the answers equal those of its own storage`, (t) =>
+      compareHits(t, (options) => {
+        const storages = [nestThrottlerStorage(options), new ThrottlerStorageService()] as const;
+        const hit = async (storage: (typeof storages)[number]) => {
+          const { isBlocked, totalHits, timeToExpire, timeToBlockExpire } = await storage.increment(
+            "k",
+            10_000,
+            3,
+            blockMs,
+            "default",
+          );
+          return isBlocked ? { timeToExpire, timeToBlockExpire } : { timeToExpire, totalHits };
+        };
+        return async () => [await hit(storages[0]), await hit(storages[1])];
+      }));
+  }
+
+  test("a hit that is shed does not start a new count, as a short block would", async () => {
+    const memory = memoryStore({ clock: manualClock() });
+    const { decide } = memory;
+    const storage = nestThrottlerStorage({ store: memory });
+    const hit = () => storage.increment("k", 60_000, 3, 1_000, "default");
+    await hit();
+    await hit();
+    const shed = { allowed: false, remaining: 0, retryAfterMs: 1_000, source: "overload" } as const;
+    memory.decide = (policy, key) => ({ ...decide.call(memory, policy, key, 1, false), ...shed });
+    assert.equal((await hit()).isBlocked, true);
+    memory.decide = decide;
+    assert.equal((await hit()).totalHits, 3);
+  });
+
+  test("keeps a count through changing limits, and accepts any limit", async () => {
+    const storage = nestThrottlerStorage({ store: memoryStore({ clock: manualClock() }) });
+    const hit = (key: string, limit: number) =>
+      storage.increment(key, 60_000, limit, 60_000, "default");
+    for (let limit = 1; limit <= 1_100; limit += 1)
+      assert.equal((await hit("k", limit)).totalHits, limit);
+    for (const limit of [0, 1.5, 1e6, 1e12, Number.POSITIVE_INFINITY]) {
+      assert.equal((await hit(String(limit), limit)).isBlocked, limit === 0);
+    }
+  });
+});

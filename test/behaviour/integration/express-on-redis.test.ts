@@ -1,0 +1,133 @@
+// The Express middleware on a real Redis in real time: two servers share queues and permits, a disconnected client
+// releases its permit, and a failed request is refunded.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import type { Server } from "node:http";
+import type { AddressInfo } from "node:net";
+import { after, before, describe, test } from "node:test";
+import express, { type RequestHandler } from "express";
+import { concurrency, createLimiter, fixedWindow, type Limiter, leakyBucket } from "tidegate";
+import { type RateLimitOptions, rateLimit } from "tidegate/express";
+import { redisStore } from "tidegate/redis";
+import { eventually } from "../../support/eventually.ts";
+import { patient } from "../../support/patient.ts";
+import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+
+const PACE_MS = 50;
+const LEASE_MS = 1_000;
+const policies = {
+  mail: { limits: [leakyBucket({ rate: `1/${PACE_MS}ms`, queue: 9 })] },
+  exports: { limits: [concurrency({ limit: 2, lease: LEASE_MS })] },
+  orders: { limits: [fixedWindow({ limit: 5, window: "36500d" })] },
+};
+
+describe("Express on Redis", { skip: withoutRedis }, () => {
+  let redis: RedisServer;
+  const limiters: Limiter[] = [];
+  const servers: Server[] = [];
+  before(async () => {
+    redis = await startRedis();
+  });
+  after(async () => {
+    for (const server of servers) {
+      server.closeAllConnections();
+      server.close();
+    }
+    await Promise.all(limiters.map((limiter) => limiter.close()));
+    await redis.stop();
+  });
+
+  /** Starts two servers, each with its own limiter, like two nodes. */
+  async function serveTwice(
+    options: Omit<RateLimitOptions, "limiter" | "key">,
+    handler: RequestHandler,
+  ): Promise<{ urls: string[]; look: Limiter["peek"] }> {
+    const urls: string[] = [];
+    for (let node = 0; node < 2; node += 1) {
+      const limiter = createLimiter({
+        store: redisStore({ url: redis.url }),
+        policies: patient(policies),
+      });
+      limiters.push(limiter);
+      const application = express();
+      application.use(rateLimit<string>({ ...options, limiter, key: () => "k" }), handler);
+      const server = application.listen(0, "127.0.0.1");
+      servers.push(server);
+      await once(server, "listening");
+      urls.push(`http://127.0.0.1:${(server.address() as AddressInfo).port}/`);
+    }
+    return { urls, look: (request) => limiters.at(-1)!.peek(request) };
+  }
+
+  test("requests of one key queue across servers", async () => {
+    const times: number[] = [];
+    const { urls } = await serveTwice({ policy: "mail" }, (_req, res) => {
+      times.push(performance.now());
+      res.send("sent");
+    });
+    const startMs = performance.now();
+    const responses = await Promise.all(
+      Array.from({ length: 14 }, (_, at) => fetch(urls[at % 2]!)),
+    );
+    const statuses = responses.map(({ status }) => status);
+    assert.equal(statuses.filter((status) => status === 200).length, times.length);
+    // Ten fit in the queue at once; more follow if their turn comes while others are still being sent.
+    assert.ok(times.length >= 10, `${times.length} were admitted`);
+    // A busy machine delays requests, but cannot bring one before its turn. Half a turn is for the rounding of timers.
+    for (const [turn, atMs] of times.entries())
+      assert.ok(
+        atMs - startMs >= (turn - 0.5) * PACE_MS,
+        `turn ${turn} after ${atMs - startMs} ms`,
+      );
+  });
+
+  test("permits are shared and extended, and released when the client disconnects", async () => {
+    let handled = 0;
+    const { urls, look } = await serveTwice({ policy: "exports" }, (_req, res) => {
+      handled += 1;
+      res.write("and so on");
+    });
+    const abort = new AbortController();
+    const long = await Promise.all(urls.map((url) => fetch(url, { signal: abort.signal })));
+    assert.deepEqual(
+      long.map(({ status }) => status),
+      [200, 200],
+    );
+    const began = performance.now();
+    await eventually(async () => {
+      const denied = await fetch(urls[0]!);
+      assert.deepEqual([denied.status, denied.headers.get("retry-after")], [429, "1"]);
+      assert.ok(performance.now() - began > 2.5 * LEASE_MS);
+    });
+    assert.equal(handled, 2);
+    abort.abort();
+    await Promise.allSettled(long.map((response) => response.text()));
+    await eventually(async () => {
+      assert.equal((await look({ policy: "exports", key: "k" })).remaining, 2);
+    });
+  });
+
+  test("a failed request is refunded", async () => {
+    const refundWhen: RateLimitOptions["refundWhen"] = (_req, res) => res.statusCode >= 500;
+    const { urls, look } = await serveTwice(
+      { policy: "orders", cost: 2, refundWhen },
+      (req, res) => {
+        res.sendStatus(req.method === "POST" ? 503 : 200);
+      },
+    );
+    for (let times = 0; times < 3; times += 1) {
+      const failed = await fetch(urls[times % 2]!, { method: "POST" });
+      assert.deepEqual(
+        [failed.status, failed.headers.get("ratelimit")?.slice(0, 12)],
+        [503, '"orders";r=3'],
+      );
+      await eventually(async () => {
+        assert.equal((await look({ policy: "orders", key: "k" })).remaining, 5);
+      });
+    }
+    await fetch(urls[0]!);
+    await fetch(urls[1]!);
+    assert.equal((await look({ policy: "orders", key: "k" })).remaining, 1);
+  });
+});

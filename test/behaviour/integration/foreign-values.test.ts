@@ -1,0 +1,345 @@
+// Values in Redis under Tidegate's names that Tidegate did not write, or that a newer version wrote. Both scripts
+// ignore them: they are never misread, and never an error for other requests of the same turn.
+
+import assert from "node:assert/strict";
+import { after, before, beforeEach, describe, test } from "node:test";
+import fc from "fast-check";
+import {
+  calendarWindow,
+  concurrency,
+  type Decision,
+  fixedWindow,
+  type Limit,
+  type Store,
+  slidingLog,
+  slidingWindow,
+  tokenBucket,
+} from "tidegate";
+import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
+import { recordKey, redisKey } from "../../../packages/tidegate/src/stores/redis/key.ts";
+import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
+import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
+import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { sized } from "../../support/size.ts";
+
+const LIMITS: readonly (readonly Limit[])[] = [
+  [tokenBucket({ capacity: 10, refill: "10/s" })],
+  [tokenBucket({ capacity: 10, refill: "3/s" })],
+  [fixedWindow({ limit: 10, window: "1h" })],
+  [slidingWindow({ limit: 10, window: "1h" })],
+  [calendarWindow({ limit: 10, per: "day", timeZone: "Europe/Berlin" })],
+  [fixedWindow({ limit: 10, window: "1h" }), tokenBucket({ capacity: 10, refill: "10/s" })],
+  [slidingLog({ limit: 10, window: "1h" })],
+  [tokenBucket({ capacity: 10, refill: "10/s", soft: true })],
+];
+
+const doubles = (...numbers: number[]) => Buffer.from(new Float64Array(numbers).buffer);
+const bytesOf = (head: string, ...numbers: number[]) => {
+  return Buffer.concat([Buffer.from(head), doubles(...numbers)]);
+};
+
+const NOW_US = Date.UTC(2026, 5, 1, 12) * 1_000;
+const SOON = NOW_US + 3_600_000_000;
+
+/** More numbers than Lua can unpack at once. */
+const MANY = new Array<number>(20_000).fill(1);
+
+const FOREIGN: readonly Buffer[] = [
+  ...["", "|", ";", ";;|", "0", "hello", '{"count":5}', "tb", "tb,100000,1", "tb,100000,1|"].map(
+    (text) => {
+      return Buffer.from(text);
+    },
+  ),
+  // Possible values of a newer version.
+  bytesOf("zz,1|", SOON, 5),
+  bytesOf("zz,1;tb,100000,1|", SOON, 5, SOON, 5),
+  bytesOf("tb,100000,1;zz,1|", SOON, 5, SOON, 5),
+  bytesOf("tb2,100000,1|", SOON, 5),
+  bytesOf("tb,100000,1,7|", SOON, 5),
+  bytesOf("tb,100000|", SOON, 5),
+  bytesOf("tb,100000,1#|", SOON, 5),
+  bytesOf("2:tb,100000,1|", SOON, 5),
+  bytesOf("fwx,3600000000|", NOW_US, 5),
+  bytesOf("fw3600000000|", NOW_US, 5),
+  bytesOf("fw,3600000000,|", NOW_US, 5),
+  bytesOf("cwx|", NOW_US, 5, SOON),
+  bytesOf("cc,5|", 5, SOON, SOON, SOON),
+  bytesOf("ccx|", 5, SOON, SOON, SOON),
+  // Numbers that Lua parses, but no rule contains.
+  ...["0", "-5", "0x10", "1e5", "nan", "inf", " 7", "", "9".repeat(40), "3600000000.5"].map(
+    (window) => {
+      return bytesOf(`fw,${window}|`, NOW_US, 5);
+    },
+  ),
+  ...["0,0", "0,1", "1,0", "9".repeat(40), `1,${"9".repeat(40)}`, `${"9".repeat(40)},7`].map(
+    (rule) => {
+      return bytesOf(`tb,${rule}|`, SOON, 5);
+    },
+  ),
+  // Known rules with numbers that no version writes.
+  ...[Number.NaN, Number.POSITIVE_INFINITY, 1e300, -5].flatMap((wrong) => [
+    bytesOf("tb,100000,1|", wrong, 5),
+    bytesOf("tb,1000000,3|", SOON, wrong),
+    bytesOf("fw,3600000000|", NOW_US, wrong),
+    bytesOf("sw,3600000000|", NOW_US, 5, wrong),
+    bytesOf("sl,3600000000|", wrong, NOW_US, NOW_US),
+    bytesOf("fw,3600000000;tb,100000,1|", NOW_US, 5, wrong, 5),
+    bytesOf("tb,7,3|", wrong, wrong),
+  ]),
+  bytesOf("tb,100000,1|", ...MANY),
+  bytesOf(`${"fw,1;".repeat(10_000)}|`, ...MANY),
+];
+
+describe("foreign values", { skip: withoutRedis }, () => {
+  const clock = createManualClock(NOW_US);
+  let server: RedisServer;
+  let store: Store;
+  before(async () => {
+    server = await startRedis();
+    store = openManualRedis(server, clock, "tidegate");
+  });
+  after(() => server.stop());
+  beforeEach(async () => {
+    await server.client.flushdb();
+    await setRedisClock(server, NOW_US);
+  });
+
+  /** Borrows a cost, and returns the decision of a peek afterwards. */
+  async function borrow(policy: Policy, key: string, cost: number): Promise<Decision> {
+    const ask = { node: key, want: cost, spare: 0, keepUs: 4_000_000, owed: 0, backs: [] };
+    const part = { policy, key, cost };
+    const { decision, lease } = await store.run({ kind: "lease", part, ask });
+    assert.equal(lease!.units, cost);
+    return decision;
+  }
+
+  /**
+   * Puts a value under one key with `prepare`. Then checks that key and another one in the same turn, with each script.
+   */
+  async function expectUnused(
+    policy: Policy,
+    what: string,
+    prepare: (name: string) => Promise<unknown>,
+  ): Promise<void> {
+    const name = redisKey("tidegate", policy.name, "k");
+    const leases = policy.leasable ? (["leases"] as const) : [];
+    for (const script of ["checks", "works", ...leases] as const) {
+      await server.client.flushdb();
+      await setRedisClock(server, NOW_US);
+      await prepare(name);
+      const ask = async (key: string, cost: number) => {
+        if (script === "checks") return store.decide(policy, key, cost, true);
+        if (script === "leases") return borrow(policy, key, cost);
+        return (await store.run({ kind: "take", parts: [{ policy, key, cost }] })).decision;
+      };
+      const [foreign, beside] = await Promise.all([ask("k", 4), ask("other", 4)]);
+      const said = `${script} of ${policy.rules} over ${what}`;
+      assert.deepEqual({ ...foreign, key: "other" }, beside, said);
+      assert.equal(foreign!.remaining, 6, said);
+      assert.equal((await ask("k", 1)).remaining, 5, `${said}: counted from then on`);
+      const expiry = await server.client.pttl(name);
+      assert.ok(expiry > 0, `${said}: it expires`);
+    }
+  }
+
+  for (const limits of LIMITS.slice(0, sized(LIMITS.length, 3))) {
+    const policy = createPolicy("api", { limits });
+
+    test(`are ignored by the limits of ${policy.rules}${limits[0]!.soft ? ", soft" : ""}`, async () => {
+      for (const value of FOREIGN) {
+        await expectUnused(policy, JSON.stringify(value.toString("latin1")), (name) => {
+          return server.client.set(name, value);
+        });
+      }
+    });
+
+    test(`of another type are ignored: ${policy.rules}${limits[0]!.soft ? ", soft" : ""}`, async () => {
+      await expectUnused(policy, "a list", (name) => server.client.rpush(name, "x"));
+      await expectUnused(policy, "a hash", (name) => server.client.hset(name, "x", "1"));
+      await expectUnused(policy, "a sorted set", (name) => server.client.zadd(name, 1, "1:x"));
+      await expectUnused(policy, "a string beside", (name) =>
+        server.client.set(`${name}:sl,3600000000`, "x"),
+      );
+      await expectUnused(policy, "a set beside", (name) =>
+        server.client.sadd(`${name}:sl,3600000000`, "x"),
+      );
+      await expectUnused(policy, "a log beside", (name) => {
+        return server.client.rpush(`${name}:sl,3600000000`, doubles(NOW_US, 5));
+      });
+    });
+  }
+
+  test("random bytes and truncated values are ignored", async () => {
+    const policies = LIMITS.map((limits) => createPolicy("api", { limits }));
+    const whole = bytesOf("fw,3600000000;tb,100000,1|", NOW_US, 5, SOON, 5);
+    const bytes = fc.oneof(
+      fc.uint8Array({ maxLength: 60 }).map((list) => Buffer.from(list)),
+      fc
+        .tuple(fc.stringMatching(/^[a-z,;0-9]{1,20}\|$/), fc.uint8Array({ maxLength: 32 }))
+        .map(([head, list]) => {
+          return Buffer.concat([Buffer.from(head), list]);
+        }),
+      fc.nat(whole.length - 1).map((length) => whole.subarray(0, length)),
+    );
+    await fc.assert(
+      fc.asyncProperty(bytes, fc.constantFrom(...policies), async (value, policy) => {
+        await expectUnused(policy, JSON.stringify(value.toString("latin1")), (name) => {
+          return server.client.set(name, value);
+        });
+      }),
+      { numRuns: sized(300) },
+    );
+  });
+
+  test("foreign values in place of permits count as none", async () => {
+    const policy = createPolicy("job", { limits: [concurrency({ limit: 2, lease: "1m" })] });
+    const name = redisKey("tidegate", "job", "k");
+    const acquire = (permit: string) => {
+      return store.run({ kind: "take", parts: [{ policy, key: "k", cost: 1 }], permit });
+    };
+    for (const value of [
+      ...FOREIGN,
+      bytesOf("cc|", Number.NaN, SOON, SOON, 5),
+      bytesOf("cc|", 2, SOON),
+    ]) {
+      await server.client.flushdb();
+      await setRedisClock(server, NOW_US);
+      await server.client.set(name, value);
+      await server.client.zadd(`${name}:cc`, SOON, "1:a", SOON, "1:b");
+      assert.equal((await acquire("p")).decision.remaining, 1, value.toString("latin1"));
+      assert.deepEqual(await server.client.zrange(`${name}:cc`, "0", "-1"), ["1:p"]);
+    }
+  });
+
+  test("foreign, truncated or newer records are ignored", async () => {
+    const policy = createPolicy("api", { limits: LIMITS[0]! });
+    const name = recordKey(redisKey("tidegate", "api", "k"), "r");
+    const part = { policy, key: "k", cost: 3 };
+    const record = { id: "r", ttlUs: 60_000_000 };
+    const reserve = () => store.run({ kind: "take", parts: [part], record, receiptUs: 60_000_000 });
+    await reserve();
+    const written = (await server.client.getBuffer(name))!;
+    const values = [
+      ...FOREIGN,
+      bytesOf("R3 hash rules|"),
+      bytesOf("R3 hash rules|", Number.NaN, 1, NOW_US, 1),
+      bytesOf("R3 hash rules|", SOON, 7, NOW_US, 1),
+      bytesOf("R3 hash rules|", SOON, 1, Number.NaN, 1),
+      ...[1, 7, 20, 60].map((cut) => written.subarray(0, written.length - cut)),
+      Buffer.concat([Buffer.from("Q"), written.subarray(1)]),
+      bytesOf("R3 hash rules|", SOON, 1, NOW_US, ...MANY),
+    ];
+    for (const value of values) {
+      const said = JSON.stringify(value.toString("latin1"));
+      await server.client.flushdb();
+      await setRedisClock(server, NOW_US);
+      await server.client.set(name, value);
+      const { decision, done } = await reserve();
+      assert.deepEqual([done, decision.remaining], [true, 7], said);
+      const settled = await store.run({ kind: "settle", part: { ...part, cost: 1 }, id: "r" });
+      assert.deepEqual([settled.done, settled.decision.remaining], [true, 9], said);
+    }
+    await server.client.flushdb();
+    await setRedisClock(server, NOW_US);
+    await server.client.rpush(name, "x");
+    assert.equal((await reserve()).done, true, "other types too");
+  });
+
+  test("a malformed history is ignored, and the units in use count", async () => {
+    const limits = [LIMITS[0]!, LIMITS[2]!, LIMITS[3]!, LIMITS[5]!];
+    for (const policy of limits.map((own) => createPolicy("api", { limits: own }))) {
+      const name = redisKey("tidegate", "api", "k");
+      const grant = async (node: string) => {
+        const ask = { node, want: 5, spare: 0, keepUs: 4_000_000, owed: 0, backs: [] };
+        const part = { policy, key: "k", cost: 1 };
+        return (await store.run({ kind: "lease", part, ask })).lease!.units;
+      };
+      const demand = (at: number, units: number) => {
+        return Buffer.concat([doubles(at, units), Buffer.from("letters!")]);
+      };
+      const history = (count: number, ...rest: Buffer[]) => {
+        return Buffer.concat([doubles(SOON, 0, count), ...rest]);
+      };
+      await server.client.flushdb();
+      await setRedisClock(server, NOW_US);
+      await store.decide(policy, "k", 2, true);
+      const state = (await server.client.getBuffer(name))!;
+      assert.equal(state.length, `${policy.rules}|`.length + 8 * policy.width);
+      await grant("a");
+      const written = (await server.client.getBuffer(name))!.subarray(state.length);
+      assert.equal(written.length, 3 * 8 + 24);
+      const id = Buffer.from("rules id");
+      const histories = [
+        ...FOREIGN,
+        doubles(Number.NaN, 0, 0),
+        doubles(SOON, Number.NaN, 0),
+        history(Number.NaN, demand(NOW_US, 5)),
+        history(2, demand(NOW_US, 5)),
+        history(0.5, demand(NOW_US, 5)),
+        history(1, demand(1, 5)),
+        history(1, demand(SOON, 5)),
+        history(1, demand(Number.NaN, 5)),
+        history(1, demand(NOW_US, Number.NaN)),
+        history(1, demand(NOW_US, -5)),
+        history(1, demand(NOW_US, 1e300)),
+        // Refunds that no version writes.
+        ...[[], [Number.NaN, 0], [5, 1e9], [5, Number.NaN], [5, 2, SOON, 5], MANY].map(
+          (numbers) => {
+            return history(0, id, doubles(...numbers));
+          },
+        ),
+        ...[1, 2, 10].map((cut) => written.subarray(0, written.length - cut)),
+      ];
+      for (const one of histories) {
+        await server.client.flushdb();
+        await setRedisClock(server, NOW_US);
+        await server.client.set(name, Buffer.concat([state, one]), "PX", 3_600_000);
+        const said = `${policy.rules} ${JSON.stringify(one.toString("latin1"))}`;
+        assert.deepEqual([await grant("c"), await grant("d")], [5, 1], said);
+        const part = { policy, key: "k", cost: 1 };
+        await store.run({ kind: "give", part, takenAt: Number.POSITIVE_INFINITY });
+        assert.equal((await store.decide(policy, "k", 0, false)).remaining, 3, said);
+        assert.ok((await server.client.pttl(name)) > 0);
+      }
+    }
+  });
+
+  test("if Redis evicts an entry list, its units return when they expire", async () => {
+    const policy = createPolicy("api", { limits: [slidingLog({ limit: 10, window: "1h" })] });
+    const name = redisKey("tidegate", "api", "k");
+    await store.decide(policy, "k", 4, true);
+    await server.client.del(`${name}:sl,3600000000`);
+    assert.equal((await store.decide(policy, "k", 3, true)).remaining, 3, "at the same instant");
+    assert.equal((await store.decide(policy, "k", 4, true)).allowed, false);
+    await store.run({
+      kind: "give",
+      part: { policy, key: "k", cost: 1 },
+      takenAt: Number.POSITIVE_INFINITY,
+    });
+    await server.client.del(`${name}:sl,3600000000`);
+    await setRedisClock(server, NOW_US + 3_600_000_000);
+    assert.equal((await store.decide(policy, "k", 10, true)).remaining, 0);
+  });
+
+  test("a newer version's decision under an id holds, but its numbers are ignored", async () => {
+    const policy = createPolicy("api", { limits: LIMITS[0]! });
+    const name = redisKey("tidegate", "api", "k");
+    const part = { policy, key: "k", cost: 3 };
+    const record = { id: "r", ttlUs: 60_000_000 };
+    await store.run({ kind: "take", parts: [part], record });
+    const written = (await server.client.getBuffer(recordKey(name, "r")))!;
+    for (const value of [Buffer.concat([written, doubles(7)]), written.subarray(0, -8)]) {
+      await server.client.set(recordKey(name, "r"), value);
+      const { done, decision } = await store.run({ kind: "take", parts: [part], record });
+      assert.deepEqual([done, decision.allowed, decision.remaining], [true, true, 7]);
+      await store.run({ kind: "settle", part: { ...part, cost: 1 }, id: "r" });
+      assert.equal(
+        (await store.decide(policy, "k", 0, false)).remaining,
+        7,
+        "nothing is given back",
+      );
+      await server.client.del(redisKey("tidegate", "api", "k"));
+      await store.decide(policy, "k", 3, true);
+    }
+  });
+});

@@ -1,0 +1,58 @@
+// Many reservations of one key, settled in any order: memory and Redis return the same decisions, and lose no units.
+
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import { type Command, memoryStore, type Store, tokenBucket } from "tidegate";
+import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
+import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
+import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
+import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { onlyLong } from "../../support/size.ts";
+
+let server: RedisServer;
+
+before(async () => {
+  if (withoutRedis === false) server = await startRedis();
+});
+after(() => server?.stop());
+
+const COUNT = 300;
+
+test("memory and Redis give back the same for 300 reservations, more than are tracked one by one", {
+  skip: onlyLong || withoutRedis,
+}, async () => {
+  const clock = createManualClock();
+  const redis = openManualRedis(server, clock, "many");
+  const memory = memoryStore({ clock });
+  for (const [name, refill] of [
+    ["whole", "100/s"],
+    ["parts", "97/s"],
+  ] as const) {
+    const policy = createPolicy(name, { limits: [tokenBucket({ capacity: 1_000, refill })] });
+    const part = (cost: number) => ({ policy, key: "k", cost });
+    const both = async (work: Command) => {
+      await setRedisClock(server, clock.now());
+      const ask = async (store: Store) => {
+        // Stores need not return `decisions` for a command with a record.
+        const { decision, decisions: _, ...rest } = await store.run(work);
+        return { ...rest, decision: { ...decision, source: undefined } };
+      };
+      const [actual, expected] = await Promise.all([ask(redis), ask(memory)]);
+      assert.deepEqual(actual, expected);
+      return actual.decision;
+    };
+    const ids = Array.from({ length: COUNT }, (_, index) => `r${index}`);
+    for (const id of ids) {
+      const record = { id, ttlUs: 60_000_000 };
+      await both({ kind: "take", parts: [part(3)], record, receiptUs: 60_000_000 });
+    }
+    for (let index = 0; index < COUNT; index += 1) {
+      clock.setUs(clock.now() + (index % 3) * 333);
+      const id = ids[(index * 101) % COUNT]!;
+      await both({ kind: "settle", part: part(index % 3), id });
+    }
+    const { remaining } = await both({ kind: "settle", part: part(0), id: "none" });
+    // On average one unit of each reservation is in use, less the refill of a tenth of a second.
+    assert.ok(remaining >= 700 && remaining <= 710, `${remaining} remain`);
+  }
+});

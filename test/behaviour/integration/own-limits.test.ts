@@ -1,0 +1,90 @@
+// Requests with `ownLimits`, and the decisions that checkEvery passes to `each`.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { concurrency, createLimiter, type Decision, fixedWindow, type Limiter } from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { extendDeadlines, patient } from "../../support/patient.ts";
+import { startRedis, withoutRedis } from "../../support/redis-server.ts";
+
+const limitsOf = (limit: number) => [fixedWindow({ limit, window: "36500d" })];
+const api = {
+  limits: limitsOf(1),
+  candidate: limitsOf(50),
+  overrides: [{ key: "bot", blocked: true }],
+};
+const [TWO, FIVE] = [limitsOf(2), limitsOf(5)];
+
+/** Returns the key, the result and the remaining units of each part. */
+async function parts(
+  limiter: Limiter,
+  ...requests: Parameters<Limiter["check"]>[0][]
+): Promise<string> {
+  const decisions: Decision[] = [];
+  await limiter.checkEvery(requests, { each: (decision) => decisions.push(decision) });
+  return decisions
+    .map(({ key, allowed, remaining }) => `${key} ${allowed} ${remaining}`)
+    .sort()
+    .join(", ");
+}
+
+for (const coordination of ["local", "central", "hybrid"] as const) {
+  const skip = coordination !== "local" && withoutRedis;
+  test(`${coordination}: own limits decide, and keep the count if they change`, {
+    skip,
+  }, async (context) => {
+    context.after(extendDeadlines());
+    const redis = coordination === "local" ? undefined : await startRedis();
+    const limiter = createLimiter({
+      ...(redis && { store: redisStore({ url: redis.url }) }),
+      ...{ coordination, defaultPolicy: "api" },
+      policies: { ...patient({ api }), node: { limits: FIVE, coordination: "local" } },
+    });
+    context.after(() => limiter.close().then(() => redis?.stop()));
+    const [small, large] = [
+      { key: "ann", ownLimits: TWO },
+      { key: "ann", ownLimits: FIVE },
+    ];
+    assert.equal((await limiter.check({ ...small, cost: 2 })).allowed, true);
+    assert.equal((await limiter.check(small)).allowed, false);
+    assert.equal((await limiter.peek(large)).remaining, 3);
+    assert.equal((await limiter.refund(large)).remaining, 4);
+    assert.equal(await parts(limiter, large, { key: "bob" }), "ann true 3, bob true 0");
+    assert.equal(await parts(limiter, large, { key: "bob" }), "ann true 3, bob false 0");
+    assert.match(await parts(limiter, large, { key: "bob" }), /bob false 0/);
+    assert.equal(
+      await parts(limiter, large, { policy: "node", key: "cat" }),
+      "ann true 2, cat true 4",
+    );
+    assert.equal((await limiter.check({ ...large, key: "bot" })).allowed, false);
+    assert.equal(limiter.describe("api", "ann", FIVE).limits[0]!.limit, 5);
+  });
+}
+
+test("each part has a decision while the store is down", async (context) => {
+  const limiter = createLimiter({
+    store: redisStore({ url: "redis://127.0.0.1:1" }),
+    telemetry: {},
+    policies: { open: { limits: FIVE }, own: { limits: TWO, onStoreFailure: "local" } },
+  });
+  context.after(() => limiter.close());
+  const requests = [
+    { policy: "open", key: "a" },
+    { policy: "own", key: "b", cost: 2 },
+  ];
+  assert.equal(await parts(limiter, ...requests), "a true 5, b true 0");
+  assert.equal(await parts(limiter, ...requests), "a true 5, b false 0");
+});
+
+test("calls that cannot apply ownLimits or each reject them", async () => {
+  const jobs = { limits: [concurrency({ limit: 1, lease: "1s" })] };
+  const limiter = createLimiter({ policies: { api, jobs } });
+  const request = { policy: "api", key: "ann", ownLimits: TWO };
+  await assert.rejects(limiter.reserve(request), /left out for a reservation/);
+  await assert.rejects(limiter.acquire({ ...request, policy: "jobs" }), /without permits/);
+  await assert.rejects(limiter.check({ ...request, ownLimits: [] }), /ownLimits must be a list/);
+  await assert.rejects(
+    limiter.checkEvery([request], { id: "1", each() {} }),
+    /left out if each is set/,
+  );
+});

@@ -1,0 +1,141 @@
+// The contract of every store for permits, through the calls of a limiter.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { concurrency, slidingLog } from "tidegate";
+import { eventually } from "../../support/eventually.ts";
+import { patiently } from "../../support/patient.ts";
+import { AGES, AWKWARD, limitsOf, type OpenLimiter, policiesOf } from "./contract-policies.ts";
+
+/**
+ * Runs the contract of permits.
+ * @param suite separates the policies of stores that share a server.
+ */
+export function permitsContract(open: OpenLimiter, suite: number): void {
+  const limiterOf = policiesOf(open, `permits${suite}`);
+
+  const permitsNamed = (name?: string) =>
+    concurrency({ limit: 5, lease: "1h", ...(name && { name }) });
+  const log = slidingLog({ limit: 100, window: AGES });
+
+  test("the permits of a removed limit do not return with its name", async () => {
+    const { limiter, policy, request } = limiterOf([permitsNamed("jobs")]);
+    const old = await limiter.acquire(request);
+    for (const limits of [[log, permitsNamed()], [permitsNamed()], [permitsNamed("jobs")]]) {
+      limiter.setPolicy(policy, { limits, deadline: "1s" });
+      await limiter.peek(request);
+    }
+    await limiter.acquire(request);
+    assert.equal(await limiter.release(old), false);
+  });
+
+  test("permits stay held if another concurrency limit is put before theirs", async () => {
+    const { limiter, policy, request } = limiterOf([log, permitsNamed()]);
+    const permit = await limiter.acquire(request);
+    limiter.setPolicy(policy, { limits: [permitsNamed(), permitsNamed()], deadline: "1s" });
+    assert.equal(await limiter.release(permit), true);
+  });
+
+  test("permits never exceed their limit and are released once, whatever their ids", async () => {
+    const limits = [
+      concurrency({ limit: 5, lease: "1h" }),
+      slidingLog({ limit: 100, window: AGES }),
+    ];
+    const { limiter, policy, request, left } = limiterOf(limits);
+    const permits = await Promise.all(Array.from({ length: 12 }, () => limiter.acquire(request)));
+    const held = permits.filter(({ allowed }) => allowed);
+    assert.equal(held.length, 5);
+    assert.deepEqual(permits.at(-1)!.limitName, `${policy}-1`);
+    assert.deepEqual(
+      await Promise.all(held.flatMap((one) => [limiter.release(one), limiter.release(one)])),
+      held.flatMap(() => [true, false]),
+    );
+    assert.equal(await left(), 5);
+    const three = await limiter.acquire({ ...request, cost: 3, id: "three" });
+    assert.deepEqual([three.allowed, three.remaining], [true, 2]);
+    assert.equal((await limiter.acquire({ ...request, cost: 3, id: "three" })).remaining, 2);
+    assert.equal(await limiter.extend(three), true);
+    assert.equal(await limiter.release(three), true);
+    for (const id of AWKWARD) {
+      const permit = { ...request, id };
+      assert.equal((await limiter.acquire(permit)).allowed, true, JSON.stringify(id));
+      assert.deepEqual(
+        [
+          await limiter.extend(permit),
+          await limiter.release(permit),
+          await limiter.release(permit),
+        ],
+        [true, true, false],
+        JSON.stringify(id),
+      );
+    }
+    await assert.rejects(limiter.check(request), { field: "policy" });
+  });
+
+  test("acquiring a held permit again under its id does not extend its lease", async () => {
+    const limits = [
+      concurrency({ limit: 5, lease: "2h" }),
+      concurrency({ limit: 5, lease: "1h", name: "short" }),
+    ];
+    const { limiter, policy, request, left } = limiterOf(limits);
+    for (const [index, id] of AWKWARD.entries()) {
+      const own = { ...request, key: `k${index}`, id };
+      const cost = 1 + (index % 4);
+      const first = await limiter.acquire({ ...own, cost });
+      assert.deepEqual([first.cost, first.leaseMs], [cost, 3_600_000], JSON.stringify(id));
+      for (const asked of [cost, 1, 9]) {
+        const again = await limiter.acquire({ ...own, cost: asked });
+        assert.deepEqual([again.allowed, again.cost], [true, cost], JSON.stringify(id));
+        assert.ok(again.leaseMs <= 3_600_000 && again.leaseMs > 3_000_000, `${again.leaseMs}`);
+      }
+      assert.equal(await left(own.key), 5 - cost);
+    }
+    const held = { ...request, id: "a" };
+    await limiter.acquire(held);
+    await eventually(async () => {
+      assert.ok((await limiter.acquire(held)).leaseMs < 3_600_000, "the lease runs on");
+    });
+    limiter.setPolicy(policy, patiently({ limits: [concurrency({ limit: 5, lease: "3h" })] }));
+    assert.ok(
+      (await limiter.acquire(held)).leaseMs <= 7_200_000,
+      "the lease of the time of its grant",
+    );
+    assert.equal(await limiter.extend(held), true);
+    assert.ok((await limiter.acquire(held)).leaseMs > 7_200_000, "a new permit has the new lease");
+  });
+
+  test("trap 10: a permit whose holder crashed returns when its lease ends, also after an extension", async () => {
+    const { limiter, request, left } = limiterOf([concurrency({ limit: 2, lease: 900 })]);
+    const both = () => Promise.all([limiter.acquire(request), limiter.acquire(request)]);
+    let [gone, kept] = await both();
+    assert.equal((await limiter.acquire(request)).allowed, false);
+    await eventually(async () => {
+      // A busy machine may extend it too late. Then both leases have ended.
+      if (!(await limiter.extend(kept))) [gone, kept] = await both();
+      assert.equal(await left(), 1);
+    });
+    assert.deepEqual([await limiter.extend(gone), await limiter.release(gone)], [false, false]);
+    assert.equal(await limiter.release(kept), true);
+    assert.equal(await left(), 2);
+  });
+
+  test("held permits survive changed limits, and do not count as consumption of other algorithms", async () => {
+    const held = (limit: number) => concurrency({ limit, lease: "1h" });
+    const { limiter, policy, request, left } = limiterOf([held(5)]);
+    const permit = await limiter.acquire({ ...request, cost: 3 });
+    limiter.setPolicy(
+      policy,
+      patiently({ limits: [held(4), slidingLog({ limit: 9, window: AGES })] }),
+    );
+    assert.equal(await left(), 1);
+    await limiter.acquire(request);
+    limiter.setPolicy(policy, patiently({ limits: [held(2)] }));
+    assert.equal((await limiter.acquire(request)).allowed, false);
+    assert.equal(await limiter.release(permit), true);
+    assert.equal(await left(), 1);
+    limiter.setPolicy(policy, patiently({ limits: limitsOf(10).slice(0, 1) }));
+    assert.equal((await limiter.check(request)).remaining, 9);
+    limiter.setPolicy(policy, patiently({ limits: [held(2)] }));
+    assert.equal(await left(), 2, "and are forgotten by then");
+  });
+}

@@ -1,0 +1,142 @@
+// Each kind of address leads to a real Redis: sockets, databases, Sentinels with a password, and certificates.
+
+import assert from "node:assert/strict";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, before, describe, test } from "node:test";
+import { createLimiter, fixedWindow } from "tidegate";
+import { type RedisStoreOptions, redisStore } from "tidegate/redis";
+import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
+import { eventually } from "../../support/eventually.ts";
+import { freePort } from "../../support/free-port.ts";
+import { patient } from "../../support/patient.ts";
+import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { startTidegate } from "../../support/tidegate-process.ts";
+
+const policies = patient({ api: { limits: [fixedWindow({ limit: 100, window: "36500d" })] } });
+
+/** Takes units until a check succeeds, and returns the key that it counted. */
+async function count(options: RedisStoreOptions): Promise<string> {
+  const key = `key-${JSON.stringify(options.url)}`;
+  const limiter = createLimiter({ store: bareStore(redisStore(options)), policies });
+  try {
+    await eventually(() => limiter.check({ policy: "api", key }));
+  } finally {
+    await limiter.close();
+  }
+  return key;
+}
+
+describe("Redis addresses", { skip: withoutRedis }, () => {
+  const directory = mkdtempSync(join(tmpdir(), "tidegate-addresses-"));
+  const socket = join(directory, "redis.sock");
+  let server: RedisServer;
+  before(async () => {
+    server = await startRedis({ args: ["--unixsocket", socket] });
+  });
+  after(async () => {
+    await server.stop();
+    rmSync(directory, { recursive: true });
+  });
+
+  test("unix://, valkey://, ?db= and ?family=", async () => {
+    const { port } = server;
+    const addresses: [url: string, database: number][] = [
+      [`unix://${socket}`, 0],
+      [`redis+unix://${socket}?db=1`, 1],
+      [`valkey://127.0.0.1:${port}/2`, 2],
+      // Redis listens on 127.0.0.1 only.
+      [`redis://localhost:${port}?db=3&family=4`, 3],
+    ];
+    for (const [url, database] of addresses) {
+      const key = await count({ url });
+      await server.client.select(database);
+      const names = await server.client.keys("*");
+      assert.equal(names.filter((name) => name.includes(key)).length, 1, url);
+    }
+  });
+
+  test("Sentinels and their master have a password each", async () => {
+    const configuration = join(directory, "sentinel.conf");
+    const master = await startRedis();
+    writeFileSync(configuration, `sentinel monitor main 127.0.0.1 ${master.port} 1\n`);
+    const sentinel = await startRedis({ first: [configuration, "--sentinel"] });
+    try {
+      await sentinel.client.call("ACL", "SETUSER", "default", "resetpass", ">guard");
+      await master.client.config("SET", "requirepass", "treasure");
+      const address = `redis+sentinel://:treasure@127.0.0.1:${sentinel.port}/main`;
+      await count({ url: `${address}?sentinelPassword=guard` });
+      assert.equal((await master.client.keys("tidegate:v2:*")).length, 1);
+      const limiter = createLimiter({ store: bareStore(redisStore({ url: address })), policies });
+      await assert.rejects(limiter.check({ policy: "api", key: "a" }), /sentinelPassword.*NOAUTH/);
+      await limiter.close();
+    } finally {
+      await sentinel.stop();
+      await master.stop();
+    }
+  });
+});
+
+test("Redis has a certificate of its own authority, and demands one", {
+  skip: withoutRedis,
+}, async () => {
+  const path = (name: string) =>
+    new URL(`../../fixtures/tls/nodes/${name}.pem`, import.meta.url).pathname;
+  const pem = (name: string) => readFileSync(path(name), "utf8");
+  const port = await freePort();
+  const server = await startRedis({
+    args: [
+      ...["--tls-port", String(port), "--tls-ca-cert-file", path("ca")],
+      ...["--tls-cert-file", path("certificate"), "--tls-key-file", path("key")],
+    ],
+  });
+  try {
+    const [ca, cert, key] = [pem("ca"), pem("certificate"), pem("key")];
+    await count({ url: `rediss://127.0.0.1:${port}`, tls: { ca, cert, key } });
+    const name = "node.tidegate.test";
+    const files = `ca: ${path("ca")}, cert: ${path("certificate")}, key: ${path("key")}`;
+    const service = await startTidegate(`
+      store: rediss://127.0.0.1:${port}
+      redis: { prefix: shop, tls: { ${files} } }
+      policies: { api: { limits: [{ algorithm: fixed-window, limit: 9, window: 36500d }] } }`);
+    const body = JSON.stringify({ policy: "api", key: "a" });
+    await eventually(async () => {
+      const headers = { "content-type": "application/json" };
+      const url = `http://127.0.0.1:${service.httpPort}/v1/check`;
+      await fetch(url, { method: "POST", headers, body });
+      assert.equal((await server.client.keys("shop:*{api:a}")).length, 1);
+    });
+    await service.stop();
+    await count({ url: `valkeys://localhost:${port}?family=4`, tls: { ca, cert, key, name } });
+    const refused = [
+      [{ cert, key }, /self.signed certificate|unable to verify/i],
+      [{ ca, cert, key, name: "other.test" }, /other\.test/],
+      [{ ca }, /certificate required|no connection/],
+    ] as const;
+    for (const [tls, reason] of refused) {
+      const store = bareStore(redisStore({ url: `rediss://127.0.0.1:${port}`, tls }));
+      const limiter = createLimiter({ store, policies });
+      await assert.rejects(limiter.check({ policy: "api", key: "a" }), reason);
+      if ("cert" in tls) await assert.rejects(async () => store.ping(), /redis\.tls/);
+      await limiter.close();
+    }
+  } finally {
+    await server.stop();
+  }
+});
+
+test("the authority of Redis may be an intermediate one", async (context) => {
+  const path = (name: string) =>
+    new URL(`../../fixtures/tls/${name}.pem`, import.meta.url).pathname;
+  const port = await freePort();
+  const server = await startRedis({
+    args: [
+      ...["--tls-port", String(port), "--tls-auth-clients", "no"],
+      ...["--tls-cert-file", path("chain/certificate"), "--tls-key-file", path("callers/key")],
+    ],
+  });
+  context.after(server.stop);
+  const ca = readFileSync(path("chain/intermediate"), "utf8");
+  await count({ url: `rediss://127.0.0.1:${port}`, tls: { ca } });
+});

@@ -1,0 +1,163 @@
+// A Redis user with the permissions that SECURITY.md lists can do everything that Tidegate needs.
+
+import assert from "node:assert/strict";
+import { readdirSync, readFileSync } from "node:fs";
+import { test } from "node:test";
+import {
+  calendarWindow,
+  concurrency,
+  createLimiter,
+  type Limit,
+  leakyBucket,
+  slidingLog,
+  slidingWindow,
+  tokenBucket,
+} from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { startNode } from "../../../packages/server/test/doors/admin/support.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startRedis, startRedisCluster, withoutRedis } from "../../support/redis-server.ts";
+import { onlyLong } from "../../support/size.ts";
+
+const SECURITY = new URL("../../../SECURITY.md", import.meta.url);
+const SCRIPTS = new URL("../../../packages/tidegate/src/stores/redis/", import.meta.url);
+
+/** Returns the ACL rules of SECURITY.md that follow the password. */
+function documentedRules(): string[] {
+  const block = /ACL SETUSER tidegate on >… ([\s\S]*?)```/.exec(readFileSync(SECURITY, "utf8"));
+  assert.ok(block, "SECURITY.md has the command");
+  return block[1]!.trim().split(/\s+/);
+}
+
+test("a Redis user with the permissions of SECURITY.md can do everything", {
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis();
+  context.after(() => redis.stop());
+  const rules = documentedRules();
+  await redis.client.call("ACL", "SETUSER", "tidegate", "on", ">secret", ...rules);
+  const url = redis.url.replace("redis://", "redis://tidegate:secret@");
+  const limiter = createLimiter({
+    store: redisStore({ url }),
+    policies: {
+      api: { limits: [tokenBucket({ capacity: 9, refill: "1/h" })] },
+      mixed: {
+        limits: [
+          slidingLog({ limit: 3, window: "50ms" }),
+          slidingWindow({ limit: 9, window: "1h" }),
+          calendarWindow({ limit: 9, per: "day", soft: true }),
+          leakyBucket({ rate: "100/s", queue: 9 }),
+        ],
+      },
+      jobs: { limits: [concurrency({ limit: 3, lease: "1m" })] },
+      leased: {
+        limits: [tokenBucket({ capacity: 20, refill: "1/h" })],
+        coordination: "hybrid",
+        maxOvershoot: 0.1,
+      },
+    },
+  });
+  context.after(() => limiter.close());
+  const key = "k";
+  for (let turn = 0; turn < 5; turn += 1) {
+    await limiter.check({ policy: "api", key, id: `${turn}` });
+    await limiter.check({ policy: "mixed", key });
+    await limiter.checkEvery([
+      { policy: "api", key },
+      { policy: "mixed", key, cost: turn },
+    ]);
+    const reservation = await limiter.reserve({ policy: "mixed", key, cost: 2 });
+    await limiter.settle(reservation, turn);
+    await limiter.refund({ policy: "mixed", key, cost: 1 });
+    const permit = await limiter.acquire({ policy: "jobs", key, cost: 1 + (turn % 2) });
+    await limiter.extend(permit);
+    if (turn !== 2) await limiter.release(permit);
+    await limiter.check({ policy: "leased", key, cost: 1 + turn });
+  }
+  await limiter.reset({ policy: "mixed", key });
+  await limiter.ping();
+  await limiter.close();
+  const log = (await redis.client.call("ACL", "LOG")) as unknown[];
+  assert.deepEqual(log, [], "nothing was refused");
+});
+
+test("trap 24: a ping fails without a permission that the policies need", {
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis();
+  context.after(() => redis.stop());
+  const url = redis.url.replace("redis://", "redis://tidegate:secret@");
+  const rules = documentedRules().filter((rule) => !/^\+(rpush|zadd)$/.test(rule));
+  await redis.client.call("ACL", "SETUSER", "tidegate", "on", ">secret", ...rules);
+  const ping = async (limit: Limit) => {
+    const limiter = createLimiter({
+      store: redisStore({ url }),
+      policies: { api: { limits: [limit] } },
+    });
+    context.after(() => limiter.close());
+    await limiter.ping();
+  };
+  await ping(slidingWindow({ limit: 9, window: "1h" }));
+  const message = /lacks a permission; `redis-cli ACL LOG` names it/;
+  await assert.rejects(ping(slidingLog({ limit: 3, window: "1h" })), message);
+  await assert.rejects(ping(concurrency({ limit: 3, lease: "1m" })), message);
+});
+
+test("in a Redis Cluster the user needs the two commands that SECURITY.md adds", {
+  skip: onlyLong || withoutRedis,
+}, async (context) => {
+  const added = /a Redis Cluster `([^`]*)`/.exec(readFileSync(SECURITY, "utf8"));
+  assert.ok(added, "SECURITY.md has the commands");
+  const cluster = await startRedisCluster();
+  context.after(() => cluster.stop());
+  const rules = [...documentedRules(), ...added[1]!.split(" ")];
+  for (const { client } of cluster.nodes) {
+    await client.call("ACL", "SETUSER", "tidegate", "on", ">secret", ...rules);
+  }
+  const limiter = createLimiter({
+    store: redisStore({ url: cluster.url.replace("://", "://tidegate:secret@") }),
+    policies: { api: { limits: [tokenBucket({ capacity: 9, refill: "1/h" })] } },
+  });
+  context.after(() => limiter.close());
+  await eventually(async () => {
+    assert.equal((await limiter.check({ policy: "api", key: "k" })).source, "store");
+  });
+});
+
+/** Commands that clients send themselves: script calls and the handshake. */
+const OUTSIDE = ["eval", "evalsha", "ping"];
+
+test("SECURITY.md lists exactly the commands of the scripts", () => {
+  // Short scripts are in the TypeScript files.
+  const files = readdirSync(SCRIPTS, { recursive: true })
+    .map(String)
+    .filter((name) => /\.(lua|ts)$/.test(name))
+    .map((name) => readFileSync(new URL(name, SCRIPTS), "utf8"));
+  const called = files
+    .flatMap((text) => [...text.matchAll(/\bcall\('([A-Z]+)'/g)])
+    .map((match) => match[1]!.toLowerCase());
+  const rules = documentedRules().filter((rule) => rule.startsWith("+"));
+  assert.deepEqual(
+    rules.map((rule) => rule.slice(1)).sort(),
+    [...new Set([...called, ...OUTSIDE])].sort(),
+  );
+});
+
+test("services with these permissions exchange changes and reports", {
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis();
+  context.after(() => redis.stop());
+  await redis.client.call("ACL", "SETUSER", "tidegate", "on", ">secret", ...documentedRules());
+  const store = redis.url.replace("redis://", "redis://tidegate:secret@");
+  const [one, other] = [await startNode(context, { store }), await startNode(context, { store })];
+  await eventually(() => one.override({ key: "a", blocked: true }));
+  await eventually(async () => {
+    assert.deepEqual(
+      (await one.status()).nodes.map(({ revision }) => revision),
+      [1, 1],
+    );
+  });
+  await other.service.drain();
+  assert.deepEqual(await redis.client.call("ACL", "LOG"), []);
+});

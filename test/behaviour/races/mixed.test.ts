@@ -1,0 +1,95 @@
+// Eight processes use both scripts on the same keys at once: plain checks, and all other calls.
+
+import assert from "node:assert/strict";
+import { after, before, describe, test } from "node:test";
+import { askFor, checkAccounts, readAccount } from "../../support/account.ts";
+import { type Fleet, startFleet } from "../../support/fleet.ts";
+import { type Entry, Ledger } from "../../support/ledger.ts";
+import { type Round, race, runRounds } from "../../support/race.ts";
+import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+import type { SeededRandom } from "../../support/seeded-random.ts";
+import { onlyLong } from "../../support/size.ts";
+import { LIMITS, type PolicyName } from "./policies.ts";
+
+const PLAIN = ["user", "bucket", "endpoint", "counter", "pair"] as const;
+/** After this many requests the keys change to ones that have room. */
+const REQUESTS_EACH = 1_500;
+
+describe("plain checks beside groups, ids and refunds, in 8 processes at once", {
+  skip: onlyLong || withoutRedis,
+}, () => {
+  let redis: RedisServer;
+  let fleet: Fleet;
+  before(async () => {
+    redis = await startRedis();
+    fleet = await startFleet(redis.url);
+  });
+  after(async () => {
+    await fleet.stop();
+    await redis.stop();
+  });
+
+  async function raceAll(round: Round) {
+    const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);
+    const seen = { allowed: 0, denied: 0 };
+    let count = 0;
+    /** Sends a random call. Returns the entries that it took, if any. */
+    const ask = async (random: SeededRandom, place: number): Promise<readonly Entry[]> => {
+      count += 1;
+      const phase = `${round.seed}-${Math.floor(count / REQUESTS_EACH)}`;
+      const entries = entriesOf(random, phase);
+      const single = entries.slice(0, 1);
+      const id = `${round.seed}-${count}`;
+      const kinds = [
+        [single, () => fleet.call(place, "check", single[0]!)],
+        [single, () => fleet.call(place, "check", single[0]!)],
+        [single, () => fleet.call(place, "check", { ...single[0]!, id })],
+        [entries, () => fleet.call(place, "checkEvery", entries)],
+      ] as const;
+      const [asked, call] = random.pick(kinds);
+      const { allowed } = await askFor(ledger, asked, call);
+      seen[allowed ? "allowed" : "denied"] += 1;
+      return allowed ? asked : [];
+    };
+    const unanswered = await race(fleet, round, async (random, place) => {
+      const taken = await ask(random, place);
+      const [{ policy, key }] = entriesOf(random, `${round.seed}-0`) as [Entry];
+      if (random.below(8) === 0) await readAccount(ledger, redis.client, { policy, key });
+      if (taken.length === 0 || random.below(3) > 0) return;
+      const entry = random.pick(taken);
+      const done = ledger.give(entry);
+      await fleet.call(place, "refund", entry);
+      done();
+    });
+    assert.ok(
+      seen.allowed > round.calls / 10 && seen.denied > round.calls / 20,
+      JSON.stringify(seen),
+    );
+    return { ledger, unanswered };
+  }
+
+  test("trap 2: both scripts share one exact count", async () => {
+    await runRounds([redis], 10_000, async (round) => {
+      const { ledger } = await raceAll({ ...round, kills: 0 });
+      const { exact } = await checkAccounts(ledger, fleet, redis.client);
+      assert.equal(exact, ledger.accounts.length, "all sums are exact");
+    });
+  });
+
+  test("trap 2: killed processes leave no limit exceeded", async () => {
+    await runRounds([redis], 10_000, async (round) => {
+      const { ledger, unanswered } = await raceAll(round);
+      await checkAccounts(ledger, fleet, redis.client);
+      assert.ok(unanswered > 0, "the killed processes had calls in flight");
+    });
+  });
+});
+
+/** Returns entries of some of the policies, with two keys each. */
+function entriesOf(random: SeededRandom, phase: string): Entry[] {
+  const from = random.below(PLAIN.length);
+  return Array.from({ length: random.between(2, 4) }, (_, index) => {
+    const policy = PLAIN[(from + index) % PLAIN.length]!;
+    return { policy, key: `${phase}-${random.below(2)}`, cost: random.between(0, 3) };
+  });
+}

@@ -1,0 +1,115 @@
+// Permits of processes that work for longer than a lease, or are killed. Eight processes compete for a few permits.
+
+import assert from "node:assert/strict";
+import { after, before, describe, test } from "node:test";
+import { eventually } from "../../support/eventually.ts";
+import { FLEET_SIZE, type Fleet, startFleet } from "../../support/fleet.ts";
+import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { onlyLong } from "../../support/size.ts";
+import { nowMs } from "../../support/units-in-redis.ts";
+import { LEASE_MS, LIMITS } from "./policies.ts";
+
+const guarded = { policy: "guarded", key: "work" };
+
+describe("leases of 8 processes", { skip: withoutRedis }, () => {
+  let redis: RedisServer;
+  let fleet: Fleet;
+  before(async () => {
+    redis = await startRedis();
+    fleet = await startFleet(redis.url);
+  });
+  after(async () => {
+    await fleet.stop();
+    await redis.stop();
+  });
+
+  /** Retries until a permit is granted. Returns the time of the grant by the clock of Redis. */
+  async function untilAdmitted(ask: () => Promise<boolean>): Promise<number> {
+    return eventually(async () => {
+      if (!(await ask())) throw new Error("nothing was admitted");
+      return nowMs(redis.client);
+    });
+  }
+
+  test("trap 10: permits of killed holders return when their leases end, and not before", async () => {
+    let denials = 0;
+    // On a busy machine the leases may end before another process asks. That proves nothing, so try again.
+    for (let attempt = 1; denials === 0 && attempt <= 20; attempt += 1) {
+      denials = await denialsUntilReturn(`killed ${attempt}`);
+    }
+    assert.ok(denials > 0);
+  });
+
+  /** Kills the holders of all permits of a key. Returns the number of denials until the permits have returned. */
+  async function denialsUntilReturn(key: string): Promise<number> {
+    const asked = { policy: "leased", key, cost: LIMITS.leased / 4 };
+    const places = [0, 1, 2, 3];
+    const beforeMs = await nowMs(redis.client);
+    const permits = await Promise.all(places.map((place) => fleet.call(place, "acquire", asked)));
+    const afterMs = await nowMs(redis.client);
+    assert.ok(permits.every(({ allowed }) => allowed));
+    await Promise.all(places.map((place) => fleet.kill(place)));
+    const all = { ...asked, cost: LIMITS.leased };
+    const denials: { readonly askedMs: number; readonly retryAfterMs: number | null }[] = [];
+    const admittedMs = await untilAdmitted(async () => {
+      const askedMs = await nowMs(redis.client);
+      const { allowed, retryAfterMs } = await fleet.call(4, "acquire", all);
+      if (!allowed) denials.push({ askedMs, retryAfterMs });
+      return allowed;
+    });
+    assert.ok(admittedMs >= beforeMs + LEASE_MS, "none is admitted before the leases end");
+    for (const { askedMs, retryAfterMs } of denials) {
+      assert.ok(askedMs < afterMs + LEASE_MS, "none is denied once the leases have ended");
+      const isInTime = retryAfterMs !== null && retryAfterMs <= LEASE_MS;
+      assert.ok(isInTime, `retry after ${retryAfterMs} ms`);
+    }
+    const { id } = permits[0]!;
+    assert.equal(await fleet.call(5, "release", { ...asked, id }), false, "the lease has ended");
+    return denials.length;
+  }
+
+  test("trap 10: work that takes longer than its lease keeps its permit, until its process is killed", {
+    skip: onlyLong,
+  }, async () => {
+    const workers = [0, 1, 2];
+    assert.equal(workers.length, LIMITS.guarded);
+    const works = workers.map((place) => fleet.call(place, "beginWork", guarded, `work-${place}`));
+    const killed = assert.rejects(works[0]!, /killed/);
+    await eventually(async () => {
+      for (const place of workers) {
+        assert.ok(await fleet.call(place, "isWorking", `work-${place}`));
+      }
+    });
+    const begunMs = await nowMs(redis.client);
+    const admittedOf = async () => {
+      const others = Array.from({ length: FLEET_SIZE - 3 }, (_, index) => index + 3);
+      const asks = others.map((place) => fleet.call(place, "acquire", guarded));
+      return (await Promise.all(asks)).filter(({ allowed }) => allowed).length;
+    };
+    let admitted = 0;
+    await eventually(async () => {
+      admitted += await admittedOf();
+      assert.ok((await nowMs(redis.client)) > begunMs + 2.2 * LEASE_MS);
+    });
+    assert.equal(admitted, 0, "no other holder was admitted for more than two leases");
+    await fleet.kill(0);
+    const killedMs = await nowMs(redis.client);
+    let deniedMs = 0;
+    await untilAdmitted(async () => {
+      const askedMs = await nowMs(redis.client);
+      admitted = await admittedOf();
+      if (admitted === 0) deniedMs = askedMs;
+      return admitted > 0;
+    });
+    assert.equal(admitted, 1, "the permit of the one that was killed, and no other");
+    assert.ok(deniedMs < killedMs + 2 * LEASE_MS);
+    await killed;
+    for (const place of [1, 2]) {
+      await fleet.call(place, "endWork", `work-${place}`);
+      const result = await works[place]!;
+      assert.equal(result.allowed && result.value, "done");
+    }
+    const { remaining } = await fleet.call(3, "peek", guarded);
+    assert.equal(remaining, LIMITS.guarded - 1, "permits are given back when the work is done");
+  });
+});

@@ -1,0 +1,93 @@
+// Several of eight processes send the same request at once, like a caller that retries on another node after a timeout.
+// Some are killed meanwhile.
+
+import assert from "node:assert/strict";
+import { after, before, describe, test } from "node:test";
+import { askFor, checkAccounts } from "../../support/account.ts";
+import { FLEET_SIZE, type Fleet, startFleet } from "../../support/fleet.ts";
+import { type Entry, Ledger } from "../../support/ledger.ts";
+import { askSeveral, race, runRounds } from "../../support/race.ts";
+import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+import type { SeededRandom } from "../../support/seeded-random.ts";
+import { onlyLong } from "../../support/size.ts";
+import { unitsInRedis } from "../../support/units-in-redis.ts";
+import { LIMITS, type PolicyName } from "./policies.ts";
+
+/** After this many requests the keys change to ones that have room. */
+const REQUESTS_EACH = 700;
+
+describe("request ids, in 8 processes at once", { skip: onlyLong || withoutRedis }, () => {
+  let redis: RedisServer;
+  let fleet: Fleet;
+  before(async () => {
+    redis = await startRedis();
+    fleet = await startFleet(redis.url);
+  });
+  after(async () => {
+    await fleet.stop();
+    await redis.stop();
+  });
+
+  /** Sends a request to 2 to 5 processes at once. */
+  function askAlike<T>(random: SeededRandom, ask: (place: number) => Promise<T>): Promise<T> {
+    const from = random.below(FLEET_SIZE);
+    const places = Array.from({ length: random.between(2, 5) }, (_, index) => from + index);
+    return askSeveral(places, ask);
+  }
+
+  test("trap 4: an id sent by several processes at once is charged once, with the same decision for all", async () => {
+    await runRounds([redis], 8_000, async (round) => {
+      const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);
+      const seen = { allowed: 0, denied: 0 };
+      let count = 0;
+      const unanswered = await race(fleet, round, async (random) => {
+        count += 1;
+        const id = `${round.seed}-${count}`;
+        const key = `${round.seed}-${Math.floor(count / REQUESTS_EACH)}-${random.below(2)}`;
+        const entries = (["user", "organisation", "endpoint"] as const).map((policy): Entry => {
+          return { policy, key, cost: random.between(0, 4) };
+        });
+        const [entry] = entries as [Entry];
+        const kind = random.pick(["check", "checkEvery", "reserve"] as const);
+        const asked = kind === "checkEvery" ? entries : [entry];
+        const { allowed } = await askFor(ledger, asked, () => {
+          return askAlike(random, (place) => {
+            return kind === "checkEvery"
+              ? fleet.call(place, kind, entries, { id })
+              : fleet.call(place, kind, { ...entry, id });
+          });
+        });
+        seen[allowed ? "allowed" : "denied"] += 1;
+        if (!allowed || random.below(3) > 0) return;
+        const refund = { ...entry, id: `${id}-back` };
+        const done = ledger.give(entry);
+        await askAlike(random, (place) => fleet.call(place, "refund", refund));
+        done();
+      });
+      const { exact } = await checkAccounts(ledger, fleet, redis.client);
+      assert.equal(exact, ledger.accounts.length, "all sums are exact");
+      assert.ok(unanswered > 0, "the killed processes had calls in flight");
+      assert.ok(seen.allowed > 100 && seen.denied > 100, JSON.stringify(seen));
+    });
+  });
+
+  test("trap 4: if different requests use one id at once, one is decided and the others are refused", async () => {
+    await runRounds([redis], 1_500, async (round) => {
+      let count = 0;
+      await race(fleet, { ...round, kills: 0 }, async () => {
+        count += 1;
+        const asked = { policy: "contest", key: `${round.seed}-${count}`, id: "same" };
+        const costs = Array.from({ length: FLEET_SIZE }, (_, index) => 1 + index);
+        const answers = await Promise.allSettled(
+          costs.map((cost, place) => fleet.call(place, "check", { ...asked, cost })),
+        );
+        const decided = costs.filter((_cost, place) => answers[place]!.status === "fulfilled");
+        assert.equal(decided.length, 1);
+        for (const answer of answers) {
+          if (answer.status === "rejected") assert.match(String(answer.reason), /\bid\b.*"same"/);
+        }
+        assert.equal(await unitsInRedis(redis.client, asked.policy, asked.key), decided[0]);
+      });
+    });
+  });
+});

@@ -1,0 +1,71 @@
+// One of the racing processes: a limiter with its own connection to the Redis at the URL in its first argument. Its
+// parent controls it over IPC and may kill it at any moment. It ends when its parent ends.
+
+import assert from "node:assert/strict";
+import { flushCompileCache } from "node:module";
+import { createLimiter, TidegateError } from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { eventually } from "../../support/eventually.ts";
+import { extendDeadlines, patient } from "../../support/patient.ts";
+import type { Answer, Ask, WorkerCalls } from "../../support/worker-calls.ts";
+import { policies } from "./policies.ts";
+
+extendDeadlines();
+const limiter = createLimiter({
+  store: redisStore({ url: process.argv[2]! }),
+  policies: patient(policies),
+});
+/** Functions that end the running work, by its name. */
+const endings = new Map<string, () => void>();
+
+const calls: WorkerCalls = {
+  ...limiter,
+  beginWork(request, name) {
+    return limiter.withPermit(request, async (_permit, signal) => {
+      const ended = new Promise<"done" | "lost">((resolve) => {
+        endings.set(name, () => resolve("done"));
+        signal.addEventListener("abort", () => resolve("lost"), { once: true });
+      });
+      return ended.finally(() => endings.delete(name));
+    });
+  },
+  isWorking: async (name) => endings.has(name),
+  endWork: async (name) => endings.get(name)?.(),
+};
+
+let answers: Answer[] = [];
+
+async function answer({ id, method, args }: Ask): Promise<void> {
+  const call = calls[method] as (...args: readonly unknown[]) => Promise<unknown>;
+  const one = await call(...args).then(
+    (value): Answer => ({ id, value }),
+    (error: unknown): Answer => ({ id, error: describe(error) }),
+  );
+  if (answers.push(one) > 1) return;
+  setImmediate(() => {
+    process.send!(answers);
+    answers = [];
+  });
+}
+
+function describe(error: unknown): NonNullable<Answer["error"]> {
+  const code = error instanceof TidegateError ? error.code : "";
+  return { code, message: String(error) };
+}
+
+process.on("message", (asks: Ask[]) => {
+  // All calls start in one turn, so that they share a batch, as in a busy process.
+  for (const ask of asks) void answer(ask);
+});
+process.on("disconnect", () => process.exit());
+// Connect before the first race, so that all its calls are in flight at once. Eight processes that start together keep
+// a busy machine so busy that a connection may be late. In a Cluster, the keys are on all masters.
+const policy = Object.keys(policies)[0]!;
+await eventually(async () => {
+  const requests = Array.from({ length: 30 }, (_, index) => ({ policy, key: `connect:${index}` }));
+  const decisions = await Promise.all(requests.map((request) => limiter.peek(request)));
+  for (const { source } of decisions) assert.equal(source, "store");
+});
+process.send!([]);
+// Write the cache now, since a killed process cannot.
+flushCompileCache();

@@ -1,0 +1,72 @@
+// Draws the network and the faults of a scenario.
+
+import type { FaultOptions, NetworkOptions } from "tidegate/simulation";
+import { chance, ratioBetween, type SeededRandom } from "../../support/seeded-random.ts";
+
+/** Draws a network, which loses nothing if it is calm. */
+export function drawNetwork(random: SeededRandom, isCalm: boolean): NetworkOptions {
+  const often = () => (isCalm ? 0 : random.pick([0, 0, 0.01, 0.1]));
+  return {
+    latencyMs: ratioBetween(random, 0.05, 5),
+    jitterMs: random.pick([0, 0.1, 1]),
+    loss: often(),
+    duplication: often(),
+    reordering: often(),
+  };
+}
+
+/** Draws one fault of any kind. */
+export function drawFault(random: SeededRandom, seconds: number, nodes: number): FaultOptions {
+  const time = {
+    at: Math.ceil(chance(random) * (seconds * 1_000 - 1)),
+    for: Math.ceil(ratioBetween(random, 10, 2_000)),
+  };
+  const some = Array.from({ length: nodes }, (_, node) => node + 1).filter(() => {
+    return chance(random) < 0.4;
+  });
+  const hit = some.length === 0 ? [random.between(1, nodes)] : some;
+  const forgets = chance(random) < 0.3;
+  const draws: readonly (() => FaultOptions)[] = [
+    () => ({ ...time, fault: "store-refuses", forgets }),
+    () => ({ ...time, fault: "store-hangs", forgets }),
+    () => ({ ...time, fault: "store-freezes", forgets }),
+    () => ({ ...time, fault: "store-refuses", loses: Math.ceil(ratioBetween(random, 1, 3_000)) }),
+    () => ({ ...time, fault: "store-hangs", loses: Math.ceil(ratioBetween(random, 1, 3_000)) }),
+    () => ({ ...time, fault: "crash", nodes: hit }),
+    () => ({ ...time, fault: "pause", nodes: hit }),
+    () => ({ fault: random.pick(["restart", "reload"]), at: time.at, nodes: hit }),
+    () => {
+      const lost = random.pick(["both", "questions", "answers"] as const);
+      return { ...time, fault: "partition", nodes: hit, lost };
+    },
+    () => drawSides(random, time, nodes),
+    () => ({ ...time, fault: "network", ...drawNetwork(random, false), loss: 0.3 }),
+    () => {
+      const stepMs = random.pick([-3_600_000, -500, 20, 3_600_000]);
+      return { fault: "clock-step", at: time.at, nodes: hit, stepMs };
+    },
+  ];
+  return random.pick(draws)();
+}
+
+/** A partition into two or three sides, of which some nodes may be on none. */
+function drawSides(
+  random: SeededRandom,
+  time: { readonly at: number; readonly for: number },
+  nodes: number,
+): FaultOptions {
+  const sides: number[][] = [[], [], []];
+  for (let node = 1; node <= nodes; node += 1) {
+    const side = random.pick([0, 0, 1, 1, 2, undefined]);
+    if (side !== undefined) sides[side]!.push(node);
+  }
+  const lost = random.pick(["both", "both", "forward", "back"] as const);
+  const filled = sides.filter((side) => side.length > 0);
+  return {
+    ...time,
+    fault: "partition",
+    sides: filled,
+    lost,
+    ...(chance(random) < 0.5 ? { store: 1 } : {}),
+  };
+}

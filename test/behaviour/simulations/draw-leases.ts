@@ -1,0 +1,153 @@
+// Random scenarios for `hybrid` alone: longer ones, in which nodes admit requests before the store has answered
+// (`maxOvershoot`), restart, and set their policy again.
+
+import {
+  calendarWindow,
+  fixedWindow,
+  type Limit,
+  type PolicyOptions,
+  slidingWindow,
+  tokenBucket,
+} from "tidegate";
+import {
+  type FaultOptions,
+  type NetworkOptions,
+  type Scenario,
+  type TrafficOptions,
+  validateScenario,
+} from "tidegate/simulation";
+import { chance, ratioBetween, type SeededRandom } from "../../support/seeded-random.ts";
+import { drawFault } from "./draw-fault.ts";
+
+/** Nodes lend once they have discovered each other. Until then they get hardly any requests. */
+const QUIET_S = 6;
+
+/** Draws a scenario. */
+export function drawLeases(seed: number, random: SeededRandom): Scenario {
+  const lends = chance(random) < 0.6;
+  const moves = lends && chance(random) < 0.35;
+  const isFaulty = !moves && chance(random) < 0.5;
+  const nodes = random.pick(moves ? [2, 3, 5] : [1, 2, 3, 5, 8, 12]);
+  const keys = random.pick(moves ? [10, 30] : [1, 1, 2, 5]);
+  const limits = moves ? [drawSlow(random)] : drawLimits(random);
+  const fromS = lends ? QUIET_S : 0;
+  // A moving node needs time to discover the others again.
+  const seconds = fromS + random.pick(moves ? [50, 90] : [2, 5, 10]);
+  const hybrid = {
+    limits,
+    coordination: "hybrid",
+    syncInterval: random.pick([10, 50, 100, 100, 300, 1_000]),
+    leaseFraction: random.pick([0, 0.1, 0.25, 0.25, 1]),
+    deadline: random.pick([5, 50, 50, 500]),
+    onStoreFailure: random.pick(["allow", "deny", "local"]),
+    maxOvershoot: lends ? random.pick(moves ? [0.5, 1] : [0.05, 0.2, 0.5, 1]) : 0,
+  } satisfies PolicyOptions;
+  const perSecond = Math.min(...limits.map(({ limit, windowUs }) => (limit * 1e6) / windowUs));
+  const [least, from, to] = moves ? ([0.1, 2, 6] as const) : ([20, 0.3, 30] as const);
+  const rate =
+    keys *
+    Math.min(Math.max(perSecond * ratioBetween(random, from, to), least), moves ? 50 : 3_000);
+  const scenario: Scenario = {
+    name: `seed ${seed}: ${limits.map(({ limit, rule }) => `${limit} of ${rule}`).join(" and ")}`,
+    seed,
+    duration: `${seconds}s`,
+    nodes: { count: nodes, clockSkewMs: 3_600_000 },
+    network: drawNetwork(random, isFaulty),
+    traffic: [
+      { rate: 0.5, keys: { count: keys } },
+      ...drawTraffic(random, { rate, keys, nodes, fromS, seconds, moves }),
+    ],
+    configurations: { hybrid },
+  };
+  const faults: FaultOptions[] = [];
+  const add = (perSecond: number, draw: () => FaultOptions) => {
+    for (let turn = 0; turn < perSecond * seconds; turn += 1) {
+      const fault = draw();
+      // Two faults of one kind must not overlap, which needs no check if they happen at an instant.
+      const isInstant = !("for" in fault);
+      if (isInstant || "checked" in validateScenario({ ...scenario, faults: [...faults, fault] })) {
+        faults.push(fault);
+      }
+    }
+  };
+  const anyNode = () => ({
+    at: random.below(seconds * 1_000),
+    nodes: [random.between(1, nodes)],
+  });
+  // Nodes receive the number of nodes late.
+  add(moves ? random.pick([0, 0.1]) : 0, () => ({
+    ...{ fault: "network", at: random.below(seconds * 1_000), for: 500 },
+    latencyMs: random.between(100, 3_000),
+  }));
+  add(moves ? random.pick([0, 0.1, 0.3]) : 0, () => ({ fault: "crash", for: 1, ...anyNode() }));
+  add(isFaulty ? random.pick([0.2, 1, 3]) : 0, () => drawFault(random, seconds, nodes));
+  const restarts = moves || chance(random) < 0.3 ? random.pick([0.1, 0.3]) : 0;
+  add(restarts, () => ({ fault: "restart", ...anyNode() }));
+  add(random.pick([0, 0, 0, 0.1, moves ? 1 : 10]), () => ({ fault: "reload", ...anyNode() }));
+  return { ...scenario, faults };
+}
+
+/** A few units in a long time, so that a debt outlasts the nodes that made it. */
+function drawSlow(random: SeededRandom): Limit {
+  const limit = random.between(15, 40);
+  return random.pick([
+    tokenBucket({ capacity: limit, refill: `${limit}/m` }),
+    fixedWindow({ limit, window: "1m" }),
+    slidingWindow({ limit, window: "1m" }),
+  ]);
+}
+
+function drawLimits(random: SeededRandom): Limit[] {
+  const units = () => Math.ceil(ratioBetween(random, 1, 3_000));
+  const window = () => random.pick([100, 300, 1_000, 3_000, 60_000]);
+  const bucket = () => {
+    return tokenBucket({ capacity: units(), refill: `${units()}/${random.pick(["s", "s", "m"])}` });
+  };
+  const draws: readonly (() => Limit)[] = [
+    bucket,
+    bucket,
+    () => fixedWindow({ limit: units(), window: window() }),
+    () => slidingWindow({ limit: units(), window: window() }),
+    () => calendarWindow({ limit: units(), per: "day" }),
+  ];
+  const first = random.pick(draws)();
+  return chance(random) < 0.2 ? [first, random.pick(draws)()] : [first];
+}
+
+function drawNetwork(random: SeededRandom, isFaulty: boolean): NetworkOptions {
+  const latencyMs = ratioBetween(random, 0.05, 3);
+  if (!isFaulty) return { latencyMs, jitterMs: latencyMs / 10 };
+  const jitterMs = latencyMs * ratioBetween(random, 0.1, 10);
+  return { latencyMs, jitterMs, loss: random.pick([0, 0, 0.01, 0.1]) };
+}
+
+/** Draws a load that comes and goes: up to four streams, each with a time and a cost of its own. */
+function drawTraffic(
+  random: SeededRandom,
+  load: {
+    readonly rate: number;
+    readonly keys: number;
+    readonly nodes: number;
+    readonly fromS: number;
+    readonly seconds: number;
+    readonly moves: boolean;
+  },
+): TrafficOptions[] {
+  const { rate, nodes, fromS, seconds, moves } = load;
+  const distribution = random.pick(["even", "zipf"] as const);
+  const weights = Array.from({ length: nodes }, (_, node) => (node === 0 ? 9 * nodes : 1));
+  const isSkewed = nodes > 1 && chance(random) < 0.3;
+  const costs = random.pick(moves ? [[1], [2], [5]] : [[1], [1], [1, 2, 5], [1, 3, 10, 40]]);
+  return costs.map((cost, index) => {
+    const startMs = index === 0 ? 0 : random.below((seconds - fromS) * 900);
+    const restMs = (seconds - fromS) * 1_000 - startMs;
+    return {
+      rate: Math.max(rate / costs.length, 0.001),
+      keys: { count: load.keys, distribution },
+      cost,
+      ...(isSkewed ? { weights } : {}),
+      from: 1_000 * fromS + startMs,
+      until: 1_000 * fromS + startMs + (index === 0 ? restMs : random.between(100, restMs)),
+    };
+  });
+}

@@ -1,0 +1,33 @@
+// Each coordination keeps its promises in random scenarios of the simulator, under all kinds of faults.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { onlyLong, sized } from "../../support/size.ts";
+import { runSeed } from "./run-seed.ts";
+
+const SEEDS = sized(500, 8);
+/** A test has a time limit, so each runs a part of the seeds. */
+const SEEDS_IN_TEST = sized(50, 4);
+const checks = new Set<string>();
+
+for (let first = 1; first <= SEEDS; first += SEEDS_IN_TEST) {
+  const next = first + SEEDS_IN_TEST;
+  test(`seeds ${first} to ${next - 1}`, async () => {
+    for (let seed = first; seed < next; seed += 1) {
+      const finding = await runSeed(seed);
+      assert.equal(finding.wrong, undefined);
+      for (const check of finding.checks) checks.add(check);
+    }
+  });
+}
+
+test("the seeds exercised every check", { skip: onlyLong }, () => {
+  for (const coordination of ["local", "central", "hybrid", "gossip"]) {
+    for (const check of ["bound", "fairness", "answers"]) {
+      assert.ok(checks.has(`${coordination}, ${check}`), `${coordination} is judged by ${check}`);
+    }
+  }
+  for (const check of ["hybrid, memory", "gossip, memory", "gossip, convergence"]) {
+    assert.ok(checks.has(check), check);
+  }
+});

@@ -1,0 +1,76 @@
+// Floods on every port of a service with a heap of 256 MB, as in the chart's container of 512 MiB.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Redis } from "ioredis";
+import { hashToken } from "../../../packages/server/src/access/token.ts";
+import {
+  createGrpcClient,
+  createHttpClient,
+} from "../../../packages/server/test/service-support.ts";
+import { FLOODS, flood } from "../../support/floods.ts";
+import { freePort } from "../../support/free-port.ts";
+import { onlyLong } from "../../support/size.ts";
+import { startTidegate } from "../../support/tidegate-process.ts";
+
+/** Makes the metrics show the peak of the resident memory in place of its current size. */
+const SHOW_PEAK = `const usage = process.memoryUsage;
+  const rss = () => process.resourceUsage().maxRSS * 1024;
+  process.memoryUsage = Object.assign(() => ({ ...usage(), rss: rss() }), { rss });
+  process.constrainedMemory = () => 2 ** 29;`;
+const NODE_OPTIONS = [
+  "--max-old-space-size=256",
+  // Node chooses this size in a container of 512 MiB.
+  "--max-semi-space-size=2",
+  `--import=data:text/javascript,${encodeURIComponent(SHOW_PEAK)}`,
+];
+const CHECK = { policy: "api", key: "k" };
+const headers = { authorization: "Bearer good" };
+
+// Anonymous clients may do more than strangers, so they test the budget harder.
+test("trap 38: floods on all ports fit into 512 MiB, and a caller is served", {
+  skip: onlyLong,
+}, async (t) => {
+  const [resp, peers] = [await freePort(), await freePort()];
+  const service = await startTidegate(
+    `resp: { port: ${resp} }
+coordination: gossip
+peers: { port: ${peers}, members: ["127.0.0.1:${peers}"], secret: a-secret-of-this-test }
+access:
+  anonymous: { rights: [check] }
+  callers: { good: { tokenHash: "${hashToken("good")}", rights: [check] } }
+policies: { api: { limits: [{ algorithm: token-bucket, capacity: 1000, refill: 1/d }] } }`,
+    undefined,
+    undefined,
+    NODE_OPTIONS,
+  );
+  t.after(service.stop);
+  const { httpPort: http, grpcPort: grpc, adminPort: admin } = service;
+  const openRedis = () =>
+    new Redis({ port: resp, host: "127.0.0.1", password: "good", retryStrategy: () => null });
+  const pooled = openRedis();
+  t.after(() => pooled.disconnect());
+  await pooled.ping();
+  for (const [name, one] of Object.entries(FLOODS)) {
+    await t.test(`${one.port}: ${name}`, async (context) => {
+      const sockets = await flood(one, { http, grpc, admin, resp, peers }[one.port]);
+      const [redis, channel] = [openRedis(), createGrpcClient(grpc)];
+      context.after(() => {
+        for (const socket of sockets) socket.destroy();
+        redis.disconnect();
+        channel.close();
+      });
+      for (const client of [pooled, redis])
+        assert.match(String(await client.call("TIDEGATE.CHECK", "api", "k")), /^1,/);
+      assert.equal((await channel.call("CheckLimit", CHECK, headers)).allowed, true);
+      assert.equal(
+        (await createHttpClient(http)("POST", "/v1/check", CHECK, { headers })).status,
+        200,
+      );
+      assert.equal((await createHttpClient(peers)("GET", "/")).status, 400);
+      const { text } = await createHttpClient(admin)("GET", "/metrics");
+      const used = Number(/^rate_limiter_memory_used_ratio (.*)$/m.exec(text)?.[1]);
+      assert.ok(used < 1, `${used} of the container's memory`);
+    });
+  }
+});

@@ -1,0 +1,175 @@
+// Traps of a connection that must be replaced although Redis works: after a failover, an idle timeout, or a pause of
+// the process. Also a Cluster slot that stays in migration.
+
+import assert from "node:assert/strict";
+import { after, describe, type TestContext, test } from "node:test";
+import { Redis } from "ioredis";
+import { createClient } from "redis";
+import { createLimiter, fixedWindow, slidingLog, type Warning } from "tidegate";
+import { type RedisStoreOptions, redisStore } from "tidegate/redis";
+import { redisKey, slotOf } from "../../../packages/tidegate/src/stores/redis/key.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startFaultProxy } from "../../support/fault-proxy.ts";
+import { extendDeadlines, patient } from "../../support/patient.ts";
+import {
+  type RedisServer,
+  startRedis,
+  startRedisCluster,
+  withoutRedis,
+} from "../../support/redis-server.ts";
+import { startWatched } from "../../support/sentinel.ts";
+import { onlyLong } from "../../support/size.ts";
+
+after(extendDeadlines());
+
+const request = { policy: "api", key: "a" };
+
+function open(context: TestContext, options: RedisStoreOptions) {
+  const warnings: Warning[] = [];
+  const limiter = createLimiter({
+    store: redisStore(options),
+    telemetry: { warned: (warning) => void warnings.push(warning) },
+    policies: {
+      ...patient({ api: { limits: [fixedWindow({ limit: 100, window: "36500d" })] } }),
+      log: { limits: [slidingLog({ limit: 9, window: "1h" })] },
+    },
+  });
+  context.after(() => limiter.close());
+  const check = async (key = "a") => {
+    const { source, remaining } = await limiter.check({ ...request, key });
+    return `${source} ${remaining}`;
+  };
+  return { limiter, warnings, check };
+}
+
+/** Stops this process for a second. */
+const freeze = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_000);
+
+/** Closes the connections of all other clients, as `timeout` does. */
+const closeOthers = ({ client }: RedisServer) => client.call("CLIENT", "KILL", "TYPE", "normal");
+
+describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
+  test("trap 37: a process that wakes counts its first check, with every client", {
+    skip: onlyLong,
+  }, async (context) => {
+    const [server, cluster] = await Promise.all([startRedis(), startRedisCluster()]);
+    const ioredis = new Redis(server.port, { autoResendUnfulfilledCommands: false });
+    const redis = await createClient({ url: server.url })
+      .on("error", () => {})
+      .connect();
+    const all = [
+      { url: server.url },
+      { url: cluster.url },
+      { client: ioredis },
+      { client: redis },
+    ].map((options, index) => open(context, { ...options, prefix: `p${index}` }));
+    context.after(async () => {
+      ioredis.disconnect();
+      redis.destroy();
+      await Promise.all([server.stop(), cluster.stop()]);
+    });
+    for (const remaining of [99, 98, 97]) {
+      // In the Cluster, these keys are on different nodes.
+      const answers = await Promise.all(all.flatMap(({ check }) => [..."abcd"].map(check)));
+      assert.deepEqual(answers, new Array(16).fill(`store ${remaining}`));
+      if (remaining === 97) break;
+      for (const one of [server, ...cluster.nodes]) void closeOthers(one);
+      freeze();
+    }
+    assert.deepEqual(
+      all.flatMap(({ warnings }) => warnings),
+      [],
+    );
+  });
+
+  test("trap 37: also if the connection only fails with its next use", async (context) => {
+    const server = await startRedis();
+    let isDead = false;
+    const heard = () => {
+      if (isDead) proxy.disconnect();
+      isDead = false;
+    };
+    const proxy = await startFaultProxy({ target: server.port, heard });
+    const { check } = open(context, { url: `redis://127.0.0.1:${proxy.port}` });
+    context.after(() => Promise.all([proxy.stop(), server.stop()]));
+    assert.equal(await check(), "store 99");
+    freeze();
+    isDead = true;
+    assert.equal(await check(), "store 98");
+  });
+
+  test("trap 37: a check in the turn in which the connection closes is counted", async (context) => {
+    const server = await startRedis();
+    const { check } = open(context, { url: server.url });
+    context.after(() => server.stop());
+    for (let remaining = 99; remaining > 90; remaining -= 1) {
+      assert.equal(await check(), `store ${remaining}`);
+      await closeOthers(server);
+    }
+  });
+});
+
+describe("Sentinels", { skip: withoutRedis }, () => {
+  test("trap 36: the client leaves an old primary that still accepts writes", async (context) => {
+    const { master, replica, sentinel, url, stop } = await startWatched(60_000);
+    const { check, warnings } = open(context, { url });
+    context.after(stop);
+    assert.equal(await check(), "store 99");
+    await eventually(async () => {
+      assert.match(String(await sentinel.client.call("CLIENT", "LIST")), / sub=1 /);
+      assert.equal((await replica.client.keys("*{api:a}")).length, 1);
+    });
+    // The Sentinel cannot demote the old primary or close its connections, however long this test takes.
+    await master.client.call("ACL", "SETUSER", "default", "-slaveof", "-replicaof", "-client");
+    await eventually(() => sentinel.client.call("SENTINEL", "FAILOVER", "main"));
+    await eventually(() => assert.equal(warnings[0]?.code, "TIDEGATE_REDIS_FAILOVER"));
+    assert.match(warnings[0]!.message, new RegExp(`:${master.port} to 127.0.0.1:${replica.port}`));
+    assert.deepEqual([await check(), await check("b")], ["store 98", "store 99"]);
+    const counts = [master, replica].map(async ({ client }) => (await client.keys("*:b}")).length);
+    assert.deepEqual(await Promise.all(counts), [0, 1]);
+
+    await sentinel.client.call("ACL", "SETUSER", "default", "-subscribe");
+    const refused = open(context, { url });
+    await eventually(() => assert.match(refused.warnings[0]!.message, /\+subscribe/));
+  });
+
+  test("trap 36: an ioredis client that would miss a failover causes a warning", (context) => {
+    for (const failoverDetector of [false, true]) {
+      const sentinels = [{ host: "127.0.0.1", port: 1 }];
+      const client = new Redis({ sentinels, name: "main", lazyConnect: true, failoverDetector });
+      assert.deepEqual(
+        open(context, { client }).warnings.map(({ code }) => code),
+        failoverDetector ? [] : ["TIDEGATE_REDIS_MISSES_FAILOVERS"],
+      );
+    }
+  });
+});
+
+test("a slot that stays in migration is the reason in the log", {
+  skip: onlyLong || withoutRedis,
+}, async (context) => {
+  const cluster = await startRedisCluster();
+  const { limiter, warnings } = open(context, { url: cluster.url });
+  context.after(() => cluster.stop());
+  const slot = slotOf(redisKey("tidegate", "log", "a"));
+  const place = Math.floor((3 * slot) / 16_384);
+  const [from, to] = [cluster.nodes[place]!.client, cluster.nodes[(place + 1) % 3]!.client];
+  await to.call(
+    "CLUSTER",
+    "SETSLOT",
+    slot,
+    "IMPORTING",
+    String(await from.call("CLUSTER", "MYID")),
+  );
+  await from.call(
+    "CLUSTER",
+    "SETSLOT",
+    slot,
+    "MIGRATING",
+    String(await to.call("CLUSTER", "MYID")),
+  );
+  assert.equal((await limiter.check({ policy: "log", key: "a" })).source, "fail-open");
+  const { code, message } = await eventually(() => warnings[0] ?? assert.fail("no warning"));
+  assert.equal(code, "TIDEGATE_STORE_FAILED");
+  assert.match(message, /slot is moving.*TRYAGAIN/);
+});

@@ -1,0 +1,198 @@
+// Traps of a limiter that does not limit, and says nothing: before its first connection, without access to Redis, and
+// on a Redis that deletes counts.
+
+import assert from "node:assert/strict";
+import { connect, createServer, type Socket } from "node:net";
+import { describe, type TestContext, test } from "node:test";
+import { Redis } from "ioredis";
+import { createClient } from "redis";
+import { createLimiter, fixedWindow, type Warning } from "tidegate";
+import { type RedisStoreOptions, redisStore } from "tidegate/redis";
+import { eventually } from "../../support/eventually.ts";
+import { freePort } from "../../support/free-port.ts";
+import {
+  type RedisServer,
+  startRedis,
+  startRedisCluster,
+  withoutRedis,
+} from "../../support/redis-server.ts";
+import { onlyLong } from "../../support/size.ts";
+
+const limits = [fixedWindow({ limit: 100, window: "36500d" })];
+const request = { policy: "api", key: "a" };
+
+/** Opens a port whose connections lead to `target` after `open()`. */
+async function startGate(context: TestContext, target: number) {
+  const waiting: Socket[] = [];
+  const ends = new Set<Socket>();
+  const server = createServer((socket) => {
+    waiting.push(socket);
+    ends.add(socket.on("error", () => {}));
+  });
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  context.after(() => {
+    for (const end of ends) end.destroy();
+    server.close();
+  });
+  return {
+    port: (server.address() as { port: number }).port,
+    open() {
+      for (const socket of waiting.splice(0)) {
+        const other = connect(target, "127.0.0.1").on("error", () => {});
+        ends.add(other);
+        socket.pipe(other).pipe(socket);
+      }
+    },
+  };
+}
+
+/** Every kind of client. Each connects to a port. */
+const CLIENTS: Readonly<Record<string, (port: number, context: TestContext) => RedisStoreOptions>> =
+  {
+    url: (port) => ({ url: `redis://127.0.0.1:${port}` }),
+    "url of a Cluster": (port) => ({ url: `redis+cluster://127.0.0.1:${port}` }),
+    ioredis: (port, context) => {
+      const client = new Redis({ port });
+      context.after(() => client.disconnect());
+      return { client };
+    },
+    "ioredis, connected by the first call": (port, context) => {
+      const client = new Redis({ port, lazyConnect: true });
+      context.after(() => client.disconnect());
+      return { client };
+    },
+    "ioredis without a queue": (port, context) => {
+      const client = new Redis({ port, enableOfflineQueue: false });
+      context.after(() => client.disconnect());
+      return { client };
+    },
+    redis: (port, context) => {
+      const client = createClient({ url: `redis://127.0.0.1:${port}` });
+      client.on("error", () => {});
+      client.connect().catch(() => {});
+      context.after(() => client.destroy());
+      return { client };
+    },
+  };
+
+describe("a first check", { skip: withoutRedis }, () => {
+  for (const [name, optionsOf] of Object.entries(CLIENTS)) {
+    for (const coordination of ["central", "hybrid"] as const) {
+      test(`trap 23: is counted after a slow connection: ${name}, ${coordination}`, {
+        skip: coordination === "hybrid" && onlyLong,
+      }, async (context) => {
+        const isCluster = name.includes("Cluster");
+        const cluster = isCluster ? await startRedisCluster() : undefined;
+        const server = cluster === undefined ? await startRedis() : cluster.nodes[0]!;
+        context.after(() => (cluster ?? server).stop());
+        // A busy machine may still miss a deadline after that. So one of several attempts must succeed.
+        await eventually(async () => {
+          const gate = await startGate(context, server.port);
+          const limiter = createLimiter({
+            store: redisStore(optionsOf(gate.port, context)),
+            policies: { api: { limits, coordination } },
+          });
+          context.after(() => limiter.close());
+          const startedMs = performance.now();
+          const first = limiter.check(request);
+          await eventually(() => assert.ok(performance.now() - startedMs > 100));
+          gate.open();
+          assert.equal((await first).source, coordination === "central" ? "store" : "lease");
+        });
+      });
+    }
+  }
+});
+
+/** Collects the process warnings of Tidegate. On a busy machine, Redis may also be slow. */
+function collectWarnings(context: TestContext): Warning[] {
+  const warnings: Warning[] = [];
+  const add = ({ name, code = "", message }: Error & { code?: string }) => {
+    if (name !== "TidegateWarning" || /_(SLOW|FAILED)$/.test(code)) return;
+    warnings.push({ code, message });
+  };
+  process.on("warning", add);
+  context.after(() => void process.off("warning", add));
+  return warnings;
+}
+
+interface Mistake {
+  /** Returns the URL with the mistake. */
+  readonly urlOf: (server: RedisServer) => string | Promise<string>;
+  readonly reason: RegExp;
+  readonly repair: (server: RedisServer) => unknown;
+}
+
+const ACL = ["ACL", "SETUSER", "tidegate", "on", ">secret", "~tidegate:*"] as const;
+const MISTAKES: Readonly<Record<string, Mistake>> = {
+  password: {
+    urlOf: ({ url }) => url.replace("//", "//tidegate:wrong@"),
+    reason: /WRONGPASS/,
+    repair: ({ client }) =>
+      client.call("ACL", "SETUSER", "tidegate", "on", ">wrong", "~*", "+@all"),
+  },
+  "permission for TIME": {
+    async urlOf({ client, url }) {
+      await client.call(...ACL, "+@read", "+@write", "+eval", "+evalsha");
+      return url.replace("//", "//tidegate:secret@");
+    },
+    reason: /NOPERM|permission/,
+    repair: ({ client }) => client.call("ACL", "SETUSER", "tidegate", "+time"),
+  },
+};
+
+describe("a library without access to Redis", { skip: withoutRedis }, () => {
+  for (const [name, { urlOf, reason, repair }] of Object.entries(MISTAKES)) {
+    test(`trap 24: a wrong ${name} causes one warning, and its repair another`, async (context) => {
+      const warnings = collectWarnings(context);
+      const server = await startRedis();
+      context.after(() => server.stop());
+      const limiter = createLimiter({
+        store: redisStore({ url: await urlOf(server) }),
+        policies: { api: { limits } },
+      });
+      context.after(() => limiter.close());
+      for (let time = 0; time < 6; time += 1) {
+        assert.equal((await limiter.check(request)).source, "fail-open");
+      }
+      const [away] = await eventually(() => {
+        assert.equal(warnings.length, 1);
+        return warnings;
+      });
+      assert.equal(away!.code, "TIDEGATE_STORE_UNAVAILABLE");
+      assert.match(away!.message, reason);
+      await repair(server);
+      await eventually(async () => {
+        assert.equal((await limiter.check(request)).source, "store");
+        assert.equal(warnings.length, 2);
+      });
+      assert.equal(warnings[1]!.code, "TIDEGATE_STORE_BACK");
+    });
+  }
+
+  test("trap 24: a wrong address causes a warning after the first check", async (context) => {
+    const warnings = collectWarnings(context);
+    const url = `redis://127.0.0.1:${await freePort()}`;
+    const limiter = createLimiter({ store: redisStore({ url }), policies: { api: { limits } } });
+    context.after(() => limiter.close());
+    await limiter.check(request);
+    await eventually(() => assert.match(warnings[0]!.message, /ECONNREFUSED.*Check .* address/));
+  });
+});
+
+test("trap 27: a Redis that may evict limited keys causes one warning", {
+  skip: withoutRedis,
+}, async (context) => {
+  const warnings = collectWarnings(context);
+  const server = await startRedis({ args: ["--maxmemory-policy", "volatile-lru"] });
+  context.after(() => server.stop());
+  const store = redisStore({ url: server.url });
+  const limiter = createLimiter({ store, policies: { api: { limits } } });
+  context.after(() => limiter.close());
+  await eventually(async () => {
+    await limiter.check(request);
+    assert.equal(warnings.length, 1);
+  });
+  assert.equal(warnings[0]!.code, "TIDEGATE_REDIS_EVICTS");
+  assert.match(warnings[0]!.message, /volatile-lru.*Set maxmemory-policy to noeviction/);
+});

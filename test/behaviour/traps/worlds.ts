@@ -1,0 +1,132 @@
+// Limiters in memory and on a real Redis, both on a manual clock. The simulator has no real Redis, and these tests need
+// to choose calls and instants.
+
+import { after, before, describe } from "node:test";
+import {
+  calendarWindow,
+  createLimiter,
+  fixedWindow,
+  type Limit,
+  type Limiter,
+  leakyBucket,
+  memoryStore,
+  type PolicyOptions,
+  type Store,
+  slidingLog,
+  slidingWindow,
+  TidegateError,
+  tokenBucket,
+} from "tidegate";
+import { shareStore } from "tidegate/redis";
+import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
+import {
+  createServerClock,
+  type ManualClock,
+} from "../../../packages/tidegate/test/support/manual-clock.ts";
+import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
+import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+
+/** A store and its clock. */
+export interface World {
+  open(policies: Readonly<Record<string, PolicyOptions>>): Limiter;
+  /**
+   * Opens a limiter whose store calls take effect. While `isLost` returns true their responses are lost, so they
+   * reject.
+   */
+  openLossy(policies: Readonly<Record<string, PolicyOptions>>, isLost: () => boolean): Limiter;
+  /** Moves the clock forward, or back if negative. */
+  pass(milliseconds: number): Promise<void>;
+}
+
+/** Runs the tests in memory and on Redis. */
+export function inEveryWorld(name: string, tests: (world: World) => void): void {
+  describe(`${name}, in memory`, () => {
+    const clock = createServerClock();
+    const stores = () => memoryStore({ clock });
+    tests(worldOf(clock, stores, async () => {}));
+  });
+  describe(`${name}, in Redis`, { skip: withoutRedis }, () => {
+    const clock = createServerClock();
+    let server: RedisServer;
+    let opened = 0;
+    before(async () => {
+      server = await startRedis();
+      await setRedisClock(server, clock.now());
+    });
+    after(() => server.stop());
+    const stores = () => {
+      opened += 1;
+      return openManualRedis(server, clock, `world${opened}`);
+    };
+    tests(worldOf(clock, stores, async () => void (await setRedisClock(server, clock.now()))));
+  });
+}
+
+function worldOf(clock: ManualClock, createStore: () => Store, moved: () => Promise<void>): World {
+  const timer = { after: () => () => {} };
+  const open = (store: Store, policies: Readonly<Record<string, PolicyOptions>>) => {
+    return createLimiter({ store, clock, timer, policies });
+  };
+  return {
+    open: (policies) => open(createStore(), policies),
+    openLossy: (policies, isLost) => {
+      return open(bareStore(loseAnswers(createStore(), isLost)), policies);
+    },
+    async pass(milliseconds) {
+      clock.advanceMs(milliseconds);
+      await moved();
+    },
+  };
+}
+
+/** Wraps a store so that its calls take effect but their responses can be lost. */
+function loseAnswers(store: Store, isLost: () => boolean): Store {
+  const lossy = async <T>(answer: T | Promise<T>): Promise<T> => {
+    const lost = isLost();
+    const value = await answer;
+    if (lost) throw new TidegateError("STORE_UNAVAILABLE", "Redis gave no answer: lost on the way");
+    return value;
+  };
+  return shareStore({
+    decide: (...args) => lossy(Promise.resolve(store.decide(...args))),
+    run: (work) => lossy(store.run(work)),
+    split: (parts) => store.split(parts),
+    ping: () => store.ping(),
+    attach: (telemetry) => store.attach(telemetry),
+    detach: (telemetry) => store.detach(telemetry),
+  });
+}
+
+/** A limit of each algorithm for checks, and the longest time until it is as if never used. */
+export const ALGORITHMS: readonly {
+  readonly name: string;
+  readonly limitOf: (limit: number) => Limit;
+  readonly overMs: number;
+}[] = [
+  {
+    name: "token-bucket",
+    limitOf: (limit) => tokenBucket({ capacity: limit, refill: `${limit}/m` }),
+    overMs: 60_000,
+  },
+  {
+    name: "fixed-window",
+    limitOf: (limit) => fixedWindow({ limit, window: "1m" }),
+    overMs: 60_000,
+  },
+  {
+    name: "sliding-window",
+    limitOf: (limit) => slidingWindow({ limit, window: "1m" }),
+    overMs: 120_000,
+  },
+  { name: "sliding-log", limitOf: (limit) => slidingLog({ limit, window: "1m" }), overMs: 60_000 },
+  {
+    name: "leaky-bucket",
+    limitOf: (limit) => leakyBucket({ rate: `${limit}/m`, queue: limit - 1 }),
+    overMs: 60_000,
+  },
+  {
+    name: "calendar-window",
+    limitOf: (limit) => calendarWindow({ limit, per: "day" }),
+    overMs: 86_400_000,
+  },
+];

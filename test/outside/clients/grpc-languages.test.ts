@@ -1,0 +1,74 @@
+// The gRPC port, called by clients in Python and Java. Clients in Go are in grpc-clients.test.ts, and the tests of
+// packages/server use the one in Node.
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { test } from "node:test";
+import { PROTO_FILE, protobuf } from "../../../packages/server/test/service-support.ts";
+import { countedKey } from "../../../packages/tidegate/src/policy/counted-key.ts";
+import { startTidegate } from "../../support/tidegate-process.ts";
+
+const CONFIGURATION = `
+policies:
+  api:
+    limits:
+      - { algorithm: token-bucket, capacity: 5, refill: 1/365d }
+`;
+const CLIENTS = {
+  Python: ["python3", "test/outside/clients/client.py"],
+  Java: ["java", "test/outside/clients/client.java"],
+} as const;
+const CHECK = "tidegate.v1.RateLimiter/CheckLimits";
+const WATCH = "grpc.health.v1.Health/Watch";
+const [SERVING, NOT_SERVING] = ["CAE=", "CAI="];
+/** Long enough for a busy machine. */
+const PATIENT_MS = 200_000;
+
+const types = new protobuf.Root().loadSync(PROTO_FILE);
+
+function requestFor(keys: readonly string[]): string {
+  const type = types.lookupType("tidegate.v1.CheckLimitsRequest");
+  const requests = keys.map((key) => ({ policy: "api", key }));
+  return Buffer.from(type.encode({ requests }).finish()).toString("base64");
+}
+
+function keysIn(line: string): string[] {
+  const [response, status] = line.split(" ");
+  assert.equal(status, "OK", line);
+  const type = types.lookupType("tidegate.v1.CheckLimitsResponse");
+  const { decisions } = type.toObject(type.decode(Buffer.from(response!, "base64")));
+  return decisions.map(({ key }: { key: string }) => key);
+}
+
+for (const [language, [program, file]] of Object.entries(CLIENTS)) {
+  test(`a client in ${language} gets the answer to each call`, async (context) => {
+    const service = await startTidegate(CONFIGURATION);
+    context.after(() => service.stop());
+    const keys = Array.from({ length: 1_000 }, (_, index) => `${index}`.padEnd(1_000, "-"));
+    const calls = [
+      // More than HTTP/2 lets either side send before the other has read.
+      `${CHECK} ${PATIENT_MS} identity ${requestFor(keys)}`,
+      `${CHECK} ${PATIENT_MS} identity ${requestFor([""])}`,
+      `${WATCH} 100 identity `,
+      ...keys.map((key) => `${CHECK} ${PATIENT_MS} gzip ${requestFor([key])}`),
+      `${WATCH} ${PATIENT_MS} identity `,
+    ];
+    const client = spawn(program, [file, `127.0.0.1:${service.grpcPort}`], {
+      stdio: ["pipe", "pipe", "inherit"],
+    });
+    client.stdin.end(calls.join("\n"));
+    let output = "";
+    for await (const text of client.stdout.setEncoding("utf8")) {
+      output += text;
+      // The last call, which is Watch, has its first response.
+      if (output.endsWith(`OK\n${SERVING} `)) void service.drain();
+    }
+    const [large, wrong, late, ...rest] = output.trimEnd().split("\n");
+    const counted = keys.map(countedKey);
+    assert.deepEqual(keysIn(large!), counted);
+    assert.equal(wrong, "INVALID_ARGUMENT");
+    assert.match(late!, /DEADLINE_EXCEEDED$/);
+    assert.equal(rest.pop(), `${SERVING} ${NOT_SERVING} UNAVAILABLE`);
+    assert.deepEqual(rest.flatMap(keysIn), counted);
+  });
+}

@@ -1,0 +1,37 @@
+// Runs the commands of docs/languages.md: they generate a client in Python and one in Go, and call a service.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { cpSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { promisify } from "node:util";
+import { codeBlocks } from "../../support/code-blocks.ts";
+import { startTidegate } from "../../support/tidegate-process.ts";
+
+const YAML =
+  "policies: { login: { limits: [{ algorithm: token-bucket, capacity: 1, refill: 1/1d }] } }";
+const LINES = /^allowed, 0 left\ndenied, retry in \d{8} ms\n$/;
+const OUTPUTS = { curl: /^\{"allowed":true.*\{"allowed":false/s, python: LINES, go: LINES };
+/** grpcio-tools contains protoc. */
+const PROTOC = 'protoc() { python3 -m grpc_tools.protoc "$@"; }';
+const blocks = codeBlocks("docs/languages.md").filter(({ flags }) => flags.test !== undefined);
+
+for (const [index, [language, output]] of Object.entries(OUTPUTS).entries()) {
+  test(`the example in ${language} is allowed once, and then denied`, async (t) => {
+    const service = await startTidegate(YAML);
+    const cwd = mkdtempSync(join(tmpdir(), "tidegate-language-"));
+    t.after(() => service.stop());
+    t.after(() => rmSync(cwd, { recursive: true }));
+    cpSync("packages/server/proto", join(cwd, "proto"), { recursive: true });
+    if (language !== "curl") cpSync(`examples/${language}`, cwd, { recursive: true });
+    const code = blocks[index]!.code.replace(":8080", `:${service.httpPort}`).replace(
+      ":8081",
+      `:${service.grpcPort}`,
+    );
+    const script = [PROTOC, code, code.trim().split("\n").at(-1)].join("\n");
+    const env = { ...process.env, GOBIN: cwd, PATH: `${cwd}:${process.env.PATH}` };
+    assert.match((await promisify(execFile)("bash", ["-ec", script], { cwd, env })).stdout, output);
+  });
+}

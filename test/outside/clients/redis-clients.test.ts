@@ -1,0 +1,57 @@
+// Runs the programs of docs/redis-protocol.md: five Redis clients with their default options.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { createHash } from "node:crypto";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { promisify } from "node:util";
+import { codeBlocks } from "../../support/code-blocks.ts";
+import { freePort } from "../../support/free-port.ts";
+import { startTidegate } from "../../support/tidegate-process.ts";
+
+const TOKEN = "a-token-for-the-redis-clients";
+const HASH = createHash("sha256").update(TOKEN).digest("hex");
+const ACCESS = `access: { callers: { shop: { tokenHash: "sha256:${HASH}", rights: [check] } } }`;
+/** In the order of the page, each with the number of decisions that it prints. */
+const CLIENTS = [
+  ["ioredis", [process.execPath], "check.mjs", 1],
+  ["node-redis", [process.execPath], "check.mjs", 1],
+  ["redis-py", ["python3"], "check.py", 3],
+  ["go-redis", ["go", "run", "-mod=mod"], "check.go", 1],
+  ["Jedis", ["java"], "Check.java", 1],
+] as const;
+const FIRST_DECISION = /\[\s*1\W+100\W+99\W+0\W+100\W+0\W/g;
+
+const blocks = codeBlocks("docs/redis-protocol.md");
+const programs = blocks.filter(({ flags }) => flags.test?.includes("redis-clients"));
+const cwd = mkdtempSync(join(tmpdir(), "tidegate-redis-clients-"));
+const run = (program: string, ...args: string[]) => promisify(execFile)(program, args, { cwd });
+
+before(async () => {
+  assert.equal(programs.length, CLIENTS.length);
+  writeFileSync(
+    join(cwd, "go.mod"),
+    "module check\ngo 1.24\nrequire github.com/redis/go-redis/v9 v9.24.1\n",
+  );
+  await run("npm", "install", "--prefix", cwd, "--no-audit", "ioredis@6.2.0", "redis@6.4.0");
+});
+after(() => rmSync(cwd, { recursive: true }));
+
+for (const [index, [name, [program, ...args], file, decisions]] of CLIENTS.entries()) {
+  for (const hasToken of [false, true]) {
+    test(`${name} gets a decision ${hasToken ? "with" : "without"} a token`, async (context) => {
+      const port = String(await freePort());
+      const service = await startTidegate(
+        `${blocks[0]!.code.replace("8084", port)}\n${hasToken ? ACCESS : ""}`,
+      );
+      context.after(() => service.stop());
+      const address = `${hasToken ? `:${TOKEN}@` : ""}127.0.0.1:${port}`;
+      writeFileSync(join(cwd, file), programs[index]!.code.replace("127.0.0.1:8084", address));
+      const { stdout } = await run(program, ...args, file);
+      assert.equal(stdout.match(FIRST_DECISION)?.length, decisions, stdout);
+    });
+  }
+}

@@ -1,0 +1,126 @@
+// Opens the dashboard of a real service in Chromium. A test fails on any error in the page's console, which includes
+// violations of the content security policy, and on any request to another host.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { after, type TestContext } from "node:test";
+import axe from "axe-core";
+import { chromium, type Locator, type Page } from "playwright-core";
+import { startTidegate, type TidegateProcess } from "../../support/tidegate-process.ts";
+
+/** No unit comes back during a test. */
+export const POLICIES = `
+policies:
+  api:
+    nearLimit: 90%
+    limits: [{ algorithm: token-bucket, capacity: 3, refill: 1/d }]
+`;
+
+export const browser = await chromium.launch({
+  executablePath: execFileSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).trim(),
+});
+after(() => browser.close());
+
+export async function startNode(t: TestContext, yaml = POLICIES): Promise<TidegateProcess> {
+  const node = await startTidegate(yaml);
+  t.after(async () => {
+    // An open page would log the end of the service as an error.
+    await Promise.all(browser.contexts().map((context) => context.close()));
+    await node.stop();
+  });
+  return node;
+}
+
+export async function openDashboard(
+  t: TestContext,
+  node: TidegateProcess,
+  path = "",
+): Promise<Page> {
+  const page = await browser.newPage();
+  page.setDefaultTimeout(60_000);
+  const base = `http://127.0.0.1:${node.adminPort}/`;
+  const problems: string[] = [];
+  page.on("pageerror", (error) => problems.push(String(error.stack)));
+  page.on("request", (request) => {
+    if (!request.url().startsWith(base)) problems.push(`request to ${request.url()}`);
+  });
+  page.on("console", (message) => {
+    // Chromium logs each refusal of the API, also if the page handles it.
+    const isRefusal = message.location().url.startsWith(`${base}admin/v1/`);
+    if (message.type() === "error" && !isRefusal) problems.push(message.text());
+  });
+  t.after(async () => {
+    await page.close();
+    assert.deepEqual(problems, []);
+  });
+  await page.goto(`${base}#/${path}`);
+  return page;
+}
+
+export const visit = (page: Page, path: string) => page.goto(new URL(`#/${path}`, page.url()).href);
+
+/** Waits for a text. */
+export const see = (within: Page | Locator, text: string | RegExp) =>
+  within.getByText(text).first().waitFor();
+
+export const press = (within: Page | Locator, name: string) =>
+  within.getByRole("button", { name, exact: true }).first().click();
+
+/** Submits the open form. */
+export async function submit(page: Page, reason = "ticket 7"): Promise<void> {
+  await page.getByLabel("Reason").fill(reason);
+  await page.keyboard.press("Enter");
+}
+
+/** Submits the open form, and waits until the change is accepted. */
+export async function save(page: Page, reason?: string): Promise<void> {
+  await submit(page, reason);
+  await page.locator("dialog").waitFor({ state: "detached" });
+}
+
+/** Checks accessibility and width: light at 1,400 px, and dark at 400 px. */
+export async function assertUsable(page: Page): Promise<void> {
+  await page.evaluate(axe.source);
+  for (const [colorScheme, width] of [
+    ["dark", 400],
+    ["light", 1_400],
+  ] as const) {
+    await page.emulateMedia({ colorScheme });
+    await page.setViewportSize({ width, height: 900 });
+    const { violations } = await page.evaluate<axe.AxeResults>("axe.run({ preload: false })");
+    const found = violations.flatMap(({ nodes }) =>
+      nodes.map((node) => `${node.html}: ${node.failureSummary}`),
+    );
+    assert.deepEqual(found, [], `${page.url()}, ${colorScheme}: ${found}`);
+    const scrolls = await page
+      .locator("html, dialog")
+      .evaluateAll((all) => all.some((element) => element.scrollWidth > element.clientWidth));
+    assert.equal(scrolls, false, `${page.url()} scrolls sideways at ${width} px`);
+  }
+}
+
+/** Checks a key of the policy "api". Only a denial has a `problem`. */
+export async function check(node: TidegateProcess, key: string, cost = 1) {
+  const response = await fetch(`http://127.0.0.1:${node.httpPort}/v1/check`, {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify({ policy: "api", key, cost }),
+  });
+  return (await response.json()) as {
+    allowed: boolean;
+    limit: number;
+    problem: { instance: string };
+  };
+}
+
+/** Calls the admin API: PUT with a body, else GET. */
+export async function admin<T>(node: TidegateProcess, path: string, body?: object): Promise<T> {
+  const response = await fetch(`http://127.0.0.1:${node.adminPort}/admin/v1/${path}`, {
+    method: body ? "PUT" : "GET",
+    headers: { "content-type": "application/json" },
+    body: body ? JSON.stringify({ reason: "by the API", ...body }) : null,
+  });
+  const text = await response.text();
+  assert.ok(response.ok, text);
+  return JSON.parse(text);
+}

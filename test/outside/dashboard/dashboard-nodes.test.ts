@@ -1,0 +1,87 @@
+// The dashboard with several nodes, and while Redis is away.
+
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import { eventually } from "../../support/eventually.ts";
+import { freePort } from "../../support/free-port.ts";
+import { startRedis } from "../../support/redis-server.ts";
+import {
+  admin,
+  assertUsable,
+  check,
+  openDashboard,
+  POLICIES,
+  press,
+  save,
+  see,
+  startNode,
+  submit,
+  visit,
+} from "./dashboard-browser.ts";
+
+const onRedis = (url: string) => `${POLICIES}    deadline: 1s\nstore: ${url}\n`;
+
+/** Each function returns the files of three nodes. */
+const FILES = {
+  async "one Redis"(t: TestContext) {
+    const redis = await startRedis();
+    t.after(() => redis.stop());
+    return Array<string>(3).fill(onRedis(redis.url));
+  },
+  async gossip() {
+    const ports = new Set<number>();
+    while (ports.size < 3) ports.add(await freePort());
+    const members = JSON.stringify([...ports].map((port) => `127.0.0.1:${port}`));
+    const peers = `members: ${members}, secret: the-secret-of-this-test`;
+    return [...ports].map(
+      (port) => `${POLICIES}coordination: gossip\npeers: { ${peers}, port: ${port} }\n`,
+    );
+  },
+};
+
+for (const [name, createFiles] of Object.entries(FILES)) {
+  test(`three nodes with ${name} follow an undo in the dashboard`, async (t) => {
+    const nodes = await Promise.all((await createFiles(t)).map((yaml) => startNode(t, yaml)));
+    const allEnforce = (limit: number) =>
+      eventually(async () => {
+        for (const node of nodes) assert.equal((await check(node, "customer:42")).limit, limit);
+      });
+    const page = await openDashboard(t, nodes[2]!, "nodes");
+    await see(page, "3 nodes");
+    await see(page, name === "gossip" ? "3 of 3 reachable" : "redis://");
+    await assertUsable(page);
+    await visit(page, "changes");
+    await see(page, "No changes");
+    const limits = [{ algorithm: "token-bucket", capacity: 500, refill: "1/d" }];
+    await admin(nodes[0]!, "policies/api/overrides", { key: "customer:42", limits });
+    await allEnforce(500);
+    await press(page, "Undo");
+    await save(page);
+    await allEnforce(3);
+    await see(page, /^undone$/);
+
+    for (const node of nodes) await check(node, "greedy", 99);
+    await visit(page, "key?policy=api&key=greedy");
+    await see(page, "3 denials");
+  });
+}
+
+test("while Redis is away, a warning is on top and a refused form can be sent again", async (t) => {
+  let redis = await startRedis();
+  t.after(() => redis.stop());
+  const node = await startNode(t, onRedis(redis.url));
+  await eventually(async () => assert.equal((await check(node, "spent")).allowed, false));
+  await redis.stop();
+  const page = await openDashboard(t, node, "key?policy=api&key=spent");
+  await see(page, "earlier denial");
+  await visit(page, "key?policy=api&key=a");
+  await see(page, "counts are unknown");
+  await see(page.getByRole("alert"), "Degraded");
+  await press(page, "Block");
+  await submit(page);
+  await see(page.getByRole("dialog").getByRole("alert"), "Nothing was changed");
+  redis = await startRedis({ port: redis.port });
+  await see(page, "0 of 3 used");
+  await save(page);
+  assert.equal((await check(node, "a")).allowed, false);
+});

@@ -1,0 +1,320 @@
+// The pages and forms of the dashboard, on a single node.
+
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import { readFileSync, writeFileSync } from "node:fs";
+import { test } from "node:test";
+import type { Locator } from "playwright-core";
+import type { PolicyList } from "../../../packages/server/src/node/resources.ts";
+import { eventually } from "../../support/eventually.ts";
+import type { TidegateProcess } from "../../support/tidegate-process.ts";
+import {
+  admin,
+  assertUsable,
+  check,
+  openDashboard,
+  POLICIES,
+  press,
+  save,
+  see,
+  startNode,
+  submit,
+  visit,
+} from "./dashboard-browser.ts";
+
+const KEY = "customer:42";
+const KEY_PAGE = `key?policy=api&key=${KEY}`;
+
+const policyOf = async (node: TidegateProcess) =>
+  (await admin<PolicyList>(node, "policies")).policies[0]!;
+
+/** Uses up a key, and returns its first denial. */
+async function exhaust(node: TidegateProcess, key = KEY) {
+  await check(node, key, 3);
+  return check(node, key);
+}
+
+async function tabTo(target: Locator): Promise<void> {
+  await target.waitFor();
+  for (let presses = 0; presses < 40; presses += 1) {
+    if (await hasFocus(target)) return;
+    await target.page().keyboard.press("Tab");
+  }
+  assert.fail(`Tab does not reach ${target}`);
+}
+
+const hasFocus = (target: Locator) => target.evaluate((element) => element.matches(":focus"));
+
+test("a denied customer is found and gets a higher limit, by keyboard alone", async (t) => {
+  const node = await startNode(t);
+  const page = await openDashboard(t, node);
+  const enter = async (target: Locator, text: string) => {
+    await tabTo(target);
+    await page.keyboard.type(text);
+  };
+  await enter(page.getByLabel("Key or denial id"), "42\n");
+  await see(page, "This exact key");
+  await exhaust(node);
+  await enter(page.getByRole("link", { name: KEY }).first(), "\n");
+  await see(page, "3 of 3 used");
+  await see(page, /^Denied/);
+  const button = page.getByRole("button", { name: "Override limits" });
+  await enter(button, "\n");
+  await see(page.getByRole("dialog"), "exceeded");
+  await enter(page.getByLabel("Capacity"), "1,000");
+  await enter(page.getByLabel("Reason"), "ticket 7");
+  await enter(page.getByLabel("Author"), "Ada\n");
+  await see(page, "“ticket 7” · Ada (as local)");
+  await see(page, "3 of 1,000 used");
+  assert.ok(await hasFocus(button));
+  assert.equal((await check(node, KEY)).allowed, true);
+  assert.ok((await policyOf(node)).overrides[0]!.until, "an override ends by default");
+  await enter(page.getByRole("button", { name: "Block" }), "\n");
+  await see(page, "replaces the override “1,000 at once");
+});
+
+test("every page is accessible, fits a phone, and shows an odd key as text", async (t) => {
+  const node = await startNode(t);
+  const key = `<i>a&b=#?+%</i>\n${"W".repeat(170)}`;
+  const shown = key.replace("\n", "\\u{a}");
+  const { limits } = (await policyOf(node)).definition;
+  await admin(node, "policies/api", { definition: { limits, candidate: limits } });
+  await admin(node, "policies/api/overrides", { key, limits });
+  await exhaust(node, key);
+  const page = await openDashboard(t, node);
+  await page.locator("canvas").waitFor();
+  for (const [path, title, text] of [
+    ["", "Overview", shown],
+    ["policy?name=api", "api", "Long-run limit"],
+    ["policy?name=none", "Unknown policy", "all policies"],
+    ["search?key=WW", "Search", shown],
+    ["nodes", "Nodes", "memory"],
+    ["changes", "Changes", shown],
+  ] as const) {
+    await check(node, key);
+    await visit(page, path);
+    await eventually(async () => assert.equal(await page.title(), `${title} · Tidegate`));
+    await see(page, text);
+    await assertUsable(page);
+  }
+  await page.getByRole("link", { name: shown }).click();
+  await page.reload();
+  await see(page, "3 of 3 used");
+  await assertUsable(page);
+  await press(page, "Override limits");
+  await assertUsable(page);
+  await page.getByLabel("Unlimited").check();
+  await save(page);
+  assert.equal((await check(node, key, 99)).allowed, true);
+});
+
+test("the id of a denial finds its key, with and without its prefix", async (t) => {
+  const node = await startNode(t);
+  const { instance } = (await exhaust(node)).problem;
+  const page = await openDashboard(t, node);
+  for (const id of [instance, instance.replace("urn:tidegate:denial:", "")]) {
+    await page.getByLabel("Key or denial id").fill(` ${id} `);
+    await press(page, "Explain");
+    await see(page, "The denial with this id");
+    await see(page.locator("h1"), KEY);
+    await page.goBack();
+    await see(page, "Limited now");
+  }
+});
+
+test("a key that is counted by its hash is explained and overridden from a ranking", async (t) => {
+  const node = await startNode(t);
+  const page = await openDashboard(t, node);
+  const key = "long".repeat(100);
+  await exhaust(node, key);
+  await page.locator(".ranking a").click();
+  await see(page, "3 of 3 used");
+  await press(page, "Override limits");
+  await page.getByLabel("Capacity").fill("9");
+  await save(page);
+  assert.equal((await check(node, key)).limit, 9);
+});
+
+test("a key is reset, blocked and unblocked", async (t) => {
+  const node = await startNode(t);
+  await exhaust(node);
+  const page = await openDashboard(t, node, KEY_PAGE);
+  await press(page, "Reset");
+  await see(page, "cannot be undone");
+  await save(page);
+  await see(page, "0 of 3 used");
+  for (const unblock of ["Remove", "Undo"]) {
+    await press(page, "Block");
+    await save(page);
+    await see(page, /^Denied/);
+    assert.equal((await check(node, KEY)).allowed, false);
+    await press(page, unblock);
+    await save(page);
+    await see(page, "of 3 used");
+    assert.equal((await check(node, KEY)).allowed, true);
+  }
+  await page.getByLabel("Cost").fill("2");
+  await press(page, "Apply");
+  await see(page, /^Denied/);
+});
+
+test("an override for more than one key needs a confirmation", async (t) => {
+  const node = await startNode(t);
+  const page = await openDashboard(t, node, "key?policy=api&key=*");
+  await press(page, "Block");
+  await submit(page);
+  const confirmation = page.getByLabel("more than one key");
+  assert.ok(await hasFocus(confirmation));
+  await visit(page, "policy?name=api");
+  await press(page, "Add override");
+  for (const range of ["2001:db8::/32", "10.0.0.0/8"]) {
+    await page.getByLabel("Key, pattern").fill("orders/8");
+    await confirmation.waitFor({ state: "detached" });
+    await page.getByLabel("Key, pattern").fill(range);
+    await confirmation.check();
+  }
+  await page.getByLabel("Blocked").check();
+  await save(page);
+  assert.equal((await check(node, "10.1.2.3")).allowed, false);
+  assert.equal((await check(node, KEY)).allowed, true);
+  const { until } = (await policyOf(node)).overrides[0]!;
+  await press(page, "Edit");
+  await confirmation.check();
+  await save(page);
+  assert.equal((await policyOf(node)).overrides[0]!.until, until, "an edit keeps the end");
+});
+
+test("a candidate is tried, enforced, downloaded and reverted", async (t) => {
+  const node = await startNode(t);
+  const before = (await policyOf(node)).definition;
+  const page = await openDashboard(t, node, "policy?name=api");
+  await press(page, "Try a candidate");
+  await press(page, "Add a limit");
+  await page.getByLabel("Algorithm").last().selectOption("sliding-log");
+  await page.getByLabel("Limit", { exact: true }).fill("1");
+  await page.getByLabel("Window", { exact: true }).fill("soon");
+  await press(page, "Remove");
+  await submit(page);
+  await see(page.getByRole("alert"), /window.*soon/);
+  await page.getByLabel("Window", { exact: true }).fill("1d");
+  await save(page);
+  assert.equal((await check(node, KEY, 2)).allowed, true);
+  await see(page, "would have denied 1 request");
+  await press(page, "Enforce");
+  await save(page);
+  const limits = [{ algorithm: "sliding-log", limit: 1, window: "1d" }];
+  assert.deepEqual((await policyOf(node)).definition, { ...before, limits });
+  await visit(page, "");
+  const [download] = await Promise.all([
+    page.waitForEvent("download"),
+    press(page, "Download as YAML"),
+  ]);
+  assert.match(readFileSync(await download.path(), "utf8"), /sliding-log/);
+  await page.goBack();
+  await see(page, "Try a candidate");
+  await press(page, "Revert to file");
+  await save(page);
+  assert.deepEqual((await policyOf(node)).definition, before);
+});
+
+test("the form of a policy keeps every option of every algorithm", async (t) => {
+  const node = await startNode(t);
+  const page = await openDashboard(t, node, "policy?name=api");
+  const windows = ["fixed-window", "sliding-window", "sliding-log"];
+  for (const limits of [
+    [
+      { algorithm: "token-bucket", capacity: 5, refill: "2/s", soft: true, name: "7" },
+      {
+        algorithm: "calendar-window",
+        limit: 9,
+        per: "month",
+        startsOn: 15,
+        timeZone: "Asia/Tokyo",
+      },
+      { algorithm: "concurrency", limit: 2, lease: "30s" },
+      ...windows.map((algorithm) => ({ algorithm, limit: 4, window: "1h", soft: true })),
+    ],
+    [
+      { algorithm: "leaky-bucket", rate: "5/s", queue: 0 },
+      { algorithm: "burst", rate: "10/s", upTo: "20/s", for: "5s" },
+    ],
+  ]) {
+    const { revision } = await admin<PolicyList>(node, "policies");
+    await admin(node, "policies/api", { definition: { limits, shadow: true }, revision });
+    const { definition, summary } = await policyOf(node);
+    await see(page, summary);
+    await press(page, "Edit limits");
+    await save(page);
+    assert.deepEqual((await policyOf(node)).definition, definition);
+  }
+});
+
+test("an open form keeps its input and focus, and does not overwrite another admin", async (t) => {
+  const node = await startNode(t);
+  const page = await openDashboard(t, node, KEY_PAGE);
+  await press(page, "Override limits");
+  const capacity = page.getByLabel("Capacity");
+  await capacity.fill("77");
+  await admin(node, "policies/api/overrides", { key: KEY, blocked: true, author: "Grace" });
+  await see(page, "Grace");
+  assert.deepEqual([await capacity.inputValue(), await hasFocus(capacity)], ["77", true]);
+  await submit(page);
+  await see(page.getByRole("alert"), "changed by Grace");
+  assert.equal((await check(node, KEY)).allowed, false);
+  await page.keyboard.press("Escape");
+  await capacity.waitFor({ state: "detached" });
+});
+
+test("a ranking pauses while it has the focus", async (t) => {
+  const node = await startNode(t);
+  const page = await openDashboard(t, node);
+  await exhaust(node);
+  await page.getByRole("link", { name: KEY }).focus();
+  await exhaust(node, "newcomer");
+  await see(page.locator(".tiles"), /^4$/);
+  assert.deepEqual(await page.locator(".ranking a").allTextContents(), [KEY]);
+  await page.getByLabel("Key or denial id").focus();
+  await see(page, "newcomer");
+});
+
+test("only a token with the admin right signs in", async (t) => {
+  const tokenOf = (right: string) => `${right}-0123456789abcdef0123456789abcdef`;
+  const callers = ["admin", "check"].map((right) => {
+    const hash = createHash("sha256").update(tokenOf(right)).digest("hex");
+    return `team-${right}: { tokenHash: "sha256:${hash}", rights: [${right}] }`;
+  });
+  const node = await startNode(t, `${POLICIES}access: { callers: { ${callers.join(", ")} } }`);
+  const page = await openDashboard(t, node, KEY_PAGE);
+  const signIn = async (right: string) => {
+    await page.getByLabel("Token").fill(tokenOf(right));
+    await Promise.all([page.waitForEvent("load"), press(page, "Sign in")]);
+  };
+  await signIn("unknown");
+  await see(page.getByRole("alert"), "token");
+  await signIn("check");
+  await see(page.getByRole("alert"), /team-check.*admin/);
+  await assertUsable(page);
+  await signIn("admin");
+  await press(page, "Block");
+  await save(page);
+  await see(page, "“ticket 7” · team-admin");
+  assert.deepEqual(await page.context().storageState(), { cookies: [], origins: [] });
+  await press(page, "Sign out");
+  await page.getByLabel("Token").waitFor();
+});
+
+test("a wrong file and a lost connection show on top until they end", async (t) => {
+  const node = await startNode(t);
+  const page = await openDashboard(t, node);
+  const alert = page.getByRole("alert");
+  writeFileSync(node.file, POLICIES.replace("capacity: 3", "capacity: many"));
+  await see(alert, /tidegate\.yaml:5:\d+.*capacity/s);
+  await assertUsable(page);
+  writeFileSync(node.file, POLICIES.replace("capacity: 3", "capacity: 8"));
+  await see(page, "8 at once");
+  await alert.waitFor({ state: "detached" });
+  await page.context().setOffline(true);
+  await see(alert, "out of date");
+  await page.context().setOffline(false);
+  await alert.waitFor({ state: "detached" });
+});

@@ -1,0 +1,109 @@
+// compose.yaml and the settings that it mounts: Compose accepts them, and all that they name exists.
+
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { existsSync } from "node:fs";
+import { test } from "node:test";
+import { parse } from "yaml";
+import { TIDEGATE_COMMAND } from "../../support/tidegate-process.ts";
+import { ROOT, read } from "../../tidy/repository-files.ts";
+
+interface Service {
+  readonly image: string;
+  readonly command?: string;
+  readonly environment?: Readonly<Record<string, string>>;
+  readonly healthcheck?: object;
+  readonly ports?: readonly { readonly host_ip?: string; published: string; target: number }[];
+  readonly volumes?: readonly { readonly type: string; source: string; target: string }[];
+  readonly [key: string]: unknown;
+}
+
+const { status, stdout, stderr } = spawnSync("cmd", ["-format", "json", "compose.yaml"], {
+  cwd: ROOT,
+  encoding: "utf8",
+});
+assert.equal(status, 0, `Compose refuses the file: ${stderr}`);
+const services: Record<string, Service> = JSON.parse(stdout).services;
+const files = Object.values(services)
+  .flatMap(({ volumes = [] }) => volumes.filter(({ type }) => type === "bind"))
+  .map(({ source, target }) => {
+    return { source: target === "/etc/tidegate" ? `${source}/tidegate.yaml` : source, target };
+  });
+
+/** The ports that the images listen on. */
+const dockerfile = read("Dockerfile");
+const tidegatePorts = /^EXPOSE (.+)$/m.exec(dockerfile)![1]!.split(" ").map(Number);
+const PORTS: Readonly<Record<string, readonly number[]>> = {
+  "tidegate-1": tidegatePorts,
+  "tidegate-2": tidegatePorts,
+  valkey: [6379],
+  prometheus: [9090],
+  grafana: [3000],
+  load: [],
+};
+
+test("each service is limited in rights and memory, and watched", () => {
+  assert.deepEqual(Object.keys(services).sort(), Object.keys(PORTS).sort());
+  assert.match(dockerfile, /^HEALTHCHECK /m);
+  for (const [name, service] of Object.entries(services)) {
+    assert.match(service.image, /^[a-z/]+:v?\d+\.\d+\.\d+$/, name);
+    assert.equal(service.read_only, true, name);
+    assert.deepEqual(service.cap_drop, ["ALL"], name);
+    assert.ok(service.mem_limit, name);
+    const isOurs = service.image.startsWith("tidegate:");
+    const hasOwnCheck = service.healthcheck !== undefined;
+    assert.equal(hasOwnCheck, !name.startsWith("tidegate"), `${name} has one health check`);
+    const policy = name === "tidegate-1" ? "build" : "never";
+    assert.equal(service.pull_policy, isOurs ? policy : undefined, `${name} is never downloaded`);
+    assert.equal(service.build !== undefined, policy === "build", name);
+    assert.equal(service.restart, name === "load" ? undefined : "unless-stopped", name);
+  }
+});
+
+test("each mounted file exists, and settings name mounted files only", () => {
+  for (const { source } of files) assert.ok(existsSync(source), source);
+  const targets = files.map(({ target }) => target);
+  const { rule_files: rules } = parse(read("deploy/compose/prometheus.yaml"));
+  const { providers } = parse(read("deploy/compose/grafana-dashboards.yaml"));
+  assert.ok(targets.includes(`/etc/prometheus/${rules[0]}`));
+  assert.ok(targets.some((target) => target.startsWith(`${providers[0].options.path}/`)));
+});
+
+test("published ports are those of the service, and only this machine reaches them", () => {
+  const published = Object.entries(services).flatMap(([name, { ports = [] }]) => {
+    for (const { host_ip: host, target } of ports) {
+      assert.equal(host, "127.0.0.1", name);
+      assert.ok(PORTS[name]!.includes(target), `${name} has no port ${target}`);
+    }
+    return ports.map((port) => port.published);
+  });
+  assert.equal(new Set(published).size, published.length);
+});
+
+test("each address in the settings is a port of a service", () => {
+  const texts = files.map(({ source }) => read(source.slice(ROOT.length)));
+  const commands = Object.values(services).map(({ command = "" }) => command);
+  const names = Object.keys(PORTS).join("|");
+  const addresses = [...texts, ...commands].flatMap((text) => [
+    ...String(text).matchAll(new RegExp(`\\b(${names}):(\\d+)\\b`, "g")),
+  ]);
+  assert.ok(addresses.length >= 6);
+  for (const [address, name, port] of addresses)
+    assert.ok(PORTS[name!]!.includes(Number(port)), address);
+});
+
+test("the page that Grafana opens is the dashboard", () => {
+  const { uid } = JSON.parse(read("deploy/helm/monitoring/dashboard.json"));
+  assert.equal(services.grafana!.environment!.GF_USERS_HOME_PAGE, `/d/${uid}`);
+});
+
+test("the services accept their settings: checks are open, and there is an admin", () => {
+  const file = "deploy/compose/tidegate.yaml";
+  const check = spawnSync(process.execPath, [TIDEGATE_COMMAND, "config", "check", file], {
+    env: services["tidegate-1"]!.environment,
+    cwd: ROOT,
+    encoding: "utf8",
+  });
+  assert.equal(check.status, 0, check.stderr);
+  assert.match(check.stdout, /anonymous: check, hold for all.*\n +admin: check, hold, admin/);
+});

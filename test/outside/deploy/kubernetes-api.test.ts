@@ -1,0 +1,47 @@
+// Follows docs/kubernetes.md on a real API server. It has no nodes, so it stores the objects and starts no pod.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { codeBlocks } from "../../support/code-blocks.ts";
+import { eventually } from "../../support/eventually.ts";
+import { followPage } from "../../support/follow-page.ts";
+import { ROOT } from "../../tidy/repository-files.ts";
+
+const PAGE = "docs/kubernetes.md";
+const TLS = `${ROOT}test/fixtures/tls/nodes`;
+const OWN_CLUSTER = 'unset $(compgen -e HELM_); export HOME="$PWD" KUBECONFIG="$PWD/kubeconfig"\n';
+const START = `
+cp "${TLS}/certificate.pem" server.pem
+cp "${TLS}/key.pem" server-key.pem
+echo secret,admin,1,system:masters > tokens.csv
+kubectl config set-cluster test --server https://127.0.0.1:8090 --certificate-authority "${TLS}/ca.pem"
+kubectl config set-credentials admin --token secret
+kubectl config set-context test --cluster test --user admin
+kubectl config use-context test
+etcd=http://127.0.0.1:8091
+etcd --listen-client-urls $etcd --advertise-client-urls $etcd --listen-peer-urls http://127.0.0.1:8092 &
+kube-apiserver --etcd-servers $etcd --bind-address 127.0.0.1 --secure-port=8090 --token-auth-file tokens.csv \
+  --advertise-address 192.0.2.1 --tls-cert-file server.pem --tls-private-key-file server-key.pem \
+  --service-account-issuer test --service-account-key-file server.pem --disable-admission-plugins ServiceAccount \
+  --service-account-signing-key-file server-key.pem`;
+
+/** Keeps the calls of Helm and kubectl. If a call would wait for a pod, kubectl only parses its options. */
+function withoutPods(code: string): string {
+  const calls = code.replaceAll("\\\n", "").match(/^(helm|kubectl) [^>\n]*/gm) ?? [];
+  return calls.join("\n").replace(/(rollout status|port-forward|--watch).*/g, "$& --help");
+}
+
+test("an API server accepts the commands of the page", () =>
+  followPage(PAGE, async (terminal, block) => {
+    const run = (code: string) => terminal.run(OWN_CLUSTER + code);
+    terminal.linkRepository();
+    await terminal.start(OWN_CLUSTER + START, "8090");
+    await eventually(() => run("kubectl get service kubernetes"), undefined, 500);
+    await terminal.write("my-values.yaml", block("trialValkey"));
+    for (const { language, flags, code } of codeBlocks(PAGE)) {
+      // Step 4 repeats the command of step 2 before it rolls back.
+      if (code.includes("--tail")) await run(withoutPods(block("--install")));
+      if (language === "sh") await run("untested" in flags ? withoutPods(code) : block(code));
+    }
+    assert.match(await run("kubectl get deployment tidegate -o wide"), /registry\.example\.com/);
+  }));

@@ -1,0 +1,321 @@
+// The Helm chart and deploy/kubernetes.yaml: Helm and kubeconform accept them, and their parts fit each other.
+
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { parse, parseAllDocuments } from "yaml";
+import { inDirectory } from "../../../packages/server/test/config/support.ts";
+import { startTidegate, TIDEGATE_COMMAND } from "../../support/tidegate-process.ts";
+import { ROOT, read } from "../../tidy/repository-files.ts";
+import { brokenReferences, type KubernetesObject } from "./kubernetes-references.ts";
+
+const SCHEMAS = "test/outside/deploy/schemas/kubernetes.json";
+const REDIS = ["--set", "counts.redisSecret=my-redis"];
+const POLICIES =
+  "policies: { api: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] } }\n";
+const CALLERS = "access: { callers: { shop: { tokenVariable: SHOP_TOKEN, rights: check } } }";
+const config = (text: string) => ["--set-json", `config=${JSON.stringify(POLICIES + text)}`];
+const SECURE = [
+  ...[
+    "--set",
+    "counts.gossipSecret=my-peers,changes.volumeClaim=my-claim,monitoring.serviceMonitor=true",
+  ],
+  ...["--set", "access.tokenSecret=my-tokens,access.tlsSecret=my-tls,access.clientCaSecret=my-tls"],
+  ...config(`${CALLERS}\ntls: { clientCertificate: optional }`),
+];
+/** Files for the keys of the Secret my-tls. */
+const TLS_FILES = { "tls.crt": "certificate.pem", "tls.key": "key.pem", "ca.crt": "ca.pem" };
+
+/** Ways to install the chart. */
+const OPTIONS: Readonly<Record<string, readonly string[]>> = {
+  "a Redis whose address is in a Secret": REDIS,
+  "the address of a Redis": ["--set", "counts.redisUrl=redis://:hunter2@redis:6379"],
+  gossip: ["--set", "counts.gossipSecret=my-peers"],
+  "a trial Valkey": ["--set", "counts.trialValkey=true"],
+  "tokens, mutual TLS and a volume for changes": SECURE,
+  "the Redis protocol": [...REDIS, ...config("resp: { port: 8084 }")],
+  "a Redis with mutual TLS": [
+    ...REDIS,
+    "--set",
+    "counts.redisCaSecret=my-tls,counts.redisTlsSecret=my-tls",
+  ],
+  "variables, annotations and no user id": [
+    ...REDIS,
+    ...["--set-json", 'env=[{"name":"TIDEGATE_LOG_LEVEL","value":"warn"}]'],
+    ...["--set-json", 'podAnnotations={"team":"edge","prometheus.io/scrape":"false"}'],
+    ...["--set", "userId=null"],
+  ],
+  "no autoscaling": [...REDIS, "--set", "autoscaling.enabled=false"],
+  "all monitoring": [
+    ...REDIS,
+    ..."serviceMonitor alerts dashboard"
+      .split(" ")
+      .flatMap((name) => ["--set", `monitoring.${name}=true`]),
+    ...["--set", "monitoring.labels.release=prometheus"],
+  ],
+  "settings of the pods, and clients from everywhere": [
+    ...REDIS,
+    ...["--set-json", 'pod={"nodeSelector":{"pool":"edge"},"imagePullSecrets":[{"name":"r"}]}'],
+    ...["--set-json", "clients=[]"],
+  ],
+};
+
+function run(command: string, args: readonly string[], input = "", env = process.env) {
+  const result = spawnSync(command, args, { cwd: ROOT, encoding: "utf8", input, env });
+  assert.equal(result.error, undefined);
+  return result;
+}
+
+/** Renders the chart as Helm would install it. */
+function render(args: readonly string[], release = "tidegate"): string {
+  const { status, stdout, stderr } = run("helm", ["template", release, "deploy/helm", ...args]);
+  assert.equal(status, 0, stderr);
+  return stdout;
+}
+
+function objectsOf(yaml: string): KubernetesObject[] {
+  return parseAllDocuments(yaml).map((document) => document.toJS() as KubernetesObject);
+}
+
+function find(objects: readonly KubernetesObject[], kind: string, name = "tidegate") {
+  const found = objects.find((one) => one.kind === kind && one.metadata.name === name);
+  assert.ok(found, `there is a ${kind} ${name}`);
+  return found;
+}
+
+interface Variable {
+  readonly name: string;
+  readonly value?: string;
+  readonly valueFrom?: { readonly secretKeyRef?: { readonly key: string } };
+}
+
+/** The variables that a pod gets: those of the image and of the Deployment, with values for the user's Secrets. */
+function environmentOf(objects: readonly KubernetesObject[]): Record<string, string> {
+  const secrets: Record<string, string> = {
+    url: "rediss://redis:6379",
+    secret: "0123456789abcdef",
+  };
+  const { env, envFrom, volumeMounts } = find(objects, "Deployment").spec.template.spec
+    .containers[0]!;
+  const mounted = new Map<string | undefined, string>();
+  for (const [key, file] of Object.entries(TLS_FILES)) {
+    for (const { mountPath } of volumeMounts)
+      mounted.set(`${mountPath}/${key}`, `test/fixtures/tls/nodes/${file}`);
+  }
+  const own = Object.fromEntries(
+    env.map(({ name, value, valueFrom }: Variable) => [
+      name,
+      mounted.get(value) ?? value ?? secrets[valueFrom?.secretKeyRef?.key ?? ""] ?? "10.0.0.1",
+    ]),
+  );
+  return { TIDEGATE_HOST: "::", ...(envFrom && { SHOP_TOKEN: secrets.secret }), ...own };
+}
+
+test("clients reach resp.port through the Service and the NetworkPolicy", () => {
+  const objects = objectsOf(render(OPTIONS["the Redis protocol"]!));
+  assert.match(JSON.stringify(find(objects, "Service")), /"port":8084,"targetPort":"resp"/);
+  assert.match(JSON.stringify(find(objects, "NetworkPolicy")), /"port":"resp"/);
+});
+
+test("the files for Redis, variables, annotations and the user id reach the pods", () => {
+  const secure = environmentOf(objectsOf(render(OPTIONS["a Redis with mutual TLS"]!)));
+  const files = ["CA", "CERT", "KEY"].map((name) => secure[`TIDEGATE_REDIS_TLS_${name}`]);
+  assert.match(files.join(), /nodes\/ca\.pem,.*nodes\/certificate\.pem,.*nodes\/key\.pem$/);
+  const yaml = render(OPTIONS["variables, annotations and no user id"]!);
+  assert.equal(environmentOf(objectsOf(yaml)).TIDEGATE_LOG_LEVEL, "warn");
+  assert.match(yaml, /prometheus.io\/scrape: "false"\n +team: edge\n/);
+  assert.doesNotMatch(yaml, /runAsUser|runAsGroup|fsGroup/);
+  assert.match(render([...REDIS, "--set-json", "userId=1000660000"]), /runAsUser: 1000660000\n/);
+});
+
+test("a chart that is not enabled creates nothing, and needs no settings", () => {
+  assert.equal(render([...OPTIONS["all monitoring"]!, "--set", "enabled=false"]).trim(), "");
+  assert.equal(render(["--set", "enabled=false"]).trim(), "");
+});
+
+test("helm lint has no complaint", () => {
+  const { status, stdout, stderr } = run("helm", ["lint", "--strict", "deploy/helm"]);
+  assert.equal(status, 0, stdout + stderr);
+  assert.doesNotMatch(stdout, /WARNING|ERROR/);
+});
+
+for (const [name, args] of Object.entries(OPTIONS)) {
+  test(`with ${name}: all objects are valid, and refer to each other correctly`, () => {
+    const yaml = render(args);
+    const check = ["-strict", "-schema-location", SCHEMAS];
+    const { status, stdout } = run("kubeconform", check, yaml);
+    assert.equal(status, 0, stdout);
+    assert.deepEqual(
+      brokenReferences(objectsOf(yaml), ["my-redis", "my-peers", "my-tokens", "my-tls"]),
+      [],
+    );
+  });
+
+  test(`with ${name}: pods accept their settings`, async () => {
+    const objects = objectsOf(render(args));
+    const { "tidegate.yaml": text = "" } = find(objects, "ConfigMap").data!;
+    await inDirectory({ "tidegate.yaml": text }, async (directory) => {
+      const command = [TIDEGATE_COMMAND, "config", "check", `${directory}/tidegate.yaml`];
+      const env = { PATH: process.env.PATH, ...environmentOf(objects) };
+      const { status, stderr } = run(process.execPath, command, "", env);
+      assert.deepEqual({ status, stderr }, { status: 0, stderr: "" });
+    });
+  });
+}
+
+test("a reference without a target is found", () => {
+  const yaml = render(OPTIONS["a trial Valkey"]!)
+    .replace("name: grpc, containerPort", "name: rpc, containerPort")
+    .replace("valkey:6379", "valkey:6380")
+    .replace("serviceAccountName: tidegate", "serviceAccountName: other")
+    .replace(
+      "matchLabels:\n      app.kubernetes.io/name: valkey",
+      "matchLabels: { app: valkey }\n#",
+    );
+  assert.deepEqual(brokenReferences(objectsOf(yaml), []).sort(), [
+    "Deployment/tidegate/spec/template/spec/containers/0/env/0/value",
+    "Deployment/tidegate/spec/template/spec/serviceAccountName",
+    "NetworkPolicy/tidegate-valkey/spec/podSelector/matchLabels",
+    "NetworkPolicy/tidegate/spec/ingress/0/ports/1/port",
+    "Service/tidegate-headless/spec/ports/0/targetPort",
+    "Service/tidegate/spec/ports/1/targetPort",
+  ]);
+});
+
+test("deploy/kubernetes.yaml is what `npm run manifests` writes", async () => {
+  await inDirectory({}, async (directory) => {
+    const file = `${directory}/kubernetes.yaml`;
+    const { status, stderr } = run(process.execPath, ["scripts/manifests.mjs", file]);
+    assert.equal(status, 0, stderr);
+    assert.equal(read("deploy/kubernetes.yaml"), readFileSync(file, "utf8"));
+  });
+});
+
+test("a long release name makes no name that Kubernetes refuses", () => {
+  const objects = objectsOf(render(OPTIONS.gossip!, "r".repeat(53)));
+  const names = objects.map(({ metadata }) => metadata.name);
+  assert.deepEqual(
+    names.filter((name) => !/^[a-z][a-z0-9-]{0,61}[a-z0-9]$/.test(name)),
+    [],
+  );
+});
+
+test("the settings in docs/kubernetes.md are accepted", async () => {
+  const blocks = read("docs/kubernetes.md").matchAll(/^```yaml [^\n]*\n(.*?)^```/gms);
+  const files = Object.fromEntries([...blocks].map(([, text], index) => [`${index}.yaml`, text!]));
+  await inDirectory(files, async (directory) => {
+    const objects = objectsOf(
+      render(Object.keys(files).flatMap((name) => ["-f", `${directory}/${name}`])),
+    );
+    find(objects, "Deployment", "tidegate-valkey");
+    find(objects, "ServiceMonitor");
+  });
+});
+
+test("the autoscaler has a metric, a target and a range", () => {
+  const { spec } = find(objectsOf(render(REDIS)), "HorizontalPodAutoscaler");
+  const target = { type: "AverageValue", averageValue: "700m" };
+  assert.deepEqual(spec.metrics, [{ type: "Resource", resource: { name: "cpu", target } }]);
+  assert.deepEqual([spec.minReplicas, spec.maxReplicas], [3, 10]);
+});
+
+test("the address of a Redis stands in its Secret only", () => {
+  const objects = objectsOf(render(OPTIONS["the address of a Redis"]!));
+  const holders = objects.filter((one) => JSON.stringify(one).includes("hunter2"));
+  assert.deepEqual(
+    holders.map(({ kind }) => kind),
+    ["Secret"],
+  );
+});
+
+test("new limits and callers keep the pods; other settings and variables start new ones", () => {
+  const pods = (...args: string[]) => {
+    const all = ["--set", "counts.redisUrl=redis://a,access.tokenSecret=my-tokens", ...args];
+    return JSON.stringify(find(objectsOf(render(all)), "Deployment").spec.template);
+  };
+  const before = pods();
+  assert.equal(pods(...config(CALLERS.replace("tokenVariable", "tokenHash"))), before);
+  assert.notEqual(pods(...config(CALLERS)), before);
+  assert.notEqual(pods(...config("defaultPolicy: api")), before);
+  assert.notEqual(pods("--set", "counts.redisUrl=redis://b"), before);
+});
+
+test("with TLS, probes and scrapes use HTTPS", () => {
+  const objects = objectsOf(render(SECURE));
+  const [container] = find(objects, "Deployment").spec.template.spec.containers;
+  for (const probe of ["startup", "liveness", "readiness"])
+    assert.equal(container[`${probe}Probe`].httpGet.scheme, "HTTPS");
+  assert.equal(find(objects, "ServiceMonitor").spec.endpoints[0].scheme, "https");
+});
+
+test("pods can write the file of changes that the image names", () => {
+  const mountPath = /^ENV TIDEGATE_CHANGES_FILE=(.*)\//m.exec(read("Dockerfile"))![1];
+  const { containers } = find(objectsOf(render(OPTIONS.gossip!)), "Deployment").spec.template.spec;
+  assert.deepEqual(containers[0].volumeMounts[1], { name: "changes", mountPath });
+});
+
+test("a service answers the probes, and has time to stop", async () => {
+  const objects = objectsOf(render(REDIS));
+  const { terminationGracePeriodSeconds, containers } = find(objects, "Deployment").spec.template
+    .spec;
+  const { startupProbe, livenessProbe, readinessProbe, lifecycle } = containers[0]!;
+  const service = await startTidegate(find(objects, "ConfigMap").data!["tidegate.yaml"]!);
+  for (const { httpGet } of [startupProbe, livenessProbe, readinessProbe]) {
+    assert.equal(httpGet.port, "http");
+    const { status } = await fetch(`http://127.0.0.1:${service.httpPort}${httpGet.path}`);
+    assert.equal(status, 200, httpGet.path);
+  }
+  await service.stop();
+  const DRAIN_TIMEOUT_SECONDS = 10;
+  const needed = lifecycle.preStop.sleep.seconds + DRAIN_TIMEOUT_SECONDS;
+  assert.ok(terminationGracePeriodSeconds > needed);
+});
+
+test("the alerts and the dashboard are those of deploy/helm/monitoring", () => {
+  const objects = objectsOf(render(OPTIONS["all monitoring"]!));
+  assert.deepEqual(
+    find(objects, "PrometheusRule").spec,
+    parse(read("deploy/helm/monitoring/alerts.yaml")),
+  );
+  const { data } = find(objects, "ConfigMap", "tidegate-dashboard");
+  assert.equal(data!["tidegate.json"], read("deploy/helm/monitoring/dashboard.json"));
+});
+
+const REFUSED: readonly (readonly [string, readonly string[], RegExp])[] = [
+  [
+    "no place for the counts",
+    [],
+    /3 pods admit 3 times each limit(.*\n)+.*counts\.redisSecret(.*\n)+.*trialValkey/,
+  ],
+  ["two stores", [...REDIS, "--set", "counts.trialValkey=true"], /set only one of them/],
+  ["a token without its Secret", [...REDIS, ...config(CALLERS)], /set access.tokenSecret/],
+  [
+    "client certificates without TLS",
+    [...REDIS, "--set", "access.clientCaSecret=a"],
+    /set access.tlsSecret/,
+  ],
+  ["files of TLS in the limits", [...SECURE, ...config("tls: { cert: a }")], /must not name files/],
+  [
+    "an authority for a Redis without TLS",
+    ["--set", "counts.redisUrl=redis://a,counts.redisCaSecret=a"],
+    /need a Redis with TLS/,
+  ],
+  ["a misspelt value", [...REDIS, "--set", "replica=5"], /'replica' not allowed/],
+  ["a wrong type", [...REDIS, "--set", "replicas=many"], /'\/replicas': got string, want integer/],
+  ["a store in the limits", [...REDIS, "--set", "config=store: redis://x"], /with policies/],
+  ["limits that are no YAML", [...REDIS, "--set", "config=policies: ["], /with policies\. error/],
+  [
+    "an address in the limits",
+    [...REDIS, "--set-json", String.raw`config="store: redis://:p@x\npolicies: { a: {} }"`],
+    /config must not have store: the chart takes care of it, see counts/,
+  ],
+];
+
+for (const [name, args, message] of REFUSED) {
+  test(`${name}: refused with the remedy`, () => {
+    const { status, stderr } = run("helm", ["template", "tidegate", "deploy/helm", ...args]);
+    assert.equal(status, 1);
+    assert.match(stderr, message);
+  });
+}

@@ -1,0 +1,237 @@
+// The dashboard and the alert rules, with a real Prometheus that watches two services under load.
+
+import assert from "node:assert/strict";
+import { type ChildProcess, spawn, spawnSync } from "node:child_process";
+import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, before, describe, test } from "node:test";
+import { parse, stringify } from "yaml";
+import { codeBlocks } from "../../support/code-blocks.ts";
+import { eventually } from "../../support/eventually.ts";
+import { freePort } from "../../support/free-port.ts";
+import { type RedisServer, startRedis } from "../../support/redis-server.ts";
+import {
+  startTidegate,
+  TIDEGATE_COMMAND,
+  type TidegateProcess,
+} from "../../support/tidegate-process.ts";
+import { anchorsOf } from "../../tidy/document-rules.ts";
+import { ROOT, read } from "../../tidy/repository-files.ts";
+
+interface Panel {
+  readonly title: string;
+  readonly targets?: readonly { readonly expr: string }[];
+  /** Of a closed row. */
+  readonly panels?: readonly Panel[];
+}
+
+interface Variable {
+  readonly name: string;
+  readonly allValue?: string;
+  readonly query: string | { readonly query: string };
+}
+
+const ALERTS = "deploy/helm/monitoring/alerts.yaml";
+const dashboard = JSON.parse(read("deploy/helm/monitoring/dashboard.json"));
+const variables: readonly Variable[] = dashboard.templating.list;
+const panels: readonly Panel[] = dashboard.panels.flatMap((panel: Panel) => [
+  panel,
+  ...(panel.panels ?? []),
+]);
+const rules: { alert?: string; annotations?: { runbook_url: string } }[] = parse(
+  read(ALERTS),
+).groups.flatMap((group: { rules: object[] }) => group.rules);
+const alerts = rules.filter(({ alert }) => alert !== undefined);
+
+/** Replaces the variables as Grafana does if nothing is chosen. */
+function fillIn(query: string): string {
+  return variables.reduce(
+    (text, { name, allValue = "" }) => text.replaceAll(`$${name}`, allValue),
+    query.replaceAll("$__rate_interval", "1m"),
+  );
+}
+
+function promtool(args: readonly string[], input = ""): void {
+  const options = { cwd: ROOT, encoding: "utf8", input } as const;
+  const { status, stdout, stderr } = spawnSync("promtool", args, options);
+  assert.equal(status, 0, `${stdout}${stderr}`);
+}
+
+test("the alert rules fire when they should, and only then", () => {
+  promtool(["check", "rules", "--lint=all", "--lint-fatal", ALERTS]);
+  promtool(["test", "rules", "test/outside/deploy/alerts.test.yaml"]);
+});
+
+test("each alert links to its runbook", () => {
+  assert.equal(alerts.length, 8);
+  for (const { alert, annotations } of alerts) {
+    const [file, anchor] = annotations!.runbook_url.split("#");
+    assert.equal(anchor, alert!.toLowerCase());
+    assert.ok(anchorsOf(read(file!)).includes(anchor!), `${file} has no heading ${alert}`);
+  }
+});
+
+describe("with a Prometheus", () => {
+  const directory = mkdtempSync(join(tmpdir(), "tidegate-monitoring-"));
+  let redis: RedisServer;
+  let services: readonly TidegateProcess[] = [];
+  let prometheus: ChildProcess;
+  let api = "";
+
+  before(async () => {
+    redis = await startRedis();
+    const peers = [await freePort(), await freePort()];
+    services = await Promise.all(
+      peers.map((port) => startTidegate(limits(redis.url, port, peers))),
+    );
+    ({ prometheus, api } = await startPrometheus(directory, services));
+  });
+  after(async () => {
+    prometheus.kill("SIGKILL");
+    await Promise.all([...services.map((service) => service.stop()), redis.stop()]);
+    rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
+  });
+
+  async function get<T>(path: string, query: Record<string, string> = {}): Promise<T> {
+    const response = await fetch(`${api}/${path}?${new URLSearchParams(query)}`);
+    const answer = (await response.json()) as { data: T; error?: string };
+    assert.equal(answer.error, undefined, query.query);
+    return answer.data;
+  }
+
+  test("each query of the panels and the docs returns data", async () => {
+    const queries = panels.flatMap(({ title, targets = [] }) =>
+      targets.map(({ expr }) => ({ title, query: fillIn(expr) })),
+    );
+    assert.ok(queries.length >= 20);
+    for (const { language, code, line } of codeBlocks("docs/api.md")) {
+      if (language === "promql") queries.push({ title: `docs/api.md:${line}`, query: code });
+    }
+    await eventually(
+      async () => {
+        await sendChecks(services);
+        const missing: string[] = [];
+        for (const { title, query } of queries) {
+          const { result } = await get<{ result: { value: [number, string] }[] }>("query", {
+            query,
+          });
+          if (!result.some(({ value }) => Number.isFinite(Number(value[1]))))
+            missing.push(`${title}: ${query}`);
+        }
+        assert.deepEqual(missing, []);
+      },
+      90_000,
+      500,
+    );
+  });
+
+  test("promtool finds no fault with the metrics", async () => {
+    for (const { adminPort } of services) {
+      const response = await fetch(`http://127.0.0.1:${adminPort}/metrics`);
+      promtool(["check", "metrics"], await response.text());
+    }
+  });
+
+  test("each variable has values, and the query of the alerts is right", async () => {
+    for (const { name, query } of variables) {
+      if (typeof query === "string") continue;
+      const [, metric, label] = /^label_values\((.+), (\w+)\)$/.exec(fillIn(query.query))!;
+      const values = await get<string[]>(`label/${label}/values`, { "match[]": metric! });
+      assert.ok(values.length > 0, name);
+    }
+    for (const { target } of dashboard.annotations.list)
+      await get("query", { query: fillIn(target.expr) });
+  });
+
+  test("Prometheus evaluates all alert rules", async () => {
+    await eventually(async () => {
+      const { groups } = await get<{ groups: { rules: { name: string; health: string }[] }[] }>(
+        "rules",
+      );
+      const loaded = groups.flatMap((group) => group.rules);
+      assert.equal(loaded.length, rules.length);
+      assert.deepEqual(
+        loaded.filter(({ health }) => health !== "ok"),
+        [],
+      );
+    }, 60_000);
+  });
+
+  test("the load of Compose has a client that is limited", () => {
+    const { command } = parse(read("compose.yaml")).services.load;
+    const [own] = command.split(" --url");
+    const urls = services.flatMap(({ grpcPort }) => ["--url", `grpc://127.0.0.1:${grpcPort}`]);
+    const { stdout, stderr } = spawnSync(
+      process.execPath,
+      [TIDEGATE_COMMAND, ...own.split(/\s+/), ...urls, "--requests", "3000", "--json"],
+      { encoding: "utf8" },
+    );
+    const { denied } = JSON.parse(stdout || assert.fail(stderr));
+    assert.ok(denied > 0);
+  });
+});
+
+/** The limits of Compose, one policy that gossips and a quota, so that every panel has data. */
+function limits(redisUrl: string, peersPort: number, peers: readonly number[]): string {
+  const settings = parse(read("deploy/compose/tidegate.yaml"));
+  settings.store = redisUrl;
+  // A busy machine may be late, and the policy would admit all.
+  settings.policies.api.deadline = "1s";
+  const tls = join(ROOT, "test/fixtures/tls/nodes");
+  settings.peers = {
+    members: peers.map((port) => `127.0.0.1:${port}`),
+    port: peersPort,
+    tls: {
+      cert: join(tls, "certificate.pem"),
+      key: join(tls, "key.pem"),
+      ca: join(tls, "ca.pem"),
+    },
+  };
+  settings.policies.mail = { ...settings.policies.search, coordination: "gossip" };
+  delete settings.policies.mail.onStoreFailure;
+  settings.envoy = { ...settings.envoy, quotas: [{ domain: "edge", policy: "api" }] };
+  return stringify(settings);
+}
+
+/** Starts Prometheus with the settings of Compose, which has other addresses and less hurry. */
+async function startPrometheus(directory: string, services: readonly TidegateProcess[]) {
+  const settings = parse(read("deploy/compose/prometheus.yaml"));
+  settings.global = { scrape_interval: "1s", evaluation_interval: "1s" };
+  settings.scrape_configs[0].static_configs[0].targets = services.map(
+    ({ adminPort }) => `127.0.0.1:${adminPort}`,
+  );
+  const file = join(directory, "prometheus.yaml");
+  writeFileSync(file, stringify(settings));
+  copyFileSync(join(ROOT, ALERTS), join(directory, "alerts.yaml"));
+  promtool(["check", "config", file]);
+  const port = await freePort();
+  const prometheus = spawn(
+    "prometheus",
+    [
+      `--config.file=${file}`,
+      `--storage.tsdb.path=${join(directory, "data")}`,
+      `--web.listen-address=127.0.0.1:${port}`,
+    ],
+    { stdio: "ignore" },
+  );
+  process.on("exit", () => prometheus.kill("SIGKILL"));
+  await eventually(async () => {
+    assert.equal((await fetch(`http://127.0.0.1:${port}/-/ready`)).status, 200);
+  }, 60_000);
+  return { prometheus, api: `http://127.0.0.1:${port}/api/v1` };
+}
+
+/** Sends each service a check of each policy. */
+async function sendChecks(services: readonly TidegateProcess[]): Promise<void> {
+  const policies = ["api", "login", "search", "mail"];
+  for (const { httpPort } of services) {
+    const body = JSON.stringify({
+      requests: policies.map((policy) => ({ policy, key: "user:1" })),
+    });
+    const headers = { "content-type": "application/json" };
+    const url = `http://127.0.0.1:${httpPort}/v1/check-all`;
+    const response = await fetch(url, { method: "POST", headers, body });
+    assert.equal(response.status, 200, await response.text());
+  }
+}

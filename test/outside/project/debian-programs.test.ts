@@ -1,0 +1,60 @@
+// Downloads a program with the real apt, from a small archive of packages, on a system that has them all installed.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { createHash } from "node:crypto";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { after, test } from "node:test";
+
+const { downloadPrograms } = await import(
+  new URL("../../../scripts/programs/debian-programs.mjs", import.meta.url).href
+);
+
+const directory = mkdtempSync(join(tmpdir(), "tidegate-debian-"));
+after(() => rmSync(directory, { recursive: true }));
+
+function write(path: string, text: string): string {
+  mkdirSync(dirname(join(directory, path)), { recursive: true, mode: 0o755 });
+  writeFileSync(join(directory, path), text, { mode: 0o755 });
+  return join(directory, path);
+}
+
+/** Builds a package with one file. Returns its records for the archive and for dpkg's status. */
+function build(name: string, fields: string, file: string, text: string) {
+  const control = `Package: ${name}\nVersion: 1\nArchitecture: all\n${fields}Maintainer: none\nDescription: a test\n`;
+  write(`${name}/DEBIAN/control`, control);
+  write(`${name}/${file}`, text);
+  execFileSync("dpkg-deb", ["--build", name, `${name}.deb`], { cwd: directory, stdio: "pipe" });
+  const bytes = readFileSync(join(directory, `${name}.deb`));
+  const hash = createHash("sha256").update(bytes).digest("hex");
+  return {
+    offered: `${control}Filename: ${name}.deb\nSize: ${bytes.length}\nSHA256: ${hash}\n`,
+    installed: `${control}Status: install ok installed\n`,
+  };
+}
+
+test("a program gets the files of its companion packages, but no library that the system has", () => {
+  const program = '#!/bin/sh\ncd "$(dirname "$0")" && cat common data\n';
+  const packages = [
+    build("viewer", "Depends: libbase, viewer-common (= 1)\n", "usr/lib/viewer/viewer", program),
+    build(
+      "viewer-common",
+      "Source: viewer (1)\nDepends: viewer-data:any (>= 1) | other-data\n",
+      "usr/lib/viewer/common",
+      "common ",
+    ),
+    build("viewer-data", "Source: viewer\nMulti-Arch: allowed\n", "usr/lib/viewer/data", "data"),
+    build("libbase", "Source: base\n", "usr/lib/libbase.so", ""),
+  ];
+  write("Packages", packages.map(({ offered }) => offered).join("\n"));
+  const status = write("status", packages.map(({ installed }) => installed).join("\n"));
+  write("etc/sources.list", `deb [trusted=yes] copy:${directory} ./\n`);
+  process.env.APT_CONFIG = write("apt.conf", `Dir::Etc "${directory}/etc";\n`);
+
+  const cache = join(directory, "cache");
+  assert.equal(downloadPrograms({ viewer: "viewer" }, cache, status), undefined);
+  assert.equal(execFileSync(join(cache, "bin/viewer"), { encoding: "utf8" }), "common data");
+  assert.deepEqual(readdirSync(join(cache, "root/usr/lib")), ["viewer"]);
+});

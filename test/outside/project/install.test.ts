@@ -1,0 +1,157 @@
+// Follows each page with an `npm install`, from an empty folder to its first result.
+
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import { codeBlocks } from "../../support/code-blocks.ts";
+import { eventually } from "../../support/eventually.ts";
+import { followPage } from "../../support/follow-page.ts";
+import { startRedis } from "../../support/redis-server.ts";
+import { Terminal } from "../../support/terminal.ts";
+import { read } from "../../tidy/repository-files.ts";
+
+const NEST_MAIN = `
+import { Controller, Get, Module } from "@nestjs/common";
+import { NestFactory } from "@nestjs/core";
+import { AppModule } from "./app.module.js";
+@Controller() class Hello { @Get() hello() {} }
+@Module({ imports: [AppModule], controllers: [Hello] }) class Root {}
+await (await NestFactory.create(Root)).listen(3000, "localhost");
+`;
+
+const clone = new Terminal();
+before(async () => {
+  clone.linkRepository();
+  await clone.run(codeBlocks("docs/install.md")[0]!.code);
+});
+after(() => clone.close());
+
+/** Names the tarballs, as docs/install.md says. Other packages get the version that this repository uses. */
+function pinned(code: string): string {
+  const pin = (name: string) => {
+    const { version } = JSON.parse(read(`node_modules/${name}/package.json`));
+    const file = `${name}-${version}.tgz`;
+    return name.startsWith("tidegate") ? `${clone.directory}/${file}` : `${name}@${version}`;
+  };
+  return code.replace(/(?<=npm install ).*/, (line) => {
+    const names = new Set(line.replace(/tidegate-/, "tidegate $&").split(" "));
+    return `--prefix . ${[...names].map(pin).join(" ")}`;
+  });
+}
+
+/** Sends the four requests of a start page, and compares the last response with the page. */
+async function seeDenial(terminal: Terminal, block: (text: string) => string): Promise<void> {
+  const startMs = performance.now();
+  const responses = (await terminal.run(block("curl -i"))).toLowerCase().split(/(?=http\/1\.1 )/);
+  const seconds = (performance.now() - startMs) / 1000;
+  assert.equal(responses.map((response) => response.split(" ")[1]).join(), "200,200,200,429");
+  // The wait has shrunk since the first request.
+  const lines = responses[3]!
+    .replace(/(?<=;t=|retry-after: )\d+/g, (wait) =>
+      +wait < 60 && +wait + seconds >= 60 ? "60" : wait,
+    )
+    .split("\r\n");
+  for (const line of block("HTTP/1.1").toLowerCase().trim().split("\n"))
+    assert.ok(lines.includes(line), `${line} is not in ${responses[3]}`);
+}
+
+test("the packed library runs the first program", () =>
+  followPage("docs/install.md", async (terminal, block) => {
+    assert.equal(block("npm pack"), codeBlocks("docs/install.md")[0]!.code);
+    await terminal.run(`npm init -y; cp ${clone.directory}/*.tgz .\n${block("npm install")}`);
+    await terminal.write("first.mjs", block("import "));
+    assert.equal(await terminal.run("node first.mjs"), block("allowed, 1 left"));
+  }));
+
+for (const page of ["express.md", "fastify.md", "fetch.md", "hono.md", "koa.md"]) {
+  test(`${page} leads to a 429`, () =>
+    followPage(`docs/start/${page}`, async (terminal, block) => {
+      await terminal.run(pinned(block("npm install")));
+      await terminal.write("server.mjs", block("import "));
+      await terminal.start("node server.mjs", "3000");
+      await seeDenial(terminal, block);
+    }));
+}
+
+test("nest.md leads to a 429", () =>
+  followPage("docs/start/nest.md", async (terminal, block) => {
+    await terminal.write("package.json", '{ "type": "module" }');
+    await terminal.write("src/main.ts", NEST_MAIN);
+    await terminal.run(pinned("npm install @nestjs/common @nestjs/core @nestjs/platform-express"));
+    await terminal.run(pinned(block("npm install")));
+    await terminal.write("src/app.module.ts", block("AppModule"));
+    await terminal.start(
+      "tsc --noCheck --experimentalDecorators src/*.ts; node src/main.js",
+      "3000",
+    );
+    await seeDenial(terminal, block);
+  }));
+
+test("next.md leads to a 429", () =>
+  followPage("docs/start/next.md", async (terminal, block) => {
+    await terminal.run("npm install --prefix . next@16.5.3 react@19.2.0 react-dom@19.2.0");
+    await terminal.run(pinned(block("npm install")));
+    await terminal.write("limiter.js", block("export const limiter"));
+    await terminal.write("app/api/hello/route.js", block("export const GET"));
+    await terminal.start("NEXT_TELEMETRY_DISABLED=1 npx next dev --hostname localhost", "3000");
+    await seeDenial(terminal, block);
+  }));
+
+for (const page of ["docs/start/grpc.md", "docs/start/socket-io.md", "docs/start/ws.md"]) {
+  test(`${page} leads to its output`, () =>
+    followPage(page, async (terminal, block) => {
+      await terminal.run(pinned(block("npm install")));
+      await terminal.write("demo.mjs", block("import "));
+      const output = codeBlocks(page).find(({ flags }) => "output" in flags)!.code;
+      assert.equal(await terminal.run("node demo.mjs"), output);
+    }));
+}
+
+for (const page of [
+  "docs/coordination/central.md",
+  "docs/drop-in.md",
+  "packages/tidegate/npm-readme.md",
+]) {
+  test(`${page} installs all packages for Redis`, (t) =>
+    followPage(page, async (terminal, block) => {
+      const redis = await startRedis();
+      t.after(redis.stop);
+      await terminal.run(pinned(block("npm install")));
+      await terminal.write(
+        "check.mjs",
+        `import { createLimiter, tokenBucket } from "tidegate";
+        import { redisStore } from "tidegate/redis";
+        const api = { deadline: "1s", limits: [tokenBucket({ capacity: 100, refill: "1/m" })] };
+        const limiter = createLimiter({ store: redisStore({ url: "${redis.url}" }), policies: { api } });
+        console.log((await limiter.check({ policy: "api", key: "ada" })).source);
+        await limiter.close();`,
+      );
+      await eventually(async () => assert.equal(await terminal.run("node check.mjs"), "store\n"));
+    }));
+}
+
+for (const page of ["docs/client.md", "packages/client/npm-readme.md"]) {
+  test(`${page} leads to a call of the service`, () =>
+    followPage(page, async (terminal, block) => {
+      await terminal.start(pinned(block("npm install")));
+      await terminal.write("client.mts", block("import "));
+      await eventually(() =>
+        terminal.run(
+          "node client.mts; curl -s localhost:8082/metrics | grep '^rate_limiter_request_total.* [1-9]'",
+        ),
+      );
+    }));
+}
+
+test("the README of the server leads to a decision", () =>
+  followPage("packages/server/npm-readme.md", async (terminal, block) => {
+    await terminal.start(pinned(block("npm install")));
+    assert.match(await terminal.run(block("curl")), /"allowed":true/);
+  }));
+
+test("service.md leads to a denial", () =>
+  followPage("docs/start/service.md", async (terminal, block) => {
+    await terminal.run(pinned(block("npm install")));
+    await terminal.write("tidegate.yaml", block("policies:"));
+    await terminal.start(block("tidegate serve"));
+    assert.equal(await terminal.run(block("curl")), block('"allowed":false'));
+  }));

@@ -1,0 +1,135 @@
+// Makes a release of a copy of the repository, as CONTRIBUTING.md says, and runs the scripts of the release workflow
+// against a stand-in for npm and for a container registry.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { cpSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { createServer, type IncomingHttpHeaders } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { buffer } from "node:stream/consumers";
+import { after, before, test } from "node:test";
+import { promisify } from "node:util";
+import { parse } from "yaml";
+import { codeBlocks } from "../../support/code-blocks.ts";
+import { userEnvironment } from "../../support/packed.ts";
+import { allFiles, ROOT, read } from "../../tidy/repository-files.ts";
+
+const { version: FORMER } = JSON.parse(read("package.json"));
+const [major, minor] = FORMER.split(/[.-]/).map(Number);
+// After 1.2.0-rc.1, the next minor version is 1.2.0.
+const NEXT = `${major}.${FORMER.includes(".0-") ? minor : minor + 1}.0`;
+
+const temporary = mkdtempSync(join(tmpdir(), "tidegate-release-"));
+const copy = join(temporary, "copy");
+/** The PUT requests, by path. */
+const stored = new Map<string, { body: Buffer; headers: IncomingHttpHeaders }>();
+const registry = createServer(async (request, response) => {
+  const path = request.url!.replace(/\?.*/, "");
+  const body = await buffer(request);
+  if (request.method === "POST") return response.writeHead(202, { location: path }).end();
+  if (request.method !== "PUT") {
+    const found = request.method === "GET" ? stored.get(path) : undefined;
+    if (found === undefined) return response.writeHead(404).end();
+    return response.setHeader("content-type", found.headers["content-type"]!).end(found.body);
+  }
+  if (stored.has(path) && !path.startsWith("/v2/")) return response.writeHead(403).end();
+  stored.set(path, { body, headers: request.headers });
+  return response.writeHead(201).end();
+});
+let host: string;
+
+async function shell(script: string, env: object = {}): Promise<string> {
+  const options = { cwd: copy, env: { ...userEnvironment, ...env } };
+  return (await promisify(execFile)("bash", ["-ec", script], options)).stdout;
+}
+
+/** Runs the script of a step of the release workflow, as GitHub does. */
+function step(id: string, env: object = {}, prelude = ""): Promise<string> {
+  const jobs: { steps?: { id?: string; run: string }[] }[] = Object.values(
+    parse(read(".github/workflows/release.yml")).jobs,
+  );
+  const { run } = jobs.flatMap(({ steps = [] }) => steps).find((each) => each.id === id)!;
+  return shell(prelude + run, {
+    GITHUB_SERVER_URL: "https://git.example.com",
+    GITHUB_REPOSITORY: "Some-Owner/Limiter",
+    GITHUB_REF_NAME: `v${NEXT}`,
+    RUNNER_TEMP: temporary,
+    REGISTRY: host,
+    ...env,
+  });
+}
+
+before(async () => {
+  await once(registry.listen(0, "127.0.0.1"), "listening");
+  host = `127.0.0.1:${(registry.address() as AddressInfo).port}`;
+  for (const file of allFiles()) cpSync(join(ROOT, file), join(copy, file));
+  await shell(`git init -q -b main; git config user.name Ada; git config user.email ada@example.com
+    git add .; git commit -q -m first; git init -q --bare ../origin
+    git remote add origin ../origin; git push -q -u origin main`);
+  await shell(codeBlocks("CONTRIBUTING.md").find(({ code }) => code.includes("npm version"))!.code);
+});
+after(() => {
+  registry.close();
+  rmSync(temporary, { recursive: true, force: true });
+});
+
+test("actionlint and shellcheck accept the workflows", async () => {
+  // Without shellcheck, actionlint does not check the scripts, and is silent about it.
+  await shell("shellcheck --version; actionlint");
+});
+
+test("one command sets the version everywhere, dates the changelog, commits and tags", async () => {
+  assert.equal(await shell("git status --short; git -C ../origin tag"), `v${NEXT}\n`);
+  const past = "':!CHANGELOG.md' ':!findings' ':!docs/decisions' ':!docs/measurements'";
+  // Lock files have other packages of the same version. The next test installs from ours.
+  const left = `git grep -I -E '(^|[^0-9.^])${FORMER.replaceAll(".", "[.]")}([^0-9]|$)'`;
+  assert.equal(await shell(`${left} -- ${past} ':!*package-lock.json' ':!*.test.ts' || true`), "");
+  const changelog = readFileSync(join(copy, "CHANGELOG.md"), "utf8");
+  assert.match(changelog, new RegExp(`\n## Unreleased\n\n## ${NEXT} - \\d{4}-\\d\\d-\\d\\d\n`));
+});
+
+test("a release needs the tag of its version, and a registry", async () => {
+  await step("check");
+  const failure = (pattern: RegExp) => (error: { stdout: string }) => pattern.test(error.stdout);
+  await assert.rejects(step("check", { GITHUB_REF_NAME: "v0.0.0" }), failure(/tag is v0\.0\.0/));
+  await assert.rejects(step("check", { REGISTRY: "" }), failure(/variable REGISTRY/));
+});
+
+test("the published chart names the published image", async () => {
+  // The stand-in has no certificate.
+  await step("chart", {}, 'helm() { command helm "$@" $([ $1 != push ] || echo --plain-http); }\n');
+  assert.ok(
+    stored.has(`/v2/some-owner/charts/tidegate/manifests/${NEXT}`),
+    [...stored.keys()].join(),
+  );
+  const objects = await shell(
+    `helm template ../tidegate-${NEXT}.tgz --set counts.trialValkey=true`,
+  );
+  assert.ok(objects.includes(`image: ${host}/some-owner/limiter:${NEXT}\n`), objects);
+});
+
+test("the packages are published with their repository; a second run skips them", async () => {
+  await step("install");
+  const env = {
+    NPM_TOKEN: "a-token",
+    npm_config_registry: `http://${host}/`,
+    npm_config_userconfig: join(temporary, "npmrc"),
+    npm_config_cache: join(temporary, "cache"),
+  };
+  await step("packages", env);
+  for (const name of ["tidegate", "tidegate-server", "tidegate-client"]) {
+    const { body, headers } = stored.get(`/${name}`)!;
+    const published = JSON.parse(String(body));
+    const { repository, dependencies, peerDependencies } = published.versions[NEXT];
+    assert.equal(headers.authorization, "Bearer a-token");
+    assert.deepEqual(published["dist-tags"], { latest: NEXT });
+    assert.equal(repository.url, "git+https://git.example.com/Some-Owner/Limiter.git");
+    if (name !== "tidegate") assert.equal({ ...dependencies, ...peerDependencies }.tidegate, NEXT);
+  }
+  stored.delete("/tidegate-client");
+  await step("packages", env);
+  assert.ok(stored.has("/tidegate-client"));
+});

@@ -1,0 +1,176 @@
+// Builds the documentation site, and reads it in Chromium from a plain file server.
+
+import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { appendFileSync, cpSync, globSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, type TestContext, test } from "node:test";
+import express from "express";
+import type { Page } from "playwright-core";
+import { codeBlocks } from "../../support/code-blocks.ts";
+import { eventually } from "../../support/eventually.ts";
+import { allFiles, ROOT, read } from "../../tidy/repository-files.ts";
+import { browser } from "../dashboard/dashboard-browser.ts";
+
+const HTML = "site/dist/html";
+execFileSync(process.execPath, ["scripts/docs.mjs", "--build"], { cwd: ROOT, encoding: "utf8" });
+const server = express()
+  .use(express.static(ROOT + HTML))
+  .listen(0, "127.0.0.1");
+after(() => server.close());
+await once(server, "listening");
+const base = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
+
+/** The test fails on any error of the page, and on any request to another host. */
+async function open(t: TestContext, path: string, width = 1_400): Promise<Page> {
+  const page = await browser.newPage({ viewport: { width, height: 900 } });
+  page.setDefaultTimeout(60_000);
+  const problems: string[] = [];
+  page.on("pageerror", (error) => problems.push(String(error)));
+  page.on("console", (message) => message.type() === "error" && problems.push(message.text()));
+  page.on("request", (request) => request.url().startsWith(base) || problems.push(request.url()));
+  t.after(async () => {
+    await page.close();
+    assert.deepEqual(problems, []);
+  });
+  await page.goto(base + path, { waitUntil: "networkidle" });
+  return page;
+}
+
+test("no page or style sheet embeds a file of another host", () => {
+  const files = globSync(`${HTML}/**/*.{html,css}`, { cwd: ROOT });
+  assert.ok(files.length > 50);
+  const foreign = /(<(?!a )\w+ [^>]*\b(src|href)=|url\(|@import )["']?(https?:)?\/\//;
+  assert.deepEqual(
+    files.filter((file) => foreign.test(read(file))),
+    [],
+  );
+});
+
+test("the sidebar leads to a page with its picture", async (t) => {
+  const page = await open(t, "faq.html");
+  // A click can miss the link while its group unfolds.
+  await eventually(async () => {
+    await page.locator("aside").getByRole("link", { name: "Choose a coordination" }).click();
+    assert.equal(page.url(), `${base}coordination.html`);
+  });
+  await page.reload({ waitUntil: "networkidle" });
+  await page.getByAltText("Four ways to share a limit").evaluate((image) => image.decode());
+});
+
+async function search(page: Page, words: string): Promise<void> {
+  const field = page.locator(".rp-search-panel__input");
+  // The button works only after the scripts of the page have started.
+  await eventually(async () => {
+    if (!(await field.isVisible())) await page.locator(".rp-search-button").click();
+    assert.ok(await field.isVisible());
+  });
+  await field.fill(words);
+}
+
+test("the search finds a recipe", async (t) => {
+  const page = await open(t, "");
+  await search(page, "millionths");
+  await page.locator(".rp-suggest-item a[href*=llm-tokens]").first().click();
+  await page.getByRole("heading", { name: "Limit LLM tokens" }).waitFor();
+});
+
+test("the search finds a telemetry hook", async (t) => {
+  const page = await open(t, "");
+  await search(page, "answeredLate");
+  await page.locator(".rp-suggest-item a[href*=Telemetry]").first().click();
+  await page.getByText("The store admitted a request after its deadline").waitFor();
+});
+
+test("the landing page has the logo of the dashboard, the version, and the way to install", async (t) => {
+  const page = await open(t, "");
+  const { version } = JSON.parse(read("packages/tidegate/package.json"));
+  await page
+    .locator("header")
+    .getByRole("link", { name: `Version ${version}` })
+    .waitFor();
+  await page.locator("header img[src$='icon.svg']").evaluate((image) => image.decode());
+  const [drawing] = / d="[^"]+"/.exec(read(`${HTML}/icon.svg`))!;
+  assert.ok(read("packages/server/src/doors/admin/dashboard/dashboard-files.ts").includes(drawing));
+  await page.getByText(codeBlocks("docs/install.md")[0]!.code.trim()).waitFor();
+  await page.getByRole("link", { name: "Run the service" }).click();
+  await page.waitForURL("**/start/service.html");
+});
+
+async function openReference(t: TestContext, name: string): Promise<Page> {
+  const page = await open(t, "");
+  await page.locator("header").getByRole("link", { name: "Reference" }).click();
+  await page.locator(".rp-doc").getByRole("link", { name, exact: true }).click();
+  await page.getByRole("heading", { name: `${name} in tidegate` }).waitFor();
+  return page;
+}
+
+test("two clicks lead to every option of createLimiter, with its default", async (t) => {
+  const page = await openReference(t, "LimiterOptions");
+  const rows = await page.locator(".rp-doc tbody tr").allInnerTexts();
+  const source = read("packages/tidegate/src/create-limiter.ts");
+  const names = source.match(/(?<=^ {2}readonly )\w+\??/gm);
+  assert.deepEqual(
+    rows.map((row) => row.trim().split(/\s/)[0]),
+    names,
+  );
+  const optional = rows.filter((row) => /^\s*\w+\?/.test(row));
+  assert.deepEqual(
+    optional.filter((row) => !/\bdefault\b/i.test(row)),
+    [],
+  );
+});
+
+test("two clicks lead to every telemetry hook", async (t) => {
+  const page = await openReference(t, "Telemetry");
+  const headings = await page.locator(".rp-doc h3").allInnerTexts();
+  const names = read("packages/tidegate/src/ports/telemetry.ts").match(/\w+(?=\?\()/g);
+  assert.deepEqual(
+    headings.map((heading) => /\w+/.exec(heading)![0]),
+    names,
+  );
+});
+
+test("the overview of the reference leads to each public entry point", async (t) => {
+  const page = await open(t, "reference/index.html");
+  const { exports } = JSON.parse(read("packages/tidegate/package.json"));
+  const names = Object.keys(exports)
+    .filter((path) => path !== "./internal" && path !== "./package.json")
+    .map((path) => `tidegate${path.slice(1)}`);
+  const listed = await page.locator(".rp-doc table a[href$='/index.html'] code").allInnerTexts();
+  assert.deepEqual(listed.sort(), [...names, "tidegate-client"].sort());
+});
+
+test("a missing docstring and a missing export fail the reference", (t) => {
+  const copy = mkdtempSync(join(tmpdir(), "tidegate-site-"));
+  t.after(() => rmSync(copy, { recursive: true }));
+  const needed = /^(packages\/[^/]+\/(src\/|package)|scripts\/|site\/|tsconfig|package)/;
+  for (const file of allFiles().filter((path) => needed.test(path)))
+    cpSync(ROOT + file, join(copy, file));
+  for (const folder of ["node_modules", "site/node_modules"])
+    symlinkSync(ROOT + folder, join(copy, folder));
+  const gap = "interface Hidden {}\n/** Options. */\nexport interface NewOptions { bare: Hidden }";
+  appendFileSync(join(copy, "packages/tidegate/src/index.ts"), gap);
+  const program = '(await import("./site/reference.mjs")).writeReference("pages")';
+  const { status, stdout, stderr } = spawnSync(process.execPath, ["-e", program], {
+    cwd: copy,
+    encoding: "utf8",
+  });
+  assert.notEqual(status, 0);
+  assert.match(stdout + stderr, /NewOptions\.bare has no docstring/);
+  assert.match(stdout + stderr, /Hidden, defined in .* but not included/);
+});
+
+for (const path of [
+  "index.html",
+  "measurements/faults.html",
+  "reference/tidegate/interfaces/LimiterOptions.html",
+]) {
+  test(`${path} does not widen the page of a phone`, async (t) => {
+    const page = await open(t, path, 400);
+    assert.ok((await page.locator("html").evaluate((html) => html.scrollWidth)) <= 400);
+  });
+}

@@ -1,0 +1,67 @@
+// Blocks of the documentation that need other programs, such as grpcurl, ghz, redis-cli and openssl.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { eventually } from "../../support/eventually.ts";
+import { followPage } from "../../support/follow-page.ts";
+import { startRedis } from "../../support/redis-server.ts";
+
+test("npm start prints the banner, and answers curl and grpcurl", () =>
+  followPage("README.md", async (terminal, block) => {
+    terminal.linkRepository();
+    const output = await terminal.start(block("npm start"));
+    const banner = await terminal.withPorts(block("is listening"));
+    await eventually(() => assert.ok(output().includes(banner), output()));
+    assert.match(await terminal.run(block("grpcurl")), /"allowed":true.*"allowed": true/s);
+    assert.match(await terminal.run(block("npm pack")), /^tidegate-.*\.tgz$/m);
+  }));
+
+test("grpcurl lists the service, and it and ghz call it", () =>
+  followPage("docs/api.md", async (terminal, block) => {
+    await terminal.start("tidegate serve", "8081");
+    assert.match(await terminal.run(block("grpcurl")), /v1\.RateLimiter.*"allowed": true/s);
+    assert.match(
+      await terminal.run(block("ghz").replace("110000", "500")),
+      /\[OK\] +500 responses/,
+    );
+  }));
+
+test("redis-cli prints the transcripts", () =>
+  followPage("docs/redis-protocol.md", async (terminal, block) => {
+    const transcripts = { "resp:": "8084 TIDEGATE.CHECK", throttlePolicy: "--csv CL.THROTTLE" };
+    for (const [yaml, transcript] of Object.entries(transcripts)) {
+      await terminal.write("tidegate.yaml", block(yaml));
+      await terminal.start("tidegate serve", "8084");
+      const [, command, output] = /^\$ (.*?)\n(.*)/s.exec(block(transcript))!;
+      // In a terminal, --no-raw is the default.
+      assert.equal(await terminal.run(command!.replace(" ", " --no-raw ")), output);
+      const piped = String.raw`printf '*1\r\n$4\r\nPING\r\n' | redis-cli -p 8084 --pipe`;
+      assert.match(await terminal.run(piped), /errors: 0, replies: 1/);
+      await terminal.stop();
+    }
+  }));
+
+test("three services share one count by gossip", () =>
+  followPage("docs/coordination/gossip.md", async (terminal, block) => {
+    terminal.linkRepository();
+    const log = await terminal.start(`export TIDEGATE_PEERS_PORT=8083\n${block("npm start &")}`);
+    await eventually(() => assert.equal(log().match(/"joined/g)?.length, 3, log()));
+    assert.equal((await terminal.run(block("for port"))).match(/^\{"allowed":true/gm)?.length, 6);
+    // On a busy machine, counts arrive later than the page waits, and a unit may return. A node alone has 98.
+    for (const port of [8080, 8090, 8100]) {
+      const status = `curl -s 'localhost:${port}/v1/status?policy=api&key=user:42'`;
+      await eventually(async () => assert.match(await terminal.run(status), /"remaining":9[45]/));
+    }
+  }));
+
+test("the service and Redis report the five figures for sizing", (t) =>
+  followPage("docs/operations.md", async (terminal, block) => {
+    const redis = await startRedis();
+    t.after(redis.stop);
+    await redis.client.set("key", "db0 is listed only if it has a key");
+    await terminal.start(`TIDEGATE_STORE=${redis.url} tidegate serve`, "8082");
+    const output = await terminal.run(
+      block("redis-cli INFO").replace("INFO", `-p ${redis.port} $&`),
+    );
+    assert.equal(output.trim().split("\n").length, 5, output);
+  }));

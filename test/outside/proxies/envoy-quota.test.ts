@@ -1,0 +1,85 @@
+// The quota service with real Envoys. `npm run bench -- quota` measures their rates.
+
+import assert from "node:assert/strict";
+import { exec } from "node:child_process";
+import { hash } from "node:crypto";
+import { writeFileSync } from "node:fs";
+import { test } from "node:test";
+import { promisify } from "node:util";
+import { parse } from "yaml";
+import { codeBlocks } from "../../support/code-blocks.ts";
+import { eventually } from "../../support/eventually.ts";
+import { freePort } from "../../support/free-port.ts";
+import { startRedis } from "../../support/redis-server.ts";
+import { startTidegate } from "../../support/tidegate-process.ts";
+import { type EnvoyProcess, spawnEnvoy } from "./envoy-process.ts";
+import { startQuotaEnvoy, sumOfMetric } from "./quota-envoy.ts";
+
+const [tidegateYaml, envoyYaml, command, tenantYaml] = codeBlocks("docs/envoy-quota.md").map(
+  ({ code }) => code,
+);
+const token = "the-token-of-the-envoys-in-this-test";
+
+/** Sends requests one by one, and returns the number that passed. */
+async function passed({ url }: EnvoyProcess, tenant: string, requests: number): Promise<number> {
+  let count = 0;
+  for (let sent = 0; sent < requests; sent += 1) {
+    if ((await fetch(url, { headers: { "x-tenant": tenant } })).ok) count += 1;
+  }
+  return count;
+}
+
+test("the files and the command of the page limit requests", async (context) => {
+  const node = await startTidegate(tidegateYaml!);
+  context.after(node.stop);
+  const ports: Record<string, number> = { 8000: await freePort(), 8081: node.grpcPort };
+  const withPorts = (text: string) => text.replace(/\b80(00|81)\b/g, (port) => String(ports[port]));
+  context.after(spawnEnvoy(withPorts(envoyYaml!)));
+  await eventually(() => fetch(withPorts("http://127.0.0.1:8000")));
+  await eventually(async () => {
+    assert.match((await promisify(exec)(withPorts(command!))).stdout, /^ *\d+ 200\n *\d+ 429\n$/);
+  });
+});
+
+test("two Envoys on two nodes share a limit, and follow changes after a node dies", async (context) => {
+  const redis = await startRedis();
+  context.after(() => redis.stop());
+  // No token returns during the test, so its counts do not depend on time.
+  const configuration = (overrides: string) => `
+    store: ${redis.url}
+    access: { callers: { envoy: { rights: [check], tokenHash: "sha256:${hash("sha256", token)}" } } }
+    policies:
+      api: { limits: [{ algorithm: token-bucket, capacity: 40, refill: 40/d }], overrides: [${overrides}] }
+    envoy: { quotas: [{ domain: edge, policy: api, key: tenant }] }`;
+  const nodes = await Promise.all([0, 1].map(() => startTidegate(configuration(""))));
+  const ports = nodes.map(({ grpcPort }) => grpcPort);
+  const options = { token, entries: parse(tenantYaml!) };
+  const envoys = await Promise.all(
+    [ports, ports.toReversed()].map((order) => startQuotaEnvoy(order, options)),
+  );
+  context.after(() => Promise.all([...envoys, ...nodes].map((one) => one.stop())));
+  const [first, survivor] = [envoys[0]!, nodes[1]!];
+  const total = async (name: string) =>
+    (await sumOfMetric(nodes[0]!, name)) + (await sumOfMetric(survivor, name));
+
+  for (const envoy of envoys) await passed(envoy, "acme", 1);
+  await eventually(
+    async () =>
+      assert.ok((await total('rate_limiter_quota_messages_total{direction="received"}')) >= 4),
+    undefined,
+    250,
+  );
+  const counts = await Promise.all(envoys.map((envoy) => passed(envoy, "acme", 50)));
+  // Each share is a half, or a little less. Capacities are rounded up.
+  assert.ok(counts.every((count) => count > 0) && counts[0]! + counts[1]! <= 42, String(counts));
+
+  await nodes[0]!.stop();
+  writeFileSync(
+    survivor.file,
+    configuration("{ key: acme, unlimited: true }, { key: thief, blocked: true }"),
+  );
+  await eventually(async () => assert.equal(await passed(first, "acme", 50), 50), undefined, 500);
+  await passed(first, "thief", 1);
+  // A bucket of the policy would admit these few requests.
+  await eventually(async () => assert.equal(await passed(first, "thief", 1), 0), 30_000, 1_000);
+});

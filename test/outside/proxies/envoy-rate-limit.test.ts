@@ -1,0 +1,279 @@
+// Envoy's rate limit filter with Tidegate as its service.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { createServer as createHttp2Server } from "node:http2";
+import { join } from "node:path";
+import { after, before, describe, test } from "node:test";
+import { promisify } from "node:util";
+import { parse } from "yaml";
+import { hashToken } from "../../../packages/server/src/access/token.ts";
+import { writeFiles } from "../../../packages/server/test/doors/envoy/support.ts";
+import { codeBlocks } from "../../support/code-blocks.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startFaultProxy } from "../../support/fault-proxy.ts";
+import { freePort } from "../../support/free-port.ts";
+import { startRedis } from "../../support/redis-server.ts";
+import { startTidegate, type TidegateProcess } from "../../support/tidegate-process.ts";
+import { type EnvoyProcess, spawnEnvoy, startEnvoy, typed } from "./envoy-process.ts";
+
+const block = (start: string) =>
+  codeBlocks("docs/envoy.md").find(({ code }) => code.startsWith(start))!.code;
+const FILTER = "envoy.filters.http.ratelimit";
+
+const CONFIGURATION = `
+policies:
+  users: { limits: [{ algorithm: token-bucket, capacity: 3, refill: 1/1h }], overrides: [{ key: bot, blocked: true }] }
+  teams: { limits: [{ algorithm: token-bucket, capacity: 5, refill: 5/1d, name: daily }] }
+  tokens: { limits: [{ algorithm: fixed-window, limit: 300, window: 36500d }] }
+  plans: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] }
+access: { callers: { envoy: { tokenHash: "${hashToken("secret")}", rights: [check, hold] } } }
+envoy:
+  domains:
+    edge:
+      overridePolicy: plans
+      descriptors: [{ key: user, policy: users }, { key: team, policy: teams }]
+    chat: { chargeDenied: true, descriptors: [{ key: user, policy: tokens }] }
+`;
+
+const by = (key: string, more: object = {}) => ({
+  actions: [{ request_headers: { header_name: `x-${key}`, descriptor_key: key } }],
+  ...more,
+});
+const route = (prefix: string, more: object = {}) => ({
+  match: { prefix },
+  route: { cluster: "app", ...more },
+});
+const costing = (prefix: string, cost: object) => ({
+  ...route(prefix),
+  typed_per_filter_config: {
+    [FILTER]: {
+      ...typed("filters.http.ratelimit.v3.RateLimitPerRoute"),
+      rate_limits: [by("user", { hits_addend: cost })],
+    },
+  },
+});
+
+/** Starts an Envoy that answers 500 if it gets no decision. */
+function startProxy(grpcPort: number, timeout = "60s"): Promise<EnvoyProcess> {
+  const plan = {
+    ...typed("filters.http.set_metadata.v3.Config"),
+    metadata: [
+      { metadata_namespace: "plan", value: { limit: { requests_per_unit: 2, unit: "YEAR" } } },
+    ],
+  };
+  const limit = { dynamic_metadata: { metadata_key: { key: "plan", path: [{ key: "limit" }] } } };
+  const filter = {
+    ...typed("filters.http.ratelimit.v3.RateLimit"),
+    ...{ domain: "edge", timeout, failure_mode_deny: true },
+    enable_x_ratelimit_headers: "DRAFT_VERSION_03",
+    enable_retry_after_header: true,
+    rate_limit_service: {
+      transport_api_version: "V3",
+      grpc_service: {
+        envoy_grpc: { cluster_name: "tidegate" },
+        initial_metadata: [{ key: "authorization", value: "Bearer secret" }],
+      },
+    },
+  };
+  return startEnvoy({
+    grpcPorts: [grpcPort],
+    filters: [
+      { name: "plan", typed_config: plan },
+      { name: FILTER, typed_config: filter },
+    ],
+    routes: [
+      parse(block("match:")),
+      costing("/two", { number: 2 }),
+      costing("/peek", { number: 0 }),
+      costing("/refund", { number: 2, is_negative_hits: true }),
+      route("/plan", { rate_limits: [by("user", { limit })] }),
+      route("/", { rate_limits: [by("team"), by("user")] }),
+    ],
+  });
+}
+
+/** Sends a request to each path in turn. Returns the statuses with the remaining units, such as "200 0, 429 0". */
+async function send(
+  { url }: EnvoyProcess,
+  user: string,
+  paths: string,
+  team?: string,
+): Promise<string> {
+  const results: string[] = [];
+  for (const path of paths.split(" ")) {
+    const { status, headers } = await fetch(url + path, {
+      headers: { "x-user": user, ...(team && { "x-team": team }) },
+    });
+    results.push(`${status} ${headers.get("x-ratelimit-remaining") ?? "-"}`);
+  }
+  return results.join(", ");
+}
+
+describe("with a running service", () => {
+  let service: TidegateProcess;
+  let envoy: EnvoyProcess;
+  before(async () => {
+    service = await startTidegate(CONFIGURATION);
+    envoy = await startProxy(service.grpcPort);
+  });
+  after(() => Promise.all([envoy.stop(), service.stop()]));
+
+  test("a request that one descriptor denies takes nothing from the other", async () => {
+    assert.equal(await send(envoy, "ann", "/ / / / /", "red"), "200 2, 200 1, 200 0, 429 0, 429 0");
+    assert.equal(await send(envoy, "bob", "/ / /", "red"), "200 1, 200 0, 429 0");
+  });
+
+  test("headers have the limits in order, and Retry-After is rounded up", async () => {
+    const get = async () =>
+      (await fetch(envoy.url, { headers: { "x-user": "cat", "x-team": "blue" } })).headers;
+    const headers = await get();
+    assert.equal(headers.get("x-ratelimit-limit"), '3, 5;w=86400;name="daily", 3;w=10800');
+    assert.equal(headers.get("x-ratelimit-reset"), "3600");
+    assert.equal(headers.get("ratelimit"), '"users";r=2;t=3600');
+    assert.equal(headers.get("ratelimit-policy"), '"users";q=3;w=10800');
+    assert.equal(headers.get("retry-after"), null);
+    await send(envoy, "cat", "/two");
+    const seconds = Number((await get()).get("retry-after"));
+    const later = await fetch(`http://127.0.0.1:${service.httpPort}/v1/check`, {
+      method: "POST",
+      headers: { authorization: "Bearer secret", "content-type": "application/json" },
+      body: JSON.stringify({ policy: "users", key: "cat" }),
+    });
+    const { retryAfterMs } = (await later.json()) as { retryAfterMs: number };
+    assert.ok(
+      retryAfterMs <= seconds * 1_000 && seconds <= 3_600,
+      `${seconds} s for ${retryAfterMs} ms`,
+    );
+  });
+
+  test("trap 40: Envoy's own headers name no short wait for a blocked key", async () => {
+    const { headers } = await fetch(envoy.url, { headers: { "x-user": "bot" } });
+    assert.deepEqual(
+      ["retry-after", "x-ratelimit-reset", "x-should-retry"].map((name) => headers.get(name)),
+      ["1728000", "1728000", "false"],
+    );
+  });
+
+  test("costs, peeks and refunds", async () => {
+    assert.equal(
+      await send(envoy, "dan", "/peek /two /two / /peek /refund /two"),
+      "200 3, 200 1, 429 1, 200 0, 429 0, 200 2, 200 0",
+    );
+  });
+
+  test("a cost after the response is charged, also beyond the units left", async () => {
+    for (const expected of ["200 50", "429 0"]) {
+      await send(envoy, "eve", "/chat?x-tokens=250");
+      await eventually(async () => assert.equal(await send(envoy, "eve", "/chat"), expected));
+    }
+  });
+
+  test("a limit from Envoy's metadata decides instead of the rule", async () => {
+    assert.equal(await send(envoy, "fay", "/plan /plan /plan /"), "200 1, 200 0, 429 0, 200 2");
+  });
+
+  test("headers in Latin-1 have counts of their own", async () => {
+    for (const user of ["zoë", "zoé"]) assert.equal(await send(envoy, user, "/"), "200 2");
+  });
+});
+
+test("limits apply again after the service was frozen or killed, and while Redis is down", async (context) => {
+  const redis = await startRedis();
+  const yaml = `${CONFIGURATION}store: ${redis.url}`.replace(
+    "users: {",
+    "users: { deadline: 1s, onStoreFailure: deny,",
+  );
+  let service = await startTidegate(yaml);
+  // The address stays, although the second process has another port.
+  const address = await startFaultProxy({ target: service.grpcPort });
+  const envoy = await startProxy(address.port, "1.5s");
+  context.after(() => Promise.all([envoy, address, service, redis].map((one) => one.stop())));
+  const until = (user: string, paths: string, expected: string) =>
+    eventually(async () => assert.equal(await send(envoy, user, paths), expected));
+  // One unit is left only if Redis has decided.
+  await until("ann", "/two", "429 1");
+  process.kill(service.pid, "SIGSTOP");
+  await until("ann", "/two", "500 -");
+  process.kill(service.pid, "SIGCONT");
+  await until("ann", "/two", "429 1");
+  await service.stop();
+  assert.equal(await send(envoy, "ann", "/two"), "500 -");
+  service = await startTidegate(yaml);
+  address.leadTo(service.grpcPort);
+  await until("ann", "/peek", "200 1");
+  await redis.stop();
+  await until("bob", "/peek", "429 0");
+});
+
+test("trap 32: a burst gets its limit, and Envoy's failure mode applies to a wrong token", async (context) => {
+  const redis = await startRedis();
+  const yaml = `${CONFIGURATION}store: ${redis.url}`.replace(
+    /(users|teams): \{/g,
+    "$1: { deadline: 1s,",
+  );
+  const service = await startTidegate(yaml);
+  const envoy = await startProxy(service.grpcPort);
+  context.after(() => Promise.all([envoy, service, redis].map((one) => one.stop())));
+  await eventually(async () => assert.equal(await send(envoy, "ann", "/two"), "429 1"));
+  for (const [user, limit] of [
+    ["eve", 3],
+    ["bot", 0],
+  ] as const) {
+    const answers = await Promise.all(
+      Array.from({ length: 1_000 }, () => send(envoy, user, "/", user)),
+    );
+    assert.equal(answers.filter((answer) => answer.startsWith("429")).length, 1_000 - limit);
+  }
+  writeFileSync(service.file, yaml.replace(hashToken("secret"), hashToken("another")));
+  await eventually(async () => assert.equal(await send(envoy, "bot", "/"), "500 -"));
+});
+
+test("a folder of envoyproxy/ratelimit limits requests", async (context) => {
+  const limit = "{ unit: year, unit_multiplier: 100, requests_per_unit: 2 }";
+  const directory = writeFiles(context, {
+    "config/edge.yaml": `{ domain: edge, descriptors: [{ key: user, value: a*, rate_limit: ${limit} }] }`,
+  });
+  const { code } = codeBlocks("docs/coming-from/envoy-ratelimit.md")[0]!;
+  const local = code.replace("0.0.0.0", "127.0.0.1").replace(/redis:\S+/, "memory");
+  const service = await startTidegate(local.replace("ratelimit/config", join(directory, "config")));
+  const envoy = await startProxy(service.grpcPort);
+  context.after(() => Promise.all([envoy.stop(), service.stop()]));
+  assert.equal(await send(envoy, "ann", "/ / /"), "200 1, 200 0, 429 0");
+  assert.equal(await send(envoy, "bob", "/ /plan"), "200 -, 200 1");
+});
+
+test("the files and the command of the page give a 429, and requests pass without Tidegate", async (context) => {
+  const service = await startTidegate(block("# tidegate.yaml"));
+  const appPort = await freePort();
+  const app = createServer((_, response) => response.setHeader("connection", "close").end());
+  await once(app.listen(appPort, "127.0.0.1"), "listening");
+  const ports: Record<string, number> = {
+    3000: appPort,
+    8000: await freePort(),
+    8081: service.grpcPort,
+  };
+  const withPorts = (text: string) =>
+    text.replace(/\b(3000|8000|8081)\b/g, (port) => String(ports[port]));
+  const kill = spawnEnvoy(withPorts(block("# envoy.yaml")).replaceAll("0.25s", "60s"));
+  context.after(() => Promise.all([kill(), service.stop(), app.close()]));
+  const run = async (command: string) =>
+    (await promisify(execFile)("bash", ["-c", withPorts(command)])).stdout;
+  await eventually(() => run(": < /dev/tcp/127.0.0.1/8000"));
+  assert.equal(await run(block("for i")), "200\n200\n200\n429\n");
+  await service.stop();
+  assert.equal(await run(block("for i")), "200\n".repeat(4));
+  // Envoy derives a timeout for each try from the back-off. It must not be shorter than that of the filter.
+  const timeouts = new Set<unknown>();
+  const standIn = createHttp2Server(({ headers }, response) => {
+    timeouts.add(headers["x-envoy-expected-rq-timeout-ms"]);
+    response.end();
+  });
+  context.after(() => void standIn.close());
+  await once(standIn.listen(service.grpcPort, "127.0.0.1"), "listening");
+  await run(block("for i"));
+  assert.deepEqual([...timeouts], ["60000"]);
+});

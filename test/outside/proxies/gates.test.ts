@@ -1,0 +1,319 @@
+// Follows docs/gates.md with the real proxies. Files and commands come from the page; only ports and timeouts change.
+
+import assert from "node:assert/strict";
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer, type IncomingMessage, type RequestOptions, request } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { type TestContext, test } from "node:test";
+import { promisify } from "node:util";
+import { WebSocketServer } from "ws";
+import { hashToken } from "../../../packages/server/src/access/token.ts";
+import { accepted, load } from "../../../packages/server/test/config/support.ts";
+import { startTestService } from "../../../packages/server/test/service-support.ts";
+import { parseCodeBlocks } from "../../support/code-blocks.ts";
+import { eventually } from "../../support/eventually.ts";
+import { freePort } from "../../support/free-port.ts";
+
+const PAGE = readFileSync(new URL("../../../docs/gates.md", import.meta.url), "utf8");
+const PROXIES = [
+  { name: "nginx", ifDown: 200, ifFrozen: 200 },
+  { name: "HAProxy", ifDown: 200, ifFrozen: 200 },
+  { name: "Caddy", ifDown: 502, ifFrozen: 504 },
+  // Its timeout of 30 s cannot be changed, and is too long for a test.
+  { name: "Traefik", ifDown: 500 },
+];
+
+function blocksOf(heading: string): string[] {
+  const section = PAGE.split(/^## /m).find((one) => one.startsWith(`${heading}\n`))!;
+  return parseCodeBlocks(section).map(({ code }) => code);
+}
+
+const [YAML, FOUR_REQUESTS] = blocksOf("Start a gate") as [string, string];
+
+/** On a busy machine, the gate may take longer than a second. */
+const patiently = (file: string) => file.replaceAll(" 1s", " 60s");
+
+async function listen(
+  context: TestContext,
+  server: ReturnType<typeof createServer>,
+): Promise<number> {
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  context.after(() => server.close().closeAllConnections());
+  return (server.address() as AddressInfo).port;
+}
+
+/** Starts a proxy in an empty folder, in front of an application that returns each request. Returns its URL. */
+async function startProxy(
+  context: TestContext,
+  name: string,
+  gatePort: number,
+  edit = patiently,
+): Promise<string> {
+  const application = createServer({ maxHeaderSize: 65_536 }, async (request, response) => {
+    response.statusCode = Number(request.headers["x-status"] ?? 200);
+    response.end(JSON.stringify({ headers: request.headers, body: await text(request) }));
+  });
+  new WebSocketServer({ server: application }).on("connection", (socket) =>
+    socket.on("error", () => {}),
+  );
+  const ports: Record<string, number> = {
+    8080: gatePort,
+    3000: await listen(context, application),
+    8000: await freePort(),
+  };
+  const blocks = blocksOf(name).map((block) =>
+    edit(block).replace(/\b(8080|3000|8000)\b/g, (port) => `${ports[port]}`),
+  );
+  const command = blocks.pop();
+  const cwd = mkdtempSync(join(tmpdir(), "tidegate-gate-"));
+  for (const file of blocks) writeFileSync(join(cwd, /^\S+ (\S+)/.exec(file)![1]!), file);
+  // The workers of nginx may run as another user.
+  chmodSync(cwd, 0o755);
+  writeFileSync(join(cwd, "index.html"), "page");
+  const env = { PATH: process.env.PATH, HOME: cwd };
+  const proxy = spawn("sh", ["-c", `exec ${command!.trim()} >log 2>&1`], {
+    cwd,
+    env,
+    stdio: "ignore",
+  });
+  const exited = once(proxy, "exit");
+  context.after(async () => {
+    // nginx must stop its workers. The others would wait for open connections.
+    proxy.kill(name === "nginx" ? "SIGTERM" : "SIGKILL");
+    await exited;
+    rmSync(cwd, { recursive: true });
+  });
+  const url = `http://127.0.0.1:${ports[8000]}`;
+  await eventually(async () => {
+    // Traefik answers 404 until it has read its routes.
+    if (proxy.exitCode === null) assert.notEqual((await fetch(url)).status, 404);
+  });
+  assert.equal(proxy.exitCode, null, readFileSync(join(cwd, "log"), "utf8"));
+  return url;
+}
+
+async function startGate(context: TestContext, yaml: string) {
+  const read = async (file: string) => ({
+    ...accepted(await load(file)),
+    httpPort: 0,
+    grpcPort: 0,
+    adminPort: 0,
+  });
+  const { service, http } = await startTestService(context, await read(yaml));
+  const reload = async (file: string) => service.reload({ configuration: await read(file) });
+  return { service, http, reload, port: service.addresses.http.port };
+}
+
+/** Adds the settings of a site with large cookies and uploads. In nginx, it also has files and internal redirects. */
+function withSite(file: string): string {
+  const locations = `
+    large_client_header_buffers 4 32k;
+    root .;
+    error_page 404 /index.html;
+    location = /index.html {}
+    location /app/ { try_files $uri /files/; }
+    location /files/ { alias ./; index index.html; }
+    location / {
+      client_max_body_size 20m;
+      proxy_http_version 1.1;
+      proxy_set_header Upgrade $http_upgrade;
+      proxy_set_header Connection $http_connection;`;
+  return patiently(file)
+    .replace("location / {", locations)
+    .replace("global\n", "global\n  tune.bufsize 65536\n");
+}
+
+type Visit = readonly [name: string, status: number, options: RequestOptions, body?: string];
+
+const UPLOAD = "u".repeat(2_000_000);
+const COOKIES = [1, 2, 3, 4, 5].map((index) => `c${index}=${"c".repeat(3_900)}`).join("; ");
+const WEBSOCKET = {
+  connection: "Upgrade",
+  upgrade: "websocket",
+  "sec-websocket-version": "13",
+  "sec-websocket-key": btoa("sixteen bytes..."),
+};
+const VISITS: readonly Visit[] = [
+  ["a page", 200, {}],
+  ["HEAD", 200, { method: "HEAD" }],
+  ["a preflight", 200, { method: "OPTIONS" }],
+  ["19.5 kB of cookies", 200, { headers: { cookie: COOKIES } }],
+  ["a long query", 200, { path: `/search?q=${"q".repeat(12_000)}` }],
+  ["an encoded path", 200, { path: "/caf%C3%A9/a%20b" }],
+  ["an upload", 200, { method: "POST" }, UPLOAD],
+  [
+    "an upload in chunks",
+    200,
+    { method: "PUT", headers: { "transfer-encoding": "chunked" } },
+    UPLOAD,
+  ],
+  ["an upload with Expect", 200, { method: "POST", headers: { expect: "100-continue" } }, UPLOAD],
+  ["a WebSocket", 101, { headers: WEBSOCKET }],
+  ...[302, 401, 404, 500, 502].map(
+    (status): Visit => [
+      `a ${status} of the application`,
+      status,
+      { headers: { "x-status": status } },
+    ],
+  ),
+];
+const NGINX_VISITS: readonly Visit[] = [
+  ["an index file", 200, { path: "/files/" }],
+  ["try_files", 200, { path: "/app/orders/7" }],
+  ["an error page", 404, { path: "/files/missing" }],
+];
+
+/** Sends a request and checks its status, and that its body has reached the application. Returns the headers. */
+async function visit(url: string, [name, status, options, body]: Visit) {
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    const sent = request(url, { ...options, agent: false }, resolve).on("error", reject);
+    sent.on("upgrade", (upgraded, socket) => {
+      socket.destroy();
+      resolve(upgraded);
+    });
+    sent.end(body);
+  });
+  assert.equal(response.statusCode, status, name);
+  const received = status === 101 ? "" : await text(response);
+  if (body !== undefined) assert.ok(JSON.parse(received).body === body, name);
+  return response.headers;
+}
+
+test("nginx without @gate passes on the status that the gate has chosen", async (context) => {
+  const gate = await startGate(
+    context,
+    YAML.replace("key: address", "key: address, cost: 4, deniedStatus: 403"),
+  );
+  const url = await startProxy(context, "nginx", gate.port, (file) =>
+    patiently(file).replace("error_page 500 = @gate;", ""),
+  );
+  assert.equal((await fetch(url)).status, 403);
+});
+
+test("Traefik behind a load balancer sends the address of the client", async (context) => {
+  const gate = await startGate(
+    context,
+    YAML.replace("key: address", "key: address, trustedHops: 1"),
+  );
+  const url = await startProxy(context, "Traefik", gate.port, (file) =>
+    file
+      .replace("trustForwardHeader: false", "trustForwardHeader: true")
+      .replace(/^traefik /, "traefik --entrypoints.web.forwardedHeaders.trustedIPs=127.0.0.1 "),
+  );
+  await fetch(url, { headers: { "X-Forwarded-For": "192.0.2.1" } });
+  assert.match(
+    (await gate.http("GET", "/v1/status?policy=visitors&key=192.0.2.1")).text,
+    /"remaining":2/,
+  );
+});
+
+for (const { name, ifDown, ifFrozen } of PROXIES) {
+  test(`${name} serves a realistic site, and counts each request once`, async (context) => {
+    const yaml = YAML.replace("capacity: 3", "capacity: 100");
+    const gate = await startGate(context, yaml.replaceAll("visitors", "start"));
+    const url = await startProxy(context, name, gate.port, withSite);
+    await gate.reload(yaml);
+    const visits = name === "nginx" ? [...VISITS, ...NGINX_VISITS] : VISITS;
+    for (const [index, one] of visits.entries()) {
+      const { ratelimit } = await visit(url, one);
+      const { text } = await gate.http("GET", "/v1/status?policy=visitors&key=127.0.0.1");
+      assert.equal(JSON.parse(text).remaining, 99 - index, one[0]);
+      if (name !== "Traefik")
+        assert.match(String(ratelimit), new RegExp(`^"visitors";r=${99 - index};t=\\d+$`), one[0]);
+    }
+
+    await gate.reload(yaml.replace("key: address", "key: address, cost: 101"));
+    const never = await visit(url, ["a cost above the limit", 429, {}]);
+    assert.deepEqual([never["retry-after"], never["x-should-retry"]], [undefined, "false"]);
+
+    await gate.service.drain();
+    if (ifDown === 200) for (const one of visits) await visit(url, one);
+  });
+
+  test(`${name} allows three requests, denies the fourth, and answers ${ifDown} without Tidegate`, async (context) => {
+    // The request that finds the proxy ready counts under another policy.
+    const gate = await startGate(context, YAML.replaceAll("visitors", "start"));
+    const url = await startProxy(context, name, gate.port);
+    await gate.reload(YAML);
+    const { stdout } = await promisify(execFile)("sh", [
+      "-c",
+      FOUR_REQUESTS.replace("http://127.0.0.1:8000", url),
+    ]);
+    assert.equal(stdout, "200\n200\n200\n429\n");
+
+    const denied = await fetch(url, {
+      method: "POST",
+      body: "text",
+      headers: { "X-Forwarded-For": "192.0.2.1" },
+    });
+    assert.equal(denied.status, 429, "a client cannot choose its address");
+    assert.match(denied.headers.get("retry-after")!, /^3\d{3}$/);
+    assert.match(denied.headers.get("ratelimit")!, /^"visitors";r=0;t=\d+$/);
+    assert.match(await denied.text(), name === "nginx" ? /Too Many Requests/ : /quota-exceeded/);
+
+    await gate.reload(YAML.replace("web:", "other:"));
+    assert.equal(
+      (await fetch(url)).status,
+      name === "nginx" ? 500 : 404,
+      "an unknown gate admits nobody",
+    );
+
+    await gate.service.drain();
+    const alone = await fetch(url, { method: "POST", body: "text" });
+    assert.equal(alone.status, ifDown);
+    if (alone.ok) assert.match(await alone.text(), /"body":"text"/);
+  });
+
+  test(`${name} sends its token and all parts of a key, and passes the request on`, async (context) => {
+    const access = `access: { callers: { proxy: { tokenHash: "${hashToken("YOUR_TOKEN")}", rights: [check] } } }`;
+    const gate = await startGate(
+      context,
+      YAML.replace("address", "[address, header:X-Api-Key, method, path]") + access,
+    );
+    const url = await startProxy(context, name, gate.port, (file) =>
+      patiently(file).replace(/(#|--) (?=.*YOUR_TOKEN)/, ""),
+    );
+    const headers = {
+      "X-Api-Key": "ann",
+      Authorization: "Bearer of-the-client",
+      "X-Forwarded-Uri": "/other",
+    };
+    const allowed = await fetch(`${url}/orders?page=2`, { method: "POST", body: "text", headers });
+    const received = await allowed.text();
+    assert.match(received, /Bearer of-the-client.*"body":"text"/);
+    assert.doesNotMatch(received, /YOUR_TOKEN/);
+    assert.deepEqual(
+      [allowed.headers.get("ratelimit"), allowed.headers.get("ratelimit-policy")],
+      name === "Traefik" ? [null, null] : ['"visitors";r=2;t=3600', '"visitors";q=3;w=10800'],
+    );
+    const query = new URLSearchParams({ policy: "visitors", key: "127.0.0.1|ann|POST|/orders" });
+    const status = await gate.http("GET", `/v1/status?${query}`, undefined, {
+      headers: { authorization: "Bearer YOUR_TOKEN" },
+    });
+    assert.match(status.text, /"remaining":2/);
+  });
+
+  test(`${name} follows onStoreFailure while Redis is down`, async (context) => {
+    const yaml = `${YAML}store: redis://127.0.0.1:${await freePort()}`;
+    const gate = await startGate(context, yaml);
+    const url = await startProxy(context, name, gate.port);
+    assert.equal((await fetch(url)).status, 200);
+    await gate.reload(yaml.replace("limits:", "onStoreFailure: deny\n    limits:"));
+    const denied = await fetch(url);
+    assert.deepEqual([denied.status, denied.headers.has("retry-after")], [503, true]);
+  });
+
+  if (ifFrozen === undefined) continue;
+  test(`${name} asks a frozen gate once, and answers ${ifFrozen}`, async (context) => {
+    const paths: string[] = [];
+    const frozen = createServer(({ headers }) => paths.push(String(headers["x-forwarded-uri"])));
+    const url = await startProxy(context, name, await listen(context, frozen), (file) => file);
+    assert.equal((await fetch(`${url}/once`)).status, ifFrozen);
+    await eventually(() => assert.equal(paths.filter((path) => path.endsWith("/once")).length, 1));
+  });
+}

@@ -1,0 +1,235 @@
+// The packed library and client in other runtimes, and under Jest. The servers are those of docs/runtimes.md.
+
+import assert from "node:assert/strict";
+import { execFile, spawn } from "node:child_process";
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, before, type TestContext, test } from "node:test";
+import { promisify } from "node:util";
+import { chromium } from "playwright-core";
+import { codeBlocks } from "../../support/code-blocks.ts";
+import { eventually } from "../../support/eventually.ts";
+import { startFaultProxy } from "../../support/fault-proxy.ts";
+import { freePort } from "../../support/free-port.ts";
+import { packPackages, userEnvironment } from "../../support/packed.ts";
+import { startRedis } from "../../support/redis-server.ts";
+import { startTidegate, type TidegateProcess } from "../../support/tidegate-process.ts";
+
+const PROGRAMS = [
+  "node@22.18.0",
+  "bun@1.5.0",
+  "deno@2.9.6",
+  "workerd@1.20261211.1",
+  "esbuild@0.28.2",
+];
+const LIBRARIES = [
+  ...[
+    "jest@30.5.2",
+    "ts-jest@29.4.15",
+    "@types/jest@30.0.0",
+    "typescript@6.0.3",
+    "hono@4.13.27",
+    "ioredis@6.0.0",
+  ],
+  ...[
+    "@nestjs/common@12.7.2",
+    "@nestjs/core@12.7.0",
+    "@nestjs/platform-express@12.6.3",
+    "@nestjs/testing@12.6.3",
+  ],
+];
+
+const project = mkdtempSync(join(tmpdir(), "tidegate-runtimes-"));
+const socket = join(project, "http.sock");
+const env = { ...userEnvironment, DENO_DIR: join(project, ".deno"), DENO_NO_UPDATE_CHECK: "1" };
+const bin = (name: string) => join(project, "node_modules", ".bin", name);
+const run = async (file: string, ...args: string[]) =>
+  (await promisify(execFile)(file, args, { cwd: project, env })).stdout;
+
+let redis: Awaited<ReturnType<typeof startRedis>>;
+let service: TidegateProcess;
+let serviceUrl: string;
+
+before(async () => {
+  cpSync(new URL("programs", import.meta.url), project, { recursive: true });
+  const allowScripts = Object.fromEntries(PROGRAMS.map((name) => [name, true]));
+  writeFileSync(join(project, "package.json"), JSON.stringify({ type: "module", allowScripts }));
+  const tarballs = (await packPackages(project, ["tidegate", "client"])).values();
+  await run(
+    "npm",
+    "install",
+    "--prefer-offline",
+    "--no-audit",
+    ...tarballs,
+    ...PROGRAMS,
+    ...LIBRARIES,
+  );
+  redis = await startRedis();
+  service = await startTidegate(`
+socket: ${socket}
+policies:
+  api: { limits: [{ algorithm: token-bucket, capacity: 2, refill: 1/1d }] }
+  jobs: { limits: [{ algorithm: concurrency, limit: 1, lease: 1h }] }
+`);
+  serviceUrl = `http://127.0.0.1:${service.httpPort}`;
+});
+after(async () => {
+  await Promise.all([redis?.stop(), service?.stop()]);
+  rmSync(project, { recursive: true });
+});
+
+/** The result of the sources in this Node. */
+const library = await (await import(import.meta.resolve("./programs/library.mjs"))).useLibrary();
+const [SERVER, WORKER] = codeBlocks("docs/runtimes.md")
+  .filter(({ flags }) => flags.file !== undefined)
+  .map(({ code }) => code);
+
+/** Starts a server. Returns a function that sends it a request from an address. */
+async function serve(t: TestContext, program: string, args: (port: number) => string[]) {
+  const port = await freePort();
+  const child = spawn(bin(program), args(port), {
+    cwd: project,
+    env,
+    stdio: ["ignore", "ignore", "inherit"],
+  });
+  t.after(() => child.kill("SIGKILL"));
+  const get = (path: string, address: string) =>
+    fetch(`http://127.0.0.1:${port}${path}`, { headers: { "cf-connecting-ip": address } });
+  await eventually(() => get("/source", "192.0.2.0"));
+  return get;
+}
+
+async function serveWorker(t: TestContext, file: string, url: string, flags = "") {
+  await run(
+    bin("esbuild"),
+    file,
+    "--bundle",
+    "--format=esm",
+    `--define:SERVICE_URL="${url}"`,
+    "--outfile=bundle.js",
+  );
+  writeFileSync(
+    join(project, "config.capnp"),
+    `using Workerd = import "/workerd/workerd.capnp";
+    const config :Workerd.Config = (
+      services = [
+        (name = "main", worker = (
+          modules = [(name = "main", esModule = embed "bundle.js")],
+          compatibilityDate = "2026-12-01", compatibilityFlags = [${flags}])),
+        (name = "internet", network = (allow = ["local"]))],
+      sockets = [(name = "http", http = (), service = "main")]);`,
+  );
+  return serve(t, "workerd", (port) => [
+    "serve",
+    "config.capnp",
+    `--socket-addr=http=127.0.0.1:${port}`,
+  ]);
+}
+
+async function assertLimits(get: () => Promise<Response>, admitted: number): Promise<void> {
+  const responses = await Promise.all(Array.from({ length: 20 }, get));
+  const withStatus = (wanted: number) => responses.filter(({ status }) => status === wanted);
+  assert.deepEqual([withStatus(200).length, withStatus(429).length], [admitted, 20 - admitted]);
+  const { headers } = withStatus(429)[0]!;
+  assert.match(
+    `${headers.get("ratelimit")} ${headers.get("retry-after")}`,
+    /^"api";r=0;t=\d+ \d+$/,
+  );
+}
+
+const PERMISSIONS = ["--allow-net", "--allow-env", "--allow-read", `--allow-write=${socket}`];
+for (const [program, ...flags] of [["node"], ["bun"], ["deno", "run", ...PERMISSIONS]] as const) {
+  test(`${program} decides in memory, in Redis, over HTTP and over a Unix socket`, async () => {
+    const output = await run(
+      bin(program),
+      ...flags,
+      "process.mjs",
+      program,
+      redis.url,
+      serviceUrl,
+      `unix:${socket}`,
+    );
+    assert.deepEqual(JSON.parse(output), { library, decisions: ["store 1", "local 1", "local 0"] });
+  });
+}
+
+for (const [program, ...command] of [
+  ["bun", "run"],
+  ["deno", "serve", "--host=127.0.0.1"],
+] as const) {
+  test(`${program} runs the documented server, which limits by address`, async (t) => {
+    writeFileSync(
+      join(project, "server.ts"),
+      SERVER!.replace("fetch:", 'hostname: "127.0.0.1", fetch:'),
+    );
+    const get = await serve(t, program, (port) => [...command, `--port=${port}`, "server.ts"]);
+    // The wait for the server has taken one unit. Outside Cloudflare, the header with another address has no effect.
+    await assertLimits(() => get("/", "192.0.2.1"), 2);
+  });
+}
+
+test("workerd runs the documented servers, with the modules of Node", async (t) => {
+  const patient = WORKER!.replace(/"https:.*?"/, "SERVICE_URL").replace('"500ms"', '"1m"');
+  for (const [code, admitted] of [
+    [SERVER!, 3],
+    [patient, 2],
+  ] as const) {
+    writeFileSync(join(project, "documented.ts"), code);
+    const get = await serveWorker(t, "documented.ts", serviceUrl);
+    await assertLimits(() => get("/", "192.0.2.2"), admitted);
+  }
+});
+
+test("workerd without the modules of Node", async (t) => {
+  const proxy = await startFaultProxy({ target: service.httpPort });
+  t.after(() => proxy.stop());
+  const flags = '"no_nodejs_compat", "no_nodejs_compat_v2"';
+  const get = await serveWorker(t, "worker.mjs", `http://127.0.0.1:${proxy.port}`, flags);
+  const text = async (path: string) => (await get(path, "192.0.2.3")).text();
+  await t.test("decides in memory", async () =>
+    assert.deepEqual(JSON.parse(await text("/library")), library),
+  );
+  await t.test("limits concurrent requests", () => assertLimits(() => get("/api", "192.0.2.4"), 2));
+  await t.test("releases a permit and refunds a request after the response", async () => {
+    for (const path of ["/jobs", "/jobs", "/refund", "/refund"]) {
+      await eventually(async () => assert.equal(await text(path), "hello"));
+    }
+  });
+  await t.test("falls back during an outage, and returns to the service", async () => {
+    await proxy.turn({ kind: "refuse" });
+    for (let times = 0; times < 10; times += 1) assert.equal(await text("/source"), "fail-open");
+    await proxy.turn({ kind: "pass" });
+    await eventually(async () => assert.equal(await text("/source"), "local"));
+    assert.equal(await text("/source"), "local");
+  });
+});
+
+test("Chromium runs a bundle of the library and one of the client", async (t) => {
+  const browser = await chromium.launch({
+    executablePath: (await run("sh", "-c", "command -v chromium")).trim(),
+  });
+  t.after(() => browser.close());
+  const page = await browser.newPage();
+  const evaluate = async (entry: string, code: string) =>
+    page.evaluate(
+      `${await run(bin("esbuild"), entry, "--bundle", "--minify", "--global-name=bundle")} ${code}`,
+    );
+  // An empty page is no secure context, so it lacks crypto.randomUUID().
+  assert.deepEqual(await evaluate("library.mjs", "bundle.useLibrary()"), library);
+  await page.goto(`${serviceUrl}/healthz`);
+  const check =
+    'bundle.createClient({ url: origin, deadline: "1m" }).check({ policy: "api", key: "page" })';
+  assert.partialDeepStrictEqual(await evaluate("tidegate-client", check), {
+    source: "local",
+    remaining: 1,
+  });
+});
+
+test("Jest runs a CommonJS test without options, and the test of a Nest application", async () => {
+  const jest = [bin("jest"), "--config=nest/package.json", "--cacheDirectory=.jest", "--runInBand"];
+  await run(bin("node"), ...jest, "plain");
+  // Nest 12 consists of ES modules, and its own test script has this option.
+  await run(process.execPath, "--experimental-vm-modules", ...jest, "app");
+  await run(process.execPath, bin("tsc"), "--project", "nest", "--noEmit");
+});

@@ -1,0 +1,88 @@
+// Starts proxies that shard keys over several Redis servers, and servers that can stand in for Redis.
+
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { connect } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { TestContext } from "node:test";
+import { eventually } from "../../support/eventually.ts";
+import { freePort } from "../../support/free-port.ts";
+import { typed } from "../proxies/envoy-process.ts";
+
+/** Returns a command line, and may write files into the directory. */
+type Program = (port: number, directory: string) => string[] | Promise<string[]>;
+
+/** Runs a program until the test ends. Returns its URL when it answers PING. */
+export async function startProgram(context: TestContext, program: Program): Promise<string> {
+  const directory = mkdtempSync(join(tmpdir(), "tidegate-store-"));
+  const port = await freePort();
+  const [command, ...args] = await program(port, directory);
+  const child = spawn(command!, args, { cwd: directory, stdio: "ignore" });
+  const exited = once(child, "exit");
+  const kill = () => child.kill("SIGKILL");
+  process.on("exit", kill);
+  context.after(async () => {
+    process.off("exit", kill);
+    kill();
+    await exited;
+    rmSync(directory, { recursive: true, force: true });
+  });
+  await eventually(async () => {
+    const socket = connect(port, "127.0.0.1");
+    socket.write("*1\r\n$4\r\nPING\r\n");
+    await once(socket, "data").finally(() => socket.destroy());
+  });
+  return `redis://127.0.0.1:${port}`;
+}
+
+const address = (port: number) => ({
+  address: { socket_address: { address: "127.0.0.1", port_value: port } },
+});
+
+export function envoy(ports: readonly number[], keepsTags: boolean): Program {
+  return (port) => {
+    const proxy = {
+      ...typed("filters.network.redis_proxy.v3.RedisProxy"),
+      stat_prefix: "redis",
+      settings: { op_timeout: "30s", enable_hashtagging: keepsTags },
+      prefix_routes: { catch_all_route: { cluster: "redis" } },
+    };
+    const endpoints = [{ lb_endpoints: ports.map((one) => ({ endpoint: address(one) })) }];
+    const filters = [{ name: "redis", typed_config: proxy }];
+    const load_assignment = { cluster_name: "redis", endpoints };
+    const static_resources = {
+      listeners: [{ ...address(port), filter_chains: [{ filters }] }],
+      clusters: [{ name: "redis", lb_policy: "MAGLEV", load_assignment }],
+    };
+    const yaml = JSON.stringify({ static_resources });
+    return ["envoy", "--config-yaml", yaml, "--concurrency", "1", "--disable-hot-restart"];
+  };
+}
+
+export function twemproxy(ports: readonly number[], keepsTags: boolean): Program {
+  return async (port, directory) => {
+    const lines = [
+      "pool:",
+      `  listen: 127.0.0.1:${port}`,
+      "  redis: true",
+      ...(keepsTags ? ['  hash_tag: "{}"'] : []),
+      "  servers:",
+      ...ports.map((one) => `    - 127.0.0.1:${one}:1`),
+    ];
+    writeFileSync(join(directory, "pool.yml"), `${lines.join("\n")}\n`);
+    const statistics = ["-a", "127.0.0.1", "-s", String(await freePort())];
+    return ["nutcracker", "-c", "pool.yml", "-o", "log", ...statistics];
+  };
+}
+
+/** @param name a package with its version, as scripts/test-outside.mjs installs it in `bin`. */
+export function server(name: string, bin: string): Program {
+  const program = name.split("=")[0]!;
+  const own = program === "kvrocks" ? ["--lua-strict-key-accessing", "yes"] : ["--save", ""];
+  return (port, directory) => {
+    const place = ["--port", String(port), "--bind", "127.0.0.1", "--dir", directory];
+    return [join(bin, program), ...place, ...own];
+  };
+}

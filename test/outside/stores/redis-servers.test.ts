@@ -1,0 +1,173 @@
+// The servers and proxies of docs/redis-servers.md: limits are exact on each, and services share their changes.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { after, before, type TestContext, test } from "node:test";
+import { Redis } from "ioredis";
+import {
+  concurrency,
+  createLimiter,
+  fixedWindow,
+  slidingLog,
+  tokenBucket,
+  type Warning,
+} from "tidegate";
+import { connectRedis, type RedisStoreOptions, redisStore } from "tidegate/redis";
+import { systemTimers } from "../../../packages/server/src/base/timers.ts";
+import { ThroughRedis } from "../../../packages/server/src/node/cluster/through-redis.ts";
+import { startNode } from "../../../packages/server/test/doors/admin/support.ts";
+import { eventually } from "../../support/eventually.ts";
+import { extendDeadlines, patient } from "../../support/patient.ts";
+import { type RedisServer, startRedis } from "../../support/redis-server.ts";
+import { envoy, server, startProgram, twemproxy } from "./redis-proxies.ts";
+
+const STORES: [name: string, bin: string][] = JSON.parse(process.env.TIDEGATE_TEST_STORES!);
+const KEYS = Array.from({ length: 40 }, (_, index) => `user-${index * 7_919}`);
+const policies = patient({
+  bucket: { limits: [tokenBucket({ capacity: 10, refill: "1/d" })] },
+  log: { limits: [slidingLog({ limit: 10, window: "1d" })] },
+  window: { limits: [fixedWindow({ limit: 10, window: "36500d" })] },
+  pair: { limits: [fixedWindow({ limit: 20, window: "36500d" })] },
+  leased: { limits: [tokenBucket({ capacity: 10, refill: "1/d" })], coordination: "hybrid" },
+  jobs: { limits: [concurrency({ limit: 2, lease: "1h" })] },
+});
+
+let shards: RedisServer[];
+let prefixes = 0;
+after(extendDeadlines());
+before(async () => {
+  shards = await Promise.all([1, 2, 3].map(() => startRedis()));
+});
+after(() => Promise.all(shards.map((shard) => shard.stop())));
+const ports = () => shards.map(({ port }) => port);
+
+function open(context: TestContext, options: RedisStoreOptions) {
+  const warnings: Warning[] = [];
+  const telemetry = { warned: (warning: Warning) => void warnings.push(warning) };
+  const limiter = createLimiter({ store: redisStore(options), policies, telemetry });
+  context.after(() => limiter.close());
+  return Object.assign(limiter, { warnings });
+}
+
+/** Each round begins with another key. The first one is made before the connection is open. */
+async function assertExact(context: TestContext, options: RedisStoreOptions): Promise<string[]> {
+  prefixes += 1;
+  const limiter = open(context, { ...options, prefix: `p${prefixes}` });
+  const admitted = { bucket: 0, log: 0, leased: 0, window: 0 };
+  for (let round = 0; round < 25; round += 1) {
+    const keys = [...KEYS.slice(round), ...KEYS.slice(0, round)];
+    const calls = keys.flatMap((key) => [
+      limiter.check({ policy: "bucket", key }),
+      limiter.check({ policy: "log", key, id: `${round}` }),
+      limiter.check({ policy: "leased", key }),
+      limiter.checkEvery([
+        { policy: "pair", key },
+        { policy: "window", key },
+      ]),
+    ]);
+    for (const { allowed, policy, source } of await Promise.all(calls)) {
+      assert.match(source, /^(store|cache|lease)$/);
+      if (allowed) admitted[policy as "log"] += 1;
+    }
+  }
+  assert.deepEqual(admitted, { bucket: 400, log: 400, leased: 400, window: 400 });
+  assert.equal((await limiter.peek({ policy: "pair", key: KEYS[0]! })).remaining, 10);
+
+  const reservation = await limiter.reserve({ policy: "log", key: "a", cost: 9 });
+  assert.equal((await limiter.settle(reservation, 4)).remaining, 6);
+  const permit = await limiter.acquire({ policy: "jobs", key: "a", cost: 2 });
+  // A limit that gets a name gets another Redis key for its entries.
+  const log = slidingLog({ limit: 10, window: "1d", name: "named" });
+  const jobs = concurrency({ limit: 2, lease: "1h", name: "named" });
+  limiter.setPolicy("log", { ...policies.log, limits: [log] });
+  limiter.setPolicy("jobs", { ...policies.jobs, limits: [jobs] });
+  assert.equal((await limiter.refund({ policy: "log", key: "a", cost: 3 })).remaining, 9);
+  assert.equal(await limiter.release(permit), true);
+  await limiter.close();
+  return limiter.warnings.map(({ code }) => code);
+}
+
+/** The log of changes, the list of nodes, the claims of quotas, and the number of limiters. */
+async function assertShared(context: TestContext, url: string): Promise<void> {
+  // Without hash tags, the keys of some prefixes are on one server by chance.
+  for (const prefix of ["a", "b", "c", "d", "e", "f"].map((one) => `${one}${prefixes}`)) {
+    const node = { name: "node", report: async () => "" };
+    const redis = new ThroughRedis(connectRedis(url), prefix, node as never, systemTimers);
+    context.after(() => redis.close());
+    assert.equal(await redis.swap("", { digest: "1", text: "changes" }), true);
+    assert.deepEqual(await redis.read(""), { digest: "1", text: "changes" });
+    assert.deepEqual(await redis.read("1"), { digest: "1" });
+    assert.equal((await redis.claims("claim", 0))[0]![2], "claim");
+    await redis.close();
+  }
+  const settings = { store: url, redisPrefix: `service${prefixes}` };
+  const [one, other] = [await startNode(context, settings), await startNode(context, settings)];
+  await eventually(() => one.override({ key: "a", blocked: true }));
+  await eventually(async () => {
+    assert.equal((await other.check("a")).limitName, "blocked");
+    assert.equal((await one.status()).nodes.length, 2);
+  });
+  await Promise.all([one.service.drain(), other.service.drain()]);
+  const store = redisStore({ url, prefix: `nodes${prefixes}` });
+  store.attach(undefined);
+  context.after(() => store.detach(undefined));
+  await store.announce!("one", 60_000);
+  assert.equal(await store.announce!("other", 60_000), 2);
+}
+
+for (const [name, bin] of STORES) {
+  test(`${name} is exact, and the page lists it`, async (context) => {
+    const url = await startProgram(context, server(name, bin));
+    assert.deepEqual(await assertExact(context, { url }), []);
+    await assertShared(context, url);
+    const page = readFileSync(new URL("../../../docs/redis-servers.md", import.meta.url), "utf8");
+    assert.ok(page.includes(/=(\d+\.\d+)/.exec(name)![1]!));
+  });
+}
+
+for (const proxy of [envoy, twemproxy]) {
+  for (const keepsTags of [true, false]) {
+    const tags = `${keepsTags ? "with" : "without"} hash tags`;
+    test(`trap 35: ${proxy.name} over three servers is exact, ${tags}`, async (context) => {
+      const url = await startProgram(context, proxy(ports(), keepsTags));
+      assert.deepEqual(await assertExact(context, { url }), []);
+      assert.deepEqual(
+        await assertExact(context, { url, hashTag: ({ key }) => key }),
+        keepsTags ? [] : ["TIDEGATE_REDIS_IGNORES_TAGS"],
+      );
+      const plain = { protocol: 2, enableReadyCheck: false, disableClientInfo: true } as const;
+      const client = new Redis(url, plain);
+      context.after(() => client.disconnect());
+      assert.deepEqual(await assertExact(context, { client }), []);
+      client.disconnect();
+      await assertShared(context, url);
+    });
+  }
+
+  test(`${proxy.name}: lists that wait for the first connection count each key on its server`, async (context) => {
+    const url = await startProgram(context, proxy(ports(), false));
+    const limiter = open(context, { url, prefix: `burst-${proxy.name}` });
+    const lists = Array.from({ length: 1_000 }, (_, index) =>
+      limiter.checkEvery([
+        { policy: "pair", key: KEYS[index % KEYS.length]! },
+        { policy: "window", key: "common" },
+      ]),
+    );
+    const admitted = (await Promise.all(lists)).filter(({ allowed }) => allowed);
+    assert.equal(admitted.length, 10);
+  });
+
+  test(`${proxy.name} over one server keeps all keys in one call, and shows eviction`, async (context) => {
+    const redis = await startRedis({ args: ["--maxmemory-policy", "allkeys-lru"] });
+    context.after(() => redis.stop());
+    const url = await startProgram(context, proxy([redis.port], false));
+    assert.deepEqual(await assertExact(context, { url }), ["TIDEGATE_REDIS_EVICTS"]);
+    const calls = /cmdstat_evalsha:calls=(\d+)/.exec(await redis.client.info("commandstats"))![1];
+    assert.ok(Number(calls) < 400, `${calls} calls for 4,000 requests`);
+  });
+}
+
+test("twemproxy refuses a database number, and the error names that", async (context) => {
+  const url = await startProgram(context, twemproxy(ports(), true));
+  await assert.rejects(open(context, { url: `${url}/1` }).ping(), /refuses a database number/);
+});

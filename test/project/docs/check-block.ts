@@ -1,0 +1,74 @@
+// Checks a code block without running it: with the parser of its language, or by the file that its flags name.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { basename } from "node:path";
+import { createProgram } from "../../../packages/server/src/cli/program.ts";
+import { accepted, load, POLICIES } from "../../../packages/server/test/config/support.ts";
+import type { CodeBlock } from "../../support/code-blocks.ts";
+import { ROOT, read } from "../../tidy/repository-files.ts";
+import { isExempt } from "./programs.ts";
+
+const FLAGS = ["continued", "file", "output", "test", "from", "untested"];
+/** code-blocks.test.ts compiles or runs these languages. */
+const CODE = ["ts", "js", "sh"];
+/** A call of the `tidegate` command in a shell script, with its arguments. */
+const COMMAND =
+  /(?:^ *(?:\w+=\S+ )*|\$\()(?:npm run tidegate --|(?:npx (?:-p \S+ )?)?tidegate) ([^#|&;>)\n]*)/gm;
+
+/** Rejects if the block is wrong, or if no test covers it. */
+export async function checkBlock(page: string, block: CodeBlock, previous?: CodeBlock) {
+  const { language, flags, code } = block;
+  for (const flag of Object.keys(flags)) assert.ok(FLAGS.includes(flag), `unknown flag ${flag}`);
+  if (language === "sh") checkScript(code);
+  if (flags.test !== undefined) {
+    assert.ok(read(flags.test).includes(basename(page)), `${flags.test} does not read this page`);
+  } else if (flags.from !== undefined) {
+    const unindented = (text: string) => text.replace(/^[ \t]+/gm, "");
+    assert.ok(unindented(read(flags.from)).includes(unindented(code)), `not in ${flags.from}`);
+  } else if ("untested" in flags) {
+    const notes = read(page)
+      .split("\n\n")
+      .filter((text) => /not\s+tested,\s+because/.test(text));
+    const isQuoted = [...notes.join().matchAll(/`(.+?)`/g)].some(([, name]) =>
+      code.includes(name!),
+    );
+    assert.ok(isQuoted, 'the page must quote the command, and say "not tested, because"');
+  } else if ("output" in flags) {
+    const runs = previous && CODE.includes(previous.language) && !isExempt(previous);
+    assert.ok(runs, "the block above this output does not run");
+  } else if (language === "json") JSON.parse(code);
+  else if (language === "yaml") await checkConfiguration(code);
+  else {
+    assert.ok(CODE.includes(language), `no test for "${language}"`);
+    // It would change the packages of this repository.
+    assert.ok(!/^npm (i|install|ci)\b/m.test(code), "an installation needs a test in test/outside");
+  }
+}
+
+async function checkConfiguration(code: string): Promise<void> {
+  const variables = [...code.matchAll(/tokenVariable: (\w+)/g)];
+  const tokens = variables.map(([, name]) => [name, `a-long-token-for-${name}`]);
+  const withFixtures = code.replace(/[\w./-]+\.pem/g, (file) => {
+    return `${ROOT}test/fixtures/tls/nodes/${/key|ca/.exec(file)?.[0] ?? "certificate"}.pem`;
+  });
+  const policies = /^policies:/m.test(code) ? "" : POLICIES;
+  accepted(await load(withFixtures + policies, Object.fromEntries(tokens)));
+}
+
+function checkScript(code: string): void {
+  execFileSync("bash", ["-n"], { input: code, stdio: "pipe" });
+  for (const [, line] of code.replaceAll("\\\n", "").matchAll(COMMAND)) {
+    const words = [...line!.matchAll(/(["'])(.*?)\1|\S+/g)].map((word) => word[2] ?? word[0]);
+    const silent = { write: () => true };
+    const context = { environment: {}, directory: ROOT, stdout: silent, stderr: silent };
+    withoutActions(createProgram(context, () => {})).parse(words, { from: "user" });
+  }
+}
+
+type Command = ReturnType<typeof createProgram>;
+
+function withoutActions(command: Command): Command {
+  command.commands.forEach(withoutActions);
+  return command.commands.length === 0 ? command.action(() => {}) : command;
+}

@@ -1,0 +1,70 @@
+// Runs or compiles every code block of every Markdown file. CONTRIBUTING.md has the rules.
+
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { type CodeBlock, codeBlocks, parseCodeBlocks } from "../../support/code-blocks.ts";
+import { onlyLong } from "../../support/size.ts";
+import { allFiles } from "../../tidy/repository-files.ts";
+import { checkBlock } from "./check-block.ts";
+import { compile, programsOf } from "./programs.ts";
+import { runExamples } from "./run-examples.ts";
+
+const fence = (info: string, code: string) => `~~~${info}\n${code}\n~~~\n`;
+/** Pages with one mistake each, to show that this test can fail. */
+const MISTAKES = (
+  [
+    ["no language", fence("", "a"), /no test for ""/],
+    ["an unknown flag", fence("sh rnu", "true"), /unknown flag/],
+    ["a wrong import", fence("ts", 'import { nope } from "tidegate";'), /\(2,10\).*nope/],
+    ["a wrong output", fence("js", "console.log(1);") + fence("text output", "2"), /equal/],
+    ["a wrong setting", fence("yaml", "stor: memory"), /stor/],
+    ["a wrong option", fence("sh", "tidegate serve --nope"), /--nope/],
+    ["a wrong path", fence("sh", "curl localhost:8080/nope"), /404/],
+    ["a wrong command", fence("sh", "false | cat\ntrue"), /false \| cat/],
+    ["an unchecked transcript", fence("http", "HTTP/1.1 200 OK"), /no test for "http"/],
+    ["an output of nothing", fence("text output", "1"), /does not run/],
+    ["an outdated copy", fence("go from=LICENSE", "nope()"), /not in LICENSE/],
+  ] as const
+).map(([name, markdown, message], index) => {
+  return { name, message, page: `mistake-${index}.md`, blocks: parseCodeBlocks(markdown) };
+});
+
+const pages = allFiles()
+  .filter((path) => path.endsWith(".md"))
+  .map((page) => ({ page, blocks: codeBlocks(page) }))
+  .filter(({ blocks }) => blocks.length > 0);
+const programs = [...pages, ...MISTAKES].flatMap(({ page, blocks }) => programsOf(page, blocks));
+const directory = mkdtempSync(join(tmpdir(), "tidegate-docs-"));
+after(() => rmSync(directory, { recursive: true }));
+const typeErrors = compile(directory, programs);
+
+async function checkPage(page: string, blocks: readonly CodeBlock[]): Promise<void> {
+  const problems = typeErrors.filter((error) => error.startsWith(`${page}/`));
+  for (const [index, block] of blocks.entries()) {
+    await checkBlock(page, block, blocks[index - 1]).catch(({ message }) => {
+      problems.push(`${page}:${block.line}: ${message}`);
+    });
+  }
+  if (problems.length > 0) throw new Error(problems.join("\n"));
+}
+
+for (const { page, blocks } of pages) {
+  test(`the code of ${page} is valid`, () => checkPage(page, blocks));
+  test(`the code of ${page} works`, { skip: onlyLong }, () => runExamples(page, blocks));
+}
+
+// A syntax error on any page also fails "a wrong import": the compiler then checks no types.
+for (const { name, page, blocks, message } of MISTAKES) {
+  test(`a page with ${name} fails`, { skip: onlyLong }, async () => {
+    const checked = checkPage(page, blocks).then(() => runExamples(page, blocks));
+    await assert.rejects(checked, message);
+  });
+}
+
+test("an untested command fails if its page gives no reason for it", async () => {
+  const [block] = parseCodeBlocks(fence("sh untested", "reboot"));
+  await assert.rejects(checkBlock("docs/kubernetes.md", block!), /not tested, because/);
+});

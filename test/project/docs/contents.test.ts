@@ -1,0 +1,16 @@
+// The table of contents is complete. The sidebar of the site is made from it.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { allFiles, read } from "../../tidy/repository-files.ts";
+
+test("docs/README.md lists every page", () => {
+  const listed = [...read("docs/README.md").matchAll(/^- \[.+?\]\((.+?)\)/gm)].map(
+    ([, page]) => `docs/${page}`,
+  );
+  const pages = allFiles().filter((path) => /^docs\/(?!decisions\/|README).*\.md$/.test(path));
+  assert.deepEqual(
+    pages.filter((page) => !listed.includes(page)),
+    [],
+  );
+});

@@ -1,0 +1,34 @@
+// Runs the servers of the start pages until they answer 429, for the HTTP frameworks that need no build.
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { test } from "node:test";
+import { codeBlocks } from "../../support/code-blocks.ts";
+import { eventually } from "../../support/eventually.ts";
+import { freePort } from "../../support/free-port.ts";
+import { onlyLong } from "../../support/size.ts";
+import { ROOT } from "../../tidy/repository-files.ts";
+
+for (const name of ["express", "fastify", "hono", "koa", "fetch"]) {
+  test(`the start page for ${name} denies the fourth request`, { skip: onlyLong }, async (t) => {
+    const port = String(await freePort());
+    const code = codeBlocks(`docs/start/${name}.md`).find(
+      ({ language }) => language === "js",
+    )!.code;
+    const args = [
+      "--conditions=@tidegate/source",
+      "--input-type=module",
+      "-e",
+      code.replace("3000", port),
+    ];
+    const server = spawn(process.execPath, args, {
+      cwd: ROOT,
+      stdio: ["ignore", "ignore", "inherit"],
+    });
+    t.after(() => server.kill("SIGKILL"));
+    for (const expected of [200, 200, 200, 429]) {
+      const { status, headers } = await eventually(() => fetch(`http://localhost:${port}`));
+      assert.deepEqual([status, headers.get("ratelimit-policy")], [expected, '"api";q=3;w=180']);
+    }
+  });
+}

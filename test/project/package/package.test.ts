@@ -1,0 +1,258 @@
+// The published packages work for their users: all are packed, installed in an empty directory, and used from there.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import {
+  cpSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { basename, join } from "node:path";
+import { after, before, test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import { assertServesDashboard } from "../../support/dashboard-files.ts";
+import { userEnvironment as env, PACKAGE_NAMES, packPackages } from "../../support/packed.ts";
+import { startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { startTidegate } from "../../support/tidegate-process.ts";
+import { linkProblems } from "../../tidy/document-rules.ts";
+import { upgradeAndRollBack } from "./upgrade.ts";
+
+const run = promisify(execFile);
+const root = fileURLToPath(new URL("../../..", import.meta.url));
+const fixtures = join(root, "test", "project", "package", "consumer");
+const elsewhere = mkdtempSync(join(tmpdir(), "tidegate-package-"));
+/** Only this test uses them, so they are no packages of the repository. */
+const BUNDLERS = ["esbuild@0.28.2", "rollup@4.71.1"];
+const MAX_FILES = { tidegate: 400, server: 300, client: 20 };
+let tarballs: Map<string, string>;
+
+function installedRun(file: string, args: readonly string[], extra: Record<string, string> = {}) {
+  return run(file, args, { cwd: elsewhere, env: { ...env, ...extra } });
+}
+
+before(async () => {
+  tarballs = await packPackages(elsewhere);
+  const manifest = { name: "consumer", version: "1.0.0", private: true, type: "module" };
+  writeFileSync(join(elsewhere, "package.json"), JSON.stringify(manifest));
+  const versions = JSON.parse(readFileSync(join(root, "package.json"), "utf8")).devDependencies;
+  const beside = ["express", "ioredis", "@types/express", "@types/node"];
+  const packages = [...beside.map((name) => `${name}@${versions[name]}`), ...BUNDLERS];
+  const quiet = ["--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"];
+  await installedRun("npm", ["install", ...quiet, ...tarballs.values(), ...packages]);
+  cpSync(fixtures, elsewhere, { recursive: true });
+});
+after(() => rmSync(elsewhere, { recursive: true, force: true }));
+
+async function filesIn(tarball: string): Promise<string[]> {
+  const { stdout } = await run("tar", ["-tzf", tarball]);
+  return stdout
+    .trim()
+    .split("\n")
+    .map((file) => file.replace(/^package\//, ""));
+}
+
+for (const name of PACKAGE_NAMES) {
+  test(`packages/${name}: the tarball holds licence, readme and build in few files, and no tests`, async () => {
+    const files = await filesIn(tarballs.get(name)!);
+    for (const file of [
+      "LICENSE",
+      "README.md",
+      "package.json",
+      "dist/index.js",
+      "dist/index.d.ts",
+    ]) {
+      assert.ok(files.includes(file), file);
+    }
+    assert.deepEqual(
+      files.filter((file) =>
+        /(^|\/)(test|tests|node_modules)\/|\.test\.|tsconfig|\.tgz$/.test(file),
+      ),
+      [],
+    );
+    assert.ok(files.length <= MAX_FILES[name], `${files.length} files`);
+  });
+
+  test(`packages/${name}: publint and are-the-types-wrong find nothing`, async () => {
+    const tarball = tarballs.get(name)!;
+    const publint = join(root, "node_modules", ".bin", "publint");
+    const attw = join(root, "node_modules", ".bin", "attw");
+    await run(publint, ["run", tarball, "--strict"], { env });
+    const isData = /\.proto$/;
+    const manifest = JSON.parse(readFileSync(join(root, "packages", name, "package.json"), "utf8"));
+    const doors = Object.keys(manifest.exports).filter((door) => isData.test(door));
+    const excluded = doors.length === 0 ? [] : ["--exclude-entrypoints", ...doors];
+    const profile = manifest.main === undefined ? "esm-only" : "strict";
+    await run(attw, [tarball, "--profile", profile, "--no-color", "--no-emoji", ...excluded], {
+      env,
+    });
+  });
+}
+
+test("the links of the installed READMEs and pages lead to installed files", () => {
+  const pages = globSync("node_modules/tidegate*/{README.md,dist/docs/**/*.md}", {
+    cwd: elsewhere,
+  });
+  assert.ok(pages.length > 50);
+  const read = (path: string) => readFileSync(join(elsewhere, path), "utf8");
+  const installed = {
+    read,
+    exists: (path: string) => existsSync(join(elsewhere, path)),
+    scripts: [],
+  };
+  assert.deepEqual(
+    pages.flatMap((page) => linkProblems(page, read(page), installed)),
+    [],
+  );
+  for (const name of ["tidegate", "tidegate-server", "tidegate-client"]) {
+    assert.match(read(`node_modules/${name}/README.md`), /\[Documentation\]\(.*dist\/docs\//);
+  }
+});
+
+test("an error names the function and the line that threw it, and editors get the docstrings", async () => {
+  const program = `import { createLimiter } from "tidegate";
+    try { createLimiter({ policies: {} }); } catch (error) { console.log(error.stack); }`;
+  const { stdout } = await installedRun(process.execPath, ["-e", program]);
+  const [, file, line] = /at validateLimiter \((file:.*):(\d+):\d+\)/.exec(stdout)!;
+  const code = readFileSync(new URL(file!), "utf8").split("\n")[Number(line) - 1]!;
+  assert.match(code, /throw optionError\("policies"/);
+  assert.ok(code.length < 300, "the code is not minified");
+  for (const folder of ["dist", "dist/cjs"]) {
+    const types = globSync(`${elsewhere}/node_modules/tidegate/${folder}/{,chunks/}*.d.ts`);
+    const text = types.map((path) => readFileSync(path, "utf8")).join();
+    assert.match(text, /\/\*\* The policies by name.* \*\/\s+readonly policies:/);
+  }
+});
+
+test("every entry point can be imported in plain Node and works", async (t) => {
+  const redis = withoutRedis === false ? await startRedis() : undefined;
+  t.after(() => redis?.stop());
+  const extra = redis === undefined ? {} : { REDIS_URL: redis.url };
+  const { stdout } = await installedRun(process.execPath, ["use-doors.mjs"], extra);
+  const used = [
+    "tidegate",
+    "tidegate/express",
+    "tidegate/simulation",
+    "tidegate/validation",
+    "tidegate-server",
+    "proto",
+  ];
+  assert.deepEqual(
+    stdout.trim().split("\n"),
+    redis === undefined ? used : [...used, "tidegate/redis"],
+  );
+});
+
+for (const [resolution, module] of [
+  ["nodenext", "nodenext"],
+  ["bundler", "esnext"],
+] as const) {
+  test(`a consumer type-checks with moduleResolution ${resolution}`, async () => {
+    const tsc = join(root, "node_modules", "typescript", "bin", "tsc");
+    const options = ["--noEmit", "--strict", "--target", "es2024", "--types", "node"];
+    const args = [...options, "--module", module, "--moduleResolution", resolution];
+    const check = (file: string) => installedRun(process.execPath, [tsc, ...args, file]);
+    await check("use-types.ts");
+    await assert.rejects(check("misuse-types.ts"), (error: Error & { stdout: string }) => {
+      const codes = error.stdout.match(/(?<=^misuse-types\.ts\(\d+,\d+\): error )TS\d+/gm);
+      assert.deepEqual(codes, ["TS2322", "TS2741"], error.stdout);
+      return true;
+    });
+  });
+}
+
+test("TypeScript compiles to CommonJS, which runs with and without require() of ES modules", async () => {
+  const tsc = join(root, "node_modules", "typescript", "bin", "tsc");
+  for (const module of ["node16", "commonjs"]) {
+    await installedRun(process.execPath, [
+      tsc,
+      "--strict",
+      "--types",
+      "node",
+      "--module",
+      module,
+      "common.cts",
+    ]);
+  }
+  for (const flags of [[], ["--no-experimental-require-module"]]) {
+    const { stdout } = await installedRun(process.execPath, [...flags, "common.cjs"]);
+    assert.equal(stdout, "true false\n");
+  }
+  const compare =
+    'import("tidegate").then((esm) => console.log(esm.burst === require("tidegate").burst))';
+  assert.equal((await installedRun(process.execPath, ["-e", compare])).stdout, "true\n");
+});
+
+test("a limiter in memory bundles for any platform into 32 kB, without leases and resilience", async (t) => {
+  const { stdout } = await installedRun(process.execPath, ["bundle-size.mjs"]);
+  const { bytes, files } = JSON.parse(stdout);
+  t.diagnostic(`minified and gzipped: ${bytes} bytes`);
+  assert.ok(bytes <= 32_000, `${bytes} bytes`);
+  assert.ok(files.includes("src/create-limiter.ts"));
+  assert.doesNotMatch(files.join(), /\/(leases|resilience|gossip|redis)\//);
+});
+
+test("an application bundled into one file starts with Redis", {
+  skip: withoutRedis,
+}, async (t) => {
+  const redis = await startRedis();
+  const alone = mkdtempSync(join(tmpdir(), "tidegate-bundle-"));
+  t.after(async () => {
+    await redis.stop();
+    rmSync(alone, { recursive: true });
+  });
+  await installedRun(process.execPath, ["bundle.mjs", alone]);
+  const files = [`${alone}/esbuild.cjs`, `${alone}/esbuild.mjs`, "rollup.cjs", "rollup.mjs"];
+  for (const file of files) {
+    const { stdout } = await installedRun(process.execPath, [file], { REDIS_URL: redis.url });
+    assert.equal(stdout, "store admits, store denies\n", file);
+  }
+});
+
+test("the tidegate command runs from an installed package", async () => {
+  const npx = (...args: string[]) => installedRun("npx", ["--no-install", "tidegate", ...args]);
+  const { version } = JSON.parse(readFileSync(join(root, "packages/server/package.json"), "utf8"));
+  assert.ok((await npx("--version")).stdout.trim().endsWith(version));
+  await npx("config", "check", "node_modules/tidegate-server/tidegate.example.yaml");
+  assert.match((await npx("simulate", "--list")).stdout, /^ {2}redis-killed /m);
+  assert.match((await npx("simulate", "attacker")).stdout, /Admitted ÷ ideal, attacker +1\.000/);
+  const wrong = "wrong.yaml";
+  writeFileSync(join(elsewhere, wrong), "policies:\n  api:\n    limits: []\n");
+  await assert.rejects(npx("config", "check", wrong), (error: Error & { code: number }) => {
+    assert.notEqual(error.code, 0);
+    assert.match(String(error), new RegExp(basename(wrong)));
+    return true;
+  });
+});
+
+test("an installed package serves the dashboard", async (t) => {
+  const yaml = "policies: { api: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] } }";
+  const command = join(elsewhere, "node_modules/tidegate-server/bin/tidegate.js");
+  const service = await startTidegate(yaml, undefined, command);
+  t.after(() => service.stop());
+  await assertServesDashboard(service.adminPort);
+});
+
+test("the tidegate command runs from an unpacked package beside its dependencies", async () => {
+  const unpacked = join(elsewhere, "unpacked");
+  mkdirSync(unpacked);
+  await run("tar", ["-xzf", tarballs.get("server")!, "-C", unpacked]);
+  const command = join(unpacked, "package", "bin", "tidegate.js");
+  const example = join(unpacked, "package", "tidegate.example.yaml");
+  const { stdout } = await installedRun(process.execPath, [command, "config", "check", example]);
+  assert.match(stdout, /tidegate\.example\.yaml/);
+});
+
+// The former release is this one by default. TIDEGATE_FORMER_RELEASE names a directory with another one installed.
+test("a rolling upgrade and a rollback keep every count", { skip: withoutRedis }, (context) =>
+  upgradeAndRollBack(context, {
+    former: process.env.TIDEGATE_FORMER_RELEASE ?? elsewhere,
+    next: elsewhere,
+  }),
+);

@@ -1,0 +1,138 @@
+// Rolling upgrade and rollback of two services on one Redis, under traffic.
+
+import assert from "node:assert/strict";
+import { request } from "node:http";
+import { join } from "node:path";
+import type { TestContext } from "node:test";
+import { eventually } from "../../support/eventually.ts";
+import { startRedis } from "../../support/redis-server.ts";
+import { startTidegate, type TidegateProcess } from "../../support/tidegate-process.ts";
+
+/** More than the test can use up. No unit returns while it runs. */
+const LIMIT = 1_000_000;
+const POLICIES = ["central", "hybrid"] as const;
+const CLIENTS = 4;
+
+const configure = (url: string) => `
+store: ${url}
+policies:
+${POLICIES.map(
+  (coordination) => `
+  ${coordination}:
+    coordination: ${coordination}
+    onStoreFailure: deny
+    deadline: 1s
+    limits: [{ algorithm: token-bucket, capacity: ${LIMIT}, refill: 1/50m }]`,
+).join("")}`;
+
+/**
+ * Upgrades two services from one release to another and back, and checks that every request was counted once.
+ * @param former directory in which the packages of a release are installed, and `next` that of another.
+ */
+export async function upgradeAndRollBack(
+  context: TestContext,
+  { former, next }: { former: string; next: string },
+): Promise<void> {
+  const redis = await startRedis();
+  context.after(() => redis.stop());
+  const yaml = configure(redis.url);
+  const start = async (release: string) => {
+    const command = join(release, "node_modules", "tidegate-server", "bin", "tidegate.js");
+    const service = await startTidegate(yaml, 20, command);
+    context.after(() => service.stop());
+    return service;
+  };
+  const services = [await start(former), await start(former)];
+  for (const policy of POLICIES) {
+    const { allowed } = await ask(services[0]!, { policy, key: "limited", cost: LIMIT });
+    assert.ok(allowed, `${policy}: the key "limited" uses up its limit before the upgrade`);
+  }
+
+  const traffic = startTraffic(services);
+  for (const release of [next, former]) {
+    for (const place of services.keys()) {
+      await traffic.flows();
+      await services[place]!.drain();
+      await traffic.flows();
+      services[place] = await start(release);
+    }
+  }
+  await traffic.flows();
+  const admitted = await traffic.stop();
+
+  for (const policy of POLICIES) {
+    const left = LIMIT - admitted[policy];
+    const key = "busy";
+    // A node returns an idle lease after a second.
+    for (const service of services) {
+      await eventually(async () => {
+        const query = new URLSearchParams({ policy, key });
+        const response = await fetch(`http://127.0.0.1:${service.httpPort}/v1/status?${query}`);
+        assert.equal(((await response.json()) as Answer).remaining, left, policy);
+      });
+    }
+    const rest = await ask(services[1]!, { policy, key, cost: left });
+    assert.equal(rest.allowed, true, `${policy}: the rest of the limit can be used`);
+    const over = await ask(services[0]!, { policy, key });
+    assert.equal(over.allowed, false, `${policy}: nothing goes over the limit`);
+  }
+}
+
+interface Answer {
+  readonly allowed: boolean;
+  readonly remaining: number;
+  readonly source: string;
+}
+
+/** Sends one check on a connection of its own. Rejects if the service takes no connections. */
+function ask(service: TidegateProcess, body: object): Promise<Answer> {
+  return new Promise((resolve, reject) => {
+    const headers = { "content-type": "application/json" };
+    const options = { port: service.httpPort, method: "POST", path: "/v1/check", headers };
+    const sent = request({ ...options, host: "127.0.0.1", agent: false }, async (response) => {
+      const text = (await response.toArray()).join("");
+      if (response.statusCode === 200) resolve(JSON.parse(text));
+      else reject(new Error(`${response.statusCode}: ${text}`));
+    });
+    sent.on("error", reject);
+    sent.end(JSON.stringify(body));
+  });
+}
+
+/** Checks the keys "busy" and "limited" all the time. A client asks the other service if one takes no connections. */
+function startTraffic(services: readonly TidegateProcess[]) {
+  const admitted = { central: 0, hybrid: 0 };
+  let answered = 0;
+  let stopped = false;
+  const client = async (place: number) => {
+    for (let turn = place; !stopped; turn += 1) {
+      const policy = POLICIES[turn % 2]!;
+      for (const key of ["busy", "limited"]) {
+        const body = { policy, key };
+        const answer = await ask(services[place % 2]!, body).catch((error) => {
+          if (!["ECONNREFUSED", "ECONNRESET"].includes(error.code)) throw error;
+          return ask(services[(place + 1) % 2]!, body);
+        });
+        assert.equal(answer.allowed, key === "busy", `${policy} ${key} ${JSON.stringify(answer)}`);
+        if (answer.allowed) admitted[policy] += 1;
+      }
+      answered += 1;
+    }
+  };
+  const clients = Promise.all(Array.from({ length: CLIENTS }, (_, place) => client(place)));
+  // Reported by stop().
+  clients.catch(() => {});
+  return {
+    /** Resolves after some more answers. */
+    async flows() {
+      const enough = answered + 50;
+      await Promise.race([eventually(() => assert.ok(answered >= enough)), clients]);
+    },
+    /** Resolves with the number of requests admitted for the key "busy". */
+    async stop() {
+      stopped = true;
+      await clients;
+      return admitted;
+    },
+  };
+}

@@ -1,0 +1,198 @@
+// The scripts behind `npm start` and `npm test`: installation, arguments and signals.
+
+import assert from "node:assert/strict";
+import { type ChildProcess, execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { cpSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { after, describe, test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { eventually } from "../../support/eventually.ts";
+import { onlyLong } from "../../support/size.ts";
+
+const scripts = new URL("../../../scripts/", import.meta.url);
+const load = (name: string) => import(new URL(name, scripts).href);
+const { isInstalled } = await load("shared/packages.mjs");
+const { serviceEntries } = await load("shared/service-packages.mjs");
+const { isNewEnough } = await load("shared/pinned-node.mjs");
+const { testRunnerArguments } = await load("shared/test-arguments.mjs");
+const { downloadPrograms, findOnPath } = await load("shared/debian-programs.mjs");
+
+const temporary = mkdtempSync(join(tmpdir(), "tidegate-scripts-"));
+after(() => rmSync(temporary, { recursive: true, force: true }));
+
+function write(file: string, content: unknown): void {
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(file, JSON.stringify(content));
+}
+
+describe("an install is complete", () => {
+  const a = { version: "1.0.0", integrity: "sha512-a" };
+  const other = { version: "1.0.0", integrity: "sha512-b", optional: true };
+  const wanted = { "": {}, "node_modules/a": a, "node_modules/other-platform": other };
+  const rows: readonly (readonly [string, object | undefined, readonly string[], boolean])[] = [
+    ["never installed", undefined, [], false],
+    ["interrupted: packages, but no record of npm's", undefined, ["node_modules/a"], false],
+    ["all there but an optional one", { "node_modules/a": a }, ["node_modules/a"], true],
+    ["one lacks", {}, ["node_modules/a"], false],
+    [
+      "another version",
+      { "node_modules/a": { ...a, version: "1.0.1" } },
+      ["node_modules/a"],
+      false,
+    ],
+    [
+      "another content",
+      { "node_modules/a": { ...a, integrity: "sha512-c" } },
+      ["node_modules/a"],
+      false,
+    ],
+    ["recorded, then deleted", { "node_modules/a": a }, [], false],
+    [
+      "another content of an optional one",
+      { "node_modules/a": a, "node_modules/other-platform": a },
+      [],
+      false,
+    ],
+  ];
+  for (const [index, [name, recorded, present, complete]] of rows.entries()) {
+    test(name, () => {
+      const directory = join(temporary, `install-${index}`);
+      write(join(directory, "package-lock.json"), { packages: wanted });
+      if (recorded)
+        write(join(directory, "node_modules", ".package-lock.json"), { packages: recorded });
+      for (const path of present) write(join(directory, path, "package.json"), {});
+      assert.equal(isInstalled(directory), complete);
+    });
+  }
+});
+
+test("the service needs its dependencies and their required peers, each from the nearest directory", () => {
+  const needed = {
+    "packages/server": { dependencies: { library: "1", a: "1" }, devDependencies: { tool: "1" } },
+    "node_modules/library": { link: true, resolved: "packages/library" },
+    "packages/library": {
+      peerDependencies: { framework: "1", peer: "1" },
+      peerDependenciesMeta: { framework: { optional: true } },
+    },
+    "node_modules/peer": { dependencies: { a: "1" } },
+    "node_modules/a": { dependencies: { b: "2" }, optionalDependencies: { native: "1" } },
+    "node_modules/a/node_modules/b": { dependencies: { peer: "1" } },
+    "node_modules/native": {},
+  };
+  const others = { "node_modules/b": {}, "node_modules/tool": {}, "node_modules/framework": {} };
+  assert.deepEqual(serviceEntries({ ...needed, ...others }), needed);
+});
+
+test("accepts each Node that strips types", () => {
+  const versions = ["18.20.0", "20.19.0", "22.17.9", "22.18.0", "23.5.0", "23.6.0", "24.21.0"];
+  assert.deepEqual(versions.filter(isNewEnough), ["22.18.0", "23.6.0", "24.21.0"]);
+});
+
+test("passes the options of npm test first, then the files, or all tests", () => {
+  const all = ["test/**/*.test.ts"];
+  assert.deepEqual(testRunnerArguments([], all), all);
+  assert.deepEqual(testRunnerArguments(["a.test.ts", "--test-only"], all), [
+    "--test-only",
+    "a.test.ts",
+  ]);
+  assert.deepEqual(testRunnerArguments(["--test-name-pattern", "a b"], all), [
+    "--test-name-pattern=a b",
+    ...all,
+  ]);
+  assert.deepEqual(testRunnerArguments(["--test-name-pattern=a", "b.test.ts"], all), [
+    "--test-name-pattern=a",
+    "b.test.ts",
+  ]);
+});
+
+test("finds executable files on the PATH", () => {
+  const directory = dirname(process.execPath);
+  mkdirSync(join(temporary, "node"));
+  assert.equal(findOnPath("node", `${temporary}:${directory}`), join(directory, "node"));
+  assert.equal(findOnPath("no-such-program", directory), undefined);
+});
+
+test("a downloaded program runs from its own checkout, also if that was copied or moved", () => {
+  const first = join(temporary, "first");
+  mkdirSync(join(first, "bin"), { recursive: true });
+  // Written by an earlier version of the scripts.
+  writeFileSync(join(first, "bin/program"), "#!/bin/sh\necho /another/checkout\n", { mode: 0o755 });
+  mkdirSync(join(first, "root/usr/bin"), { recursive: true });
+  const program = '#!/bin/sh\necho "$0 $LD_LIBRARY_PATH $1"\n';
+  writeFileSync(join(first, "root/usr/bin/program"), program, { mode: 0o755 });
+  assert.equal(downloadPrograms({ program: "package" }, first), undefined);
+  const [copied, moved] = [join(temporary, "copied"), join(temporary, "moved")];
+  cpSync(first, copied, { recursive: true });
+  renameSync(first, moved);
+  for (const directory of [copied, moved]) {
+    const output = execFileSync(join(directory, "bin/program"), ["argument"], { encoding: "utf8" });
+    const root = `${directory}/bin/../root`;
+    assert.ok(output.startsWith(`${root}/usr/bin/program ${root}/usr/lib`), output);
+    assert.ok(!output.includes(first) && output.endsWith(" argument\n"), output);
+  }
+});
+
+test("the benchmarks use the redis-server on the PATH", { skip: onlyLong }, async () => {
+  const directory = join(temporary, "redis");
+  mkdirSync(directory);
+  const version = '#!/bin/sh\necho "Redis server v=98.7.6 sha=00000000:0 bits=64"\n';
+  writeFileSync(join(directory, "redis-server"), version, { mode: 0o755 });
+  const env: NodeJS.ProcessEnv = { ...process.env, PATH: `${directory}:${process.env.PATH}` };
+  delete env.TIDEGATE_REDIS_SERVER;
+  const script = fileURLToPath(new URL("bench.mjs", scripts));
+  const child = spawn(process.execPath, [script, "memory", "--quick"], {
+    cwd: temporary,
+    env,
+    stdio: ["ignore", "pipe", "pipe"],
+  });
+  const closed = once(child, "close");
+  let output = "";
+  for (const stream of [child.stdout, child.stderr]) stream.on("data", (data) => (output += data));
+  await eventually(() => assert.match(output, /^Node v.*, Redis 98\.7\.6, /));
+  child.kill("SIGTERM");
+  assert.deepEqual(await closed, [143, null], "the signal reached the child process");
+});
+
+describe("npm start", () => {
+  async function start(): Promise<{ child: ChildProcess; output: () => string }> {
+    const ports = { TIDEGATE_HTTP_PORT: "0", TIDEGATE_GRPC_PORT: "0", TIDEGATE_ADMIN_PORT: "0" };
+    const env: NodeJS.ProcessEnv = { ...process.env, ...ports };
+    // Like a start by hand. Under npm the script also watches for the end of npm.
+    delete env.npm_lifecycle_event;
+    const script = fileURLToPath(new URL("start.mjs", scripts));
+    const child = spawn(process.execPath, [script], {
+      cwd: temporary,
+      env,
+      stdio: ["ignore", "pipe", "pipe"],
+    });
+    let output = "";
+    for (const stream of [child.stdout, child.stderr])
+      stream.on("data", (data) => (output += data));
+    await eventually(() => assert.match(output, /"msg":"started"/));
+    return { child, output: () => output };
+  }
+
+  for (const signals of [["SIGTERM"], ["SIGINT"], ["SIGINT", "SIGINT"]] as const) {
+    test(`${signals.join(" and its echo, ")}: the service drains and the script exits with 0`, async () => {
+      const { child, output } = await start();
+      for (const signal of signals) child.kill(signal);
+      const [code] = await once(child, "close");
+      assert.equal(code, 0, output());
+      assert.match(output(), /"clean":true,"msg":"stopped"/);
+    });
+  }
+
+  test("it prints how to call the service, also without a terminal", async (t) => {
+    const { child, output } = await start();
+    t.after(() => child.kill());
+    await eventually(() => assert.match(output(), /is listening.*curl /s));
+  });
+
+  test("a killed script leaves no service running", async () => {
+    const { child, output } = await start();
+    child.kill("SIGKILL");
+    await eventually(() => assert.match(output(), /"clean":true,"msg":"stopped"/));
+  });
+});
