@@ -1,0 +1,165 @@
+// Schemas of maps and lists. They report all their problems. A key without a value, such as `overrides:` with only
+// comments below it, is an empty map or list.
+
+import { unknownKey } from "tidegate/validation";
+import * as v from "valibot";
+import { type OutputOf, parse, parsePart, type Report, type Schema, withRun } from "./parse.ts";
+import { kindOf, word } from "./values.ts";
+
+/** The schemas of a section, by key. */
+export type Entries = Readonly<Record<string, Schema>>;
+
+/** The value of a section with these entries. */
+export type SectionOf<E extends Entries> = OutputOf<v.StrictObjectSchema<E, undefined> & Schema>;
+
+/** A schema of a map with known keys. */
+export type Section<E extends Entries> = Schema<SectionOf<E>> & { readonly entries: E };
+
+/** The documentation of an entry. */
+export interface Notes {
+  /** In Markdown, with links from the folder `docs`. */
+  readonly description?: string;
+  /** The default in words, if the schema does not fill it in. */
+  readonly otherwise?: string;
+  /** The environment variable that overrides the entry. */
+  readonly variable?: string;
+}
+
+/** An entry that may be left out. Its `default` is written as in a file, such as "10s". */
+export function optional<S extends Schema>(
+  schema: S,
+  notes: Notes & { readonly default: unknown },
+): v.ExactOptionalSchema<S, NonNullable<unknown>>;
+export function optional<S extends Schema>(
+  schema: S,
+  notes?: Notes,
+): v.ExactOptionalSchema<S, undefined>;
+export function optional(schema: Schema, notes: Notes & { readonly default?: unknown } = {}) {
+  const { default: standard, ...rest } = notes;
+  return v.pipe(v.exactOptional(schema, standard), v.metadata(rest)) as Schema;
+}
+
+/** A required entry with its description. */
+export function described<S extends Schema>(schema: S, description: string): S {
+  return v.pipe(schema, v.metadata({ description })) as Schema as S;
+}
+
+/** Returns the notes of an entry, and the keywords of its value. */
+export function notesOf(schema: Schema): Notes & Readonly<Record<string, unknown>> {
+  const { wrapped } = schema as { wrapped?: Schema };
+  return { ...(wrapped && notesOf(wrapped)), ...v.getMetadata(schema) };
+}
+
+/**
+ * A map with known keys. It reports each unknown key, with the one that may be meant.
+ * @param example a valid map, for messages.
+ */
+export function section<E extends Entries>(entries: E, example: string): Section<E> {
+  const known = Object.keys(entries);
+  return withRun<Section<E>>(v.strictObject(entries), (input, report) => {
+    const given = readMap(input, example, report);
+    if (given === undefined) return undefined;
+    for (const key of Object.keys(given)) {
+      if (!known.includes(key)) report({ ...unknownKey([key], known, "key"), atKey: true });
+    }
+    const output: Record<string, unknown> = {};
+    let isValid = true;
+    for (const [key, entry] of Object.entries(entries)) {
+      const value = readEntry(entry, key, given[key], report);
+      if (value !== undefined) output[key] = value;
+      else isValid &&= entry.type === "exact_optional";
+    }
+    return isValid ? (output as SectionOf<E>) : undefined;
+  });
+}
+
+function readEntry(entry: Schema, key: string, input: unknown, report: Report): unknown {
+  const value = input === undefined ? undefined : parsePart(entry, input, report, [key]);
+  if (value !== undefined) return value;
+  if (entry.type === "exact_optional") {
+    const standard: unknown = v.getDefault(entry);
+    return standard === undefined ? undefined : parse(entry, standard).value;
+  }
+  if (input !== undefined) return undefined;
+  const { expected = "a value" } = (parse(entry, undefined).problems[0] ?? {}) as { expected?: string };
+  report({ path: [key], wrong: `is missing: write ${expected}`, atKey: true });
+  return undefined;
+}
+
+/** One of several sections, chosen by the value of `key`. Each section must have that key itself. */
+export function variant<S extends Schema & { readonly entries: Entries }>(
+  key: string,
+  sections: Readonly<Record<string, S>>,
+  example: string,
+): Schema<OutputOf<S>> {
+  const all = Object.values(sections);
+  const anyKeys = all.flatMap(({ entries }) => Object.keys(entries));
+  const others = Object.fromEntries(anyKeys.map((name) => [name, optional(v.unknown())]));
+  const unknown = section({ ...others, [key]: word(Object.keys(sections)) }, example);
+  return withRun(v.variant(key, all as never), (input, report) => {
+    const name = (input as Record<string, unknown> | null | undefined)?.[key];
+    const isKnown = typeof name === "string" && Object.hasOwn(sections, name);
+    return parsePart<unknown>(isKnown ? sections[name]! : unknown, input, report) as never;
+  });
+}
+
+/** A map from names that the user chooses to values of one schema. */
+export function named<T>(
+  name: Schema<string>,
+  member: Schema<T>,
+  example: string,
+): Schema<Readonly<Record<string, T>>> {
+  return withRun(v.record(name as v.GenericSchema<string>, member), (input, report) => {
+    const given = readMap(input, example, report);
+    const members = Object.entries(given ?? {}).flatMap(([key, value]) => {
+      const valid = parsePart(name, key, (problem) => report({ ...problem, atKey: true }), [key]);
+      const output = parsePart(member, value ?? null, report, [key]);
+      return valid === undefined || output === undefined ? [] : [[key, output] as const];
+    });
+    return given && Object.fromEntries(members);
+  });
+}
+
+function readMap(input: unknown, example: string, report: Report) {
+  if (input === null) return {};
+  if (kindOf(input) === "a map") return input as Readonly<Record<string, unknown>>;
+  report({ path: [], expected: `a map such as ${example}`, got: kindOf(input) });
+  return undefined;
+}
+
+/**
+ * A list, with `least` to `most` items.
+ * @param expected for messages, such as "a list of 1 to 8 limits".
+ */
+export function list<T>(
+  item: Schema<T>,
+  expected: string,
+  { least = 0, most = Number.POSITIVE_INFINITY } = {},
+): Schema<readonly T[]> {
+  const bounds = { ...(least > 0 && { minItems: least }), ...(most < Infinity && { maxItems: most }) };
+  return withRun(v.pipe(v.array(item), v.metadata(bounds)), (input, report) => {
+    const items = input === null ? [] : input;
+    if (!Array.isArray(items) || items.length < least || items.length > most) {
+      const got = Array.isArray(items) ? `${items.length} of them` : kindOf(input);
+      report({ path: [], expected, got });
+      return undefined;
+    }
+    const output = Array.from(items, (one, index) => parsePart(item, one, report, [index]));
+    return output.includes(undefined) ? undefined : (output as T[]);
+  });
+}
+
+/** One value, or a list of at least one. The result is always a list. */
+export function oneOrMany<T>(item: Schema<T>): Schema<readonly T[]> {
+  const many = list(item, "one value, or a list of at least one", { least: 1 });
+  return withRun(v.union([item, many]), (input, report) => {
+    if (Array.isArray(input)) return parsePart(many, input, report);
+    const one = parsePart(item, input, report);
+    return one === undefined ? undefined : [one];
+  });
+}
+
+/** A schema that contains itself, such as a tree of rules. */
+export function recursive<T>(get: () => Schema<T>): Schema<T> {
+  return v.lazy(get);
+}

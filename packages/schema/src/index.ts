@@ -1,0 +1,56 @@
+// The entry point "tidegate-schema": building blocks over valibot, and the schemas of limits and policies.
+
+export {
+  described,
+  type Entries,
+  list,
+  type Notes,
+  named,
+  notesOf,
+  oneOrMany,
+  optional,
+  recursive,
+  type Section,
+  type SectionOf,
+  section,
+  variant,
+} from "./collections.ts";
+export {
+  type FileProblem,
+  formatProblem,
+  type Place,
+  sortProblems,
+  whyUnreadable,
+} from "./file-problem.ts";
+export { LIMIT_EXAMPLE, limit, limits } from "./limits.ts";
+export {
+  attempt,
+  convert,
+  type OutputOf,
+  type Parsed,
+  type Path,
+  parse,
+  type Report,
+  refine,
+  type Schema,
+  type SchemaProblem,
+  touches,
+} from "./parse.ts";
+export { override, overrideEntries, policy, policyEntries, policyName } from "./policies.ts";
+export { redactText } from "./redact.ts";
+export {
+  type Check,
+  checked,
+  checkedText,
+  decimal,
+  duration,
+  flag,
+  GROUPED,
+  type Keywords,
+  secret,
+  size,
+  text,
+  whole,
+  withUnit,
+  word,
+} from "./values.ts";

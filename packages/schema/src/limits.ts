@@ -1,0 +1,65 @@
+// The schema of a list of limits. It follows from the library's table of algorithms.
+
+import type { Limit } from "tidegate";
+import { ALGORITHMS, type AlgorithmOption, MAX_LIMITS, validateLimit } from "tidegate/validation";
+import { described, list, optional, section, variant } from "./collections.ts";
+import { attempt, convert, type Schema } from "./parse.ts";
+import { type Check, checked, checkedText, withUnit, word } from "./values.ts";
+
+/** A valid limit, for messages. */
+export const LIMIT_EXAMPLE = "{ algorithm: token-bucket, capacity: 100, refill: 10/s }";
+const EXPECTED = `a list of 1 to ${MAX_LIMITS} limits such as [${LIMIT_EXAMPLE}]`;
+
+/** Returns a check that returns the value as it is written, and not as the library reads it. */
+export function asWritten<T>(read: Check<unknown>): Check<T> {
+  return (field, value) => {
+    read(field, value);
+    return value as T;
+  };
+}
+
+function schemaOf({ kind, read, choices, least, most, example }: AlgorithmOption): Schema {
+  const check = asWritten(read);
+  const examples = [example];
+  switch (kind) {
+    case "integer":
+      return checked(check, { type: "integer", minimum: least, maximum: most, examples });
+    case "duration":
+      return withUnit(check);
+    case "rate":
+      return checked(check, { type: "string", pattern: "\\d.*(/|[Pp][Ee][Rr])", examples });
+    case "text":
+      return checkedText(check, { enum: choices, examples });
+    case "flag":
+      return checked(check, { type: "boolean" });
+    case "integer-or-text":
+      return checked(check, { type: ["integer", "string"], examples });
+  }
+}
+
+const sections = Object.entries(ALGORITHMS).map(([name, { options }]) => {
+  const entries = Object.entries<AlgorithmOption>(options).map(([key, option]) => {
+    const { required, description } = option;
+    const schema = schemaOf(option);
+    return [key, required ? described(schema, description) : optional(schema, { description })];
+  });
+  return [name, section({ algorithm: word([name]), ...Object.fromEntries(entries) }, LIMIT_EXAMPLE)];
+});
+
+/** One limit as it is written. The result is a list, because a burst becomes two token buckets. */
+export const limit: Schema<readonly Limit[]> = convert(
+  variant("algorithm", Object.fromEntries(sections), LIMIT_EXAMPLE),
+  (value, report) => attempt(() => validateLimit(value), report),
+);
+
+/** The limits of a policy or of an override. */
+export const limits: Schema<readonly Limit[]> = convert(
+  list(limit, EXPECTED, { least: 1, most: MAX_LIMITS }),
+  (lists, report) => {
+    const all = lists.flat();
+    if (all.length <= MAX_LIMITS) return all;
+    const got = `${all.length} of them, because a burst counts as two`;
+    report({ path: [], expected: EXPECTED, got });
+    return undefined;
+  },
+);

@@ -1,0 +1,180 @@
+// The schemas of an override and of a policy. The library checks their values. Checks that depend on the coordination
+// or the region are left to `compilePolicy`.
+
+import { fixedWindow, type OverrideOptions, type PolicyOptions } from "tidegate";
+import {
+  COORDINATIONS,
+  canonicalKey,
+  createOverrides,
+  createPolicy,
+  FAILURE_ANSWERS,
+  MAX_KEY_LENGTH,
+  optionError,
+  PARTITIONS,
+  show,
+  validateName,
+} from "tidegate/validation";
+import { described, list, named, optional, section } from "./collections.ts";
+import { asWritten, LIMIT_EXAMPLE, limits } from "./limits.ts";
+import { attempt, type Report, refine, type Schema } from "./parse.ts";
+import { checked, checkedText, flag, text, whole, withUnit, word } from "./values.ts";
+
+const SOME_LIMITS = [fixedWindow({ limit: 1, window: "1s" })];
+const SOME_POLICY = createPolicy("p", { limits: SOME_LIMITS });
+const OVERRIDE_EXAMPLE = '{ key: "user:vip-*", unlimited: true }';
+const FRACTION = { type: "number", minimum: 0, maximum: 1 };
+
+/** Returns the library's check of one option of a policy. */
+function option<Name extends keyof PolicyOptions>(name: Name) {
+  return asWritten<NonNullable<PolicyOptions[Name]>>((_, value) =>
+    createPolicy("p", { limits: SOME_LIMITS, [name]: value }),
+  );
+}
+
+function validateOverride(options: object, policy = SOME_POLICY): void {
+  createOverrides(policy, [options as OverrideOptions], {}, "");
+}
+
+/** Reports problems of the library without the start of their paths, such as `policies.p`. */
+function without(keys: number, report: Report, start: readonly (string | number)[] = []): Report {
+  return (problem) => report({ ...problem, path: [...start, ...problem.path.slice(keys)] });
+}
+
+/** The library also accepts milliseconds since the epoch. Nobody can read those in a file. */
+function validateUntil(field: string, until: unknown): string {
+  let isValid = typeof until === "string";
+  attempt(
+    () => validateOverride({ key: "*", blocked: true, until }),
+    () => (isValid = false),
+  );
+  if (isValid) return until as string;
+  throw optionError(field, 'a time with its offset, such as "2027-01-31T12:00:00Z"', until);
+}
+
+/** The entries of an override. */
+export const overrideEntries = {
+  key: described(
+    checkedText(
+      asWritten<string>((_, key) => validateOverride({ key, blocked: true })),
+      { minLength: 1, maxLength: MAX_KEY_LENGTH },
+    ),
+    'a key; a pattern such as `"user:vip-*"`, `"*@example.com"`, `"*"`; or an address range such as `10.0.0.0/8`, ' +
+      '`"2001:db8::/32"`. Write quotes if YAML would read the text differently; `42` and `0123` need none',
+  ),
+  limits: optional(limits, {
+    description:
+      "1 to 8 limits instead of those of the policy. They must include `concurrency` if the policy does, and only then",
+  }),
+  unlimited: optional(flag, { description: "`true`: always admitted, and not counted" }),
+  blocked: optional(flag, { description: "`true`: always denied" }),
+  until: optional(checkedText(validateUntil, { asWritten: false }), {
+    description: "the end: a time with its offset, `2027-01-31T12:00:00Z` or `2027-01-31T13:00:00+01:00`",
+    otherwise: "no end",
+  }),
+} satisfies Record<keyof OverrideOptions, Schema>;
+
+/** An override, checked without its policy. */
+export const override: Schema<OverrideOptions> = refine(
+  section(overrideEntries, OVERRIDE_EXAMPLE),
+  (value, report) => {
+    const held = value.limits?.find(({ algorithm }) => algorithm === "concurrency");
+    const similar = held && createPolicy("p", { limits: [held] });
+    attempt(() => validateOverride(value, similar), without(4, report));
+  },
+);
+
+const overrides = refine(
+  list(override, `a list of overrides such as [${OVERRIDE_EXAMPLE}]`),
+  (all, report) => {
+    const indexes = new Map<string, number>();
+    for (const [index, { key }] of all.entries()) {
+      const first = indexes.get(canonicalKey(key));
+      const wrong = `${show(key)} is written twice`;
+      if (first === undefined) indexes.set(canonicalKey(key), index);
+      else report({ path: [index, "key"], wrong, repeats: [first, "key"] });
+    }
+  },
+);
+
+/** The entries of a policy. Their values stay as they are written, and the library fills in the defaults. */
+export const policyEntries = {
+  limits: described(limits, "a list of 1 to 8 limits"),
+  coordination: optional(word(COORDINATIONS), {
+    description: "`local`, `central`, `hybrid` or `gossip`, for this policy alone",
+    otherwise: "that of the file",
+  }),
+  nearLimit: optional(checked(option("nearLimit"), { ...FRACTION, type: ["number", "string"] }), {
+    description:
+      'usage of a limit from which decisions have [`nearLimit`](#limits-that-warn): `"80%"`, or `0.8`; above 0, up to 1',
+    otherwise: "`80%`",
+  }),
+  shadow: optional(flag, {
+    description: "`true`: the policy [decides and reports, but never denies](#limits-that-warn)",
+    otherwise: "`false`",
+  }),
+  blockFor: optional(withUnit(option("blockFor")), {
+    description:
+      "with `local` and `central`: [how long a denial blocks its key](#blocks-after-a-denial), such as `15m`",
+  }),
+  idTtl: optional(withUnit(option("idTtl")), {
+    description:
+      "how long the `id` of a request is stored, so that a repetition is charged only once: `1ms` to `1d`",
+    otherwise: "`1m`",
+  }),
+  overrides: optional(overrides, {
+    description: "[other limits for some keys](#overrides), no limits, or a block",
+  }),
+  deadline: optional(withUnit(option("deadline")), {
+    description: "[how long a check waits for the store](#when-the-store-fails): `1ms` to `1s`",
+    otherwise: "`50ms`",
+  }),
+  onStoreFailure: optional(word(FAILURE_ANSWERS), {
+    description:
+      "the answer if the store misses the deadline: [`allow`, `deny` or `local`](#when-the-store-fails)",
+    otherwise: "`allow`",
+  }),
+  syncInterval: optional(withUnit(option("syncInterval")), {
+    description:
+      "with `hybrid`: [how long a node waits before it asks Redis again](#leases), if it got fewer units than it " +
+      "wanted: `10ms` to `10s`",
+    otherwise: "`100ms`",
+  }),
+  leaseFraction: optional(checked(option("leaseFraction"), FRACTION), {
+    description: "with `hybrid`: [extra part of the free units](#leases) that a node gets: 0 to 1",
+    otherwise: "`0.25`",
+  }),
+  maxOvershoot: optional(checked(option("maxOvershoot"), FRACTION), {
+    description:
+      "with `hybrid`: [part of a limit](#leases) that all nodes together may admit before Redis has answered: 0 to 1",
+    otherwise: "`0`",
+  }),
+  partition: optional(word(PARTITIONS), {
+    description:
+      "with `gossip`: the limit of a node [while other nodes are away](#gossip): `full` or `share`",
+    otherwise: "`full`",
+  }),
+  regions: optional(named(text(), whole(1, 1_000), "{ eu: 3, us: 1 }"), {
+    description:
+      "[weights of regions](#regions), such as `{ eu: 3, us: 1 }`. Each region enforces its part of the limits by itself",
+  }),
+  candidate: optional(limits, {
+    description: "[limits to try](admin.md#try-a-limit-first) beside `limits`. They deny no request",
+  }),
+} satisfies Record<keyof PolicyOptions, Schema>;
+
+/** A policy with its overrides. */
+export const policy: Schema<PolicyOptions> = refine(
+  section(policyEntries, `{ limits: [${LIMIT_EXAMPLE}] }`),
+  ({ limits, overrides = [] }, report) => {
+    const own = attempt(() => createPolicy("p", { limits }), without(2, report));
+    for (const [index, one] of overrides.entries()) {
+      if (own === undefined || one.limits === undefined) continue;
+      attempt(() => validateOverride(one, own), without(4, report, ["overrides", index]));
+    }
+  },
+);
+
+/** The name of a new policy. */
+export const policyName: Schema<string> = checkedText(validateName, {
+  pattern: "^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$",
+});

@@ -1,0 +1,133 @@
+// Schemas of single values. Most use a check of the library, so that files accept the same values as code does.
+
+import {
+  type DurationBounds,
+  optionError,
+  parseDuration,
+  validateDuration,
+  validateFlag,
+  validateNumber,
+  validateWord,
+} from "tidegate/validation";
+import * as v from "valibot";
+import { attempt, parsePart, type Schema, withRun } from "./parse.ts";
+
+/** Returns the valid value, or throws a TidegateError with a `problem`. */
+export type Check<T> = (field: string, value: unknown) => T;
+
+/** Keywords of JSON Schema, such as `{ type: "string", minLength: 1 }`. They describe a check, and do not replace it. */
+export type Keywords = Readonly<Record<string, unknown>>;
+
+/** A number or a boolean of a YAML file, with its spelling. As a key or a name, 0123 must not become "123". */
+export class Unquoted {
+  readonly value: unknown;
+  readonly source: string;
+
+  constructor(value: unknown, source: string) {
+    this.value = value;
+    this.source = source;
+  }
+}
+
+/** Names a value without showing its content, such as "a map". */
+export function kindOf(input: unknown): string {
+  if (input instanceof Unquoted) return String(input.value);
+  if (input === null || input === undefined) return "nothing";
+  if (typeof input === "object") return Array.isArray(input) ? "a list" : "a map";
+  return typeof input === "string" ? "a text" : String(input);
+}
+
+/** Makes a schema of a check. Numbers may have grouped digits, such as 1_000, which YAML 1.2 reads as a text. */
+export function checked<T>(check: Check<T>, keywords: Keywords): Schema<T> {
+  const isNumber = keywords.type === "integer" || keywords.type === "number";
+  return withRun(v.pipe(v.unknown(), v.metadata(keywords)), (input, report) => {
+    let value = input instanceof Unquoted ? (keywords.asWritten ? input.source : input.value) : input;
+    if (isNumber && typeof value === "string" && GROUPED.test(value))
+      value = Number(value.replaceAll("_", ""));
+    const shown = typeof value === "object" && { got: kindOf(value) };
+    return attempt(
+      () => check("value", value),
+      (problem) => report({ ...problem, ...shown, path: [] }),
+    );
+  });
+}
+
+/** A whole number in groups of three digits. */
+export const GROUPED = /^[1-9]\d{0,2}(_\d{3})+$/;
+
+/** Like `checked`, for a text that needs no quotes in YAML, even if it looks like a number. */
+export function checkedText<T>(check: Check<T>, keywords: Keywords = {}): Schema<T> {
+  return checked(check, { type: "string", asWritten: true, ...keywords });
+}
+
+/** A text. A `pattern` must have no flags, because JSON Schema has none. */
+export function text(expected = "a text", pattern?: RegExp): Schema<string> {
+  const check = (field: string, value: unknown) => {
+    if (typeof value === "string" && pattern?.test(value) !== false) return value;
+    throw optionError(field, expected, value);
+  };
+  return checkedText(check, pattern && { pattern: pattern.source });
+}
+
+/** One of `words`. */
+export function word<const T extends string>(words: readonly T[]): Schema<T> {
+  const check = (field: string, value: unknown) => validateWord(field, value, words);
+  return checked(check, { type: "string", enum: words });
+}
+
+/** True or false. */
+export const flag: Schema<boolean> = checked(
+  (field, value) => validateFlag(field, value ?? null),
+  { type: "boolean" },
+);
+
+/** A whole number in a range, inclusive. */
+export function whole(least: number, most: number): Schema<number> {
+  const check: Check<number> = (field, value) =>
+    validateNumber(field, value, { least, most, whole: true });
+  return checked(check, { type: "integer", minimum: least, maximum: most });
+}
+
+/** A number in a range, inclusive. */
+export function decimal(least: number, most: number): Schema<number> {
+  const check: Check<number> = (field, value) => validateNumber(field, value, { least, most });
+  return checked(check, { type: "number", minimum: least, maximum: most });
+}
+
+/** Makes a schema of the check of a duration. It rejects a number, which could mean seconds or milliseconds. */
+export function withUnit<T>(check: Check<T>): Schema<T> {
+  const expected = 'a duration with its unit, such as "500ms", "10s", "1m", "2h" or "1d"';
+  const checkUnit = (field: string, value: unknown) => {
+    if (typeof value === "number" && value !== 0) throw optionError(field, expected, value);
+    return check(field, value);
+  };
+  return checked(checkUnit, { type: "string", pattern: "\\d.*[A-Za-z]" });
+}
+
+/** A duration with its unit, such as "10s", in milliseconds. */
+export function duration(bounds?: DurationBounds): Schema<number> {
+  return withUnit(bounds ? (field, value) => validateDuration(field, value, bounds) : parseDuration);
+}
+
+const SIZE = /^(\d{1,9}) ?(B|KiB|MiB)?$/;
+const SIZE_UNITS: Readonly<Record<string, number>> = { B: 1, KiB: 1_024, MiB: 1_048_576 };
+
+/** A size such as "256KiB", in bytes. `range` has the bounds in words: "from 1KiB to 4MiB". */
+export function size(least: number, most: number, range: string): Schema<number> {
+  const check = (field: string, value: unknown) => {
+    const [, count, unit = "B"] = (typeof value !== "object" && SIZE.exec(String(value))) || [];
+    const bytes = Number(count) * SIZE_UNITS[unit]!;
+    if (bytes >= least && bytes <= most) return bytes;
+    throw optionError(field, `a size ${range}`, value);
+  };
+  return checked(check, { type: ["string", "integer"], pattern: SIZE.source });
+}
+
+/** Marks a text as secret: its problems show only its length. */
+export function secret<T>(schema: Schema<T>): Schema<T> {
+  return withRun(schema, (input, report) => {
+    const written = input instanceof Unquoted ? input.source : input;
+    const got = typeof written === "string" ? `${written.length} characters` : undefined;
+    return parsePart(schema, input, (problem) => report({ ...problem, got: got ?? kindOf(input) }));
+  });
+}
