@@ -22,7 +22,7 @@ export {
   sortProblems,
   whyUnreadable,
 } from "./file-problem.ts";
-export { LIMIT_EXAMPLE, limit, limits } from "./limits.ts";
+export { asWritten, LIMIT_EXAMPLE, limit, limits } from "./limits.ts";
 export {
   attempt,
   convert,
@@ -34,7 +34,9 @@ export {
   refine,
   type Schema,
   type SchemaProblem,
-  touches,
+  parsePart,
+  withRun,
+  wrongPaths,
 } from "./parse.ts";
 export { override, overrideEntries, policy, policyEntries, policyName } from "./policies.ts";
 export { redactText } from "./redact.ts";

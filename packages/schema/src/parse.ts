@@ -20,6 +20,8 @@ export type SchemaProblem = FieldProblem & {
   readonly atKey?: boolean;
   /** The path of an earlier value that this one repeats. */
   readonly repeats?: Path;
+  /** Set for a duration that is a number. Code may write milliseconds so; the parsed value has them. */
+  readonly isValidInCode?: boolean;
 };
 
 /** Receives a problem. */
@@ -52,8 +54,9 @@ export function below(path: Path, problem: SchemaProblem): SchemaProblem {
   return { ...problem, path: [...path, ...problem.path], ...repeats };
 }
 
-/** Returns a test of whether a path leads to, or through, one of `paths`, or is the start of one. */
-export function touches(paths: readonly Path[]): (path: Path) => boolean {
+/** Returns a test of whether the value at a path is invalid, or is inside an invalid one, or contains one. */
+export function wrongPaths(problems: readonly SchemaProblem[]): (path: Path) => boolean {
+  const paths = problems.flatMap((one) => (one.unknown || one.isValidInCode ? [] : [one.path]));
   const startsOf = (path: Path) => ["", ...path.map((_, at) => path.slice(0, at + 1).join("\0"))];
   const ends = new Set(paths.map((path) => path.join("\0")));
   const starts = new Set(paths.flatMap(startsOf));
@@ -114,7 +117,7 @@ export function convert<S extends Schema, T>(
     const { value, problems } = parse(schema, input);
     for (const problem of problems) report(problem);
     if (value === undefined) return undefined;
-    const isWrong = touches(problems.flatMap((one) => ("unknown" in one ? [] : [one.path])));
+    const isWrong = wrongPaths(problems);
     return change(value, (problem) => isWrong(problem.path) || report(problem), isWrong);
   });
 }

@@ -61,12 +61,12 @@ export function checkedText<T>(check: Check<T>, keywords: Keywords = {}): Schema
 }
 
 /** A text. A `pattern` must have no flags, because JSON Schema has none. */
-export function text(expected = "a text", pattern?: RegExp): Schema<string> {
+export function text(expected = "a text", pattern?: RegExp, keywords?: Keywords): Schema<string> {
   const check = (field: string, value: unknown) => {
     if (typeof value === "string" && pattern?.test(value) !== false) return value;
     throw optionError(field, expected, value);
   };
-  return checkedText(check, pattern && { pattern: pattern.source });
+  return checkedText(check, { pattern: pattern?.source, ...keywords });
 }
 
 /** One of `words`. */
@@ -94,14 +94,16 @@ export function decimal(least: number, most: number): Schema<number> {
   return checked(check, { type: "number", minimum: least, maximum: most });
 }
 
-/** Makes a schema of the check of a duration. It rejects a number, which could mean seconds or milliseconds. */
+/** Makes a schema of the check of a duration. A number is a problem: it could mean seconds or milliseconds. */
 export function withUnit<T>(check: Check<T>): Schema<T> {
   const expected = 'a duration with its unit, such as "500ms", "10s", "1m", "2h" or "1d"';
-  const checkUnit = (field: string, value: unknown) => {
-    if (typeof value === "number" && value !== 0) throw optionError(field, expected, value);
-    return check(field, value);
-  };
-  return checked(checkUnit, { type: "string", pattern: "\\d.*[A-Za-z]" });
+  const schema = checked(check, { type: "string", pattern: "\\d.*[A-Za-z]" });
+  return withRun(schema, (input, report) => {
+    const value = parsePart(schema, input, report);
+    if (value !== undefined && typeof input !== "string" && kindOf(input) !== "0")
+      report({ path: [], expected, got: kindOf(input), isValidInCode: true });
+    return value;
+  });
 }
 
 /** A duration with its unit, such as "10s", in milliseconds. */

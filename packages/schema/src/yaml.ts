@@ -42,7 +42,7 @@ type Nodes = { readonly key: Node; readonly value: Node };
 export class YamlFile {
   /** The content, for `parse`. Undefined if the file cannot be read as YAML. */
   readonly data: unknown;
-  /** Problems of the YAML itself, and those passed to `report`. */
+  /** Problems of the YAML itself, such as its syntax or a key that is written twice. */
   readonly problems: FileProblem[] = [];
   readonly #name: string;
   readonly #options: YamlOptions;
@@ -64,12 +64,12 @@ export class YamlFile {
     this.data = this.#valuesLeft < 0 ? undefined : data;
   }
 
-  /** Adds a problem of `data`, with its text and its place. */
-  report(problem: SchemaProblem): void {
+  /** Returns a problem of `data` with its text, and with the place of `at`. */
+  locate(problem: SchemaProblem, at = problem.path): FileProblem {
     const { path, atKey, repeats } = problem;
-    const first = repeats ? `, first in line ${this.placeOf(repeats, atKey).line}` : "";
-    const message = (path.length === 0 ? "the file" : "") + describeProblem(problem) + first;
-    this.problems.push({ message, place: this.placeOf(path, atKey) });
+    const first = repeats ? `, first in line ${this.placeOf(repeats).line}` : "";
+    const message = describeProblem(path.length > 0 ? problem : { ...problem, path: ["the file"] });
+    return { message: message + first, place: this.placeOf(at, atKey) };
   }
 
   /** Returns the place of the value at a path, or of its key. If the file lacks it, that of its nearest parent. */
