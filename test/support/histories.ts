@@ -14,7 +14,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
-import { MAX_UNITS } from "../../packages/tidegate/src/algorithms/limit-base.ts";
+import { MAX_UNITS } from "../../packages/tidegate/src/options/options.ts";
 import { windowFromFirstRequest } from "../../packages/tidegate/src/policy/limits.ts";
 import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/policy.ts";
 

@@ -1,14 +1,8 @@
 // The options of createClient(), and their checks.
 
-import {
-  type OnStoreFailure,
-  type PolicyOptions,
-  type Telemetry,
-  TidegateError,
-  type Timer,
-} from "tidegate";
+import type { OnStoreFailure, PolicyOptions, Telemetry, Timer } from "tidegate";
 import { positiveInteger, validateOptions, validatePort } from "tidegate/internal";
-import { optionError, validateDuration, validateWord } from "tidegate/validation";
+import { invalid, optionError, validateDuration, validateWord } from "tidegate/validation";
 import { IS_PROCESS } from "./runtime/platform.ts";
 
 /** Options of createClient(). */
@@ -43,8 +37,15 @@ export interface Settings extends ClientOptions {
 }
 
 const OPTIONS = [
-  ...["url", "token", "deadline", "onServiceFailure", "expectedClients", "initialPolicies"],
-  ...["telemetry", "fetch", "timer"],
+  "url",
+  "token",
+  "deadline",
+  "onServiceFailure",
+  "expectedClients",
+  "initialPolicies",
+  "telemetry",
+  "fetch",
+  "timer",
 ];
 const DEADLINE = { range: "from 1ms to 1m", mostMs: 60_000 };
 const MAX_URLS = 16;
@@ -58,8 +59,8 @@ export function readSettings(options: ClientOptions): Settings {
     throw optionError("url", `1 to ${MAX_URLS} addresses`, urls.length);
   for (const url of urls) validateUrl(url, options);
   if (token !== undefined && !(typeof token === "string" && /^[!-~]+$/.test(token))) {
-    const message = "token must be printable ASCII without spaces; remove a line break at its end";
-    throw new TidegateError("INVALID_OPTION", message, { field: "token" });
+    const remedy = "remove a line break at its end";
+    throw invalid({ path: ["token"], expected: "printable ASCII without spaces", remedy });
   }
   if (onServiceFailure !== undefined)
     validateWord("onServiceFailure", onServiceFailure, ["allow", "deny", "local"]);
@@ -81,8 +82,8 @@ function validateUrl(url: unknown, { fetch }: ClientOptions): void {
       throw optionError("url", "an HTTP address, because this runtime has no Unix sockets", url);
     if (fetch !== undefined) throw optionError("fetch", "left out for a Unix socket", fetch);
   } else if (text.includes("@")) {
-    const message = "url must have no user or password; use the option token";
-    throw new TidegateError("INVALID_OPTION", message, { field: "url" });
+    const remedy = "use the option token";
+    throw invalid({ path: ["url"], wrong: "must have no user or password", remedy });
   } else if (!/^https?:\/\/[^?#]+$/.test(text) || !URL.canParse(text)) {
     throw optionError(
       "url",

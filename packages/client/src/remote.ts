@@ -147,5 +147,5 @@ export class Remote {
 function errorOf({ status, detail, field }: Problem): TidegateError {
   const code =
     status >= 500 ? "STORE_UNAVAILABLE" : status === 404 ? "UNKNOWN_POLICY" : "INVALID_REQUEST";
-  return new TidegateError(code, detail, field === undefined ? {} : { field });
+  return new TidegateError(code, detail, { field });
 }

@@ -11,6 +11,7 @@ import { createSchedule } from "./calls/schedule.ts";
 import { TidegateError } from "./errors.ts";
 import type { Limiter } from "./limiter.ts";
 import { optionError, positiveInteger, validateOptions, validatePort } from "./options/options.ts";
+import { invalid } from "./options/problem.ts";
 import { countedKey } from "./policy/counted-key.ts";
 import type { CoordinationName, PolicyOptions } from "./policy/policy.ts";
 import { validateKey, validateRequest } from "./policy/request.ts";
@@ -81,17 +82,19 @@ export interface LimiterOptions<Name extends string = string> {
 }
 
 const OPTIONS = [
-  ...[
-    "policies",
-    "defaultPolicy",
-    "store",
-    "coordination",
-    "telemetry",
-    "clock",
-    "maxBytes",
-    "random",
-  ],
-  ...["timer", "scheduler", "expectedNodes", "region", "gossip"],
+  "policies",
+  "defaultPolicy",
+  "store",
+  "coordination",
+  "telemetry",
+  "clock",
+  "maxBytes",
+  "random",
+  "timer",
+  "scheduler",
+  "expectedNodes",
+  "region",
+  "gossip",
 ];
 
 const MAX_NODES = 10_000;
@@ -224,8 +227,8 @@ function validateLimiter(options: LimiterOptions): void {
   }
   for (const field of ["random", "maxBytes"] as const) {
     if (store === undefined || isShared || options[field] === undefined) continue;
-    const message = `${field} must be passed to the store in memory instead: memoryStore({ ${field} })`;
-    throw new TidegateError("INVALID_OPTION", message, { field });
+    const expected = `passed to the store in memory instead: memoryStore({ ${field} })`;
+    throw invalid({ path: [field], expected });
   }
   const isRecord = typeof policies === "object" && policies !== null && !Array.isArray(policies);
   if (!isRecord || Object.keys(policies).length === 0) {
@@ -305,10 +308,12 @@ function storeOpener(
 }
 
 function noSharedStore(coordination: CoordinationName): TidegateError {
-  const message =
-    `coordination "${coordination}" needs a store that nodes share, such as redisStore(), got one in memory; ` +
-    'pass a redisStore(), or set coordination to "local"';
-  return new TidegateError("INVALID_OPTION", message, { field: "coordination" });
+  return invalid({
+    path: ["coordination"],
+    wrong: `"${coordination}" needs a store that nodes share, such as redisStore()`,
+    got: "one in memory",
+    remedy: 'pass a redisStore(), or set coordination to "local"',
+  });
 }
 
 function noGossip(): TidegateError {
@@ -322,12 +327,13 @@ function addPolicies(entries: PolicyEntries, options: LimiterOptions): void {
   const { policies, store, gossip, defaultPolicy } = options;
   const used = Object.entries(policies).map(([name, one]) => entries.coordinationOf(name, one));
   if (store?.open !== undefined && used.every((name) => name === "local" || name === "gossip")) {
-    throw new TidegateError(
-      "INVALID_OPTION",
-      'coordination must be "central" or "hybrid" for the policies that use the store: every policy is ' +
-        `"${used[0]}", which decides in memory; leave the store out, or change the coordination`,
-      { field: "coordination" },
-    );
+    throw invalid({
+      path: ["coordination"],
+      expected:
+        '"central" or "hybrid" for the policies that use the store: every policy is ' +
+        `"${used[0]}", which decides in memory`,
+      remedy: "leave the store out, or change the coordination",
+    });
   }
   if (gossip !== undefined && !used.includes("gossip")) {
     throw optionError("gossip", 'left out if no policy has coordination "gossip"', gossip);

@@ -3,9 +3,9 @@
 import { consumed, remainingOf, resetAfterUs, waitFor } from "./algorithms/dispatch.ts";
 import { freshState } from "./algorithms/key-state.ts";
 import { delayLeakyBucket } from "./algorithms/leaky-bucket.ts";
-import { MAX_UNITS } from "./algorithms/limit-base.ts";
 import { mapLimits, type State, stateOfLimit } from "./algorithms/state.ts";
 import { consumedTokenBucket, resetAfterTokenBucket } from "./algorithms/token-bucket.ts";
+import { MAX_UNITS } from "./options/options.ts";
 import { BLOCKED, isNever, type Policy } from "./policy/policy.ts";
 
 /**

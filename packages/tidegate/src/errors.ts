@@ -15,6 +15,33 @@ export type ErrorCode =
   | "STORE_UNAVAILABLE"
   | "LIMITER_CLOSED";
 
+/** Place of an option or of a request's field: `["policies", "api", "limits", 0]`. */
+export type FieldPath = readonly (string | number)[];
+
+/**
+ * An invalid option or field, as data. It has one of `expected`, `wrong`, `unknown` and `sentence`. The message is built
+ * from it: "capacity must be EXPECTED, got GOT (REMARK); REMEDY".
+ */
+export interface FieldProblem {
+  readonly path: FieldPath;
+  /** The valid values, such as "a positive integer". */
+  readonly expected?: string | undefined;
+  /** Other words that follow the path, such as "must have unique names". */
+  readonly wrong?: string | undefined;
+  /** The last name of the path is unknown. This is its kind, such as "option". */
+  readonly unknown?: string | undefined;
+  /** The function that has an unknown option, if the path does not show its place. */
+  readonly owner?: string | undefined;
+  /** A message that does not start with the path. A path of several names precedes it. */
+  readonly sentence?: string | undefined;
+  /** The value as a short text. It never contains a password or another secret. */
+  readonly got?: string | undefined;
+  /** A detail, such as the part of the value that was understood. */
+  readonly remark?: string | undefined;
+  /** How to fix it, such as "did you mean local?". */
+  readonly remedy?: string | undefined;
+}
+
 /** An error with a `code` from a closed list. If it is `transient`, a retry may succeed. */
 export class TidegateError extends Error {
   /** The cause. Test it instead of the message. */
@@ -23,14 +50,32 @@ export class TidegateError extends Error {
   readonly transient: boolean;
   /** Name of the option or request field at fault, e.g. "cost" or "policies.api.limits[0]". */
   readonly field: string | undefined;
+  /** The parts of the message. Every error with a `field` has them. */
+  readonly problem: FieldProblem | undefined;
 
-  constructor(code: ErrorCode, message: string, details: { field?: string; cause?: unknown } = {}) {
-    super(message, details.cause === undefined ? undefined : { cause: details.cause });
+  constructor(
+    code: ErrorCode,
+    message: string,
+    details: { field?: string | undefined; problem?: FieldProblem; cause?: unknown } = {},
+  ) {
+    const { field, problem, cause } = details;
+    super(message, cause === undefined ? undefined : { cause });
     this.name = "TidegateError";
     this.code = code;
     this.transient = code === "STORE_UNAVAILABLE";
-    this.field = details.field;
+    this.problem = field === undefined ? problem : { path: [field], sentence: message };
+    this.field = this.problem && formatPath(this.problem.path);
   }
+}
+
+/** Formats a path as in JavaScript: `policies.api.limits[0]`. */
+export function formatPath(path: FieldPath): string {
+  const texts = path.map((name, index) => {
+    if (typeof name === "number") return `[${name}]`;
+    if (index === 0) return name;
+    return /^[\w.-]+$/.test(name) ? `.${name}` : `[${JSON.stringify(name.slice(0, 80))}]`;
+  });
+  return texts.join("");
 }
 
 /**
@@ -41,11 +86,6 @@ export const OVERLOADED = /* @__PURE__ */ new TidegateError(
   "STORE_UNAVAILABLE",
   "overloaded: more calls arrive than can be answered within their deadline; try again in 1 s",
 );
-
-/** Creates the error for an option whose value must not be shown, or is not the problem. Else use optionError(). */
-export function invalidOption(field: string, message: string, cause?: unknown): TidegateError {
-  return new TidegateError("INVALID_OPTION", message, { field, cause });
-}
 
 /** Returns the message of an error, or the text of any other value that was thrown. */
 export function messageOf(error: unknown): string {

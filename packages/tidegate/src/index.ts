@@ -4,7 +4,7 @@ export type { CalendarPeriod, CalendarStart } from "./algorithms/calendar.ts";
 export type { Receipt } from "./algorithms/key-state.ts";
 export { createLimiter, type LimiterOptions } from "./create-limiter.ts";
 export { type Decision, isCounted, type LimitStatus, type Source } from "./decision.ts";
-export { type ErrorCode, TidegateError } from "./errors.ts";
+export { type ErrorCode, type FieldPath, type FieldProblem, TidegateError } from "./errors.ts";
 export type {
   AlgorithmName,
   CallOptions,

@@ -1,7 +1,7 @@
 // The entry point "tidegate/validation": the checks of the library, for programs that read options from elsewhere, such
 // as a file. Errors name the path of the option, its value and the remedy.
 
-export { messageOf } from "./errors.ts";
+export { type FieldPath, type FieldProblem, formatPath, messageOf } from "./errors.ts";
 export { canonicalKey } from "./options/address-ranges.ts";
 export { addressKey, DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "./options/client-address.ts";
 export {
@@ -14,15 +14,24 @@ export { type OptionProblem, OptionReader } from "./options/option-reader.ts";
 export {
   didYouMean,
   joinWords,
+  MAX_UNITS,
   type NumberBounds,
   nearest,
   optionError,
-  show,
+  unknownKey,
   unknownName,
   validateNumber,
   validateWord,
 } from "./options/options.ts";
 export { formatPeerAddress, type PeerAddress, parsePeerAddress } from "./options/peer-address.ts";
+export {
+  describeProblem,
+  type FieldName,
+  invalid,
+  show,
+  within,
+  withPath,
+} from "./options/problem.ts";
 export { redactRedisUrl } from "./options/redact-redis-url.ts";
 export { parseRedisUrl, type RedisAddress, validateKeyPrefix } from "./options/redis-url.ts";
 export { asTrustAnchors } from "./options/trust-anchors.ts";
@@ -31,4 +40,4 @@ export { countedKey } from "./policy/counted-key.ts";
 export { definitionOfLimit, validateName } from "./policy/limits.ts";
 export { createOverrides } from "./policy/overrides.ts";
 export { COORDINATIONS, createPolicy } from "./policy/policy.ts";
-export { MAX_EVERY, MAX_KEY_LENGTH, MAX_UNITS, requestError } from "./policy/request.ts";
+export { MAX_EVERY, MAX_KEY_LENGTH, requestError } from "./policy/request.ts";

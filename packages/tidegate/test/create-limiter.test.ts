@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createLimiter, type Decision, fixedWindow, memoryStore, tokenBucket } from "tidegate";
 import { gossip } from "tidegate/gossip";
-import { show } from "../src/options/options.ts";
+import { show } from "../src/options/problem.ts";
 import { createManualClock } from "./support/manual-clock.ts";
 import { settled } from "./support/manual-timer.ts";
 

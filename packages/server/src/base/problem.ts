@@ -1,7 +1,7 @@
 // Error responses over HTTP, as problem details (RFC 9457).
 
 import { TidegateError } from "tidegate";
-import { describeRequestError, isCallersError } from "./request-error.ts";
+import { isCallersError } from "./request-error.ts";
 
 export const PROBLEM_TYPE = "application/problem+json";
 
@@ -75,7 +75,7 @@ export function problemOf(error: unknown, unexpected: (error: unknown) => void):
   if (error instanceof TidegateError) {
     if (isCallersError(error)) {
       const name = error.code === "UNKNOWN_POLICY" ? "unknown-policy" : "invalid-request";
-      return createProblem(name, describeRequestError(error), error.field);
+      return createProblem(name, error.message, error.field);
     }
     if (error.code === "STORE_UNAVAILABLE") {
       unexpected(error);

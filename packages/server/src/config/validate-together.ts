@@ -176,7 +176,8 @@ function validatePolicyExists(
   if (setting === undefined || policyNames.length === 0) return [];
   const { value, place } = setting;
   if (policyNames.includes(value)) return [];
-  const meant = didYouMean(value, policyNames);
+  const remedy = didYouMean(value, policyNames);
+  const meant = remedy ? `; ${remedy}` : "";
   const right =
     meant === "" && policyNames.length <= MAX_NAMES
       ? `; there are ${policyNames.join(", ")}`

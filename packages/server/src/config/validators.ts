@@ -7,12 +7,15 @@ import {
   type DurationBounds,
   didYouMean,
   formatPeerAddress,
+  invalid,
   optionError,
   parsePeerAddress,
   parseRedisUrl,
+  show,
   validateDuration,
   validateNumber,
   validateWord,
+  withPath,
 } from "tidegate/validation";
 import { redactValue } from "../base/redact.ts";
 
@@ -103,8 +106,8 @@ export function validateHost(field: string, value: unknown): string {
 export function validateStore(field: string, value: unknown): string {
   if (value === "memory") return value;
   if (typeof value !== "string" || !value.includes(":")) {
-    const { message } = optionError(field, STORES, value);
-    throw new TidegateError("INVALID_OPTION", message + didYouMean(value, ["memory"]), { field });
+    const remedy = didYouMean(value, ["memory"]);
+    throw invalid({ path: [field], expected: STORES, got: show(value), remedy });
   }
   return validateRedisUrl(field, value);
 }
@@ -115,8 +118,7 @@ export function validateRedisUrl(field: string, value: string): string {
     parseRedisUrl(value);
     return value.trim();
   } catch (error) {
-    const message = (error as TidegateError).message.replace(/^url/, () => field);
-    throw new TidegateError("INVALID_OPTION", message, { field });
+    throw withPath(error, [field]);
   }
 }
 

@@ -58,7 +58,7 @@ function findUnusedGrants({ access, policies }: Configuration): string[] {
       const caller = createCaller(name, [{ rights: ["check"], policies: [pattern] }]);
       if (names.some((policy) => caller.may("check", policy))) return [];
       const hint = didYouMean(pattern, names);
-      return `access: ${show(pattern)} in the policies of ${name} matches no policy of the file${hint}`;
+      return `access: ${show(pattern)} in the policies of ${name} matches no policy of the file${hint ? `; ${hint}` : ""}`;
     }),
   );
 }

@@ -87,10 +87,9 @@ export class YamlFile {
 
   /** Reports an unknown key. */
   reportUnknown({ key, name, path }: Field, known: readonly string[]): void {
-    const hint = didYouMean(name, known);
-    const right = hint === "" ? `; known are ${known.join(", ")}` : hint;
+    const right = didYouMean(name, known) ?? `known are ${known.join(", ")}`;
     const merge = "<< is a merge key, which YAML 1.2 does not have: write the keys out";
-    this.report(key, name === "<<" ? merge : `unknown key ${path}${right}`);
+    this.report(key, name === "<<" ? merge : `unknown key ${path}; ${right}`);
   }
 
   /** Returns the line and column of a node, or of the value of a field. */

@@ -77,8 +77,8 @@ function validateFields(path: string, fields: unknown): LogFields {
   for (const [name, field] of Object.entries(fields)) {
     const option = `${path}.${name}`;
     if (!FIELDS.includes(name)) {
-      const hint = didYouMean(name, FIELDS) || `; known are ${FIELDS.join(", ")}`;
-      throw logError(option, `is unknown${hint}`);
+      const hint = didYouMean(name, FIELDS) ?? `known are ${FIELDS.join(", ")}`;
+      throw logError(option, `is unknown; ${hint}`);
     }
     if (typeof field !== "string" || field === "") {
       throw optionError(option, "the name of a field", field);

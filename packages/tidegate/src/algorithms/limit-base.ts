@@ -1,11 +1,5 @@
 // The properties that limits of all algorithms have.
 
-/**
- * The largest capacity, limit or cost, in units. Larger numbers do not fit into an HTTP header field. Four times this
- * number, the most that is ever counted for a limit, is still exact in a double.
- */
-export const MAX_UNITS = 999_999_999_999_999;
-
 export interface LimitBase {
   /** Name in decisions and headers. If undefined, it is derived from the policy's. */
   readonly name: string | undefined;

@@ -1,9 +1,8 @@
 // Shared by all calls of one limiter: its policies, its telemetry, and the validation of requests.
 
 import type { Decision } from "../decision.ts";
-import { TidegateError } from "../errors.ts";
 import type { CheckOptions, CheckRequest, Held } from "../limiter.ts";
-import { show } from "../options/options.ts";
+import { invalid, show } from "../options/problem.ts";
 import {
   requestError,
   validateCost,
@@ -86,12 +85,9 @@ export function orLater({ laterMs }: Pick<LimitedTarget, "laterMs">, decision: D
 /** @throws TidegateError INVALID_REQUEST if the policy has a concurrency limit, so that permits must be acquired. */
 export function refusePermits({ policy }: Entry): void {
   if (!policy.hasPermits) return;
-  throw new TidegateError(
-    "INVALID_REQUEST",
-    `policy must have no concurrency limit, got ${show(policy.name)}; acquire a permit instead, ` +
-      "and release it afterwards",
-    { field: "policy" },
-  );
+  const wrong = "must have no concurrency limit";
+  const remedy = "acquire a permit instead, and release it afterwards";
+  throw invalid({ path: ["policy"], wrong, got: show(policy.name), remedy }, "INVALID_REQUEST");
 }
 
 /** Runs a call, unless the signal has aborted already. If it aborts later, rejects at once, but the call continues. */

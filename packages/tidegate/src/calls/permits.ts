@@ -1,9 +1,8 @@
 // acquire, release, extend and withPermit: the calls for policies with a concurrency limit.
 
 import { type Decision, isCounted } from "../decision.ts";
-import { TidegateError } from "../errors.ts";
 import type { CheckRequest, Held, Limiter } from "../limiter.ts";
-import { show } from "../options/options.ts";
+import { invalid, show } from "../options/problem.ts";
 import { countedKey } from "../policy/counted-key.ts";
 import type { Policy } from "../policy/policy.ts";
 import { requestError } from "../policy/request.ts";
@@ -103,9 +102,7 @@ function leaseMsOf({ limits }: Policy): number {
 
 function requirePermits({ policy }: Entry): void {
   if (policy.hasPermits) return;
-  throw new TidegateError(
-    "INVALID_REQUEST",
-    `policy must have a concurrency limit, got ${show(policy.name)}; use a check instead`,
-    { field: "policy" },
-  );
+  const wrong = "must have a concurrency limit";
+  const remedy = "use a check instead";
+  throw invalid({ path: ["policy"], wrong, got: show(policy.name), remedy }, "INVALID_REQUEST");
 }

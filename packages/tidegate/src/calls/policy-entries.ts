@@ -4,6 +4,7 @@ import { createBlocked, createUnlimited, type Decision } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
 import type { CheckRequest, LimitDescription, PolicyDescription } from "../limiter.ts";
 import { optionError, unknownName, validateWord } from "../options/options.ts";
+import { type FieldName, invalid } from "../options/problem.ts";
 import { compilePolicy } from "../policy/compile-policy.ts";
 import { countedKey } from "../policy/counted-key.ts";
 import { memoize } from "../policy/memoize.ts";
@@ -128,7 +129,7 @@ export class PolicyEntries {
    * @throws TidegateError INVALID_OPTION
    */
   coordinationOf(name: string, options: PolicyOptions): CoordinationName {
-    const field = `policies.${name}.coordination`;
+    const field = ["policies", name, "coordination"];
     return validateCoordination(field, options?.coordination) ?? this.#options.coordination;
   }
 
@@ -209,8 +210,8 @@ export class PolicyEntries {
 
   #unknown(name: unknown): TidegateError {
     if (name === undefined) {
-      const message = "policy must be named, since the limiter has no defaultPolicy";
-      return new TidegateError("INVALID_REQUEST", message, { field: "policy" });
+      const expected = "named, since the limiter has no defaultPolicy";
+      return invalid({ path: ["policy"], expected }, "INVALID_REQUEST");
     }
     if (typeof name !== "string") return policyNameError(name);
     const message = unknownName("policy", name, "this limiter", [...this.#entries.keys()]);
@@ -245,7 +246,10 @@ function policyNameError(name: unknown): TidegateError {
  * Checks the name of a coordination. Returns undefined if it is omitted.
  * @throws TidegateError INVALID_OPTION
  */
-export function validateCoordination(field: string, value: unknown): CoordinationName | undefined {
+export function validateCoordination(
+  field: FieldName,
+  value: unknown,
+): CoordinationName | undefined {
   return value === undefined ? undefined : validateWord(field, value, COORDINATIONS);
 }
 

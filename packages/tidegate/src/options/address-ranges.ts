@@ -2,6 +2,7 @@
 
 import { type Address, formatAddress, keepPrefix, parseAddress, unwrapIpv4 } from "./ip-address.ts";
 import { optionError } from "./options.ts";
+import type { FieldName } from "./problem.ts";
 
 /** The addresses that share the first `length` bits. A single address has all its bits. */
 interface Range {
@@ -83,7 +84,7 @@ export function canonicalKey(key: string): string {
  * Returns whether the key of an override is an address or a range.
  * @throws TidegateError INVALID_OPTION with the right spelling, if it would match no client, or others than it seems.
  */
-export function isAddressRange(field: string, key: string): boolean {
+export function isAddressRange(field: FieldName, key: string): boolean {
   const range = parseRange(key);
   const bits = range === undefined ? 0 : range.address.length * 16;
   if (range === undefined ? OTHER_NOTATION.test(key) : range.length > bits) {

@@ -3,6 +3,7 @@
 
 import { formatAddress, keepPrefix, parseAddress, unwrapIpv4 } from "./ip-address.ts";
 import { validateNumber } from "./options.ts";
+import type { FieldName } from "./problem.ts";
 
 /** Default length of the IPv6 prefix that counts as one client. */
 export const DEFAULT_IPV6_PREFIX = 64;
@@ -11,7 +12,7 @@ export const DEFAULT_IPV6_PREFIX = 64;
  * Checks the length of an IPv6 prefix, and returns it.
  * @throws TidegateError INVALID_OPTION with `field`, unless it is a whole number from 32 to 128.
  */
-export function validateIpv6Prefix(field: string, value: unknown): number {
+export function validateIpv6Prefix(field: FieldName, value: unknown): number {
   return validateNumber(field, value, { least: 32, most: 128, whole: true });
 }
 

@@ -1,7 +1,8 @@
 // Parses durations: "500ms", "1h30m", "2 weeks". Texts that are ambiguous or have no fixed length are rejected with a
 // hint.
 
-import { optionError, show } from "./options.ts";
+import { optionError } from "./options.ts";
+import { type FieldName, show } from "./problem.ts";
 
 /** The longest duration: 100 years of 365 days, in milliseconds. Its microseconds are still exact in a double. */
 export const MAX_DURATION_MS = 36_500 * 86_400_000;
@@ -59,7 +60,7 @@ export type DurationReading =
  * @returns whole milliseconds, from 1 to 100 years.
  * @throws TidegateError INVALID_OPTION naming `field` and, if the beginning of the text is valid, that beginning.
  */
-export function parseDuration(field: string, value: unknown): number {
+export function parseDuration(field: FieldName, value: unknown): number {
   const reading = typeof value === "number" ? durationOf(value) : readDuration(value);
   if (reading.kind === "duration") return reading.milliseconds;
   if (reading.kind === "out-of-range") {
@@ -78,7 +79,7 @@ export interface DurationBounds {
 }
 
 /** Parses a duration, and throws if it is out of the range. */
-export function validateDuration(field: string, value: unknown, bounds: DurationBounds): number {
+export function validateDuration(field: FieldName, value: unknown, bounds: DurationBounds): number {
   const { range, leastMs = 1, mostMs } = bounds;
   const milliseconds = parseDuration(field, value);
   if (milliseconds >= leastMs && milliseconds <= mostMs) return milliseconds;

@@ -1,47 +1,26 @@
-// Checks of options, for the library, configuration files, scenarios and HTTP bodies. A check takes the path of an
-// option and its value. It returns the value, or throws an error that names the path, the expected value and the given
-// one. OptionReader collects these errors.
+// Checks of options, for the library, configuration files, scenarios and HTTP bodies. A check takes the name or path of
+// an option and its value. It returns the value, or throws an error with the path, the expected value and the given one.
 
-import { TidegateError } from "../errors.ts";
-import { redactRedisUrl } from "./redact-redis-url.ts";
+import type { FieldPath, FieldProblem, TidegateError } from "../errors.ts";
+import { describeProblem, type FieldName, invalid, pathOf, show } from "./problem.ts";
 
-/** Formats a value for a message: on one line, shortened, and without the password of an address. */
-export function show(value: unknown): string {
-  if (value === undefined) return "nothing";
-  if (typeof value === "string") {
-    // "2001:db8::/32" is no URL.
-    const isUrl = /[^:]:\//.test(value);
-    return JSON.stringify(clip(isUrl ? redactRedisUrl(value) : value));
-  }
-  if (typeof value === "bigint") return `${value}n`;
-  if (typeof value === "function") return "a function";
-  if (typeof value === "object" && value !== null) {
-    try {
-      return clip(JSON.stringify(value) ?? String(value));
-    } catch {
-      return Object.prototype.toString.call(value);
-    }
-  }
-  return String(value);
-}
-
-function clip(text: string): string {
-  return text.length > 80 ? `${text.slice(0, 77)}...` : text;
-}
+/**
+ * The largest capacity, limit or cost, in units. Larger numbers do not fit into an HTTP header field. Four times this
+ * number, the most that is ever counted for a limit, is still exact in a double.
+ */
+export const MAX_UNITS = 999_999_999_999_999;
 
 /**
  * Creates the error for an invalid option: "capacity must be a positive integer, got -1". A remark, such as the part of
  * the value that was understood, follows in parentheses.
  */
 export function optionError(
-  field: string,
+  field: FieldName,
   expected: string,
   value: unknown,
-  remark = "",
+  remark?: string,
 ): TidegateError {
-  const after = remark === "" ? "" : ` (${remark})`;
-  const message = `${field} must be ${expected}, got ${show(value)}${after}`;
-  return new TidegateError("INVALID_OPTION", message, { field });
+  return invalid({ path: pathOf(field), expected, got: show(value), remark });
 }
 
 /** For a limit or rate of 0, which others use for "no requests" and for "no limit". */
@@ -53,7 +32,7 @@ export const BLOCKED_OR_UNLIMITED =
  * @param reason for the maximum.
  */
 export function positiveInteger(
-  field: string,
+  field: FieldName,
   value: unknown,
   max: number,
   reason?: string,
@@ -73,7 +52,7 @@ export interface NumberBounds {
 }
 
 /** Returns `value` if it is a number in the range. */
-export function validateNumber(field: string, value: unknown, bounds: NumberBounds): number {
+export function validateNumber(field: FieldName, value: unknown, bounds: NumberBounds): number {
   const { least, most, whole = false } = bounds;
   const isInRange = typeof value === "number" && value >= least && value <= most;
   if (isInRange && (!whole || Number.isInteger(value))) return value;
@@ -83,18 +62,18 @@ export function validateNumber(field: string, value: unknown, bounds: NumberBoun
 
 /** Returns `value` if it is one of `words`. If it looks like a misspelt one, the error suggests that. */
 export function validateWord<T extends string>(
-  field: string,
+  field: FieldName,
   value: unknown,
   words: readonly T[],
 ): T {
   const known = words.find((word) => word === value);
   if (known !== undefined) return known;
-  const { message } = optionError(field, joinWords(words), value);
-  throw new TidegateError("INVALID_OPTION", message + didYouMean(value, words), { field });
+  const remedy = didYouMean(value, words);
+  throw invalid({ path: pathOf(field), expected: joinWords(words), got: show(value), remedy });
 }
 
 /** Returns a flag; false if it is left out. */
-export function validateFlag(field: string, value: unknown): boolean {
+export function validateFlag(field: FieldName, value: unknown): boolean {
   if (value === undefined) return false;
   if (typeof value === "boolean") return value;
   throw optionError(field, "true or false", value);
@@ -106,27 +85,42 @@ export function joinWords(words: readonly string[]): string {
 }
 
 /** Throws if `port` is set and has no function `method`. */
-export function validatePort(field: string, port: unknown, method: string): void {
+export function validatePort(field: FieldName, port: unknown, method: string): void {
   if (port === undefined) return;
   const found = typeof port === "object" && port !== null && method in port;
   if (found && typeof (port as Record<string, unknown>)[method] === "function") return;
   throw optionError(field, `an object with ${method}()`, port);
 }
 
-/** Throws if `options` is not a plain object or has an unknown key. The message then suggests the nearest valid one. */
-export function validateOptions(where: string, options: unknown, known: readonly string[]): void {
+/**
+ * Throws if `options` is not a plain object or has an unknown key. The message then suggests the nearest valid one.
+ * @param where the path of the options, or the name of the function that takes them.
+ */
+export function validateOptions(
+  where: FieldName,
+  options: unknown,
+  known: readonly string[],
+): void {
   if (typeof options !== "object" || options === null || Array.isArray(options)) {
     throw optionError(where, `an object with ${known.join(", ")}`, options);
   }
-  for (const key of Object.keys(options)) {
-    if (known.includes(key)) continue;
-    const message = unknownName("option", key, where, known);
-    throw new TidegateError("INVALID_OPTION", message, { field: key });
-  }
+  const key = Object.keys(options).find((one) => !known.includes(one));
+  if (key === undefined) return;
+  if (typeof where !== "string") throw invalid(unknownKey([...where, key], known));
+  throw invalid({ ...unknownKey([key], known), owner: where });
+}
+
+/** Returns the problem of a path whose last name is unknown. */
+export function unknownKey(
+  path: FieldPath,
+  known: readonly string[],
+  kind = "option",
+): FieldProblem {
+  return { path, unknown: kind, remedy: suggestName(String(path.at(-1)), known) };
 }
 
 /**
- * Creates the message for an unknown name. It suggests the nearest valid name or, if none is near, lists them all.
+ * Creates the message for an unknown name, such as that of a policy.
  * @param where the object that has no such name; "" to leave it out.
  */
 export function unknownName(
@@ -135,16 +129,19 @@ export function unknownName(
   where: string,
   known: readonly string[],
 ): string {
-  const meant = nearest(name, known);
-  const hint =
-    meant === undefined ? `known are ${known.join(", ")}` : `did you mean ${show(meant)}?`;
-  return `unknown ${kind} ${show(name)}${where === "" ? "" : ` of ${where}`}; ${hint}`;
+  return describeProblem({ ...unknownKey([name], known, kind), owner: where });
 }
 
-/** Returns "; did you mean …?" if the value looks like a misspelt candidate, or else "". */
-export function didYouMean(value: unknown, candidates: readonly string[]): string {
+/** Suggests the nearest valid name or, if none is near, lists them all. */
+function suggestName(name: string, known: readonly string[]): string {
+  const meant = nearest(name, known);
+  return meant === undefined ? `known are ${known.join(", ")}` : `did you mean ${show(meant)}?`;
+}
+
+/** Returns the remedy "did you mean …?" if the value looks like a misspelt candidate. */
+export function didYouMean(value: unknown, candidates: readonly string[]): string | undefined {
   const meant = typeof value === "string" ? nearest(value, candidates) : undefined;
-  return meant === undefined ? "" : `; did you mean ${meant}?`;
+  return meant && `did you mean ${meant}?`;
 }
 
 /** Returns the candidate with the fewest edits from `name`; undefined if all need more than `maxEdits`. */

@@ -1,7 +1,6 @@
 // Parses rates: "10/s", "100/15m", "5 per minute". If another text would express a rejected rate, the error suggests
 // it.
 
-import { MAX_UNITS } from "../algorithms/limit-base.ts";
 import {
   type DecimalNumber,
   MAX_DURATION_MS,
@@ -9,7 +8,8 @@ import {
   readDuration,
   readNumber,
 } from "./duration.ts";
-import { BLOCKED_OR_UNLIMITED, optionError, show } from "./options.ts";
+import { BLOCKED_OR_UNLIMITED, MAX_UNITS, optionError } from "./options.ts";
+import { type FieldName, show } from "./problem.ts";
 
 /** `units` per `periodUs` microseconds. */
 export interface Rate {
@@ -31,7 +31,7 @@ type RateReading =
  * "10r/s" and "10 requests per second" are rejected with the hint to write "10/s".
  * @throws TidegateError INVALID_OPTION naming `field` and, if a part of the text is valid, that part.
  */
-export function parseRate(field: string, value: unknown): Rate {
+export function parseRate(field: FieldName, value: unknown): Rate {
   const reading = readRate(value);
   if (reading.kind === "rate") return reading.rate;
   if (reading.kind === "out-of-range") {

@@ -1,7 +1,8 @@
 // Parses Redis addresses: one server, a Unix socket, a Cluster, or Sentinels. Also checks the prefix of keys.
 
-import { TidegateError } from "../errors.ts";
+import type { TidegateError } from "../errors.ts";
 import { optionError } from "./options.ts";
+import { type FieldName, invalid } from "./problem.ts";
 import { redactRedisUrl } from "./redact-redis-url.ts";
 
 /** A parsed Redis address. */
@@ -137,13 +138,11 @@ function parseNode(text: string, kind: RedisAddress["kind"], url: string) {
 
 function urlError(expected: string, url: unknown): TidegateError {
   const got = typeof url === "string" ? `"${redactRedisUrl(url).slice(0, 200)}"` : String(url);
-  return new TidegateError("INVALID_OPTION", `url must be ${expected}, got ${got}`, {
-    field: "url",
-  });
+  return invalid({ path: ["url"], expected, got });
 }
 
 /** Returns `value` if it is a valid prefix of Redis keys; otherwise throws INVALID_OPTION naming `field`. */
-export function validateKeyPrefix(field: string, value: unknown): string {
+export function validateKeyPrefix(field: FieldName, value: unknown): string {
   if (typeof value === "string" && /^[\w.:-]{1,64}$/.test(value)) return value;
   throw optionError(field, '1 to 64 letters, digits, ".", ":", "_" or "-"', value);
 }

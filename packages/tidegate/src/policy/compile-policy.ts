@@ -1,7 +1,7 @@
 // Checks a policy against the rules of its coordination. Limiters, configuration files and scenarios all use it.
 
-import { TidegateError } from "../errors.ts";
 import { optionError, validateWord } from "../options/options.ts";
+import { type FieldName, invalid, pathOf } from "../options/problem.ts";
 import { createOverrides } from "./overrides.ts";
 import {
   COORDINATIONS,
@@ -21,7 +21,7 @@ export function compilePolicy(
   options: PolicyOptions,
   { coordination, region }: { readonly coordination: CoordinationName; readonly region: string },
 ) {
-  validateWord(`policies.${name}.coordination`, coordination, COORDINATIONS);
+  validateWord(["policies", name, "coordination"], coordination, COORDINATIONS);
   const policy = createPolicy(name, options, region);
   const overrides =
     options.overrides === undefined
@@ -31,14 +31,14 @@ export function compilePolicy(
   refuseUnused(name, options);
   refuseOthers(name, options, coordination);
   if (coordination === "hybrid" || coordination === "gossip") {
-    requireLeasable(policy, coordination, `policies.${name}.limits`);
-    if (candidate) requireLeasable(candidate, coordination, `policies.${name}.candidate`);
+    requireLeasable(policy, coordination, ["policies", name, "limits"]);
+    if (candidate) requireLeasable(candidate, coordination, ["policies", name, "candidate"]);
   }
   // With "hybrid", the store decides the keys of such an override. Gossip has no store.
   if (coordination === "gossip") {
     for (const [index, one] of (overrides?.all ?? []).entries()) {
       if (one.kind !== "limits") continue;
-      requireLeasable(one.policy, coordination, `policies.${name}.overrides[${index}].limits`);
+      requireLeasable(one.policy, coordination, ["policies", name, "overrides", index, "limits"]);
     }
   }
   return { policy, overrides, candidate };
@@ -48,13 +48,13 @@ export function compilePolicy(
 function refuseOthers(name: string, options: PolicyOptions, coordination: CoordinationName): void {
   if (coordination === "local" && options.regions !== undefined) {
     const expected = 'left out for coordination "local", which gives each node the whole limit';
-    throw optionError(`policies.${name}.regions`, expected, options.regions);
+    throw optionError(["policies", name, "regions"], expected, options.regions);
   }
   for (const [owners, owned] of OWNED_OPTIONS) {
     if (owners.includes(coordination)) continue;
     for (const option of owned) {
       if (options[option] === undefined) continue;
-      const field = `policies.${name}.${option}`;
+      const field = ["policies", name, option];
       const names = owners.map((owner) => `"${owner}"`).join(" and ");
       const expected = `left out: it applies to coordination ${names}, not to "${coordination}"`;
       throw optionError(field, expected, options[option]);
@@ -82,22 +82,22 @@ function refuseUnused(name: string, options: PolicyOptions): void {
   for (const option of ["deadline", "onStoreFailure"] as const) {
     if (options[option] === undefined) continue;
     const expected = `left out for coordination "${coordination}", which uses no store`;
-    throw optionError(`policies.${name}.${option}`, expected, options[option]);
+    throw optionError(["policies", name, option], expected, options[option]);
   }
 }
 
 const LEASABLE = new Set(["token-bucket", "fixed-window", "sliding-window", "calendar-window"]);
 
 /** @throws TidegateError INVALID_OPTION if a limit needs a store for every decision. */
-function requireLeasable(policy: Policy, coordination: CoordinationName, field: string): void {
+function requireLeasable(policy: Policy, coordination: CoordinationName, field: FieldName): void {
   const { limits, leasable } = policy;
   if (leasable) return;
   const other = limits.find(({ soft, algorithm }) => soft || !LEASABLE.has(algorithm));
   const kind = other?.soft === true ? "a soft limit" : `a ${other?.algorithm} limit`;
-  throw new TidegateError(
-    "INVALID_OPTION",
-    `${field} must be token buckets, fixed, sliding or calendar windows, and not soft, for ` +
-      `coordination "${coordination}", got ${kind}; use coordination "central" for it`,
-    { field },
-  );
+  throw invalid({
+    path: pathOf(field),
+    expected: `token buckets, fixed, sliding or calendar windows, and not soft, for coordination "${coordination}"`,
+    got: kind,
+    remedy: 'use coordination "central" for it',
+  });
 }

@@ -3,6 +3,7 @@
 
 import { AddressRanges, isAddressRange } from "../options/address-ranges.ts";
 import { optionError } from "../options/options.ts";
+import type { FieldName } from "../options/problem.ts";
 import { countedKey, MAX_COUNTED } from "./counted-key.ts";
 
 /** Maximum length of a pattern, in UTF-16 code units. Keys may be longer. */
@@ -49,7 +50,7 @@ export class KeyPatterns<Entry> {
    * @throws TidegateError INVALID_OPTION naming `field`, if the pattern is empty, is longer than 1,024 characters, has
    * more than one `*`, is an address range in a wrong notation, or was added before.
    */
-  add(field: string, pattern: string, entry: Entry): void {
+  add(field: FieldName, pattern: string, entry: Entry): void {
     validatePattern(field, pattern);
     const star = pattern.indexOf("*");
     const added = isAddressRange(field, pattern)
@@ -163,7 +164,7 @@ function joinedHash(before: number, after: number): number {
   return Math.imul(hashesBefore[before]!, HASH_PRIME) ^ hashesAfter[after]!;
 }
 
-function validatePattern(field: string, pattern: unknown): void {
+function validatePattern(field: FieldName, pattern: unknown): void {
   if (typeof pattern !== "string" || pattern.length < 1 || pattern.length > MAX_LENGTH) {
     throw optionError(field, `a key or pattern of 1 to ${MAX_LENGTH} characters`, pattern);
   }

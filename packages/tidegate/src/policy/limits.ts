@@ -15,7 +15,6 @@ import { createConcurrencyLimit } from "../algorithms/concurrency.ts";
 import type { Limit } from "../algorithms/dispatch.ts";
 import { createFixedWindowLimit } from "../algorithms/fixed-window.ts";
 import { createLeakyBucketLimit } from "../algorithms/leaky-bucket.ts";
-import { MAX_UNITS } from "../algorithms/limit-base.ts";
 import { createSlidingLogLimit } from "../algorithms/sliding-log.ts";
 import { createSlidingWindowLimit } from "../algorithms/sliding-window.ts";
 import {
@@ -23,10 +22,10 @@ import {
   createTokenBucketLimit,
   MAX_FILL_US,
 } from "../algorithms/token-bucket.ts";
-import { TidegateError } from "../errors.ts";
 import { parseDuration } from "../options/duration.ts";
 import {
   BLOCKED_OR_UNLIMITED,
+  MAX_UNITS,
   optionError,
   positiveInteger,
   validateFlag,
@@ -34,20 +33,26 @@ import {
   validateOptions,
   validateWord,
 } from "../options/options.ts";
+import { type FieldName, invalid, show } from "../options/problem.ts";
 import { parseRate } from "../options/rate.ts";
 
 /** Names of policies and limits appear in Redis keys, metric labels and HTTP headers. */
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
+const NAME_EXPECTED = '1 to 64 letters, digits, ".", "_" or "-", starting with a letter or digit';
 
 /**
  * Returns `value` if it is a valid name for a policy or limit; otherwise throws INVALID_OPTION.
- * @param called names the value in the message, if its path does not.
  */
-export function validateName(field: string, value: unknown, called = field): string {
+export function validateName(field: FieldName, value: unknown): string {
   if (typeof value === "string" && NAME.test(value)) return value;
-  const expected = '1 to 64 letters, digits, ".", "_" or "-", starting with a letter or digit';
-  const { message } = optionError(called, expected, value);
-  throw new TidegateError("INVALID_OPTION", message, { field });
+  throw optionError(field, NAME_EXPECTED, value);
+}
+
+/** Like validateName(), for the name of a policy. It is the last name of its own path. */
+export function validatePolicyName(name: string): void {
+  if (typeof name === "string" && NAME.test(name)) return;
+  const sentence = `the name of a policy must be ${NAME_EXPECTED}`;
+  throw invalid({ path: ["policies", String(name)], sentence, got: show(name) });
 }
 
 /** A limit made by tokenBucket(), fixedWindow() or another factory. */
@@ -325,8 +330,7 @@ function readWindow(factory: string, options: WindowOptions) {
 /** Rejects rates that the bucket cannot compute exactly, and buckets that take more than 100 years to fill. */
 function validateBucket(limit: BucketLimit, field: string, rate: string, holds: string): void {
   if (limit.windowUs > MAX_FILL_US) {
-    const message = `${field} must fill ${holds} within 36500d, got "${rate}"`;
-    throw new TidegateError("INVALID_OPTION", message, { field });
+    throw invalid({ path: [field], wrong: `must fill ${holds} within 36500d`, got: show(rate) });
   }
   if (limit.limit * limit.units > 2 ** 52) {
     const expected = `a rate that stays exact with ${holds.replace(/^the /, "a ")}`;

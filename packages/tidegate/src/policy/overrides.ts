@@ -3,6 +3,7 @@
 
 import { daysFromCivil } from "../algorithms/calendar.ts";
 import { optionError, validateFlag, validateOptions } from "../options/options.ts";
+import { type FieldName, pathOf } from "../options/problem.ts";
 import { KeyPatterns } from "./key-patterns.ts";
 import {
   isNever,
@@ -40,15 +41,15 @@ export function createOverrides(
   settings: PolicySettings,
   region: string,
 ): Overrides | undefined {
-  const path = `policies.${policy.name}.overrides`;
+  const path = ["policies", policy.name, "overrides"];
   if (!Array.isArray(options)) throw optionError(path, "a list of overrides", options);
   if (options.length === 0) return undefined;
   const patterns = new KeyPatterns<Override>();
   const all = Array.from(options, (override, index) => {
-    const field = `${path}[${index}]`;
+    const field = [...path, index];
     validateOptions(field, override, ["key", "limits", "unlimited", "blocked", "until"]);
     const ruling = readRuling(policy, field, override, settings, region);
-    patterns.add(`${field}.key`, override.key, ruling);
+    patterns.add(pathOf(field, "key"), override.key, ruling);
     return ruling;
   });
   let now = 0;
@@ -79,21 +80,21 @@ export function couldAdmit(policy: Policy, cost: number): boolean {
 
 function readRuling(
   policy: Policy,
-  field: string,
+  field: FieldName,
   override: OverrideOptions,
   settings: PolicySettings,
   region: string,
 ): Override {
-  const untilUs = readUntil(`${field}.until`, override.until);
-  const unlimited = validateFlag(`${field}.unlimited`, override.unlimited);
-  const blocked = validateFlag(`${field}.blocked`, override.blocked);
+  const untilUs = readUntil(pathOf(field, "until"), override.until);
+  const unlimited = validateFlag(pathOf(field, "unlimited"), override.unlimited);
+  const blocked = validateFlag(pathOf(field, "blocked"), override.blocked);
   const given = [override.limits !== undefined, unlimited, blocked].filter(Boolean);
   if (given.length !== 1) {
     const expected = "an override with exactly one of limits, unlimited: true and blocked: true";
     throw optionError(field, expected, override);
   }
   if (override.limits !== undefined) {
-    const own = withLimits(policy, `${field}.limits`, override.limits, settings, region);
+    const own = withLimits(policy, pathOf(field, "limits"), override.limits, settings, region);
     return { kind: "limits", policy: own, key: override.key, untilUs };
   }
   return { kind: unlimited ? "unlimited" : "blocked", key: override.key, untilUs };
@@ -103,7 +104,7 @@ const INSTANT =
   /^([1-9]\d{3})-(\d\d)-(\d\d)[Tt](\d\d):(\d\d)(?::(\d\d)(?:\.(\d{1,9}))?)?(?:[Zz]|([+-])(\d\d):(\d\d))$/;
 
 /** Parses a time, in microseconds since the epoch; Infinity if it is left out. */
-function readUntil(field: string, value: unknown): number {
+function readUntil(field: FieldName, value: unknown): number {
   if (value === undefined) return Number.POSITIVE_INFINITY;
   const milliseconds = typeof value === "string" ? parseInstant(value) : value;
   if (typeof milliseconds === "number" && milliseconds >= 0 && milliseconds <= MAX_INSTANT_MS) {

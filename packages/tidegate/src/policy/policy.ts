@@ -4,17 +4,16 @@ import { createBlockLimit } from "../algorithms/block.ts";
 import { isPlain } from "../algorithms/decide.ts";
 import type { Limit } from "../algorithms/dispatch.ts";
 import { rulesOf } from "../algorithms/limit-base.ts";
-import { TidegateError } from "../errors.ts";
 import { parseDuration, validateDuration } from "../options/duration.ts";
 import {
   optionError,
-  show,
   validateFlag,
   validateNumber,
   validateOptions,
   validateWord,
 } from "../options/options.ts";
-import { isLimit, LIMIT_FACTORIES, type LimitOption, validateName } from "./limits.ts";
+import { type FieldName, invalid, pathOf, within } from "../options/problem.ts";
+import { isLimit, LIMIT_FACTORIES, type LimitOption, validatePolicyName } from "./limits.ts";
 import { validateRegions } from "./regions.ts";
 import { partOfLimit } from "./share.ts";
 
@@ -178,10 +177,9 @@ export type PolicySettings = Omit<
  * @throws TidegateError INVALID_OPTION naming the option by its path, e.g. "policies.api.limits[0]".
  */
 export function createPolicy(name: string, options: PolicyOptions, region = ""): Policy {
-  validateName(`policies[${show(name)}]`, name, "the name of a policy");
-  const path = `policies.${name}`;
-  validateOptions(path, options, OPTIONS);
-  return policyOf(name, `${path}.limits`, options.limits, options, region);
+  validatePolicyName(name);
+  validateOptions(["policies", name], options, OPTIONS);
+  return policyOf(name, ["policies", name, "limits"], options.limits, options, region);
 }
 
 /** End of the name under which a candidate is counted. No name of a policy has this character. */
@@ -197,7 +195,7 @@ export function createCandidate(
   region = "",
 ): Policy | undefined {
   if (options.candidate === undefined) return undefined;
-  const field = `policies.${policy.name}.candidate`;
+  const field = ["policies", policy.name, "candidate"];
   const own = withLimits(policy, field, options.candidate, { ...options, shadow: false }, region);
   return Object.freeze({ ...own, name: own.name + CANDIDATE, identity: own.identity + CANDIDATE });
 }
@@ -205,7 +203,7 @@ export function createCandidate(
 /** Returns a policy with other limits, which answer the same calls. */
 export function withLimits(
   policy: Policy,
-  field: string,
+  field: FieldName,
   limits: readonly LimitOption[],
   settings: PolicySettings,
   region: string,
@@ -221,13 +219,13 @@ export function withLimits(
 /** Checks limits; `field` is their place in the options, for error messages. */
 function policyOf(
   name: string,
-  field: string,
+  field: FieldName,
   wholeLimits: readonly LimitOption[],
   settings: PolicySettings,
   region: string,
 ): Policy {
   validateLimits(field, wholeLimits);
-  const part = validateRegions(`policies.${name}.regions`, settings.regions, region);
+  const part = validateRegions(["policies", name, "regions"], settings.regions, region);
   const limits: Limit[] = wholeLimits.map((limit) => {
     return part === undefined ? limit : partOfLimit(limit, part.weight, part.whole);
   });
@@ -236,13 +234,13 @@ function policyOf(
   });
   validateNamesDiffer(field, limitNames);
   if (settings.blockFor !== undefined) {
-    const blockMs = parseDuration(`policies.${name}.blockFor`, settings.blockFor);
+    const blockMs = parseDuration(["policies", name, "blockFor"], settings.blockFor);
     limits.push(createBlockLimit(1_000 * blockMs));
     limitNames.push(BLOCKED);
   }
-  const near = validateNearLimit(`policies.${name}.nearLimit`, settings.nearLimit);
-  const shadow = validateFlag(`policies.${name}.shadow`, settings.shadow);
-  const idTtlUs = recordUs(`policies.${name}.idTtl`, settings.idTtl, DEFAULT_ID_TTL_MS);
+  const near = validateNearLimit(["policies", name, "nearLimit"], settings.nearLimit);
+  const shadow = validateFlag(["policies", name, "shadow"], settings.shadow);
+  const idTtlUs = recordUs(["policies", name, "idTtl"], settings.idTtl, DEFAULT_ID_TTL_MS);
   const rules = rulesOf(limits);
   const plain = limits.every(isPlain);
   return Object.freeze({
@@ -260,7 +258,7 @@ function policyOf(
     nearRemaining: limits.map(({ limit }) => Math.floor(limit - near * limit + 1e-6)),
     shadow,
     idTtlUs,
-    ...readSharing(`policies.${name}`, settings),
+    ...within(["policies", name], () => readSharing(settings)),
     isRegional: part !== undefined,
   });
 }
@@ -304,26 +302,25 @@ function variantOf({ algorithm, limit, soft, windowUs }: Limit): unknown[] {
   return [algorithm, limit, soft, isTimed ? windowUs : 0];
 }
 
-function validateLimits(field: string, limits: unknown): void {
+function validateLimits(field: FieldName, limits: unknown): void {
   if (!Array.isArray(limits) || limits.length < 1 || limits.length > MAX_LIMITS) {
     throw optionError(field, `a list of 1 to ${MAX_LIMITS} limits`, limits);
   }
   for (const [index, limit] of limits.entries()) {
     if (!isLimit(limit)) {
-      throw optionError(`${field}[${index}]`, `a limit made by ${LIMIT_FACTORIES}`, limit);
+      throw optionError(pathOf(field, index), `a limit made by ${LIMIT_FACTORIES}`, limit);
     }
   }
 }
 
-function validateNamesDiffer(field: string, names: readonly string[]): void {
+function validateNamesDiffer(field: FieldName, names: readonly string[]): void {
   const twice = names.find((name, index) => names.indexOf(name) !== index);
   if (twice === undefined) return;
-  const message = `${field} must have unique names, got "${twice}" twice`;
-  throw new TidegateError("INVALID_OPTION", message, { field });
+  throw invalid({ path: pathOf(field), wrong: "must have unique names", got: `"${twice}" twice` });
 }
 
 /** Reads a share: "80%", or a number above 0 and up to 1. */
-function validateNearLimit(field: string, value: unknown): number {
+function validateNearLimit(field: FieldName, value: unknown): number {
   if (value === undefined) return DEFAULT_NEAR_LIMIT;
   const percent =
     typeof value === "string" ? /^(\d{1,3}(?:\.\d{1,3})?) ?%$/.exec(value.trim()) : null;
@@ -336,20 +333,20 @@ function validateNearLimit(field: string, value: unknown): number {
 export const MAX_DEADLINE_MS = 1_000;
 
 /** Reads the settings that depend on how nodes share a count. */
-function readSharing(path: string, settings: PolicySettings) {
+function readSharing(settings: PolicySettings) {
   const { deadline = 50, syncInterval = 100, leaseFraction = 0.25, maxOvershoot = 0 } = settings;
   const { onStoreFailure = "allow", partition = "full" } = settings;
   const interval = { range: "from 10ms to 10s", leastMs: 10, mostMs: 10_000 };
   return {
-    deadlineMs: validateDuration(`${path}.deadline`, deadline, {
+    deadlineMs: validateDuration("deadline", deadline, {
       range: "of at most 1s",
       mostMs: MAX_DEADLINE_MS,
     }),
-    onStoreFailure: validateWord(`${path}.onStoreFailure`, onStoreFailure, FAILURE_ANSWERS),
-    syncIntervalMs: validateDuration(`${path}.syncInterval`, syncInterval, interval),
-    leaseFraction: validateNumber(`${path}.leaseFraction`, leaseFraction, FRACTION),
-    maxOvershoot: validateNumber(`${path}.maxOvershoot`, maxOvershoot, FRACTION),
-    partition: validateWord(`${path}.partition`, partition, PARTITIONS),
+    onStoreFailure: validateWord("onStoreFailure", onStoreFailure, FAILURE_ANSWERS),
+    syncIntervalMs: validateDuration("syncInterval", syncInterval, interval),
+    leaseFraction: validateNumber("leaseFraction", leaseFraction, FRACTION),
+    maxOvershoot: validateNumber("maxOvershoot", maxOvershoot, FRACTION),
+    partition: validateWord("partition", partition, PARTITIONS),
   };
 }
 
@@ -357,7 +354,7 @@ function readSharing(path: string, settings: PolicySettings) {
  * Reads how long an id or a reservation is remembered, in microseconds.
  * @throws TidegateError INVALID_OPTION naming `field`, if the value is not a duration or is longer than a day.
  */
-export function recordUs(field: string, value: unknown, standardMs: number): number {
+export function recordUs(field: FieldName, value: unknown, standardMs: number): number {
   if (value === undefined) return standardMs * 1_000;
   return validateDuration(field, value, { range: "of at most 1d", mostMs: MAX_RECORD_MS }) * 1_000;
 }

@@ -1,6 +1,7 @@
 // Regions that split the limits of a policy by fixed weights.
 
 import { optionError, positiveInteger } from "../options/options.ts";
+import { type FieldName, pathOf } from "../options/problem.ts";
 
 const MAX_WEIGHT = 1_000;
 
@@ -15,7 +16,7 @@ export interface Weight {
  * @throws TidegateError INVALID_OPTION naming the option, if a weight is invalid or the region has none.
  */
 export function validateRegions(
-  field: string,
+  field: FieldName,
   regions: unknown,
   region: string,
 ): Weight | undefined {
@@ -26,7 +27,7 @@ export function validateRegions(
   let whole = 0;
   let weight: number | undefined;
   for (const [name, value] of Object.entries(regions)) {
-    const checked = positiveInteger(`${field}.${name}`, value, MAX_WEIGHT);
+    const checked = positiveInteger(pathOf(field, name), value, MAX_WEIGHT);
     whole += checked;
     if (name === region) weight = checked;
   }

@@ -1,12 +1,10 @@
 // Validates requests. Each check is a small function that creates its error elsewhere, so that the engine can inline it
 // into the path of a decision.
 
-import { MAX_UNITS } from "../algorithms/limit-base.ts";
-import { TidegateError } from "../errors.ts";
-import { show } from "../options/options.ts";
+import type { TidegateError } from "../errors.ts";
+import { MAX_UNITS } from "../options/options.ts";
+import { type FieldName, invalid, pathOf, show, withPath } from "../options/problem.ts";
 import { countedKey, MAX_COUNTED } from "./counted-key.ts";
-
-export { MAX_UNITS };
 
 /** The most requests that are decided as one. Envoy Gateway allows 256 rules on a route. */
 export const MAX_EVERY = 256;
@@ -35,11 +33,7 @@ export function validateRequests<Request>(
   try {
     for (; index < requests.length; index += 1) validateOne(requests[index]!);
   } catch (error) {
-    if (!(error instanceof TidegateError) || error.field === undefined) throw error;
-    const path = `requests[${index}]`;
-    throw new TidegateError(error.code, `${path}: ${error.message}`, {
-      field: error.field === "request" ? path : `${path}.${error.field}`,
-    });
+    throw withPath(error, (path) => ["requests", index, ...(path[0] === "request" ? [] : path)]);
   }
 }
 
@@ -52,11 +46,11 @@ export function validateKey(key: unknown): string {
   throw textError("key", MAX_KEY_LENGTH, key);
 }
 
-function textError(field: string, most: number, value: unknown): TidegateError {
+function textError(field: FieldName, most: number, value: unknown): TidegateError {
   const isLong = typeof value === "string" && value.length > 0;
   const got = isLong ? `${value.length} characters` : show(value);
-  const message = `${field} must be a string of 1 to ${most} characters, got ${got}`;
-  return new TidegateError("INVALID_REQUEST", message, { field });
+  const expected = `a string of 1 to ${most} characters`;
+  return invalid({ path: pathOf(field), expected, got }, "INVALID_REQUEST");
 }
 
 /** Throws if `cost` is invalid. */
@@ -80,8 +74,11 @@ export function validateId(id: unknown): void {
 }
 
 /** Creates the error for an invalid request: "cost must be a whole number, got 1.5". */
-export function requestError(field: string, expected: string, value: unknown): TidegateError {
-  return new TidegateError("INVALID_REQUEST", `${field} must be ${expected}, got ${show(value)}`, {
-    field,
-  });
+export function requestError(
+  field: FieldName,
+  expected: string,
+  value: unknown,
+  remedy?: string,
+): TidegateError {
+  return invalid({ path: pathOf(field), expected, got: show(value), remedy }, "INVALID_REQUEST");
 }

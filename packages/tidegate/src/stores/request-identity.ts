@@ -1,7 +1,7 @@
 // Identifies requests, so that every store detects an id that was reused for a different request.
 
-import { TidegateError } from "../errors.ts";
-import { show } from "../options/options.ts";
+import type { TidegateError } from "../errors.ts";
+import { invalid, show } from "../options/problem.ts";
 import type { Part, TakeCommand } from "../ports/store.ts";
 
 /** Returns a text that identifies a request. The first policy and key are missing: they are in the record's name. */
@@ -31,9 +31,6 @@ export function limitsOf(parts: readonly Part[]): string {
 
 /** Creates the error for an id that was reused for a different request. */
 export function reusedId(id: string): TidegateError {
-  return new TidegateError(
-    "INVALID_REQUEST",
-    `id must be unique to one request, got ${show(id)}, which was used before with another cost or other keys`,
-    { field: "id" },
-  );
+  const got = `${show(id)}, which was used before with another cost or other keys`;
+  return invalid({ path: ["id"], expected: "unique to one request", got }, "INVALID_REQUEST");
 }

@@ -7,8 +7,8 @@ import { calendarWindow, fixedWindow, type Limit, slidingWindow, tokenBucket } f
 import { sized } from "../../../../test/support/size.ts";
 import { advance, take } from "../../src/algorithms/dispatch.ts";
 import { grantOf, leftOf, windowLeft } from "../../src/algorithms/lease.ts";
-import { MAX_UNITS } from "../../src/algorithms/limit-base.ts";
 import { createState, mapLimits } from "../../src/algorithms/state.ts";
+import { MAX_UNITS } from "../../src/options/options.ts";
 
 const TABLE: [
   room: number,

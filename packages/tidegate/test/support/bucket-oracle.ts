@@ -1,7 +1,7 @@
 // A bucket in exact integers: the oracle of token and leaky buckets, and the rules to test them with.
 
 import fc from "fast-check";
-import { MAX_UNITS } from "../../src/algorithms/limit-base.ts";
+import { MAX_UNITS } from "../../src/options/options.ts";
 
 /** A bucket of `capacity` units. `units` return every `periodMs`. */
 export interface Rule {

@@ -71,8 +71,8 @@ function load(named: string, context: Context): Scenario | undefined {
     bytes = isShipped ? loadShippedScenario(named) : readFileSync(resolve(directory, named));
   } catch (error) {
     const reason = whyUnreadable(error);
-    const shipped = didYouMean(named, names) || `; available are ${names.join(", ")}`;
-    stderr.write(`the scenario ${JSON.stringify(named)} cannot be read: ${reason}${shipped}\n`);
+    const shipped = didYouMean(named, names) ?? `available are ${names.join(", ")}`;
+    stderr.write(`the scenario ${JSON.stringify(named)} cannot be read: ${reason}; ${shipped}\n`);
     return undefined;
   }
   // Paths in a scenario are relative to its file.

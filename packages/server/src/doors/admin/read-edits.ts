@@ -50,7 +50,7 @@ export function readChange<Fields>(
     author = caller.name,
     revision,
     ...fields
-  } = readFields<ChangeRequest>(body, "", { ...shape, ...CHANGE });
+  } = readFields<ChangeRequest>(body, [], { ...shape, ...CHANGE });
   validateLine("reason", reason, 500);
   validateLine("author", author, 200);
   if (revision !== undefined) {

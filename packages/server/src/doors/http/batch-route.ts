@@ -102,13 +102,13 @@ export function createBatchRoute(options: BatchOptions): LimiterRoute {
 function readBatch(input: unknown) {
   const { calls, catalogVersion } = readFields<{ calls: Call[]; catalogVersion?: string }>(
     input,
-    "",
+    [],
     BATCH,
   );
   if (calls.length > MAX_CALLS) throw requestError("calls", `at most ${MAX_CALLS}`, calls.length);
   let decisions = 0;
   for (const [index, call] of calls.entries()) {
-    const requests = readFields<Call>(call, `calls[${index}]`, CALL).body?.requests;
+    const requests = readFields<Call>(call, ["calls", index], CALL).body?.requests;
     decisions += Array.isArray(requests) ? Math.max(requests.length, 1) : 1;
   }
   if (decisions > MAX_BATCH)

@@ -1,7 +1,7 @@
 // Reads the input of HTTP requests. The names and types of fields are checked here, their ranges by the limiter.
 
-import { type CheckRequest, type Held, type ReserveRequest, TidegateError } from "tidegate";
-import { MAX_EVERY, requestError, unknownName } from "tidegate/validation";
+import type { CheckRequest, FieldPath, Held, ReserveRequest } from "tidegate";
+import { invalid, MAX_EVERY, requestError, show, unknownKey } from "tidegate/validation";
 import { ProblemError } from "../../base/problem.ts";
 import { MAX_BATCH } from "../../calls/max-batch.ts";
 
@@ -48,32 +48,32 @@ function listOf(most: number): Field {
  * @throws TidegateError INVALID_REQUEST with the name of the field, like all functions here.
  */
 export function readCheckBody(body: unknown): CheckRequest {
-  return readFields<CheckRequest>(body, "", CHECK);
+  return readFields<CheckRequest>(body, [], CHECK);
 }
 
 /** Reads the body of POST /v1/reserve. */
 export function readReserveBody(body: unknown): ReserveRequest {
-  return readFields<ReserveRequest>(body, "", RESERVE);
+  return readFields<ReserveRequest>(body, [], RESERVE);
 }
 
 /** Reads the body of POST /v1/settle. */
 export function readSettleBody(body: unknown): SettleRequest {
-  return readFields<SettleRequest>(body, "", SETTLE);
+  return readFields<SettleRequest>(body, [], SETTLE);
 }
 
 /** Reads the body of POST /v1/release or /v1/extend. */
 export function readHeldBody(body: unknown): Held {
-  return readFields<Held>(body, "", HELD);
+  return readFields<Held>(body, [], HELD);
 }
 
 /** Reads the body of POST /v1/check-all. Errors name a field as "requests[3].cost". */
 export function readBatchBody(body: unknown): readonly CheckRequest[] {
-  return readRequests(readFields<EveryRequest>(body, "", ALL).requests, MAX_BATCH, CHECK);
+  return readRequests(readFields<EveryRequest>(body, [], ALL).requests, MAX_BATCH, CHECK);
 }
 
 /** Reads the body of POST /v1/check-every. Its requests share one id and have none of their own. */
 export function readEveryBody(body: unknown): EveryRequest {
-  const every = readFields<EveryRequest>(body, "", EVERY);
+  const every = readFields<EveryRequest>(body, [], EVERY);
   return { ...every, requests: readRequests(every.requests, MAX_EVERY, UNNAMED) };
 }
 
@@ -99,7 +99,7 @@ export function readStatusQuery(query: string): CheckRequest {
     }
     fields.cost = Number(cost);
   }
-  return readFields<CheckRequest>(fields, "", UNNAMED);
+  return readFields<CheckRequest>(fields, [], UNNAMED);
 }
 
 function readRequests(
@@ -111,29 +111,28 @@ function readRequests(
     throw requestError("requests", `at most ${most}`, requests.length);
   }
   return requests.map((request, index) => {
-    return readFields<CheckRequest>(request, `requests[${index}]`, shape);
+    return readFields<CheckRequest>(request, ["requests", index], shape);
   });
 }
 
 /** Returns `value` unchanged if it is an object that matches `shape` and has no other fields. */
-export function readFields<Read>(value: unknown, path: string, shape: Shape): Read {
+export function readFields<Read>(value: unknown, path: FieldPath, shape: Shape): Read {
   const known = Object.keys(shape);
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
-    const error = requestError(path || "The body", `an object with ${known.join(", ")}`, value);
-    throw path === "" ? new ProblemError("invalid-request", error.message) : error;
+    const expected = `an object with ${known.join(", ")}`;
+    if (path.length > 0) throw requestError(path, expected, value);
+    throw new ProblemError("invalid-request", `The body must be ${expected}, got ${show(value)}`);
   }
-  const at = path === "" ? "" : `${path}.`;
   for (const name of Object.keys(value)) {
     if (Object.hasOwn(shape, name)) continue;
-    const field = `${at}${name.slice(0, 64)}`;
-    throw new TidegateError("INVALID_REQUEST", unknownName("field", field, "", known), { field });
+    throw invalid(unknownKey([...path, name.slice(0, 64)], known, "field"), "INVALID_REQUEST");
   }
   for (const name of known) {
     const { type, expected, needed } = shape[name]!;
     const given = (value as Record<string, unknown>)[name];
     if (given === undefined && needed === undefined) continue;
     const right = type === "list" ? Array.isArray(given) : typeof given === type;
-    if (!right) throw requestError(`${at}${name}`, expected, given);
+    if (!right) throw requestError([...path, name], expected, given);
   }
   return value as Read;
 }

@@ -1,8 +1,9 @@
 // Converts errors to gRPC statuses, without internal details.
 
-import { TidegateError } from "tidegate";
+import { type FieldPath, TidegateError } from "tidegate";
+import { withPath } from "tidegate/validation";
 import { ProblemError } from "../../base/problem.ts";
-import { describeRequestError, isCallersError } from "../../base/request-error.ts";
+import { isCallersError } from "../../base/request-error.ts";
 import { WireError } from "../protobuf/wire-reader.ts";
 import { type CallStatus, STATUS } from "./status.ts";
 
@@ -23,7 +24,7 @@ export function statusOf(error: unknown, unexpected: (error: unknown) => void): 
   if (error instanceof TidegateError) {
     if (isCallersError(error)) {
       const code = error.code === "UNKNOWN_POLICY" ? STATUS.notFound : STATUS.invalidArgument;
-      return { code, details: nameFields(describeRequestError(error)) };
+      return { code, details: withPath(error, protoPath).message };
     }
     if (error.code === "STORE_UNAVAILABLE") {
       unexpected(error);
@@ -42,6 +43,6 @@ export function statusOf(error: unknown, unexpected: (error: unknown) => void): 
 }
 
 /** Replaces the limiter's field name `ttl` by the `ttl_ms` of the proto file. */
-function nameFields(details: string): string {
-  return details.replace(/^ttl(?= )/, "ttl_ms");
+function protoPath(path: FieldPath): FieldPath {
+  return path[0] === "ttl" ? ["ttl_ms"] : path;
 }

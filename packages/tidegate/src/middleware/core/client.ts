@@ -1,8 +1,7 @@
 // The client's address as a key. Proxy settings that make addresses useless as keys are reported.
 
-import { TidegateError } from "../../errors.ts";
 import { addressKey, DEFAULT_IPV6_PREFIX } from "../../options/client-address.ts";
-import { show } from "../../options/options.ts";
+import { invalid, show } from "../../options/problem.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
 import { reportOnce } from "./misuse.ts";
 import { visitOf } from "./visit.ts";
@@ -41,12 +40,11 @@ export function clientKey(request: object, client: Client): string {
   }
   const key = typeof address === "string" ? addressKey(address, ipv6Prefix) : undefined;
   if (key !== undefined) return key;
-  throw new TidegateError(
-    "INVALID_REQUEST",
-    `key must come from an IPv4 or IPv6 address, got ${show(address)}; behind a proxy, trust it, as in ` +
-      `${example}; without an address, as in a test that opens no connection, pass a key function`,
-    { field: "key" },
-  );
+  const wrong = "must come from an IPv4 or IPv6 address";
+  const remedy =
+    `behind a proxy, trust it, as in ${example}; ` +
+    "without an address, as in a test that opens no connection, pass a key function";
+  throw invalid({ path: ["key"], wrong, got: show(address), remedy }, "INVALID_REQUEST");
 }
 
 /**

@@ -3,7 +3,7 @@
 import type { Decision } from "../../decision.ts";
 import { TidegateError } from "../../errors.ts";
 import type { Held, PolicyDescription } from "../../limiter.ts";
-import { show } from "../../options/options.ts";
+import { invalid, show } from "../../options/problem.ts";
 import { validateCost } from "../../policy/request.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import { dateAfter } from "../../runtime/system-clock.ts";
@@ -285,12 +285,10 @@ function countedByBoth(first: Check, second: Check): string | undefined {
 
 function validateKey(key: unknown): string {
   if (typeof key === "string" && key.length > 0) return key;
-  throw new TidegateError(
-    "INVALID_REQUEST",
-    `key must be a non-empty string, and the key function returned ${show(key)}; return a key for every ` +
-      "request, such as clientAddress(req) for anonymous callers, or exclude requests with skip",
-    { field: "key" },
-  );
+  const expected = `a non-empty string, and the key function returned ${show(key)}`;
+  const remedy =
+    "return a key for every request, such as clientAddress(req) for anonymous callers, or exclude requests with skip";
+  throw invalid({ path: ["key"], expected, remedy }, "INVALID_REQUEST");
 }
 
 /** Frameworks take undefined as permission to proceed, and Express also "route" and "router". */

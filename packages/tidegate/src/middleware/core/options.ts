@@ -1,10 +1,10 @@
 // The options of all middlewares. They are checked when a middleware is created, so that mistakes show at start.
 
-import { TidegateError } from "../../errors.ts";
 import type { Limiter } from "../../limiter.ts";
 import { DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "../../options/client-address.ts";
-import { optionError, show, validateNumber, validateOptions } from "../../options/options.ts";
-import { MAX_EVERY, MAX_UNITS } from "../../policy/request.ts";
+import { MAX_UNITS, optionError, validateNumber, validateOptions } from "../../options/options.ts";
+import { type FieldName, invalid, show } from "../../options/problem.ts";
+import { MAX_EVERY } from "../../policy/request.ts";
 import { emitWarning, type Warning } from "../../runtime/warnings.ts";
 import { holdsPermits } from "./ask-limiter.ts";
 import { HEADER_VERSIONS, type HeaderVersion } from "./rate-limit-headers.ts";
@@ -104,7 +104,7 @@ export function validateSettings(
   else {
     for (const [policy, keyOf] of Object.entries(key)) {
       limiter.describe(policy);
-      validateFunction(`key.${policy}`, keyOf);
+      validateFunction(["key", policy], keyOf);
     }
   }
   const version = validateSwitch("headers", headers, HEADER_VERSIONS);
@@ -132,18 +132,17 @@ export function policyList(policy: string | readonly string[]): readonly string[
  */
 export function validatePolicy({ limiter, refundWhen }: AnyOptions<never>, policy: string): void {
   if (!holdsPermits(limiter.describe(policy)) || refundWhen === undefined) return;
-  const message =
-    "refundWhen must be left out for policies with a concurrency limit, whose permits are released when the response " +
-    `ends, got it with ${show(policy)}`;
-  throw new TidegateError("INVALID_OPTION", message, { field: "refundWhen" });
+  const expected =
+    "left out for policies with a concurrency limit, whose permits are released when the response ends";
+  throw invalid({ path: ["refundWhen"], expected, got: `it with ${show(policy)}` });
 }
 
-function validateFunction(field: string, value: unknown): void {
+function validateFunction(field: FieldName, value: unknown): void {
   if (value !== undefined) requireFunction(field, value);
 }
 
 /** @throws TidegateError INVALID_OPTION unless the value is a function. */
-export function requireFunction(field: string, value: unknown): void {
+export function requireFunction(field: FieldName, value: unknown): void {
   if (typeof value !== "function") throw optionError(field, "a function", value);
 }
 

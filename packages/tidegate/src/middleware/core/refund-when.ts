@@ -1,7 +1,7 @@
 // Refunds a request after its response, if `refundWhen` returns true. If the refund fails, the units stay charged.
 
 import type { Held, Limiter } from "../../limiter.ts";
-import { show } from "../../options/options.ts";
+import { show } from "../../options/problem.ts";
 
 /**
  * Calls `wants`, and refunds the charges if it returns true.

@@ -5,7 +5,7 @@ import type { Decision } from "../../decision.ts";
 import { TidegateError } from "../../errors.ts";
 import type { CheckRequest, Limiter } from "../../limiter.ts";
 import { MAX_DURATION_MS } from "../../options/duration.ts";
-import { optionError, validateOptions, validateWord } from "../../options/options.ts";
+import { MAX_UNITS, optionError, validateOptions, validateWord } from "../../options/options.ts";
 import {
   type LimitOption,
   slidingLog,
@@ -13,7 +13,6 @@ import {
   windowFromFirstRequest,
 } from "../../policy/limits.ts";
 import type { PolicyOptions } from "../../policy/policy.ts";
-import { MAX_UNITS } from "../../policy/request.ts";
 import type { Store } from "../../ports/store.ts";
 
 /** Options of all drop-in stores. */

@@ -1,7 +1,7 @@
 // A storage for @nestjs/throttler. Like its own storage, it counts the admitted hits of a sliding window.
 
 import { isCounted } from "../../decision.ts";
-import { MAX_UNITS } from "../../policy/request.ts";
+import { MAX_UNITS } from "../../options/options.ts";
 import { Counter, type DropInOptions, type Rule } from "./counter.ts";
 
 /** Times are in milliseconds. */

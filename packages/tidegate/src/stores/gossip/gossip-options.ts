@@ -43,20 +43,20 @@ export function validateGossip(options: GossipOptions) {
   if (secret !== undefined && (typeof secret !== "string" || secret.length < 16)) {
     // The error must not contain the secret.
     throw optionError(
-      "gossip.secret",
+      ["gossip", "secret"],
       "a text of at least 16 characters",
       `${String(secret).length} characters`,
     );
   }
-  const intervalMs = validateDuration("gossip.interval", interval, upToMinute(10));
+  const intervalMs = validateDuration(["gossip", "interval"], interval, upToMinute(10));
   const { regionInterval = Math.max(1_000, intervalMs) } = options;
   const regionIntervalMs = validateDuration(
-    "gossip.regionInterval",
+    ["gossip", "regionInterval"],
     regionInterval,
     upToMinute(intervalMs),
   );
-  positiveInteger("gossip.fanout", fanout, 16);
-  validateNumber("gossip.maxMessageBytes", maxMessageBytes, MESSAGE_BYTES);
+  positiveInteger(["gossip", "fanout"], fanout, 16);
+  validateNumber(["gossip", "maxMessageBytes"], maxMessageBytes, MESSAGE_BYTES);
   return { transport, intervalMs, fanout, regionIntervalMs, secret, maxMessageBytes };
 }
 
@@ -64,12 +64,12 @@ function validateTransport(transport: Transport): void {
   const methods = ["open", "send", "members", "close"] as const;
   if (!methods.every((method) => typeof transport?.[method] === "function")) {
     const expected = "a transport with address, open(), send(), members() and close()";
-    throw optionError("gossip.transport", expected, transport);
+    throw optionError(["gossip", "transport"], expected, transport);
   }
   const { address } = transport;
   if (typeof address !== "string" || address.length > MAX_ADDRESS) {
     const expected = `a text of at most ${MAX_ADDRESS} characters`;
-    throw optionError("gossip.transport.address", expected, address);
+    throw optionError(["gossip", "transport", "address"], expected, address);
   }
 }
 

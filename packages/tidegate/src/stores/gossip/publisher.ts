@@ -3,9 +3,9 @@
 
 import { consumed } from "../../algorithms/dispatch.ts";
 import { stateOfLimit } from "../../algorithms/state.ts";
+import { MAX_UNITS } from "../../options/options.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { decodeDemand, encodeDemand, IDLE_HORIZONS, MAX_DEMAND } from "./demand.ts";
-import { MAX_UNITS } from "./message.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { CountedKey, NodeState, Register, WindowCount } from "./register.ts";
 import { isWindow, windowStart } from "./remote-units.ts";

@@ -1,6 +1,7 @@
 // Reads gossip messages; message.ts has their layout. Messages may come from anyone, so each value is checked, and each
 // size before memory is allocated for it.
 
+import { MAX_UNITS } from "../../options/options.ts";
 import { MAX_COUNTED } from "../../policy/counted-key.ts";
 import { CANDIDATE, MAX_LIMITS } from "../../policy/policy.ts";
 import { ByteReader, MalformedMessage } from "./bytes.ts";
@@ -12,7 +13,6 @@ import {
   MAX_AGE_MS,
   MAX_READ_VERSION,
   MAX_REGION,
-  MAX_UNITS,
   MESSAGE_VERSION,
   type MessageSink,
   type ReceivedNames,

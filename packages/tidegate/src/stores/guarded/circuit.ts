@@ -14,7 +14,7 @@ import {
   type ResultCounter,
   type TimedCall,
   type Timing,
-  within,
+  withinDeadline,
 } from "./deadline.ts";
 import { FailureReport } from "./failure-report.ts";
 
@@ -219,7 +219,7 @@ export class Circuit implements ResultCounter {
       this.#skipped = 0;
       const connecting = this.#options.store.connecting?.();
       if (connecting !== undefined) await connecting;
-      this.#probe = within(this.deadlineMs, this.#options, () => this.#ping());
+      this.#probe = withinDeadline(this.deadlineMs, this.#options, () => this.#ping());
       await this.#probe.answer;
     } catch (error) {
       // The ping goes on after the deadline, and sets the reason when it ends.

@@ -284,7 +284,7 @@ export interface TimedCall<T> {
 }
 
 /** Starts a call. Its answer rejects with a DeadlineError after `deadlineMs`. */
-export function within<T>(
+export function withinDeadline<T>(
   deadlineMs: number,
   { timer, scheduler }: Pick<Timing, "timer" | "scheduler">,
   call: () => T | Promise<T>,

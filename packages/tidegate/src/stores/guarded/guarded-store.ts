@@ -19,7 +19,7 @@ import type {
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { CallQueue, QueuedKind } from "./call-queue.ts";
 import { type Circuit, Circuits } from "./circuit.ts";
-import { DeadlineError, type TimedCall, within } from "./deadline.ts";
+import { DeadlineError, type TimedCall, withinDeadline } from "./deadline.ts";
 import { DenialCache } from "./denial-cache.ts";
 import {
   type Change,
@@ -191,7 +191,7 @@ export class GuardedStore implements Store {
   async ping(): Promise<void> {
     const { away } = this.#circuits;
     if (away !== undefined) throw away.awayError();
-    const ping = this.#ping ?? within(PING_MS, this.#options, () => this.#store.ping());
+    const ping = this.#ping ?? withinDeadline(PING_MS, this.#options, () => this.#store.ping());
     this.#ping = ping;
     try {
       await ping.answer;

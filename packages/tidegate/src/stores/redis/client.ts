@@ -1,7 +1,7 @@
 // The Redis clients that Tidegate supports, described by the few methods it calls. The application passes its own
 // client, so nothing of ioredis or redis is imported here.
 
-import { invalidOption } from "../../errors.ts";
+import { invalid } from "../../options/problem.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 
 /** State of a client's connection: `status` in ioredis, `isReady` in redis. Both emit the same events. */
@@ -176,8 +176,8 @@ function adapt(client: RedisClient): RedisCommands {
     const ordered = !("execute" in client);
     return { cluster: false, ordered, send: (_key, args) => single.sendCommand(args) };
   }
-  const message = `client must be a client of the package ioredis or redis, got ${kindOf(client)}`;
-  throw invalidOption("client", message);
+  const expected = "a client of the package ioredis or redis";
+  throw invalid({ path: ["client"], expected, got: kindOf(client) });
 }
 
 /** Describes a value by its type alone: its content may be a password. */

@@ -1,10 +1,10 @@
 // Loads ioredis, and creates the client for a connection that Tidegate opens.
 
-// Not by name: applications bundled by esbuild often declare `createRequire` themselves, at the top of the bundle.
 import * as nodeModule from "node:module";
 import type { ConnectionOptions } from "node:tls";
 import type * as Ioredis from "ioredis";
-import { invalidOption } from "../../errors.ts";
+// Not by name: applications bundled by esbuild often declare `createRequire` themselves, at the top of the bundle.
+import { invalid } from "../../options/problem.ts";
 import type { RedisAddress } from "../../options/redis-url.ts";
 import type { Random } from "../../ports/random.ts";
 import { isReadOnly } from "./faults.ts";
@@ -28,9 +28,9 @@ export function loadIoredis(): typeof Ioredis {
   try {
     return requireIoredis();
   } catch (cause) {
-    const [reason] = (cause as Error).message.split("\n");
-    const message = `url needs the package ioredis: run \`npm install ioredis\`, or pass a client (${reason})`;
-    throw invalidOption("url", message, cause);
+    const [remark] = (cause as Error).message.split("\n");
+    const wrong = "needs the package ioredis: run `npm install ioredis`, or pass a client";
+    throw invalid({ path: ["url"], wrong, remark }, "INVALID_OPTION", cause);
   }
 }
 

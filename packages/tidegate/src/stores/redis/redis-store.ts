@@ -1,12 +1,12 @@
 // Creates the Redis store: checks the options and opens the connection. in-redis.ts has the store itself.
 
-import { invalidOption } from "../../errors.ts";
 import {
   optionError,
   positiveInteger,
   validateOptions,
   validatePort,
 } from "../../options/options.ts";
+import { invalid } from "../../options/problem.ts";
 import { validateKeyPrefix } from "../../options/redis-url.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
@@ -84,7 +84,11 @@ export function redisStore(options: RedisStoreOptions): Store {
   const { url, tls, client, random, scheduler, hashTag, prefix = "tidegate" } = options;
   if ((url === undefined) === (client === undefined)) {
     const got = url === undefined ? "neither" : "both";
-    throw invalidOption("url", `redisStore must be given either url or client, got ${got}`);
+    throw invalid({
+      path: ["url"],
+      sentence: "redisStore must be given either url or client",
+      got,
+    });
   }
   validateKeyPrefix("prefix", prefix);
   if (hashTag !== undefined && typeof hashTag !== "function") {
@@ -94,8 +98,8 @@ export function redisStore(options: RedisStoreOptions): Store {
   if (client !== undefined) {
     for (const [field, value] of Object.entries({ tls, random })) {
       if (value === undefined) continue;
-      const message = `${field} must be left out with a client: it is only for the connections of a url`;
-      throw invalidOption(field, message);
+      const expected = "left out with a client: it is only for the connections of a url";
+      throw invalid({ path: [field], expected });
     }
   }
   validatePort("scheduler", scheduler, "afterTurn");
@@ -132,10 +136,12 @@ function connect(options: RedisStoreOptions & { prefix: string; maxBatch: number
 /** @throws TidegateError INVALID_OPTION if the client may send a WAIT on another connection than the call before it. */
 function waitForReplicas(commands: RedisCommands, replicas: number): ReplicatedCommands {
   if (commands.ordered) return new ReplicatedCommands(commands, replicas);
-  const message =
-    "replicas needs a client with one connection, got a client of a Cluster, of Sentinels or with a pool; " +
-    "pass a url instead";
-  throw invalidOption("replicas", message);
+  throw invalid({
+    path: ["replicas"],
+    wrong: "needs a client with one connection",
+    got: "a client of a Cluster, of Sentinels or with a pool",
+    remedy: "pass a url instead",
+  });
 }
 
 /**

@@ -2,8 +2,9 @@
 
 import { X509Certificate } from "node:crypto";
 import { type ConnectionOptions, createSecureContext } from "node:tls";
-import { invalidOption } from "../../errors.ts";
+import { messageOf } from "../../errors.ts";
 import { optionError, validateOptions } from "../../options/options.ts";
+import { invalid } from "../../options/problem.ts";
 import type { RedisAddress } from "../../options/redis-url.ts";
 
 /** Certificates for a `rediss://` address; texts in PEM. */
@@ -24,22 +25,18 @@ export interface RedisTls {
  */
 export function readTls(tls: RedisTls | undefined, address: RedisAddress): ConnectionOptions {
   if (tls === undefined) return {};
-  validateOptions("tls", tls, ["ca", "cert", "key", "name"]);
+  validateOptions(["tls"], tls, ["ca", "cert", "key", "name"]);
   if (!address.tls) {
-    throw invalidOption(
-      "tls",
-      "tls must be left out unless the url starts with rediss://, got a url without TLS",
-    );
+    const expected = "left out unless the url starts with rediss://";
+    throw invalid({ path: ["tls"], expected, got: "a url without TLS" });
   }
   const { ca, cert, key, name } = tls;
   if ((cert === undefined) !== (key === undefined)) {
-    throw invalidOption(
-      "tls",
-      `tls must have cert and key, or neither, got only ${key ? "key" : "cert"}`,
-    );
+    const got = `only ${key ? "key" : "cert"}`;
+    throw invalid({ path: ["tls"], wrong: "must have cert and key, or neither", got });
   }
   if (name !== undefined && (typeof name !== "string" || name === "")) {
-    throw optionError("tls.name", "the host name in the certificate of Redis", name);
+    throw optionError(["tls", "name"], "the host name in the certificate of Redis", name);
   }
   try {
     // createSecureContext() ignores an authority that is no certificate.
@@ -47,8 +44,8 @@ export function readTls(tls: RedisTls | undefined, address: RedisAddress): Conne
     const secureContext = createSecureContext({ ca, cert, key, allowPartialTrustChain: true });
     return name === undefined ? { secureContext } : { secureContext, servername: name };
   } catch (cause) {
-    const expected =
-      'certificates and keys as texts in PEM, such as readFileSync("ca.pem", "utf8")';
-    throw invalidOption("tls", `tls must have ${expected} (${(cause as Error).message})`, cause);
+    const wrong =
+      'must have certificates and keys as texts in PEM, such as readFileSync("ca.pem", "utf8")';
+    throw invalid({ path: ["tls"], wrong, remark: messageOf(cause) }, "INVALID_OPTION", cause);
   }
 }

@@ -12,7 +12,7 @@ import {
   slidingLog,
   slidingWindow,
 } from "tidegate";
-import { MAX_UNITS } from "../../../src/algorithms/limit-base.ts";
+import { MAX_UNITS } from "../../../src/options/options.ts";
 import { ceilDivide } from "../../support/bucket-oracle.ts";
 import { createOpenKey, createTestKey } from "../../support/test-key.ts";
 import { boundaryFrom, START_US } from "../../support/traffic.ts";

@@ -4,8 +4,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { MAX_UNITS } from "../../../src/options/options.ts";
 import { ByteWriter, MalformedMessage } from "../../../src/stores/gossip/bytes.ts";
-import { MAX_UNITS, MAX_VERSION, MessageWriter } from "../../../src/stores/gossip/message.ts";
+import { MAX_VERSION, MessageWriter } from "../../../src/stores/gossip/message.ts";
 import { readMessage, versionOf } from "../../../src/stores/gossip/read-message.ts";
 import { CountedKey } from "../../../src/stores/gossip/register.ts";
 import {

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow, slidingWindow, tokenBucket } from "../../../src/index.ts";
+import { MAX_UNITS } from "../../../src/options/options.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { decodeDemand } from "../../../src/stores/gossip/demand.ts";
-import { MAX_UNITS } from "../../../src/stores/gossip/message.ts";
 import { Publisher } from "../../../src/stores/gossip/publisher.ts";
 import { CountedKey } from "../../../src/stores/gossip/register.ts";
 import { nodeStateOf } from "./messages.ts";

@@ -8,7 +8,7 @@ import {
   Deadline,
   DeadlineError,
   PendingCall,
-  within,
+  withinDeadline,
 } from "../../../src/stores/guarded/deadline.ts";
 import { bareStore } from "../../support/bare-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
@@ -241,16 +241,19 @@ test("the calls of a later turn have their own timer and vote", async () => {
 test("a single call ends with its answer, at its deadline, or early", async () => {
   const { timer, scheduler } = createTestCircuit();
   const never = () => new Promise<string>(() => {});
-  assert.equal(await within(50, { timer, scheduler }, () => "ok").answer, "ok");
-  const rejected = within(50, { timer, scheduler }, () => {
+  assert.equal(await withinDeadline(50, { timer, scheduler }, () => "ok").answer, "ok");
+  const rejected = withinDeadline(50, { timer, scheduler }, () => {
     throw unavailable();
   });
   await assert.rejects(rejected.answer, unavailable());
-  const ended = within(50, { timer, scheduler }, never);
+  const ended = withinDeadline(50, { timer, scheduler }, never);
   ended.end(new Error("closed"));
   await assert.rejects(ended.answer, { message: "closed" });
   assert.equal(timer.size, 0);
-  const late = assert.rejects(within(50, { timer, scheduler }, never).answer, DeadlineError);
+  const late = assert.rejects(
+    withinDeadline(50, { timer, scheduler }, never).answer,
+    DeadlineError,
+  );
   await timer.advanceMs(50);
   scheduler.endTurn();
   await late;

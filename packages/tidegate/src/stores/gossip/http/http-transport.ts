@@ -9,6 +9,7 @@ import {
   parseListenAddress,
   parsePeerAddress,
 } from "../../../options/peer-address.ts";
+import type { FieldName } from "../../../options/problem.ts";
 import { type Timer, waitAtMost } from "../../../ports/timer.ts";
 import type { Transport } from "../../../ports/transport.ts";
 import { systemTimer } from "../../../runtime/system.ts";
@@ -160,7 +161,7 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
   };
 }
 
-function validateAddress(field: string, value: unknown, parse = parsePeerAddress): PeerAddress {
+function validateAddress(field: FieldName, value: unknown, parse = parsePeerAddress): PeerAddress {
   const address = typeof value === "string" ? parse(value) : undefined;
   if (address !== undefined) return address;
   throw optionError(field, 'an address such as "10.0.0.1:8083"', value);
@@ -170,13 +171,13 @@ function validateAddress(field: string, value: unknown, parse = parsePeerAddress
 function validateMembers(members: HttpTransportOptions["members"]): string[] | PeerAddress {
   if (Array.isArray(members)) {
     return members.map((member, index) => {
-      return formatPeerAddress(validateAddress(`members[${index}]`, member));
+      return formatPeerAddress(validateAddress(["members", index], member));
     });
   }
   if (typeof members !== "object" || members === null) {
     throw optionError("members", 'a list of addresses, or { dns: "tidegate-peers:8083" }', members);
   }
-  return validateAddress("members.dns", (members as { readonly dns: string }).dns);
+  return validateAddress(["members", "dns"], (members as { readonly dns: string }).dns);
 }
 
 /** The links to all peers, by address. The link that was used last is last. */

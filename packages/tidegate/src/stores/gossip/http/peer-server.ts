@@ -3,8 +3,9 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { createServer as createSecureServer, Server as SecureServer } from "node:https";
 import type { AddressInfo, Socket } from "node:net";
-import { invalidOption, messageOf } from "../../../errors.ts";
+import { messageOf } from "../../../errors.ts";
 import type { PeerAddress } from "../../../options/peer-address.ts";
+import { invalid } from "../../../options/problem.ts";
 import { asTrustAnchors } from "../../../options/trust-anchors.ts";
 
 /** The paths of gossip, and of the application's own requests. */
@@ -83,8 +84,8 @@ export async function startPeerServer(options: PeerServerOptions) {
   await new Promise<void>((resolve, reject) => {
     // Stays: without a listener, a later error would end the process.
     server.on("error", (error) => {
-      const message = `listen must be a free address of this machine: ${error.message}`;
-      reject(invalidOption("listen", message, error));
+      const expected = `a free address of this machine: ${error.message}`;
+      reject(invalid({ path: ["listen"], expected }, "INVALID_OPTION", error));
     });
     // Without a host, Node listens on "::", or on 0.0.0.0 if the machine has no IPv6.
     server.listen(listen.host === "::" ? { port: listen.port } : { ...listen }, resolve);
@@ -128,7 +129,8 @@ function useTls<T>({ cert, key, ca }: PeerTls, use: (identity: PeerTls) => T): T
     return use(identity);
   } catch (error) {
     // The message does not show the texts: one is the key.
-    throw invalidOption("tls", `tls must be cert, key and ca in PEM: ${messageOf(error)}`, error);
+    const expected = `cert, key and ca in PEM: ${messageOf(error)}`;
+    throw invalid({ path: ["tls"], expected }, "INVALID_OPTION", error);
   }
 }
 
