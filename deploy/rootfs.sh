@@ -16,10 +16,11 @@ mkdir -p "$service" "$root"/{tmp,usr/bin,etc/tidegate,var/lib/tidegate}
 chmod 1777 "$root"/{tmp,var/lib/tidegate}
 
 # The packages as npm publishes them. The build installs node_modules if it is missing.
-node scripts/build.mjs server
+mapfile -t names < <(node scripts/list-packages.mjs server)
+node scripts/build.mjs "${names[@]}"
 packed=$(mktemp -d)
 trap 'rm -r "$packed"' EXIT
-for name in tidegate server; do
+for name in "${names[@]}"; do
   npm pack "./packages/$name" --silent --ignore-scripts --pack-destination="$packed" > "$packed/name"
   mkdir -p "$service/packages/$name"
   tar -xz --no-same-owner --strip-components=1 --exclude=package/dist/cjs \

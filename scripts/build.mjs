@@ -1,28 +1,23 @@
-// `npm run build [PACKAGE|all]`: compiles packages to their dist/, copies their other files, and writes their
-// README.md. npm pack and npm publish call it (prepack). A failed build leaves no dist/ behind.
+// `npm run build [FOLDER…]`: compiles packages to their dist/, copies their other files, and writes their README.md.
+// npm pack and npm publish call it (prepack). Each package is compiled against the sources of the others, so the order
+// does not matter. A failed build leaves no dist/ behind.
 
 import { spawnSync } from "node:child_process";
 import { cpSync, existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { writePackedDocs } from "./packing/packed-docs.mjs";
+import { listPackages } from "./packing/workspaces.mjs";
 import { ensurePackages, root } from "./setup/packages.mjs";
 import { pinnedNode } from "./setup/pinned-node.mjs";
 
-// The other packages are compiled against the library's declarations, so the library comes first.
-const ORDER = {
-  tidegate: ["tidegate"],
-  server: ["tidegate", "server"],
-  client: ["tidegate", "client"],
-  all: ["tidegate", "server", "client"],
-};
-
-const target = process.argv[2] ?? "all";
-if (!Object.hasOwn(ORDER, target) || process.argv.length > 3) {
-  console.error(`usage: node scripts/build.mjs [${Object.keys(ORDER).join("|")}]`);
+const all = listPackages().map(({ folder }) => folder);
+const given = process.argv.slice(2);
+if (!given.every((name) => all.includes(name))) {
+  console.error(`usage: node scripts/build.mjs [${all.join("|")}]…`);
   process.exit(2);
 }
 ensurePackages();
-for (const name of ORDER[target]) {
+for (const name of given.length === 0 ? all : given) {
   const directory = join(root, "packages", name);
   const dist = join(directory, "dist");
   rmSync(dist, { recursive: true, force: true });

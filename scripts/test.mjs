@@ -18,7 +18,7 @@ const TESTS = [
 const PACKAGE_TESTS = "test/project/package/*.test.ts";
 /** No test of these starts another process. */
 const FAST_TESTS = [
-  "packages/tidegate/test/**/*.test.ts",
+  "packages/{tidegate,quota,schema,simulator}/test/**/*.test.ts",
   "packages/server/test/{config,doors/grpc,doors/http,telemetry}/*.test.ts",
   "test/tidy/*.test.ts",
 ];

@@ -4,13 +4,19 @@
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { listPackages } from "./packing/workspaces.mjs";
 import { root } from "./setup/packages.mjs";
+
+const names = listPackages()
+  .map(({ manifest }) => manifest.name)
+  .join("|");
 
 /** The text before a version of Tidegate. Other software may have the same number. */
 const BEFORE = [
-  /[Tt]idegate(-server|-client)?[-:/ ]/,
-  /"tidegate(-server|-client)?": "/,
-  /"name": "tidegate(-server|-client)?",\s+"version": "/,
+  // The star is in a pattern for the files of all packages.
+  new RegExp(`(Tidegate|${names})\\*?[-:/ ]`),
+  new RegExp(`"(${names})": "`),
+  new RegExp(`"name": "(${names})",\\s+"version": "`),
   /"packages\/tidegate": \{\s+"version": "/,
   /^(version|appVersion): /,
   /app\.kubernetes\.io\/version: "/,

@@ -8,7 +8,7 @@ import { root } from "../scripts/setup/packages.mjs";
 
 /** The name that users import, by source file. */
 const ENTRY_POINTS = new Map(
-  ["tidegate", "client"].flatMap((directory) => {
+  ["tidegate", "client", "simulator"].flatMap((directory) => {
     const folder = join(root, "packages", directory);
     const { name, exports } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
     return Object.entries(exports)

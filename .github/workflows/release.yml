@@ -106,7 +106,9 @@ jobs:
             registry=$(npm config get registry)
             npm config set "${registry#*:}:_authToken" "$NPM_TOKEN"
           fi
-          for directory in packages/{tidegate,server,client}; do
+          folders=$(node scripts/list-packages.mjs)
+          for folder in $folders; do
+            directory=packages/$folder
             name=$(node --print "require('./$directory/package.json').name")
             if npm view "$name@$version" version > /dev/null 2>&1; then continue; fi
             npm pkg set --workspace "$name" homepage="$address" bugs="$address/issues" \

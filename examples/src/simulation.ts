@@ -3,7 +3,7 @@
 // Run: node --conditions=@tidegate/source examples/src/simulation.ts
 
 import { tokenBucket } from "tidegate";
-import { type ConfigurationOptions, simulate } from "tidegate/simulation";
+import { type ConfigurationOptions, simulate } from "tidegate-simulator";
 
 const limits = [tokenBucket({ capacity: 200, refill: "5/s" })];
 const central: ConfigurationOptions = { limits, coordination: "central" };

@@ -4,14 +4,26 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
 const run = promisify(execFile);
-const PACKAGES = fileURLToPath(new URL("../../packages/", import.meta.url));
+const ROOT = new URL("../../", import.meta.url);
+const { listPackages } = await import(new URL("scripts/packing/workspaces.mjs", ROOT).href);
 
-/** The packages, by directory. */
-export const PACKAGE_NAMES = ["tidegate", "server", "client"] as const;
+/** A published package. */
+export interface Workspace {
+  /** Its folder in packages/. */
+  readonly folder: string;
+  /** Its path from the repository. */
+  readonly directory: string;
+  readonly manifest: { readonly name: string };
+}
+
+/** All published packages. */
+export const PACKAGES: readonly Workspace[] = listPackages();
+
+/** Their folders. */
+export const PACKAGE_NAMES = PACKAGES.map(({ folder }) => folder);
 
 /** The environment without the variables that npm, the test runner and CI set for this repository. */
 export const userEnvironment = Object.fromEntries(
@@ -31,7 +43,7 @@ export async function packPackages(
   const tarballs = new Map<string, string>();
   for (const name of names) {
     const known = new Set(readdirSync(directory));
-    const options = { cwd: join(PACKAGES, name), env: userEnvironment };
+    const options = { cwd: new URL(`packages/${name}`, ROOT), env: userEnvironment };
     await run("npm", ["pack", "--pack-destination", directory], options);
     const made = readdirSync(directory).find((file) => file.endsWith(".tgz") && !known.has(file));
     assert.ok(made, `npm pack made a tarball of packages/${name}`);

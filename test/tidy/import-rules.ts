@@ -89,7 +89,6 @@ export const LAYERS: readonly Layer[] = [
   },
   { files: ["stores/"], may: [...DOWN, "runtime/"], packages: [] },
   { files: ["validation.ts"], may: DOWN, packages: [] },
-  { files: ["quota/"], may: DOWN, packages: [] },
   { files: ["calls/"], may: [...DOWN, "limiter.ts", "runtime/"], packages: [] },
   {
     files: ["create-limiter.ts"],
@@ -111,15 +110,7 @@ export const LAYERS: readonly Layer[] = [
     packages: [],
   },
   { files: ["middleware/"], may: BELOW_MIDDLEWARE, packages: [] },
-  {
-    files: ["simulation/"],
-    may: [
-      ...[...DOWN, "limiter.ts", "create-limiter.ts", "stores/gossip/", "quota/"],
-      ...["stores/memory/memory-store.ts", "stores/share-store.ts", "runtime/settled.ts"],
-    ],
-    packages: [],
-  },
-  { files: ["internal.ts"], may: [...DOWN, "calls/", "stores/guarded/", "runtime/"], packages: [] },
+  { files: ["internal.ts"], may: [...DOWN, "calls/", "stores/", "runtime/"], packages: [] },
   {
     files: ["index.ts"],
     may: [
@@ -179,9 +170,9 @@ function serverProblems(path: string, imports: readonly Import[]): string[] {
   const doors = [
     "tidegate",
     "tidegate/gossip",
-    "tidegate/quota",
+    "tidegate-quota",
     "tidegate/redis",
-    "tidegate/simulation",
+    "tidegate-simulator",
     "tidegate/validation",
   ];
   return imports.flatMap(({ specifier }) => {

@@ -1,7 +1,7 @@
 // Runs the scenario of gossip in the simulator: the production code on virtual time and a simulated network.
 
 import { tokenBucket } from "tidegate";
-import { type FaultOptions, simulate, type Timeline } from "tidegate/simulation";
+import { type FaultOptions, simulate, type Timeline } from "tidegate-simulator";
 import type { Benchmark } from "../benchmark.ts";
 import { barOf, shown } from "../report/figures.ts";
 import type { Measurement } from "../report/section.ts";

@@ -1,7 +1,7 @@
 // Envoys that share one limit through the quota service: two real ones, and up to 50 in the simulator.
 
 import { tokenBucket } from "tidegate";
-import { simulate } from "tidegate/simulation";
+import { simulate } from "tidegate-simulator";
 import type { Benchmark } from "../benchmark.ts";
 import type { Measurement } from "../report/section.ts";
 import { DEMAND, type Phases, type Result, runRealEnvoys } from "./real-envoys.ts";

@@ -1,6 +1,7 @@
-// The entry point "tidegate/internal": the parts that tidegate-client shares with the library. It is no public API, and
-// may change in any release.
+// The entry point "tidegate/internal": the parts of the library that Tidegate's other packages use. It is no public API,
+// and may change in any release.
 
+export type { Limit } from "./algorithms/dispatch.ts";
 export { abortable } from "./calls/call-context.ts";
 export { Turns } from "./calls/schedule.ts";
 export { withPermit } from "./calls/with-permit.ts";
@@ -18,7 +19,9 @@ export { IS_NODE } from "./runtime/node-module.ts";
 export { createSystemId, systemRandom, systemScheduler, systemTimer } from "./runtime/system.ts";
 export { createSystemClock } from "./runtime/system-clock.ts";
 export { createWarningTelemetry, emitWarning } from "./runtime/warnings.ts";
+export { validateGossip } from "./stores/gossip/gossip-options.ts";
 export { CallQueue, type QueuedKind } from "./stores/guarded/call-queue.ts";
 export { Circuit } from "./stores/guarded/circuit.ts";
 export { Deadline, PendingCall, type Timing } from "./stores/guarded/deadline.ts";
 export { FailureAnswers, shedCheck } from "./stores/guarded/failure-answers.ts";
+export { shareStore } from "./stores/share-store.ts";

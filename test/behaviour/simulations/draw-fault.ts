@@ -1,6 +1,6 @@
 // Draws the network and the faults of a scenario.
 
-import type { FaultOptions, NetworkOptions } from "tidegate/simulation";
+import type { FaultOptions, NetworkOptions } from "tidegate-simulator";
 import { chance, ratioBetween, type SeededRandom } from "../../support/seeded-random.ts";
 
 /** Draws a network, which loses nothing if it is calm. */

@@ -15,7 +15,7 @@ import {
   type Scenario,
   type TrafficOptions,
   validateScenario,
-} from "tidegate/simulation";
+} from "tidegate-simulator";
 import { chance, ratioBetween, type SeededRandom } from "../../support/seeded-random.ts";
 import { drawFault } from "./draw-fault.ts";
 

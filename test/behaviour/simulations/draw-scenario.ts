@@ -16,7 +16,7 @@ import {
   type Scenario,
   type TrafficOptions,
   validateScenario,
-} from "tidegate/simulation";
+} from "tidegate-simulator";
 import {
   chance,
   createSeededRandom,

@@ -1,11 +1,6 @@
 // Simulates the scenario of a seed, and reports broken promises with the command that replays them.
 
-import {
-  type ConfigurationReport,
-  type Report,
-  type Scenario,
-  simulate,
-} from "tidegate/simulation";
+import { type ConfigurationReport, type Report, type Scenario, simulate } from "tidegate-simulator";
 import { drawScenario } from "./draw-scenario.ts";
 
 /** Result of a seed. */

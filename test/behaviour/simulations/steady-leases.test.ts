@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { tokenBucket } from "tidegate";
-import { type ConfigurationReport, simulate, type TrafficOptions } from "tidegate/simulation";
+import { type ConfigurationReport, simulate, type TrafficOptions } from "tidegate-simulator";
 import { onlyLong } from "../../support/size.ts";
 
 interface Load {

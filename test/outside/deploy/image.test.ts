@@ -35,12 +35,13 @@ const EXPECTED = [
   /^lib(64)?\/.*\.so\.\d+$/,
   /^etc\/(passwd|group)$/,
   /^usr\/share\/doc\/[^/]+\/copyright$/,
-  /^opt\/tidegate\/packages\/(tidegate|server)\/(package\.json|LICENSE)$/,
-  /^opt\/tidegate\/packages\/(tidegate|server)\/dist\/.*\.(js|lua)$/,
-  /^opt\/tidegate\/packages\/server\/(bin|proto|scenarios)\/.*\.(js|proto|yaml)$/,
+  /^opt\/tidegate\/packages\/(?!client)\w+\/(package\.json|LICENSE)$/,
+  /^opt\/tidegate\/packages\/(?!client)\w+\/dist\/.*\.(js|lua)$/,
+  /^opt\/tidegate\/packages\/server\/(bin|proto)\/.*\.(js|proto)$/,
+  /^opt\/tidegate\/packages\/simulator\/scenarios\/.*\.yaml$/,
   /^opt\/tidegate\/(packages\/server\/dist\/dashboard|node_modules\/uplot)\/.*\.css$/,
   /^opt\/tidegate\/packages\/server\/(tidegate\.example\.yaml|(admin-)?openapi\.json)$/,
-  /^opt\/tidegate\/node_modules\/(tidegate|tidegate-server)$/,
+  /^opt\/tidegate\/node_modules\/tidegate(-\w+)?$/,
   /^opt\/tidegate\/.*node_modules\/.*(\.([cm]?js|json|proto)|\/licen[cs]e[^/]*)$/i,
 ];
 

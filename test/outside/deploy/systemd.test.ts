@@ -73,7 +73,7 @@ fails() { if "$@"; then exit 1; fi; }
 : The commands of the page install, start and upgrade the service, and find an outage of Redis
 /debian/bin/redis-server --user tidegate on '>PASSWORD' '~*' +@all &
 cd /admin
-for name in tidegate tidegate-server; do cp $name-[0-9]*.tgz $name-NEW.tgz; done
+for file in *.tgz; do cp $file \${file%%-[0-9]*}-NEW.tgz; done
 ${ON_SERVER.join("")}
 kill -KILL $!
 until ${FIND_OUTAGE} do fails tidegate check login user:1; done

@@ -5,6 +5,7 @@ import { after, before, test } from "node:test";
 import { codeBlocks } from "../../support/code-blocks.ts";
 import { eventually } from "../../support/eventually.ts";
 import { followPage } from "../../support/follow-page.ts";
+import { PACKAGES } from "../../support/packed.ts";
 import { startRedis } from "../../support/redis-server.ts";
 import { Terminal } from "../../support/terminal.ts";
 import { read } from "../../tidy/repository-files.ts";
@@ -33,8 +34,9 @@ function pinned(code: string): string {
     return name.startsWith("tidegate") ? `${clone.directory}/${file}` : `${name}@${version}`;
   };
   return code.replace(/(?<=npm install ).*/, (line) => {
-    const names = new Set(line.replace(/tidegate-/, "tidegate $&").split(" "));
-    return `--prefix . ${[...names].map(pin).join(" ")}`;
+    const names = line.split(" ");
+    const own = line.includes("tidegate-") ? PACKAGES.map(({ manifest }) => manifest.name) : [];
+    return `--prefix . ${[...new Set([...names, ...own])].map(pin).join(" ")}`;
   });
 }
 
@@ -54,12 +56,14 @@ async function seeDenial(terminal: Terminal, block: (text: string) => string): P
     assert.ok(lines.includes(line), `${line} is not in ${responses[3]}`);
 }
 
-test("the packed library runs the first program", () =>
+test("the packed library runs the first program, and all packages install together", () =>
   followPage("docs/install.md", async (terminal, block) => {
     assert.equal(block("npm pack"), codeBlocks("docs/install.md")[0]!.code);
     await terminal.run(`npm init -y; cp ${clone.directory}/*.tgz .\n${block("npm install")}`);
     await terminal.write("first.mjs", block("import "));
     assert.equal(await terminal.run("node first.mjs"), block("allowed, 1 left"));
+    await terminal.run(block("tidegate*"));
+    assert.match(await terminal.run("npx --no-install tidegate simulate --list"), /redis-killed/);
   }));
 
 for (const page of ["express.md", "fastify.md", "fetch.md", "hono.md", "koa.md"]) {

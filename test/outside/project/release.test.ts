@@ -14,7 +14,7 @@ import { after, before, test } from "node:test";
 import { promisify } from "node:util";
 import { parse } from "yaml";
 import { codeBlocks } from "../../support/code-blocks.ts";
-import { userEnvironment } from "../../support/packed.ts";
+import { PACKAGES, userEnvironment } from "../../support/packed.ts";
 import { allFiles, ROOT, read } from "../../tidy/repository-files.ts";
 
 const { version: FORMER } = JSON.parse(read("package.json"));
@@ -111,7 +111,7 @@ test("the published chart names the published image", async () => {
   assert.ok(objects.includes(`image: ${host}/some-owner/limiter:${NEXT}\n`), objects);
 });
 
-test("the packages are published with their repository; a second run skips them", async () => {
+test("the packages are published with their repository, dependencies first; a second run skips them", async () => {
   await step("install");
   const env = {
     NPM_TOKEN: "a-token",
@@ -120,14 +120,20 @@ test("the packages are published with their repository; a second run skips them"
     npm_config_cache: join(temporary, "cache"),
   };
   await step("packages", env);
-  for (const name of ["tidegate", "tidegate-server", "tidegate-client"]) {
+  const order = [...stored.keys()];
+  for (const { name } of PACKAGES.map(({ manifest }) => manifest)) {
     const { body, headers } = stored.get(`/${name}`)!;
     const published = JSON.parse(String(body));
     const { repository, dependencies, peerDependencies } = published.versions[NEXT];
     assert.equal(headers.authorization, "Bearer a-token");
     assert.deepEqual(published["dist-tags"], { latest: NEXT });
     assert.equal(repository.url, "git+https://git.example.com/Some-Owner/Limiter.git");
-    if (name !== "tidegate") assert.equal({ ...dependencies, ...peerDependencies }.tidegate, NEXT);
+    const needed = { ...dependencies, ...peerDependencies };
+    assert.equal("tidegate" in needed, name !== "tidegate");
+    for (const other of Object.keys(needed).filter((one) => one.startsWith("tidegate"))) {
+      assert.equal(needed[other], NEXT);
+      assert.ok(order.indexOf(`/${other}`) < order.indexOf(`/${name}`), `${other} before ${name}`);
+    }
   }
   stored.delete("/tidegate-client");
   await step("packages", env);

@@ -141,7 +141,7 @@ test("the overview of the reference leads to each public entry point", async (t)
     .filter((path) => path !== "./internal" && path !== "./package.json")
     .map((path) => `tidegate${path.slice(1)}`);
   const listed = await page.locator(".rp-doc table a[href$='/index.html'] code").allInnerTexts();
-  assert.deepEqual(listed.sort(), [...names, "tidegate-client"].sort());
+  assert.deepEqual(listed.sort(), [...names, "tidegate-client", "tidegate-simulator"].sort());
 });
 
 test("a missing docstring and a missing export fail the reference", (t) => {

@@ -18,7 +18,12 @@ import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { assertServesDashboard } from "../../support/dashboard-files.ts";
-import { userEnvironment as env, PACKAGE_NAMES, packPackages } from "../../support/packed.ts";
+import {
+  userEnvironment as env,
+  PACKAGE_NAMES,
+  PACKAGES,
+  packPackages,
+} from "../../support/packed.ts";
 import { startRedis, withoutRedis } from "../../support/redis-server.ts";
 import { startTidegate } from "../../support/tidegate-process.ts";
 import { linkProblems } from "../../tidy/document-rules.ts";
@@ -30,7 +35,7 @@ const fixtures = join(root, "test", "project", "package", "consumer");
 const elsewhere = mkdtempSync(join(tmpdir(), "tidegate-package-"));
 /** Only this test uses them, so they are no packages of the repository. */
 const BUNDLERS = ["esbuild@0.28.2", "rollup@4.71.1"];
-const MAX_FILES = { tidegate: 400, server: 300, client: 20 };
+const MAX_FILES: Record<string, number> = { tidegate: 400, server: 300 };
 let tarballs: Map<string, string>;
 
 function installedRun(file: string, args: readonly string[], extra: Record<string, string> = {}) {
@@ -76,7 +81,7 @@ for (const name of PACKAGE_NAMES) {
       ),
       [],
     );
-    assert.ok(files.length <= MAX_FILES[name], `${files.length} files`);
+    assert.ok(files.length <= (MAX_FILES[name] ?? 20), `${files.length} files`);
   });
 
   test(`packages/${name}: publint and are-the-types-wrong find nothing`, async () => {
@@ -110,7 +115,7 @@ test("the links of the installed READMEs and pages lead to installed files", () 
     pages.flatMap((page) => linkProblems(page, read(page), installed)),
     [],
   );
-  for (const name of ["tidegate", "tidegate-server", "tidegate-client"]) {
+  for (const { name } of PACKAGES.map(({ manifest }) => manifest)) {
     assert.match(read(`node_modules/${name}/README.md`), /\[Documentation\]\(.*dist\/docs\//);
   }
 });
@@ -138,7 +143,7 @@ test("every entry point can be imported in plain Node and works", async (t) => {
   const used = [
     "tidegate",
     "tidegate/express",
-    "tidegate/simulation",
+    "tidegate-simulator",
     "tidegate/validation",
     "tidegate-server",
     "proto",

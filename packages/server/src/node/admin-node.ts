@@ -2,8 +2,8 @@
 
 import { hostname } from "node:os";
 import type { Decision, Limiter } from "tidegate";
-import { type ClaimLog, memoryClaimLog } from "tidegate/quota";
 import { countedKey } from "tidegate/validation";
+import { type ClaimLog, memoryClaimLog } from "tidegate-quota";
 import { lastOf, nextTurn, type Timers } from "../base/timers.ts";
 import { readVersion } from "../base/version.ts";
 import { withoutOverlap } from "../base/without-overlap.ts";

@@ -6,12 +6,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { tokenBucket } from "tidegate";
-import { type Report, simulate } from "tidegate/simulation";
+import { type Report, simulate } from "tidegate-simulator";
 import { onlyLong } from "../../../../test/support/size.ts";
+import { writeCsv } from "../../../simulator/src/reports/report-csv.ts";
 import type { Context } from "../../src/cli/context.ts";
 import { createProgressBar } from "../../src/cli/progress-bar.ts";
+import { exitCode } from "../../src/cli/simulate/simulate.ts";
 import { writeFiles } from "../../src/cli/simulate/simulate-files.ts";
-import { writeCsv } from "../../src/simulation/report-csv.ts";
 import { execute, runHere } from "./support.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "tidegate-simulate-"));
@@ -179,4 +180,13 @@ test("a progress bar appears on terminals only, and is erased", () => {
   assert.match(written[0]!, /█{15}░{15} {2}50 % {2}central$/);
   assert.ok(written[1]!.length < 60 + "\r\u001b[2K".length);
   assert.equal(written[2], "\r\u001b[2K");
+});
+
+test("a failed check sets the exit code", () => {
+  const reportOf = (...results: boolean[]) =>
+    ({
+      configurations: results.map((held) => ({ verdicts: [{ held: true }, { held }] })),
+    }) as never;
+  assert.equal(exitCode(reportOf(true, true)), 0);
+  assert.equal(exitCode(reportOf(true, false)), 1);
 });

@@ -8,9 +8,9 @@ import express from "express";
 import { createLimiter, fixedWindow, TidegateError, tokenBucket } from "tidegate";
 import { rateLimit } from "tidegate/express";
 import { redisStore } from "tidegate/redis";
-import { simulate } from "tidegate/simulation";
 import { OptionReader, validateNumber } from "tidegate/validation";
 import { startService } from "tidegate-server";
+import { simulate } from "tidegate-simulator";
 
 const policies = {
   api: {
@@ -42,7 +42,7 @@ const { configurations } = await simulate({
   configurations: { central: { limits: policies.api.limits } },
 });
 assert.deepEqual(configurations[0].admittedOverIdeal, 1);
-console.log("tidegate/simulation");
+console.log("tidegate-simulator");
 
 const reader = new OptionReader();
 reader.attempt("size", () => validateNumber("size", 9, { least: 1, most: 5 }));

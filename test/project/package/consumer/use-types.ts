@@ -5,8 +5,8 @@ import { Redis } from "ioredis";
 import { createLimiter, type Decision, type Limiter, tokenBucket } from "tidegate";
 import { rateLimit } from "tidegate/express";
 import { redisStore } from "tidegate/redis";
-import { type Report, simulate } from "tidegate/simulation";
 import type { Configuration } from "tidegate-server";
+import { type Report, simulate } from "tidegate-simulator";
 
 const limiter: Limiter = createLimiter({
   store: redisStore({ client: new Redis() }),

@@ -3,9 +3,8 @@
 
 import { accessSync, constants, statSync, writeFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import type { Report } from "tidegate/simulation";
-import { writeCsv } from "../../simulation/report-csv.ts";
-import { writePage } from "../../simulation/report-page.ts";
+import type { Report } from "tidegate-simulator";
+import { writeCsv, writePage } from "tidegate-simulator";
 import type { Context } from "../context.ts";
 
 /** Paths of the files, by format. */

@@ -3,17 +3,22 @@
 
 import { readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { type Report, simulate as runScenario, type Scenario } from "tidegate/simulation";
 import { didYouMean } from "tidegate/validation";
+import {
+  listScenarios,
+  loadShippedScenario,
+  type Report,
+  simulate as runScenario,
+  type Scenario,
+  sayReport,
+} from "tidegate-simulator";
 import { whyUnreadable } from "../../config/problem.ts";
-import { readScenario } from "../../simulation/read-scenario.ts";
-import { listScenarios, loadShippedScenario } from "../../simulation/shipped-scenarios.ts";
 import { type Context, EXIT } from "../context.ts";
 import { createPaint } from "../paint.ts";
 import { createProgressBar } from "../progress-bar.ts";
 import { reportProblems } from "../report-problems.ts";
+import { readScenario } from "./read-scenario.ts";
 import { type ReportFiles, validateFiles, writeFiles } from "./simulate-files.ts";
-import { sayReport } from "./simulate-report.ts";
 
 /** Options of `tidegate simulate`. */
 export interface SimulateOptions extends ReportFiles {

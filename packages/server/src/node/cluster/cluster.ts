@@ -1,7 +1,7 @@
 // The nodes of one service exchange three things besides their counts: the log of changes, reports for the dashboard,
 // and claims on quotas. They do so through their Redis, or else directly as peers. No check ever waits for this.
 
-import type { ClaimLog } from "tidegate/quota";
+import type { ClaimLog } from "tidegate-quota";
 
 /** A text with its digest. */
 export interface Version {

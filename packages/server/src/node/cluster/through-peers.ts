@@ -4,8 +4,8 @@
 import { createHmac, timingSafeEqual } from "node:crypto";
 import type { Peer } from "tidegate";
 import type { HttpTransport } from "tidegate/gossip";
-import type { ClaimLog, ClaimPage } from "tidegate/quota";
 import { messageOf } from "tidegate/validation";
+import type { ClaimLog, ClaimPage } from "tidegate-quota";
 import { drawBytes } from "../../base/random.ts";
 import type { Timers } from "../../base/timers.ts";
 import type { Cluster, OwnNode, Replica, Version } from "./cluster.ts";

@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, type GossipStatus } from "../../../src/index.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
 import { withSteady } from "../../../src/runtime/steady-clock.ts";
-import { createSeededRandom } from "../../../src/simulation/seeded-random.ts";
 import { CountedKeys } from "../../../src/stores/gossip/counted-keys.ts";
 import { countingStore } from "../../../src/stores/gossip/counting-store.ts";
 import { type GossipOptions, validateGossip } from "../../../src/stores/gossip/gossip-options.ts";

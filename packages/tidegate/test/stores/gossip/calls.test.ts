@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import {
   calendarWindow,
   fixedWindow,
@@ -11,7 +12,6 @@ import {
   tokenBucket,
 } from "../../../src/index.ts";
 import type { PolicyOptions } from "../../../src/policy/policy.ts";
-import { createSeededRandom } from "../../../src/simulation/seeded-random.ts";
 import { Cluster, type ClusterOptions } from "./cluster.ts";
 
 const DAY_US = 86_400_000_000;

@@ -1,5 +1,6 @@
 // Nodes that gossip in virtual time, over a network that loses, repeats, delays and cuts off.
 
+import { createLoop, VirtualTime } from "../../../../simulator/src/world/virtual-time.ts";
 import type { GossipMessage } from "../../../src/index.ts";
 import {
   createLimiter,
@@ -9,7 +10,6 @@ import {
 } from "../../../src/index.ts";
 import type { PolicyOptions } from "../../../src/policy/policy.ts";
 import type { Random } from "../../../src/ports/random.ts";
-import { createLoop, VirtualTime } from "../../../src/simulation/virtual-time.ts";
 import { gossip } from "../../../src/stores/gossip/index.ts";
 
 /** State of the network. */

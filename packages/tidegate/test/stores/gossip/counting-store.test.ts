@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { tokenBucket } from "../../../src/index.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
-import { createSeededRandom } from "../../../src/simulation/seeded-random.ts";
 import { countingStore } from "../../../src/stores/gossip/counting-store.ts";
 import { createAvailability } from "../../../src/stores/gossip/remote-units.ts";
 import { createManualClock } from "../../support/manual-clock.ts";

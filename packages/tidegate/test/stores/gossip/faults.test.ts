@@ -4,8 +4,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { onlyLong } from "../../../../../test/support/size.ts";
+import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, tokenBucket } from "../../../src/index.ts";
-import { createSeededRandom } from "../../../src/simulation/seeded-random.ts";
 import { Cluster, type ClusterOptions } from "./cluster.ts";
 import { ask, idealOf } from "./load.ts";
 

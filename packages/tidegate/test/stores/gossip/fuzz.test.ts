@@ -4,8 +4,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { onlyLong } from "../../../../../test/support/size.ts";
+import { below, createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, slidingWindow, tokenBucket } from "../../../src/index.ts";
-import { below, createSeededRandom } from "../../../src/simulation/seeded-random.ts";
 import { type Header, MAX_UNITS, MAX_VERSION } from "../../../src/stores/gossip/message.ts";
 import { CountedKey } from "../../../src/stores/gossip/register.ts";
 import { Cluster, type ClusterNode } from "./cluster.ts";

@@ -1,9 +1,9 @@
 // Load on a cluster in virtual time. Counts the admitted requests, beside those of one limiter that sees all requests.
 
+import { exponential } from "../../../../simulator/src/world/seeded-random.ts";
 import type { Limit } from "../../../src/index.ts";
 import { createLimiter, memoryStore } from "../../../src/index.ts";
 import type { Random } from "../../../src/ports/random.ts";
-import { exponential } from "../../../src/simulation/seeded-random.ts";
 import type { Cluster } from "./cluster.ts";
 
 /** Requests as they come: a Poisson process for each node. */

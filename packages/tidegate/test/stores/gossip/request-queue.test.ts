@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { onlyLong } from "../../../../../test/support/size.ts";
+import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow } from "../../../src/index.ts";
-import { createSeededRandom } from "../../../src/simulation/seeded-random.ts";
 import { ByteWriter } from "../../../src/stores/gossip/bytes.ts";
 import { MessageWriter } from "../../../src/stores/gossip/message.ts";
 import { RequestQueue } from "../../../src/stores/gossip/request-queue.ts";

@@ -1,8 +1,8 @@
 // Parts of a node without the rest: a store, a policy, a key and the registers of other nodes, on a manual clock.
 
+import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import type { Limit } from "../../../src/index.ts";
 import { createPolicy, type Policy, type PolicyOptions } from "../../../src/policy/policy.ts";
-import { createSeededRandom } from "../../../src/simulation/seeded-random.ts";
 import { countingStore } from "../../../src/stores/gossip/counting-store.ts";
 import { encodeDemand } from "../../../src/stores/gossip/demand.ts";
 import { createClusterView, type NodeContext } from "../../../src/stores/gossip/node-context.ts";

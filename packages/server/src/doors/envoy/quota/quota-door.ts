@@ -1,7 +1,7 @@
 // envoy.service.rate_limit_quota.v3.RateLimitQuotaService: Envoy reports its usage, and receives its share of a limit.
 
-import { type ClaimLog, QuotaNode, type Usage } from "tidegate/quota";
 import { messageOf, show } from "tidegate/validation";
+import { type ClaimLog, QuotaNode, type Usage } from "tidegate-quota";
 import { drawBytes } from "../../../base/random.ts";
 import { within } from "../../../base/timers.ts";
 import type { Configuration } from "../../../configuration.ts";

@@ -2,7 +2,7 @@
 
 import { hash } from "node:crypto";
 import type { PolicyOptions } from "tidegate";
-import { type QuotaKey, quotaLimits, UNLIMITED } from "tidegate/quota";
+import { type QuotaKey, quotaLimits, UNLIMITED } from "tidegate-quota";
 import { toMs } from "../../../base/dates.ts";
 import type { GrpcDoorOptions } from "../../grpc-door.ts";
 

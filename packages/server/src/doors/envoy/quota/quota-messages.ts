@@ -1,6 +1,6 @@
 // Reads and writes the messages of proto/envoy/service/quota/v3/rlqs.proto.
 
-import type { Assignment } from "tidegate/quota";
+import type { Assignment } from "tidegate-quota";
 import { bytesTag, varintTag, WireError, WireReader } from "../../../net/protobuf/wire-reader.ts";
 import { WireWriter } from "../../../net/protobuf/wire-writer.ts";
 import { MAX_UINT32 } from "../units.ts";

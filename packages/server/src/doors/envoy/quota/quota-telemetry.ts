@@ -1,7 +1,7 @@
 // The metrics and the problems of the quota service. Envoy reports no error if it gets no limit, so this side does.
 
-import type { QuotaNode } from "tidegate/quota";
 import { messageOf } from "tidegate/validation";
+import type { QuotaNode } from "tidegate-quota";
 import { by, type Metric } from "../../../telemetry/exposition.ts";
 import type { GrpcDoorOptions } from "../../grpc-door.ts";
 

@@ -1,0 +1,46 @@
+// Turns a policy into the one token bucket that Envoy can enforce.
+
+import type { Policy, PolicyOptions } from "tidegate";
+import { createOverrides, createPolicy } from "tidegate/validation";
+
+/** A token bucket. A rate of Infinity admits all requests, and a rate of 0 none. */
+export interface QuotaLimit {
+  readonly capacity: number;
+  readonly perSecond: number;
+}
+
+/** The limit that admits all requests. */
+export const UNLIMITED: QuotaLimit = { capacity: 1, perSecond: Number.POSITIVE_INFINITY };
+const BLOCKED: QuotaLimit = { capacity: 1, perSecond: 0 };
+
+/**
+ * Returns a function that finds the bucket of a key, at a time in microseconds since the epoch. Limits other than one
+ * token bucket become a bucket with their smallest size and their lowest rate.
+ * @throws TidegateError INVALID_OPTION if the policy is invalid.
+ */
+export function quotaLimits(
+  name: string,
+  options: PolicyOptions,
+  region = "",
+): (key: string, nowUs: number) => QuotaLimit {
+  const policy = createPolicy(name, options, region);
+  if (policy.shadow) return () => UNLIMITED;
+  const overrides = createOverrides(policy, options.overrides ?? [], options, region);
+  const standard = bucketOf(policy);
+  return (key, nowUs) => {
+    const override = overrides?.find(key, nowUs);
+    if (override === undefined) return standard;
+    if (override.kind === "limits") return bucketOf(override.policy);
+    return override.kind === "blocked" ? BLOCKED : UNLIMITED;
+  };
+}
+
+function bucketOf({ limits }: Policy): QuotaLimit {
+  const rates = limits.filter(({ algorithm, soft }) => {
+    return !soft && algorithm !== "block" && algorithm !== "concurrency";
+  });
+  if (rates.length === 0) return UNLIMITED;
+  const capacity = Math.min(...rates.map(({ limit }) => limit));
+  const perSecond = Math.min(...rates.map(({ limit, windowUs }) => (1e6 * limit) / windowUs));
+  return capacity === 0 ? BLOCKED : { capacity, perSecond };
+}

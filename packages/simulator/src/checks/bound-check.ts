@@ -1,0 +1,155 @@
+// The "bound" check: no key may exceed its limits by more than docs/coordination/bounds.md allows.
+// Requests that the failure policy admits during an outage of the store have no bound and are not counted.
+
+import { type Subject, sayUnits } from "../measure/subject.ts";
+import type { Verdict } from "../reports/report.ts";
+import { failoversOf } from "../scenario/validate-faults.ts";
+import type { Answer } from "../world/simulated-node.ts";
+import { sum } from "../world/sums.ts";
+import { gossipAllowance } from "./gossip-allowance.ts";
+import { type Admitted, judge, roundedUp } from "./judge.ts";
+import { keepsUnits, leaseUs, leastRemaining, overshoot } from "./lease-allowance.ts";
+
+/** Totals of a run. */
+export interface Totals {
+  readonly admittedUnits: number;
+  readonly idealUnits: number;
+  /** By key, units whose debit is missing in the store because of a failover, or because a node ended before it. */
+  readonly lostUnits: ReadonlyMap<string, number>;
+}
+
+/** Records admissions during a run, and checks them against the limits at its end. */
+export class BoundCheck {
+  readonly #subject: Subject;
+  readonly #failovers;
+  /** The times at which the store comes back empty. */
+  readonly #emptiedUs: readonly number[];
+  readonly #admitted: Admitted[] = [];
+  /** Time of the first request of each key. */
+  readonly #sinceUs = new Map<string, number>();
+  #degradedUnits = 0;
+
+  constructor(subject: Subject) {
+    const { scenario, startUs } = subject;
+    this.#subject = subject;
+    this.#failovers = failoversOf(scenario.faults, startUs);
+    this.#emptiedUs = scenario.faults
+      .filter((fault) => "forgets" in fault && fault.forgets)
+      .map(({ untilUs }) => startUs + untilUs);
+  }
+
+  answered({ request, decision, node, decidedUs }: Answer): void {
+    const { key, cost } = request;
+    const { coordination } = this.#subject.configuration;
+    const askedUs = this.#subject.startUs + request.atUs;
+    this.#sinceUs.set(key, Math.min(askedUs, this.#sinceUs.get(key) ?? askedUs));
+    if (!decision.allowed) return;
+    const admitted = { key, cost, group: "", atUs: decidedUs, trueUs: decidedUs };
+    if (coordination === "local") {
+      // A node starts anew after a restart, and a clock step can start a new window early.
+      admitted.group = `${node.index}:${node.life}:${node.steps}`;
+      admitted.atUs = node.clockUs;
+    } else if (coordination === "central") {
+      // If the store comes back empty, counting starts anew.
+      admitted.group = String(this.#emptiedUs.filter((atUs) => atUs <= decidedUs).length);
+    }
+    const isDegraded = decision.source === "fail-open" || decision.source === "fallback";
+    if (isDegraded) this.#degradedUnits += cost;
+    else this.#admitted.push(admitted);
+  }
+
+  verdict(totals: Totals): Verdict {
+    this.#admitted.sort((one, other) => one.atUs - other.atUs);
+    switch (this.#subject.configuration.coordination) {
+      case "local":
+        return this.#local(totals);
+      case "central":
+        return this.#central();
+      case "hybrid":
+        return this.#hybrid(totals);
+      case "gossip":
+        return this.#gossip();
+    }
+  }
+
+  /**
+   * Returns the units that the store is missing although no node holds a lease. Call it after `verdict`.
+   * @param remaining returns the units of a key that remain in the store.
+   */
+  missingUnits(remaining: (key: string) => number, nowUs: number): number {
+    const subject = this.#subject;
+    if (subject.configuration.coordination !== "hybrid" || !keepsUnits(subject)) return 0;
+    let missing = 0;
+    for (const [key, admissions] of Map.groupBy(this.#admitted, ({ key }) => key)) {
+      missing = Math.max(missing, leastRemaining(subject, admissions, nowUs) - remaining(key));
+    }
+    return missing;
+  }
+
+  /** Each node applies the limits by its own clock. A single node without faults must admit as much as the ideal. */
+  #local({ admittedUnits, idealUnits }: Totals): Verdict {
+    const { nodes, faults, clockSkewMs } = this.#subject.scenario;
+    const isAlone = nodes === 1 && faults.length === 0 && clockSkewMs === 0;
+    if (isAlone && admittedUnits !== idealUnits) {
+      const detail = `one node alone admitted ${sayUnits(admittedUnits)}, the ideal ${sayUnits(idealUnits)}`;
+      return { check: "bound", held: false, detail };
+    }
+    return judge(this.#subject, {
+      histories: [this.#admitted],
+      allowanceOf: () => ({ beyond: 0 }),
+      scope: isAlone ? "on the single node, as in the ideal" : "on each node",
+    });
+  }
+
+  /** All nodes together stay within the limits, by the store's clock. Units that a failover lost may be used again. */
+  #central(): Verdict {
+    const earlier: Admitted[][] = [];
+    let kept = this.#admitted;
+    for (const { keptUs, atUs: failedUs } of this.#failovers) {
+      earlier.push(kept.filter(({ atUs }) => atUs <= failedUs));
+      kept = kept.filter(({ atUs }) => atUs <= keptUs || atUs > failedUs);
+    }
+    const unitsOf = (history: readonly Admitted[]) => sum(history.map(({ cost }) => cost));
+    return judge(this.#subject, {
+      histories: [kept, ...earlier],
+      allowanceOf: (limit) => ({ beyond: roundedUp(this.#subject, limit) }),
+      scope: `on all nodes together${this.#sayExceptions(unitsOf(this.#admitted) - unitsOf(kept))}`,
+    });
+  }
+
+  /** Like "central", but nodes can spend a lease until it expires, even if the store has lost its data since. */
+  #hybrid({ lostUnits }: Totals): Verdict {
+    const { policy } = this.#subject.configuration;
+    return judge(this.#subject, {
+      histories: [this.#admitted],
+      allowanceOf: (limit, key) => {
+        // If the store lost a debit, the units can be spent from the lease and once more from the store.
+        const lost = 2 * this.#emptiedUs.length * limit.limit + (lostUnits.get(key) ?? 0);
+        const beyond = overshoot(policy, limit) + roundedUp(this.#subject, limit) + lost;
+        return { beyond, holdUs: leaseUs(policy), sinceUs: this.#sinceUs.get(key)! };
+      },
+      scope: `on all nodes together, plus units in unexpired leases${this.#sayExceptions(sum(lostUnits.values()))}`,
+    });
+  }
+
+  /** All nodes together stay within the limits, plus the admissions that have not reached all nodes yet. */
+  #gossip(): Verdict {
+    const subject = this.#subject;
+    const { limits } = subject.configuration.policy;
+    const beyond = limits.map(
+      (limit) => gossipAllowance(subject, limit) + roundedUp(subject, limit),
+    );
+    return judge(subject, {
+      histories: [this.#admitted],
+      allowanceOf: (limit) => ({ beyond: beyond[limits.indexOf(limit)]! }),
+      scope: `on all nodes together, plus ${sayUnits(Math.floor(Math.max(...beyond)))} for messages in flight`,
+    });
+  }
+
+  #sayExceptions(lostUnits: number): string {
+    const cause = this.#failovers.length > 0 ? "a failover" : "a crash";
+    const lost = lostUnits === 0 ? "" : `, plus ${sayUnits(lostUnits)} lost in ${cause}`;
+    if (this.#degradedUnits === 0) return lost;
+    return `${lost}; the failure policy admitted ${sayUnits(this.#degradedUnits)} more`;
+  }
+}

@@ -1,0 +1,127 @@
+// Runs the checks of a simulation. They compare its results with the guarantees of the coordination. The report has
+// their verdicts.
+
+import type { Units } from "../measure/meter.ts";
+import { type Subject, sayCount, sayUnits } from "../measure/subject.ts";
+import type { Verdict } from "../reports/report.ts";
+import type { CheckedFault } from "../scenario/validate-faults.ts";
+import type { Answer, SimulatedNode } from "../world/simulated-node.ts";
+import type { VirtualTime } from "../world/virtual-time.ts";
+import { BoundCheck, type Totals } from "./bound-check.ts";
+import { ConvergenceCheck } from "./convergence-check.ts";
+import { FairnessCheck } from "./fairness-check.ts";
+import { leaseUs } from "./lease-allowance.ts";
+
+/** Estimates of the time until gossip drops an idle key, and of the number of keys that it checks per round. */
+const FORGETTING_US = 120_000_000;
+const FORGOTTEN_IN_ROUND = 50;
+/** Gossip rounds, summed over all nodes, that are always quick enough to simulate. */
+const MAX_ROUNDS = 2_500;
+
+export class Checkers {
+  readonly #subject: Subject;
+  readonly #time: VirtualTime;
+  readonly #bound: BoundCheck;
+  readonly #fairness: FairnessCheck;
+  readonly #convergence: ConvergenceCheck;
+  #denialsWithoutWait = 0;
+
+  /** @param count returns the units requested and admitted so far. */
+  constructor(subject: Subject, time: VirtualTime, count: () => Units) {
+    this.#subject = subject;
+    this.#time = time;
+    this.#convergence = new ConvergenceCheck(subject, time, count);
+    this.#bound = new BoundCheck(subject);
+    this.#fairness = new FairnessCheck(subject);
+  }
+
+  answered(answer: Answer): void {
+    const { allowed, retryAfterMs } = answer.decision;
+    if (!allowed && retryAfterMs === 0) this.#denialsWithoutWait += 1;
+    this.#bound.answered(answer);
+    this.#fairness.answered(answer);
+  }
+
+  /** Time without traffic that must pass before `verdicts`, so that nodes can release their leases and keys. */
+  get idleUs(): number {
+    const { coordination, policy } = this.#subject.configuration;
+    if (coordination === "gossip") return this.#forgettingUs();
+    if (coordination !== "hybrid") return 0;
+    // A lease can be idle until it expires, and returning its units can take as long again.
+    return 2 * leaseUs(policy) + 5_000_000;
+  }
+
+  /**
+   * Returns the verdicts. Call it `idleUs` after the end of the traffic.
+   * @param remaining returns the units of a key that remain in the store.
+   */
+  verdicts(
+    nodes: readonly SimulatedNode[],
+    totals: Totals,
+    remaining: (key: string) => number,
+  ): Verdict[] {
+    const up = nodes.filter((node) => this.#isUp(node));
+    const verdicts = [
+      this.#bound.verdict(totals),
+      this.#convergence.verdict(),
+      this.#fairness.verdict(),
+      this.#memory(up, remaining),
+      this.#answers(up),
+    ];
+    return verdicts.filter((verdict) => verdict !== undefined);
+  }
+
+  /** Checks that idle nodes hold no leases and no keys, and that leased units are back in the store. */
+  #memory(up: readonly SimulatedNode[], remaining: (key: string) => number): Verdict | undefined {
+    if (this.idleUs === 0) return undefined;
+    const units = up.reduce((sum, node) => sum + node.unitsHeld(), 0);
+    const keys = up.reduce((sum, node) => sum + (node.gossip()?.keys ?? 0), 0);
+    const isGossip = this.#subject.configuration.gossip !== undefined;
+    const kept = isGossip ? `store ${sayCount(keys, "key")}` : `hold ${sayUnits(units)} in leases`;
+    const after = `${Math.round(this.idleUs / 1_000_000)} s after the last request`;
+    const missing = this.#bound.missingUnits(remaining, this.#time.nowUs);
+    const lack = missing > 0 ? `, ${sayUnits(missing)} missing in the store` : "";
+    const held = units + keys + missing === 0;
+    return { check: "memory", held, detail: `nodes ${kept}${lack}, ${after}` };
+  }
+
+  /**
+   * Returns the time until gossip has dropped all keys: the longest window or refill, two minutes, and some rounds.
+   * Returns 0 if this would take too long to simulate.
+   */
+  #forgettingUs(): number {
+    const { scenario, configuration } = this.#subject;
+    const intervalUs = 1_000 * configuration.gossip!.intervalMs;
+    const fillUs = Math.max(...configuration.policy.limits.map(({ windowUs }) => windowUs));
+    const keys = scenario.traffic.reduce((sum, { keys: { names }, replay }) => {
+      return sum + (replay?.names ?? names).length;
+    }, 0);
+    const idleUs = fillUs + FORGETTING_US + (10 + keys / FORGOTTEN_IN_ROUND) * intervalUs;
+    const roundsIn = (spanUs: number) => (scenario.nodes * spanUs) / intervalUs;
+    const most = Math.max(MAX_ROUNDS, 5 * roundsIn(scenario.durationUs));
+    return roundsIn(idleUs) > most ? 0 : idleUs;
+  }
+
+  /** Checks that every request was answered, every denial has a retry time, and every closed limiter has ended. */
+  #answers(up: readonly SimulatedNode[]): Verdict {
+    const pending = up.reduce((sum, node) => sum + node.pending, 0);
+    const closing = up.reduce((sum, node) => sum + node.closing, 0);
+    const denials = this.#denialsWithoutWait;
+    const detail = [
+      `${sayCount(pending, "request")} without an answer at the end`,
+      ...(denials === 0 ? [] : [`${sayCount(denials, "denial")} without a time to retry`]),
+      ...(closing === 0 ? [] : [`${sayCount(closing, "limiter")} still closing`]),
+    ];
+    return { check: "answers", held: pending + denials + closing === 0, detail: detail.join(", ") };
+  }
+
+  /** Whether a node is neither down nor paused at the end of the traffic. */
+  #isUp({ index }: SimulatedNode): boolean {
+    const { faults, durationUs } = this.#subject.scenario;
+    return !faults.some((fault) => isAway(fault, index, durationUs));
+  }
+}
+
+function isAway({ fault, nodes, untilUs }: CheckedFault, node: number, durationUs: number) {
+  return (fault === "crash" || fault === "pause") && nodes.includes(node) && untilUs > durationUs;
+}

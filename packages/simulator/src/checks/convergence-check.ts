@@ -1,0 +1,92 @@
+// The "convergence" check: soon after a partition has healed, gossip with token buckets admits as much as the ideal.
+// Before that, the nodes repay the overshoot of the partition, which takes at most the time to fill a bucket.
+
+import type { Units } from "../measure/meter.ts";
+import type { Subject } from "../measure/subject.ts";
+import type { Verdict } from "../reports/report.ts";
+import type { CheckedFault } from "../scenario/validate-faults.ts";
+import type { VirtualTime } from "../world/virtual-time.ts";
+
+/** Gossip rounds until the nodes have converged, and the number of rounds that are measured after that. */
+const ROUNDS = 5;
+const MEASURED_ROUNDS = 10;
+/** Largest relative difference from the ideal. */
+const TOLERANCE = 0.02;
+/** Fewer units are not checked: the result would be mostly chance. */
+const LEAST_UNITS = 1_500;
+/** Smaller buckets, in units per node, are not checked: they stay some percent below the ideal even without faults. */
+const LEAST_UNITS_OF_NODE = 10;
+
+/** A measured time after a partition, with the totals at its start and end. */
+interface Span {
+  readonly fault: CheckedFault;
+  readonly fromUs: number;
+  readonly untilUs: number;
+  before?: Units;
+  after?: Units;
+}
+
+export class ConvergenceCheck {
+  readonly #spans: readonly Span[];
+
+  /** @param count returns the units requested and admitted so far. */
+  constructor(subject: Subject, time: VirtualTime, count: () => Units) {
+    this.#spans = spansOf(subject);
+    for (const span of this.#spans) {
+      time.at(subject.startUs + span.fromUs, () => {
+        span.before = count();
+      });
+      time.at(subject.startUs + span.untilUs, () => {
+        span.after = count();
+      });
+    }
+  }
+
+  /** Returns undefined if there was no partition, too little traffic after it, or no guarantee for these limits. */
+  verdict(): Verdict | undefined {
+    let verdict: Verdict | undefined;
+    for (const { before, after, fault, fromUs, untilUs } of this.#spans) {
+      if (before === undefined || after === undefined) continue;
+      const ideal = after.idealUnits - before.idealUnits;
+      const admitted = after.admittedUnits - before.admittedUnits;
+      const isOver = after.units - before.units > 1.2 * ideal;
+      if (ideal < LEAST_UNITS || !isOver) continue;
+      const ratio = admitted / ideal;
+      const held = Math.abs(ratio - 1) <= TOLERANCE;
+      const when = `${sayS(fromUs)} s to ${sayS(untilUs)} s, after the partition ended at ${sayS(fault.untilUs)} s`;
+      const detail = `admitted ${ratio.toFixed(4)} of the ideal from ${when}`;
+      const found: Verdict = { check: "convergence", held, detail };
+      if (!held) return { ...found, atMs: fromUs / 1_000 };
+      verdict ??= found;
+    }
+    return verdict;
+  }
+}
+
+/** Returns the times after partitions that have no other faults. */
+function spansOf({ scenario, configuration }: Subject): Span[] {
+  const { gossip, policy } = configuration;
+  if (gossip === undefined) return [];
+  const { faults, durationUs, regions } = scenario;
+  const hasRegions = new Set(regions).size > 1;
+  const roundUs = 1_000 * (hasRegions ? gossip.regionIntervalMs : gossip.intervalMs);
+  const isPromised = policy.limits.every(({ algorithm, limit, windowUs }) => {
+    const isShared = limit >= LEAST_UNITS_OF_NODE * regions.length;
+    return algorithm === "token-bucket" && isShared && windowUs >= roundUs;
+  });
+  if (!isPromised) return [];
+  const repaidUs = Math.max(...policy.limits.map(({ windowUs }) => windowUs));
+  return faults.flatMap((fault): Span[] => {
+    if (!("partition" in fault) || fault.untilUs >= durationUs) return [];
+    const fromUs = fault.untilUs + ROUNDS * roundUs + repaidUs;
+    const untilUs = fromUs + Math.max(MEASURED_ROUNDS * roundUs, 2_000_000);
+    const isQuiet = faults.every((other) => {
+      return other === fault || other.atUs >= untilUs || other.untilUs <= fault.atUs;
+    });
+    return isQuiet && untilUs <= durationUs ? [{ fault, fromUs, untilUs }] : [];
+  });
+}
+
+function sayS(us: number): string {
+  return String(Number((us / 1e6).toFixed(2)));
+}

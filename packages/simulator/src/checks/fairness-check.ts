@@ -1,0 +1,68 @@
+// The "fairness" check: nodes with equal traffic admit equal shares of it. Measured by Jain's index over the admitted
+// share of each node. Source: Jain, Chiu, Hawe, "A quantitative measure of fairness" (1984).
+
+import type { Subject } from "../measure/subject.ts";
+import type { Verdict } from "../reports/report.ts";
+import type { Answer } from "../world/simulated-node.ts";
+import { sum } from "../world/sums.ts";
+
+/** Lowest index that passes. 1 means equal shares; 1 / n means that one of n nodes gets everything. */
+const LEAST = 0.9;
+
+/** Fewer admitted units per node are not checked: the result would be mostly chance. */
+const LEAST_UNITS = 200;
+
+/** Shorter runs, in windows or bucket refills, are not checked: the first window or full bucket would dominate. */
+const LEAST_WINDOWS = 5;
+
+/** Records the requested and admitted units of each node. */
+export class FairnessCheck {
+  readonly #subject: Subject;
+  readonly #asked: number[];
+  readonly #admitted: number[];
+
+  constructor(subject: Subject) {
+    const zeros = () => new Array<number>(subject.scenario.nodes).fill(0);
+    this.#subject = subject;
+    this.#asked = zeros();
+    this.#admitted = zeros();
+  }
+
+  answered({ request, decision, node }: Answer): void {
+    this.#asked[node.index]! += request.cost;
+    if (decision.allowed) this.#admitted[node.index]! += request.cost;
+  }
+
+  /** Returns undefined if the nodes do not have equal traffic, or if the limits hardly deny anything. */
+  verdict(): Verdict | undefined {
+    const asked = this.#asked;
+    const admitted = this.#admitted;
+    const all = sum(asked);
+    const isEnough = Math.min(...asked) > 0.8 * Math.max(...asked) && sum(admitted) < 0.9 * all;
+    const isCounted = Math.min(...asked) * (sum(admitted) / all) >= LEAST_UNITS;
+    if (!this.#areAlike() || !isEnough || !isCounted) return undefined;
+    const parts = admitted.map((units, node) => units / asked[node]!);
+    const index = sum(parts) ** 2 / (parts.length * sum(parts.map((part) => part ** 2)));
+    const detail =
+      `Jain's fairness index of the nodes is ${index.toFixed(3)}, must be at least ${LEAST}; the nodes admitted ` +
+      `${(100 * Math.min(...parts)).toFixed(1)} % to ` +
+      `${(100 * Math.max(...parts)).toFixed(1)} % of their load`;
+    return { check: "fairness", held: index >= LEAST, detail };
+  }
+
+  /** Whether all nodes are in one region and get the same share of every key, without faults. */
+  #areAlike(): boolean {
+    const { nodes, faults, regions, traffic, clockSkewMs, durationUs } = this.#subject.scenario;
+    const { limits } = this.#subject.configuration.policy;
+    // If clocks differ, a window starts earlier on some nodes, and these take most of its units.
+    const isSteady = limits.every(({ algorithm }) => algorithm === "token-bucket");
+    if (clockSkewMs > 0 && !isSteady) return false;
+    // The units that are available at the start go to the first nodes that ask.
+    if (limits.some(({ windowUs }) => durationUs < LEAST_WINDOWS * windowUs)) return false;
+    const isEven = traffic.every(({ spread, weights }) => {
+      return spread !== "by-key" && weights.every((weight) => weight === weights[0]);
+    });
+    const isOneRegion = regions.every((region) => region === regions[0]);
+    return nodes > 1 && faults.length === 0 && isEven && isOneRegion;
+  }
+}

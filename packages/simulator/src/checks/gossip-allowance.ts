@@ -1,0 +1,111 @@
+// The units by which gossip may exceed a limit: admissions that have not reached the other nodes yet, and the whole
+// limit again for each group of nodes that is cut off. docs/coordination/bounds.md explains this.
+
+import type { Limit } from "tidegate/internal";
+import type { Subject } from "../measure/subject.ts";
+import type { CheckedFault } from "../scenario/validate-faults.ts";
+import type { CheckedNetwork } from "../scenario/validate-network.ts";
+import { completeNetwork } from "../scenario/validate-network.ts";
+
+/** Gossip rounds until an update has reached all nodes, for up to 200 nodes. */
+const ROUNDS = 5;
+
+/** From this loss rate on, any node can be as good as cut off. */
+const MAX_LOSS = 0.5;
+
+/** With partition "share", each side estimates its share of the limit. The shares can add up to this much over 1. */
+const SHARE_ERROR = 0.05;
+
+/** Returns the units by which all nodes together may exceed a limit at any time. */
+export function gossipAllowance(subject: Subject, limit: Limit): number {
+  const { scenario } = subject;
+  const spreadUs = spreadTimeUs(subject);
+  const whole = (spanUs: number) => limit.limit + refilled(limit, spanUs);
+  // During a fault, and until updates have spread after it, some nodes may apply the whole limit alone.
+  const alone = scenario.faults.reduce((sum, fault) => {
+    const lastsUs = Math.min(fault.untilUs, scenario.durationUs) - fault.atUs;
+    return sum + soloNodes(fault, subject) * whole(lastsUs + spreadUs);
+  }, 0);
+  const shifted = isBucket(limit) ? 0 : shiftedWindows(subject, limit) * limit.limit;
+  const largest = Math.max(...scenario.traffic.map(costOf));
+  const rounded = scenario.nodes * largest;
+  // If a window ends before updates have spread, each node applies the whole limit alone.
+  const isTooShort = !isBucket(limit) && spreadUs >= limit.windowUs;
+  const unknown = isTooShort ? (scenario.nodes - 1) * limit.limit : burst(limit, spreadUs);
+  return unknown + alone + shifted + rounded;
+}
+
+/**
+ * Returns the number of additional windows that can overlap with one, because each node's windows follow its own clock.
+ * If clocks differ a little, this is the next window; if they differ a lot, one window of each other node.
+ */
+function shiftedWindows({ scenario }: Subject, { windowUs }: Limit): number {
+  const apartUs = 2_000 * scenario.clockSkewMs;
+  if (apartUs === 0) return 0;
+  return apartUs < windowUs / 4 ? 1 : Math.max(scenario.nodes - 1, 1);
+}
+
+/** Returns the longest time until an admission has reached all connected nodes. */
+function spreadTimeUs({ scenario, configuration }: Subject): number {
+  const { intervalMs, regionIntervalMs } = configuration.gossip!;
+  const hasRegions = new Set(scenario.regions).size > 1;
+  const networks = scenario.faults.flatMap((fault) => {
+    return fault.fault === "network" ? [completeNetwork(scenario.network, fault.network)] : [];
+  });
+  const travelMs = [scenario.network, ...networks].map((one) => slowestMs(one, hasRegions));
+  const roundMs = hasRegions ? intervalMs + regionIntervalMs : intervalMs;
+  return 1_000 * (ROUNDS * roundMs + 3 * Math.max(...travelMs));
+}
+
+/** Returns a travel time that hardly any message exceeds. */
+function slowestMs(network: CheckedNetwork, hasRegions: boolean): number {
+  const { reordering, reorderingMs, betweenRegions } = network;
+  const slow = (link: { readonly latencyMs: number; readonly jitterMs: number }) => {
+    return link.latencyMs + 10 * link.jitterMs;
+  };
+  const link = hasRegions ? Math.max(slow(network), slow(betweenRegions)) : slow(network);
+  return link + (reordering > 0 ? reorderingMs : 0);
+}
+
+/** Returns the number of nodes, or groups of nodes, that decide alone because of a fault. */
+function soloNodes(fault: CheckedFault, { scenario, configuration }: Subject): number {
+  switch (fault.fault) {
+    case "partition": {
+      if (!("partition" in fault)) return 0;
+      const sides = new Set(fault.partition.sideOf.filter((side) => side !== undefined)).size;
+      return (configuration.policy.partition === "share" ? SHARE_ERROR : 1) * (sides - 1);
+    }
+    case "crash":
+    case "pause":
+    case "restart":
+    case "clock-step":
+      return fault.nodes.length;
+    case "network": {
+      const { loss, betweenRegions } = completeNetwork(scenario.network, fault.network);
+      return Math.max(loss, betweenRegions.loss) >= MAX_LOSS ? scenario.nodes - 1 : 0;
+    }
+    default:
+      return 0;
+  }
+}
+
+/**
+ * Returns the units that nodes may admit beyond the limit before updates have spread: half a bucket and its refill, or
+ * the limit of a whole window.
+ */
+function burst(limit: Limit, spreadUs: number): number {
+  return isBucket(limit) ? limit.limit / 2 + refilled(limit, spreadUs) : limit.limit;
+}
+
+/** Returns the units that a bucket refills in `spanUs`; 0 for windows. */
+function refilled(limit: Limit, spanUs: number): number {
+  return isBucket(limit) ? (limit.limit * spanUs) / limit.windowUs : 0;
+}
+
+function isBucket({ algorithm }: Limit): boolean {
+  return algorithm === "token-bucket";
+}
+
+function costOf({ cost, replay }: Subject["scenario"]["traffic"][number]): number {
+  return replay === undefined ? cost : replay.costs.reduce((most, one) => Math.max(most, one), 1);
+}

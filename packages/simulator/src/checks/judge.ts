@@ -1,0 +1,57 @@
+// Compares the admissions of a run with the limits, for the "bound" check.
+
+import type { Limit } from "tidegate/internal";
+import { type Subject, sayCount, sayUnits } from "../measure/subject.ts";
+import type { Verdict } from "../reports/report.ts";
+import { sum } from "../world/sums.ts";
+import { type Admission, type Allowance, excessOf } from "./limit-account.ts";
+
+/** An admitted request. */
+export interface Admitted extends Admission {
+  readonly key: string;
+  /** Each group has the whole limit of a key to itself. For example, with coordination "local" every node is one. */
+  readonly group: string;
+}
+
+/** The promise of a coordination for one run. */
+export interface Bound {
+  /** Admissions in order of time. With failovers there is one history for each server that was the store. */
+  readonly histories: readonly (readonly Admitted[])[];
+  readonly allowanceOf: (limit: Limit, key: string) => Allowance;
+  /** The end of the sentence in the verdict, such as "on each node". */
+  readonly scope: string;
+}
+
+/**
+ * Returns the units by which the regions' parts of a limit exceed the whole. Each part is at least 1, so a limit of 2
+ * becomes 3 if it is split between three regions.
+ */
+export function roundedUp({ configuration }: Subject, { limit }: Limit): number {
+  const weights = Object.values(configuration.options.regions ?? {});
+  const whole = sum(weights);
+  const parts = weights.map((weight) => Math.max(Math.floor((limit * weight) / whole), 1));
+  return Math.max(sum(parts) - limit, 0);
+}
+
+/** Checks that all admissions are within the limits plus the allowances. Reports the largest breach. */
+export function judge({ configuration, startUs }: Subject, bound: Bound): Verdict {
+  const { limits, limitNames } = configuration.policy;
+  const accounts = bound.histories.flatMap((history) => [
+    ...Map.groupBy(history, ({ group, key }) => `${group} ${key}`),
+  ]);
+  const keys = sayCount(new Map(accounts).size, "key");
+  let verdict: Verdict = { check: "bound", held: true, detail: `${keys} within the limits` };
+  let worstUnits = 0;
+  for (const [, admissions] of accounts) {
+    const { key } = admissions[0]!;
+    for (const [index, limit] of limits.entries()) {
+      if (limit.soft) continue;
+      const { units, trueUs } = excessOf(limit, admissions, bound.allowanceOf(limit, key));
+      if (units <= worstUnits) continue;
+      worstUnits = units;
+      const detail = `${JSON.stringify(key)} was admitted ${sayUnits(units)} beyond limit ${limitNames[index]}`;
+      verdict = { check: "bound", held: false, detail, atMs: (trueUs - startUs) / 1_000 };
+    }
+  }
+  return { ...verdict, detail: `${verdict.detail} ${bound.scope}` };
+}

@@ -1,0 +1,45 @@
+// The effects of leases on the checks: nodes spend units after the store debited them, and return unused ones.
+
+import type { Policy } from "tidegate";
+import type { Limit } from "tidegate/internal";
+import type { Subject } from "../measure/subject.ts";
+import { type Admission, unitsInUse } from "./limit-account.ts";
+
+/** Returns the time until a lease expires. */
+export function leaseUs({ syncIntervalMs }: Policy): number {
+  return Math.max(1_000_000, 2_000 * syncIntervalMs);
+}
+
+/** Returns the units that `maxOvershoot` adds to a limit. */
+export function overshoot({ maxOvershoot }: Policy, { limit }: Limit): number {
+  const units = Math.floor(maxOvershoot * limit);
+  // Debt from the previous window can round up to one more unit.
+  return units === 0 ? 0 : units + 1;
+}
+
+/** Returns the units of a key that must remain in the store when no node holds a lease. */
+export function leastRemaining(
+  { scenario, configuration: { policy } }: Subject,
+  admissions: readonly Admission[],
+  nowUs: number,
+): number {
+  const remaining = policy.limits.map((limit) => {
+    const left = limit.limit - unitsInUse(limit, admissions, nowUs);
+    if (limit.algorithm === "sliding-window") return left - 1;
+    if (limit.algorithm !== "token-bucket") return left;
+    // A bucket that has refilled meanwhile cannot take unused units back, and a fraction of a unit may be in use.
+    return left - (scenario.nodes * leaseUs(policy) * limit.limit) / limit.windowUs - 1;
+  });
+  return Math.floor(Math.min(...remaining));
+}
+
+/** Whether no unit can get lost: all answers arrive well within the deadline, and `maxOvershoot` is 0. */
+export function keepsUnits({ scenario, configuration }: Subject): boolean {
+  const { network, faults, regions } = scenario;
+  const { policy } = configuration;
+  const isCalm = faults.every(({ fault }) => fault === "restart" || fault === "reload");
+  const slowestMs = network.latencyMs + 10 * network.jitterMs;
+  const isOneRegion = new Set(regions).size === 1;
+  const isInTime = network.loss === 0 && 8 * slowestMs <= policy.deadlineMs;
+  return isCalm && isInTime && isOneRegion && policy.maxOvershoot === 0;
+}

@@ -1,0 +1,134 @@
+// Counts the units of one key that are in use, by the definition of each algorithm. It shares no code with the limiter,
+// so that it can check it.
+
+import type { Limit } from "tidegate/internal";
+
+export interface Admission {
+  /** Time on the clock that the limit uses, such as the store's. */
+  readonly atUs: number;
+  readonly cost: number;
+  /** The same moment in virtual time. */
+  readonly trueUs: number;
+}
+
+/** The units by which admissions may exceed a limit. */
+export interface Allowance {
+  /** Extra units at any time. */
+  readonly beyond: number;
+  /** For buckets: refilled units may be held this long, as in a lease, and spent together with newer ones. */
+  readonly holdUs?: number;
+  /** Time of the key's first request, from which on its bucket refills. Default: its first admission. */
+  readonly sinceUs?: number;
+}
+
+/** The largest excess over limit and allowance, and the virtual time of the first one. */
+export interface Excess {
+  readonly units: number;
+  readonly trueUs: number;
+}
+
+/** Returns the largest excess over a limit and its allowance, or 0 units. Admissions must be in order of time. */
+export function excessOf(
+  limit: Limit,
+  admissions: readonly Admission[],
+  allowance: Allowance,
+): Excess {
+  let units = 0;
+  let trueUs = 0;
+  const { sinceUs = Number.POSITIVE_INFINITY, holdUs = 0 } = allowance;
+  const used = usedOf(limit, Math.min(admissions[0]?.atUs ?? 0, sinceUs), holdUs);
+  for (const admission of admissions) {
+    const beyond = used(admission) - limit.limit - allowance.beyond;
+    // Ignore rounding errors: buckets use fractions here, and whole numbers in the limiter.
+    if (beyond <= 1e-3 || beyond <= units) continue;
+    if (units === 0) trueUs = admission.trueUs;
+    units = beyond;
+  }
+  return { units, trueUs };
+}
+
+/** Returns the units in use at `atUs`, after all admissions. Admissions must be in order of time. */
+export function unitsInUse(limit: Limit, admissions: readonly Admission[], atUs: number): number {
+  const used = usedOf(limit, admissions[0]?.atUs ?? 0, 0);
+  for (const admission of admissions) used(admission);
+  return used({ atUs, cost: 0, trueUs: atUs });
+}
+
+/** Creates a function that takes admissions in order of time and returns the units in use after each. */
+function usedOf(limit: Limit, startUs: number, holdUs: number): (admission: Admission) => number {
+  switch (limit.algorithm) {
+    case "token-bucket":
+    case "leaky-bucket":
+      return bucketUse(limit.periodUs / limit.units, startUs, holdUs);
+    case "fixed-window":
+      return windowUse((atUs) => Math.floor(atUs / limit.windowUs));
+    case "calendar-window":
+      return windowUse((atUs) => limit.calendar.boundariesAround(atUs)[1]!);
+    case "sliding-window":
+      return slidingUse(limit.windowUs);
+    case "sliding-log":
+      return logUse(limit.windowUs);
+    case "concurrency":
+    case "block":
+      throw new Error("permits and blocks are not simulated");
+  }
+}
+
+/**
+ * Returns the larger of two counts: the units in use, minus the refill of `holdUs`; and all units ever taken, minus the
+ * whole refill since the start.
+ */
+function bucketUse(unitUs: number, startUs: number, holdUs: number) {
+  let total = 0;
+  let backUs = 0;
+  return ({ atUs, cost }: Admission) => {
+    // Count from the start: microseconds since 1970 are too large for a number to keep their fractions.
+    const nowUs = atUs - startUs;
+    total += cost;
+    backUs = Math.max(backUs, nowUs) + cost * unitUs;
+    const inUse = (backUs - nowUs - holdUs) / unitUs;
+    return Math.max(inUse, total - nowUs / unitUs);
+  };
+}
+
+function windowUse(windowOf: (atUs: number) => number) {
+  let window = Number.NaN;
+  let count = 0;
+  return ({ atUs, cost }: Admission) => {
+    const now = windowOf(atUs);
+    count = now === window ? count + cost : cost;
+    window = now;
+    return count;
+  };
+}
+
+function slidingUse(windowUs: number) {
+  let window = Number.NaN;
+  let count = 0;
+  let before = 0;
+  return ({ atUs, cost }: Admission) => {
+    const now = Math.floor(atUs / windowUs);
+    if (now !== window) {
+      before = now === window + 1 ? count : 0;
+      count = 0;
+      window = now;
+    }
+    count += cost;
+    const overlap = (now + 1) * windowUs - atUs;
+    return count + Math.ceil((before * overlap) / windowUs - 1e-9);
+  };
+}
+
+function logUse(windowUs: number) {
+  const entries: Admission[] = [];
+  let first = 0;
+  let count = 0;
+  return (admission: Admission) => {
+    entries.push(admission);
+    count += admission.cost;
+    for (; entries[first]!.atUs <= admission.atUs - windowUs; first += 1) {
+      count -= entries[first]!.cost;
+    }
+    return count;
+  };
+}

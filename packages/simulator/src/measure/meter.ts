@@ -1,0 +1,204 @@
+// Measures a configuration and compares it with the ideal: a single limiter with the same limits that sees every
+// request without delay.
+
+import type { Decision, Source } from "tidegate";
+import { memoryStore } from "tidegate";
+import type {
+  ConfigurationReport,
+  Timeline,
+  TrafficReport,
+  WorstSecond,
+} from "../reports/report.ts";
+import { createSeededRandom } from "../world/seeded-random.ts";
+import { addTo, sum } from "../world/sums.ts";
+import type { Request } from "../world/traffic.ts";
+import type { VirtualTime } from "../world/virtual-time.ts";
+import { LatencyHistogram } from "./latency-histogram.ts";
+import type { Subject } from "./subject.ts";
+
+/** Units of one key since the start. */
+interface KeyCount {
+  /** Admitted by the ideal. */
+  ideal: number;
+  /** Admitted by the configuration. */
+  admitted: number;
+  /** In requests without an answer yet. */
+  waiting: number;
+  /** Largest deficit against the ideal at a denial. */
+  missed: number;
+}
+
+/** The part of the report that the meter fills in. */
+export type Measured = Omit<
+  ConfigurationReport,
+  | ("name" | "coordination" | "unansweredRequests" | "storeCalls" | "keyUpdates")
+  | ("messages" | "verdicts")
+>;
+
+/** Units requested, admitted, and admitted by the ideal. */
+export type Units = Omit<TrafficReport, "name">;
+
+/** Interval lengths for the timeline. The shortest that gives at most `MAX_INTERVALS` intervals is used. */
+const INTERVALS_MS = [100, 200, 500, 1_000, 2_000, 5_000, 10_000, 20_000, 60_000];
+const MAX_INTERVALS = 240;
+
+/** Counts requests, decisions and messages for the report. */
+export class Meter {
+  readonly #subject: Subject;
+  readonly #time: VirtualTime;
+  readonly #ideal;
+  readonly #keys = new Map<string, KeyCount>();
+  readonly #latency = new LatencyHistogram();
+  readonly #sources = new Map<Source, number>();
+  readonly #traffic: { name: string; units: number; admittedUnits: number; idealUnits: number }[];
+  readonly #intervals: Series;
+  readonly #seconds: Series;
+  #requests = 0;
+  #lost = 0;
+
+  constructor(subject: Subject, time: VirtualTime) {
+    const { durationUs, seed, traffic } = subject.scenario;
+    this.#subject = subject;
+    this.#time = time;
+    const random = createSeededRandom(seed, 2);
+    this.#ideal = memoryStore({ clock: { now: () => time.nowUs }, random });
+    this.#traffic = traffic.map(({ name }) => ({
+      name,
+      units: 0,
+      admittedUnits: 0,
+      idealUnits: 0,
+    }));
+    const intervalMs =
+      INTERVALS_MS.find((length) => durationUs / 1_000 / length <= MAX_INTERVALS) ?? 60_000;
+    this.#intervals = new Series(intervalMs, durationUs);
+    this.#seconds = new Series(1_000, durationUs);
+  }
+
+  /** Counts a new request, and decides it in the ideal limiter. */
+  arrived({ atUs, key, cost, stream }: Request): void {
+    const count = this.#countOf(key);
+    const traffic = this.#traffic[stream]!;
+    const { allowed } = this.#ideal.decide(this.#subject.configuration.policy, key, cost, true);
+    this.#requests += 1;
+    count.waiting += cost;
+    traffic.units += cost;
+    this.#intervals.add("units", atUs, cost);
+    if (!allowed) return;
+    count.ideal += cost;
+    traffic.idealUnits += cost;
+    this.#intervals.add("idealUnits", atUs, cost);
+    this.#seconds.add("idealUnits", atUs, cost);
+  }
+
+  /** Counts the decision on a request. */
+  answered(
+    { atUs, key, cost, stream }: Request,
+    { allowed, source }: Pick<Decision, "allowed" | "source">,
+  ): void {
+    const nowUs = this.#time.nowUs - this.#subject.startUs;
+    const count = this.#countOf(key);
+    count.waiting -= cost;
+    this.#latency.add(nowUs - atUs);
+    addTo(this.#sources, source, 1);
+    if (allowed) {
+      count.admitted += cost;
+      this.#traffic[stream]!.admittedUnits += cost;
+      this.#intervals.add("admittedUnits", nowUs, cost);
+      this.#seconds.add("admittedUnits", nowUs, cost);
+      return;
+    }
+    // Requests without an answer may still be admitted, so they do not add to the deficit.
+    count.missed = Math.max(count.missed, count.ideal - count.admitted - count.waiting);
+  }
+
+  /** Counts a request that will never be answered. */
+  lost({ key, cost }: Request): void {
+    this.#lost += 1;
+    this.#countOf(key).waiting -= cost;
+  }
+
+  /** Counts a message between nodes, if it was sent during the traffic. */
+  sent(bytes: number): void {
+    const atUs = this.#time.nowUs - this.#subject.startUs;
+    if (atUs < 0 || atUs >= this.#subject.scenario.durationUs) return;
+    this.#intervals.add("messages", atUs, 1);
+    this.#intervals.add("messageBytes", atUs, bytes);
+  }
+
+  /** Units requested, admitted, and admitted by the ideal so far. */
+  units(): Units {
+    return {
+      units: sum(this.#traffic.map(({ units }) => units)),
+      admittedUnits: sum(this.#traffic.map(({ admittedUnits }) => admittedUnits)),
+      idealUnits: sum(this.#traffic.map(({ idealUnits }) => idealUnits)),
+    };
+  }
+
+  measured(): Measured {
+    const { units, admittedUnits, idealUnits } = this.units();
+    return {
+      requests: this.#requests,
+      units,
+      admittedUnits,
+      idealUnits,
+      admittedOverIdeal: idealUnits === 0 ? null : admittedUnits / idealUnits,
+      worstSecond: worstSecond(this.#seconds.timeline),
+      deniedEarlyUnits: sum(Array.from(this.#keys.values(), ({ missed }) => missed)),
+      lostRequests: this.#lost,
+      latencyMs: {
+        p50: this.#latency.quantileMs(0.5),
+        p99: this.#latency.quantileMs(0.99),
+        p999: this.#latency.quantileMs(0.999),
+        max: this.#latency.maxMs,
+      },
+      sources: Object.fromEntries(
+        [...this.#sources].sort(([one], [other]) => (one < other ? -1 : 1)),
+      ),
+      traffic: this.#traffic,
+      timeline: this.#intervals.timeline,
+    };
+  }
+
+  #countOf(key: string): KeyCount {
+    let count = this.#keys.get(key);
+    if (count === undefined) {
+      count = { ideal: 0, admitted: 0, waiting: 0, missed: 0 };
+      this.#keys.set(key, count);
+    }
+    return count;
+  }
+}
+
+/** Units and messages per interval. Events after the end of the traffic count for the last interval. */
+class Series {
+  readonly timeline;
+
+  constructor(intervalMs: number, durationUs: number) {
+    const zeros = () => new Array<number>(Math.ceil(durationUs / 1_000 / intervalMs)).fill(0);
+    this.timeline = {
+      intervalMs,
+      units: zeros(),
+      admittedUnits: zeros(),
+      idealUnits: zeros(),
+      messages: zeros(),
+      messageBytes: zeros(),
+    };
+  }
+
+  add(name: Exclude<keyof Timeline, "intervalMs">, atUs: number, count: number): void {
+    const { intervalMs, [name]: counts } = this.timeline;
+    counts[Math.min(Math.floor(atUs / 1_000 / intervalMs), counts.length - 1)]! += count;
+  }
+}
+
+/** The timeline must have intervals of one second. */
+function worstSecond({ admittedUnits: admitted, idealUnits: ideal }: Timeline): WorstSecond {
+  const over = ideal.map((units, second) => (admitted[second]! - units) / Math.max(units, 1));
+  const second = over.indexOf(Math.max(...over));
+  return {
+    second,
+    admittedUnits: admitted[second]!,
+    idealUnits: ideal[second]!,
+    over: over[second]!,
+  };
+}

@@ -1,0 +1,55 @@
+// The sentences that open the HTML page of a report, and each of its charts.
+
+import type { ConfigurationReport, Report } from "./report.ts";
+
+/** Returns one sentence with the setup and the conclusion. A failed check is the conclusion, if there is one. */
+export function summarize({ nodes, durationMs, faults, configurations }: Report): string {
+  const requests = counted(configurations[0]!.requests, "request");
+  const setup = `${requests} to ${counted(nodes, "node")} in ${durationMs / 1_000} s`;
+  return `With ${setup} and ${counted(faults.length, "fault")}, ${conclude(configurations)}.`;
+}
+
+/** Returns a sentence about one configuration: its accuracy and its cost. */
+export function summarizeConfiguration(configuration: ConfigurationReport): string {
+  const { storeCalls, requests } = configuration;
+  const per100 = Number(((100 * storeCalls) / Math.max(requests, 1)).toPrecision(2));
+  const cost = `${counted(per100, "store call")}${per100 === 0 ? "" : " per 100 requests"}`;
+  return `Compared with an ideal limiter, it admitted ${difference(configuration)}, with ${cost}.`;
+}
+
+function conclude(configurations: readonly ConfigurationReport[]): string {
+  for (const { name, verdicts } of configurations) {
+    const failed = verdicts.find(({ held }) => !held);
+    if (failed !== undefined) return `“${name}” failed the check “${failed.check}”`;
+  }
+  const ranked = configurations.toSorted((a, b) => distance(a) - distance(b));
+  const [best, worst] = [ranked[0]!, ranked.at(-1)!];
+  if (best === worst)
+    return `“${best.name}” admitted ${difference(best)}, compared with an ideal limiter`;
+  if (distance(worst) > 0.01) {
+    const closest = `“${best.name}” came closest to the total of an ideal limiter (${difference(best)})`;
+    return `${closest}, and “${worst.name}” was furthest from it (${difference(worst)})`;
+  }
+  const alike = "all configurations were within 1 % of the total of an ideal limiter";
+  const [cheapest, next] = configurations.toSorted((a, b) => a.storeCalls - b.storeCalls);
+  if (cheapest!.storeCalls === next!.storeCalls) return alike;
+  return `${alike}, and “${cheapest!.name}” needed the fewest store calls`;
+}
+
+/** Relative distance from the total of the ideal, in either direction. */
+function distance({ admittedUnits, idealUnits }: ConfigurationReport): number {
+  return Math.abs(admittedUnits - idealUnits) / Math.max(idealUnits, 1);
+}
+
+function difference(configuration: ConfigurationReport): string {
+  const { admittedUnits, idealUnits } = configuration;
+  if (admittedUnits === idealUnits) return "the same amount";
+  const percent = (100 * distance(configuration)).toLocaleString("en-US", {
+    maximumSignificantDigits: 2,
+  });
+  return `${percent} % ${admittedUnits > idealUnits ? "more" : "less"}`;
+}
+
+function counted(count: number, noun: string): string {
+  return `${count === 0 ? "no" : count.toLocaleString("en-US")} ${noun}${count === 1 ? "" : "s"}`;
+}

@@ -1,0 +1,143 @@
+// The report of a simulation: plain data that can be written as JSON.
+
+import type { CoordinationName, Source } from "tidegate";
+import type { NetworkOptions } from "../scenario/scenario.ts";
+import type { MessageCounts } from "../world/simulated-network.ts";
+
+/** The result of `simulate`. */
+export interface Report {
+  readonly scenario: string;
+  readonly seed: number;
+  /** Length of the traffic. */
+  readonly durationMs: number;
+  readonly nodes: number;
+  readonly faults: readonly FaultReport[];
+  readonly configurations: readonly ConfigurationReport[];
+}
+
+/** A fault that was injected. Times are counted from the start of the traffic. */
+export interface FaultReport {
+  readonly fault: string;
+  readonly fromMs: number;
+  /** End of the fault, or of the traffic if that comes first. Equal to `fromMs` if the fault has no duration. */
+  readonly untilMs: number;
+  /** Affected nodes, counted from 1. Empty for faults of the store or the whole network. */
+  readonly nodes: readonly number[];
+  /** Partition between nodes: the nodes on each side, counted from 1. */
+  readonly sides?: readonly (readonly number[])[];
+  /** Partition between nodes: the side of the store, counted from 1. Absent if all nodes reach the store. */
+  readonly storeSide?: number;
+  /**
+   * Partition: the direction in which messages are lost. Between nodes, "forward" is from a side to a later one and
+   * "back" to an earlier one. Between nodes and the store, "questions" go to the store and "answers" come from it.
+   */
+  readonly lost?: "both" | "forward" | "back" | "questions" | "answers";
+  /** Store fault: the store came back empty. */
+  readonly forgets?: true;
+  /** Store fault: a replica took over that lacked the writes of the last `losesMs` before the fault. */
+  readonly losesMs?: number;
+  /** Network fault: the options that changed. */
+  readonly network?: NetworkOptions;
+  /** Clock step: how far the clock jumped; negative is back. */
+  readonly stepMs?: number;
+}
+
+/** The results of one configuration. Units are the sum of the requests' costs. */
+export interface ConfigurationReport {
+  readonly name: string;
+  readonly coordination: CoordinationName;
+  readonly requests: number;
+  /** Units requested. */
+  readonly units: number;
+  readonly admittedUnits: number;
+  /** Units that the ideal admits: a single limiter with the same limits that sees every request without delay. */
+  readonly idealUnits: number;
+  /** `admittedUnits` / `idealUnits`; null if the ideal admits none. */
+  readonly admittedOverIdeal: number | null;
+  /** The second with the largest overshoot relative to the ideal. */
+  readonly worstSecond: WorstSecond;
+  /**
+   * Units denied too early: the largest deficit of each key against the ideal at a denial, summed over all keys.
+   * Example: a key is denied after 7 units, and the ideal has admitted 10 by then; its deficit is 3.
+   */
+  readonly deniedEarlyUnits: number;
+  /** Requests whose node crashed before it answered, or that found no node up. */
+  readonly lostRequests: number;
+  /** Requests without an answer 5 seconds after the end of the traffic. */
+  readonly unansweredRequests: number;
+  /** Calls from the nodes to the store. One call can carry several operations. */
+  readonly storeCalls: number;
+  /** Operations in those calls, such as a decision on one key. */
+  readonly keyUpdates: number;
+  /** Gossip between the nodes during the traffic. */
+  readonly messages: MessageReport;
+  /** With `envoys`: reports and answers of one Envoy in a second, on average. */
+  readonly messagesPerEnvoySecond?: number;
+  readonly latencyMs: LatencyReport;
+  /** Number of decisions by source. */
+  readonly sources: Readonly<Partial<Record<Source, number>>>;
+  readonly traffic: readonly TrafficReport[];
+  readonly timeline: Timeline;
+  /** Results of the checks on the coordination's guarantees. */
+  readonly verdicts: readonly Verdict[];
+}
+
+/** The result of one check. */
+export interface Verdict {
+  /**
+   * - "bound": no key exceeds its limits by more than the coordination allows.
+   * - "convergence": soon after a partition, gossip admits as much as the ideal again.
+   * - "fairness": nodes with equal traffic admit equal shares of it.
+   * - "memory": idle nodes release their leases and forget their keys.
+   * - "answers": every request gets an answer, every denial has a retry time, and every closed limiter ends.
+   */
+  readonly check: "bound" | "convergence" | "fairness" | "memory" | "answers";
+  readonly held: boolean;
+  /** The finding as a sentence. */
+  readonly detail: string;
+  /** Time of the first violation, from the start of the traffic. Absent if there is none, or no single moment. */
+  readonly atMs?: number;
+}
+
+/** Messages between nodes. A message that the network duplicates counts once as sent and twice as arrived. */
+export type MessageReport = Readonly<MessageCounts>;
+
+/** One second of the traffic, compared with the ideal. */
+export interface WorstSecond {
+  /** Start of the second, in seconds from the start of the traffic. */
+  readonly second: number;
+  readonly admittedUnits: number;
+  readonly idealUnits: number;
+  /** Relative overshoot: (admitted - ideal) / max(ideal, 1). For example, 0.5 is 50 % more than the ideal. */
+  readonly over: number;
+}
+
+/** Time from request to answer, in milliseconds. Percentiles are within 1 %, the maximum is exact. */
+export interface LatencyReport {
+  readonly p50: number;
+  readonly p99: number;
+  readonly p999: number;
+  readonly max: number;
+}
+
+/** The results of one stream of requests. */
+export interface TrafficReport {
+  readonly name: string;
+  readonly units: number;
+  readonly admittedUnits: number;
+  readonly idealUnits: number;
+}
+
+/**
+ * Counts per interval, for charts. Requested and ideal units count when the request arrives, admitted units when it is
+ * answered.
+ */
+export interface Timeline {
+  readonly intervalMs: number;
+  readonly units: readonly number[];
+  readonly admittedUnits: readonly number[];
+  readonly idealUnits: readonly number[];
+  /** Messages sent between nodes. */
+  readonly messages: readonly number[];
+  readonly messageBytes: readonly number[];
+}

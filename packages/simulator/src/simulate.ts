@@ -1,0 +1,228 @@
+// Runs a scenario. Each configuration gets real limiters over a simulated store and network, in virtual time. An ideal
+// limiter that sees every request runs beside them, for comparison.
+
+import type { Random } from "tidegate";
+import { TidegateError } from "tidegate";
+import { Checkers } from "./checks/checkers.ts";
+import { EnvoyRun } from "./envoys/envoy-run.ts";
+import { Meter } from "./measure/meter.ts";
+import type { Subject } from "./measure/subject.ts";
+import type { ConfigurationReport, Report } from "./reports/report.ts";
+import { reportFault } from "./reports/report-fault.ts";
+import type { Scenario } from "./scenario/scenario.ts";
+import type { CheckedConfiguration } from "./scenario/validate-configurations.ts";
+import { failoversOf } from "./scenario/validate-faults.ts";
+import { type CheckedScenario, validateScenario } from "./scenario/validate-scenario.ts";
+import { planFaults } from "./world/fault-plan.ts";
+import { createSeededRandom } from "./world/seeded-random.ts";
+import { SimulatedNetwork } from "./world/simulated-network.ts";
+import { SimulatedNode } from "./world/simulated-node.ts";
+import { SimulatedStore } from "./world/simulated-store.ts";
+import { addTo } from "./world/sums.ts";
+import { createRequests, type Request } from "./world/traffic.ts";
+import { VirtualTime } from "./world/virtual-time.ts";
+
+/** Progress of a simulation. */
+export interface Progress {
+  /** Name of the configuration that is running. */
+  readonly configuration: string;
+  /** Finished share of the whole simulation, 0 to 1. */
+  readonly done: number;
+}
+
+/** Options of `simulate`. */
+export interface SimulateOptions {
+  /** Called about 100 times per configuration. */
+  readonly progress?: (progress: Progress) => void;
+  /** Aborts the simulation. The promise then rejects with the signal's reason. */
+  readonly signal?: AbortSignal;
+}
+
+/** Start of the traffic: 2026-01-01 in UTC, so that clock and calendar windows begin as they do in reality. */
+const START_US = 1_767_225_600_000_000;
+
+/** Time after the end of the traffic for requests in flight. */
+const REST_US = 5_000_000;
+
+/**
+ * Simulates a scenario. The same scenario and seed always give the same report.
+ * @throws TidegateError INVALID_OPTION for the first invalid option. `validateScenario` returns all of them.
+ */
+export async function simulate(scenario: Scenario, options: SimulateOptions = {}): Promise<Report> {
+  const result = validateScenario(scenario);
+  if ("problems" in result) {
+    const { field, message } = result.problems[0]!;
+    throw new TidegateError("INVALID_OPTION", message, { field });
+  }
+  const { checked } = result;
+  const configurations: ConfigurationReport[] = [];
+  for (const [index, configuration] of checked.configurations.entries()) {
+    const subject = { scenario: checked, configuration, startUs: START_US };
+    const run = configuration.envoys ? new EnvoyRun(subject) : new Run(subject);
+    const progress = (done: number) => {
+      options.signal?.throwIfAborted();
+      const all = (index + done) / checked.configurations.length;
+      options.progress?.({ configuration: configuration.name, done: all });
+    };
+    configurations.push(await run.report(progress));
+  }
+  return {
+    scenario: checked.name,
+    seed: checked.seed,
+    durationMs: checked.durationUs / 1_000,
+    nodes: checked.nodes,
+    faults: checked.faults.map((fault) => reportFault(fault, checked.durationUs)),
+    configurations,
+  };
+}
+
+/** Time that nodes with gossip run before the traffic starts, to discover each other. */
+function joiningUs({ gossip }: CheckedConfiguration): number {
+  if (gossip === undefined) return 0;
+  return 1_000 * Math.max(2_000, 5 * gossip.intervalMs, 3 * gossip.regionIntervalMs);
+}
+
+/** The run of one configuration. */
+class Run {
+  readonly #scenario: CheckedScenario;
+  readonly #configuration: CheckedConfiguration;
+  readonly #time: VirtualTime;
+  readonly #network: SimulatedNetwork;
+  /** One store per region if the limits are split by region, else a single store under "". */
+  readonly #stores = new Map<string, SimulatedStore>();
+  readonly #nodes: readonly SimulatedNode[];
+  /** By key, units that nodes admitted from leases and that the store had not debited when the node ended. */
+  readonly #undebited = new Map<string, number>();
+  readonly #meter: Meter;
+  readonly #checkers: Checkers;
+
+  constructor(subject: Subject) {
+    const { scenario, configuration } = subject;
+    const { seed, network, regions } = scenario;
+    this.#time = new VirtualTime(START_US - joiningUs(configuration));
+    this.#scenario = scenario;
+    this.#configuration = configuration;
+    this.#meter = new Meter(subject, this.#time);
+    this.#network = new SimulatedNetwork({ ...network, time: this.#time, seed, regions });
+    this.#network.sent = (bytes) => this.#meter.sent(bytes);
+    this.#checkers = new Checkers(subject, this.#time, () => this.#meter.units());
+    const skew = createSeededRandom(seed, 4);
+    this.#nodes = regions.map((_, index) => this.#createNode(index, skew));
+    const stores = [...this.#stores.values()];
+    const victims = { time: this.#time, network: this.#network, stores, nodes: this.#nodes };
+    planFaults(scenario.faults, victims, START_US);
+  }
+
+  #createNode(index: number, skew: Random): SimulatedNode {
+    const { seed, nodes, clockSkewMs, regions } = this.#scenario;
+    const region = regions[index]!;
+    const isRegional = this.#configuration.options.regions !== undefined;
+    const storeName = isRegional ? region : "";
+    const store = this.#stores.get(storeName) ?? this.#createStore(isRegional);
+    this.#stores.set(storeName, store);
+    return new SimulatedNode({
+      index,
+      nodes,
+      region,
+      sharing: isRegional ? regions.filter((one) => one === region).length : nodes,
+      configuration: this.#configuration,
+      store,
+      random: createSeededRandom(seed, 1_000 + index),
+      skewUs: Math.round((2 * skew.next() - 1) * clockSkewMs * 1_000),
+      witness: {
+        answered: (answer) => {
+          this.#meter.answered(answer.request, answer.decision);
+          this.#checkers.answered(answer);
+        },
+        lost: (request) => this.#meter.lost(request),
+        undebited: (key, units) => addTo(this.#undebited, key, units),
+      },
+    });
+  }
+
+  #createStore(isNear: boolean): SimulatedStore {
+    const { seed, faults } = this.#scenario;
+    const failovers = failoversOf(faults, START_US);
+    return new SimulatedStore({
+      time: this.#time,
+      network: this.#network,
+      seed,
+      isNear,
+      failovers,
+    });
+  }
+
+  async report(progress: (done: number) => void): Promise<ConfigurationReport> {
+    const { durationUs } = this.#scenario;
+    const { messages } = this.#network;
+    await this.#time.runUntil(START_US);
+    // Only the messages during the traffic count.
+    Object.assign(messages, { sent: 0, sentBytes: 0, arrived: 0, arrivedBytes: 0 });
+    await this.#sendTraffic(progress);
+    const messagesInTraffic = { ...messages };
+    await this.#time.runUntil(START_US + durationUs + REST_US);
+    const unansweredRequests = this.#nodes.reduce((sum, { pending }) => sum + pending, 0);
+    const stores = [...this.#stores.values()];
+    const storeCalls = stores.reduce((sum, { calls }) => sum + calls, 0);
+    const keyUpdates = stores.reduce((sum, store) => sum + store.keyUpdates, 0);
+    await this.#time.runUntil(START_US + durationUs + Math.max(this.#checkers.idleUs, REST_US));
+    progress(1);
+    const { name, coordination } = this.#configuration;
+    const measured = this.#meter.measured();
+    const lostUnits = new Map(this.#undebited);
+    for (const [key, units] of stores.flatMap((store) => [...store.lostUnits]))
+      addTo(lostUnits, key, units);
+    const totals = { ...measured, lostUnits };
+    return {
+      name,
+      coordination,
+      ...measured,
+      unansweredRequests,
+      storeCalls,
+      keyUpdates,
+      messages: messagesInTraffic,
+      verdicts: this.#checkers.verdicts(this.#nodes, totals, (key) => {
+        return stores[0]!.remaining(this.#configuration.policy, key);
+      }),
+    };
+  }
+
+  async #sendTraffic(progress: (done: number) => void): Promise<void> {
+    const { traffic, nodes, seed, durationUs } = this.#scenario;
+    const time = this.#time;
+    const stepUs = Math.max(durationUs / 100, 1);
+    let nextStep = 0;
+    let isUnsettled = true;
+    for (const request of createRequests(traffic, nodes, seed)) {
+      const nowUs = START_US + request.atUs;
+      // Most decisions in memory need no turn of the real event loop. Those turns would take most of the run time.
+      if (isUnsettled || time.nextUs <= nowUs) await time.runUntil(nowUs);
+      else time.nowUs = nowUs;
+      if (request.atUs >= nextStep * stepUs) {
+        progress(request.atUs / durationUs);
+        nextStep = Math.floor(request.atUs / stepUs) + 1;
+      }
+      isUnsettled = this.#send(request);
+    }
+    await time.runUntil(START_US + durationUs);
+  }
+
+  /**
+   * Sends a request to its node, or to the next one if that is down or not ready. Returns true if a promise may still
+   * have to settle before time goes on.
+   */
+  #send(request: Request): boolean {
+    this.#meter.arrived(request);
+    // If no node is ready, one that is up answers anyway.
+    const isAnyReady = this.#nodes.some(({ isDown, isReady }) => !isDown && isReady);
+    for (let turn = 0; turn < this.#nodes.length; turn += 1) {
+      const node = this.#nodes[(request.node + turn) % this.#nodes.length]!;
+      if (node.isDown || (isAnyReady && !node.isReady)) continue;
+      node.isUnsettled = false;
+      node.ask(request);
+      return node.isUnsettled;
+    }
+    this.#meter.lost(request);
+    return false;
+  }
+}

@@ -1,0 +1,48 @@
+// Random numbers from a seed. Each purpose has its own stream, so that more draws for one do not change another.
+
+import type { Random } from "tidegate";
+
+/** Creates one stream of a seed. Algorithm: mulberry32 by Tommy Ettinger, public domain. */
+export function createSeededRandom(seed: number, stream = 0): Random {
+  // Multiplying spreads the starting states of neighbouring seeds and streams far apart.
+  let state = (Math.imul(seed, 0x9e3779b1) ^ Math.imul(stream + 1, 0x85ebca6b)) >>> 0;
+  return {
+    next() {
+      state = (state + 0x6d2b79f5) >>> 0;
+      let mixed = Math.imul(state ^ (state >>> 15), state | 1);
+      mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61);
+      return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32;
+    },
+  };
+}
+
+/** Returns a random integer from 0 to `end` - 1. */
+export function below(random: Random, end: number): number {
+  return Math.floor(random.next() * end);
+}
+
+/** Returns an exponentially distributed number, such as the gap between two events of a Poisson process. */
+export function exponential(random: Random, mean: number): number {
+  return mean === 0 ? 0 : -Math.log(1 - random.next()) * mean;
+}
+
+/** Creates a function that returns random indexes of `weights`, each with a probability proportional to its weight. */
+export function createWeighted(weights: readonly number[], random: Random): () => number {
+  if (weights.every((weight) => weight === weights[0])) return () => below(random, weights.length);
+  let sum = 0;
+  const sums = weights.map((weight) => {
+    sum += weight;
+    return sum;
+  });
+  return () => {
+    const at = random.next() * sum;
+    let low = 0;
+    let high = sums.length - 1;
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (sums[middle]! <= at) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  };
+}

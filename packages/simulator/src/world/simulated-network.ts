@@ -1,0 +1,164 @@
+// The simulated network between the nodes, and between the nodes and the store. It delays, loses and duplicates
+// messages, and can be partitioned. Connections to the store keep messages in order; messages between nodes can
+// overtake each other.
+
+import type { Random } from "tidegate";
+import type { NetworkOptions } from "../scenario/scenario.ts";
+import {
+  type CheckedNetwork,
+  completeNetwork,
+  DEFAULT_NETWORK,
+} from "../scenario/validate-network.ts";
+import { createSeededRandom, exponential } from "./seeded-random.ts";
+import type { VirtualTime } from "./virtual-time.ts";
+
+/** Direction in which messages between a node and the store are lost: "questions" to it, "answers" from it. */
+export type Cut = "both" | "questions" | "answers";
+
+/** A partition: messages between nodes on different sides are lost. */
+export interface Partition {
+  /** Side of each node, from 0; undefined if the node reaches all sides. */
+  readonly sideOf: readonly (number | undefined)[];
+  /** Side of the store, from 0; undefined if all nodes reach it. */
+  readonly storeSide: number | undefined;
+  /** Direction of the loss: "forward" is from a side to a later one, "back" to an earlier one. */
+  readonly lost: "both" | "forward" | "back";
+}
+
+/** Number and size of the messages between nodes. */
+export interface MessageCounts {
+  /** A duplicated message counts once. */
+  sent: number;
+  sentBytes: number;
+  /** A duplicated message counts twice, a message to a node that is down not at all. */
+  arrived: number;
+  arrivedBytes: number;
+}
+
+/** Options of a `SimulatedNetwork`. */
+export interface SimulatedNetworkOptions extends NetworkOptions {
+  /** The virtual time in which messages travel. */
+  readonly time: VirtualTime;
+  /** Default 1. */
+  readonly seed?: number;
+  /** Region of each node; by default all are in one. The store is in the region of the first node. */
+  readonly regions?: readonly string[];
+}
+
+/** Handles a message that arrives at a node. */
+export type Receiver = (message: Uint8Array) => void;
+
+/** A network in virtual time. Nodes are numbered from 0. */
+export class SimulatedNetwork {
+  /** Current latencies, loss and so on. Can be replaced at any time. */
+  options: CheckedNetwork;
+  /** Nodes that are currently cut off from the store. */
+  readonly cuts = new Map<number, Cut>();
+  readonly partitions = new Set<Partition>();
+  readonly messages: MessageCounts = { sent: 0, sentBytes: 0, arrived: 0, arrivedBytes: 0 };
+  /** Called with the size of each message that a node sends to another. */
+  sent: (bytes: number) => void = () => {};
+  readonly #time: VirtualTime;
+  readonly #regions: readonly string[];
+  readonly #toStore: Random;
+  readonly #toPeers: Random;
+  readonly #receivers = new Map<string, { readonly node: number; readonly receive: Receiver }>();
+
+  constructor({ time, seed = 1, regions = [], ...options }: SimulatedNetworkOptions) {
+    this.options = completeNetwork(DEFAULT_NETWORK, options);
+    this.#time = time;
+    this.#regions = regions;
+    this.#toStore = createSeededRandom(seed, 3);
+    this.#toPeers = createSeededRandom(seed, 5);
+  }
+
+  /**
+   * Returns the travel time of a message between a node and its store in microseconds, or undefined if it is lost.
+   * @param isNear true if the store is in the node's region, false if it is in that of the first node.
+   */
+  travelUs(node: number, direction: "questions" | "answers", isNear = false): number | undefined {
+    const link = this.#linkOf(node, isNear ? node : 0);
+    const random = this.#toStore;
+    // Draw both numbers even if the message is lost, so that a cut does not change the latency of later messages.
+    const isLost = random.next() < link.loss;
+    const travelUs = Math.round(1_000 * (link.latencyMs + exponential(random, link.jitterMs)));
+    const cut = this.cuts.get(node);
+    const isCut = cut === "both" || cut === direction;
+    const isApart = !isNear && this.#dividesFromStore(node, direction);
+    return isLost || isCut || isApart ? undefined : travelUs;
+  }
+
+  /** Registers the receiver for an address. Replaces the previous one. */
+  join(address: string, node: number, receive: Receiver): void {
+    this.#receivers.set(address, { node, receive });
+  }
+
+  /** Removes the receiver, unless another has replaced it. */
+  leave(address: string, receive: Receiver): void {
+    if (this.#receivers.get(address)?.receive === receive) this.#receivers.delete(address);
+  }
+
+  /** Sends a message from one node to the address of another. */
+  send(from: number, address: string, message: Uint8Array): void {
+    const { messages } = this;
+    messages.sent += 1;
+    messages.sentBytes += message.length;
+    this.sent(message.length);
+    const to = this.#receivers.get(address)?.node;
+    const delays = this.#delaysUs(from, to ?? from);
+    if (to === undefined) return;
+    // The sender may reuse the buffer.
+    const copy = message.slice();
+    for (const delayUs of delays) {
+      this.#time.at(this.#time.nowUs + delayUs, () => this.#arrive(address, copy));
+    }
+  }
+
+  #arrive(address: string, message: Uint8Array): void {
+    const receiver = this.#receivers.get(address);
+    if (receiver === undefined) return;
+    this.messages.arrived += 1;
+    this.messages.arrivedBytes += message.length;
+    receiver.receive(message);
+  }
+
+  /** Returns the delay of each copy that arrives, in microseconds: none, one or two. */
+  #delaysUs(from: number, to: number): number[] {
+    const { duplication, reordering, reorderingMs } = this.options;
+    const link = this.#linkOf(from, to);
+    const random = this.#toPeers;
+    const isLost = random.next() < link.loss;
+    const isTwice = random.next() < duplication;
+    // Always draw both delays, so that the fate of this message does not change later ones.
+    const delays = [0, 1].map(() => {
+      const late = random.next() < reordering ? reorderingMs : 0;
+      const lateMs = late * random.next();
+      return Math.round(1_000 * (link.latencyMs + exponential(random, link.jitterMs) + lateMs));
+    });
+    const isCut = this.#divides((partition) => [partition.sideOf[from], partition.sideOf[to]]);
+    if (isLost || isCut) return [];
+    return isTwice ? delays : delays.slice(1);
+  }
+
+  #linkOf(from: number, to: number) {
+    const { betweenRegions } = this.options;
+    return this.#regions[from] === this.#regions[to] ? this.options : betweenRegions;
+  }
+
+  #dividesFromStore(node: number, direction: "questions" | "answers"): boolean {
+    return this.#divides(({ sideOf, storeSide }) => {
+      return direction === "questions" ? [sideOf[node], storeSide] : [storeSide, sideOf[node]];
+    });
+  }
+
+  #divides(
+    sidesIn: (partition: Partition) => readonly [from: number | undefined, to: number | undefined],
+  ): boolean {
+    for (const partition of this.partitions) {
+      const [from, to] = sidesIn(partition);
+      if (from === undefined || to === undefined || from === to) continue;
+      if (partition.lost === "both" || (partition.lost === "forward") === from < to) return true;
+    }
+    return false;
+  }
+}

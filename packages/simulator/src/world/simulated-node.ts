@@ -1,0 +1,267 @@
+// One node of a simulation: a real limiter with its own clock. A crash or a restart replaces the limiter.
+
+import type { Decision, GossipStatus, Limiter, Random } from "tidegate";
+import { createLimiter } from "tidegate";
+import { gossip } from "tidegate/gossip";
+import { type CheckedConfiguration, POLICY } from "../scenario/validate-configurations.ts";
+import { type ConnectedStore, connect, type SimulatedStore } from "./simulated-store.ts";
+import { SimulatedTransport } from "./simulated-transport.ts";
+import { addTo, sum } from "./sums.ts";
+import type { Request } from "./traffic.ts";
+import { createLoop } from "./virtual-time.ts";
+
+/** A request with its decision. */
+export interface Answer {
+  readonly request: Request;
+  readonly decision: Decision;
+  readonly node: SimulatedNode;
+  /** Time of the decision. If the store decided, this is the time at the store, before the answer travelled back. */
+  readonly decidedUs: number;
+}
+
+/** Receives the results of requests. */
+export interface Witness {
+  answered(answer: Answer): void;
+  lost(request: Request): void;
+  /** A limiter ended that had admitted units from leases before the store debited them. */
+  undebited(key: string, units: number): void;
+}
+
+export interface NodeOptions {
+  /** Number of this node, from 0. */
+  readonly index: number;
+  readonly nodes: number;
+  /** Number of nodes that share this node's store. */
+  readonly sharing: number;
+  readonly region: string;
+  readonly configuration: CheckedConfiguration;
+  readonly store: SimulatedStore;
+  readonly random: Random;
+  /** Offset of the node's clock at the start. */
+  readonly skewUs: number;
+  readonly witness: Witness;
+}
+
+/** A node that can crash, restart, pause and have its clock changed. */
+export class SimulatedNode {
+  isDown = false;
+  /** False after a restart with gossip, until the node has the counts of its peers. */
+  isReady = true;
+  /** Number of times that the clock was set. */
+  steps = 0;
+  /** True if a check has started whose promise may have to settle before time goes on. */
+  isUnsettled = false;
+  readonly #options: NodeOptions;
+  readonly #pending = new Set<Request>();
+  #limiter: Limiter;
+  #connection: ConnectedStore | undefined;
+  #transport: SimulatedTransport | undefined;
+  #unitsHeld: (() => Iterable<ReadonlyMap<string, number>>) | undefined;
+  #status: (() => GossipStatus) | undefined;
+  #life = 0;
+  /** Number of the last life that ended in a crash. Later ones may still be closing. */
+  #crashedLife = -1;
+  /** One connection for each running limiter, including those that are closing. */
+  readonly #connections = new Set<ConnectedStore>();
+  /** Callbacks that wait for the end of a pause; undefined if the node is not paused. */
+  #paused: (() => void)[] | undefined;
+  #skewUs: number;
+  #answer: Decision | undefined;
+
+  constructor(options: NodeOptions) {
+    this.#options = options;
+    this.#skewUs = options.skewUs;
+    this.#limiter = this.#start();
+  }
+
+  /** Number of the node, from 0. */
+  get index(): number {
+    return this.#options.index;
+  }
+
+  /** Number of crashes and restarts so far. */
+  get life(): number {
+    return this.#life;
+  }
+
+  /** Time on the node's own clock. */
+  get clockUs(): number {
+    return this.#options.store.time.nowUs + this.#skewUs;
+  }
+
+  /** Status of the node's gossip; undefined without gossip. */
+  gossip(): GossipStatus | undefined {
+    return this.#status?.();
+  }
+
+  /** Units that the node holds in leases. */
+  unitsHeld(): number {
+    return sum([...(this.#unitsHeld?.() ?? [])].at(-1)?.values() ?? []);
+  }
+
+  /** Number of limiters that are still closing. */
+  get closing(): number {
+    return this.#connections.size - (this.#connection === undefined || this.isDown ? 0 : 1);
+  }
+
+  get pending(): number {
+    return this.#pending.size;
+  }
+
+  /** Checks a request. A paused node does so when the pause ends. */
+  ask(request: Request): void {
+    this.#pending.add(request);
+    const life = this.#life;
+    this.#run(life, () => this.#check(life, request));
+  }
+
+  /** Stops the node at once. Its memory and its pending requests are lost. */
+  crash(): void {
+    this.#crashedLife = this.#life;
+    this.#life += 1;
+    for (const connection of this.#connections) this.#end(connection);
+    this.isDown = true;
+    this.#transport?.close();
+    this.#paused = undefined;
+    for (const request of this.#pending) this.#options.witness.lost(request);
+    this.#pending.clear();
+  }
+
+  /** Starts a new limiter after a crash. With gossip, the node is not ready until it has the counts of its peers. */
+  restart(): void {
+    this.isDown = false;
+    this.#limiter = this.#start();
+    if (this.#transport === undefined) return;
+    const life = this.#life;
+    this.isReady = false;
+    void this.#limiter.ping().then(() => {
+      if (life === this.#life) this.isReady = true;
+    });
+  }
+
+  /** Replaces the limiter with a new one and closes the old one gracefully. */
+  redeploy(): void {
+    this.#run(this.#life, () => {
+      if (this.isDown) return;
+      const connection = this.#connection;
+      void this.#limiter.close().then(() => this.#end(connection));
+      this.#life += 1;
+      this.restart();
+    });
+  }
+
+  /** Applies the same policy again, as after a configuration change. */
+  reload(): void {
+    const { options } = this.#options.configuration;
+    this.#run(this.#life, () => this.#limiter.setPolicy(POLICY, options));
+  }
+
+  pause(): void {
+    if (!this.isDown) this.#paused ??= [];
+  }
+
+  resume(): void {
+    const waiting = this.#paused ?? [];
+    this.#paused = undefined;
+    const { time } = this.#options.store;
+    for (const callback of waiting) time.at(time.nowUs, callback);
+  }
+
+  /** Changes the date by `stepUs`, which may be negative. */
+  step(stepUs: number): void {
+    this.steps += 1;
+    this.#skewUs += stepUs;
+  }
+
+  #check(life: number, request: Request): void {
+    const { cost, key } = request;
+    const connection = this.#connection;
+    this.#answer = undefined;
+    const checked = this.#limiter.check({ policy: POLICY, key, cost });
+    // A decision in memory is reported before `check` returns, so it needs no turn of the real event loop.
+    if (this.#answer !== undefined) {
+      this.#answered(request, this.#answer, this.#options.store.time.nowUs, connection);
+      return;
+    }
+    this.isUnsettled = true;
+    void checked.then((decision) => {
+      if (life <= this.#crashedLife) return;
+      const decidedUs = connection?.executedUs() ?? this.#options.store.time.nowUs;
+      this.#answered(request, decision, decidedUs, connection);
+    });
+  }
+
+  #answered(
+    request: Request,
+    decision: Decision,
+    decidedUs: number,
+    connection: ConnectedStore | undefined,
+  ): void {
+    this.#pending.delete(request);
+    if (connection !== undefined && decision.allowed && decision.source === "lease") {
+      addTo(connection.undebited, request.key, request.cost);
+    }
+    this.#options.witness.answered({ request, decision, node: this, decidedUs });
+  }
+
+  #end(connection: ConnectedStore | undefined): void {
+    if (connection === undefined || !this.#connections.delete(connection)) return;
+    for (const [key, units] of connection.undebited) {
+      if (units > 0) this.#options.witness.undebited(key, units);
+    }
+  }
+
+  #run(life: number, callback: () => void): void {
+    if (life <= this.#crashedLife) return;
+    if (this.#paused === undefined) callback();
+    else this.#paused.push(() => this.#run(life, callback));
+  }
+
+  #start(): Limiter {
+    const { index, sharing, region, configuration, store, random } = this.#options;
+    const { options: policy, coordination } = configuration;
+    const { time } = store;
+    const life = this.#life;
+    const run = (callback: () => void) => this.#run(life, callback);
+    const loop = createLoop(time, run);
+    const isShared = coordination === "central" || coordination === "hybrid";
+    this.#connection = isShared ? connect(store, index, run) : undefined;
+    const transport = configuration.gossip && this.#createTransport(run);
+    this.#transport = transport;
+    if (this.#connection !== undefined) this.#connections.add(this.#connection);
+    this.#unitsHeld = undefined;
+    this.#status = undefined;
+    return createLimiter({
+      policies: { [POLICY]: policy },
+      region,
+      ...(this.#connection && { store: this.#connection, expectedNodes: sharing }),
+      ...(transport && { gossip: gossip({ ...configuration.gossip!.options, transport }) }),
+      clock: {
+        now: () => this.clockUs,
+        steady: () => time.nowUs,
+      },
+      timer: loop,
+      scheduler: loop,
+      random,
+      telemetry: {
+        decided: (decision) => {
+          this.#answer = decision;
+        },
+        leasesHeld: (unitsHeld) => {
+          this.#unitsHeld = unitsHeld;
+        },
+        gossipWatched: (status) => {
+          this.#status = status;
+        },
+      },
+    });
+  }
+
+  #createTransport(run: (callback: () => void) => void): SimulatedTransport {
+    const { index, nodes, store } = this.#options;
+    const addresses = Array.from({ length: nodes }, (_, node) => `node-${node + 1}`);
+    const { network } = store;
+    const address = addresses[index]!;
+    return new SimulatedTransport({ network, node: index, address, members: () => addresses, run });
+  }
+}

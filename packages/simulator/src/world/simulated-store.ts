@@ -1,0 +1,321 @@
+// The store that the nodes of a simulation share: a memory store in virtual time, behind the simulated network. If an
+// answer is lost on the way, the store has still executed the call.
+
+import type { Command, Decision, Outcome, Part, Policy, Store } from "tidegate";
+import { TidegateError } from "tidegate";
+import { shareStore } from "tidegate/internal";
+import type { SimulatedNetwork } from "./simulated-network.ts";
+import { StoreState } from "./store-state.ts";
+import { addTo } from "./sums.ts";
+import type { VirtualTime } from "./virtual-time.ts";
+
+/** How the store treats calls during an outage: rejects them, ignores them, or executes them after its end. */
+export type Absence = "refuses" | "hangs" | "freezes";
+
+/** Most operations in one call; the default of the Redis store. */
+const MAX_BATCH = 128;
+
+/** Timeout of a call, as in the Redis store. */
+const GIVE_UP_US = 1_000_000;
+
+/** State of the store after an outage: unchanged, empty, or that of a replica that lacks the last writes. */
+export type Return = "whole" | "empty" | "replica";
+
+export interface SimulatedStoreOptions {
+  readonly time: VirtualTime;
+  readonly network: SimulatedNetwork;
+  readonly seed: number;
+  /** True if each region has its own store; false if a single store is in the region of the first node. */
+  readonly isNear: boolean;
+  /** For each planned failover, in order: the time of the last write that its replica receives. */
+  readonly failovers: readonly { readonly keptUs: number }[];
+}
+
+/** Units that the store debited from a key. */
+interface Taken {
+  readonly key: string;
+  readonly units: number;
+}
+
+/** The server that a planned failover promotes. */
+interface Replica {
+  readonly keptUs: number;
+  readonly state: StoreState;
+  /** By key, units that the server before it debited after `keptUs`. */
+  readonly lostUnits: Map<string, number>;
+}
+
+const NOTHING: Taken = { key: "", units: 0 };
+
+/** The store, with counts of its calls. */
+export class SimulatedStore {
+  /** Number of calls. A call carries the operations that a node starts at the same instant. */
+  calls = 0;
+  /** Number of operations in those calls. */
+  keyUpdates = 0;
+  /** By key, units that the store had debited and that failovers lost. */
+  readonly lostUnits = new Map<string, number>();
+  /** Whether the store has the Lua scripts cached and accepts calls by hash. False once its server was replaced. */
+  hasScripts = true;
+  readonly time: VirtualTime;
+  readonly network: SimulatedNetwork;
+  readonly isNear: boolean;
+  readonly #seed: number;
+  /** A chain: the first replica follows the store, each other one the replica before it. */
+  #replicas: Replica[];
+  #state: StoreState;
+  #absence: Absence | undefined;
+  #frozen: (() => void)[] = [];
+
+  constructor({ time, network, seed, isNear, failovers }: SimulatedStoreOptions) {
+    this.time = time;
+    this.network = network;
+    this.isNear = isNear;
+    this.#seed = seed;
+    this.#replicas = failovers.map(({ keptUs }) => this.#createReplica(keptUs));
+    this.#state = new StoreState(this.time, this.#seed);
+  }
+
+  /** Starts an outage. */
+  leave(absence: Absence): void {
+    this.#absence = absence;
+  }
+
+  /** Ends the outage. */
+  comeBack(as: Return): void {
+    this.#absence = undefined;
+    if (as === "empty") {
+      this.#state = new StoreState(this.time, this.#seed);
+      this.#replicas = this.#replicas.map(({ keptUs }) => this.#createReplica(keptUs));
+    } else if (as === "replica") {
+      const { state, lostUnits } = this.#replicas.shift()!;
+      this.#state = state;
+      for (const [key, units] of lostUnits) addTo(this.lostUnits, key, units);
+    }
+    if (as !== "whole") this.hasScripts = false;
+    runAll(this.#frozen.splice(0));
+  }
+
+  /**
+   * Executes an operation at once, in the store and in the replicas that still receive writes.
+   * @param takenBy returns the units that the operation debited, given its result.
+   */
+  do<T>(operation: (state: StoreState) => T, takenBy: (value: T) => Taken = () => NOTHING): T {
+    const value = operation(this.#state);
+    for (const { keptUs, state, lostUnits } of this.#replicas) {
+      if (this.time.nowUs > keptUs) {
+        const { key, units } = takenBy(value);
+        if (units > 0) addTo(lostUnits, key, units);
+        break;
+      }
+      operation(state);
+    }
+    return value;
+  }
+
+  /** Returns the remaining units of a key. */
+  remaining(policy: Policy, key: string): number {
+    return this.do(({ memory }) => memory.decide(policy, key, 0, false).remaining);
+  }
+
+  /** "answers" in normal operation, else the kind of outage. */
+  get state(): Absence | "answers" {
+    return this.#absence ?? "answers";
+  }
+
+  /** Queues a callback until the outage ends. */
+  whenBack(callback: () => void): void {
+    this.#frozen.push(callback);
+  }
+
+  #createReplica(keptUs: number): Replica {
+    return { keptUs, state: new StoreState(this.time, this.#seed), lostUnits: new Map() };
+  }
+}
+
+/** A batch of operations that a node sends in one call. */
+interface Message {
+  readonly atUs: number;
+  /** Whether the batch calls a Lua script. */
+  isScripted: boolean;
+  readonly operations: (() => void)[];
+  readonly refusals: (() => void)[];
+}
+
+/** A node's connection to the store. */
+export interface ConnectedStore extends Store {
+  /** Time at which the store executed the call that it answered last. */
+  executedUs(): number;
+  /** By key, units that the node admitted from leases, minus those that the store has debited for its leases. */
+  readonly undebited: Map<string, number>;
+}
+
+/**
+ * Connects a node to the store over the simulated network, which can delay or lose answers.
+ * @param run runs the node's callbacks: later if the node is paused, never if it has crashed.
+ */
+export function connect(
+  store: SimulatedStore,
+  node: number,
+  run: (callback: () => void) => void,
+): ConnectedStore {
+  const connection = new Connection(store, node, run);
+  const call = <T>(operation: (state: StoreState) => T) =>
+    connection.call(() => store.do(operation));
+  const undebited = new Map<string, number>();
+  return shareStore({
+    executedUs: () => connection.executedUs,
+    undebited,
+    decide: (policy, key, cost, consume) => {
+      const decide = ({ memory }: StoreState) => memory.decide(policy, key, cost, consume);
+      const taken = ({ allowed }: Decision) => ({ key, units: allowed && consume ? cost : 0 });
+      return connection.callScript(() => fromStore(store.do(decide, taken)));
+    },
+    run: (command) => {
+      return connection.callScript(() => {
+        const run = ({ memory }: StoreState) => memory.run(command);
+        const outcome = store.do(run, (value) => takenBy(command, value));
+        if (command.kind === "lease") {
+          const { key, units } = takenBy(command, outcome);
+          const back = command.ask.backs.reduce((sum, one) => sum + one.units, 0);
+          addTo(undebited, key, back - units);
+        }
+        return { ...outcome, decision: fromStore(outcome.decision) };
+      });
+    },
+    split: (parts) => [parts],
+    ping: () => call(() => {}),
+    announce: (limiter, ttlMs) => call((state) => state.announce(limiter, ttlMs)),
+    attach() {},
+    detach() {},
+  });
+}
+
+/** Returns the units that an operation debited: the cost of a request, or a new lease plus the repaid debt. */
+function takenBy(command: Command, { done, lease }: Outcome): Taken {
+  if (command.kind === "lease") {
+    return { key: command.part.key, units: lease!.units + command.ask.owed };
+  }
+  if (command.kind !== "take" || !done) return NOTHING;
+  const [{ key, cost }] = command.parts as [Part];
+  return { key, units: cost };
+}
+
+/** Batches a node's operations into messages, and delivers the answers. */
+class Connection {
+  executedUs = 0;
+  readonly #store: SimulatedStore;
+  readonly #node: number;
+  readonly #run: (callback: () => void) => void;
+  #message: Message | undefined;
+  /** Callbacks that deliver the results of the message in progress. */
+  #settlements: (() => void)[] = [];
+  #arrivesUs = 0;
+  #answeredUs = 0;
+
+  constructor(store: SimulatedStore, node: number, run: (callback: () => void) => void) {
+    this.#store = store;
+    this.#node = node;
+    this.#run = run;
+  }
+
+  /** Like `call`, for an operation that needs a Lua script in the store. */
+  callScript<T>(decide: () => T): Promise<T> {
+    const answer = this.call(decide);
+    this.#message!.isScripted = true;
+    return answer;
+  }
+
+  /**
+   * Runs `decide` in the store, in one batch with other operations of the same instant.
+   * @throws TidegateError STORE_UNAVAILABLE if the store rejects the call or does not answer in time.
+   */
+  call<T>(decide: () => T): Promise<T> {
+    const { time } = this.#store;
+    const last = this.#message;
+    const joins = last?.atUs === time.nowUs && last.operations.length < MAX_BATCH;
+    const message = joins ? last : this.#send();
+    this.#message = message;
+    this.#store.keyUpdates += 1;
+    return new Promise((resolve, reject) => {
+      message.operations.push(() => {
+        const value = decide();
+        this.#settlements.push(() => resolve(value));
+      });
+      message.refusals.push(() => {
+        reject(new TidegateError("STORE_UNAVAILABLE", "the simulated store gave no answer"));
+      });
+    });
+  }
+
+  #send(): Message {
+    const { nowUs } = this.#store.time;
+    const message: Message = { atUs: nowUs, isScripted: false, operations: [], refusals: [] };
+    this.#carry(message, () => this.#arrive(message));
+    return message;
+  }
+
+  #carry(message: Message, arrive: () => void): void {
+    const { time, network } = this.#store;
+    this.#store.calls += 1;
+    const travelUs = network.travelUs(this.#node, "questions", this.#store.isNear);
+    if (travelUs === undefined) {
+      this.#giveUp(message);
+      return;
+    }
+    this.#arrivesUs = Math.max(time.nowUs + travelUs, this.#arrivesUs);
+    time.at(this.#arrivesUs, arrive);
+  }
+
+  /** Sends a message again, with the full text of its scripts, because the store does not have them cached. */
+  #sendText(message: Message): void {
+    const arrive = () => {
+      if (this.#store.state === "answers") this.#store.hasScripts = true;
+      this.#arrive(message);
+    };
+    this.#answer(message, [() => this.#carry(message, arrive)]);
+  }
+
+  #arrive(message: Message): void {
+    const { state, hasScripts } = this.#store;
+    if (state === "answers" && message.isScripted && !hasScripts) this.#sendText(message);
+    else if (state === "answers") this.#execute(message);
+    else if (state === "refuses") this.#answer(message, message.refusals);
+    else this.#giveUp(message);
+    if (state === "freezes") this.#store.whenBack(() => this.#execute(message));
+  }
+
+  #execute(message: Message): void {
+    this.#settlements = [];
+    runAll(message.operations);
+    this.#answer(message, this.#settlements);
+  }
+
+  #answer(message: Message, answers: readonly (() => void)[]): void {
+    const { time, network } = this.#store;
+    const travelUs = network.travelUs(this.#node, "answers", this.#store.isNear);
+    if (travelUs === undefined) {
+      this.#giveUp(message);
+      return;
+    }
+    const executedUs = time.nowUs;
+    const deliver = () => {
+      this.executedUs = executedUs;
+      runAll(answers);
+    };
+    this.#answeredUs = Math.max(executedUs + travelUs, this.#answeredUs);
+    time.at(this.#answeredUs, () => this.#run(deliver));
+  }
+
+  #giveUp({ atUs, refusals }: Message): void {
+    this.#store.time.at(atUs + GIVE_UP_US, () => this.#run(() => runAll(refusals)));
+  }
+}
+
+function fromStore(decision: Decision): Decision {
+  return { ...decision, source: "store" };
+}
+
+function runAll(callbacks: readonly (() => void)[]): void {
+  for (const callback of callbacks) callback();
+}

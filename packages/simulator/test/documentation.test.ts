@@ -1,0 +1,71 @@
+// docs/simulation.md and docs/scenarios.md match the simulator.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { simulate } from "tidegate-simulator";
+import { readScenario } from "../../server/src/cli/simulate/read-scenario.ts";
+import { sayReport } from "../src/reports/report-text.ts";
+import { listScenarios } from "../src/scenario/shipped-scenarios.ts";
+
+const documentation = ["simulation.md", "scenarios.md"]
+  .map((page) => readFileSync(new URL(`../../../docs/${page}`, import.meta.url), "utf8"))
+  .join("");
+const blockOf = (kind: string) => {
+  return new RegExp(`^\`\`\`${kind}[^\n]*\n(.*?)^\`\`\`$`, "ms").exec(documentation)![1]!;
+};
+
+test("the example of the docs prints the table below it", async () => {
+  const read = readScenario("example.yaml", new TextEncoder().encode(blockOf("yaml")));
+  assert.ok("scenario" in read, JSON.stringify(read));
+  const said = sayReport(await simulate(read.scenario), (_, text) => text);
+  assert.equal(
+    said.trim(),
+    blockOf("text").trim(),
+    "run the example, and copy its output into the page",
+  );
+});
+
+test("the example with access logs is valid", () => {
+  const traffic = /^traffic:\n {2}- \{ log:[^`]*/m.exec(documentation)![0];
+  const yaml = blockOf("yaml").replace(/^traffic:\n.*\n/m, traffic);
+  const log = Buffer.from('{"ts":1700000000,"key":"a","user":{"id":"a"},"tokens":2}\n');
+  const read = readScenario("example.yaml", Buffer.from(yaml), () => log);
+  assert.ok("scenario" in read, JSON.stringify(read));
+});
+
+test("the docs list exactly the scenarios of the package", () => {
+  const section = documentation.split("## Included scenarios")[1]!.split("\n## ")[0]!;
+  const listed = [...section.matchAll(/^\| `([\w-]+)` \|/gm)].map(([, name]) => name!);
+  assert.deepEqual(listed.sort(), listScenarios());
+});
+
+test("the docs explain every key and every fault", () => {
+  const asked = { limits: [], x: 1 };
+  const probe = JSON.stringify({
+    x: 1,
+    nodes: { x: 1 },
+    network: { x: 1, betweenRegions: { x: 1 } },
+    traffic: [
+      { x: 1, keys: { x: 1 }, burst: { x: 1 } },
+      { log: "a", fields: { x: "b" } },
+    ],
+    configurations: { a: asked, b: { ...asked, coordination: "gossip", gossip: { x: 1 } } },
+    faults: [
+      { fault: "x" },
+      { fault: "partition", x: 1 },
+      { fault: "partition", sides: 1, x: 1 },
+      { fault: "clock-step", x: 1 },
+    ],
+  });
+  const read = readScenario("probe.yaml", new TextEncoder().encode(probe));
+  assert.ok("problems" in read);
+  const said = read.problems.map(({ message }) => message);
+  const known = said.flatMap((message) => {
+    const names =
+      /; known are (.*)$/.exec(message)?.[1] ?? /\.fault must be (.*), got/.exec(message)?.[1];
+    return names?.split(/, | or /) ?? [];
+  });
+  assert.ok(known.length > 40, known.join());
+  for (const name of known) assert.ok(documentation.includes(name), `${name} is not explained`);
+});

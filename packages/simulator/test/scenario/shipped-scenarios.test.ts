@@ -1,0 +1,164 @@
+// The scenarios in the package, most with a tenth of their traffic: each shows the effect that it was written for.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { tokenBucket } from "tidegate";
+import { type ConfigurationReport, type Report, type Scenario, simulate } from "tidegate-simulator";
+import { onlyLong } from "../../../../test/support/size.ts";
+import { readScenario } from "../../../server/src/cli/simulate/read-scenario.ts";
+import { listScenarios, loadShippedScenario } from "../../src/scenario/shipped-scenarios.ts";
+
+const SCALE = 10;
+
+function load(name: string): Scenario {
+  const read = readScenario(name, loadShippedScenario(name));
+  assert.ok("scenario" in read, JSON.stringify(read));
+  return read.scenario;
+}
+
+/** A tenth of the requests, for a tenth of the keys if there are enough. The limits stay. */
+function scaled({ traffic, ...scenario }: Scenario): Scenario {
+  return {
+    ...scenario,
+    traffic: traffic.map((stream) => {
+      const { keys = [], rate = 0 } = stream;
+      const many =
+        "count" in keys && keys.count >= SCALE ? { ...keys, count: keys.count / SCALE } : keys;
+      return { ...stream, rate: rate / SCALE, keys: many };
+    }),
+  };
+}
+
+async function run(
+  name: string,
+  { whole = false } = {},
+): Promise<Record<string, ConfigurationReport>> {
+  const report: Report = await simulate(whole ? load(name) : scaled(load(name)));
+  for (const { name: configuration, verdicts } of report.configurations) {
+    for (const { check, held, detail } of verdicts) {
+      assert.ok(held, `${name}, ${configuration}, ${check}: ${detail}`);
+    }
+  }
+  return Object.fromEntries(report.configurations.map((one) => [one.name, one]));
+}
+
+test("every scenario of the package is valid and has a description", () => {
+  const names = listScenarios();
+  assert.deepEqual(names, [
+    ...[
+      "attacker",
+      "envoy-quota",
+      "failover",
+      "gossip-partition",
+      "notifications",
+      "redis-killed",
+      "regions",
+    ],
+  ]);
+  for (const name of names) assert.ok(load(name).name.length > 20);
+});
+
+test("envoy-quota: 1, 5 and 50 Envoys use the limit, also 15 s after the faults", {
+  skip: onlyLong,
+}, async () => {
+  for (const { name, timeline, messagesPerEnvoySecond } of Object.values(
+    await run("envoy-quota", { whole: true }),
+  )) {
+    for (const second of [30, 75]) {
+      const units = timeline.admittedUnits
+        .slice(2 * second, 2 * (second + 30))
+        .reduce((sum, one) => sum + one);
+      assert.ok(
+        units >= 0.95 * 30_000 && units <= 1.03 * 30_000,
+        `${name}, from ${second} s: ${units}`,
+      );
+    }
+    assert.ok(messagesPerEnvoySecond! <= 1);
+  }
+});
+
+test("redis-killed: each onStoreFailure has a different cost", { skip: onlyLong }, async () => {
+  const { deny, allow, local, "hybrid, local": hybrid } = await run("redis-killed");
+  assert.ok(deny!.admittedOverIdeal! < 0.9 && deny!.deniedEarlyUnits > 0.1 * deny!.units);
+  assert.ok(allow!.admittedOverIdeal! > 1.1);
+  for (const one of [local!, hybrid!]) {
+    assert.ok(Math.abs(one.admittedOverIdeal! - 1) < 0.05, `${one.name}: ${one.admittedOverIdeal}`);
+    assert.ok(one.sources.fallback! > 0);
+  }
+});
+
+test("failover: the units of the lost half second are admitted again", {
+  skip: onlyLong,
+}, async () => {
+  const { "central, deny": central, "hybrid, deny": hybrid } = await run("failover", {
+    whole: true,
+  });
+  const { detail } = central!.verdicts.find(({ check }) => check === "bound")!;
+  const lost = Number(/plus (\d+) units lost in a failover/.exec(detail)![1]);
+  assert.ok(lost > 200 && lost < 300, `half a second of 500 a second: ${lost}`);
+  assert.equal(central!.admittedUnits - central!.idealUnits, lost);
+  assert.ok(hybrid!.admittedUnits < hybrid!.idealUnits + 2 * lost);
+});
+
+test("notifications: leases call the store rarely and admit no more", {
+  skip: onlyLong,
+}, async () => {
+  const { central, hybrid, local } = await run("notifications");
+  assert.ok(Math.abs(central!.admittedOverIdeal! - 1) < 0.01);
+  assert.ok(hybrid!.admittedOverIdeal! < 1.005 && hybrid!.admittedOverIdeal! > 0.97);
+  assert.ok(local!.admittedOverIdeal! > 1.5);
+  assert.ok(hybrid!.storeCalls < central!.storeCalls / 2);
+});
+
+test("attacker: the store has little load, and other users lose nothing", {
+  skip: onlyLong,
+}, async () => {
+  const { central, local } = await run("attacker");
+  const [users, attacker] = central!.traffic;
+  assert.ok(central!.sources.cache! > attacker!.units / 2, "denials are known");
+  assert.ok(central!.storeCalls < central!.requests / 2);
+  assert.equal(users!.admittedUnits, users!.idealUnits);
+  assert.ok(local!.traffic[1]!.admittedUnits > 2 * attacker!.admittedUnits);
+});
+
+/** Returns admitted / ideal between two seconds. */
+function ratio({ timeline }: ConfigurationReport, from: number, until: number): number {
+  const { intervalMs, admittedUnits, idealUnits } = timeline;
+  const sum = (units: readonly number[]) => {
+    const span = units.slice((from * 1_000) / intervalMs, (until * 1_000) / intervalMs);
+    return span.reduce((total, one) => total + one, 0);
+  };
+  return sum(admittedUnits) / sum(idealUnits);
+}
+
+test("gossip-partition: each side admits the whole limit or its share, then the nodes converge", {
+  skip: onlyLong,
+}, async () => {
+  const runs = await run("gossip-partition");
+  const { "every 0.1 s": tenth, "every 1 s": second, "every 5 s": five } = runs;
+  const share = runs["every 0.1 s, share"]!;
+  for (const one of [tenth!, share]) {
+    assert.ok(Math.abs(ratio(one, 5, 20) - 1) < 0.01, `${one.name} before: ${ratio(one, 5, 20)}`);
+    assert.ok(Math.abs(ratio(one, 45, 60) - 1) < 0.01, `${one.name} after: ${ratio(one, 45, 60)}`);
+  }
+  assert.ok(Math.abs(ratio(tenth!, 25, 40) - 2) < 0.1, `two sides: ${ratio(tenth!, 25, 40)}`);
+  assert.ok(Math.abs(ratio(share, 25, 40) - 1) < 0.1, `their shares: ${ratio(share, 25, 40)}`);
+  assert.ok(tenth!.messages.sentBytes > 5 * second!.messages.sentBytes);
+  assert.ok(second!.messages.sentBytes > 3 * five!.messages.sentBytes);
+});
+
+test("regions: a remote store adds latency, gossip does not, and weights keep the limit", {
+  skip: onlyLong,
+}, async () => {
+  const { central, gossip, "gossip, by weight": weighted } = await run("regions");
+  assert.ok(central!.latencyMs.p99 > 80 && central!.sources.fallback! > 0);
+  assert.equal(gossip!.latencyMs.max, 0);
+  assert.ok(ratio(gossip!, 20, 30) > 1.5, "each region has the whole limit");
+  assert.ok(Math.abs(ratio(weighted!, 22, 30) - 1) < 0.05, `${ratio(weighted!, 22, 30)}`);
+  assert.ok(Math.abs(ratio(gossip!, 34, 45) - 1) < 0.03, `${ratio(gossip!, 34, 45)}`);
+});
+
+test("a limit in a scenario equals the same limit of the library", () => {
+  const limits = load("attacker").configurations.central!.limits;
+  assert.deepEqual(limits, [tokenBucket({ capacity: 20, refill: "10/s" })]);
+});
