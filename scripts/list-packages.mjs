@@ -1,5 +1,5 @@
-// `node scripts/list-packages.mjs [FOLDER…]`, for shell scripts: prints the folders of these packages and of the packages
-// that they depend on, dependencies first. Default: all packages.
+// `node scripts/list-packages.mjs [FOLDER…]`, for shell scripts: prints the folders of these packages and of the
+// packages that they depend on, dependencies first. Default: all packages.
 
 import { listPackages } from "./packing/workspaces.mjs";
 

@@ -1,5 +1,5 @@
-// The entry point "tidegate/internal": the parts of the library that Tidegate's other packages use. It is no public API,
-// and may change in any release.
+// The entry point "tidegate/internal": the parts of the library that Tidegate's other packages use. It is no public
+// API, and may change in any release.
 
 export type { Limit } from "./algorithms/dispatch.ts";
 export { abortable } from "./calls/call-context.ts";

@@ -6,9 +6,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { tokenBucket } from "tidegate";
-import { type Report, simulate } from "tidegate-simulator";
+import { type Report, simulate, writeCsv } from "tidegate-simulator";
 import { onlyLong } from "../../../../test/support/size.ts";
-import { writeCsv } from "../../../simulator/src/reports/report-csv.ts";
+
 import type { Context } from "../../src/cli/context.ts";
 import { createProgressBar } from "../../src/cli/progress-bar.ts";
 import { exitCode } from "../../src/cli/simulate/simulate.ts";
