@@ -130,7 +130,7 @@ test("invalid requests reject with an error that names the field", async () => {
     const inBatch = {
       ...expected,
       field: `requests[1].${field}`,
-      message: `requests[1]: ${message}`,
+      message: `requests[1].${message.startsWith(field) ? "" : `${field}: `}${message}`,
     };
     await assert.rejects(
       limiter.checkAll([{ policy: "api", key: "a" }, request as never]),
@@ -148,7 +148,11 @@ test("invalid requests reject with an error that names the field", async () => {
     await assert.rejects(limiter.check(wrong), expected);
     await assert.rejects(limiter.peek(wrong), expected);
     await assert.rejects(limiter.reset(wrong), expected);
-    const inBatch = { ...expected, field: "requests[0]", message: `requests[0]: ${message}` };
+    const inBatch = {
+      ...expected,
+      field: "requests[0]",
+      message: message.replace("request", "requests[0]"),
+    };
     await assert.rejects(limiter.checkAll([wrong]), inBatch);
   }
 });

@@ -123,7 +123,7 @@ export const MAX_VERSION = 2 ** 48;
 /** Messages with higher versions are refused. */
 export const MAX_READ_VERSION = 2 ** 49;
 /** Larger totals are sent as this one, so that their signed form remains a safe integer. */
-export const MAX_UNITS = 2 ** 52 - 2;
+export const MAX_SENT_UNITS = 2 ** 52 - 2;
 
 /** Writes one message. */
 export class MessageWriter {
@@ -247,7 +247,7 @@ export class MessageWriter {
 }
 
 function clampUnits(units: number): number {
-  return Math.min(Math.max(units, -MAX_UNITS), MAX_UNITS);
+  return Math.min(Math.max(units, -MAX_SENT_UNITS), MAX_SENT_UNITS);
 }
 
 function writeInstance(writer: ByteWriter, instance: string): void {

@@ -3,9 +3,9 @@
 
 import { consumed } from "../../algorithms/dispatch.ts";
 import { stateOfLimit } from "../../algorithms/state.ts";
-import { MAX_UNITS } from "../../options/options.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { decodeDemand, encodeDemand, IDLE_HORIZONS, MAX_DEMAND } from "./demand.ts";
+import { MAX_SENT_UNITS } from "./message.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { CountedKey, NodeState, Register, WindowCount } from "./register.ts";
 import { isWindow, windowStart } from "./remote-units.ts";
@@ -14,7 +14,7 @@ import { isWindow, windowStart } from "./remote-units.ts";
 const DEMAND_FACTOR = 1.5;
 
 /** A register with this total is replaced by a new one, long before the total is too large for a message. */
-const MAX_REGISTER_UNITS = MAX_UNITS / 2;
+const MAX_REGISTER_UNITS = MAX_SENT_UNITS / 2;
 
 /** Publishes the counts of one node. */
 export class Publisher {

@@ -1,7 +1,6 @@
 // Reads gossip messages; message.ts has their layout. Messages may come from anyone, so each value is checked, and each
 // size before memory is allocated for it.
 
-import { MAX_UNITS } from "../../options/options.ts";
 import { MAX_COUNTED } from "../../policy/counted-key.ts";
 import { CANDIDATE, MAX_LIMITS } from "../../policy/policy.ts";
 import { ByteReader, MalformedMessage } from "./bytes.ts";
@@ -13,6 +12,7 @@ import {
   MAX_AGE_MS,
   MAX_READ_VERSION,
   MAX_REGION,
+  MAX_SENT_UNITS,
   MESSAGE_VERSION,
   type MessageSink,
   type ReceivedNames,
@@ -139,7 +139,7 @@ function readPolicy(reader: ByteReader, policies: string[]): string {
 
 function readUnits(reader: ByteReader): number {
   const units = reader.signed();
-  if (Math.abs(units) > MAX_UNITS) throw new MalformedMessage("too many units");
+  if (Math.abs(units) > MAX_SENT_UNITS) throw new MalformedMessage("too many units");
   return units;
 }
 

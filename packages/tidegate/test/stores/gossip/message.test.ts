@@ -4,9 +4,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { MAX_UNITS } from "../../../src/options/options.ts";
 import { ByteWriter, MalformedMessage } from "../../../src/stores/gossip/bytes.ts";
-import { MAX_VERSION, MessageWriter } from "../../../src/stores/gossip/message.ts";
+import { MAX_SENT_UNITS, MAX_VERSION, MessageWriter } from "../../../src/stores/gossip/message.ts";
 import { readMessage, versionOf } from "../../../src/stores/gossip/read-message.ts";
 import { CountedKey } from "../../../src/stores/gossip/register.ts";
 import {
@@ -159,8 +158,8 @@ test("units above the maximum are sent as the maximum", () => {
   const windows = [{ startedAt: 0, present: 2 ** 60, before: -5 }];
   writeRegister(node, { policy: "api", name: "k" }, { units: -(2 ** 60), windows });
   const [register] = readWhole(messageOf([[node, 0]])).deltas[0]!.registers;
-  assert.equal(register!.units, -MAX_UNITS);
-  assert.deepEqual(register!.windows, [{ ageUs: 0, present: MAX_UNITS, before: 0 }]);
+  assert.equal(register!.units, -MAX_SENT_UNITS);
+  assert.deepEqual(register!.windows, [{ ageUs: 0, present: MAX_SENT_UNITS, before: 0 }]);
 });
 
 test("invalid versions, addresses, regions and names are rejected", () => {
@@ -221,7 +220,7 @@ test("random registers survive encoding", () => {
   const register = fc.record({
     policy: fc.constantFrom("api", "login", "x"),
     name: fc.string({ unit: "binary", minLength: 1, maxLength: 40 }),
-    units: fc.integer({ min: -MAX_UNITS, max: MAX_UNITS }),
+    units: fc.integer({ min: -MAX_SENT_UNITS, max: MAX_SENT_UNITS }),
     demand: fc.integer({ min: 0, max: 255 }),
     resets: fc.nat(5),
     levels: fc.uint8Array({ minLength: 1, maxLength: 8 }),
