@@ -22,16 +22,24 @@ const EXPLAINED = /Options$|^(Decision|Limiter|RedisTls|Scenario|Telemetry)$/;
 
 /** Public types name these, but users neither write them nor read their fields. */
 const OPAQUE = [
-  ...["src/algorithms/dispatch.ts:Limit", "BlockLimit", "Overrides", "PolicySettings", "Options"],
-  ...[
-    "CheckedNetwork",
-    "CheckedTraffic",
-    "CheckedConfiguration",
-    "CheckedFault",
-    "Cut",
-    "Receiver",
-  ],
-  ...["Count", "Counts", "Hit", "ConnectionEvents", "GossipContext", "Choice", "Done"],
+  "src/algorithms/dispatch.ts:Limit",
+  "BlockLimit",
+  "Overrides",
+  "PolicySettings",
+  "Options",
+  "CheckedNetwork",
+  "CheckedTraffic",
+  "CheckedConfiguration",
+  "CheckedFault",
+  "Cut",
+  "Receiver",
+  "Count",
+  "Counts",
+  "Hit",
+  "ConnectionEvents",
+  "GossipContext",
+  "Choice",
+  "Done",
 ];
 
 const OPTIONS = {

@@ -144,8 +144,14 @@ async function runHybrid(path: string, names: Names, effort: Effort): Promise<Se
   for (let seed = 1; seed <= times; seed += 1) {
     for (const name of seed % 2 === 1 ? order : order.toReversed()) {
       const { redis, requests } = await runWorkload({
-        ...{ contender: "hybrid", workload, nodes: 1, perSecond: 5_000, seed },
-        ...{ warmUpMs: 2_000, settleMs: 2_500, durationMs: effort.quick ? 3_000 : 10_000 },
+        contender: "hybrid",
+        workload,
+        nodes: 1,
+        perSecond: 5_000,
+        seed,
+        warmUpMs: 2_000,
+        settleMs: 2_500,
+        durationMs: effort.quick ? 3_000 : 10_000,
         checkout: name === names.here ? HERE : path,
       });
       values.get(name)!.push(redis.cpuUs / requests);

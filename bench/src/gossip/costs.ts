@@ -90,7 +90,9 @@ async function weigh(
   const warmUp = quick ? QUICK_S.warmUp : WARM_UP_S;
   const measured = quick ? QUICK_S.measured : MEASURED_S;
   const services = await startServices({
-    ...{ places: loopbackPlaces(NODES), coordination, intervalMs: INTERVAL_MS },
+    places: loopbackPlaces(NODES),
+    coordination,
+    intervalMs: INTERVAL_MS,
     // Never denies, and no key becomes as if unused during the run.
     policy: "{ limits: [{ algorithm: token-bucket, capacity: 1000000, refill: 100/h }] }",
   });
@@ -99,7 +101,11 @@ async function weigh(
   try {
     load = await startLoad<CostsReport>(LOAD_FILE, {
       targets: services.map(({ host, grpcPort }) => ({ host, port: grpcPort })),
-      ...{ keys, times, onAll, seconds: warmUp + measured, seed: 1 },
+      keys,
+      times,
+      onAll,
+      seconds: warmUp + measured,
+      seed: 1,
     } satisfies CostsOrder);
     await sleep(1_000 * warmUp);
     const before = await counts();
@@ -113,7 +119,10 @@ async function weigh(
       return grown.reduce((sum, value) => sum + value, 0) / NODES / seconds;
     };
     return {
-      ...{ cpu: mean("cpuMs") / 10, bytes: mean("bytes"), messages: mean("messages"), latestMs },
+      cpu: mean("cpuMs") / 10,
+      bytes: mean("bytes"),
+      messages: mean("messages"),
+      latestMs,
       perSecond: answered / (warmUp + measured),
     };
   } finally {

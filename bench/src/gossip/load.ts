@@ -31,12 +31,11 @@ class Target {
     const { targets, seed, durationMs } = order;
     const { host, port } = targets[place]!;
     const { dueUs, keys } = createSchedule({
-      ...{
-        seed: seed * targets.length + place,
-        perSecond: PER_SECOND / targets.length,
-        durationMs,
-      },
-      ...{ keys: USERS.keys, zipf: 0 },
+      seed: seed * targets.length + place,
+      perSecond: PER_SECOND / targets.length,
+      durationMs,
+      keys: USERS.keys,
+      zipf: 0,
     });
     this.#host = host;
     this.#port = port;

@@ -35,7 +35,9 @@ export async function runProcesses(
   const gossip = coordination === "gossip" ? `partition: ${scenario.partition}, ` : "";
   places.heal();
   const services = await startServices({
-    ...{ places: places.places, coordination, intervalMs: scenario.intervalMs },
+    places: places.places,
+    coordination,
+    intervalMs: scenario.intervalMs,
     policy: `{ ${gossip}limits: ${limits} }`,
   });
   let load: Load<LoadReport> | undefined;

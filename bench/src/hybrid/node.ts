@@ -104,8 +104,13 @@ async function run(order: Order): Promise<NodeReport> {
   const { user, system } = process.cpuUsage(before);
   const { keys } = schedule;
   return {
-    ...{ askedUs, keys, outcomes, rejection, cpuUs: user + system },
-    ...{ latency: latency.counts, lateness: lateness.counts },
+    askedUs,
+    keys,
+    outcomes,
+    rejection,
+    cpuUs: user + system,
+    latency: latency.counts,
+    lateness: lateness.counts,
   };
 }
 

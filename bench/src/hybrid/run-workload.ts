@@ -54,7 +54,9 @@ export async function runWorkload(options: RunOptions): Promise<RunResult> {
   let nodes: Nodes | undefined;
   try {
     nodes = await startNodes(options.nodes, {
-      ...{ contender, workload, checkout },
+      contender,
+      workload,
+      checkout,
       redisPort: redis.port,
     });
     await nodes.run({ policy: "warm-up", ...load, seed: seed + 1, durationMs: warmUpMs });

@@ -45,7 +45,9 @@ function createWorld() {
         seconds: 0,
       });
       const envoy = {
-        ...{ confirmMs: 1, messages: 0, close: stream.close },
+        confirmMs: 1,
+        messages: 0,
+        close: stream.close,
         received: [] as (Assignment | undefined)[],
         rate: () => Math.round(envoy.received.at(-1)?.perSecond ?? 0),
         report: (usage: Partial<Usage> = {}, ids = ["a"]) =>

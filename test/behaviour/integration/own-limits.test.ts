@@ -37,7 +37,8 @@ for (const coordination of ["local", "central", "hybrid"] as const) {
     const redis = coordination === "local" ? undefined : await startRedis();
     const limiter = createLimiter({
       ...(redis && { store: redisStore({ url: redis.url }) }),
-      ...{ coordination, defaultPolicy: "api" },
+      coordination,
+      defaultPolicy: "api",
       policies: { ...patient({ api }), node: { limits: FIVE, coordination: "local" } },
     });
     context.after(() => limiter.close().then(() => redis?.stop()));

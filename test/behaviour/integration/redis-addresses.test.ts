@@ -87,8 +87,14 @@ test("Redis has a certificate of its own authority, and demands one", {
   const port = await freePort();
   const server = await startRedis({
     args: [
-      ...["--tls-port", String(port), "--tls-ca-cert-file", path("ca")],
-      ...["--tls-cert-file", path("certificate"), "--tls-key-file", path("key")],
+      "--tls-port",
+      String(port),
+      "--tls-ca-cert-file",
+      path("ca"),
+      "--tls-cert-file",
+      path("certificate"),
+      "--tls-key-file",
+      path("key"),
     ],
   });
   try {
@@ -132,8 +138,14 @@ test("the authority of Redis may be an intermediate one", async (context) => {
   const port = await freePort();
   const server = await startRedis({
     args: [
-      ...["--tls-port", String(port), "--tls-auth-clients", "no"],
-      ...["--tls-cert-file", path("chain/certificate"), "--tls-key-file", path("callers/key")],
+      "--tls-port",
+      String(port),
+      "--tls-auth-clients",
+      "no",
+      "--tls-cert-file",
+      path("chain/certificate"),
+      "--tls-key-file",
+      path("callers/key"),
     ],
   });
   context.after(server.stop);

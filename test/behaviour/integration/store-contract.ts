@@ -32,8 +32,17 @@ const AWKWARD_KEYS = [
   ..."a b:c b_c {a} a} {} %7D } % %25 api:a a:b:c * ? [ab] \\ ' \" u\u0308 ü 😀 __proto__".split(
     " ",
   ),
-  ...["\0", "\n", "\r\n", " ", "\ud800", "\udc00", "%uD800", "\ufffd"],
-  ...["x".repeat(200), "x".repeat(5_000), "x".repeat(4_999).concat("y")],
+  "\0",
+  "\n",
+  "\r\n",
+  " ",
+  "\ud800",
+  "\udc00",
+  "%uD800",
+  "\ufffd",
+  "x".repeat(200),
+  "x".repeat(5_000),
+  "x".repeat(4_999).concat("y"),
 ];
 
 let suites = 0;

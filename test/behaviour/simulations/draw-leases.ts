@@ -76,7 +76,9 @@ export function drawLeases(seed: number, random: SeededRandom): Scenario {
   });
   // Nodes receive the number of nodes late.
   add(moves ? random.pick([0, 0.1]) : 0, () => ({
-    ...{ fault: "network", at: random.below(seconds * 1_000), for: 500 },
+    fault: "network",
+    at: random.below(seconds * 1_000),
+    for: 500,
     latencyMs: random.between(100, 3_000),
   }));
   add(moves ? random.pick([0, 0.1, 0.3]) : 0, () => ({ fault: "crash", for: 1, ...anyNode() }));

@@ -37,7 +37,11 @@ const ABOVE: readonly Load[] = [
   { name: "20 users", keys: 20, capacity: 100, refill: "100/s", rate: 15_000 },
   { name: "one node has 90 %", ...HOT, firstPart: 0.9 },
   {
-    ...{ name: "costs of 1 to 10", capacity: 1_000, refill: "1000/s", rate: 1_000, seconds: 60 },
+    name: "costs of 1 to 10",
+    capacity: 1_000,
+    refill: "1000/s",
+    rate: 1_000,
+    seconds: 60,
     costs: [1, 5, 10],
   },
   { name: "a little above", capacity: 1_000, refill: "1000/s", rate: 1_100, seconds: 60 },

@@ -61,7 +61,9 @@ function admittedByLarger(): number {
 async function admittedByGossip(): Promise<number> {
   const cluster = new Cluster({
     policies: { api: { limits: [tokenBucket({ capacity: CAPACITY, refill: `${RATE}/s` })] } },
-    ...{ nodes: NODES, random: randomOf(1), interval: `${INTERVAL_MS}ms` },
+    nodes: NODES,
+    random: randomOf(1),
+    interval: `${INTERVAL_MS}ms`,
   });
   await cluster.pass(1_000);
   let admitted = 0;
@@ -92,7 +94,9 @@ describe("gossip", () => {
           api: { limits: [tokenBucket({ capacity: CAPACITY, refill: `${RATE}/s` })] },
           window: { limits: [fixedWindow({ limit: CAPACITY, window: "10s" })] },
         },
-        ...{ nodes: 4, random: randomOf(2), interval: "1s" },
+        nodes: 4,
+        random: randomOf(2),
+        interval: "1s",
       });
       await cluster.pass(5_000);
       cluster.weather.sides = [["node-0"], ["node-1"], ["node-2"], ["node-3"]];

@@ -17,11 +17,10 @@ const POLICIES =
 const CALLERS = "access: { callers: { shop: { tokenVariable: SHOP_TOKEN, rights: check } } }";
 const config = (text: string) => ["--set-json", `config=${JSON.stringify(POLICIES + text)}`];
 const SECURE = [
-  ...[
-    "--set",
-    "counts.gossipSecret=my-peers,changes.volumeClaim=my-claim,monitoring.serviceMonitor=true",
-  ],
-  ...["--set", "access.tokenSecret=my-tokens,access.tlsSecret=my-tls,access.clientCaSecret=my-tls"],
+  "--set",
+  "counts.gossipSecret=my-peers,changes.volumeClaim=my-claim,monitoring.serviceMonitor=true",
+  "--set",
+  "access.tokenSecret=my-tokens,access.tlsSecret=my-tls,access.clientCaSecret=my-tls",
   ...config(`${CALLERS}\ntls: { clientCertificate: optional }`),
 ];
 /** Files for the keys of the Secret my-tls. */
@@ -42,9 +41,12 @@ const OPTIONS: Readonly<Record<string, readonly string[]>> = {
   ],
   "variables, annotations and no user id": [
     ...REDIS,
-    ...["--set-json", 'env=[{"name":"TIDEGATE_LOG_LEVEL","value":"warn"}]'],
-    ...["--set-json", 'podAnnotations={"team":"edge","prometheus.io/scrape":"false"}'],
-    ...["--set", "userId=null"],
+    "--set-json",
+    'env=[{"name":"TIDEGATE_LOG_LEVEL","value":"warn"}]',
+    "--set-json",
+    'podAnnotations={"team":"edge","prometheus.io/scrape":"false"}',
+    "--set",
+    "userId=null",
   ],
   "no autoscaling": [...REDIS, "--set", "autoscaling.enabled=false"],
   "all monitoring": [
@@ -52,12 +54,15 @@ const OPTIONS: Readonly<Record<string, readonly string[]>> = {
     ..."serviceMonitor alerts dashboard"
       .split(" ")
       .flatMap((name) => ["--set", `monitoring.${name}=true`]),
-    ...["--set", "monitoring.labels.release=prometheus"],
+    "--set",
+    "monitoring.labels.release=prometheus",
   ],
   "settings of the pods, and clients from everywhere": [
     ...REDIS,
-    ...["--set-json", 'pod={"nodeSelector":{"pool":"edge"},"imagePullSecrets":[{"name":"r"}]}'],
-    ...["--set-json", "clients=[]"],
+    "--set-json",
+    'pod={"nodeSelector":{"pool":"edge"},"imagePullSecrets":[{"name":"r"}]}',
+    "--set-json",
+    "clients=[]",
   ],
 };
 

@@ -68,7 +68,9 @@ function startProxy(grpcPort: number, timeout = "60s"): Promise<EnvoyProcess> {
   const limit = { dynamic_metadata: { metadata_key: { key: "plan", path: [{ key: "limit" }] } } };
   const filter = {
     ...typed("filters.http.ratelimit.v3.RateLimit"),
-    ...{ domain: "edge", timeout, failure_mode_deny: true },
+    domain: "edge",
+    timeout,
+    failure_mode_deny: true,
     enable_x_ratelimit_headers: "DRAFT_VERSION_03",
     enable_retry_after_header: true,
     rate_limit_service: {

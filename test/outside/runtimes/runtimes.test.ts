@@ -24,20 +24,16 @@ const PROGRAMS = [
   "esbuild@0.28.2",
 ];
 const LIBRARIES = [
-  ...[
-    "jest@30.5.2",
-    "ts-jest@29.4.15",
-    "@types/jest@30.0.0",
-    "typescript@6.0.3",
-    "hono@4.13.27",
-    "ioredis@6.0.0",
-  ],
-  ...[
-    "@nestjs/common@12.7.2",
-    "@nestjs/core@12.7.0",
-    "@nestjs/platform-express@12.6.3",
-    "@nestjs/testing@12.6.3",
-  ],
+  "jest@30.5.2",
+  "ts-jest@29.4.15",
+  "@types/jest@30.0.0",
+  "typescript@6.0.3",
+  "hono@4.13.27",
+  "ioredis@6.0.0",
+  "@nestjs/common@12.7.2",
+  "@nestjs/core@12.7.0",
+  "@nestjs/platform-express@12.6.3",
+  "@nestjs/testing@12.6.3",
 ];
 
 const project = mkdtempSync(join(tmpdir(), "tidegate-runtimes-"));

@@ -12,7 +12,10 @@ import { onlyLong } from "../../support/size.ts";
 
 const WORKLOAD: Workload = {
   title: "Small",
-  ...{ keys: 3, zipf: 1, capacity: 40, refillPerSecond: 10 },
+  keys: 3,
+  zipf: 1,
+  capacity: 40,
+  refillPerSecond: 10,
 };
 
 test("the ideal limiter decides all nodes' requests in order of time, each key separately", () => {
@@ -54,8 +57,14 @@ for (const contender of CONTENDERS) {
     skip: onlyLong || withoutRedis,
   }, async () => {
     const result = await runWorkload({
-      ...{ contender, workload: WORKLOAD, nodes: 2, perSecond: 600, durationMs: 1_000 },
-      ...{ warmUpMs: 200, settleMs: 0, seed: 1 },
+      contender,
+      workload: WORKLOAD,
+      nodes: 2,
+      perSecond: 600,
+      durationMs: 1_000,
+      warmUpMs: 200,
+      settleMs: 0,
+      seed: 1,
     });
     const { admitted, ideal, over, redis, bySource, latency } = result;
     assert.equal(result.rejection, undefined);

@@ -44,7 +44,9 @@ test("a row shows its extra columns and its ratio to the comparator", () => {
 
 test("a goal can apply to a column, absolute or relative to another contender", () => {
   const section = {
-    ...{ title: "Some", how: "Somehow.", valuesTitle: "each" },
+    title: "Some",
+    how: "Somehow.",
+    valuesTitle: "each",
     measurements: [row("one", [100], 2, 1_000), row("other", [50], 5, 1_500)],
     goals: [
       { title: "few", contender: "other", column: "commands", atMost: 5 },

@@ -90,8 +90,12 @@ export class EnvoyRun {
     await time.runUntil(startUs + durationUs);
     tell(1);
     return {
-      ...{ name, coordination, ...meter.measured(), unansweredRequests: 0 },
-      ...{ storeCalls: this.#store.calls, keyUpdates: this.#store.keyUpdates },
+      name,
+      coordination,
+      ...meter.measured(),
+      unansweredRequests: 0,
+      storeCalls: this.#store.calls,
+      keyUpdates: this.#store.keyUpdates,
       messages: { sent: 0, sentBytes: 0, arrived: 0, arrivedBytes: 0 },
       messagesPerEnvoySecond: this.#messages / this.#envoys.length / (durationUs / 1e6),
       verdicts: [this.#verdict()],

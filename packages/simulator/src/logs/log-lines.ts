@@ -32,13 +32,28 @@ const FORMATS = [
 
 /** Names of the time and the client's address in JSON, CSV and W3C logs. The first that has a value is read. */
 const TIMES = [
-  ...["StartUTC", "time", "timestamp", "@timestamp", "ts", "start_time"],
-  ...["msec", "time_iso8601", "time_local"],
+  "StartUTC",
+  "time",
+  "timestamp",
+  "@timestamp",
+  "ts",
+  "start_time",
+  "msec",
+  "time_iso8601",
+  "time_local",
 ];
 const ADDRESSES = [
-  ...["address", "request.client_ip", "request.remote_ip", "request.remote_addr", "ClientHost"],
-  ...["client_ip", "remote_addr", "remote_ip", "c-ip"],
-  ...["x_forwarded_for", "downstream_remote_address"],
+  "address",
+  "request.client_ip",
+  "request.remote_ip",
+  "request.remote_addr",
+  "ClientHost",
+  "client_ip",
+  "remote_addr",
+  "remote_ip",
+  "c-ip",
+  "x_forwarded_for",
+  "downstream_remote_address",
 ];
 
 /**

@@ -4,8 +4,14 @@ import { sayFault } from "./fault-marks.ts";
 import type { Report } from "./report.ts";
 
 const COLUMNS = [
-  ...["configuration", "from_seconds", "asked_units", "admitted_units", "ideal_units"],
-  ...["messages", "message_bytes", "faults"],
+  "configuration",
+  "from_seconds",
+  "asked_units",
+  "admitted_units",
+  "ideal_units",
+  "messages",
+  "message_bytes",
+  "faults",
 ];
 
 /**

@@ -45,15 +45,13 @@ async function run(
 test("every scenario of the package is valid and has a description", () => {
   const names = listScenarios();
   assert.deepEqual(names, [
-    ...[
-      "attacker",
-      "envoy-quota",
-      "failover",
-      "gossip-partition",
-      "notifications",
-      "redis-killed",
-      "regions",
-    ],
+    "attacker",
+    "envoy-quota",
+    "failover",
+    "gossip-partition",
+    "notifications",
+    "redis-killed",
+    "regions",
   ]);
   for (const name of names) assert.ok(load(name).name.length > 20);
 });

@@ -281,7 +281,10 @@ test("all problems are reported together", () => {
   assert.deepEqual(
     result.problems.map(({ field }) => field),
     [
-      ...["seed", "nodes.count", "network.loss", "configurations.a.deadline"],
+      "seed",
+      "nodes.count",
+      "network.loss",
+      "configurations.a.deadline",
       "configurations.a.onStoreFailure",
     ],
   );
