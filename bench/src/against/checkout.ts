@@ -1,4 +1,4 @@
-// Finds the library in a checkout of this repository.
+// Finds Tidegate's packages in a checkout of this repository.
 
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
@@ -9,7 +9,7 @@ export const HERE = fileURLToPath(new URL("../../..", import.meta.url));
 
 const SOURCE = "@tidegate/source";
 
-/** The fields of the library's package.json that name its entry points. */
+/** The fields of a package.json that name its entry points. */
 interface Manifest {
   readonly exports: Readonly<Record<string, string | Readonly<Record<string, string>>>>;
 }
@@ -17,18 +17,19 @@ interface Manifest {
 /**
  * Returns the URL of an entry point's source file in a checkout: "." or "./redis". Nothing needs to be installed or
  * built there.
+ * @param folder the package's folder in packages/; by default the library.
  * @throws if the checkout or the entry point does not exist.
  */
-export function doorOf(checkout: string, door: string): string {
-  const library = new URL("packages/tidegate/", pathToFileURL(`${checkout}/`));
+export function doorOf(checkout: string, door: string, folder = "tidegate"): string {
+  const directory = new URL(`packages/${folder}/`, pathToFileURL(`${checkout}/`));
   const { exports } = JSON.parse(
-    readFileSync(new URL("package.json", library), "utf8"),
+    readFileSync(new URL("package.json", directory), "utf8"),
   ) as Manifest;
   const targets = exports[door];
   const source = typeof targets === "object" ? targets[SOURCE] : undefined;
   if (source === undefined)
-    throw new Error(`${checkout} has no entry point "${door}" of its library`);
-  return new URL(source, library).href;
+    throw new Error(`${checkout} has no entry point "${door}" in packages/${folder}`);
+  return new URL(source, directory).href;
 }
 
 /** Returns the commit of a checkout, and whether it has uncommitted changes. */

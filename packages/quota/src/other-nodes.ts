@@ -6,8 +6,8 @@ import { type Claim, COUNTED_MS, emptyClaim } from "./divided-limit.ts";
 /** After this long without a message, the demand of a node no longer counts. Its shares count until they expire. */
 export const SILENT_MS = 1_000;
 
-type Row = [id: string, ...claim: [number, number, number, number, number]];
-type Message = [node: string, sequence: number, rows: Row[]];
+type ClaimRow = [id: string, ...claim: [number, number, number, number, number]];
+type ClaimMessage = [node: string, sequence: number, rows: ClaimRow[]];
 
 interface OtherNode {
   sequence: number;
@@ -55,11 +55,11 @@ export class OtherNodes {
 
   /** Appends this node's claims, and reads all earlier ones. Calls `changed` for each limit with a new claim. */
   async exchange(claims: ReadonlyMap<string, Claim>, changed: (id: string) => void): Promise<void> {
-    const rows = Array.from(claims, ([id, one]): Row => {
+    const rows = Array.from(claims, ([id, one]): ClaimRow => {
       return [id, one.share, one.envoys, one.measured, one.demand, one.waiting];
     });
     this.#sequence += 1;
-    const message: Message = [this.#name, this.#sequence, rows];
+    const message: ClaimMessage = [this.#name, this.#sequence, rows];
     for (let text = JSON.stringify(message); ; text = "") {
       const page = await this.#log(text, this.#position);
       this.#logMs += Math.min(SILENT_MS / 2, this.#now() - this.#readAtMs);
@@ -84,7 +84,7 @@ export class OtherNodes {
     return this.#logMs - seenMs >= SILENT_MS;
   }
 
-  #store([name, sequence, rows]: Message, atMs: number, changed: (id: string) => void): void {
+  #store([name, sequence, rows]: ClaimMessage, atMs: number, changed: (id: string) => void): void {
     const node = this.#nodes.get(name) ?? { sequence: 0, seenMs: 0, claims: new Map() };
     // A message that timed out may reach the log after a newer one.
     if (name === this.#name || sequence <= node.sequence) return;

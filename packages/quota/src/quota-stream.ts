@@ -66,7 +66,7 @@ export interface StreamOwner {
   changed(id: string): void;
 }
 
-interface Bucket extends Member {
+interface ReportedBucket extends Member {
   readonly name: string;
   readonly id: string;
   readonly divided: DividedLimit;
@@ -89,12 +89,12 @@ export class EnvoyStream implements QuotaStream {
   isClosed = false;
   readonly #owner: StreamOwner;
   readonly #link: EnvoyLink;
-  readonly #byName = new Map<string, Bucket>();
+  readonly #byName = new Map<string, ReportedBucket>();
   /** Includes the buckets that have left. */
-  readonly #counted = new Set<Bucket>();
+  readonly #counted = new Set<ReportedBucket>();
   readonly #outbox = new Map<string, Assignment | undefined>();
   /** Buckets with a message after the last request for an acknowledgement. */
-  readonly #unconfirmed = new Set<Bucket>();
+  readonly #unconfirmed = new Set<ReportedBucket>();
   #isConfirming = false;
   #pushedMs = Number.NEGATIVE_INFINITY;
   #isFirst = true;
@@ -193,10 +193,14 @@ export class EnvoyStream implements QuotaStream {
     if (isIdle(bucket, nowMs)) this.#abandon(bucket);
   }
 
-  #add({ bucket: name, key, ...usage }: Usage, seconds: number, nowMs: number): Bucket | undefined {
+  #add(
+    { bucket: name, key, ...usage }: Usage,
+    seconds: number,
+    nowMs: number,
+  ): ReportedBucket | undefined {
     const divided = key && this.#owner.join(key, bytesOf(name));
     if (key === undefined || divided === undefined) return undefined;
-    const bucket: Bucket = {
+    const bucket: ReportedBucket = {
       name,
       id: key.id,
       divided,
@@ -220,7 +224,7 @@ export class EnvoyStream implements QuotaStream {
     return bucket;
   }
 
-  #send(bucket: Bucket, nowMs: number): void {
+  #send(bucket: ReportedBucket, nowMs: number): void {
     // Only a report extends the lifetime, so the share of an Envoy that has vanished ends in time.
     const leftMs = bucket.reportedMs + LIFETIME_MS - nowMs;
     bucket.peakShare = Math.max(bucket.peakShare, bucket.share);
@@ -231,20 +235,20 @@ export class EnvoyStream implements QuotaStream {
   }
 
   /** Envoy deletes the bucket, and reports its next request at once. */
-  #abandon(bucket: Bucket): void {
+  #abandon(bucket: ReportedBucket): void {
     this.#leave(bucket);
     bucket.share = 0;
     this.#outbox.set(bucket.name, undefined);
     this.#unconfirmed.add(bucket);
   }
 
-  #leave(bucket: Bucket): void {
+  #leave(bucket: ReportedBucket): void {
     if (bucket.state !== "left") this.#byName.delete(bucket.name);
     bucket.state = "left";
     this.#owner.changed(bucket.id);
   }
 
-  #delete(bucket: Bucket): void {
+  #delete(bucket: ReportedBucket): void {
     if (!this.#counted.delete(bucket)) return;
     this.#leave(bucket);
     this.#unconfirmed.delete(bucket);
@@ -257,7 +261,7 @@ export class EnvoyStream implements QuotaStream {
 const BLOCKED_IDLE_MS = 600_000;
 
 /** A new bucket starts full. So a bucket is idle only after the time in which it has refilled anyway. */
-function isIdle({ usedMs, divided: { limit } }: Bucket, nowMs: number): boolean {
+function isIdle({ usedMs, divided: { limit } }: ReportedBucket, nowMs: number): boolean {
   const refillMs =
     limit.perSecond === 0 ? BLOCKED_IDLE_MS : (1_000 * limit.capacity) / limit.perSecond;
   return nowMs - usedMs > Math.max(REPORT_MS - 1_000, refillMs);

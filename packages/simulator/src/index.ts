@@ -3,14 +3,14 @@
 export type { OptionProblem as ScenarioProblem } from "tidegate/validation";
 export { type LogFields, readLog } from "./logs/read-log.ts";
 export type {
+  CheckResult,
   ConfigurationReport,
   FaultReport,
   LatencyReport,
   MessageReport,
   Report,
+  StreamReport,
   Timeline,
-  TrafficReport,
-  Verdict,
   WorstSecond,
 } from "./reports/report.ts";
 export { writeCsv } from "./reports/report-csv.ts";
@@ -24,9 +24,9 @@ export type {
   KeysOptions,
   LinkOptions,
   NetworkOptions,
-  NodesOptions,
   ReplayedRequest,
   Scenario,
+  ScenarioNodesOptions,
   TrafficOptions,
 } from "./scenario/scenario.ts";
 export { listScenarios, loadShippedScenario } from "./scenario/shipped-scenarios.ts";
@@ -34,7 +34,7 @@ export { type CheckedScenario, validateScenario } from "./scenario/validate-scen
 export { type Progress, type SimulateOptions, simulate } from "./simulate.ts";
 export {
   type MessageCounts,
-  type Partition,
+  type NetworkPartition,
   SimulatedNetwork,
   type SimulatedNetworkOptions,
 } from "./world/simulated-network.ts";

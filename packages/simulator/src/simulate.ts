@@ -19,7 +19,7 @@ import { SimulatedNetwork } from "./world/simulated-network.ts";
 import { SimulatedNode } from "./world/simulated-node.ts";
 import { SimulatedStore } from "./world/simulated-store.ts";
 import { addTo } from "./world/sums.ts";
-import { createRequests, type Request } from "./world/traffic.ts";
+import { createRequests, type SimulatedRequest } from "./world/traffic.ts";
 import { VirtualTime } from "./world/virtual-time.ts";
 
 /** Progress of a simulation. */
@@ -211,7 +211,7 @@ class Run {
    * Sends a request to its node, or to the next one if that is down or not ready. Returns true if a promise may still
    * have to settle before time goes on.
    */
-  #send(request: Request): boolean {
+  #send(request: SimulatedRequest): boolean {
     this.#meter.arrived(request);
     // If no node is ready, one that is up answers anyway.
     const isAnyReady = this.#nodes.some(({ isDown, isReady }) => !isDown && isReady);

@@ -34,7 +34,7 @@ export interface LimiterOptions<Name extends string = string> {
   /** Decides requests that name no policy or an unknown one. By default, such requests are rejected. */
   readonly defaultPolicy?: NoInfer<Name>;
   /** Keeps the counts: redisStore() shares them with other nodes. Default: the memory of this process. */
-  readonly store?: Store;
+  readonly store?: Store | undefined;
   /** How nodes share a count. Default: "central" with a shared store, otherwise "local". A policy can set its own. */
   readonly coordination?: CoordinationName;
   /**
@@ -67,7 +67,7 @@ export interface LimiterOptions<Name extends string = string> {
    * `onStoreFailure: "local"` divide their limits by it, unless the store has already returned the true number.
    * Rejected without a shared store.
    */
-  readonly expectedNodes?: number;
+  readonly expectedNodes?: number | undefined;
   /**
    * Region of this node, up to 64 characters; default "". It selects the node's part of the limits in policies with
    * `regions`. Nodes gossip more often within a region than between regions.
@@ -77,7 +77,7 @@ export interface LimiterOptions<Name extends string = string> {
    * Made by gossip() from "tidegate/gossip". Policies with coordination "gossip" need it; rejected if there are none.
    * Default: none.
    */
-  readonly gossip?: Gossip;
+  readonly gossip?: Gossip | undefined;
 }
 
 const OPTIONS = [

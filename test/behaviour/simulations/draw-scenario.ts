@@ -12,8 +12,8 @@ import {
 import {
   type ConfigurationOptions,
   type FaultOptions,
-  type NodesOptions,
   type Scenario,
+  type ScenarioNodesOptions,
   type TrafficOptions,
   validateScenario,
 } from "tidegate-simulator";
@@ -88,7 +88,7 @@ function drawAny(seed: number, random: SeededRandom): Scenario {
   return { ...scenario, faults };
 }
 
-function drawNodes(random: SeededRandom): NodesOptions {
+function drawNodes(random: SeededRandom): ScenarioNodesOptions {
   const clockSkewMs = random.pick([0, 0, 5, 3_600_000]);
   if (chance(random) < 0.2) {
     return { regions: { eu: random.between(1, 3), us: random.between(1, 3) }, clockSkewMs };
@@ -96,7 +96,7 @@ function drawNodes(random: SeededRandom): NodesOptions {
   return { count: random.pick([1, 2, 3, 4, 5, 8]), clockSkewMs };
 }
 
-function nodeCount({ count, regions = {} }: NodesOptions): number {
+function nodeCount({ count, regions = {} }: ScenarioNodesOptions): number {
   return count ?? Object.values(regions).reduce((sum, nodes) => sum + nodes, 0);
 }
 
@@ -122,7 +122,7 @@ function drawLimits(random: SeededRandom): Limit[] {
 function drawConfigurations(
   random: SeededRandom,
   limits: readonly Limit[],
-  nodes: NodesOptions,
+  nodes: ScenarioNodesOptions,
 ): Record<string, ConfigurationOptions> {
   const regions = Object.keys(nodes.regions ?? {});
   const isSplit = regions.length > 0 && chance(random) < 0.3;

@@ -2,9 +2,9 @@
 // Requests that the failure policy admits during an outage of the store have no bound and are not counted.
 
 import { type Subject, sayUnits } from "../measure/subject.ts";
-import type { Verdict } from "../reports/report.ts";
+import type { CheckResult } from "../reports/report.ts";
 import { failoversOf } from "../scenario/validate-faults.ts";
-import type { Answer } from "../world/simulated-node.ts";
+import type { DecidedRequest } from "../world/simulated-node.ts";
 import { sum } from "../world/sums.ts";
 import { gossipAllowance } from "./gossip-allowance.ts";
 import { type Admitted, judge, roundedUp } from "./judge.ts";
@@ -38,7 +38,7 @@ export class BoundCheck {
       .map(({ untilUs }) => startUs + untilUs);
   }
 
-  answered({ request, decision, node, decidedUs }: Answer): void {
+  answered({ request, decision, node, decidedUs }: DecidedRequest): void {
     const { key, cost } = request;
     const { coordination } = this.#subject.configuration;
     const askedUs = this.#subject.startUs + request.atUs;
@@ -58,7 +58,7 @@ export class BoundCheck {
     else this.#admitted.push(admitted);
   }
 
-  verdict(totals: Totals): Verdict {
+  verdict(totals: Totals): CheckResult {
     this.#admitted.sort((one, other) => one.atUs - other.atUs);
     switch (this.#subject.configuration.coordination) {
       case "local":
@@ -87,7 +87,7 @@ export class BoundCheck {
   }
 
   /** Each node applies the limits by its own clock. A single node without faults must admit as much as the ideal. */
-  #local({ admittedUnits, idealUnits }: Totals): Verdict {
+  #local({ admittedUnits, idealUnits }: Totals): CheckResult {
     const { nodes, faults, clockSkewMs } = this.#subject.scenario;
     const isAlone = nodes === 1 && faults.length === 0 && clockSkewMs === 0;
     if (isAlone && admittedUnits !== idealUnits) {
@@ -102,7 +102,7 @@ export class BoundCheck {
   }
 
   /** All nodes together stay within the limits, by the store's clock. Units that a failover lost may be used again. */
-  #central(): Verdict {
+  #central(): CheckResult {
     const earlier: Admitted[][] = [];
     let kept = this.#admitted;
     for (const { keptUs, atUs: failedUs } of this.#failovers) {
@@ -118,7 +118,7 @@ export class BoundCheck {
   }
 
   /** Like "central", but nodes can spend a lease until it expires, even if the store has lost its data since. */
-  #hybrid({ lostUnits }: Totals): Verdict {
+  #hybrid({ lostUnits }: Totals): CheckResult {
     const { policy } = this.#subject.configuration;
     return judge(this.#subject, {
       histories: [this.#admitted],
@@ -133,7 +133,7 @@ export class BoundCheck {
   }
 
   /** All nodes together stay within the limits, plus the admissions that have not reached all nodes yet. */
-  #gossip(): Verdict {
+  #gossip(): CheckResult {
     const subject = this.#subject;
     const { limits } = subject.configuration.policy;
     const beyond = limits.map(

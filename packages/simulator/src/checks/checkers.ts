@@ -3,9 +3,9 @@
 
 import type { Units } from "../measure/meter.ts";
 import { type Subject, sayCount, sayUnits } from "../measure/subject.ts";
-import type { Verdict } from "../reports/report.ts";
+import type { CheckResult } from "../reports/report.ts";
 import type { CheckedFault } from "../scenario/validate-faults.ts";
-import type { Answer, SimulatedNode } from "../world/simulated-node.ts";
+import type { DecidedRequest, SimulatedNode } from "../world/simulated-node.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
 import { BoundCheck, type Totals } from "./bound-check.ts";
 import { ConvergenceCheck } from "./convergence-check.ts";
@@ -35,7 +35,7 @@ export class Checkers {
     this.#fairness = new FairnessCheck(subject);
   }
 
-  answered(answer: Answer): void {
+  answered(answer: DecidedRequest): void {
     const { allowed, retryAfterMs } = answer.decision;
     if (!allowed && retryAfterMs === 0) this.#denialsWithoutWait += 1;
     this.#bound.answered(answer);
@@ -59,7 +59,7 @@ export class Checkers {
     nodes: readonly SimulatedNode[],
     totals: Totals,
     remaining: (key: string) => number,
-  ): Verdict[] {
+  ): CheckResult[] {
     const up = nodes.filter((node) => this.#isUp(node));
     const verdicts = [
       this.#bound.verdict(totals),
@@ -72,7 +72,10 @@ export class Checkers {
   }
 
   /** Checks that idle nodes hold no leases and no keys, and that leased units are back in the store. */
-  #memory(up: readonly SimulatedNode[], remaining: (key: string) => number): Verdict | undefined {
+  #memory(
+    up: readonly SimulatedNode[],
+    remaining: (key: string) => number,
+  ): CheckResult | undefined {
     if (this.idleUs === 0) return undefined;
     const units = up.reduce((sum, node) => sum + node.unitsHeld(), 0);
     const keys = up.reduce((sum, node) => sum + (node.gossip()?.keys ?? 0), 0);
@@ -103,7 +106,7 @@ export class Checkers {
   }
 
   /** Checks that every request was answered, every denial has a retry time, and every closed limiter has ended. */
-  #answers(up: readonly SimulatedNode[]): Verdict {
+  #answers(up: readonly SimulatedNode[]): CheckResult {
     const pending = up.reduce((sum, node) => sum + node.pending, 0);
     const closing = up.reduce((sum, node) => sum + node.closing, 0);
     const denials = this.#denialsWithoutWait;

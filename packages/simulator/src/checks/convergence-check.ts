@@ -3,7 +3,7 @@
 
 import type { Units } from "../measure/meter.ts";
 import type { Subject } from "../measure/subject.ts";
-import type { Verdict } from "../reports/report.ts";
+import type { CheckResult } from "../reports/report.ts";
 import type { CheckedFault } from "../scenario/validate-faults.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
 
@@ -18,7 +18,7 @@ const LEAST_UNITS = 1_500;
 const LEAST_UNITS_OF_NODE = 10;
 
 /** A measured time after a partition, with the totals at its start and end. */
-interface Span {
+interface RecoverySpan {
   readonly fault: CheckedFault;
   readonly fromUs: number;
   readonly untilUs: number;
@@ -27,7 +27,7 @@ interface Span {
 }
 
 export class ConvergenceCheck {
-  readonly #spans: readonly Span[];
+  readonly #spans: readonly RecoverySpan[];
 
   /** @param count returns the units requested and admitted so far. */
   constructor(subject: Subject, time: VirtualTime, count: () => Units) {
@@ -43,8 +43,8 @@ export class ConvergenceCheck {
   }
 
   /** Returns undefined if there was no partition, too little traffic after it, or no guarantee for these limits. */
-  verdict(): Verdict | undefined {
-    let verdict: Verdict | undefined;
+  verdict(): CheckResult | undefined {
+    let verdict: CheckResult | undefined;
     for (const { before, after, fault, fromUs, untilUs } of this.#spans) {
       if (before === undefined || after === undefined) continue;
       const ideal = after.idealUnits - before.idealUnits;
@@ -55,7 +55,7 @@ export class ConvergenceCheck {
       const held = Math.abs(ratio - 1) <= TOLERANCE;
       const when = `${sayS(fromUs)} s to ${sayS(untilUs)} s, after the partition ended at ${sayS(fault.untilUs)} s`;
       const detail = `admitted ${ratio.toFixed(4)} of the ideal from ${when}`;
-      const found: Verdict = { check: "convergence", held, detail };
+      const found: CheckResult = { check: "convergence", held, detail };
       if (!held) return { ...found, atMs: fromUs / 1_000 };
       verdict ??= found;
     }
@@ -64,7 +64,7 @@ export class ConvergenceCheck {
 }
 
 /** Returns the times after partitions that have no other faults. */
-function spansOf({ scenario, configuration }: Subject): Span[] {
+function spansOf({ scenario, configuration }: Subject): RecoverySpan[] {
   const { gossip, policy } = configuration;
   if (gossip === undefined) return [];
   const { faults, durationUs, regions } = scenario;
@@ -76,7 +76,7 @@ function spansOf({ scenario, configuration }: Subject): Span[] {
   });
   if (!isPromised) return [];
   const repaidUs = Math.max(...policy.limits.map(({ windowUs }) => windowUs));
-  return faults.flatMap((fault): Span[] => {
+  return faults.flatMap((fault): RecoverySpan[] => {
     if (!("partition" in fault) || fault.untilUs >= durationUs) return [];
     const fromUs = fault.untilUs + ROUNDS * roundUs + repaidUs;
     const untilUs = fromUs + Math.max(MEASURED_ROUNDS * roundUs, 2_000_000);

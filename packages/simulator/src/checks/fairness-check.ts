@@ -2,8 +2,8 @@
 // share of each node. Source: Jain, Chiu, Hawe, "A quantitative measure of fairness" (1984).
 
 import type { Subject } from "../measure/subject.ts";
-import type { Verdict } from "../reports/report.ts";
-import type { Answer } from "../world/simulated-node.ts";
+import type { CheckResult } from "../reports/report.ts";
+import type { DecidedRequest } from "../world/simulated-node.ts";
 import { sum } from "../world/sums.ts";
 
 /** Lowest index that passes. 1 means equal shares; 1 / n means that one of n nodes gets everything. */
@@ -28,13 +28,13 @@ export class FairnessCheck {
     this.#admitted = zeros();
   }
 
-  answered({ request, decision, node }: Answer): void {
+  answered({ request, decision, node }: DecidedRequest): void {
     this.#asked[node.index]! += request.cost;
     if (decision.allowed) this.#admitted[node.index]! += request.cost;
   }
 
   /** Returns undefined if the nodes do not have equal traffic, or if the limits hardly deny anything. */
-  verdict(): Verdict | undefined {
+  verdict(): CheckResult | undefined {
     const asked = this.#asked;
     const admitted = this.#admitted;
     const all = sum(asked);

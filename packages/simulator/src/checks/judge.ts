@@ -2,12 +2,12 @@
 
 import type { Limit } from "tidegate/internal";
 import { type Subject, sayCount, sayUnits } from "../measure/subject.ts";
-import type { Verdict } from "../reports/report.ts";
+import type { CheckResult } from "../reports/report.ts";
 import { sum } from "../world/sums.ts";
-import { type Admission, type Allowance, excessOf } from "./limit-account.ts";
+import { type AdmittedRequest, type Allowance, excessOf } from "./limit-account.ts";
 
 /** An admitted request. */
-export interface Admitted extends Admission {
+export interface Admitted extends AdmittedRequest {
   readonly key: string;
   /** Each group has the whole limit of a key to itself. For example, with coordination "local" every node is one. */
   readonly group: string;
@@ -34,13 +34,13 @@ export function roundedUp({ configuration }: Subject, { limit }: Limit): number 
 }
 
 /** Checks that all admissions are within the limits plus the allowances. Reports the largest breach. */
-export function judge({ configuration, startUs }: Subject, bound: Bound): Verdict {
+export function judge({ configuration, startUs }: Subject, bound: Bound): CheckResult {
   const { limits, limitNames } = configuration.policy;
   const accounts = bound.histories.flatMap((history) => [
     ...Map.groupBy(history, ({ group, key }) => `${group} ${key}`),
   ]);
   const keys = sayCount(new Map(accounts).size, "key");
-  let verdict: Verdict = { check: "bound", held: true, detail: `${keys} within the limits` };
+  let verdict: CheckResult = { check: "bound", held: true, detail: `${keys} within the limits` };
   let worstUnits = 0;
   for (const [, admissions] of accounts) {
     const { key } = admissions[0]!;

@@ -3,7 +3,7 @@
 import type { Policy } from "tidegate";
 import type { Limit } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
-import { type Admission, unitsInUse } from "./limit-account.ts";
+import { type AdmittedRequest, unitsInUse } from "./limit-account.ts";
 
 /** Returns the time until a lease expires. */
 export function leaseUs({ syncIntervalMs }: Policy): number {
@@ -20,7 +20,7 @@ export function overshoot({ maxOvershoot }: Policy, { limit }: Limit): number {
 /** Returns the units of a key that must remain in the store when no node holds a lease. */
 export function leastRemaining(
   { scenario, configuration: { policy } }: Subject,
-  admissions: readonly Admission[],
+  admissions: readonly AdmittedRequest[],
   nowUs: number,
 ): number {
   const remaining = policy.limits.map((limit) => {

@@ -3,7 +3,7 @@
 
 import type { Limit } from "tidegate/internal";
 
-export interface Admission {
+export interface AdmittedRequest {
   /** Time on the clock that the limit uses, such as the store's. */
   readonly atUs: number;
   readonly cost: number;
@@ -30,7 +30,7 @@ export interface Excess {
 /** Returns the largest excess over a limit and its allowance, or 0 units. Admissions must be in order of time. */
 export function excessOf(
   limit: Limit,
-  admissions: readonly Admission[],
+  admissions: readonly AdmittedRequest[],
   allowance: Allowance,
 ): Excess {
   let units = 0;
@@ -48,14 +48,22 @@ export function excessOf(
 }
 
 /** Returns the units in use at `atUs`, after all admissions. Admissions must be in order of time. */
-export function unitsInUse(limit: Limit, admissions: readonly Admission[], atUs: number): number {
+export function unitsInUse(
+  limit: Limit,
+  admissions: readonly AdmittedRequest[],
+  atUs: number,
+): number {
   const used = usedOf(limit, admissions[0]?.atUs ?? 0, 0);
   for (const admission of admissions) used(admission);
   return used({ atUs, cost: 0, trueUs: atUs });
 }
 
 /** Creates a function that takes admissions in order of time and returns the units in use after each. */
-function usedOf(limit: Limit, startUs: number, holdUs: number): (admission: Admission) => number {
+function usedOf(
+  limit: Limit,
+  startUs: number,
+  holdUs: number,
+): (admission: AdmittedRequest) => number {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
@@ -81,7 +89,7 @@ function usedOf(limit: Limit, startUs: number, holdUs: number): (admission: Admi
 function bucketUse(unitUs: number, startUs: number, holdUs: number) {
   let total = 0;
   let backUs = 0;
-  return ({ atUs, cost }: Admission) => {
+  return ({ atUs, cost }: AdmittedRequest) => {
     // Count from the start: microseconds since 1970 are too large for a number to keep their fractions.
     const nowUs = atUs - startUs;
     total += cost;
@@ -94,7 +102,7 @@ function bucketUse(unitUs: number, startUs: number, holdUs: number) {
 function windowUse(windowOf: (atUs: number) => number) {
   let window = Number.NaN;
   let count = 0;
-  return ({ atUs, cost }: Admission) => {
+  return ({ atUs, cost }: AdmittedRequest) => {
     const now = windowOf(atUs);
     count = now === window ? count + cost : cost;
     window = now;
@@ -106,7 +114,7 @@ function slidingUse(windowUs: number) {
   let window = Number.NaN;
   let count = 0;
   let before = 0;
-  return ({ atUs, cost }: Admission) => {
+  return ({ atUs, cost }: AdmittedRequest) => {
     const now = Math.floor(atUs / windowUs);
     if (now !== window) {
       before = now === window + 1 ? count : 0;
@@ -120,10 +128,10 @@ function slidingUse(windowUs: number) {
 }
 
 function logUse(windowUs: number) {
-  const entries: Admission[] = [];
+  const entries: AdmittedRequest[] = [];
   let first = 0;
   let count = 0;
-  return (admission: Admission) => {
+  return (admission: AdmittedRequest) => {
     entries.push(admission);
     count += admission.cost;
     for (; entries[first]!.atUs <= admission.atUs - windowUs; first += 1) {

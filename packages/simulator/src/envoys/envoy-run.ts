@@ -9,7 +9,7 @@ import {
 } from "tidegate-quota";
 import { Meter } from "../measure/meter.ts";
 import type { Subject } from "../measure/subject.ts";
-import type { ConfigurationReport, Verdict } from "../reports/report.ts";
+import type { CheckResult, ConfigurationReport } from "../reports/report.ts";
 import { POLICY } from "../scenario/validate-configurations.ts";
 import { failoversOf } from "../scenario/validate-faults.ts";
 import { planFaults } from "../world/fault-plan.ts";
@@ -136,7 +136,7 @@ export class EnvoyRun {
     this.#mostAssigned = Math.max(this.#mostAssigned, sum);
   }
 
-  #verdict(): Verdict {
+  #verdict(): CheckResult {
     const most = this.#mostAssigned / this.#limit.perSecond || 0;
     const detail = `when a share grew, all shares of its key were at most ${most.toFixed(3)} × the limit`;
     return { check: "bound", held: most <= 1 + 1e-9, detail };

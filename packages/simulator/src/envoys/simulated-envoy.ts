@@ -12,7 +12,7 @@ export interface EnvoyConnection {
   close(): void;
 }
 
-interface Bucket {
+interface EnvoyBucket {
   allowed: number;
   denied: number;
   reportedUs: number;
@@ -26,7 +26,7 @@ export class SimulatedEnvoy {
   isStopped = false;
   readonly #time: VirtualTime;
   readonly #connect: () => EnvoyConnection | undefined;
-  readonly #buckets = new Map<string, Bucket>();
+  readonly #buckets = new Map<string, EnvoyBucket>();
   #connection: EnvoyConnection | undefined;
   #isStarted = false;
 
@@ -88,7 +88,7 @@ export class SimulatedEnvoy {
     this.#connection?.close();
   }
 
-  #refill(bucket: Bucket): number {
+  #refill(bucket: EnvoyBucket): number {
     const { capacity, perSecond } = bucket.assignment!;
     const { nowUs } = this.#time;
     bucket.tokens = Math.min(

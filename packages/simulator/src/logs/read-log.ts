@@ -33,7 +33,7 @@ const MAX_UNREADABLE = 0.01;
 const LINE_FEED = 10;
 const MAX_KEY = 65_536;
 
-type Entry = Required<ReplayedRequest>;
+type LoggedRequest = Required<ReplayedRequest>;
 
 /** Reads a log, plain or packed with gzip. If it is rejected, `wrong` is the reason, such as "has no requests". */
 export function readLog(
@@ -45,7 +45,7 @@ export function readLog(
     return { wrong: `must be a text of at most ${MAX_LOG_BYTES} bytes, or a gzip file of one` };
   }
   const readLine = createLineReader(fields.time);
-  const entries: Entry[] = [];
+  const entries: LoggedRequest[] = [];
   let lines = 0;
   let unreadable = 0;
   let firstUnreadable: string | undefined;
@@ -97,7 +97,10 @@ function* linesOf(
 }
 
 /** Returns the request in a line, or a description of the problem. */
-function entryOf(read: LineFields, { time = "time", key, cost }: LogFields): Entry | string {
+function entryOf(
+  read: LineFields,
+  { time = "time", key, cost }: LogFields,
+): LoggedRequest | string {
   const atMs = parseInstant(read(time));
   if (atMs === undefined)
     return `has no time in ${show(time)} ${INSTANTS}, got ${show(read(time))}`;
@@ -123,7 +126,7 @@ function entryOf(read: LineFields, { time = "time", key, cost }: LogFields): Ent
  * Sorts the requests and makes their times relative to the first. If all times are whole seconds, the requests of a
  * second are spread evenly over it. Otherwise they would all arrive at once.
  */
-function relative(entries: Entry[]): ReplayedRequest[] {
+function relative(entries: LoggedRequest[]): ReplayedRequest[] {
   entries.sort((one, other) => one.atMs - other.atMs);
   const firstMs = entries[0]!.atMs;
   if (entries.some(({ atMs }) => atMs % 1_000 !== 0)) {

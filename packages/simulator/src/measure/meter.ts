@@ -5,19 +5,19 @@ import type { Decision, Source } from "tidegate";
 import { memoryStore } from "tidegate";
 import type {
   ConfigurationReport,
+  StreamReport,
   Timeline,
-  TrafficReport,
   WorstSecond,
 } from "../reports/report.ts";
 import { createSeededRandom } from "../world/seeded-random.ts";
 import { addTo, sum } from "../world/sums.ts";
-import type { Request } from "../world/traffic.ts";
+import type { SimulatedRequest } from "../world/traffic.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
 import { LatencyHistogram } from "./latency-histogram.ts";
 import type { Subject } from "./subject.ts";
 
 /** Units of one key since the start. */
-interface KeyCount {
+interface KeyUnits {
   /** Admitted by the ideal. */
   ideal: number;
   /** Admitted by the configuration. */
@@ -36,7 +36,7 @@ export type Measured = Omit<
 >;
 
 /** Units requested, admitted, and admitted by the ideal. */
-export type Units = Omit<TrafficReport, "name">;
+export type Units = Omit<StreamReport, "name">;
 
 /** Interval lengths for the timeline. The shortest that gives at most `MAX_INTERVALS` intervals is used. */
 const INTERVALS_MS = [100, 200, 500, 1_000, 2_000, 5_000, 10_000, 20_000, 60_000];
@@ -47,7 +47,7 @@ export class Meter {
   readonly #subject: Subject;
   readonly #time: VirtualTime;
   readonly #ideal;
-  readonly #keys = new Map<string, KeyCount>();
+  readonly #keys = new Map<string, KeyUnits>();
   readonly #latency = new LatencyHistogram();
   readonly #sources = new Map<Source, number>();
   readonly #traffic: { name: string; units: number; admittedUnits: number; idealUnits: number }[];
@@ -75,7 +75,7 @@ export class Meter {
   }
 
   /** Counts a new request, and decides it in the ideal limiter. */
-  arrived({ atUs, key, cost, stream }: Request): void {
+  arrived({ atUs, key, cost, stream }: SimulatedRequest): void {
     const count = this.#countOf(key);
     const traffic = this.#traffic[stream]!;
     const { allowed } = this.#ideal.decide(this.#subject.configuration.policy, key, cost, true);
@@ -92,7 +92,7 @@ export class Meter {
 
   /** Counts the decision on a request. */
   answered(
-    { atUs, key, cost, stream }: Request,
+    { atUs, key, cost, stream }: SimulatedRequest,
     { allowed, source }: Pick<Decision, "allowed" | "source">,
   ): void {
     const nowUs = this.#time.nowUs - this.#subject.startUs;
@@ -112,7 +112,7 @@ export class Meter {
   }
 
   /** Counts a request that will never be answered. */
-  lost({ key, cost }: Request): void {
+  lost({ key, cost }: SimulatedRequest): void {
     this.#lost += 1;
     this.#countOf(key).waiting -= cost;
   }
@@ -159,7 +159,7 @@ export class Meter {
     };
   }
 
-  #countOf(key: string): KeyCount {
+  #countOf(key: string): KeyUnits {
     let count = this.#keys.get(key);
     if (count === undefined) {
       count = { ideal: 0, admitted: 0, waiting: 0, missed: 0 };

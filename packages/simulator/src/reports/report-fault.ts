@@ -1,7 +1,7 @@
 // Converts a checked fault to its form in the report.
 
 import type { CheckedFault } from "../scenario/validate-faults.ts";
-import type { Partition } from "../world/simulated-network.ts";
+import type { NetworkPartition } from "../world/simulated-network.ts";
 import type { FaultReport } from "./report.ts";
 
 /** Returns the report of a fault. A fault that outlasts the traffic ends with it. */
@@ -25,10 +25,10 @@ function ownOf(fault: CheckedFault): Partial<FaultReport> {
 }
 
 /** Lists the nodes of each side, counted from 1. */
-function sidesOf({ sideOf, storeSide, lost }: Partition): Partial<FaultReport> {
+function sidesOf({ sideOf, storeSide, lost }: NetworkPartition): Partial<FaultReport> {
   const count = Math.max(...sideOf.map((side = -1) => side)) + 1;
   const sides = Array.from({ length: count }, (_, index) => {
     return sideOf.flatMap((side, node) => (side === index ? node + 1 : []));
   });
-  return { sides, lost, ...(storeSide === undefined ? {} : { storeSide: storeSide + 1 }) };
+  return storeSide === undefined ? { sides, lost } : { sides, lost, storeSide: storeSide + 1 };
 }

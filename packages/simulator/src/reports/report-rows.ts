@@ -1,9 +1,9 @@
 // The rows of a report's table, for the terminal and the HTML page.
 
-import type { ConfigurationReport, Report, Verdict } from "./report.ts";
+import type { CheckResult, ConfigurationReport, Report } from "./report.ts";
 
 /** A row of the table, with one value for each configuration. */
-export interface Row {
+export interface ReportRow {
   readonly label: string;
   readonly values: readonly string[];
   /** Explanation of the label; only the HTML page shows it. */
@@ -72,8 +72,8 @@ const LATENCIES: readonly Figure[] = [
 ];
 
 /** Returns the rows of a report. Rows that do not apply to it are left out. */
-export function createRows({ configurations, nodes, durationMs }: Report): Row[] {
-  const row = ([label, meaning, say]: Figure): Row => {
+export function createRows({ configurations, nodes, durationMs }: Report): ReportRow[] {
+  const row = ([label, meaning, say]: Figure): ReportRow => {
     return { label, meaning, values: configurations.map(say) };
   };
   const gossip = configurations.some(({ messages }) => messages.sent > 0);
@@ -135,7 +135,7 @@ export function createRows({ configurations, nodes, durationMs }: Report): Row[]
   ];
 }
 
-const CHECKS: readonly (readonly [Verdict["check"], meaning: string])[] = [
+const CHECKS: readonly (readonly [CheckResult["check"], meaning: string])[] = [
   ["bound", "the admitted units stay within the bound of the coordination"],
   ["convergence", "soon after a partition, the nodes admit as much as the ideal"],
   ["fairness", "nodes with equal traffic admit equal shares"],
@@ -154,7 +154,7 @@ function verdictFigures(configurations: readonly ConfigurationReport[]): Figure[
   });
 }
 
-function sayVerdict(verdict: Verdict | undefined): string {
+function sayVerdict(verdict: CheckResult | undefined): string {
   if (verdict === undefined) return "–";
   if (verdict.held) return "held";
   return `FAILED${verdict.atMs === undefined ? "" : ` at ${verdict.atMs / 1_000} s`}`;

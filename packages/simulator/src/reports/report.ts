@@ -76,14 +76,14 @@ export interface ConfigurationReport {
   readonly latencyMs: LatencyReport;
   /** Number of decisions by source. */
   readonly sources: Readonly<Partial<Record<Source, number>>>;
-  readonly traffic: readonly TrafficReport[];
+  readonly traffic: readonly StreamReport[];
   readonly timeline: Timeline;
   /** Results of the checks on the coordination's guarantees. */
-  readonly verdicts: readonly Verdict[];
+  readonly verdicts: readonly CheckResult[];
 }
 
 /** The result of one check. */
-export interface Verdict {
+export interface CheckResult {
   /**
    * - "bound": no key exceeds its limits by more than the coordination allows.
    * - "convergence": soon after a partition, gossip admits as much as the ideal again.
@@ -121,7 +121,7 @@ export interface LatencyReport {
 }
 
 /** The results of one stream of requests. */
-export interface TrafficReport {
+export interface StreamReport {
   readonly name: string;
   readonly units: number;
   readonly admittedUnits: number;

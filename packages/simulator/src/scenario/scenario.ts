@@ -12,7 +12,7 @@ export interface Scenario {
   /** Length of the traffic, at most 1 hour. */
   readonly duration: string | number;
   /** The nodes that receive the requests. */
-  readonly nodes: NodesOptions;
+  readonly nodes: ScenarioNodesOptions;
   /** Latency and loss between the nodes and the store. */
   readonly network?: NetworkOptions;
   /** 1 to 16 streams of requests. Every configuration receives the same requests. */
@@ -24,7 +24,7 @@ export interface Scenario {
 }
 
 /** The nodes, each with a limiter of its own. */
-export interface NodesOptions {
+export interface ScenarioNodesOptions {
   /** Number of nodes, 1 to 200. Optional if `regions` is set. */
   readonly count?: number;
   /** Number of nodes in each region, such as { eu: 3, us: 2 }. The store is in the first region. */

@@ -1,7 +1,7 @@
 // Checks the faults of a scenario. Two faults of one kind must not overlap on a node: only one could apply.
 
 import type { OptionReader } from "tidegate/validation";
-import type { Cut, Partition } from "../world/simulated-network.ts";
+import type { Cut, NetworkPartition } from "../world/simulated-network.ts";
 import type { FaultOptions, FaultTime, NetworkOptions } from "./scenario.ts";
 import { NETWORK_OPTIONS, validateNetworkOptions } from "./validate-network.ts";
 import type { CheckedNodes } from "./validate-nodes.ts";
@@ -29,7 +29,7 @@ export type CheckedFault = CheckedTime &
     | Omit<StoreFault, keyof CheckedTime>
     | { readonly fault: "crash" | "pause" | "restart" | "reload" }
     | { readonly fault: "partition"; readonly lost: Cut }
-    | { readonly fault: "partition"; readonly partition: Partition }
+    | { readonly fault: "partition"; readonly partition: NetworkPartition }
     | { readonly fault: "network"; readonly network: NetworkOptions }
     | { readonly fault: "clock-step"; readonly stepMs: number }
   );

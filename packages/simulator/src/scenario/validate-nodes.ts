@@ -1,7 +1,7 @@
 // Checks the nodes of a scenario and assigns each to its region.
 
 import type { OptionReader } from "tidegate/validation";
-import type { NodesOptions } from "./scenario.ts";
+import type { ScenarioNodesOptions } from "./scenario.ts";
 
 export interface CheckedNodes {
   /** Number of nodes; Infinity if the options are invalid. */
@@ -15,7 +15,7 @@ const MAX_NODES = 200;
 const MAX_REGIONS = 16;
 const DAY_MS = 86_400_000;
 
-export function validateNodes(reader: OptionReader, options: NodesOptions): CheckedNodes {
+export function validateNodes(reader: OptionReader, options: ScenarioNodesOptions): CheckedNodes {
   const unknown = { nodes: Number.POSITIVE_INFINITY, regions: [], clockSkewMs: 0 };
   if (!reader.isObject("nodes", options, ["count", "regions", "clockSkewMs"])) return unknown;
   const skewBounds = { least: 0, most: DAY_MS };
@@ -27,7 +27,10 @@ export function validateNodes(reader: OptionReader, options: NodesOptions): Chec
 }
 
 /** Returns the region of each node. */
-function assignRegions(reader: OptionReader, { count, regions }: NodesOptions): readonly string[] {
+function assignRegions(
+  reader: OptionReader,
+  { count, regions }: ScenarioNodesOptions,
+): readonly string[] {
   if (regions === undefined) {
     const bounds = { least: 1, most: MAX_NODES, whole: true };
     return new Array<string>(reader.number("nodes.count", count, undefined, bounds)).fill("");
@@ -47,7 +50,7 @@ function assignRegions(reader: OptionReader, { count, regions }: NodesOptions): 
 
 function validateRegions(
   reader: OptionReader,
-  regions: NonNullable<NodesOptions["regions"]>,
+  regions: NonNullable<ScenarioNodesOptions["regions"]>,
 ): readonly string[] {
   const field = "nodes.regions";
   const isMap = typeof regions === "object" && regions !== null && !Array.isArray(regions);

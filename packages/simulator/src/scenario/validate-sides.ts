@@ -1,7 +1,7 @@
 // Checks a partition between groups of nodes.
 
 import type { OptionReader } from "tidegate/validation";
-import type { Partition } from "../world/simulated-network.ts";
+import type { NetworkPartition } from "../world/simulated-network.ts";
 import type { FaultOptions } from "./scenario.ts";
 import type { CheckedNodes } from "./validate-nodes.ts";
 
@@ -16,7 +16,7 @@ export function validateSides(
   field: string,
   { sides, lost, store }: SidesOptions,
   surroundings: Nodes,
-): { readonly nodes: readonly number[]; readonly partition: Partition } {
+): { readonly nodes: readonly number[]; readonly partition: NetworkPartition } {
   const lists = Array.isArray(sides) ? sides.map((side) => nodesOf(side, surroundings)) : [];
   const listed = lists.flatMap((nodes) => nodes ?? []);
   const isRight =
@@ -28,7 +28,7 @@ export function validateSides(
   }
   const bounds = { least: 1, most: Math.max(lists.length, 1), whole: true };
   const storeSide = reader.number(`${field}.store`, store, 0, bounds);
-  const partition: Partition = {
+  const partition: NetworkPartition = {
     sideOf: surroundings.regions.map((_, node) => {
       const side = lists.findIndex((nodes) => nodes?.includes(node));
       return side === -1 ? undefined : side;

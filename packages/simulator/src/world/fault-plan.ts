@@ -7,7 +7,7 @@ import type { SimulatedNode } from "./simulated-node.ts";
 import type { Return, SimulatedStore } from "./simulated-store.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
-type Node = Pick<
+type FaultyNode = Pick<
   SimulatedNode,
   "crash" | "restart" | "pause" | "resume" | "redeploy" | "reload" | "step"
 >;
@@ -18,7 +18,7 @@ export interface Victims {
   readonly network: SimulatedNetwork;
   /** One store, or one for each region. */
   readonly stores: readonly SimulatedStore[];
-  readonly nodes: readonly Node[];
+  readonly nodes: readonly FaultyNode[];
 }
 
 /** Schedules all faults. `startUs` is the start of the traffic. */
@@ -41,7 +41,7 @@ interface Effect {
 }
 
 function effectOf(fault: CheckedFault, { network, stores, nodes }: Victims): Effect {
-  const all = (action: (node: Node) => void) => () => {
+  const all = (action: (node: FaultyNode) => void) => () => {
     for (const index of fault.nodes) action(nodes[index]!);
   };
   switch (fault.fault) {

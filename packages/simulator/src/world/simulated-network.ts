@@ -16,7 +16,7 @@ import type { VirtualTime } from "./virtual-time.ts";
 export type Cut = "both" | "questions" | "answers";
 
 /** A partition: messages between nodes on different sides are lost. */
-export interface Partition {
+export interface NetworkPartition {
   /** Side of each node, from 0; undefined if the node reaches all sides. */
   readonly sideOf: readonly (number | undefined)[];
   /** Side of the store, from 0; undefined if all nodes reach it. */
@@ -46,7 +46,7 @@ export interface SimulatedNetworkOptions extends NetworkOptions {
 }
 
 /** Handles a message that arrives at a node. */
-export type Receiver = (message: Uint8Array) => void;
+export type MessageReceiver = (message: Uint8Array) => void;
 
 /** A network in virtual time. Nodes are numbered from 0. */
 export class SimulatedNetwork {
@@ -54,7 +54,7 @@ export class SimulatedNetwork {
   options: CheckedNetwork;
   /** Nodes that are currently cut off from the store. */
   readonly cuts = new Map<number, Cut>();
-  readonly partitions = new Set<Partition>();
+  readonly partitions = new Set<NetworkPartition>();
   readonly messages: MessageCounts = { sent: 0, sentBytes: 0, arrived: 0, arrivedBytes: 0 };
   /** Called with the size of each message that a node sends to another. */
   sent: (bytes: number) => void = () => {};
@@ -62,7 +62,10 @@ export class SimulatedNetwork {
   readonly #regions: readonly string[];
   readonly #toStore: Random;
   readonly #toPeers: Random;
-  readonly #receivers = new Map<string, { readonly node: number; readonly receive: Receiver }>();
+  readonly #receivers = new Map<
+    string,
+    { readonly node: number; readonly receive: MessageReceiver }
+  >();
 
   constructor({ time, seed = 1, regions = [], ...options }: SimulatedNetworkOptions) {
     this.options = completeNetwork(DEFAULT_NETWORK, options);
@@ -89,12 +92,12 @@ export class SimulatedNetwork {
   }
 
   /** Registers the receiver for an address. Replaces the previous one. */
-  join(address: string, node: number, receive: Receiver): void {
+  join(address: string, node: number, receive: MessageReceiver): void {
     this.#receivers.set(address, { node, receive });
   }
 
   /** Removes the receiver, unless another has replaced it. */
-  leave(address: string, receive: Receiver): void {
+  leave(address: string, receive: MessageReceiver): void {
     if (this.#receivers.get(address)?.receive === receive) this.#receivers.delete(address);
   }
 
@@ -152,7 +155,9 @@ export class SimulatedNetwork {
   }
 
   #divides(
-    sidesIn: (partition: Partition) => readonly [from: number | undefined, to: number | undefined],
+    sidesIn: (
+      partition: NetworkPartition,
+    ) => readonly [from: number | undefined, to: number | undefined],
   ): boolean {
     for (const partition of this.partitions) {
       const [from, to] = sidesIn(partition);

@@ -7,12 +7,12 @@ import { type CheckedConfiguration, POLICY } from "../scenario/validate-configur
 import { type ConnectedStore, connect, type SimulatedStore } from "./simulated-store.ts";
 import { SimulatedTransport } from "./simulated-transport.ts";
 import { addTo, sum } from "./sums.ts";
-import type { Request } from "./traffic.ts";
+import type { SimulatedRequest } from "./traffic.ts";
 import { createLoop } from "./virtual-time.ts";
 
 /** A request with its decision. */
-export interface Answer {
-  readonly request: Request;
+export interface DecidedRequest {
+  readonly request: SimulatedRequest;
   readonly decision: Decision;
   readonly node: SimulatedNode;
   /** Time of the decision. If the store decided, this is the time at the store, before the answer travelled back. */
@@ -21,8 +21,8 @@ export interface Answer {
 
 /** Receives the results of requests. */
 export interface Witness {
-  answered(answer: Answer): void;
-  lost(request: Request): void;
+  answered(answer: DecidedRequest): void;
+  lost(request: SimulatedRequest): void;
   /** A limiter ended that had admitted units from leases before the store debited them. */
   undebited(key: string, units: number): void;
 }
@@ -52,7 +52,7 @@ export class SimulatedNode {
   /** True if a check has started whose promise may have to settle before time goes on. */
   isUnsettled = false;
   readonly #options: NodeOptions;
-  readonly #pending = new Set<Request>();
+  readonly #pending = new Set<SimulatedRequest>();
   #limiter: Limiter;
   #connection: ConnectedStore | undefined;
   #transport: SimulatedTransport | undefined;
@@ -109,7 +109,7 @@ export class SimulatedNode {
   }
 
   /** Checks a request. A paused node does so when the pause ends. */
-  ask(request: Request): void {
+  ask(request: SimulatedRequest): void {
     this.#pending.add(request);
     const life = this.#life;
     this.#run(life, () => this.#check(life, request));
@@ -173,7 +173,7 @@ export class SimulatedNode {
     this.#skewUs += stepUs;
   }
 
-  #check(life: number, request: Request): void {
+  #check(life: number, request: SimulatedRequest): void {
     const { cost, key } = request;
     const connection = this.#connection;
     this.#answer = undefined;
@@ -192,7 +192,7 @@ export class SimulatedNode {
   }
 
   #answered(
-    request: Request,
+    request: SimulatedRequest,
     decision: Decision,
     decidedUs: number,
     connection: ConnectedStore | undefined,
@@ -234,8 +234,9 @@ export class SimulatedNode {
     return createLimiter({
       policies: { [POLICY]: policy },
       region,
-      ...(this.#connection && { store: this.#connection, expectedNodes: sharing }),
-      ...(transport && { gossip: gossip({ ...configuration.gossip!.options, transport }) }),
+      store: this.#connection,
+      expectedNodes: isShared ? sharing : undefined,
+      gossip: transport && gossip({ ...configuration.gossip!.options, transport }),
       clock: {
         now: () => this.clockUs,
         steady: () => time.nowUs,

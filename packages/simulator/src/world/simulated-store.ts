@@ -5,7 +5,7 @@ import type { Command, Decision, Outcome, Part, Policy, Store } from "tidegate";
 import { TidegateError } from "tidegate";
 import { shareStore } from "tidegate/internal";
 import type { SimulatedNetwork } from "./simulated-network.ts";
-import { StoreState } from "./store-state.ts";
+import { SimulatedStoreState } from "./simulated-store-state.ts";
 import { addTo } from "./sums.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
@@ -38,9 +38,9 @@ interface Taken {
 }
 
 /** The server that a planned failover promotes. */
-interface Replica {
+interface StoreStandby {
   readonly keptUs: number;
-  readonly state: StoreState;
+  readonly state: SimulatedStoreState;
   /** By key, units that the server before it debited after `keptUs`. */
   readonly lostUnits: Map<string, number>;
 }
@@ -62,8 +62,8 @@ export class SimulatedStore {
   readonly isNear: boolean;
   readonly #seed: number;
   /** A chain: the first replica follows the store, each other one the replica before it. */
-  #replicas: Replica[];
-  #state: StoreState;
+  #replicas: StoreStandby[];
+  #state: SimulatedStoreState;
   #absence: Absence | undefined;
   #frozen: (() => void)[] = [];
 
@@ -73,7 +73,7 @@ export class SimulatedStore {
     this.isNear = isNear;
     this.#seed = seed;
     this.#replicas = failovers.map(({ keptUs }) => this.#createReplica(keptUs));
-    this.#state = new StoreState(this.time, this.#seed);
+    this.#state = new SimulatedStoreState(this.time, this.#seed);
   }
 
   /** Starts an outage. */
@@ -85,7 +85,7 @@ export class SimulatedStore {
   comeBack(as: Return): void {
     this.#absence = undefined;
     if (as === "empty") {
-      this.#state = new StoreState(this.time, this.#seed);
+      this.#state = new SimulatedStoreState(this.time, this.#seed);
       this.#replicas = this.#replicas.map(({ keptUs }) => this.#createReplica(keptUs));
     } else if (as === "replica") {
       const { state, lostUnits } = this.#replicas.shift()!;
@@ -100,7 +100,10 @@ export class SimulatedStore {
    * Executes an operation at once, in the store and in the replicas that still receive writes.
    * @param takenBy returns the units that the operation debited, given its result.
    */
-  do<T>(operation: (state: StoreState) => T, takenBy: (value: T) => Taken = () => NOTHING): T {
+  do<T>(
+    operation: (state: SimulatedStoreState) => T,
+    takenBy: (value: T) => Taken = () => NOTHING,
+  ): T {
     const value = operation(this.#state);
     for (const { keptUs, state, lostUnits } of this.#replicas) {
       if (this.time.nowUs > keptUs) {
@@ -128,13 +131,13 @@ export class SimulatedStore {
     this.#frozen.push(callback);
   }
 
-  #createReplica(keptUs: number): Replica {
-    return { keptUs, state: new StoreState(this.time, this.#seed), lostUnits: new Map() };
+  #createReplica(keptUs: number): StoreStandby {
+    return { keptUs, state: new SimulatedStoreState(this.time, this.#seed), lostUnits: new Map() };
   }
 }
 
 /** A batch of operations that a node sends in one call. */
-interface Message {
+interface StoreBatch {
   readonly atUs: number;
   /** Whether the batch calls a Lua script. */
   isScripted: boolean;
@@ -159,21 +162,21 @@ export function connect(
   node: number,
   run: (callback: () => void) => void,
 ): ConnectedStore {
-  const connection = new Connection(store, node, run);
-  const call = <T>(operation: (state: StoreState) => T) =>
+  const connection = new SimulatedConnection(store, node, run);
+  const call = <T>(operation: (state: SimulatedStoreState) => T) =>
     connection.call(() => store.do(operation));
   const undebited = new Map<string, number>();
   return shareStore({
     executedUs: () => connection.executedUs,
     undebited,
     decide: (policy, key, cost, consume) => {
-      const decide = ({ memory }: StoreState) => memory.decide(policy, key, cost, consume);
+      const decide = ({ memory }: SimulatedStoreState) => memory.decide(policy, key, cost, consume);
       const taken = ({ allowed }: Decision) => ({ key, units: allowed && consume ? cost : 0 });
       return connection.callScript(() => fromStore(store.do(decide, taken)));
     },
     run: (command) => {
       return connection.callScript(() => {
-        const run = ({ memory }: StoreState) => memory.run(command);
+        const run = ({ memory }: SimulatedStoreState) => memory.run(command);
         const outcome = store.do(run, (value) => takenBy(command, value));
         if (command.kind === "lease") {
           const { key, units } = takenBy(command, outcome);
@@ -202,12 +205,12 @@ function takenBy(command: Command, { done, lease }: Outcome): Taken {
 }
 
 /** Batches a node's operations into messages, and delivers the answers. */
-class Connection {
+class SimulatedConnection {
   executedUs = 0;
   readonly #store: SimulatedStore;
   readonly #node: number;
   readonly #run: (callback: () => void) => void;
-  #message: Message | undefined;
+  #message: StoreBatch | undefined;
   /** Callbacks that deliver the results of the message in progress. */
   #settlements: (() => void)[] = [];
   #arrivesUs = 0;
@@ -248,14 +251,14 @@ class Connection {
     });
   }
 
-  #send(): Message {
+  #send(): StoreBatch {
     const { nowUs } = this.#store.time;
-    const message: Message = { atUs: nowUs, isScripted: false, operations: [], refusals: [] };
+    const message: StoreBatch = { atUs: nowUs, isScripted: false, operations: [], refusals: [] };
     this.#carry(message, () => this.#arrive(message));
     return message;
   }
 
-  #carry(message: Message, arrive: () => void): void {
+  #carry(message: StoreBatch, arrive: () => void): void {
     const { time, network } = this.#store;
     this.#store.calls += 1;
     const travelUs = network.travelUs(this.#node, "questions", this.#store.isNear);
@@ -268,7 +271,7 @@ class Connection {
   }
 
   /** Sends a message again, with the full text of its scripts, because the store does not have them cached. */
-  #sendText(message: Message): void {
+  #sendText(message: StoreBatch): void {
     const arrive = () => {
       if (this.#store.state === "answers") this.#store.hasScripts = true;
       this.#arrive(message);
@@ -276,7 +279,7 @@ class Connection {
     this.#answer(message, [() => this.#carry(message, arrive)]);
   }
 
-  #arrive(message: Message): void {
+  #arrive(message: StoreBatch): void {
     const { state, hasScripts } = this.#store;
     if (state === "answers" && message.isScripted && !hasScripts) this.#sendText(message);
     else if (state === "answers") this.#execute(message);
@@ -285,13 +288,13 @@ class Connection {
     if (state === "freezes") this.#store.whenBack(() => this.#execute(message));
   }
 
-  #execute(message: Message): void {
+  #execute(message: StoreBatch): void {
     this.#settlements = [];
     runAll(message.operations);
     this.#answer(message, this.#settlements);
   }
 
-  #answer(message: Message, answers: readonly (() => void)[]): void {
+  #answer(message: StoreBatch, answers: readonly (() => void)[]): void {
     const { time, network } = this.#store;
     const travelUs = network.travelUs(this.#node, "answers", this.#store.isNear);
     if (travelUs === undefined) {
@@ -307,7 +310,7 @@ class Connection {
     time.at(this.#answeredUs, () => this.#run(deliver));
   }
 
-  #giveUp({ atUs, refusals }: Message): void {
+  #giveUp({ atUs, refusals }: StoreBatch): void {
     this.#store.time.at(atUs + GIVE_UP_US, () => this.#run(() => runAll(refusals)));
   }
 }

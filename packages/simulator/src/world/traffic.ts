@@ -6,7 +6,7 @@ import type { CheckedTraffic } from "../scenario/validate-traffic.ts";
 import { createSeededRandom, createWeighted, exponential } from "./seeded-random.ts";
 
 /** A request of the simulated traffic. */
-export interface Request {
+export interface SimulatedRequest {
   /** Time since the start of the traffic. */
   readonly atUs: number;
   /** Index of the stream in the scenario. */
@@ -22,7 +22,7 @@ export function* createRequests(
   streams: readonly CheckedTraffic[],
   nodes: number,
   seed: number,
-): Generator<Request> {
+): Generator<SimulatedRequest> {
   const sources = streams.flatMap((traffic, stream) => {
     // Each stream has its own random numbers, so that adding a stream does not change the others.
     const draw = createDraw(traffic, stream, nodes, createSeededRandom(seed, 100 + 2 * stream));
@@ -50,7 +50,7 @@ function createDraw(
   stream: number,
   nodes: number,
   random: Random,
-): (atUs: number) => Request {
+): (atUs: number) => SimulatedRequest {
   const keyOf = createWeighted(keys.weights, random);
   const randomNode = createWeighted(weights, random);
   let turn = -1;

@@ -11,7 +11,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
-import { type Scenario, type Verdict, VirtualTime, validateScenario } from "tidegate-simulator";
+import { type CheckResult, type Scenario, VirtualTime, validateScenario } from "tidegate-simulator";
 import type { Decision, Source } from "../../../tidegate/src/decision.ts";
 import type { GossipStatus } from "../../../tidegate/src/ports/telemetry.ts";
 import { Checkers } from "../../src/checks/checkers.ts";
@@ -184,7 +184,7 @@ function judge(
   count = 2,
   remaining = 3,
   retryAfterMs = 1,
-): Verdict[] {
+): CheckResult[] {
   const result = validateScenario({
     name: "checks",
     duration: "10s",
@@ -220,7 +220,7 @@ function judge(
   return checkers.verdicts(nodes, totals, () => remaining);
 }
 
-const verdictOf = (verdicts: readonly Verdict[], check: Verdict["check"]) => {
+const verdictOf = (verdicts: readonly CheckResult[], check: CheckResult["check"]) => {
   return verdicts.find((verdict) => verdict.check === check);
 };
 

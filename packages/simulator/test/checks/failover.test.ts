@@ -15,9 +15,9 @@ import {
 } from "tidegate-simulator";
 import { createPolicy } from "../../../tidegate/src/policy/policy.ts";
 import { Checkers } from "../../src/checks/checkers.ts";
-import type { Answer, SimulatedNode } from "../../src/world/simulated-node.ts";
+import type { DecidedRequest, SimulatedNode } from "../../src/world/simulated-node.ts";
 import { connect, SimulatedStore } from "../../src/world/simulated-store.ts";
-import type { StoreState } from "../../src/world/store-state.ts";
+import type { SimulatedStoreState } from "../../src/world/simulated-store-state.ts";
 
 const START_US = 1_767_225_600_000_000;
 
@@ -43,14 +43,14 @@ const bucket = createPolicy("bucket", {
 /** Takes a unit of a key, and records the remaining units of the store. */
 function take({ time, store }: Fixture, atMs: number, key = "a"): void {
   time.nowUs = START_US + 1_000 * atMs;
-  const work = ({ memory }: StoreState) => memory.decide(bucket, key, 1, true);
+  const work = ({ memory }: SimulatedStoreState) => memory.decide(bucket, key, 1, true);
   store.do(work, () => ({ key, units: 1 }));
 }
 
 /** Returns the state of a key. */
 function look({ time, store }: Fixture, atMs: number, key = "a") {
   time.nowUs = START_US + 1_000 * atMs;
-  return store.do(({ memory }: StoreState) => memory.decide(bucket, key, 0, false));
+  return store.do(({ memory }: SimulatedStoreState) => memory.decide(bucket, key, 0, false));
 }
 
 function failOver(fixture: Fixture, atMs: number): void {
@@ -204,7 +204,7 @@ function judge(
       decision: { allowed: true, source },
       node: { index: 0 },
       decidedUs: START_US + 1_000 * atMs,
-    } as unknown as Answer);
+    } as unknown as DecidedRequest);
   }
   const nodes: SimulatedNode[] = [];
   const totals = { admittedUnits: 0, idealUnits: 0, lostUnits };

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
-  type Partition,
+  type NetworkPartition,
   SimulatedNetwork,
   type SimulatedNetworkOptions,
   SimulatedTransport,
@@ -79,7 +79,7 @@ for (const [lost, blocked] of [
 ] as const) {
   test(`partition, ${lost}: lost messages, and delivery after it heals`, async () => {
     const { time, network, nodes } = createNodes(4);
-    const partition: Partition = { sideOf: HALVES, storeSide: 1, lost };
+    const partition: NetworkPartition = { sideOf: HALVES, storeSide: 1, lost };
     const missing = async () => {
       for (const node of nodes) node.received.length = 0;
       for (const [from, node] of nodes.entries()) {

@@ -21,7 +21,7 @@ import { readScenario } from "./read-scenario.ts";
 import { type ReportFiles, validateFiles, writeFiles } from "./simulate-files.ts";
 
 /** Options of `tidegate simulate`. */
-export interface SimulateOptions extends ReportFiles {
+export interface SimulateFlags extends ReportFiles {
   /** A file, or the name of a scenario that is part of the package. */
   readonly scenario?: string | undefined;
   readonly list?: boolean;
@@ -33,7 +33,7 @@ export interface SimulateOptions extends ReportFiles {
  * Runs the simulation. Returns 0, 1 if a check of the report failed, or 2 if the scenario is invalid or a file cannot
  * be written.
  */
-export async function simulate(options: SimulateOptions, context: Context): Promise<number> {
+export async function simulate(options: SimulateFlags, context: Context): Promise<number> {
   const { stdout, stderr, environment } = context;
   if (options.list === true) {
     stdout.write(sayList());

@@ -5,7 +5,7 @@ import { createSeededRandom } from "./seeded-random.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
 /** The state of a store or of one of its replicas. */
-export class StoreState {
+export class SimulatedStoreState {
   readonly memory: MemoryStore;
   readonly #time: VirtualTime;
   readonly #limiters = new Map<string, number>();
