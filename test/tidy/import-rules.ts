@@ -36,9 +36,9 @@ function framework(name: string, packages: readonly string[]): Layer {
 /** Imports point down. If a layer needs anything else, the caller passes it. */
 export const LAYERS: readonly Layer[] = [
   { files: ["errors.ts"], may: [], packages: [] },
-  { files: ["options/"], may: ["errors.ts", "algorithms/limit-base.ts"], packages: [] },
-  { files: ["algorithms/"], may: [], packages: [] },
-  { files: ["decision.ts"], may: ["algorithms/", "policy/policy.ts"], packages: [] },
+  { files: ["options/"], may: ["errors.ts"], packages: [] },
+  { files: ["algorithms/"], may: ["errors.ts", "options/"], packages: [] },
+  { files: ["decision.ts"], may: ["options/", "algorithms/", "policy/policy.ts"], packages: [] },
   { files: ["limiter.ts"], may: ["decision.ts", "policy/policy.ts"], packages: [] },
   {
     files: ["policy/"],

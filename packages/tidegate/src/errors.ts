@@ -19,8 +19,8 @@ export type ErrorCode =
 export type FieldPath = readonly (string | number)[];
 
 /**
- * An invalid option or field, as data. It has one of `expected`, `wrong`, `unknown` and `sentence`. The message is built
- * from it: "capacity must be EXPECTED, got GOT (REMARK); REMEDY".
+ * An invalid option or field, as data. It has one of `expected`, `wrong`, `unknown` and `sentence`. The message is
+ * built from it: "capacity must be EXPECTED, got GOT (REMARK); REMEDY".
  */
 export interface FieldProblem {
   readonly path: FieldPath;

@@ -137,6 +137,9 @@ test("invalid requests reject with an error that names the field", async () => {
       inBatch,
     );
   }
+});
+
+test("a list with an invalid request takes nothing, and a request must be an object", async () => {
   const { limiter } = createTestLimiter();
   const request = { policy: "api", key: "a" };
   await assert.rejects(limiter.checkAll([request, { policy: "api", key: "" }]));

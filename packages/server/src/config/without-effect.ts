@@ -57,8 +57,9 @@ function findUnusedGrants({ access, policies }: Configuration): string[] {
     (grant?.policies ?? []).flatMap((pattern) => {
       const caller = createCaller(name, [{ rights: ["check"], policies: [pattern] }]);
       if (names.some((policy) => caller.may("check", policy))) return [];
-      const hint = didYouMean(pattern, names);
-      return `access: ${show(pattern)} in the policies of ${name} matches no policy of the file${hint ? `; ${hint}` : ""}`;
+      const remedy = didYouMean(pattern, names);
+      const hint = remedy ? `; ${remedy}` : "";
+      return `access: ${show(pattern)} in the policies of ${name} matches no policy of the file${hint}`;
     }),
   );
 }

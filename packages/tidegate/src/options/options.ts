@@ -1,5 +1,5 @@
 // Checks of options, for the library, configuration files, scenarios and HTTP bodies. A check takes the name or path of
-// an option and its value. It returns the value, or throws an error with the path, the expected value and the given one.
+// an option and its value. It returns the value, or throws an error with the path, the expected and the given value.
 
 import type { FieldPath, FieldProblem, TidegateError } from "../errors.ts";
 import { describeProblem, type FieldName, invalid, pathOf, show } from "./problem.ts";

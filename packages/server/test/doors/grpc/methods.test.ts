@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { status } from "@grpc/grpc-js";
 import { TidegateError } from "tidegate";
+import { requestError } from "tidegate/validation";
 import { type Asked, startDoors } from "../../door-support.ts";
 import { decisionWith } from "../../service-support.ts";
 
@@ -167,7 +168,7 @@ test("errors have the same status for every method", async (context) => {
       'id must be a string, got ""',
     ],
     [
-      new TidegateError("INVALID_REQUEST", "ttl must be a duration, got -1", { field: "ttl" }),
+      requestError("ttl", "a duration", -1),
       status.INVALID_ARGUMENT,
       "ttl_ms must be a duration, got -1",
     ],
