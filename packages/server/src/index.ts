@@ -1,5 +1,6 @@
-// The door "tidegate-server".
+// The entry point "tidegate-server".
 
 export type { Configuration, LogLevel } from "./configuration.ts";
-export { type Address, type Service, type ServicePorts, startService } from "./service.ts";
+export type { Address } from "./net/listen-error.ts";
+export { type Service, type ServicePorts, startService } from "./service.ts";
 export type { Logger } from "./telemetry/logger.ts";

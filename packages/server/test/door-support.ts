@@ -8,7 +8,7 @@ import { startGrpcServer } from "../src/doors/grpc/grpc-server.ts";
 import { startHttpServer } from "../src/doors/http/http-server.ts";
 import type { HttpOptions } from "../src/doors/http/routes.ts";
 import { ConnectionBudget } from "../src/net/connection-budget.ts";
-import { ServiceTelemetry } from "../src/node/service-telemetry.ts";
+import { ServiceTelemetry } from "../src/node/traffic/service-telemetry.ts";
 import {
   createGrpcClient,
   createHttpClient,

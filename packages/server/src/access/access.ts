@@ -1,8 +1,10 @@
 // Identifies callers, and rejects calls without the right. It never logs a token or puts one into an error.
 
+import { by } from "../telemetry/exposition.ts";
+import type { MetricRegistry } from "../telemetry/metric-registry.ts";
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
-import type { CheckRequest, Held, Limiter } from "tidegate";
+import type { Limiter } from "tidegate";
 import { show } from "tidegate/validation";
 import { ProblemError } from "../base/problem.ts";
 import type { AccessConfiguration, Configuration } from "../configuration.ts";
@@ -14,15 +16,6 @@ import { certificateNames } from "./certificate-names.ts";
 import { isCrossOrigin, isLoopback, whyNotLocal } from "./request-origin.ts";
 import { hashToken, isSameSecret } from "./token.ts";
 
-export type { Caller } from "./caller.ts";
-
-/** The input of a call: one request, or several. */
-export type Requests =
-  | CheckRequest
-  | readonly CheckRequest[]
-  | { readonly requests: readonly CheckRequest[] }
-  | { readonly held: Held };
-
 type Headers = { readonly authorization?: string | undefined };
 type AccessSettings = Pick<Configuration, "host" | "access" | "tls">;
 
@@ -32,8 +25,8 @@ export interface Access {
   identify(socket: Socket, headers: Headers): Caller;
   /** Returns whether the calls of a connection are accepted without a token. */
   admits(socket: Socket): boolean;
-  /** Requires the right for the policy that would decide each request, which may be the default policy. */
-  require(caller: Caller, right: Right, requests: Requests): void;
+  /** Requires the right for the policy that would decide a request, which may be the default policy. */
+  require(caller: Caller, right: Right, policy: string | undefined): void;
   /** Returns the caller if it has the right `admin` for at least one policy. */
   admin(request: IncomingMessage): Caller;
   /** Replaces all callers. It applies to the next call, also on open connections. */
@@ -46,15 +39,43 @@ type Rejection = "unauthenticated" | "forbidden";
 
 const OPEN: AccessConfiguration = { anonymous: { rights: ["check", "hold"] }, callers: {} };
 const LOCAL_ADMIN = createCaller(LOCAL, [{ rights: RIGHTS }]);
-const SEND_TOKEN = 'Send a token as "Authorization: Bearer TOKEN".';
+
+/** Rejects a call that lacks a token. */
+export class TokenNeeded extends ProblemError {
+  readonly #reason: string;
+
+  constructor(reason: string, prefix = "Authorization: Bearer") {
+    super("unauthenticated", `${reason} Send a token as "${prefix} TOKEN".`);
+    this.#reason = reason;
+  }
+
+  /** Returns the error for a door that takes tokens in another way, such as "AUTH". */
+  sentAs(prefix: string): TokenNeeded {
+    return new TokenNeeded(this.#reason, prefix);
+  }
+}
+
+interface Surroundings {
+  readonly logger: Logger;
+  readonly metrics: MetricRegistry;
+  readonly budget: Pick<ConnectionBudget, "trust">;
+}
 
 export function createAccess(
   configuration: AccessSettings,
   limiter: Pick<Limiter, "describe">,
-  logger: Logger,
-  budget: Pick<ConnectionBudget, "trust">,
+  around: Surroundings,
 ): Access {
-  return new ServiceAccess(configuration, limiter, logger, budget);
+  const access = new ServiceAccess(configuration, limiter, around);
+  around.metrics.add(() => [
+    {
+      name: "rate_limiter_access_rejected_total",
+      help: "Calls without valid credentials, or without the right. They took nothing from any limit.",
+      type: "counter",
+      samples: by("reason", access.rejected),
+    },
+  ]);
+  return access;
 }
 
 class ServiceAccess implements Access {
@@ -69,8 +90,7 @@ class ServiceAccess implements Access {
   constructor(
     settings: AccessSettings,
     limiter: Pick<Limiter, "describe">,
-    logger: Logger,
-    budget: Pick<ConnectionBudget, "trust">,
+    { logger, budget }: Surroundings,
   ) {
     this.#limiter = limiter;
     this.#budget = budget;
@@ -118,9 +138,8 @@ class ServiceAccess implements Access {
     return allowsAnonymous || certificates.some(({ name }) => names.includes(name));
   }
 
-  require(caller: Caller, right: Right, requests: Requests): void {
+  require(caller: Caller, right: Right, named: string | undefined): void {
     if (caller.may(right)) return;
-    for (const { policy: named } of listOf(requests)) {
       const deciding = this.#resolve(named);
       if (!caller.may(right, deciding ?? named)) {
         const isDefault = named === undefined || caller.may(right, named);
@@ -133,7 +152,6 @@ class ServiceAccess implements Access {
       if (deciding === undefined) {
         throw new ProblemError("unknown-policy", `unknown policy ${show(named)}`, "policy");
       }
-    }
   }
 
   admin(request: IncomingMessage): Caller {
@@ -168,7 +186,7 @@ class ServiceAccess implements Access {
       if (known !== undefined) return known.caller;
       if (allowsAnonymous) return anonymous;
       const unknown = names ? `, and no caller has the certificate ${show(names.join(", "))}` : "";
-      throw this.#reject("unauthenticated", `The request has no token${unknown}. ${SEND_TOKEN}`);
+      throw this.#needsToken(`The request has no token${unknown}.`);
     }
     const sent = hashToken(token);
     const [found] = tokens.filter(({ hash }) => isSameSecret(hash, sent));
@@ -188,8 +206,13 @@ class ServiceAccess implements Access {
 
   #lacks(caller: Caller, right: string): ProblemError {
     return caller.name === ANONYMOUS
-      ? this.#reject("unauthenticated", `This call needs the right ${right}. ${SEND_TOKEN}`)
+      ? this.#needsToken(`This call needs the right ${right}.`)
       : this.#reject("forbidden", `The caller "${caller.name}" lacks the right ${right}.`);
+  }
+
+  #needsToken(reason: string): ProblemError {
+    this.rejected.unauthenticated += 1;
+    return new TokenNeeded(reason);
   }
 
   #reject(rejection: Rejection, detail: string): ProblemError {
@@ -230,11 +253,4 @@ function indexCallers(access = OPEN) {
 /** Other schemes are ignored: a proxy may pass on its own. */
 function tokenIn(authorization: string): string | undefined {
   return /^bearer /i.test(authorization) ? authorization.slice("bearer ".length).trim() : undefined;
-}
-
-/** Returns the requests of a call as a list. */
-export function listOf(input: Requests): readonly CheckRequest[] {
-  if ("key" in input) return [input];
-  if ("held" in input) return [input.held];
-  return "requests" in input ? input.requests : input;
 }

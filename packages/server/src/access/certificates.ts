@@ -1,5 +1,7 @@
 // The certificates of the ports, renewed when their files change. Open connections stay. Wrong files change nothing.
 
+import type { Secure } from "../net/tcp-server.ts";
+import type { MetricRegistry } from "../telemetry/metric-registry.ts";
 import { constants, createPrivateKey, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { createSecureContext, type Server, type TlsOptions } from "node:tls";
@@ -10,35 +12,35 @@ import { watchFiles } from "../config/watch-files.ts";
 import type { Configuration, TlsFiles } from "../configuration.ts";
 import type { Logger } from "../telemetry/logger.ts";
 
-/** Creates a server with the current certificate, and gives it each renewed one. */
-export type Secure = <S extends Server>(create: (options: TlsOptions) => S) => S;
-
 export interface Certificates {
   /** Undefined if HTTP, gRPC and the admin port use clear text. */
   readonly secure: Secure | undefined;
-  /** The current certificates in PEM, by the name of the port. */
-  readonly byPort: Readonly<Record<string, string>>;
   stop(): void;
 }
 
 interface Surroundings {
-  readonly transport: Pick<HttpTransport, "setTls"> | undefined;
+  readonly metrics: MetricRegistry;
   readonly timers: Timers;
   readonly logger: Logger;
 }
 
 export function watchCertificates(
   { tls, gossip }: Configuration,
+  peers: Pick<HttpTransport, "setTls"> | undefined,
   around: Surroundings,
 ): Certificates {
+  /** The current certificates in PEM. */
   const byPort: Record<string, string> = {};
   const servers: Server[] = [];
   let options: TlsOptions;
   const stopOwn = follow("tls", tls, around, ({ cert, key, ca }) => {
     options = {
-      ...{ cert, key, ca: ca && asTrustAnchors(ca) },
+      cert,
+      key,
+      ca: ca && asTrustAnchors(ca),
       // Probes have no certificate, so the handshake accepts all clients. Access rejects their calls.
-      ...{ requestCert: ca !== undefined, rejectUnauthorized: false },
+      requestCert: ca !== undefined,
+ rejectUnauthorized: false,
       // A connection keeps the identity of its first handshake.
       secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
     };
@@ -46,9 +48,19 @@ export function watchCertificates(
     Object.assign(byPort, { http: cert, grpc: cert, admin: cert });
   });
   const stopPeers = follow("peers.tls", gossip?.peers.tls, around, (renewed) => {
-    around.transport?.setTls(renewed);
+    peers?.setTls(renewed);
     byPort.peers = renewed.cert;
   });
+  around.metrics.add(() => [
+    {
+      name: "rate_limiter_certificate_expiry_timestamp_seconds",
+      help: "End of the validity of this node's certificate, by port, in Unix time.",
+      type: "gauge",
+      samples: Object.entries(byPort).map(([port, pem]) => {
+        return { labels: { port }, value: new X509Certificate(pem).validToDate.getTime() / 1_000 };
+      }),
+    },
+  ]);
   const secure: Secure = (create) => {
     const server = create(options);
     servers.push(server);
@@ -56,7 +68,6 @@ export function watchCertificates(
   };
   return {
     secure: tls && secure,
-    byPort,
     stop() {
       stopOwn?.();
       stopPeers?.();

@@ -1,90 +1,82 @@
-// Error responses over HTTP, as problem details (RFC 9457).
+// The errors that callers receive, the same at every door. Over HTTP they are problem details (RFC 9457).
 
 import { TidegateError } from "tidegate";
-import { describeRequestError, isCallersError } from "./request-error.ts";
+import { describeRequestError } from "./request-error.ts";
 
 export const PROBLEM_TYPE = "application/problem+json";
 
-/** All kinds of problems. The name is the last part of `Problem.type`. */
-export type ProblemName =
-  | "invalid-request"
-  | "unauthenticated"
-  | "forbidden"
-  | "unknown-policy"
-  | "not-found"
-  | "method-not-allowed"
-  | "conflict"
-  | "not-stored"
-  | "body-too-large"
-  | "unsupported-media-type"
-  | "header-too-large"
-  | "request-timeout"
-  | "store-unavailable"
-  | "overloaded"
-  | "stopping"
-  | "internal-error";
+/** All kinds of problems, with their HTTP status, their gRPC status and their title. */
+export const PROBLEMS = {
+  "invalid-request": [400, "invalidArgument", "The request is not valid"],
+  "unauthenticated": [401, "unauthenticated", "The caller is not identified"],
+  "forbidden": [403, "permissionDenied", "The caller lacks the right"],
+  "unknown-policy": [404, "notFound", "There is no such policy"],
+  "not-found": [404, "notFound", "Unknown path"],
+  "method-not-allowed": [405, "unimplemented", "The path does not support this method"],
+  "request-timeout": [408, "deadlineExceeded", "The request took too long to arrive"],
+  "conflict": [409, "aborted", "The change conflicts with the current state"],
+  "not-stored": [503, "unavailable", "The change could not be stored"],
+  "body-too-large": [413, "resourceExhausted", "The body is too large"],
+  "unsupported-media-type": [415, "invalidArgument", "The body's type is not supported"],
+  "header-too-large": [431, "resourceExhausted", "The request's header is too large"],
+  "internal-error": [500, "internal", "The service failed"],
+  "store-unavailable": [503, "unavailable", "The store could not decide"],
+  "overloaded": [503, "unavailable", "The service is overloaded"],
+  "stopping": [503, "unavailable", "The service is stopping"],
+} as const;
 
-const STATUS: Readonly<Record<ProblemName, readonly [number, string]>> = {
-  "invalid-request": [400, "The request is not valid"],
-  unauthenticated: [401, "The caller is not identified"],
-  forbidden: [403, "The caller lacks the right"],
-  "unknown-policy": [404, "There is no such policy"],
-  "not-found": [404, "Unknown path"],
-  "method-not-allowed": [405, "The path does not support this method"],
-  "request-timeout": [408, "The request took too long to arrive"],
-  conflict: [409, "The change conflicts with the current state"],
-  "not-stored": [503, "The change could not be stored"],
-  "body-too-large": [413, "The body is too large"],
-  "unsupported-media-type": [415, "The body's type is not supported"],
-  "header-too-large": [431, "The request's header is too large"],
-  "internal-error": [500, "The service failed"],
-  "store-unavailable": [503, "The store could not decide"],
-  overloaded: [503, "The service is overloaded"],
-  stopping: [503, "The service is stopping"],
-};
+/** The last part of `ProblemDetails.type`. */
+export type ProblemName = keyof typeof PROBLEMS;
 
 /** The body of an error response. `type` is an identifier, not a URL to open. */
-export interface Problem {
+export interface ProblemDetails {
   readonly type: string;
   readonly title: string;
   readonly status: number;
   readonly detail: string;
   /** Path of the invalid field, e.g. "cost" or "requests[3].key". */
-  readonly field?: string;
+  readonly field?: string | undefined;
 }
 
-/** Thrown for an invalid request. The caller receives `problem`. */
+/** Thrown to reject a request. The caller receives the message. */
 export class ProblemError extends Error {
-  readonly problem: Problem;
+  readonly kind: ProblemName;
+  readonly field: string | undefined;
 
-  constructor(name: ProblemName, detail: string, field?: string) {
+  constructor(kind: ProblemName, detail: string, field?: string) {
     super(detail);
-    this.problem = createProblem(name, detail, field);
+    this.kind = kind;
+    this.field = field;
+  }
+
+  get details(): ProblemDetails {
+    const [status, , title] = PROBLEMS[this.kind];
+    const type = `urn:problem-type:tidegate:${this.kind}`;
+    return { type, title, status, detail: this.message, field: this.field };
   }
 }
 
-export function createProblem(name: ProblemName, detail: string, field?: string): Problem {
-  const [status, title] = STATUS[name];
-  const problem = { type: `urn:problem-type:tidegate:${name}`, title, status, detail };
-  return field === undefined ? problem : { ...problem, field };
-}
-
-/** Converts an error to a problem. Internal errors and store failures also go to `unexpected`, with their details. */
-export function problemOf(error: unknown, unexpected: (error: unknown) => void): Problem {
-  if (error instanceof ProblemError) return error.problem;
+/** Converts an error for the caller. Internal errors and store failures also go to `unexpected`, with their details. */
+export function problemOf(error: unknown, unexpected: (error: unknown) => void): ProblemError {
+  if (error instanceof ProblemError) return error;
   if (error instanceof TidegateError) {
-    if (isCallersError(error)) {
-      const name = error.code === "UNKNOWN_POLICY" ? "unknown-policy" : "invalid-request";
-      return createProblem(name, describeRequestError(error), error.field);
-    }
+    if (error.code === "INVALID_REQUEST")
+      return new ProblemError("invalid-request", describeRequestError(error), error.field);
+    if (error.code === "UNKNOWN_POLICY")
+      return new ProblemError("unknown-policy", describeRequestError(error), error.field);
     if (error.code === "STORE_UNAVAILABLE") {
       unexpected(error);
-      return createProblem("store-unavailable", "The store could not decide; try again.");
+      return STORE_UNAVAILABLE;
     }
-    if (error.code === "LIMITER_CLOSED") {
-      return createProblem("stopping", "The service is stopping; try another node.");
-    }
+    if (error.code === "LIMITER_CLOSED")
+      return new ProblemError("stopping", "The service is stopping; try another node.");
   }
   unexpected(error);
-  return createProblem("internal-error", "Internal error; the log of the service has the cause.");
+  return new ProblemError("internal-error", "Internal error; the log of the service has the cause.");
 }
+
+/** Created once, because overload answers many calls with it, and a stack trace takes longer than a decision. */
+const STORE_UNAVAILABLE = new ProblemError(
+  "store-unavailable",
+  "The store could not decide; try again.",
+);

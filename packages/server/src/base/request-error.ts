@@ -2,11 +2,6 @@
 
 import type { TidegateError } from "tidegate";
 
-/** Returns whether the request is at fault, not the service or its store. */
-export function isCallersError(error: TidegateError): boolean {
-  return error.code === "INVALID_REQUEST" || error.code === "UNKNOWN_POLICY";
-}
-
 /**
  * Returns the message. For a request of a batch, it starts with the full path of the field, such as `requests[0].cost`.
  */

@@ -104,12 +104,6 @@ function addCheck(program: Command, context: Context, done: (code: number) => vo
   // Options that choose another kind of request than a check. Only one can be used at a time.
   const kinds = [
     new Option("--peek", "return the current state and take nothing"),
-    new Option("--reserve", "take an estimate; settle it when the actual cost is known"),
-    new Option("--settle <id>", "replace the estimate of a reservation with --actual"),
-    new Option("--refund", "return units to a key"),
-    new Option("--acquire", "take a permit of a policy with a concurrency limit"),
-    new Option("--release <id>", "release a permit"),
-    new Option("--extend <id>", "restart the lease of a permit"),
     new Option(
       "--every <policy=key>",
       "one of several requests that are allowed together or not at all; repeat it",
@@ -118,7 +112,7 @@ function addCheck(program: Command, context: Context, done: (code: number) => vo
   const command = program
     .command("check")
     .description(
-      "Send one request to a running service. Exits with 0 allowed or done, 1 denied or not held, 2 no answer.",
+      "Send one request to a running service. Exits with 0 allowed, 1 denied, 2 no answer.",
     )
     .argument("[policy]", 'name of the policy; "" is the default policy')
     .argument("[key]", "key to count for, such as user:42")
@@ -133,8 +127,6 @@ function addCheck(program: Command, context: Context, done: (code: number) => vo
     command.addOption(kind.conflicts(others.map((other) => other.attributeName())));
   }
   command
-    .option("--ttl <duration>", "with --reserve: time to settle it (default: 1m)")
-    .option("--actual <units>", "with --settle: units actually used", wholeNumber(0, MAX_UNITS))
     .option("--url <url>", "address of the service", "http://127.0.0.1:8080")
     .option("--json", "print the answer as JSON")
     .action(async (policy: string | undefined, key: string | undefined, options) => {

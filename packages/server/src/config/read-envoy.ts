@@ -2,7 +2,7 @@
 
 import type { PolicyOptions } from "tidegate";
 import { createPolicy, OptionReader, show } from "tidegate/validation";
-import { validateForProxy } from "../doors/door-policies.ts";
+import { validateForProxy } from "../doors/proxy-policy.ts";
 import type { EnvoyConfiguration } from "../doors/envoy/envoy-configuration.ts";
 import { readRatelimitFiles } from "./ratelimit-files.ts";
 import { readAll } from "./read-access.ts";

@@ -1,7 +1,7 @@
 // Reads the section `gates` of a file.
 
 import { MAX_UNITS, optionError, validateNumber, validateWord } from "tidegate/validation";
-import { validateForProxy } from "../doors/door-policies.ts";
+import { validateForProxy } from "../doors/proxy-policy.ts";
 import type { Gate, KeyPart } from "../doors/gate/gate.ts";
 import { readAll } from "./read-access.ts";
 import type { ReadPolicies } from "./read-policies.ts";

@@ -3,7 +3,7 @@
 
 import type { CoordinationName, PolicyOptions } from "tidegate";
 import { compilePolicy, didYouMean, OptionReader, show } from "tidegate/validation";
-import { suitsThrottle, THROTTLE_POLICY } from "../doors/door-policies.ts";
+import { suitsThrottle, THROTTLE_POLICY } from "../doors/resp/resp-door.ts";
 import type { Place, Problem } from "./problem.ts";
 import { from, SETTING_NAMES, SETTINGS, type SettingName, type Settings } from "./settings.ts";
 import { isOfPeers, validatePeers } from "./validate-peers.ts";

@@ -7,15 +7,16 @@ import { createCaller } from "../access/caller.ts";
 import { toMs } from "../base/dates.ts";
 import { systemTimers } from "../base/timers.ts";
 import type { Configuration } from "../configuration.ts";
-import { flattenRules } from "../doors/door-policies.ts";
-import { findMisfit, keyFormsOf } from "../doors/key-forms.ts";
+import { flattenRules } from "../doors/envoy/envoy-door.ts";
+import { findMisfit } from "../node/control/policy-rules.ts";
+import { policyRulesOf } from "../doors/doors.ts";
 
 const MAX_WARNINGS = 20;
 
 /** Returns a sentence for each such setting. */
 export function findWithoutEffect(configuration: Configuration): string[] {
   const { policies, store, coordination, region, gossip, gates } = configuration;
-  const forms = keyFormsOf(configuration);
+  const forms = policyRulesOf(configuration).keyForms;
   const nowMs = toMs(systemTimers.timestamp());
   const warnings = [...findUnusedGrants(configuration), ...findUnusedReplaces(configuration)];
   for (const [name, options] of Object.entries(policies)) {

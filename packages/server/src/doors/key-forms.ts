@@ -1,71 +1,13 @@
-// The forms of the keys that gates and Envoy rules build. An override or a reset in another form reaches none of their
-// requests.
+// The forms of the keys that gates and Envoy rules build.
 
+import type { KeyForm } from "../node/control/policy-rules.ts";
 import { posix } from "node:path";
 import { addressKey, DEFAULT_IPV6_PREFIX } from "tidegate/validation";
-import type { Configuration } from "../configuration.ts";
-import type { DescriptorRule } from "./envoy/envoy-configuration.ts";
-import type { KeyPart } from "./gate/gate.ts";
 
-/** The keys of one gate or rule. */
-export interface KeyForm {
-  readonly policy: string;
-  /** Names the gate or rule, and shows its keys. */
-  readonly description: string;
-  /** Whether a key can be one of them. `isOverride` also allows patterns and address ranges. */
-  fits(key: string, isOverride: boolean): boolean;
-}
+/** A part of a key. The name of a header is in lower case. */
+export type KeyPart = "address" | "path" | "method" | `header:${string}`;
 
-/** Returns the forms of all gates and rules, by policy. */
-export function keyFormsOf({ gates, envoy }: Configuration): Map<string, KeyForm[]> {
-  const forms = [
-    ...Array.from(gates ?? [], ([name, { policy, key }]) => joined(`gates.${name}`, policy, key)),
-    ...Object.entries(envoy?.domains ?? {}).flatMap(([name, { descriptors, overridePolicy }]) => [
-      ...formsOfRules(`the Envoy domain ${name}`, descriptors, []),
-      ...(overridePolicy === undefined ? [] : [formOfOverrides(name, overridePolicy)]),
-    ]),
-    ...(envoy?.quotas ?? []).map(({ policy, key }, index): KeyForm => {
-      if (key !== undefined) return { policy, description: "", fits: () => true };
-      return single(`envoy.quotas[${index}]`, policy, "all");
-    }),
-  ];
-  return Map.groupBy(forms, ({ policy }) => policy);
-}
-
-/** Returns the description of a form if a key fits none of them. */
-export function findMisfit(
-  forms: readonly KeyForm[] | undefined,
-  key: string,
-  isOverride: boolean,
-): string | undefined {
-  return forms?.some((form) => form.fits(key, isOverride)) ? undefined : forms?.[0]?.description;
-}
-
-function formsOfRules(
-  source: string,
-  rules: readonly DescriptorRule[],
-  above: readonly KeyPart[],
-): KeyForm[] {
-  return rules.flatMap(({ key, value = "*", shared, policy, descriptors = [] }) => {
-    const parts = value.includes("*") && !shared ? [...above, `header:${key}` as const] : above;
-    const below = formsOfRules(source, descriptors, parts);
-    if (policy === undefined) return below;
-    return [
-      parts.length > 0 ? joined(source, policy, parts) : single(source, policy, "*"),
-      ...below,
-    ];
-  });
-}
-
-function formOfOverrides(domain: string, policy: string): KeyForm {
-  return {
-    policy,
-    description: `the limit overrides of the Envoy domain ${domain}, whose keys are NAME|VALUE|WINDOW`,
-    fits: (key) => /\*|^sha256:|\|.*\|/s.test(key),
-  };
-}
-
-function single(source: string, policy: string, only: string): KeyForm {
+export function singleForm(source: string, policy: string, only: string): KeyForm {
   return {
     policy,
     description: `${source}, whose only key is "${only}"`,
@@ -73,7 +15,7 @@ function single(source: string, policy: string, only: string): KeyForm {
   };
 }
 
-function joined(source: string, policy: string, parts: readonly KeyPart[]): KeyForm {
+export function joinedForm(source: string, policy: string, parts: readonly KeyPart[]): KeyForm {
   const names = parts.map((part) => part.replace("header:", "").toUpperCase());
   const example = parts.map((part) => EXAMPLES[part] ?? "value").join("|");
   const pattern = parts.at(-1) === "address" ? "*|ADDRESS" : `${names[0]}|*`;

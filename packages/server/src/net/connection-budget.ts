@@ -5,7 +5,6 @@ import type { Server, Socket } from "node:net";
 import { Server as TlsServer } from "node:tls";
 import { getHeapStatistics } from "node:v8";
 import type { Timers } from "../base/timers.ts";
-import type { RefusedCounts } from "../telemetry/overload-log.ts";
 import { Account, type Ledger, type PortRules, RANK } from "./account.ts";
 
 /** Memory of an idle connection. During a TLS handshake, OpenSSL may hold a message of 128 KiB. */
@@ -24,7 +23,7 @@ export class ConnectionBudget implements Ledger {
   /** The time of the last tick. */
   nowMs: number;
   /** Counts the connections that were cut for their memory or their work. */
-  refused: Pick<RefusedCounts, "connections"> = { connections: 0 };
+  refused = { connections: 0 };
   readonly stop: () => void;
   readonly #maxBytes: number;
   readonly #accounts = new Map<Socket, Account>();

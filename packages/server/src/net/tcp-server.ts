@@ -1,9 +1,9 @@
 // Listens in clear text or with TLS, for gRPC and for the Redis protocol.
 
+import { type Address, ListenError, type PortSettings } from "./listen-error.ts";
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server } from "node:net";
-import { createServer as createTlsServer } from "node:tls";
-import type { Secure } from "../access/certificates.ts";
+import { createServer as createTlsServer, type Server as TlsServer, type TlsOptions } from "node:tls";
 import type { Timers } from "../base/timers.ts";
 import { type Account, ARRIVAL_MS, HIGH_WATER_MARK, type PortRules } from "./account.ts";
 import type { ConnectionBudget } from "./connection-budget.ts";
@@ -16,6 +16,9 @@ export interface TcpConnection {
   shutDown(): void;
 }
 
+/** Creates a server with the current certificate, and gives it each renewed one. */
+export type Secure = <S extends TlsServer>(create: (options: TlsOptions) => S) => S;
+
 /** The parts that every port needs. */
 export interface Listening {
   /** Provides the certificate. Without it, the server speaks clear text. */
@@ -25,15 +28,13 @@ export interface Listening {
 }
 
 export interface TcpServerOptions extends Listening {
-  readonly host: string;
-  readonly port: number;
   /** Protocols to offer in a TLS handshake. */
   readonly alpn?: string[];
   readonly timers: Timers;
 }
 
 export interface TcpServer {
-  readonly port: number;
+  readonly address: Address;
   /**
    * Accepts no new calls, ends streaming calls, and cancels the others after `graceMs`. Resolves when all connections
    * have closed.
@@ -44,9 +45,10 @@ export interface TcpServer {
 const TICK_MS = 1_000;
 const SOCKETS = { noDelay: true, highWaterMark: HIGH_WATER_MARK };
 
-/** Starts the server. Rejects with the system's error if the port is not available. */
+/** @throws ListenError if the port is not available. */
 export async function startTcpServer(
   options: TcpServerOptions,
+  port: PortSettings,
   connect: (account: Account) => TcpConnection,
 ): Promise<TcpServer> {
   const { alpn, timers, secure, budget, access } = options;
@@ -63,7 +65,7 @@ export async function startTcpServer(
     account.socket.on("data", (chunk: Buffer) => account.received(chunk.length));
     account.socket.on("close", () => connections.delete(account));
   });
-  const port = await listen(server, options.host, options.port);
+  const address = await listen(server, port);
   const stopTicks = timers.every(TICK_MS, () => {
     const nowMs = timers.now();
     for (const connection of connections.values()) connection.tick(nowMs);
@@ -72,7 +74,7 @@ export async function startTcpServer(
     for (const { socket } of connections.keys()) socket.destroy();
   };
   return {
-    port,
+    address,
     drain(graceMs) {
       stopped ??= new Promise<void>((resolve) => {
         server.close(() => resolve());
@@ -88,11 +90,16 @@ export async function startTcpServer(
   };
 }
 
-/** Resolves to the port. Rejects with the system's error if it is not available. */
-export async function listen(server: Server, host: string, port: number): Promise<number> {
-  // Without a host, Node listens on "::", or on 0.0.0.0 if the machine has no IPv6.
-  await once(server.listen(host === "::" ? { port } : { host, port }), "listening");
+/** @throws ListenError if the port is not available. */
+export async function listen(server: Server, settings: PortSettings): Promise<Address> {
+  const { host, port } = settings;
+  try {
+    // Without a host, Node listens on "::", or on 0.0.0.0 if the machine has no IPv6.
+    await once(server.listen(host === "::" ? { port } : { host, port }), "listening");
+  } catch (error) {
+    throw new ListenError(settings, error);
+  }
   // A failed accept must not end the process.
   server.on("error", () => undefined);
-  return (server.address() as AddressInfo).port;
+  return { host, port: (server.address() as AddressInfo).port };
 }

@@ -11,57 +11,65 @@ export interface ReadinessAnswer {
   /** "unknown" until the first ping has ended or timed out. */
   readonly store: StoreState;
   /** Why the store, or a node of it, is unavailable. */
-  readonly reason?: string;
+  readonly reason?: string | undefined;
   readonly draining: boolean;
   /** One for each node of a shared store. */
   readonly circuits: readonly NodeCircuit[];
   /** Set if a policy has coordination "gossip". */
-  readonly gossip?: GossipReadiness;
+  readonly gossip?: GossipReadiness | undefined;
 }
 
 /**
  * A node becomes ready when its ports are open, the first ping of the store has ended, and gossip, if used, has joined
  * the peers. It stays ready until the service drains.
  */
-export interface Readiness {
-  readonly draining: boolean;
-  check(): ReadinessAnswer;
-  /** Call this once all ports are open, and the node has asked for the changes made at run time. */
-  opened(): void;
-  startDraining(): void;
-}
+export class Readiness {
+  draining = false;
+  #isOpen = false;
+  readonly #watchers: ((isReady: boolean) => void)[] = [];
+  readonly #store: StoreWatch;
+  readonly #circuits: StoreCircuits;
+  readonly #gossip: ServiceGossip | undefined;
 
-export function createReadiness(
-  watch: StoreWatch,
-  circuits: StoreCircuits,
-  gossip?: Pick<ServiceGossip, "readiness">,
-): Readiness {
-  let open = false;
-  let draining = false;
-  return {
-    get draining() {
-      return draining;
-    },
-    check() {
-      // A store may answer pings and still be too slow for checks. Then its circuit is not closed.
-      const away = watch.state === "reachable" && circuits.stateOf("") !== "closed";
-      const reason = circuits.reason ?? watch.reason;
-      const state = gossip?.readiness();
-      const isReady = open && watch.state !== "unknown" && state?.joined !== false;
-      return {
-        ready: isReady && !draining,
-        store: away ? "unavailable" : watch.state,
-        ...(reason === undefined ? {} : { reason }),
-        draining,
-        circuits: circuits.list(),
-        ...(state === undefined ? {} : { gossip: state }),
-      };
-    },
-    opened() {
-      open = true;
-    },
-    startDraining() {
-      draining = true;
-    },
-  };
+  constructor(store: StoreWatch, circuits: StoreCircuits, gossip: ServiceGossip | undefined) {
+    this.#store = store;
+    this.#circuits = circuits;
+    this.#gossip = gossip;
+  }
+
+  check(): ReadinessAnswer {
+    const { state, reason } = this.#store;
+    // A store may answer pings and still be too slow for checks. Then its circuit is not closed.
+    const isAway = state === "reachable" && this.#circuits.stateOf("") !== "closed";
+    const gossip = this.#gossip?.readiness();
+    return {
+      ready: this.#isOpen && state !== "unknown" && gossip?.joined !== false && !this.draining,
+      store: isAway ? "unavailable" : state,
+      reason: this.#circuits.reason ?? reason,
+      draining: this.draining,
+      circuits: this.#circuits.list(),
+      gossip,
+    };
+  }
+
+  /** Calls `changed` whenever the readiness may have changed. */
+  watch(changed: (isReady: boolean) => void): void {
+    this.#watchers.push(changed);
+  }
+
+  /** Call this once all ports are open, and the node has asked for the changes made at run time. */
+  opened(): void {
+    this.#isOpen = true;
+    this.update();
+  }
+
+  startDraining(): void {
+    this.draining = true;
+    this.update();
+  }
+
+  /** Call this if the state of the store has changed. */
+  update(): void {
+    for (const changed of this.#watchers) changed(this.check().ready);
+  }
 }

@@ -1,5 +1,7 @@
 // Writes metrics in the two text formats that Prometheus reads: its own (version 0.0.4) and OpenMetrics 1.0.0.
 
+import type { PlainHistogram } from "./plain-histogram.ts";
+
 /** The formats, with the media types of their responses. */
 export const MEDIA_TYPES = {
   prometheus: "text/plain; version=0.0.4; charset=utf-8",
@@ -62,4 +64,20 @@ function escapeValue(value: string): string {
 
 function writeNumber(value: number): string {
   return value === Number.POSITIVE_INFINITY ? "+Inf" : String(value);
+}
+
+/** Returns the cumulative buckets, the sum and the count. */
+export function histogramSamples(
+  labels: Labels,
+  histogram: PlainHistogram,
+): Sample[] {
+  const cumulative = histogram.cumulative();
+  return [
+    ...cumulative.map((value, index) => {
+      const le = histogram.bounds[index] ?? "+Inf";
+      return { suffix: "_bucket", labels: { ...labels, le }, value };
+    }),
+    { suffix: "_sum", labels, value: histogram.sum },
+    { suffix: "_count", labels, value: cumulative.at(-1)! },
+  ];
 }

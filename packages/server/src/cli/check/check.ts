@@ -8,7 +8,7 @@ import { sayBody } from "./check-answer.ts";
 import { type CheckOptions, type Question, questionOf } from "./check-question.ts";
 
 /**
- * Sends the request. Returns 0 if it was allowed or done, 1 if it was denied or the permit or reservation has expired.
+ * Sends the request. Returns 0 if it was allowed, and 1 if it was denied.
  * @throws CommandError if the service rejected it or did not respond.
  */
 export async function check(options: CheckOptions, context: Context): Promise<number> {

@@ -92,10 +92,9 @@ function decodeDetails({ "grpc-message": details = "" }: IncomingHttpHeaders): s
 function readAllowed(frame: Buffer): boolean {
   const reader = new WireReader(frame);
   reader.position = PREFIX_BYTES;
-  while (reader.position < reader.end) {
-    const field = reader.uint32();
-    if (field === ALLOWED) return reader.uint32() !== 0;
-    reader.skip(field & 7);
-  }
-  return false;
+  let isAllowed = false;
+  reader.readFields((field) => {
+    if (field === ALLOWED) isAllowed = reader.uint32() !== 0;
+  });
+  return isAllowed;
 }

@@ -1,5 +1,7 @@
 // `tidegate serve`: starts the service, prints the banner, and stops the service on a signal.
 
+import { SETTINGS } from "../../config/settings.ts";
+import { ListenError } from "../../net/listen-error.ts";
 import { TidegateError } from "tidegate";
 import { systemTimers } from "../../base/timers.ts";
 import { readVersion } from "../../base/version.ts";
@@ -47,7 +49,7 @@ export async function serve(
   try {
     service = await startService(configuration);
   } catch (error) {
-    const reason = describeStartError(error, configuration);
+    const reason = describeStartError(error);
     if (log === undefined) stderr.write(`tidegate: ${reason}\n`);
     else log.error({ reason }, "cannot start");
     return EXIT.failed;
@@ -89,38 +91,12 @@ async function showBanner(service: Service, loaded: Accepted, context: Context):
   stdout.write(banner);
 }
 
-const HOST = "TIDEGATE_HOST or host";
-const PORTS: Readonly<
-  Record<string, readonly [name: string, variable: string, key: string, host: string]>
-> = {
-  httpPort: ["HTTP", "TIDEGATE_HTTP_PORT", "ports.http", HOST],
-  grpcPort: ["gRPC", "TIDEGATE_GRPC_PORT", "ports.grpc", HOST],
-  adminPort: ["metrics", "TIDEGATE_ADMIN_PORT", "ports.admin", HOST],
-  respPort: ["the Redis protocol", "TIDEGATE_RESP_PORT", "resp.port", HOST],
-  peersPort: [
-    "peers",
-    "TIDEGATE_PEERS_PORT",
-    "peers.port",
-    "TIDEGATE_PEERS_HOST, peers.host or host",
-  ],
-};
-
 /** Describes why the service did not start, and how to fix it. */
-function describeStartError(error: unknown, configuration: Configuration): string {
+function describeStartError(error: unknown): string {
   if (!(error instanceof TidegateError)) throw error;
-  const port = PORTS[error.field ?? ""];
-  if (port === undefined) return error.message;
-  const [name, variable, key, hostKey] = port;
-  const { host, port: number } = listenedOn(error.field!, configuration);
-  const reason = /, got \d+ on \S+: (.*)$/s.exec(error.message)?.[1] ?? error.message;
-  const remedy = /EADDRNOTAVAIL|ENOTFOUND|EAI_AGAIN/.test(reason)
-    ? `Set ${hostKey} to an address of this machine.`
-    : `Stop that program, or choose another port with ${variable} or ${key} (0: any free port).`;
-  return `cannot listen on port ${number} of ${host} for ${name}: ${reason}.\n${remedy}`;
-}
-
-function listenedOn(field: string, configuration: Configuration) {
-  const { host, gossip } = configuration;
-  if (field === "peersPort") return { host: gossip!.peers.host, port: gossip!.peers.port };
-  return { host, port: configuration[field as "httpPort" | "grpcPort" | "adminPort" | "respPort"] };
+  if (!(error instanceof ListenError)) return error.message;
+  return error.describe((setting) => {
+    const { variable } = Object.values(SETTINGS).find(({ path }) => path === setting)!;
+    return `${variable} or ${setting}`;
+  });
 }

@@ -1,23 +1,15 @@
 // The admin API over HTTP: identifies the caller, finds the route, and writes the response.
 
+import type { DoorContext } from "../door.ts";
 import { readFile } from "node:fs/promises";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { TidegateError } from "tidegate";
-import type { Access } from "../../access/access.ts";
-import { createProblem, ProblemError, problemOf } from "../../base/problem.ts";
+import { ProblemError, problemOf } from "../../base/problem.ts";
 import { withoutOverlap } from "../../base/without-overlap.ts";
 import { sendJson, sendProblem } from "../../net/http/answer.ts";
 import { receiveJson } from "../../net/http/receive-json.ts";
-import type { AdminNode } from "../../node/admin-node.ts";
 import { collectStatus } from "../../node/insight/status.ts";
 import { ADMIN_ROUTES } from "./admin-routes.ts";
-
-export interface AdminApiOptions {
-  readonly node: AdminNode;
-  readonly access: Access;
-  /** Receives errors that no request caused. */
-  readonly unexpected: (error: unknown) => void;
-}
 
 const OPENAPI = new URL("../../../admin-openapi.json", import.meta.url);
 const HEADERS = { "Cache-Control": "no-store", "X-Content-Type-Options": "nosniff" };
@@ -28,7 +20,7 @@ const PATTERNS = Object.entries(ADMIN_ROUTES).map(([path, methods]) => {
 });
 
 /** Returns the handler of all requests under /admin/. It never rejects. */
-export function createAdminApi({ node, access, unexpected }: AdminApiOptions) {
+export function createAdminApi({ node, access, unexpected }: DoorContext) {
   const status = withoutOverlap(() => collectStatus(node));
   async function answer(request: IncomingMessage, response: ServerResponse) {
     const caller = access.admin(request);
@@ -59,7 +51,7 @@ export function createAdminApi({ node, access, unexpected }: AdminApiOptions) {
     } catch (error) {
       const problem =
         error instanceof TidegateError && error.code === "INVALID_OPTION"
-          ? createProblem("invalid-request", error.message, error.field)
+          ? new ProblemError("invalid-request", error.message, error.field)
           : problemOf(error, unexpected);
       sendProblem(response, node.readiness, problem, HEADERS);
     }

@@ -2,10 +2,10 @@
 
 import { countedKey, requestError, show, unknownName } from "tidegate/validation";
 import { Document, isScalar, visit } from "yaml";
-import type { Caller } from "../../access/access.ts";
+import type { Caller } from "../../access/caller.ts";
 import { toMs } from "../../base/dates.ts";
 import { ProblemError } from "../../base/problem.ts";
-import type { AdminNode } from "../../node/admin-node.ts";
+import type { ServiceNode } from "../../node/service-node.ts";
 import type { ChangeLog } from "../../node/control/change-log.ts";
 import { defineWithOverrides } from "../../node/control/definitions.ts";
 import {
@@ -15,7 +15,7 @@ import {
   listChanges,
   undoOf,
 } from "../../node/control/edits.ts";
-import { readDenialId } from "../../node/insight/denial-ids.ts";
+import { readDenialId } from "../../node/denial-ids.ts";
 import { explain } from "../../node/insight/explain.ts";
 import { showPolicy } from "../../node/insight/policy-list.ts";
 import type {
@@ -37,7 +37,7 @@ import {
 } from "./read-edits.ts";
 
 export interface AdminCall {
-  readonly node: AdminNode;
+  readonly node: ServiceNode;
   readonly caller: Caller;
   /** The variable part of the path: a policy, or the id of a change. */
   readonly name: string;

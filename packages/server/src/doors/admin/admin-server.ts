@@ -1,39 +1,16 @@
-// The admin port: metrics, health probes and the admin API. It is separate, so that callers need no access to it.
+// The paths of the admin port.
 
+import type { DoorContext, OpenDoor } from "../door.ts";
 import type { IncomingHttpHeaders, RequestListener, ServerResponse } from "node:http";
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
-import type { Access } from "../../access/access.ts";
 import { problemOf } from "../../base/problem.ts";
-import type { Timers } from "../../base/timers.ts";
 import { readVersion } from "../../base/version.ts";
 import { sendProblem } from "../../net/http/answer.ts";
 import { createWebServer } from "../../net/http/web-server.ts";
-import { listenError } from "../../net/listen-error.ts";
-import { type Listening, listen } from "../../net/tcp-server.ts";
-import type { AdminNode } from "../../node/admin-node.ts";
-import type { Readiness } from "../../node/readiness.ts";
-import type { ServiceTelemetry } from "../../node/service-telemetry.ts";
-import { MEDIA_TYPES } from "../../telemetry/exposition.ts";
-
-export interface AdminServer {
-  readonly port: number;
-  close(): Promise<void>;
-}
-
-export interface AdminOptions extends Listening {
-  readonly host: string;
-  readonly port: number;
-  readonly access: Access;
-  readonly node: AdminNode;
-  readonly telemetry: ServiceTelemetry;
-  readonly readiness: Readiness;
-  readonly timers: Timers;
-  /** Certificates in PEM, by the name of the port that uses them. */
-  readonly certificates: Readonly<Record<string, string>>;
-  /** Receives errors that no request caused. */
-  readonly unexpected: (error: unknown) => void;
-}
+import type { PortSettings } from "../../net/listen-error.ts";
+import { listen } from "../../net/tcp-server.ts";
+import { type Format, MEDIA_TYPES, type Metric } from "../../telemetry/exposition.ts";
 
 interface Content {
   readonly status: number;
@@ -53,12 +30,9 @@ const MIN_COMPRESSED = 1_024;
 const JSON_TYPE = "application/json; charset=utf-8";
 const TEXT_TYPE = "text/plain; charset=utf-8";
 
-/**
- * Starts the server.
- * @throws TidegateError INVALID_OPTION, field "adminPort", if the port is not available.
- */
-export async function startAdminServer(options: AdminOptions): Promise<AdminServer> {
-  const { host, port, unexpected } = options;
+/** @throws ListenError if the port is not available. */
+export async function startAdminServer(options: DoorContext, port: PortSettings): Promise<OpenDoor> {
+  const { unexpected } = options;
   const pages = createPages(options);
   const api = loadApi(options);
   const server = createWebServer(options, (request, response) => {
@@ -84,10 +58,10 @@ export async function startAdminServer(options: AdminOptions): Promise<AdminServ
     }
   });
   return {
-    port: await listen(server, host, port).catch((error: unknown) => {
-      throw listenError("adminPort", host, port, error);
-    }),
-    close() {
+    address: await listen(server, port),
+    drain(graceMs) {
+      // Probes and scrapes are answered until the end.
+      if (graceMs > 0) return undefined;
       return new Promise((resolve) => {
         server.close(() => resolve());
         server.closeAllConnections();
@@ -97,7 +71,7 @@ export async function startAdminServer(options: AdminOptions): Promise<AdminServ
 }
 
 /** Loads the admin API with its first request, so that the service starts faster. */
-function loadApi(options: AdminOptions): RequestListener {
+function loadApi(options: DoorContext): RequestListener {
   let api: RequestListener | undefined;
   return (request, response) => {
     import("./admin-api.ts").then(
@@ -133,24 +107,16 @@ async function answer(
   send(response, status, type, compressed);
 }
 
-function createPages({ readiness, ...sources }: AdminOptions): Map<string, Page> {
-  let writer: ReturnType<typeof loadWriter> | undefined;
-  const loadWriter = async () => {
-    const [{ writeMetrics }, { watchProcess }] = await Promise.all([
-      import("../../node/metrics.ts"),
-      import("../../telemetry/process-metrics.ts"),
-    ]);
-    const options = {
-      ...sources,
-      control: sources.node.control,
-      readProcess: watchProcess(readVersion()),
-    };
-    return (format: keyof typeof MEDIA_TYPES) =>
-      writeMetrics(options, format).then((body) => ({
-        status: 200,
-        type: MEDIA_TYPES[format],
-        body,
-      }));
+function createPages({ readiness, metrics, timers }: DoorContext): Map<string, Page> {
+  let readProcess: (() => Promise<Metric[]>) | undefined;
+  metrics.add(async function* () {
+    // Loaded by the first scrape, so that the service starts sooner.
+    const { watchProcess } = await import("../../telemetry/process-metrics.ts");
+    readProcess ??= watchProcess(readVersion());
+    yield* await readProcess();
+  });
+  const write = async (format: Format) => {
+    return { status: 200, type: MEDIA_TYPES[format], body: await metrics.write(format, timers) };
   };
   /** Texts that are being written. Requests at the same time share one, so many of them cost no more. */
   const pending = new Map<string, Promise<Content>>();
@@ -158,13 +124,6 @@ function createPages({ readiness, ...sources }: AdminOptions): Map<string, Page>
     [
       "/metrics",
       async (accept) => {
-        // Loaded by the first scrape, so that the service starts faster. Events are counted from the start.
-        writer ??= loadWriter().catch((error: unknown) => {
-          // The next scrape tries again.
-          writer = undefined;
-          throw error;
-        });
-        const write = await writer;
         const format = accept.includes("application/openmetrics-text")
           ? "openmetrics"
           : "prometheus";

@@ -3,7 +3,7 @@
 
 import type { PolicyOptions } from "tidegate";
 import { parseDuration, requestError, validateNumber } from "tidegate/validation";
-import type { Caller } from "../../access/access.ts";
+import type { Caller } from "../../access/caller.ts";
 import { toIso, toMs } from "../../base/dates.ts";
 import { ProblemError } from "../../base/problem.ts";
 import { readFileSettings } from "../../config/read-file.ts";

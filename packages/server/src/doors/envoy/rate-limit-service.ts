@@ -1,15 +1,17 @@
 // envoy.service.ratelimit.v3.RateLimitService. After a gRPC error, Envoy admits the request by default. So only a wrong
 // token or right gets one; any fault that Envoy's client could cause is answered with a denial.
 
+import type { DoorContext, GrpcService } from "../door.ts";
+import type { EnvoyConfiguration } from "./envoy-configuration.ts";
+import { CALLS } from "../../calls/calls.ts";
+import { by } from "../../telemetry/exposition.ts";
 import { MAX_EVERY, messageOf, requestError, show } from "tidegate/validation";
 import type { Caller } from "../../access/caller.ts";
 import { ProblemError } from "../../base/problem.ts";
-import type { Configuration } from "../../configuration.ts";
 import { statusOf } from "../../net/http2/error-status.ts";
 import type { ServerCall } from "../../net/http2/method.ts";
 import { STATUS } from "../../net/http2/status.ts";
 import { seldom } from "../../telemetry/fault-log.ts";
-import type { GrpcDoor, GrpcDoorOptions } from "../grpc-door.ts";
 import { askLimiter, type Question } from "./ask-limiter.ts";
 import { toBytes } from "./descriptor-key.ts";
 import { type IndexedDomain, questionsOf } from "./questions.ts";
@@ -22,30 +24,26 @@ const METHOD = "ShouldRateLimit";
 const ADMITTED: Status = { isDenied: false };
 const DENIED: Status = { isDenied: true };
 
-export function createRateLimitDoor(options: GrpcDoorOptions): GrpcDoor {
-  const service = new RateLimitService(options);
-  const { handle, rejected, refuse } = service;
-  return {
-    service: SERVICE,
-    protoFile: "envoy/service/ratelimit/v3/rls.proto",
-    methods: [[`/${SERVICE}/${METHOD}`, { kind: "unary", handle, rejected, refuse }]],
-    update(configuration) {
-      service.domains = indexDomains(configuration);
-    },
-  };
-}
-
-class RateLimitService {
-  domains: ReadonlyMap<string, IndexedDomain>;
-  readonly #options: GrpcDoorOptions;
+export class RateLimitService implements GrpcService {
+  readonly name = SERVICE;
+  readonly protoFile = "envoy/service/ratelimit/v3/rls.proto";
+  readonly methods: GrpcService["methods"];
+  #domains: ReadonlyMap<string, IndexedDomain>;
+  readonly #options: DoorContext;
   readonly #misses: ReturnType<typeof createMisses>;
   readonly #observe: (durationMs: number) => void;
 
-  constructor(options: GrpcDoorOptions) {
-    this.domains = indexDomains(options.configuration);
+  constructor(options: DoorContext, envoy: EnvoyConfiguration) {
+    const { handle, rejected, refuse } = this;
+    this.methods = { [METHOD]: { kind: "unary", handle, rejected, refuse } };
+    this.#domains = indexDomains(envoy);
     this.#options = options;
     this.#misses = createMisses(options);
-    this.#observe = options.telemetry.timer("grpc", METHOD);
+    this.#observe = options.metrics.timer("grpc", METHOD);
+  }
+
+  reload(envoy: EnvoyConfiguration | undefined): void {
+    this.#domains = indexDomains(envoy);
   }
 
   readonly rejected = (reason: string) => this.#misses.rejected(reason);
@@ -73,7 +71,7 @@ class RateLimitService {
     const { access, limiter, tracing } = this.#options;
     const caller = access.identify(call.socket, call.head);
     const request = readRequest(message);
-    const domain = this.domains.get(request.domain);
+    const domain = this.#domains.get(request.domain);
     if (domain === undefined) {
       this.#misses.unknownDomain(`envoy.domains and envoy.files lack ${show(request.domain)}`);
       return writeResponse(
@@ -102,7 +100,7 @@ class RateLimitService {
    */
   #mayAsk(caller: Caller, { kind, request }: Question): boolean {
     try {
-      this.#options.access.require(caller, kind === "refund" ? "hold" : "check", request);
+      this.#options.access.require(caller, CALLS[kind].right, request.policy);
       return true;
     } catch (error) {
       if (kind !== "refund") throw error;
@@ -115,10 +113,10 @@ class RateLimitService {
 
   readonly #statusOf = (question: Question | undefined): Status => {
     if (question === undefined) return ADMITTED;
-    const { limiter, policies } = this.#options;
+    const { limiter, node } = this.#options;
     const { isDenied, decision, request, hasNoUnits = false } = question;
     // A reload may have removed the policy during the call.
-    if (decision === undefined || !policies.byName.has(request.policy))
+    if (decision === undefined || !node.control.policies.byName.has(request.policy))
       return { isDenied, hasNoUnits };
     return {
       isDenied,
@@ -128,7 +126,7 @@ class RateLimitService {
   };
 }
 
-function indexDomains({ envoy }: Configuration): Map<string, IndexedDomain> {
+function indexDomains(envoy: EnvoyConfiguration | undefined): Map<string, IndexedDomain> {
   return new Map(
     Object.entries(envoy?.domains ?? {}).map(([name, domain]) => [
       toBytes(name),
@@ -138,11 +136,21 @@ function indexDomains({ envoy }: Configuration): Map<string, IndexedDomain> {
 }
 
 /** Counts and logs the calls that are not limited as Envoy asks. */
-function createMisses({ telemetry, timers, logger, node }: GrpcDoorOptions) {
-  const counts = telemetry.envoyMisses;
+function createMisses({ metrics, timers, logger, node }: DoorContext) {
+  const counts: Record<string, number> = {};
+  metrics.add(() => [
+    {
+      name: "rate_limiter_envoy_misses_total",
+      help: "Calls or descriptors of Envoy that were not counted as they asked, by reason.",
+      type: "counter",
+      samples: by("reason", counts),
+    },
+  ]);
   const counter = (label: string) => {
-    counts.set(label, 0);
-    return () => void counts.set(label, counts.get(label)! + 1);
+    counts[label] = 0;
+    return () => {
+      counts[label]! += 1;
+    };
   };
   /** A mistake in the configuration, which the dashboard shows. */
   const problem = (label: string, message: string) => {

@@ -11,13 +11,13 @@ export interface RateLimitRequest {
 }
 
 export interface Descriptor {
-  readonly entries: Entry[];
+  readonly entries: DescriptorEntry[];
   limit: LimitOverride | undefined;
   cost: number | undefined;
   isRefund: boolean;
 }
 
-export interface Entry {
+export interface DescriptorEntry {
   key: string;
   value: string;
 }
@@ -44,13 +44,11 @@ export function readRequest(message: Buffer): RateLimitRequest {
     if (items > MAX_ITEMS)
       throw new WireError(`a request must have at most ${MAX_ITEMS} descriptors and entries`);
   };
-  while (reader.position < reader.end) {
-    const field = reader.uint32();
+  reader.readFields((field) => {
     if (field === bytesTag(1)) request.domain = reader.latin1();
     else if (field === bytesTag(2)) request.descriptors.push(readDescriptor(reader, count));
     else if (field === varintTag(3)) request.cost = reader.uint32() || 1;
-    else reader.skip(field & 7);
-  }
+  });
   return request;
 }
 
@@ -62,35 +60,32 @@ function readDescriptor(reader: WireReader, count: () => void): Descriptor {
     isRefund: false,
   };
   count();
-  readFields(reader, (field) => {
+  reader.readNested((field) => {
     if (field === bytesTag(1)) {
       count();
       descriptor.entries.push(readEntry(reader));
     } else if (field === bytesTag(2)) descriptor.limit = readOverride(reader);
     else if (field === bytesTag(3)) descriptor.cost = readNumber(reader);
     else if (field === varintTag(4)) descriptor.isRefund = reader.int64() !== 0;
-    else reader.skip(field & 7);
   });
   return descriptor;
 }
 
-function readEntry(reader: WireReader): Entry {
+function readEntry(reader: WireReader): DescriptorEntry {
   const entry = { key: "", value: "" };
-  readFields(reader, (field) => {
+  reader.readNested((field) => {
     if (field === bytesTag(1)) entry.key = reader.latin1();
     else if (field === bytesTag(2)) entry.value = reader.latin1();
-    else reader.skip(field & 7);
   });
   return entry;
 }
 
 function readOverride(reader: WireReader): LimitOverride {
   const limit = { requests: 0, unit: 0, multiplier: 1 };
-  readFields(reader, (field) => {
+  reader.readNested((field) => {
     if (field === varintTag(1)) limit.requests = reader.uint32();
     else if (field === varintTag(2)) limit.unit = reader.uint32();
     else if (field === bytesTag(3)) limit.multiplier = readNumber(reader) || 1;
-    else reader.skip(field & 7);
   });
   return limit;
 }
@@ -98,17 +93,8 @@ function readOverride(reader: WireReader): LimitOverride {
 /** Reads a wrapped uint64. Huge costs are lowered, so that they are denied instead of invalid. */
 function readNumber(reader: WireReader): number {
   let value = 0;
-  readFields(reader, (field) => {
+  reader.readNested((field) => {
     if (field === varintTag(1)) value = reader.int64();
-    else reader.skip(field & 7);
   });
   return value < 0 ? MAX_COST : Math.min(value, MAX_COST);
-}
-
-/** Calls `read` with the tag of each field of a nested message. */
-function readFields(reader: WireReader, read: (field: number) => void): void {
-  const { end } = reader;
-  reader.end = reader.lengthDelimitedEnd();
-  while (reader.position < reader.end) read(reader.uint32());
-  reader.end = end;
 }

@@ -1,26 +1,30 @@
 // GET /gate/NAME: answers a proxy with a status, from the headers of a request alone.
 
+import type { DoorContext, HttpHandler } from "../door.ts";
+import { TokenNeeded } from "../../access/access.ts";
+import { CALLS } from "../../calls/calls.ts";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Decision, denialProblem, rateLimitHeaders } from "tidegate";
 import { show } from "tidegate/validation";
 import { PROBLEM_TYPE, ProblemError } from "../../base/problem.ts";
 import { sendJson } from "../../net/http/answer.ts";
-import type { HttpOptions } from "../http/routes.ts";
 import { GATE_PREFIX, type Gate } from "./gate.ts";
 import { gateKey } from "./gate-key.ts";
 
+type GateLookup = (name: string) => Gate | undefined;
+
 /** Creates the handler of all gates. It rejects with a ProblemError if the proxy is configured wrongly. */
-export function createGateHandler(options: HttpOptions) {
-  const { telemetry, timers, tracing } = options;
-  const observe = telemetry.timer("http", "gate");
-  return async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
+export function createGateHandler(options: DoorContext, gateOf: GateLookup): HttpHandler {
+  const { metrics, timers, tracing } = options;
+  const observe = metrics.timer("http", "gate");
+  return async (request, response) => {
     const startedMs = timers.now();
     const { headers } = request;
     response.setHeader("Cache-Control", "no-store");
     // A proxy may announce the body of its client and never send it. The next request would be read as that body.
     if (Number(headers["content-length"]) > 0 || headers["transfer-encoding"] !== undefined)
       response.setHeader("Connection", "close");
-    const gate = authorizedGate(options, request);
+    const gate = authorizedGate(options, gateOf, request);
     const key = gateKey(gate, headers);
     const endSpan = tracing?.http(request.method!, `${GATE_PREFIX}{name}`, headers);
     const decision = await answer(options, gate, key, response);
@@ -30,7 +34,8 @@ export function createGateHandler(options: HttpOptions) {
 }
 
 function authorizedGate(
-  { access, gates }: HttpOptions,
+  { access }: DoorContext,
+  gateOf: GateLookup,
   { url, socket, headers }: IncomingMessage,
 ): Gate {
   // Not Authorization: proxies pass on that header of their client.
@@ -38,36 +43,32 @@ function authorizedGate(
   try {
     const caller = access.identify(socket, { authorization: token && `Bearer ${token}` });
     const name = url!.split("?", 1)[0]!.slice(GATE_PREFIX.length);
-    const gate = gates()?.get(name);
+    const gate = gateOf(name);
     if (gate === undefined)
       throw new ProblemError(
         "not-found",
         `There is no gate ${show(name)}. Add it to "gates" in the configuration.`,
       );
-    access.require(caller, "check", { policy: gate.policy, key: "" });
+    access.require(caller, CALLS.check.right, gate.policy);
     return gate;
   } catch (error) {
-    if (!(error instanceof ProblemError) || error.problem.status !== 401) throw error;
-    throw new ProblemError(
-      "unauthenticated",
-      error.message.replace("Authorization: Bearer", "Tidegate-Token:"),
-    );
+    throw error instanceof TokenNeeded ? error.sentAs("Tidegate-Token:") : error;
   }
 }
 
 /** Sends the decision and returns it. */
 async function answer(
-  { limiter, readiness, denialId }: HttpOptions,
+  { limiter, readiness, node }: DoorContext,
   { policy, cost, deniedStatus = 429 }: Gate,
   key: string,
   response: ServerResponse,
 ): Promise<Decision> {
-  const decision = await limiter.check({ policy, key, cost });
+  const decision = await CALLS.check.run(limiter, { policy, key, cost });
   const headers = rateLimitHeaders(decision, limiter.describe(decision.policy, key));
   // Without a body, because nginx does not reuse a connection after a body that it has not read.
   if (decision.allowed) sendJson(response, readiness, 200, "", { ...headers });
   else {
-    const problem = { ...denialProblem(decision), instance: denialId(decision, cost) };
+    const problem = { ...denialProblem(decision), instance: node.denialId(decision, cost) };
     const status = problem.status === 429 ? deniedStatus : problem.status;
     sendJson(response, readiness, status, JSON.stringify({ ...problem, status }), {
       ...headers,

@@ -1,10 +1,9 @@
 // A gate: a URL that a proxy asks before it passes a request on.
 
+import type { KeyPart } from "../key-forms.ts";
+
 /** The start of the path of every gate. */
 export const GATE_PREFIX = "/gate/";
-
-/** A part of a key. The name of a header is in lower case. */
-export type KeyPart = "address" | "path" | "method" | `header:${string}`;
 
 /** The settings of one gate. */
 export interface Gate {

@@ -1,15 +1,14 @@
 // grpc.health.v1.Health for the whole server ("") and each of its services.
 
+import type { GrpcService } from "../door.ts";
 import { show } from "tidegate/validation";
 import { invalidArgument } from "../../net/http2/error-status.ts";
-import type { Method, ServerCall } from "../../net/http2/method.ts";
+import type { ServerCall } from "../../net/http2/method.ts";
 import { STATUS } from "../../net/http2/status.ts";
 import { tag, WIRE, WireError, WireReader } from "../../net/protobuf/wire-reader.ts";
 import { WireWriter } from "../../net/protobuf/wire-writer.ts";
-import { RATE_LIMITER_SERVICE } from "./rate-limiter-service.ts";
 
-export interface HealthService {
-  readonly methods: readonly [string, Method][];
+export interface HealthService extends GrpcService {
   /** Sets all statuses, and sends them to the clients that watch them. */
   set(serving: boolean): void;
 }
@@ -25,8 +24,8 @@ const MAX_LIST_BYTES = 1_024;
 const writer = new WireWriter();
 
 /** Creates the service. Its first status is NOT_SERVING. */
-export function createHealthService(otherServices: readonly string[] = []): HealthService {
-  const names = ["", RATE_LIMITER_SERVICE, ...otherServices];
+export function createHealthService(services: readonly string[]): HealthService {
+  const names = ["", ...services];
   let status = NOT_SERVING;
   const watchers = new Set<ServerCall>();
   const check = (message: Buffer, call: ServerCall) => {
@@ -49,11 +48,13 @@ export function createHealthService(otherServices: readonly string[] = []): Heal
     closed: () => watchers.delete(call),
   });
   return {
-    methods: [
-      ["/grpc.health.v1.Health/Check", { kind: "unary", isPublic: true, handle: check }],
-      ["/grpc.health.v1.Health/List", { kind: "unary", isPublic: true, handle: list }],
-      ["/grpc.health.v1.Health/Watch", { kind: "stream", isPublic: true, open: watch }],
-    ],
+    name: "grpc.health.v1.Health",
+    protoFile: "grpc/health/v1/health.proto",
+    methods: {
+      Check: { kind: "unary", isPublic: true, handle: check },
+      List: { kind: "unary", isPublic: true, handle: list },
+      Watch: { kind: "stream", isPublic: true, open: watch },
+    },
     set(serving) {
       const next = serving ? SERVING : NOT_SERVING;
       if (next === status) return;
@@ -68,11 +69,9 @@ function readName(message: Buffer, call: ServerCall): string | undefined {
   const reader = new WireReader(message);
   let name = "";
   try {
-    while (reader.position < reader.end) {
-      const field = reader.uint32();
+    reader.readFields((field) => {
       if (field === FIRST) name = reader.string("service", "");
-      else reader.skip(field & 7);
-    }
+    });
     return name;
   } catch (error) {
     if (!(error instanceof WireError)) throw error;

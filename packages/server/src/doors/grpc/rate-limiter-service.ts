@@ -1,13 +1,11 @@
 // tidegate.v1.RateLimiter: decodes a request, calls the limiter, and encodes the response.
 
-import type { Limiter } from "tidegate";
-import type { Access, Requests } from "../../access/access.ts";
-import type { Timers } from "../../base/timers.ts";
+import { CALLS, type CallInput, runCall, type ServiceCall } from "../../calls/calls.ts";
+import type { DoorContext, GrpcService } from "../door.ts";
 import { statusOf } from "../../net/http2/error-status.ts";
 import type { Method, ServerCall } from "../../net/http2/method.ts";
 import { STATUS } from "../../net/http2/status.ts";
-import type { ServiceTelemetry } from "../../node/service-telemetry.ts";
-import type { EndSpan, Tracing } from "../../telemetry/tracing.ts";
+import type { EndSpan } from "../../telemetry/tracing.ts";
 import {
   decodeBatchRequest,
   decodeCheckRequest,
@@ -28,66 +26,35 @@ import {
   encodeStatus,
 } from "./write-responses.ts";
 
-/** Full name of the service. */
-export const RATE_LIMITER_SERVICE = "tidegate.v1.RateLimiter";
+const SERVICE = "tidegate.v1.RateLimiter";
 
-export interface RateLimiterServiceOptions {
-  readonly limiter: Limiter;
-  readonly access: Access;
-  readonly telemetry: ServiceTelemetry;
-  readonly tracing?: Tracing | undefined;
-  readonly timers: Timers;
-  /** Receives errors that no request caused. */
-  readonly unexpected: (error: unknown) => void;
+const METHODS = {
+  CheckLimit: method(decodeCheckRequest, CALLS.check, encodeDecision),
+  GetStatus: method(decodeStatusRequest, CALLS.peek, encodeStatus),
+  CheckLimits: method(decodeBatchRequest, CALLS.checkAll, encodeDecisions),
+  CheckEvery: method(decodeEveryRequest, CALLS.checkEvery, encodeOnlyDecision),
+  Reserve: method(decodeReserveRequest, CALLS.reserve, encodeReservation),
+  Settle: method(decodeSettleRequest, CALLS.settle, encodeSettlement),
+  Refund: method(decodeCheckRequest, CALLS.refund, encodeOnlyDecision),
+  Acquire: method(decodeCheckRequest, CALLS.acquire, encodePermit),
+  Release: method(decodeHeldRequest, CALLS.release, encodeDone),
+  Extend: method(decodeHeldRequest, CALLS.extend, encodeDone),
+};
+
+export function createRateLimiterService(context: DoorContext): GrpcService {
+  const methods = Object.entries(METHODS).map(([name, create]) => [name, create(context, name)]);
+  const protoFile = "tidegate/v1/rate_limiter.proto";
+  return { name: SERVICE, protoFile, methods: Object.fromEntries(methods) };
 }
 
-/** The methods that need the right `check`. All others need `hold`. */
-const CHECKS = ["CheckLimit", "GetStatus", "CheckLimits", "CheckEvery"];
-
-const METHODS = [
-  method("CheckLimit", decodeCheckRequest, encodeDecision, (limiter, request) => {
-    return limiter.check(request);
-  }),
-  method("GetStatus", decodeStatusRequest, encodeStatus, (limiter, request) => {
-    return limiter.peek(request);
-  }),
-  method("CheckLimits", decodeBatchRequest, encodeDecisions, (limiter, requests) => {
-    return limiter.checkAll(requests);
-  }),
-  method("CheckEvery", decodeEveryRequest, encodeOnlyDecision, (limiter, { requests, id }) => {
-    return limiter.checkEvery(requests, id === undefined ? {} : { id });
-  }),
-  method("Reserve", decodeReserveRequest, encodeReservation, (limiter, request) => {
-    return limiter.reserve(request);
-  }),
-  method("Settle", decodeSettleRequest, encodeSettlement, (limiter, { held, actual }) => {
-    return limiter.settle(held, actual);
-  }),
-  method("Refund", decodeCheckRequest, encodeOnlyDecision, (limiter, request) => {
-    return limiter.refund(request);
-  }),
-  method("Acquire", decodeCheckRequest, encodePermit, (limiter, request) => {
-    return limiter.acquire(request);
-  }),
-  method("Release", decodeHeldRequest, encodeDone, (limiter, permit) => limiter.release(permit)),
-  method("Extend", decodeHeldRequest, encodeDone, (limiter, permit) => limiter.extend(permit)),
-];
-
-/** Returns the methods by path. */
-export function createRateLimiterMethods(options: RateLimiterServiceOptions): [string, Method][] {
-  return METHODS.map(({ name, create }) => [`/${RATE_LIMITER_SERVICE}/${name}`, create(options)]);
-}
-
-function method<Request extends Requests, Response>(
-  name: string,
-  decode: (bytes: Buffer) => Request,
-  encode: (response: Response) => Buffer,
-  ask: (limiter: Limiter, request: Request) => Promise<Response>,
+function method<Input extends CallInput, Result>(
+  decode: (bytes: Buffer) => Input,
+  serviceCall: ServiceCall<Input, Promise<Result>>,
+  encode: (result: Result) => Buffer,
 ) {
-  const right = CHECKS.includes(name) ? "check" : "hold";
-  const create = (options: RateLimiterServiceOptions): Method => {
-    const { access, limiter, telemetry, tracing, timers, unexpected } = options;
-    const observe = telemetry.timer("grpc", name);
+  return (context: DoorContext, name: string): Method => {
+    const { access, metrics, tracing, timers, unexpected } = context;
+    const observe = metrics.timer("grpc", name);
     return {
       kind: "unary",
       handle(message: Buffer, call: ServerCall): void {
@@ -99,23 +66,18 @@ function method<Request extends Requests, Response>(
           endSpan?.(status.code);
           call.end(status);
         };
-        let request: Request;
         try {
           const caller = access.identify(call.socket, call.head);
-          endSpan = tracing?.grpc(`${RATE_LIMITER_SERVICE}/${name}`, call.metadata);
-          request = decode(message);
-          access.require(caller, right, request);
+          endSpan = tracing?.grpc(`${SERVICE}/${name}`, call.metadata);
+          runCall(context, caller, serviceCall, decode(message)).then((result) => {
+            observe(timers.now() - startedMs);
+            endSpan?.(STATUS.ok, result);
+            call.reply(encode(result));
+          }, fail);
         } catch (error) {
           fail(error);
-          return;
         }
-        ask(limiter, request).then((response) => {
-          observe(timers.now() - startedMs);
-          endSpan?.(STATUS.ok, response);
-          call.reply(encode(response));
-        }, fail);
       },
     };
   };
-  return { name, create };
 }

@@ -4,20 +4,8 @@
 
 import type { CheckRequest, Held, ReserveRequest } from "tidegate";
 import { MAX_EVERY } from "tidegate/validation";
-import { MAX_BATCH } from "../../calls/max-batch.ts";
+import { type ListRequest, MAX_BATCH, type SettleRequest } from "../../calls/calls.ts";
 import { tag, WIRE, WireError, WireReader } from "../../net/protobuf/wire-reader.ts";
-
-/** Several requests that are decided together, with one id. */
-export interface EveryRequest {
-  readonly requests: readonly CheckRequest[];
-  readonly id: string | undefined;
-}
-
-/** A reservation and its actual cost. */
-export interface SettleRequest {
-  readonly held: Held;
-  readonly actual: number;
-}
 
 // All requests for a single key use the same number for the same field.
 const POLICY = tag(1, WIRE.bytes);
@@ -64,7 +52,7 @@ export function decodeSettleRequest(bytes: Buffer): SettleRequest {
   if (actual === undefined) {
     throw new WireError("actual must be the units actually used, got nothing");
   }
-  return { held: heldOf(fields), actual };
+  return { ...heldOf(fields), actual };
 }
 
 /** Reads a ReleaseRequest or ExtendRequest. */
@@ -73,21 +61,19 @@ export function decodeHeldRequest(bytes: Buffer): Held {
 }
 
 /** Reads a CheckLimitsRequest. It is rejected at the 1,001st request, without reading the rest. */
-export function decodeBatchRequest(bytes: Buffer): CheckRequest[] {
-  const reader = new WireReader(bytes);
-  return readElements(reader, MAX_BATCH, (field) => reader.skip(field & 7));
+export function decodeBatchRequest(bytes: Buffer): ListRequest {
+  return { requests: readElements(new WireReader(bytes), MAX_BATCH) };
 }
 
 /**
  * Reads a CheckEveryRequest. It is rejected at the 257th request, without reading the rest, and if a request has its
  * own id: all requests are charged together or not at all.
  */
-export function decodeEveryRequest(bytes: Buffer): EveryRequest {
+export function decodeEveryRequest(bytes: Buffer): ListRequest {
   const reader = new WireReader(bytes);
   let id: string | undefined;
   const requests = readElements(reader, MAX_EVERY, (field) => {
     if (field === EVERY_ID) id = reader.string("id", "");
-    else reader.skip(field & 7);
   });
   const named = requests.findIndex((request) => request.id !== undefined);
   if (named === -1) return { requests, id };
@@ -98,40 +84,27 @@ export function decodeEveryRequest(bytes: Buffer): EveryRequest {
 function readElements(
   reader: WireReader,
   most: number,
-  readOther: (field: number) => void,
+  readOther?: (field: number) => void,
 ): CheckRequest[] {
   const requests: CheckRequest[] = [];
   let policy = "";
-  while (reader.position < reader.end) {
-    const field = readTag(reader);
-    if (field !== ELEMENT) {
-      readOther(field);
-      continue;
-    }
+  reader.readFields((field) => {
+    if (field !== ELEMENT) return readOther?.(field);
     if (requests.length === most) throw new WireError(`requests must be at most ${most}, got more`);
-    const fields = readElement(reader, policy, requests.length);
+    const end = reader.lengthDelimitedEnd();
+    const fields = readFields(reader, `requests[${requests.length}].`, end, policy);
     policy = fields.policy;
     requests.push(checkOf(fields));
-  }
+  });
   return requests;
 }
 
-function readElement(reader: WireReader, policy: string, index: number): Fields {
-  const outerEnd = reader.end;
-  reader.end = reader.lengthDelimitedEnd();
-  try {
-    return readFields(reader, outerEnd, policy);
-  } catch (error) {
-    if (error instanceof WireError) throw new WireError(`requests[${index}]: ${error.message}`);
-    throw error;
-  }
-}
-
 /**
- * Reads all fields up to the reader's end, which it then sets to `outerEnd`. If a field occurs twice, the last one
- * counts. `likelyPolicy` saves the creation of a string if the policy has this name.
+ * Reads all fields up to `end`. If a field occurs twice, the last one counts.
+ * @param path of the message, for errors.
+ * @param likelyPolicy saves the creation of a string if the policy has this name.
  */
-function readFields(reader: WireReader, outerEnd = reader.end, likelyPolicy = ""): Fields {
+function readFields(reader: WireReader, path = "", end = reader.end, likelyPolicy = ""): Fields {
   const fields: Fields = {
     policy: "",
     key: "",
@@ -140,24 +113,15 @@ function readFields(reader: WireReader, outerEnd = reader.end, likelyPolicy = ""
     ttlMs: undefined,
     actual: undefined,
   };
-  while (reader.position < reader.end) {
-    const field = readTag(reader);
-    if (field === POLICY) fields.policy = reader.string("policy", likelyPolicy);
-    else if (field === KEY) fields.key = reader.string("key", "");
+  reader.readFields((field) => {
+    if (field === POLICY) fields.policy = reader.string(`${path}policy`, likelyPolicy);
+    else if (field === KEY) fields.key = reader.string(`${path}key`, "");
     else if (field === COST) fields.cost = reader.int64();
-    else if (field === ID) fields.id = reader.string("id", "");
+    else if (field === ID) fields.id = reader.string(`${path}id`, "");
     else if (field === TTL_MS) fields.ttlMs = reader.int64();
     else if (field === ACTUAL) fields.actual = reader.int64();
-    else reader.skip(field & 7);
-  }
-  reader.end = outerEnd;
+  }, end);
   return fields;
-}
-
-function readTag(reader: WireReader): number {
-  const field = reader.uint32();
-  if (field >>> 3 === 0) throw new WireError("the message has a field of number 0");
-  return field;
 }
 
 /** Creates the request for the limiter. An empty policy counts as absent. */

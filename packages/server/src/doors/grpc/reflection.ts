@@ -65,13 +65,11 @@ function responseTo(request: Buffer, { services, files, symbols }: Descriptors):
   const reader = new WireReader(request);
   let kind = 0;
   let name = "";
-  while (reader.position < reader.end) {
-    const field = reader.uint32();
+  reader.readFields((field) => {
     const number = field >>> 3;
     if (number > 2) kind = number;
     if ((field & 7) === WIRE.bytes && number !== 5) name = reader.string("the request", "");
-    else reader.skip(field & 7);
-  }
+  });
   if (kind === LIST_SERVICES)
     return encode(
       SERVICES,

@@ -1,96 +1,65 @@
 // The HTTP port: the routes under /v1, their OpenAPI document, and the health probes.
 
+import type { PortSettings } from "../../net/listen-error.ts";
+import type { DoorContext, OpenDoor } from "../door.ts";
 import type { Server as HttpListener, RequestListener } from "node:http";
 import { Server, type Socket } from "node:net";
-import { createProblem, PROBLEM_TYPE, type ProblemName } from "../../base/problem.ts";
+import { PROBLEM_TYPE, ProblemError, type ProblemName } from "../../base/problem.ts";
 import type { Timers } from "../../base/timers.ts";
 import { createWebServer, MAX_HEADER_BYTES } from "../../net/http/web-server.ts";
-import { listenError } from "../../net/listen-error.ts";
-import { type Listening, listen } from "../../net/tcp-server.ts";
+import { listen } from "../../net/tcp-server.ts";
 import { listenOnSocket } from "../../net/unix-socket.ts";
-import { createGateHandler } from "../gate/gate-route.ts";
-import { createListener, type HttpOptions } from "./routes.ts";
+import { createListener } from "./routes.ts";
 
 const KEEP_ALIVE_TIMEOUT_MS = 72_000;
 /** While the service stops, connections stay open this long for requests that are already on their way. */
 const LEAVE_MS = 200;
 
-export interface HttpServer {
-  readonly port: number;
-  /**
-   * Accepts no new connections, and closes each open one after its next response. After 200 ms, or after `graceMs` if
-   * that is less, it closes all connections without a whole request. Resolves when all requests are answered.
-   */
-  drain(graceMs: number): Promise<void>;
-  /** Closes all connections immediately. */
-  close(): Promise<void>;
-}
-
 /**
- * Starts the server.
- * @throws TidegateError INVALID_OPTION, field "httpPort" or "socket", if the address is not available.
+ * @param socket path of a Unix socket that serves the same routes, without TLS.
+ * @throws TidegateError INVALID_OPTION if the port or the socket is not available.
  */
 export async function startHttpServer(
-  options: HttpOptions &
-    Listening & {
-      readonly host: string;
-      readonly port: number;
-      /** Path of a Unix socket that serves the same routes, without TLS. */
-      readonly socket?: string | undefined;
-    },
-): Promise<HttpServer> {
-  const { host, port, socket } = options;
-  const listener = createListener(options, createGateHandler(options));
-  const tcp = createServer(options, listener);
-  const bound = await listen(tcp.server, host, port).catch((error: unknown) => {
-    throw listenError("httpPort", host, port, error);
-  });
+  context: DoorContext,
+  port: PortSettings,
+  socket?: string,
+): Promise<OpenDoor> {
+  const listener = createListener(context);
+  const tcp = createServer(context, listener);
+  const address = await listen(tcp.server, port);
   const all = [tcp];
   if (socket !== undefined) {
-    const unix = createServer({ ...options, secure: undefined }, listener);
+    const unix = createServer({ ...context, secure: undefined }, listener);
     await listenOnSocket(unix.server, socket).catch(async (error: unknown) => {
-      await tcp.close();
+      await tcp.drain(0);
       throw error;
     });
     all.push(unix);
   }
   return {
-    port: bound,
+    address,
     async drain(graceMs) {
       await Promise.all(all.map((one) => one.drain(graceMs)));
-    },
-    async close() {
-      await Promise.all(all.map((one) => one.close()));
     },
   };
 }
 
-function createServer(
-  options: HttpOptions & Listening,
-  listener: RequestListener,
-): Omit<HttpServer, "port"> & { readonly server: HttpListener } {
-  const { timers } = options;
-  const server = createWebServer(options, listener, { keepAliveTimeout: KEEP_ALIVE_TIMEOUT_MS });
+function createServer(context: DoorContext, listener: RequestListener) {
+  const server = createWebServer(context, listener, { keepAliveTimeout: KEEP_ALIVE_TIMEOUT_MS });
   server.on("clientError", answerClientError);
-  let drained: Promise<void> | undefined;
   let closed: Promise<void> | undefined;
-  const close = () => {
-    closed ??= new Promise((resolve) => server.close(() => resolve()));
-    return closed;
-  };
   return {
     server,
-    drain(graceMs) {
-      drained ??= leave(server, Math.min(graceMs, LEAVE_MS), timers).then(() => {
-        server.closeUnlessAnswering();
-        return close();
-      });
-      return drained;
-    },
-    async close() {
-      const all = close();
-      server.closeAllConnections();
-      await all;
+    /**
+     * Closes each connection after its next response. After 200 ms, or after `graceMs` if that is less, it closes all
+     * connections without a whole request.
+     */
+    async drain(graceMs: number): Promise<void> {
+      if (graceMs > 0) await leave(server, Math.min(graceMs, LEAVE_MS), context.timers);
+      closed ??= new Promise((resolve) => server.close(() => resolve()));
+      if (graceMs > 0) server.closeUnlessAnswering();
+      else server.closeAllConnections();
+      await closed;
     },
   };
 }
@@ -129,7 +98,7 @@ function answerClientError(error: Error & { readonly code?: string }, socket: So
     "invalid-request",
     "The request is not valid HTTP.",
   ];
-  const problem = createProblem(name, detail);
+  const problem = new ProblemError(name, detail).details;
   const body = JSON.stringify(problem);
   socket.write(
     `HTTP/1.1 ${problem.status} ${problem.title}\r\nConnection: close\r\n` +

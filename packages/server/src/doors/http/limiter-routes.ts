@@ -1,8 +1,8 @@
 // The routes under /v1. Each one reads its input, calls the limiter and writes the response.
 
+import { CALLS, type CallContext, type CallInput, runCall, type ServiceCall } from "../../calls/calls.ts";
 import { type CheckRequest, type Decision, type Limiter, rateLimitHeaders } from "tidegate";
-import type { Access, Requests } from "../../access/access.ts";
-import type { Caller, Right } from "../../access/caller.ts";
+import type { Caller } from "../../access/caller.ts";
 import {
   decisionJson,
   decisionsJson,
@@ -36,7 +36,7 @@ export interface LimiterRoute {
   answer(
     input: unknown,
     caller: Caller,
-    service: { readonly limiter: Limiter; readonly access: Access },
+    context: CallContext,
   ): Promise<WrittenAnswer>;
 }
 
@@ -52,22 +52,17 @@ export interface WrittenAnswer {
 
 export const LIMITER_ROUTES: readonly LimiterRoute[] = [
   post("check", readCheckBody, {
-    right: "check",
-    ask: (limiter, request) => limiter.check(request),
+    call: CALLS.check,
     denied: deniedOf,
     write: decisionJson,
     headers: headersOf,
   }),
   post("check-all", readBatchBody, {
-    right: "check",
-    ask: (limiter, requests) => limiter.checkAll(requests),
+    call: CALLS.checkAll,
     write: decisionsJson,
   }),
   post("check-every", readEveryBody, {
-    right: "check",
-    ask: (limiter, { requests, id }) => {
-      return limiter.checkEvery(requests, id === undefined ? {} : { id });
-    },
+    call: CALLS.checkEvery,
     write: decisionJson,
     headers: (decision, limiter) => headersOf(decision, limiter, decision),
     denied(decision, { requests }) {
@@ -78,87 +73,78 @@ export const LIMITER_ROUTES: readonly LimiterRoute[] = [
     },
   }),
   route("GET", "status", (query) => readStatusQuery(query as string), {
-    right: "check",
-    ask: (limiter, request) => limiter.peek(request),
+    call: CALLS.peek,
     write: statusJson,
     headers: headersOf,
   }),
   post("reserve", readReserveBody, {
-    right: "hold",
-    ask: (limiter, request) => limiter.reserve(request),
+    call: CALLS.reserve,
     denied: deniedOf,
     write: reservationJson,
     headers: headersOf,
   }),
   post("settle", readSettleBody, {
-    right: "hold",
-    ask: (limiter, { actual, ...held }) => limiter.settle(held, actual),
+    call: CALLS.settle,
     write: settlementJson,
     headers: headersOf,
   }),
   post("refund", readCheckBody, {
-    right: "hold",
-    ask: (limiter, request) => limiter.refund(request),
+    call: CALLS.refund,
     write: decisionJson,
     headers: headersOf,
   }),
   post("acquire", readCheckBody, {
-    right: "hold",
-    ask: (limiter, request) => limiter.acquire(request),
+    call: CALLS.acquire,
     denied: deniedOf,
     write: permitJson,
     headers: headersOf,
   }),
   post("release", readHeldBody, {
-    right: "hold",
-    ask: (limiter, permit) => limiter.release(permit),
+    call: CALLS.release,
     write: (released) => `{"released":${released}}`,
   }),
   post("extend", readHeldBody, {
-    right: "hold",
-    ask: (limiter, permit) => limiter.extend(permit),
+    call: CALLS.extend,
     write: (extended) => `{"extended":${extended}}`,
   }),
 ];
 
-interface Steps<Read, Answer> {
-  readonly right: Right;
-  readonly ask: (limiter: Limiter, read: Read) => Promise<Answer>;
-  readonly write: (answer: Answer) => string;
-  readonly denied?: (answer: Answer, read: Read) => WrittenAnswer["denied"];
+interface Steps<Read extends CallInput, Result> {
+  readonly call: ServiceCall<Read, Promise<Result>>;
+  readonly write: (result: Result) => string;
+  readonly denied?: (result: Result, read: Read) => WrittenAnswer["denied"];
   readonly headers?: (
-    answer: Answer,
+    result: Result,
     limiter: Limiter,
     read: Read,
   ) => Readonly<Record<string, string>>;
 }
 
-function post<Read extends Requests, Answer>(
+function post<Read extends CallInput, Result>(
   name: string,
   read: (body: unknown) => Read,
-  steps: Steps<Read, Answer>,
+  steps: Steps<Read, Result>,
 ): LimiterRoute {
   return route("POST", name, read, steps);
 }
 
-function route<Read extends Requests, Answer>(
+function route<Read extends CallInput, Result>(
   method: LimiterRoute["method"],
   name: string,
   read: (input: unknown) => Read,
-  { right, ask, write, headers, denied }: Steps<Read, Answer>,
+  { call, write, headers, denied }: Steps<Read, Result>,
 ): LimiterRoute {
   return {
     method,
     path: `/v1/${name}`,
     name,
-    async answer(input, caller, { limiter, access }) {
+    async answer(input, caller, context) {
       const request = read(input);
-      access.require(caller, right, request);
-      const answer = await ask(limiter, request);
+      const answer = await runCall(context, caller, call, request);
       return {
         result: answer,
         json: write(answer),
-        headers: headers?.(answer, limiter, request),
+        headers: headers?.(answer, context.limiter, request),
         denied: denied?.(answer, request),
       };
     },

@@ -3,18 +3,7 @@
 import { type CheckRequest, type Held, type ReserveRequest, TidegateError } from "tidegate";
 import { MAX_EVERY, requestError, unknownName } from "tidegate/validation";
 import { ProblemError } from "../../base/problem.ts";
-import { MAX_BATCH } from "../../calls/max-batch.ts";
-
-/** Several requests that are decided together, with one id. */
-export interface EveryRequest {
-  readonly requests: readonly CheckRequest[];
-  readonly id?: string;
-}
-
-/** A reservation and its actual cost. */
-export interface SettleRequest extends Held {
-  readonly actual: number;
-}
+import { type ListRequest, MAX_BATCH, type SettleRequest } from "../../calls/calls.ts";
 
 interface Field {
   readonly type: "string" | "number" | "boolean" | "object" | "list";
@@ -67,13 +56,14 @@ export function readHeldBody(body: unknown): Held {
 }
 
 /** Reads the body of POST /v1/check-all. Errors name a field as "requests[3].cost". */
-export function readBatchBody(body: unknown): readonly CheckRequest[] {
-  return readRequests(readFields<EveryRequest>(body, "", ALL).requests, MAX_BATCH, CHECK);
+export function readBatchBody(body: unknown): ListRequest {
+  const { requests } = readFields<ListRequest>(body, "", ALL);
+  return { requests: readRequests(requests, MAX_BATCH, CHECK) };
 }
 
 /** Reads the body of POST /v1/check-every. Its requests share one id and have none of their own. */
-export function readEveryBody(body: unknown): EveryRequest {
-  const every = readFields<EveryRequest>(body, "", EVERY);
+export function readEveryBody(body: unknown): ListRequest {
+  const every = readFields<ListRequest>(body, "", EVERY);
   return { ...every, requests: readRequests(every.requests, MAX_EVERY, UNNAMED) };
 }
 

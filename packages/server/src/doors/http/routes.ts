@@ -1,32 +1,14 @@
 // The paths of the HTTP port.
 
+import type { DoorContext, HttpHandler } from "../door.ts";
 import { readFile } from "node:fs/promises";
-import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
-import type { Decision } from "tidegate";
-import { createProblem, problemOf } from "../../base/problem.ts";
-import type { Timers } from "../../base/timers.ts";
-import type { Configuration } from "../../configuration.ts";
+import type { RequestListener, ServerResponse } from "node:http";
+import { ProblemError, problemOf } from "../../base/problem.ts";
 import { sendJson, sendProblem } from "../../net/http/answer.ts";
 import { receiveJson } from "../../net/http/receive-json.ts";
-import type { Readiness } from "../../node/readiness.ts";
-import type { ServiceTelemetry } from "../../node/service-telemetry.ts";
-import type { Tracing } from "../../telemetry/tracing.ts";
-import { GATE_PREFIX } from "../gate/gate.ts";
-import { type BatchOptions, createBatchRoute } from "./batch-route.ts";
+import { createBatchRoute } from "./batch-route.ts";
 import { withProblem } from "./decision-json.ts";
 import { LIMITER_ROUTES, type LimiterRoute } from "./limiter-routes.ts";
-
-/** The parts of the service that HTTP uses. */
-export interface HttpOptions extends BatchOptions {
-  readonly telemetry: ServiceTelemetry;
-  /** Returns the id by which `explain` finds a denial. */
-  readonly denialId: (decision: Decision, cost: number) => string;
-  /** Returns the current gates. A reload changes them. */
-  readonly gates: () => Configuration["gates"];
-  readonly tracing?: Tracing | undefined;
-  readonly timers: Timers;
-  readonly readiness: Readiness;
-}
 
 const GET = ["GET", "HEAD"];
 /** The status of a span whose client did not wait for the response, as in nginx. */
@@ -35,13 +17,13 @@ const CLIENT_LEFT = 499;
 interface Route {
   /** The accepted methods. */
   readonly methods: readonly string[];
-  readonly answer: (request: IncomingMessage, response: ServerResponse) => Promise<void>;
+  readonly answer: HttpHandler;
 }
 
 const OPENAPI = new URL("../../../openapi.json", import.meta.url);
 
 /** Creates the routes, by path. */
-export function createRoutes(options: HttpOptions): ReadonlyMap<string, Route> {
+export function createRoutes(options: DoorContext): ReadonlyMap<string, Route> {
   const { readiness } = options;
   const get = (answer: (response: ServerResponse) => void | Promise<void>): Route => {
     return { methods: GET, answer: async (_request, response) => answer(response) };
@@ -72,23 +54,25 @@ export function createRoutes(options: HttpOptions): ReadonlyMap<string, Route> {
 }
 
 /** Creates the request handler of the HTTP port. */
-export function createListener(options: HttpOptions, answerGate: Route["answer"]): RequestListener {
+export function createListener(options: DoorContext): RequestListener {
   const { readiness, unexpected } = options;
   const routes = createRoutes(options);
-  const gate: Route = { methods: GET, answer: answerGate };
+  const mounted = Array.from(options.httpRoutes, ([prefix, answer]) => {
+    return { prefix, methods: GET, answer };
+  });
   return (request, response) => {
     const path = request.url!.split("?", 1)[0]!;
-    const route = routes.get(path) ?? (path.startsWith(GATE_PREFIX) ? gate : undefined);
+    const route = routes.get(path) ?? mounted.find(({ prefix }) => path.startsWith(prefix));
     if (route === undefined) {
       const detail = path.startsWith("/admin/")
         ? "The admin API is on the admin port, by default 8082."
         : "Unknown path; /openapi.json lists all paths.";
-      sendProblem(response, readiness, createProblem("not-found", detail));
+      sendProblem(response, readiness, new ProblemError("not-found", detail));
     } else if (!route.methods.includes(request.method!)) {
       const allow = route.methods.join(", ");
       const detail = `${path} supports ${allow}, not ${request.method}.`;
       const headers = { Allow: allow };
-      sendProblem(response, readiness, createProblem("method-not-allowed", detail), headers);
+      sendProblem(response, readiness, new ProblemError("method-not-allowed", detail), headers);
     } else {
       route.answer(request, response).catch((error: unknown) => {
         sendProblem(response, readiness, problemOf(error, unexpected));
@@ -98,10 +82,11 @@ export function createListener(options: HttpOptions, answerGate: Route["answer"]
 }
 
 function createLimiterRoute(
-  { limiter, access, tracing, timers, readiness, telemetry, denialId }: HttpOptions,
+  context: DoorContext,
   { name, method, path, maxBytes, answer }: LimiterRoute,
 ): Route {
-  const observe = telemetry.timer("http", name);
+  const { access, tracing, timers, readiness, metrics, node } = context;
+  const observe = metrics.timer("http", name);
   return {
     methods: method === "GET" ? GET : [method],
     async answer(request, response) {
@@ -115,11 +100,11 @@ function createLimiterRoute(
       const input = method === "GET" ? queryOf(request.url!) : await receiveJson(request, maxBytes);
       const startedMs = timers.now();
       try {
-        const written = await answer(input, caller, { limiter, access });
+        const written = await answer(input, caller, context);
         const { json, headers, denied } = written;
         result = written.result;
         const body = denied
-          ? withProblem(json, denied.decision, denialId(denied.decision, denied.cost))
+          ? withProblem(json, denied.decision, node.denialId(denied.decision, denied.cost))
           : json;
         sendJson(response, readiness, 200, body, headers);
       } finally {

@@ -1,7 +1,6 @@
 // The interface between a command of the Redis protocol and the connection that runs it.
 
-import type { Requests } from "../../access/access.ts";
-import type { Right } from "../../access/caller.ts";
+import type { Caller } from "../../access/caller.ts";
 import type { Reply } from "./replies.ts";
 
 /** The state of one connection. */
@@ -9,8 +8,8 @@ export interface Client {
   protocol: 2 | 3;
   /** Uses the token from now on. Returns false, and changes nothing, if the service rejects it. */
   authenticate(token: string): boolean;
-  /** @throws ProblemError if the client lacks the right. */
-  require(right: Right, requests: Requests): void;
+  /** @throws ProblemError if the service does not accept the client. */
+  identify(): Caller;
 }
 
 /**

@@ -1,11 +1,10 @@
 // TIDEGATE.CHECK and its siblings. Each one reads its arguments, calls the limiter and encodes the result.
 
-import type { Decision, Held, Limiter, Permit, Reservation, ReserveRequest } from "tidegate";
+import { CALLS, type CallContext, type CallInput, type ListRequest, runCall, type ServiceCall } from "../../calls/calls.ts";
+import type { CheckRequest, Decision } from "tidegate";
 import { requestError } from "tidegate/validation";
-import type { Requests } from "../../access/access.ts";
-import type { Right } from "../../access/caller.ts";
 import type { Command } from "./command.ts";
-import { bulk, failure, integer, type Reply } from "./replies.ts";
+import { failure } from "./replies.ts";
 
 /** The arguments of a command. `read` returns undefined if they do not match the usage. */
 interface Syntax<Input> {
@@ -14,78 +13,52 @@ interface Syntax<Input> {
 }
 
 /** Creates the commands, by name. */
-export function createLimiterCommands(limiter: Limiter): Record<string, Command> {
+export function createLimiterCommands(context: CallContext): Record<string, Command> {
+  function command<Input extends CallInput>(
+    { usage, read }: Syntax<Input>,
+    call: ServiceCall<Input, Promise<Decision>>,
+    /** Tried first: it needs no promise. */
+    now?: ServiceCall<Input, Decision | undefined>,
+  ): Command {
+    return (parts, client) => {
+      const input = read(parts);
+      if (input === undefined) return failure(`ERR usage: ${parts[0]} ${usage}`);
+      const caller = client.identify();
+      const decision = now && runCall(context, caller, now, input);
+      return decision ? replyOf(decision) : runCall(context, caller, call, input).then(replyOf);
+    };
+  }
   return {
-    "TIDEGATE.CHECK": command("check", requestWith("ID"), (request) => {
-      const decision = limiter.checkNow(request);
-      return decision ? decisionReply(decision) : limiter.check(request).then(decisionReply);
-    }),
-    "TIDEGATE.CHECKEVERY": command("check", EVERY, ({ requests, options }) =>
-      limiter.checkEvery(requests, options).then(decisionReply),
-    ),
-    "TIDEGATE.PEEK": command("check", requestWith(), (request) =>
-      limiter.peek(request).then(decisionReply),
-    ),
-    "TIDEGATE.REFUND": command("hold", requestWith("ID"), (request) =>
-      limiter.refund(request).then(decisionReply),
-    ),
-    "TIDEGATE.RESERVE": command("hold", requestWith("ID", "TTL"), async (request) => {
-      const reservation = await limiter.reserve(request);
-      return heldReply(reservation, reservation.ttlMs);
-    }),
-    "TIDEGATE.SETTLE": command("hold", SETTLE, async ({ held, actual }) => {
-      const settlement = await limiter.settle(held, actual);
-      return `*9\r\n${fieldsOf(settlement)}${integer(settlement.settled)}`;
-    }),
-    "TIDEGATE.ACQUIRE": command("hold", requestWith("ID"), async (request) => {
-      const permit = await limiter.acquire(request);
-      return heldReply(permit, permit.leaseMs);
-    }),
-    "TIDEGATE.RELEASE": command("hold", HELD, (held) => limiter.release(held).then(integer)),
-    "TIDEGATE.EXTEND": command("hold", HELD, (held) => limiter.extend(held).then(integer)),
+    "TIDEGATE.CHECK": command(WITH_ID, CALLS.check, CALLS.checkNow),
+    "TIDEGATE.CHECKEVERY": command(EVERY, CALLS.checkEvery),
+    "TIDEGATE.PEEK": command(PLAIN, CALLS.peek),
+    "TIDEGATE.REFUND": command(WITH_ID, CALLS.refund),
   };
 }
 
-function command<Input extends Requests>(
-  right: Right,
-  { usage, read }: Syntax<Input>,
-  ask: (input: Input) => Reply,
-): Command {
-  return (parts, client) => {
-    const input = read(parts);
-    if (input === undefined) return failure(`ERR usage: ${parts[0]} ${usage}`);
-    client.require(right, input);
-    return ask(input);
-  };
-}
+const PLAIN: Syntax<CheckRequest> = {
+  usage: "policy key [cost]",
+  read(parts) {
+    if (parts.length < 3 || parts.length > 4) return undefined;
+    const cost = parts.length === 4 ? wholeNumber("cost", parts[3]!) : 1;
+    return { policy: parts[1]!, key: parts[2]!, cost };
+  },
+};
 
-const OPTIONS = { ID: " [ID id]", TTL: " [TTL milliseconds]" };
+const WITH_ID: Syntax<CheckRequest> = {
+  usage: `${PLAIN.usage} [ID id]`,
+  read(parts) {
+    if (parts.length < 5) return PLAIN.read(parts);
+    const request = PLAIN.read(parts.slice(0, -2));
+    return parts.at(-2)!.toUpperCase() === "ID"
+      ? request && { ...request, id: parts.at(-1)! }
+      : undefined;
+  },
+};
 
-function requestWith(...options: (keyof typeof OPTIONS)[]): Syntax<ReserveRequest> {
-  return {
-    usage: `policy key [cost]${options.map((name) => OPTIONS[name]).join("")}`,
-    read(parts) {
-      if (parts.length < 3) return undefined;
-      const hasCost = parts.length % 2 === 0;
-      const cost = hasCost ? wholeNumber("cost", parts[3]!) : 1;
-      let request: ReserveRequest = { policy: parts[1]!, key: parts[2]!, cost };
-      for (let at = hasCost ? 4 : 3; at < parts.length; at += 2) {
-        const option = options.find((name) => name === parts[at]!.toUpperCase());
-        if (option === undefined) return undefined;
-        const value = parts[at + 1]!;
-        request =
-          option === "ID"
-            ? { ...request, id: value }
-            : { ...request, ttl: wholeNumber("TTL", value) };
-      }
-      return request;
-    },
-  };
-}
-
-const EVERY = {
+const EVERY: Syntax<ListRequest> = {
   usage: "policy key cost [policy key cost ...] [ID id]",
-  read([, ...rest]: readonly string[]) {
+  read([, ...rest]) {
     const requests = [];
     while (rest.length >= 3)
       requests.push({
@@ -93,25 +66,11 @@ const EVERY = {
         key: rest.shift()!,
         cost: wholeNumber("cost", rest.shift()!),
       });
-    if (rest.length === 0) return { requests, options: {} };
+    if (rest.length === 0) return { requests };
     const [option, id] = rest;
     return option!.toUpperCase() === "ID" && id !== undefined
-      ? { requests, options: { id } }
+      ? { requests, id }
       : undefined;
-  },
-};
-
-const HELD: Syntax<Held> = {
-  usage: "policy key id",
-  read: (parts) =>
-    parts.length === 4 ? { policy: parts[1]!, key: parts[2]!, id: parts[3]! } : undefined,
-};
-
-const SETTLE: Syntax<{ held: Held; actual: number }> = {
-  usage: "policy key id actual",
-  read(parts) {
-    const held = HELD.read(parts.slice(0, -1));
-    return held && { held, actual: wholeNumber("actual", parts[4]!) };
   },
 };
 
@@ -120,16 +79,8 @@ function wholeNumber(field: string, text: string): number {
   throw requestError(field, "a whole number of 1 to 15 digits", text);
 }
 
-function decisionReply(decision: Decision): string {
-  return `*8\r\n${fieldsOf(decision)}`;
-}
-
-function heldReply(held: Permit | Reservation, validMs: number): string {
-  return `*10\r\n${fieldsOf(held)}${held.allowed ? bulk(held.id) + integer(validMs) : bulk("") + integer(0)}`;
-}
-
 /** The names of sources and limits are printable ASCII, so they can be simple strings. */
-function fieldsOf({
+function replyOf({
   allowed,
   limit,
   remaining,
@@ -140,7 +91,7 @@ function fieldsOf({
   limitName,
 }: Decision): string {
   return (
-    `:${allowed ? 1 : 0}\r\n:${limit}\r\n:${remaining}\r\n:${retryAfterMs ?? -1}\r\n` +
+    `*8\r\n:${allowed ? 1 : 0}\r\n:${limit}\r\n:${remaining}\r\n:${retryAfterMs ?? -1}\r\n` +
     `:${resetAfterMs}\r\n:${delayMs}\r\n+${source}\r\n+${limitName}\r\n`
   );
 }

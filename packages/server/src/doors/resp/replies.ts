@@ -1,5 +1,6 @@
 // Encodes replies. These types are the same in RESP2 and RESP3.
 
+import { TokenNeeded } from "../../access/access.ts";
 import { problemOf } from "../../base/problem.ts";
 
 /** An encoded reply; a promise if the command must wait. */
@@ -35,8 +36,8 @@ export function failure(message: string): string {
 
 /** Converts an error to the reply that Redis clients expect. Internal errors also go to `unexpected`. */
 export function failureOf(error: unknown, unexpected: (error: unknown) => void): string {
-  const { status, detail } = problemOf(error, unexpected);
-  if (status === 401) return failure(`NOAUTH ${detail.replace("Authorization: Bearer", "AUTH")}`);
-  if (status === 403) return failure(`NOPERM ${detail}`);
-  return failure(`ERR ${detail}`);
+  const { kind, message } =
+    error instanceof TokenNeeded ? error.sentAs("AUTH") : problemOf(error, unexpected);
+  const code = kind === "unauthenticated" ? "NOAUTH" : kind === "forbidden" ? "NOPERM" : "ERR";
+  return failure(`${code} ${message}`);
 }

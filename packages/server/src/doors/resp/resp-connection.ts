@@ -3,8 +3,8 @@
 
 import type { Socket } from "node:net";
 import { show } from "tidegate/validation";
-import type { Access, Requests } from "../../access/access.ts";
-import type { Right } from "../../access/caller.ts";
+import type { Access } from "../../access/access.ts";
+import type { Caller } from "../../access/caller.ts";
 import type { Timers } from "../../base/timers.ts";
 import { type Account, ARRIVAL_MS, CALL_WORK, type Tenant } from "../../net/account.ts";
 import type { TcpConnection } from "../../net/tcp-server.ts";
@@ -84,9 +84,8 @@ export class RespConnection implements Client, TcpConnection, Tenant {
     return true;
   }
 
-  require(right: Right, requests: Requests): void {
-    const { access } = this.#context;
-    access.require(access.identify(this.#socket, this.#credentials), right, requests);
+  identify(): Caller {
+    return this.#context.access.identify(this.#socket, this.#credentials);
   }
 
   /** Closes the connection if the client does not finish its command, or does not read its replies. */

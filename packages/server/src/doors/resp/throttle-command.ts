@@ -1,6 +1,7 @@
 // CL.THROTTLE, with the arguments, replies and error texts of redis-cell 0.5.0 (github.com/brandur/redis-cell).
 
-import { type Decision, type Limit, type Limiter, tokenBucket } from "tidegate";
+import { CALLS, type CallContext } from "../../calls/calls.ts";
+import { type Decision, type Limit, tokenBucket } from "tidegate";
 import { MAX_UNITS, messageOf } from "tidegate/validation";
 import { ProblemError } from "../../base/problem.ts";
 import { enforcesOwnLimits, ownLimitsOf } from "../own-limits.ts";
@@ -12,7 +13,7 @@ const USAGE = "Usage: cl.throttle <key> <max_burst> <count per period> <period> 
 const EMPTY_KEY = "\udc00";
 
 /** @param policy the policy that all calls count under. Without it, the command is off. */
-export function createThrottleCommand(limiter: Limiter, policy: string | undefined): Command {
+export function createThrottleCommand({ limiter, access }: CallContext, policy: string | undefined): Command {
   if (policy === undefined)
     return () =>
       failure("ERR CL.THROTTLE is off; set resp.throttlePolicy in the configuration of Tidegate.");
@@ -28,7 +29,8 @@ export function createThrottleCommand(limiter: Limiter, policy: string | undefin
     const seconds = Number(parts[4]);
     const quantity = Number(parts[5] ?? 1);
     if (count === 0 || seconds === 0) return cellError("Zero rates are not supported");
-    client.require(quantity < 0 ? "hold" : "check", { policy, key });
+    const call = quantity < 0 ? CALLS.refund : CALLS.check;
+    access.require(client.identify(), call.right, policy);
     const cost = Math.min(Math.abs(quantity), MAX_UNITS);
     if (capacity !== last.capacity || count !== last.count || seconds !== last.seconds)
       last = { capacity, count, seconds, limits: bucketOf(capacity || 1, count, seconds) };
@@ -37,9 +39,8 @@ export function createThrottleCommand(limiter: Limiter, policy: string | undefin
     if (capacity === 0 && enforcesOwnLimits(limiter, request))
       return `*5\r\n:${quantity > 0 ? 1 : 0}\r\n:0\r\n:0\r\n:-1\r\n:0\r\n`;
     const reply = (decision: Decision) => throttleReply(decision, count / seconds);
-    if (quantity < 0) return limiter.refund(request).then(reply);
-    const decision = limiter.checkNow(request);
-    return decision ? reply(decision) : limiter.check(request).then(reply);
+    const decision = call === CALLS.check && CALLS.checkNow.run(limiter, request);
+    return decision ? reply(decision) : call.run(limiter, request).then(reply);
   };
 }
 

@@ -1,8 +1,7 @@
 // Sends the responses of the HTTP port.
 
 import type { ServerResponse } from "node:http";
-import { PROBLEM_TYPE, type Problem } from "../../base/problem.ts";
-import type { Readiness } from "../../node/readiness.ts";
+import { PROBLEM_TYPE, type ProblemError } from "../../base/problem.ts";
 
 /** Media type of all responses except problems. */
 const JSON_TYPE = "application/json; charset=utf-8";
@@ -11,7 +10,7 @@ const CHALLENGE = { "WWW-Authenticate": 'Bearer realm="tidegate"' };
 /** Sends JSON. While the service drains, it also closes the connection, so that the client can use another node. */
 export function sendJson(
   response: ServerResponse,
-  readiness: Readiness,
+  readiness: { readonly draining: boolean },
   status: number,
   json: string,
   headers?: Readonly<Record<string, string>>,
@@ -29,8 +28,8 @@ export function sendJson(
 /** Sends a problem. One that passes by itself (503) says when to try again. */
 export function sendProblem(
   response: ServerResponse,
-  readiness: Readiness,
-  problem: Problem,
+  readiness: { readonly draining: boolean },
+  { details: problem }: ProblemError,
   headers?: Readonly<Record<string, string>>,
 ): void {
   const retry = problem.status === 503 ? { "Retry-After": "1" } : undefined;

@@ -1,14 +1,15 @@
 // Listens for gRPC, in clear text or with TLS.
 
+import type { PortSettings } from "../listen-error.ts";
 import { startTcpServer, type TcpServer, type TcpServerOptions } from "../tcp-server.ts";
 import { Connection, type Shared } from "./connection.ts";
 
-export type RpcServerOptions = Omit<TcpServerOptions, "alpn"> & Shared;
+export type Http2ServerOptions = Omit<TcpServerOptions, "alpn"> & Shared;
 
-/** Starts the server. Rejects with the system's error if the port is not available. */
-export function startRpcServer(options: RpcServerOptions): Promise<TcpServer> {
+/** @throws ListenError if the port is not available. */
+export function startHttp2Server(options: Http2ServerOptions, port: PortSettings): Promise<TcpServer> {
   return startTcpServer(
-    { ...options, alpn: ["h2"] },
+    { ...options, alpn: ["h2"] }, port,
     (account) => new Connection(account, options),
   );
 }

@@ -95,8 +95,32 @@ export class WireReader {
     return text;
   }
 
-  /** Skips the value of an unknown field. */
-  skip(wireType: number, depth = 0): void {
+  /**
+   * Calls `read` with the tag of each field up to `end`, and skips each value that it does not read.
+   * @throws WireError if the message is invalid.
+   */
+  readFields(read: (field: number) => void, end = this.end): void {
+    const outerEnd = this.end;
+    this.end = end;
+    try {
+      while (this.position < end) {
+        const field = this.uint32();
+        if (field >>> 3 === 0) throw new WireError("the message has a field of number 0");
+        const { position } = this;
+        read(field);
+        if (this.position === position) this.#skip(field & 7);
+      }
+    } finally {
+      this.end = outerEnd;
+    }
+  }
+
+  /** Like `readFields`, for the message that is the value of the current field. */
+  readNested(read: (field: number) => void): void {
+    this.readFields(read, this.lengthDelimitedEnd());
+  }
+
+  #skip(wireType: number, depth = 0): void {
     if (wireType === WIRE.varint) this.uint32();
     else if (wireType === WIRE.bytes) this.position = this.lengthDelimitedEnd();
     else if (wireType === WIRE.fixed64) this.#advance(8);
@@ -105,7 +129,7 @@ export class WireReader {
       for (;;) {
         const tag = this.uint32();
         if ((tag & 7) === WIRE.endGroup) return;
-        this.skip(tag & 7, depth + 1);
+        this.#skip(tag & 7, depth + 1);
       }
     } else throw new WireError(`the message has a field of wire type ${wireType}`);
   }

@@ -1,5 +1,8 @@
 // Changes a running service: by a new configuration file, or by the log of changes that all nodes share.
 
+import type { MetricRegistry } from "../../telemetry/metric-registry.ts";
+import type { Metric } from "../../telemetry/exposition.ts";
+import type { PolicyRules } from "./policy-rules.ts";
 import { isDeepStrictEqual } from "node:util";
 import { messageOf } from "tidegate/validation";
 import { formatProblem, type Problem } from "../../config/problem.ts";
@@ -10,7 +13,7 @@ import { POLL_MS } from "../cluster/cluster.ts";
 import { readChangeFile } from "./change-file.ts";
 import type { ChangeLog } from "./change-log.ts";
 import { LivePolicies, type LivePoliciesOptions } from "./live-policies.ts";
-import { Problems } from "./problems.ts";
+import { Problems, TOPICS } from "./problems.ts";
 import { findRefusals } from "./removed-settings.ts";
 import { SharedLog } from "./shared-log.ts";
 
@@ -25,22 +28,26 @@ export interface Control {
   readonly policies: LivePolicies;
   readonly changes: SharedLog;
   readonly problems: Problems;
-  /** Applies the policies of a file. Returns false, and changes nothing, if the file is wrong or may be cut off. */
-  reload(loaded: Reloaded): boolean;
+  /** Applies the policies of a file, and returns its configuration. A file that is wrong or cut off changes nothing. */
+  reload(
+    loaded: Reloaded,
+    rulesOf: (configuration: Configuration) => PolicyRules,
+  ): Configuration | undefined;
   stop(): Promise<void>;
 }
 
-type ControlOptions = Omit<LivePoliciesOptions, "problems"> & { readonly logger: Logger };
+type ControlOptions = Omit<LivePoliciesOptions, "problems"> & { readonly logger: Logger; readonly metrics: MetricRegistry };
 
 /** More lines at once would hide the rest of the log. */
 const MAX_LINES = 20;
 
 /** @throws TidegateError INVALID_OPTION if the file of changes cannot be read. */
-export async function openControl(options: ControlOptions): Promise<Control> {
+export async function openControl(options: ControlOptions, rules: PolicyRules): Promise<Control> {
   const { configuration, timers, logger } = options;
   const { changesFile: file } = configuration;
   const problems = new Problems(logger, timers);
-  const policies = new LivePolicies({ ...options, problems });
+  const policies = new LivePolicies({ ...options, problems }, rules);
+  options.metrics.add(() => controlMetrics(policies, problems));
   let isStopped = false;
   let applied = configuration;
   const changed = (log: ChangeLog, before: ChangeLog) => {
@@ -60,17 +67,17 @@ export async function openControl(options: ControlOptions): Promise<Control> {
       "file",
       messages.slice(0, MAX_LINES).map((one) => `the file is not applied: ${one}`),
     );
-    return false;
+    return undefined;
   };
   return {
-    ...{ policies, changes, problems },
-    reload(loaded) {
-      if (isStopped) return false;
+    policies, changes, problems,
+    reload(loaded, rulesOf) {
+      if (isStopped) return undefined;
       if ("problems" in loaded) return refuse(loaded.problems.map(formatProblem));
       const refusals = findRefusals(applied, loaded.configuration, loaded.mayBeCut);
       if (refusals.length > 0) return refuse(refusals);
       try {
-        const names = policies.setFile(loaded.configuration);
+        const names = policies.setFile(loaded.configuration, rulesOf(loaded.configuration));
         if (names.length > 0)
           logger.info({ policies: names, fileHash: policies.fileHash }, "reloaded the policies");
       } catch (error) {
@@ -82,13 +89,28 @@ export async function openControl(options: ControlOptions): Promise<Control> {
       applied = loaded.configuration;
       problems.set("file", []);
       problems.set("restart", findRestarts(configuration, loaded.configuration));
-      return true;
+      return applied;
     },
     stop() {
       isStopped = true;
       stopExpiry();
       return changes.stop();
     },
+  };
+}
+
+function* controlMetrics({ revision }: LivePolicies, problems: Problems): Generator<Metric> {
+  yield {
+    name: "rate_limiter_config_revision",
+    help: "Revision of the last change made at run time that this node has applied.",
+    type: "gauge",
+    samples: revision,
+  };
+  yield {
+    name: "rate_limiter_config_problems",
+    help: "Current problems with the configuration of this node, such as a wrong file. The log describes them.",
+    type: "gauge",
+    samples: TOPICS.map((topic) => ({ labels: { topic }, value: problems.of(topic).length })),
   };
 }
 

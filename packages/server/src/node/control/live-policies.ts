@@ -1,5 +1,6 @@
 // The policies in force: those of the file, with the changes made at run time on top.
 
+import { findMisfit, type PolicyRules } from "./policy-rules.ts";
 import { hash } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import type { CoordinationName, Limiter, OverrideOptions, PolicyOptions } from "tidegate";
@@ -8,16 +9,8 @@ import { toMs } from "../../base/dates.ts";
 import type { Timers } from "../../base/timers.ts";
 import { sayUnusedOptions } from "../../config/without-effect.ts";
 import type { Configuration } from "../../configuration.ts";
-import {
-  proxyPolicies,
-  suitsThrottle,
-  THROTTLE_POLICY,
-  validateForProxy,
-} from "../../doors/door-policies.ts";
-import type { PolicySet } from "../../doors/http/catalog.ts";
-import { findMisfit, type KeyForm, keyFormsOf } from "../../doors/key-forms.ts";
 import type { OverrideDefinition, PolicyDefinition } from "../resources.ts";
-import { factsOf, type ServiceTelemetry } from "../service-telemetry.ts";
+import { factsOf, type ServiceTelemetry } from "../traffic/service-telemetry.ts";
 import {
   type Change,
   type ChangeLog,
@@ -45,6 +38,13 @@ export interface LivePoliciesOptions {
   readonly problems: Problems;
 }
 
+/** The policies in force. */
+export interface PolicySet {
+  readonly policies: Readonly<Record<string, PolicyOptions>>;
+  readonly defaultPolicy?: string | undefined;
+  readonly region?: string | undefined;
+}
+
 export interface LivePolicy {
   readonly options: PolicyOptions;
   /** The changes that `options` includes. */
@@ -66,17 +66,15 @@ export class LivePolicies {
   revision = 0;
   #fileHash: string | undefined;
   #inForce: PolicySet | undefined;
-  #proxyPolicies: ReadonlySet<string>;
-  #keyForms: ReadonlyMap<string, readonly KeyForm[]>;
+  #rules: PolicyRules;
   #changes: readonly Change[] = [];
   #nextEndMs = Number.POSITIVE_INFINITY;
   readonly #builds = new Map<string, Build>();
   readonly #options: LivePoliciesOptions;
 
-  constructor(options: LivePoliciesOptions) {
+  constructor(options: LivePoliciesOptions, rules: PolicyRules) {
     this.#options = options;
-    this.#proxyPolicies = proxyPolicies(options.configuration);
-    this.#keyForms = keyFormsOf(options.configuration);
+    this.#rules = rules;
     this.file = new Map(Object.entries(options.configuration.policies));
     for (const [name, base] of this.file) {
       this.byName.set(name, { options: base, changes: [] });
@@ -114,12 +112,11 @@ export class LivePolicies {
    * Replaces the policies of the file, and returns the names of those that differ.
    * @throws TidegateError INVALID_OPTION if one does not fit the running service. Nothing is changed then.
    */
-  setFile(configuration: Configuration): string[] {
+  setFile(configuration: Configuration, rules: PolicyRules): string[] {
     const file = new Map(Object.entries(configuration.policies));
-    for (const setting of ["defaultPolicy", "throttlePolicy"] as const) {
-      const name = this.#options.configuration[setting];
-      if (name === undefined || file.has(name)) continue;
-      const expected = `kept with the ${setting} "${name}" until a restart`;
+    const { defaultPolicy } = this.#options.configuration;
+    if (defaultPolicy !== undefined && !file.has(defaultPolicy)) {
+      const expected = `kept with the defaultPolicy "${defaultPolicy}" until a restart`;
       throw optionError("policies", expected, [...file.keys()]);
     }
     for (const [name, options] of file) {
@@ -131,12 +128,14 @@ export class LivePolicies {
     }
     const names = [...new Set([...this.file.keys(), ...file.keys()])];
     const changed = names.filter((name) => file.get(name) !== this.file.get(name));
-    const used = proxyPolicies(configuration);
-    // A change may no longer fit, or fit again, if a proxy starts or stops using its policy.
-    for (const { policy } of this.#changes)
-      if (used.has(policy) !== this.#proxyPolicies.has(policy)) this.#builds.delete(policy);
-    this.#proxyPolicies = used;
-    this.#keyForms = keyFormsOf(configuration);
+    for (const name of changed) this.#validateForDoors(name, file.get(name), rules);
+    // A change may no longer fit, or fit again, if a door starts or stops using its policy.
+    for (const [name, changes] of Map.groupBy(this.#changes, ({ policy }) => policy)) {
+      const options = () => combine(file.get(name), changes);
+      if (this.#suits(name, options, rules) !== this.#suits(name, options, this.#rules))
+        this.#builds.delete(name);
+    }
+    this.#rules = rules;
     this.file = file;
     this.#fileHash = undefined;
     this.#apply();
@@ -148,7 +147,7 @@ export class LivePolicies {
     if (toMs(this.#options.timers.timestamp()) >= this.#nextEndMs) this.#apply();
   }
 
-  coordinationOf({ coordination }: PolicyOptions): CoordinationName {
+  coordinationOf({ coordination }: Partial<PolicyOptions> = {}): CoordinationName {
     const { configuration, isShared } = this.#options;
     return coordination ?? configuration.coordination ?? (isShared ? "central" : "local");
   }
@@ -172,7 +171,7 @@ export class LivePolicies {
 
   /** Describes the keys that gates and Envoy build for a policy, if `key` fits none of them. */
   findMisfit(policy: string, key: string, isOverride: boolean): string | undefined {
-    return findMisfit(this.#keyForms.get(policy), key, isOverride);
+    return findMisfit(this.#rules.keyForms.get(policy), key, isOverride);
   }
 
   /** Returns the reason why a new change does less than its author may expect. */
@@ -182,7 +181,7 @@ export class LivePolicies {
       return options ? sayUnusedOptions(options, this.coordinationOf(options)) : undefined;
     }
     if (kind === "override" && value === null) return undefined;
-    const form = this.#keyForms.get(policy)?.find((one) => !one.fits(key, kind === "override"));
+    const form = this.#rules.keyForms.get(policy)?.find((one) => !one.fits(key, kind === "override"));
     if (form !== undefined) return `it has no effect on ${form.description}`;
     if (kind === "reset")
       return /.\*|\*./s.test(key)
@@ -193,12 +192,17 @@ export class LivePolicies {
     return isIgnored ? "the policy has shadow: true, and admits blocked keys too" : undefined;
   }
 
-  #validateForDoors(name: string, options: PolicyOptions): void {
-    if (this.#proxyPolicies.has(name))
-      validateForProxy("the policy of a gate or of Envoy", name, options);
-    const { throttlePolicy } = this.#options.configuration;
-    if (name === throttlePolicy && !suitsThrottle(options, this.coordinationOf(options)))
-      throw optionError("resp.throttlePolicy", THROTTLE_POLICY, name);
+  #validateForDoors(name: string, options: PolicyOptions | undefined, rules = this.#rules): void {
+    rules.validate({ name, options, coordination: this.coordinationOf(options) });
+  }
+
+  #suits(name: string, options: () => PolicyOptions | undefined, rules: PolicyRules): boolean {
+    try {
+      this.#validateForDoors(name, options(), rules);
+      return true;
+    } catch {
+      return false;
+    }
   }
 
   #validateOptions(name: string, options: PolicyOptions): void {

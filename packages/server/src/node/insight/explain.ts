@@ -4,13 +4,13 @@ import { type CoordinationName, type Decision, isCounted, type Limit } from "tid
 import { definitionOfLimit } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
 import { sayDuration, sayLimit, sayNumber } from "../../base/words.ts";
-import type { AdminNode } from "../admin-node.ts";
+import type { ServiceNode } from "../service-node.ts";
 import type { Explanation, OverrideEntry, Verdict } from "../resources.ts";
 import { showOverride } from "./policy-list.ts";
 
 /** @param request names a policy that exists. */
 export async function explain(
-  node: AdminNode,
+  node: ServiceNode,
   request: Pick<Explanation, "policy" | "key" | "cost">,
 ): Promise<Explanation> {
   const { policies } = node.control;
@@ -80,7 +80,7 @@ function reasonOf(decision: Decision, cost: number, override: OverrideEntry | un
   return cost === 1 ? left : `${left}, and the request costs ${sayNumber(cost)}`;
 }
 
-function freshnessOf(node: AdminNode, decision: Decision, coordination: CoordinationName): string {
+function freshnessOf(node: ServiceNode, decision: Decision, coordination: CoordinationName): string {
   if (!isCounted(decision)) return "The counts are unknown, because the store gave no answer.";
   if (decision.source === "fallback")
     return "Counted by this node alone, with its share of the limits, because the store does not answer.";

@@ -1,15 +1,14 @@
 // The metrics of gossip, read from its counters and its state when they are scraped.
 
-import type { GossipDebts, GossipStatus } from "tidegate";
+import { lastOf, type Timers } from "../../base/timers.ts";
 import { by, type Metric } from "../../telemetry/exposition.ts";
 import type { GossipCounts } from "./gossip-counts.ts";
 
 /** Yields the metrics rate_limiter_gossip_*. */
-export function* gossipMetrics(
-  counts: GossipCounts,
-  status: GossipStatus,
-  debts: GossipDebts,
-): Generator<Metric> {
+export async function* gossipMetrics(counts: GossipCounts, timers: Timers): AsyncGenerator<Metric> {
+  const status = counts.status();
+  if (status === undefined) return;
+  const debts = (await lastOf(status.debts(), timers))!;
   const { peers, joined, rounds, lagMs, keys, keysWaiting, forgivenUnits } = status;
   const inState = (state: string) => peers.filter((peer) => peer.state === state).length;
   yield counter("messages", "Messages between nodes.", by("direction", counts.messages));

@@ -1,5 +1,8 @@
 // The gossip of a service: its transport, its counters and log lines, and its state for /readyz.
 
+import { type Address, ListenError } from "../../net/listen-error.ts";
+import type { MetricRegistry } from "../../telemetry/metric-registry.ts";
+import { gossipMetrics } from "./gossip-metrics.ts";
 import type { GossipStatus, Peer, PeerChange, PeerState, TidegateError } from "tidegate";
 import { type Gossip, gossip, type HttpTransport, httpTransport } from "tidegate/gossip";
 import { formatPeerAddress } from "tidegate/validation";
@@ -8,7 +11,6 @@ import type { GossipConfiguration, PeersConfiguration } from "../../configuratio
 import { RANK } from "../../net/account.ts";
 import type { ConnectionBudget } from "../../net/connection-budget.ts";
 import { watchHttp } from "../../net/http/http-connection.ts";
-import { listenError } from "../../net/listen-error.ts";
 import type { Logger } from "../../telemetry/logger.ts";
 import { GossipCounts } from "./gossip-counts.ts";
 import { createPeersLog, type PeersLog } from "./peers-log.ts";
@@ -26,7 +28,7 @@ export interface PeerReadiness {
   /** Age of the newest data from it; null if there is none. */
   readonly lagMs: number | null;
   /** Why a node is away, if that is known. */
-  readonly reason?: string;
+  readonly reason?: string | undefined;
 }
 
 /** The state of gossip in the response of /readyz. */
@@ -47,6 +49,7 @@ export interface ServiceGossip {
   /** The option of the limiter. */
   readonly gossip: Gossip;
   readonly transport: HttpTransport;
+  readonly address: Address;
   readonly counts: GossipCounts;
   /** Logs the change of another node. */
   changed(change: PeerChange): void;
@@ -62,21 +65,24 @@ export interface ServiceGossip {
   stop(): void;
 }
 
-/**
- * Opens the gossip of a service.
- * @throws TidegateError INVALID_OPTION, field "peersPort", if the port is not available.
- */
+interface Surroundings {
+  readonly budget: ConnectionBudget;
+  readonly timers: Timers;
+  readonly logger: Logger;
+  readonly metrics: MetricRegistry;
+}
+
+/** @throws ListenError if the port is not available. */
 export async function openGossip(
   configuration: GossipConfiguration,
-  budget: ConnectionBudget,
-  timers: Timers,
-  logger: Logger,
+  { budget, timers, logger, metrics }: Surroundings,
 ): Promise<ServiceGossip> {
   let transport: HttpTransport | undefined;
   const whyAway = (address: string) => transport?.whyAway(address);
   const log = createPeersLog(logger, timers, whyAway);
   const counts = new GossipCounts(log.refused);
   transport = await openTransport(configuration.peers, { budget, timer: timers, counts, log });
+  metrics.add(() => gossipMetrics(counts, timers));
   const { intervalMs, fanout, regionIntervalMs, maxMessageBytes } = configuration;
   const { secret } = configuration.peers;
   // The library reports the age of a peer's state. A time computed from it differs in each call, so the first is kept.
@@ -89,11 +95,12 @@ export async function openGossip(
   let hasJoined = false;
   return {
     gossip: gossip({
-      ...{ transport, fanout, maxMessageBytes, secret },
+      transport, fanout, maxMessageBytes, secret,
       interval: intervalMs,
       regionInterval: regionIntervalMs,
     }),
     transport,
+    address: { host: configuration.peers.host, port: transport.port },
     counts,
     changed(change) {
       times.delete(change.peer.address);
@@ -105,8 +112,11 @@ export async function openGossip(
     whenJoined(ping) {
       return new Promise((resolve) => {
         const check = () => {
-          hasJoined = counts.status()?.joined === true;
-          if (hasJoined) endWait();
+          const status = counts.status();
+          if (hasJoined || status?.joined !== true) return;
+          hasJoined = true;
+          logJoined(logger, readinessOf(status, sinceOf, whyAway));
+          endWait();
         };
         const stopChecks = timers.every(CHECK_EVERY_MS, check);
         endWait = () => {
@@ -158,8 +168,17 @@ async function openTransport(
     });
   } catch (error) {
     const { field, cause } = error as TidegateError;
-    throw field === "listen" ? listenError("peersPort", host, port, cause) : error;
+    if (field !== "listen") throw error;
+    const settings = { setting: "peers.port", hostSetting: "peers.host" };
+    throw new ListenError({ name: "peers", host, port, ...settings }, cause);
   }
+}
+
+function logJoined(logger: Logger, { address, region, reachable, nodes }: GossipReadiness): void {
+  const fields = { address, ...(region !== "" && { region }), reachable, nodes };
+  if (reachable > 1 || nodes === 1)
+    logger.info(fields, "joined: received the counts of the other nodes");
+  else logger.warn(fields, "found no peers: counting alone until one connects");
 }
 
 function readinessOf(
@@ -170,10 +189,10 @@ function readinessOf(
   const shown = peers.map((peer): PeerReadiness => {
     const reason = joined && peer.state === "away" ? whyAway(peer.address) : undefined;
     return {
-      ...{ address: peer.address, region: peer.region, state: peer.state },
+      address: peer.address, region: peer.region, state: peer.state,
       since: sinceOf(peer),
       lagMs: peer.lagMs ?? null,
-      ...(reason === undefined ? {} : { reason }),
+      reason,
     };
   });
   const reachable = 1 + peers.filter(({ state }) => state === "reachable").length;

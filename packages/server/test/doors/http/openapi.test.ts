@@ -6,7 +6,7 @@ import { concurrency } from "tidegate";
 import { MAX_EVERY } from "tidegate/validation";
 import { MAX_BATCH } from "../../../src/calls/max-batch.ts";
 import { createRoutes, type HttpOptions } from "../../../src/doors/http/routes.ts";
-import { ServiceTelemetry } from "../../../src/node/service-telemetry.ts";
+import { ServiceTelemetry } from "../../../src/node/traffic/service-telemetry.ts";
 import { startDoors } from "../../door-support.ts";
 import { gossipWith } from "../../node/peers/support.ts";
 import {

@@ -7,7 +7,7 @@ import { systemTimers } from "../../../src/base/timers.ts";
 import { ConnectionBudget } from "../../../src/net/connection-budget.ts";
 import { FLAG, FRAME, HEAD_BYTES, PREFACE } from "../../../src/net/http2/frames.ts";
 import { literal } from "../../../src/net/http2/hpack.ts";
-import { type RpcServerOptions, startRpcServer } from "../../../src/net/http2/http2-server.ts";
+import { type Http2ServerOptions, startHttp2Server } from "../../../src/net/http2/http2-server.ts";
 import type { Method } from "../../../src/net/http2/method.ts";
 import type { TcpServer } from "../../../src/net/tcp-server.ts";
 
@@ -26,7 +26,7 @@ export interface TestServer extends TcpServer {
 /** /test/Echo returns its message, /test/Big 100 KB, /test/Hang nothing until told, /test/Stream each message. */
 export async function startTestServer(
   context: TestContext,
-  options: Partial<RpcServerOptions> = {},
+  options: Partial<Http2ServerOptions> = {},
 ): Promise<TestServer> {
   const hanging: (() => void)[] = [];
   const errors: unknown[] = [];
@@ -71,7 +71,7 @@ export async function startTestServer(
   ]);
   const budget = new ConnectionBudget(options.timers ?? systemTimers);
   context.after(budget.stop);
-  const server = await startRpcServer({
+  const server = await startHttp2Server({
     budget,
     access: { admits: () => true },
     authenticate: () => undefined,

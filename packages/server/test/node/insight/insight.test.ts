@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { tokenBucket } from "tidegate";
-import { hashOf } from "../../../src/node/insight/distinct-keys.ts";
-import { highestCounts, TopKeys } from "../../../src/node/insight/top-keys.ts";
+import { hashOf } from "../../../src/node/traffic/distinct-keys.ts";
+import { highestCounts, TopKeys } from "../../../src/node/traffic/top-keys.ts";
 import { startNode } from "../../doors/admin/support.ts";
 import { createHttpClient, createManualTimers, POLICIES } from "../../service-support.ts";
 

@@ -4,13 +4,15 @@ import { hash } from "node:crypto";
 import type { PolicyOptions } from "tidegate";
 import { type QuotaKey, quotaLimits, UNLIMITED } from "tidegate/quota";
 import { toMs } from "../../../base/dates.ts";
-import type { GrpcDoorOptions } from "../../grpc-door.ts";
+import type { DoorContext } from "../../door.ts";
 
 /** Returns a function that creates the key for the node `nodeName`. */
 export function createQuotaKeys(
-  { policies, configuration: { region = "" }, timers }: GrpcDoorOptions,
+  { node, timers }: DoorContext,
   nodeName: string,
 ): (policy: string, key: string) => QuotaKey {
+  const { policies } = node.control;
+  const { region = "" } = node.configuration;
   const compiled = new WeakMap<PolicyOptions, ReturnType<typeof quotaLimits>>();
   const nowUs = () => 1_000 * toMs(timers.timestamp());
   const limitOf = (policy: string, key: string) => {

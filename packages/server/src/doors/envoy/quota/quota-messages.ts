@@ -1,7 +1,7 @@
 // Reads and writes the messages of proto/envoy/service/quota/v3/rlqs.proto.
 
 import type { Assignment } from "tidegate/quota";
-import { bytesTag, varintTag, WireError, WireReader } from "../../../net/protobuf/wire-reader.ts";
+import { bytesTag, varintTag, WireReader } from "../../../net/protobuf/wire-reader.ts";
 import { WireWriter } from "../../../net/protobuf/wire-writer.ts";
 import { MAX_UINT32 } from "../units.ts";
 
@@ -24,34 +24,25 @@ export function readReports(message: Buffer): { domain: string; reports: BucketR
   const reader = new WireReader(message);
   const reports: BucketReport[] = [];
   let domain = "";
-  for (const field of fieldsOf(reader, reader.end)) {
+  reader.readFields((field) => {
     if (field === bytesTag(1)) domain = reader.string("domain", "");
     if (field === bytesTag(2)) reports.push(readReport(reader));
-  }
+  });
   return { domain, reports };
-}
-
-/** Yields the tags of a message, and skips each value that the caller does not read. */
-function* fieldsOf(reader: WireReader, end = reader.lengthDelimitedEnd()): Generator<number> {
-  while (reader.position < end) {
-    const field = reader.uint32();
-    const { position } = reader;
-    yield field;
-    if (reader.position === position) reader.skip(field & 7);
-  }
-  if (reader.position > end) throw new WireError("the message is cut off");
 }
 
 function readReport(reader: WireReader): BucketReport {
   const report: BucketReport = { id: undefined, seconds: 0, allowed: 0, denied: 0 };
   const count = () => Math.max(0, reader.int64());
-  for (const field of fieldsOf(reader)) {
+  reader.readNested((field) => {
     if (field === bytesTag(1)) report.id = readId(reader);
     if (field === varintTag(3)) report.allowed = count();
     if (field === varintTag(4)) report.denied = count();
-    if (field !== bytesTag(2)) continue;
-    for (const part of fieldsOf(reader)) if (part === varintTag(1)) report.seconds = count();
-  }
+    if (field !== bytesTag(2)) return;
+    reader.readNested((part) => {
+      if (part === varintTag(1)) report.seconds = count();
+    });
+  });
   return report;
 }
 
@@ -59,8 +50,9 @@ function readId(reader: WireReader): BucketId | undefined {
   const end = reader.lengthDelimitedEnd();
   const id = new Map<string, string>();
   try {
-    for (const field of fieldsOf(reader, end))
+    reader.readFields((field) => {
       if (field === bytesTag(1)) id.set(...readEntry(reader));
+    }, end);
     return id.size > 0 ? id : undefined;
   } catch {
     reader.position = end;
@@ -70,10 +62,10 @@ function readId(reader: WireReader): BucketId | undefined {
 
 function readEntry(reader: WireReader): [string, string] {
   const entry: [string, string] = ["", ""];
-  for (const field of fieldsOf(reader)) {
+  reader.readNested((field) => {
     if (field === bytesTag(1)) entry[0] = reader.string("key", "");
     if (field === bytesTag(2)) entry[1] = reader.string("value", "");
-  }
+  });
   return entry;
 }
 

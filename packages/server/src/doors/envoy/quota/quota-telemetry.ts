@@ -3,7 +3,7 @@
 import type { QuotaNode } from "tidegate/quota";
 import { messageOf } from "tidegate/validation";
 import { by, type Metric } from "../../../telemetry/exposition.ts";
-import type { GrpcDoorOptions } from "../../grpc-door.ts";
+import type { DoorContext } from "../../door.ts";
 
 type ProblemKind = "rejected" | "invalid" | "unmatched" | "full" | "log";
 type Requests = { allowed: number; denied: number };
@@ -11,14 +11,14 @@ type Requests = { allowed: number; denied: number };
 export class QuotaTelemetry {
   readonly messages = { received: 0, sent: 0 };
   readonly stop: () => void;
-  readonly #options: GrpcDoorOptions;
+  readonly #options: DoorContext;
   #requests = new Map<string, Requests>();
   #overflows = 0;
 
-  constructor(options: GrpcDoorOptions, node: () => QuotaNode | undefined) {
+  constructor(options: DoorContext, node: () => QuotaNode | undefined) {
     this.#options = options;
     this.stop = options.timers.every(1_000, () => this.#showProblems(node()));
-    options.node.telemetry.quotaMetrics = () => this.#metrics(node());
+    options.metrics.add(() => this.#metrics(node()));
   }
 
   setPolicies(names: readonly string[]): void {

@@ -3,9 +3,9 @@
 
 import { createCipheriv, createDecipheriv, hash } from "node:crypto";
 import type { Decision } from "tidegate";
-import { toIso, toMs } from "../../base/dates.ts";
-import { drawBytes } from "../../base/random.ts";
-import type { Denial } from "../resources.ts";
+import { toIso, toMs } from "../base/dates.ts";
+import { drawBytes } from "../base/random.ts";
+import type { Denial } from "./resources.ts";
 
 /** A denial with its request. */
 export type DeniedRequest = Denial & Pick<Decision, "policy" | "key"> & { readonly cost: number };

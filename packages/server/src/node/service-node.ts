@@ -1,7 +1,9 @@
-// This node as admins see it: its name, its policies, its report, and its link to the other nodes.
+// The node behind the doors: its limiter, its policies in force, its report, and its link to the other nodes.
 
+import type { PolicyRules } from "./control/policy-rules.ts";
+import { openLimiter, type Surroundings, type WatchedLimiter } from "./open-limiter.ts";
 import { hostname } from "node:os";
-import type { Decision, Limiter } from "tidegate";
+import type { Decision } from "tidegate";
 import { type ClaimLog, memoryClaimLog } from "tidegate/quota";
 import { countedKey } from "tidegate/validation";
 import { lastOf, nextTurn, type Timers } from "../base/timers.ts";
@@ -9,13 +11,10 @@ import { readVersion } from "../base/version.ts";
 import { withoutOverlap } from "../base/without-overlap.ts";
 import type { Configuration } from "../configuration.ts";
 import { type Cluster, type OwnNode, singleNode } from "./cluster/cluster.ts";
-import type { Control } from "./control/control.ts";
-import { writeDenialId } from "./insight/denial-ids.ts";
-import type { TrafficReport } from "./insight/traffic.ts";
-import type { ServiceGossip } from "./peers/service-gossip.ts";
-import type { Readiness } from "./readiness.ts";
+import { type Control, openControl } from "./control/control.ts";
+import { writeDenialId } from "./denial-ids.ts";
+import type { TrafficReport } from "./traffic/traffic.ts";
 import type { NodeStatus } from "./resources.ts";
-import type { ServiceTelemetry } from "./service-telemetry.ts";
 
 export interface NodeReport {
   readonly status: NodeStatus;
@@ -25,19 +24,11 @@ export interface NodeReport {
   readonly traffic: Readonly<Record<string, TrafficReport>>;
 }
 
-export interface AdminNodeOptions {
+export interface ServiceNode extends WatchedLimiter {
+  /** The configuration that the node has started with. */
   readonly configuration: Configuration;
-  /** The store, without its password. */
-  readonly storeName: string;
-  readonly gossip: ServiceGossip | undefined;
   readonly control: Control;
-  readonly limiter: Limiter;
-  readonly telemetry: ServiceTelemetry;
-  readonly readiness: Readiness;
   readonly timers: Timers;
-}
-
-export interface AdminNode extends AdminNodeOptions {
   readonly name: string;
   /** Starts to exchange changes and reports. The port tells the nodes of one machine apart. */
   join(httpPort: number): Promise<void>;
@@ -47,15 +38,39 @@ export interface AdminNode extends AdminNodeOptions {
   readonly claims: ClaimLog;
   /** Returns the id by which `explain` finds a denial. */
   denialId(decision: Decision, cost: number): string;
-  close(): Promise<void>;
+  /** Waits for the first ping of the store, and for the changes and counts of the other nodes. */
+  ready(): Promise<boolean>;
 }
 
-export function createAdminNode(options: AdminNodeOptions): AdminNode {
-  const { control, timers, gossip } = options;
+type NodeParts = WatchedLimiter & Pick<ServiceNode, "configuration" | "control" | "timers">;
+
+/** @throws TidegateError INVALID_OPTION if the configuration is wrong, or the file of changes cannot be read. */
+export async function openNode(
+  configuration: Configuration,
+  rules: PolicyRules,
+  around: Surroundings,
+): Promise<ServiceNode> {
+  const watched = await openLimiter(configuration, around);
+  try {
+    const control = await openControl({ ...around, ...watched, configuration }, rules);
+    return createNode({ ...watched, configuration, control, timers: around.timers });
+  } catch (error) {
+    await watched.close();
+    throw error;
+  }
+}
+
+function createNode(options: NodeParts): ServiceNode {
+  const { control, timers, gossip, readiness, storeWatch } = options;
   const startedAt = timers.timestamp();
   let name = hostname();
   let cluster: Cluster | undefined;
   const joined = Promise.withResolvers<Cluster>();
+  // A node gets no requests before it has the blocks and overrides of the others.
+  const opened = Promise.all([joined.promise, options.joined]).then(async () => {
+    await control.changes.catchUp();
+    readiness.opened();
+  });
   const report = withoutOverlap(() => writeReport(options, { name, startedAt }));
   return {
     ...options,
@@ -90,14 +105,20 @@ export function createAdminNode(options: AdminNodeOptions): AdminNode {
       };
       return writeDenialId(control.changes.log.secret, denial);
     },
+    async ready() {
+      if (storeWatch.state === "unknown") await storeWatch.check();
+      await opened;
+      return readiness.check().ready;
+    },
     async close() {
       await Promise.all([control.stop(), cluster?.close()]);
+      await options.close();
     },
   };
 }
 
 async function openCluster(
-  { configuration, gossip, timers }: AdminNodeOptions,
+  { configuration, gossip, timers }: NodeParts,
   node: OwnNode,
 ): Promise<Cluster> {
   const { store, redisTls, redisPrefix = "tidegate" } = configuration;
@@ -119,7 +140,7 @@ async function openCluster(
 
 /** Pauses after each policy, so that a report does not delay checks. */
 async function writeReport(
-  { control, telemetry, readiness, storeName, timers }: AdminNodeOptions,
+  { control, telemetry, overload, readiness, storeName, timers }: NodeParts,
   identity: Pick<NodeStatus, "name" | "startedAt">,
 ): Promise<NodeReport> {
   const traffic: Record<string, TrafficReport> = {};
@@ -132,8 +153,7 @@ async function writeReport(
   const leases = Object.fromEntries(held.filter(([policy]) => telemetry.policies.has(policy)));
   const { revision, fileHash } = control.policies;
   const status = {
-    ...{ ...identity, version: readVersion(), store: storeName, readiness: readiness.check() },
-    ...{ leases, revision, fileHash, problems: control.problems.all() },
+...identity, version: readVersion(), store: storeName, readiness: readiness.check(), leases, revision, fileHash, problems: control.problems.all(),
   };
-  return { status, traffic, isOverloaded: telemetry.overloadedRotations > 0 };
+  return { status, traffic, isOverloaded: overload.isRecent };
 }

@@ -1,20 +1,7 @@
-// The metrics of the service, read from its counters when they are scraped. Their names are public: they do not change.
+// The metrics of the limiter, read from its counters when they are scraped.
 
-import { X509Certificate } from "node:crypto";
-import type { Access } from "../access/access.ts";
-import { lastOf, nextTurn, type Timers } from "../base/timers.ts";
-import {
-  by,
-  END,
-  type Format,
-  type Metric,
-  type Sample,
-  writeMetric,
-} from "../telemetry/exposition.ts";
-import type { PlainHistogram } from "../telemetry/plain-histogram.ts";
-import type { Control } from "./control/control.ts";
-import { TOPICS } from "./control/problems.ts";
-import { gossipMetrics } from "./peers/gossip-metrics.ts";
+import { lastOf, type Timers } from "../../base/timers.ts";
+import { histogramSamples, type Metric, type Sample } from "../../telemetry/exposition.ts";
 import {
   DEGRADED_MODES,
   isStored,
@@ -23,110 +10,15 @@ import {
   type ServiceTelemetry,
   SOURCES,
 } from "./service-telemetry.ts";
-import { CIRCUIT_LEVELS } from "./store/store-circuits.ts";
+import { CIRCUIT_LEVELS } from "../store/store-circuits.ts";
 
-/** Sources of the metrics. */
-export interface MetricsOptions {
-  readonly telemetry: ServiceTelemetry;
-  readonly access: Pick<Access, "rejected">;
-  /** Certificates in PEM, by the name of the port that uses them. */
-  readonly certificates: Readonly<Record<string, string>>;
-  readonly control?: Control;
-  /** Reads the metrics of the process. */
-  readonly readProcess: () => Promise<Iterable<Metric>>;
-  readonly timers: Pick<Timers, "afterTurn">;
-}
-
-/** Writes all metrics. Pauses after each one, so that a scrape does not delay checks. */
-export async function writeMetrics(options: MetricsOptions, format: Format): Promise<string> {
-  let text = "";
-  for await (const metric of allMetrics(options)) {
-    text += writeMetric(metric, format);
-    await nextTurn(options.timers);
-  }
-  return text + END[format];
-}
-
-async function* allMetrics(options: MetricsOptions): AsyncGenerator<Metric> {
-  const { telemetry, certificates, readProcess } = options;
-  yield* callMetrics(telemetry);
+export async function* trafficMetrics(
+  telemetry: ServiceTelemetry,
+  timers: Pick<Timers, "afterTurn">,
+): AsyncGenerator<Metric> {
   yield* requestMetrics(telemetry);
-  yield* controlMetrics(options);
   yield* failureMetrics(telemetry);
-  yield* leaseMetrics(telemetry, await lastOf(telemetry.heldUnits(), options.timers));
-  yield* telemetry.quotaMetrics?.() ?? [];
-  const status = telemetry.gossip?.counts.status();
-  if (telemetry.gossip !== undefined && status !== undefined) {
-    const debts = await lastOf(status.debts(), options.timers);
-    yield* gossipMetrics(telemetry.gossip.counts, status, debts!);
-  }
-  yield {
-    name: "rate_limiter_certificate_expiry_timestamp_seconds",
-    help: "End of the validity of this node's certificate, by port, in Unix time.",
-    type: "gauge",
-    samples: Object.entries(certificates).map(([port, pem]) => {
-      return { labels: { port }, value: new X509Certificate(pem).validToDate.getTime() / 1_000 };
-    }),
-  };
-  yield {
-    name: "rate_limiter_access_rejected_total",
-    help: "Calls without valid credentials, or without the right. They took nothing from any limit.",
-    type: "counter",
-    samples: by("reason", options.access.rejected),
-  };
-  yield* await readProcess();
-}
-
-function* controlMetrics({ telemetry, control }: MetricsOptions): Generator<Metric> {
-  yield ofPolicies(
-    telemetry.policies,
-    "rate_limiter_candidate_denied_total",
-    "Requests that the candidate of the policy would have denied.",
-    ({ candidateDenied, facts }) => ifAny(candidateDenied, facts.hasCandidate === true),
-  );
-  if (control === undefined) return;
-  yield {
-    name: "rate_limiter_config_revision",
-    help: "Revision of the last change made at run time that this node has applied.",
-    type: "gauge",
-    samples: control.policies.revision,
-  };
-  yield {
-    name: "rate_limiter_config_problems",
-    help: "Current problems with the configuration of this node, such as a wrong file. The log describes them.",
-    type: "gauge",
-    samples: TOPICS.map((topic) => ({
-      labels: { topic },
-      value: control.problems.of(topic).length,
-    })),
-  };
-}
-
-function* callMetrics(telemetry: ServiceTelemetry): Generator<Metric> {
-  yield {
-    name: "rate_limiter_request_duration_seconds",
-    help: "Time from the parsed request to the answer, inside the service.",
-    type: "histogram",
-    samples: telemetry.calls.flatMap(({ transport, method, durations }) => {
-      return histogramSamples({ transport, method }, durations);
-    }),
-  };
-  yield {
-    name: "rate_limiter_refused_total",
-    help: "Calls shed because of overload, and connections cut for their memory or work.",
-    type: "counter",
-    samples: by("kind", telemetry.refused),
-  };
-  if (telemetry.envoyMisses.size === 0) return;
-  yield {
-    name: "rate_limiter_envoy_misses_total",
-    help: "Calls or descriptors of Envoy that were not counted as they asked, by reason.",
-    type: "counter",
-    samples: Array.from(telemetry.envoyMisses, ([reason, value]) => ({
-      labels: { reason },
-      value,
-    })),
-  };
+  yield* leaseMetrics(telemetry, await lastOf(telemetry.heldUnits(), timers));
 }
 
 function* requestMetrics(telemetry: ServiceTelemetry): Generator<Metric> {
@@ -160,6 +52,12 @@ function* requestMetrics(telemetry: ServiceTelemetry): Generator<Metric> {
     "rate_limiter_shadow_denied_total",
     "Requests that were admitted only because the policy is in shadow mode.",
     ({ shadowDenied, facts }) => ifAny(shadowDenied, facts.shadow),
+  );
+  yield ofPolicies(
+    policies,
+    "rate_limiter_candidate_denied_total",
+    "Requests that the candidate of the policy would have denied.",
+    ({ candidateDenied, facts }) => ifAny(candidateDenied, facts.hasCandidate === true),
   );
   yield {
     name: "rate_limiter_active_clients",
@@ -202,22 +100,6 @@ function requestSamples([policy, { facts, allowed, denied }]: [string, PolicyCou
       { labels: { policy, allowed: "false", source }, value: counts[1] },
     ];
   });
-}
-
-/** Returns the cumulative buckets, the sum and the count. */
-function histogramSamples(
-  labels: Readonly<Record<string, string>>,
-  histogram: PlainHistogram,
-): Sample[] {
-  const cumulative = histogram.cumulative();
-  return [
-    ...cumulative.map((value, index) => {
-      const le = histogram.bounds[index] ?? "+Inf";
-      return { suffix: "_bucket", labels: { ...labels, le }, value };
-    }),
-    { suffix: "_sum", labels, value: histogram.sum },
-    { suffix: "_count", labels, value: cumulative.at(-1)! },
-  ];
 }
 
 /** Creates a counter with one series per policy. `read` returns undefined for a policy without a series. */

@@ -1,15 +1,15 @@
 // envoy.service.rate_limit_quota.v3.RateLimitQuotaService: Envoy reports its usage, and receives its share of a limit.
 
+import { CALLS } from "../../../calls/calls.ts";
 import { type ClaimLog, QuotaNode, type Usage } from "tidegate/quota";
 import { messageOf, show } from "tidegate/validation";
 import { drawBytes } from "../../../base/random.ts";
 import { within } from "../../../base/timers.ts";
-import type { Configuration } from "../../../configuration.ts";
 import { statusOf } from "../../../net/http2/error-status.ts";
-import type { Method, ServerCall, StreamHandler } from "../../../net/http2/method.ts";
+import type { ServerCall, StreamHandler } from "../../../net/http2/method.ts";
 import { STATUS } from "../../../net/http2/status.ts";
-import type { GrpcDoor, GrpcDoorOptions } from "../../grpc-door.ts";
-import type { QuotaRule } from "../envoy-configuration.ts";
+import type { GrpcService, DoorContext } from "../../door.ts";
+import type { EnvoyConfiguration, QuotaRule } from "../envoy-configuration.ts";
 import { createQuotaKeys } from "./quota-keys.ts";
 import { type BucketReport, nameOf, readReports, writeActions } from "./quota-messages.ts";
 import { matchQuota } from "./quota-rules.ts";
@@ -17,16 +17,13 @@ import { QuotaTelemetry } from "./quota-telemetry.ts";
 
 const LOG_DEADLINE_MS = 1_000;
 
-export class QuotaDoor implements GrpcDoor {
-  readonly service = "envoy.service.rate_limit_quota.v3.RateLimitQuotaService";
+export class QuotaService implements GrpcService {
+  readonly name = "envoy.service.rate_limit_quota.v3.RateLimitQuotaService";
   readonly protoFile = "envoy/service/quota/v3/rlqs.proto";
-  readonly methods: readonly [string, Method][] = [
-    [
-      `/${this.service}/StreamRateLimitQuotas`,
-      { kind: "stream", open: (call) => this.#open(call) },
-    ],
-  ];
-  readonly #options: GrpcDoorOptions;
+  readonly methods: GrpcService["methods"] = {
+    StreamRateLimitQuotas: { kind: "stream", open: (call) => this.#open(call) },
+  };
+  readonly #options: DoorContext;
   readonly #name = drawBytes(9).toString("base64url");
   readonly #keyOf: ReturnType<typeof createQuotaKeys>;
   readonly #telemetry: QuotaTelemetry;
@@ -34,25 +31,25 @@ export class QuotaDoor implements GrpcDoor {
   /** Starts with the first stream, so that a service without one does not poll the log. */
   #node: QuotaNode | undefined;
 
-  constructor(options: GrpcDoorOptions) {
+  constructor(options: DoorContext, envoy: EnvoyConfiguration) {
     this.#options = options;
     this.#keyOf = createQuotaKeys(options, this.#name);
     this.#telemetry = new QuotaTelemetry(options, () => this.#node);
-    this.update(options.configuration);
+    this.reload(envoy);
   }
 
-  update({ envoy }: Configuration): void {
+  reload(envoy: EnvoyConfiguration | undefined): void {
     this.#rules = envoy?.quotas ?? [];
     this.#telemetry.setPolicies(this.#rules.map(({ policy }) => policy));
   }
 
-  drain(): void {
+  close(): void {
     this.#node?.close();
     this.#telemetry.stop();
   }
 
   #open(call: ServerCall): StreamHandler {
-    const { access, configuration, timers, node } = this.#options;
+    const { access, timers, node } = this.#options;
     if (node.readiness.draining)
       call.end({ code: STATUS.unavailable, details: "the service is stopping" });
     if (
@@ -61,7 +58,7 @@ export class QuotaDoor implements GrpcDoor {
     ) {
       return { message: () => undefined };
     }
-    const { expectedNodes } = configuration;
+    const { expectedNodes } = node.configuration;
     const { messages } = this.#telemetry;
     this.#node ??= new QuotaNode({
       name: this.#name,
@@ -128,7 +125,7 @@ export class QuotaDoor implements GrpcDoor {
           `a bucket of ${bucket} is not limited: no rule of envoy.quotas matches`,
         );
       } else {
-        access.require(caller, "check", match);
+        access.require(caller, CALLS.check.right, match.policy);
         this.#telemetry.count(match.policy, counts);
       }
       return { ...counts, bucket: nameOf(id), key: match && this.#keyOf(match.policy, match.key) };

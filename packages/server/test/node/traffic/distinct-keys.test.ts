@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { DistinctKeys } from "../../../src/node/insight/distinct-keys.ts";
+import { DistinctKeys } from "../../../src/node/traffic/distinct-keys.ts";
 
 /** Names as applications give them: alike but for a few characters. */
 const SHAPES: Readonly<Record<string, (index: number) => string>> = {

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { writeMetrics } from "../../src/node/metrics.ts";
-import { type PolicyFacts, ServiceTelemetry } from "../../src/node/service-telemetry.ts";
-import { StoreCircuits } from "../../src/node/store/store-circuits.ts";
-import { decisionWith } from "../service-support.ts";
-import { readSeries } from "../telemetry/read-series.ts";
+import { writeMetrics } from "../../../src/node/traffic/metrics.ts";
+import { type PolicyFacts, ServiceTelemetry } from "../../../src/node/traffic/service-telemetry.ts";
+import { StoreCircuits } from "../../../src/node/store/store-circuits.ts";
+import { decisionWith } from "../../service-support.ts";
+import { readSeries } from "../../telemetry/read-series.ts";
 
 const LOCAL: PolicyFacts = {
   source: "local",
@@ -15,7 +15,7 @@ const LOCAL: PolicyFacts = {
   lends: false,
 };
 
-const CERTIFICATE = new URL("../../../../test/fixtures/tls/certificate.pem", import.meta.url);
+const CERTIFICATE = new URL("../../../../../test/fixtures/tls/certificate.pem", import.meta.url);
 
 const SOURCES = {
   timers: { afterTurn: (work: () => void) => work() },

@@ -1,6 +1,9 @@
 // The counters of the service. They are plain numbers, which costs some tens of nanoseconds per decision, and become
 // metrics only in a scrape. Labels come from the configuration, so their number is bounded. Keys are never labels.
 
+import type { Overload } from "../../calls/overload.ts";
+import type { Logger } from "../../telemetry/logger.ts";
+import type { ServiceGossip } from "../peers/service-gossip.ts";
 import type {
   CircuitChange,
   CoordinationName,
@@ -16,13 +19,10 @@ import type {
   Warning,
 } from "tidegate";
 import { isCounted } from "tidegate";
-import type { Metric } from "../telemetry/exposition.ts";
-import type { RefusedCounts } from "../telemetry/overload-log.ts";
-import { PlainHistogram } from "../telemetry/plain-histogram.ts";
-import { DistinctKeys, hashOf } from "./insight/distinct-keys.ts";
-import { Traffic } from "./insight/traffic.ts";
-import type { GossipCounts } from "./peers/gossip-counts.ts";
-import { StoreCircuits } from "./store/store-circuits.ts";
+import { PlainHistogram } from "../../telemetry/plain-histogram.ts";
+import { DistinctKeys, hashOf } from "./distinct-keys.ts";
+import { Traffic } from "./traffic.ts";
+import { StoreCircuits } from "../store/store-circuits.ts";
 
 const SOURCE_INDEX: Readonly<Record<Source, number>> = {
   local: 0,
@@ -49,11 +49,6 @@ const IS_DEGRADED = SOURCES.map((_, index) => DEGRADED_MODES.some(([source]) => 
 /** Histogram bounds for the units that remain after a check. */
 export const REMAINING_BOUNDS: readonly number[] = [
   0, 1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 100_000, 1_000_000,
-];
-
-/** Histogram bounds for the duration of a call, in seconds. */
-export const DURATION_BOUNDS: readonly number[] = [
-  0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1,
 ];
 
 /** Redis operations of every service with a shared store. */
@@ -110,10 +105,13 @@ export function isStored({ source }: PolicyFacts): boolean {
   return source === "store" || source === "lease";
 }
 
-/** Receives the events of gossip. */
-export interface GossipListener {
-  readonly counts: GossipCounts;
-  changed(change: PeerChange): void;
+/** The parts of the node that receive some of the events. */
+export interface Listeners {
+  readonly circuits?: StoreCircuits;
+  /** Undefined if no policy gossips. */
+  readonly gossip?: Pick<ServiceGossip, "counts" | "changed"> | undefined;
+  readonly overload?: Overload;
+  readonly logger?: Logger;
 }
 
 export interface PolicyCounts {
@@ -139,51 +137,25 @@ export interface PolicyCounts {
   leaseWaits: number;
 }
 
-/** Durations of the calls to one method over one transport, in seconds. */
-export interface CallDurations {
-  readonly transport: string;
-  readonly method: string;
-  readonly durations: PlainHistogram;
-}
-
 /** Counts the events of the library in memory. */
 export class ServiceTelemetry implements Telemetry {
   readonly keys = new DistinctKeys();
   readonly policies = new Map<string, PolicyCounts>();
   /** Calls to the store, by operation. */
   readonly storeCalls = new Map<string, { ok: number; error: number }>();
-  readonly calls: CallDurations[] = [];
-  readonly refused: RefusedCounts = { calls: 0, connections: 0 };
-  /** By reason. Empty without the section `envoy`. */
-  readonly envoyMisses = new Map<string, number>();
-  /** Set by the quota service. */
-  quotaMetrics: (() => Iterable<Metric>) | undefined;
   readonly circuits: StoreCircuits;
-  /** Undefined if no policy gossips. */
-  readonly gossip: GossipListener | undefined;
-  readonly warned: (warning: Warning) => void;
+  readonly #listeners: Listeners;
   /** Counts events of policies that are not configured. Never exported, because labels come from the configuration. */
   readonly #others = createPolicyCounts(factsOf({ limits: [] }, "local"));
   /** Adds up the units of all leases, by policy. Yields the sums so far; the last ones are the total. */
   heldUnits: () => Iterable<ReadonlyMap<string, number>> = () => [];
-  /** Above 0 for about a minute after a call was shed. */
-  overloadedRotations = 0;
   #lastName = "";
   #lastCounts = this.#others;
 
-  /**
-   * @param policies all configured policies; their counters start at 0 before the first request.
-   * @param warned logs a problem of the store.
-   */
-  constructor(
-    policies: Readonly<Record<string, PolicyFacts>>,
-    circuits: StoreCircuits = new StoreCircuits(),
-    gossip?: GossipListener,
-    warned: (warning: Warning) => void = () => undefined,
-  ) {
-    this.circuits = circuits;
-    this.gossip = gossip;
-    this.warned = warned;
+  /** @param policies all configured policies; their counters start at 0 before the first request. */
+  constructor(policies: Readonly<Record<string, PolicyFacts>>, listeners: Listeners = {}) {
+    this.circuits = listeners.circuits ?? new StoreCircuits();
+    this.#listeners = listeners;
     const stored = Object.values(policies).filter(isStored);
     const announces = stored.some(
       ({ onStoreFailure, lends }) => onStoreFailure === "local" || lends,
@@ -206,7 +178,6 @@ export class ServiceTelemetry implements Telemetry {
   /** Call this every ten seconds. */
   rotate(): void {
     this.keys.rotate();
-    this.overloadedRotations = Math.max(this.overloadedRotations - 1, 0);
     for (const { traffic } of this.policies.values()) traffic?.rotate();
   }
 
@@ -273,8 +244,11 @@ export class ServiceTelemetry implements Telemetry {
   }
 
   shed(): void {
-    this.refused.calls += 1;
-    this.overloadedRotations = 6;
+    this.#listeners.overload?.shed();
+  }
+
+  warned({ code, message }: Warning): void {
+    this.#listeners.logger?.warn({ code }, message);
   }
 
   answeredLate(decision: Decision): void {
@@ -297,22 +271,15 @@ export class ServiceTelemetry implements Telemetry {
   }
 
   gossiped(event: GossipMessage): void {
-    this.gossip?.counts.gossiped(event);
+    this.#listeners.gossip?.counts.gossiped(event);
   }
 
   peerChanged(change: PeerChange): void {
-    this.gossip?.changed(change);
+    this.#listeners.gossip?.changed(change);
   }
 
   gossipWatched(status: () => GossipStatus): void {
-    if (this.gossip !== undefined) this.gossip.counts.status = status;
-  }
-
-  /** Returns a function that records the duration of a call in milliseconds. Call `timer` once for each method. */
-  timer(transport: string, method: string): (durationMs: number) => void {
-    const durations = new PlainHistogram(DURATION_BOUNDS);
-    this.calls.push({ transport, method, durations });
-    return (durationMs) => durations.observe(durationMs / 1_000);
+    if (this.#listeners.gossip !== undefined) this.#listeners.gossip.counts.status = status;
   }
 
   /** Most requests use the same policy as the one before, so the last lookup is cached. */

@@ -1,0 +1,51 @@
+// Counts the calls and connections that are refused because there are too many. Logs when that begins and ends.
+
+import { by } from "../telemetry/exposition.ts";
+import type { Logger } from "../telemetry/logger.ts";
+import type { MetricRegistry } from "../telemetry/metric-registry.ts";
+
+/** Intervals of ten seconds in a minute. */
+const RECENT_INTERVALS = 6;
+
+export class Overload {
+  readonly refused = { calls: 0, connections: 0 };
+  readonly #logger: Logger;
+  #before = { ...this.refused };
+  #isRefusing = false;
+  #recentIntervals = 0;
+
+  constructor(logger: Logger, metrics: MetricRegistry) {
+    this.#logger = logger;
+    metrics.add(() => [
+      {
+        name: "rate_limiter_refused_total",
+        help: "Calls shed because of overload, and connections cut for their memory or work.",
+        type: "counter",
+        samples: by("kind", this.refused),
+      },
+    ]);
+  }
+
+  /** Whether a call was shed in about the last minute. */
+  get isRecent(): boolean {
+    return this.#recentIntervals > 0;
+  }
+
+  shed(): void {
+    this.refused.calls += 1;
+    this.#recentIntervals = RECENT_INTERVALS;
+  }
+
+  /** Call this every ten seconds. */
+  rotate(): void {
+    const calls = this.refused.calls - this.#before.calls;
+    const connections = this.refused.connections - this.#before.connections;
+    this.#before = { ...this.refused };
+    this.#recentIntervals -= 1;
+    if (calls + connections > 0 === this.#isRefusing) return;
+    this.#isRefusing = !this.#isRefusing;
+    if (this.#isRefusing)
+      this.#logger.warn({ calls, connections }, "overloaded: refused calls or connections");
+    else this.#logger.info({}, "no longer overloaded");
+  }
+}

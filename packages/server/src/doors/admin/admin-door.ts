@@ -1,0 +1,11 @@
+// The admin door: metrics, health probes, the admin API and the dashboard. It has a port of its own, so that callers
+// need no access to it.
+
+import type { Door } from "../door.ts";
+
+export const adminDoor: Door = {
+  async open(context, { host, adminPort: port }) {
+    const { startAdminServer } = await import("./admin-server.ts");
+    return startAdminServer(context, { name: "metrics", setting: "ports.admin", host, port });
+  },
+};

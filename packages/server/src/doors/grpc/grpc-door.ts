@@ -1,0 +1,10 @@
+// The gRPC door: the calls as tidegate.v1.RateLimiter.
+
+import type { Door } from "../door.ts";
+
+export const grpcDoor: Door = {
+  async open(context, { host, grpcPort: port }) {
+    const { startGrpcServer } = await import("./grpc-server.ts");
+    return startGrpcServer(context, { name: "gRPC", setting: "ports.grpc", host, port });
+  },
+};

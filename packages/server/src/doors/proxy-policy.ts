@@ -1,0 +1,22 @@
+// The policies that a proxy can enforce, through a gate or through Envoy's rate limit filter.
+
+import type { PolicyOptions } from "tidegate";
+import { optionError } from "tidegate/validation";
+
+export function suitsProxy(options: PolicyOptions | undefined): boolean {
+  const { limits = [], overrides = [] } = options ?? {};
+  const all = [...limits, ...overrides.flatMap((override) => override.limits ?? [])];
+  return all.every(({ algorithm }) => algorithm !== "concurrency" && algorithm !== "leaky-bucket");
+}
+
+/** @throws TidegateError INVALID_OPTION if a proxy cannot enforce the policy or one of its overrides. */
+export function validateForProxy(
+  field: string,
+  name: string,
+  options: PolicyOptions | undefined,
+): void {
+  if (suitsProxy(options)) return;
+  const reason = "a proxy can neither release a permit nor delay a request";
+  const expected = `a policy without concurrency and leaky-bucket limits (${reason})`;
+  throw optionError(field, expected, name);
+}

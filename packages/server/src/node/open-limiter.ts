@@ -1,0 +1,134 @@
+// Opens the limiter of a node, with its store, its peers, and everything that watches them.
+
+import { createLimiter, type Limiter, type Store } from "tidegate";
+import { type Timers, within } from "../base/timers.ts";
+import { Overload } from "../calls/overload.ts";
+import type { Configuration } from "../configuration.ts";
+import type { ConnectionBudget } from "../net/connection-budget.ts";
+import type { Logger } from "../telemetry/logger.ts";
+import type { MetricRegistry } from "../telemetry/metric-registry.ts";
+import type { ServiceGossip } from "./peers/service-gossip.ts";
+import { Readiness } from "./readiness.ts";
+import { createCircuitLog } from "./store/circuit-log.ts";
+import { logStoreState, openStore } from "./store/open-store.ts";
+import { StoreCircuits } from "./store/store-circuits.ts";
+import { type StoreWatch, watchStore } from "./store/store-watch.ts";
+import { ROTATE_EVERY_MS } from "./traffic/distinct-keys.ts";
+import { createMemoryLog } from "./traffic/memory-log.ts";
+import { factsOf, ServiceTelemetry } from "./traffic/service-telemetry.ts";
+
+/** The parts of the service that stand below its node. */
+export interface Surroundings {
+  readonly logger: Logger;
+  readonly timers: Timers;
+  readonly metrics: MetricRegistry;
+  readonly budget: ConnectionBudget;
+  /** Replaces the store of the configuration. */
+  readonly store?: Store | undefined;
+}
+
+export interface WatchedLimiter {
+  readonly limiter: Limiter;
+  /** The store, without its password. */
+  readonly storeName: string;
+  readonly isShared: boolean;
+  readonly storeWatch: StoreWatch;
+  readonly gossip: ServiceGossip | undefined;
+  /** Resolves when gossip, if it is used, has the counts of the peers. */
+  readonly joined: Promise<void>;
+  readonly telemetry: ServiceTelemetry;
+  readonly overload: Overload;
+  readonly readiness: Readiness;
+  close(): Promise<void>;
+}
+
+const CLOSE_TIMEOUT_MS = 1_000;
+
+/** Does not wait for the store. */
+export async function openLimiter(
+  configuration: Configuration,
+  around: Surroundings,
+): Promise<WatchedLimiter> {
+  const { logger, timers, metrics, budget } = around;
+  const { store, name: storeName } = around.store
+    ? { store: around.store, name: "the store" }
+    : await openStore(configuration);
+  const isShared = store?.open !== undefined;
+  // Loaded on demand, so that a service without gossip starts sooner.
+  const gossip =
+    configuration.gossip &&
+    (await (await import("./peers/service-gossip.ts")).openGossip(configuration.gossip, around));
+  const circuitLog = createCircuitLog(logger, timers, storeName);
+  const circuits = new StoreCircuits(timers, (change) => {
+    circuitLog.changed(change);
+    // Ping now, so that the reported state of the store is up to date.
+    if (change.state === "closed") storeWatch.check();
+  });
+  // A single server has one circuit, shown as closed from the start. The nodes of a Cluster are unknown before the
+  // first call.
+  if (isShared && store?.nodeOf === undefined) circuits.expect("");
+  const overload = new Overload(logger, metrics);
+  budget.refused = overload.refused;
+  const standard = configuration.coordination ?? (isShared ? "central" : "local");
+  const facts = Object.entries(configuration.policies).map(([policy, options]) => {
+    return [policy, factsOf(options, options.coordination ?? standard)] as const;
+  });
+  const listeners = { circuits, gossip, overload, logger };
+  const telemetry = new ServiceTelemetry(Object.fromEntries(facts), listeners);
+  metrics.add(async function* () {
+    // Loaded by the first scrape, so that the service starts sooner.
+    yield* (await import("./traffic/metrics.ts")).trafficMetrics(telemetry, timers);
+  });
+  const limiter = await createOrClose(configuration, { store, telemetry, gossip });
+  const joined = gossip?.whenJoined(() => limiter.ping()) ?? Promise.resolve();
+  const storeWatch = watchStore({
+    // The ping of the limiter also waits for the peers.
+    ping: async () => (gossip?.hasJoined === false ? store?.ping() : limiter.ping()),
+    timers,
+    changed(state, cause) {
+      logStoreState(logger, state, cause);
+      readiness.update();
+    },
+  });
+  const readiness = new Readiness(storeWatch, circuits, gossip);
+  const logMemory = createMemoryLog(logger, telemetry);
+  const stopRotating = timers.every(ROTATE_EVERY_MS, () => {
+    telemetry.rotate();
+    overload.rotate();
+    logMemory();
+  });
+  async function close(): Promise<void> {
+    storeWatch.stop();
+    circuitLog.stop();
+    gossip?.stop();
+    stopRotating();
+    // A store that hangs must not keep the process alive.
+    const closed = limiter.close().catch(() => undefined);
+    await within(CLOSE_TIMEOUT_MS, timers, closed);
+  }
+  const watched = { storeName, isShared, storeWatch, gossip, joined, readiness };
+  return { ...watched, limiter, telemetry, overload, close };
+}
+
+/** Closes the port of the peers if the options are wrong. */
+async function createOrClose(
+  configuration: Configuration,
+  parts: Pick<WatchedLimiter, "telemetry" | "gossip"> & Pick<Surroundings, "store">,
+): Promise<Limiter> {
+  const { policies, coordination, defaultPolicy, expectedNodes, region } = configuration;
+  try {
+    return createLimiter({
+      policies,
+      coordination,
+      defaultPolicy,
+      expectedNodes,
+      region,
+      maxBytes: configuration.maxMemoryBytes,
+      ...parts,
+      gossip: parts.gossip?.gossip,
+    });
+  } catch (error) {
+    await parts.gossip?.transport.close();
+    throw error;
+  }
+}
