@@ -1,14 +1,15 @@
 // The HTTP and gRPC servers alone, over a fake limiter that records its calls and returns prepared results.
 
+import type { DoorContext } from "../src/doors/door.ts";
+import { MetricRegistry } from "../src/telemetry/metric-registry.ts";
+import type { ServiceNode } from "../src/node/service-node.ts";
 import type { TestContext } from "node:test";
 import type { Decision, Limiter, PolicyDescription } from "tidegate";
 import { type Access, createAccess } from "../src/access/access.ts";
 import { systemTimers } from "../src/base/timers.ts";
 import { startGrpcServer } from "../src/doors/grpc/grpc-server.ts";
 import { startHttpServer } from "../src/doors/http/http-server.ts";
-import type { HttpOptions } from "../src/doors/http/routes.ts";
 import { ConnectionBudget } from "../src/net/connection-budget.ts";
-import { ServiceTelemetry } from "../src/node/traffic/service-telemetry.ts";
 import {
   createGrpcClient,
   createHttpClient,
@@ -103,7 +104,7 @@ const DESCRIPTION: PolicyDescription = {
 export interface Doors {
   readonly access: Access;
   readonly limiter: FakeLimiter;
-  readonly telemetry: ServiceTelemetry;
+  readonly metrics: MetricRegistry;
   readonly http: HttpClient;
   /** URL of the HTTP server. */
   readonly url: string;
@@ -115,30 +116,24 @@ export interface Doors {
 /** Starts HTTP and gRPC over a fake limiter, and closes them after the test. */
 export async function startDoors(
   context: Pick<TestContext, "after">,
-  overrides: Partial<HttpOptions> = {},
+  overrides: Partial<DoorContext> = {},
 ): Promise<Doors> {
   const limiter = createFakeLimiter();
-  const facts = {
-    source: "local" as const,
-    soft: false,
-    shadow: false,
-    onStoreFailure: "allow" as const,
-    lends: false,
-  };
-  const telemetry = new ServiceTelemetry({ api: facts });
   const unexpected: unknown[] = [];
   const budget = new ConnectionBudget(systemTimers);
   context.after(budget.stop);
-  const options = {
-    budget,
-    host: "127.0.0.1",
-    port: 0,
-    limiter,
-    access: createAccess({ host: "127.0.0.1" }, limiter, createLogLines(), budget),
-    telemetry,
-    policySet: () => ({ policies: {} }),
+  const around = { budget, logger: createLogLines(), metrics: new MetricRegistry() };
+  const node = {
+    control: { policies: { inForce: { policies: {} } } },
     denialId: () => "urn:tidegate:denial:tgd_1",
-    gates: () => undefined,
+  };
+  const options: DoorContext = {
+    ...around,
+    limiter,
+    access: createAccess({ host: "127.0.0.1" }, limiter, around),
+    node: node as unknown as ServiceNode,
+    httpRoutes: new Map(),
+    grpcServices: [],
     timers: systemTimers,
     readiness: {
       draining: false,
@@ -148,25 +143,25 @@ export async function startDoors(
         draining: false,
         circuits: [{ node: "", state: "closed" as const, since: "2027-01-31T12:00:00.000Z" }],
       }),
-      opened: () => undefined,
-      startDraining: () => undefined,
+      watch: () => undefined,
     },
     unexpected: (error: unknown) => void unexpected.push(error),
     ...overrides,
   };
-  const httpServer = await startHttpServer(options);
-  const grpcServer = await startGrpcServer(options);
-  const grpc = createGrpcClient(grpcServer.port);
+  const free = { name: "a test", setting: "port", host: "127.0.0.1", port: 0 };
+  const httpServer = await startHttpServer(options, free);
+  const grpcServer = await startGrpcServer(options, free);
+  const grpc = createGrpcClient(grpcServer.address!.port);
   context.after(async () => {
     grpc.close();
-    await Promise.all([httpServer.close(), grpcServer.drain(0)]);
+    await Promise.all([httpServer.drain!(0), grpcServer.drain!(0)]);
   });
-  const { port } = httpServer;
+  const { port } = httpServer.address!;
   const url = `http://127.0.0.1:${port}`;
   return {
     access: options.access,
     limiter,
-    telemetry,
+    metrics: options.metrics,
     grpc,
     unexpected,
     url,

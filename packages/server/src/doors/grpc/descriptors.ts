@@ -9,7 +9,6 @@ import descriptor from "protobufjs/ext/descriptor/index.js";
 
 const { FileDescriptorProto } = descriptor;
 const FOLDER = fileURLToPath(new URL("../../../proto/", import.meta.url));
-const FILES = ["tidegate/v1/rate_limiter.proto", "grpc/health/v1/health.proto"];
 
 /** Encoded descriptors of proto files. */
 export interface Descriptors {

@@ -20,12 +20,12 @@ const ERROR = 7;
 /** Returns the methods by path. `failed` receives the error if the proto files cannot be read. */
 export function createReflectionMethods(
   failed: (error: unknown) => void,
-  otherFiles: readonly string[] = [],
+  protoFiles: readonly string[],
 ): [string, Method][] {
   let loading: Promise<Descriptors> | undefined;
   const open = (call: ServerCall): StreamHandler => {
     loading ??= import("./descriptors.ts").then(({ loadDescriptors }) =>
-      loadDescriptors(otherFiles),
+      loadDescriptors(protoFiles),
     );
     const loaded = loading.catch((error: unknown) => {
       failed(error);

@@ -1,8 +1,8 @@
 // envoy.service.rate_limit_quota.v3.RateLimitQuotaService: Envoy reports its usage, and receives its share of a limit.
 
 import { CALLS } from "../../../calls/calls.ts";
-import { type ClaimLog, QuotaNode, type Usage } from "tidegate/quota";
 import { messageOf, show } from "tidegate/validation";
+import { type ClaimLog, QuotaNode, type Usage } from "tidegate-quota";
 import { drawBytes } from "../../../base/random.ts";
 import { within } from "../../../base/timers.ts";
 import { statusOf } from "../../../net/http2/error-status.ts";
