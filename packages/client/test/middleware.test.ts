@@ -23,7 +23,7 @@ async function clientOf(limiter: Limiter): Promise<Limiter> {
   if (!clients.has(limiter)) {
     const options = optionsOf.get(limiter)!;
     const context = { after: (stop: unknown) => stops.push(stop as () => unknown) };
-    const { url } = await startDoors(context, { limiter, policySet: () => options });
+    const { url } = await startDoors(context, { limiter }, options);
     clients.set(limiter, createClient({ url, deadline: "1m", timer: options.timer! }));
   }
   return clients.get(limiter)!;

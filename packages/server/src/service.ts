@@ -20,7 +20,7 @@ import { MetricRegistry } from "./telemetry/metric-registry.ts";
 export interface Service {
   /** By the name of the door: "resp" only if the Redis protocol is on, and "peers" only with gossip. */
   readonly addresses: Readonly<
-    Record<"http" | "grpc" | "admin", Address> & Partial<Record<string, Address>>
+    Record<"http" | "grpc" | "admin", Address> & Partial<Record<keyof typeof DOORS | "peers", Address>>
   >;
   /**
    * Resolves to whether the service should receive requests. Waits for the first ping of the store, and with gossip for
@@ -64,7 +64,7 @@ export async function startService(
   /** Closed in reverse order. */
   const closers: (() => unknown)[] = [() => budget.stop()];
   const drainDoors = (graceMs: number) =>
-    Promise.allSettled(doors.values().map((door) => door.drain?.(graceMs)));
+    Promise.allSettled(Array.from(doors.values(), (door) => door.drain?.(graceMs)));
   async function close(): Promise<void> {
     await drainDoors(0);
     for (const closer of closers.toReversed()) await closer();

@@ -1,15 +1,16 @@
 // The HTTP and gRPC servers alone, over a fake limiter that records its calls and returns prepared results.
 
-import type { DoorContext } from "../src/doors/door.ts";
-import { MetricRegistry } from "../src/telemetry/metric-registry.ts";
-import type { ServiceNode } from "../src/node/service-node.ts";
+import type { PolicySet } from "../src/node/control/live-policies.ts";
 import type { TestContext } from "node:test";
 import type { Decision, Limiter, PolicyDescription } from "tidegate";
 import { type Access, createAccess } from "../src/access/access.ts";
 import { systemTimers } from "../src/base/timers.ts";
+import type { DoorContext } from "../src/doors/door.ts";
 import { startGrpcServer } from "../src/doors/grpc/grpc-server.ts";
 import { startHttpServer } from "../src/doors/http/http-server.ts";
 import { ConnectionBudget } from "../src/net/connection-budget.ts";
+import type { ServiceNode } from "../src/node/service-node.ts";
+import { MetricRegistry } from "../src/telemetry/metric-registry.ts";
 import {
   createGrpcClient,
   createHttpClient,
@@ -113,10 +114,18 @@ export interface Doors {
   readonly unexpected: unknown[];
 }
 
+/** Returns the number of timed calls by method. */
+export async function countTimed(metrics: MetricRegistry, transport: string) {
+  const text = await metrics.write("prometheus", systemTimers);
+  const counts = text.matchAll(RegExp(`_count{transport="${transport}",method="(.*)"} (\\d+)`, "g"));
+  return Array.from(counts, ([, method, count]) => [method!, Number(count)] as const);
+}
+
 /** Starts HTTP and gRPC over a fake limiter, and closes them after the test. */
 export async function startDoors(
   context: Pick<TestContext, "after">,
   overrides: Partial<DoorContext> = {},
+  inForce: PolicySet = { policies: {} },
 ): Promise<Doors> {
   const limiter = createFakeLimiter();
   const unexpected: unknown[] = [];
@@ -124,7 +133,7 @@ export async function startDoors(
   context.after(budget.stop);
   const around = { budget, logger: createLogLines(), metrics: new MetricRegistry() };
   const node = {
-    control: { policies: { inForce: { policies: {} } } },
+    control: { policies: { inForce } },
     denialId: () => "urn:tidegate:denial:tgd_1",
   };
   const options: DoorContext = {

@@ -1,7 +1,5 @@
 // Identifies callers, and rejects calls without the right. It never logs a token or puts one into an error.
 
-import { by } from "../telemetry/exposition.ts";
-import type { MetricRegistry } from "../telemetry/metric-registry.ts";
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import type { Limiter } from "tidegate";
@@ -10,7 +8,9 @@ import { ProblemError } from "../base/problem.ts";
 import type { AccessConfiguration, Configuration } from "../configuration.ts";
 import { RANK } from "../net/account.ts";
 import type { ConnectionBudget } from "../net/connection-budget.ts";
+import { by } from "../telemetry/exposition.ts";
 import type { Logger } from "../telemetry/logger.ts";
+import type { MetricRegistry } from "../telemetry/metric-registry.ts";
 import { ANONYMOUS, type Caller, createCaller, LOCAL, RIGHTS, type Right } from "./caller.ts";
 import { certificateNames } from "./certificate-names.ts";
 import { isCrossOrigin, isLoopback, whyNotLocal } from "./request-origin.ts";
@@ -140,18 +140,18 @@ class ServiceAccess implements Access {
 
   require(caller: Caller, right: Right, named: string | undefined): void {
     if (caller.may(right)) return;
-      const deciding = this.#resolve(named);
-      if (!caller.may(right, deciding ?? named)) {
-        const isDefault = named === undefined || caller.may(right, named);
-        const policy = isDefault
-          ? "the default policy, which decides requests without a known policy"
-          : `the policy ${show(named)}`;
-        throw this.#lacks(caller, `"${right}" for ${policy}`);
-      }
-      // The error of the limiter would list the policies of other callers.
-      if (deciding === undefined) {
-        throw new ProblemError("unknown-policy", `unknown policy ${show(named)}`, "policy");
-      }
+    const deciding = this.#resolve(named);
+    if (!caller.may(right, deciding ?? named)) {
+      const isDefault = named === undefined || caller.may(right, named);
+      const policy = isDefault
+        ? "the default policy, which decides requests without a known policy"
+        : `the policy ${show(named)}`;
+      throw this.#lacks(caller, `"${right}" for ${policy}`);
+    }
+    // The error of the limiter would list the policies of other callers.
+    if (deciding === undefined) {
+      throw new ProblemError("unknown-policy", `unknown policy ${show(named)}`, "policy");
+    }
   }
 
   admin(request: IncomingMessage): Caller {

@@ -1,7 +1,5 @@
 // The certificates of the ports, renewed when their files change. Open connections stay. Wrong files change nothing.
 
-import type { Secure } from "../net/tcp-server.ts";
-import type { MetricRegistry } from "../telemetry/metric-registry.ts";
 import { constants, createPrivateKey, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { createSecureContext, type Server, type TlsOptions } from "node:tls";
@@ -10,7 +8,9 @@ import { asTrustAnchors, messageOf } from "tidegate/validation";
 import type { Timers } from "../base/timers.ts";
 import { watchFiles } from "../config/watch-files.ts";
 import type { Configuration, TlsFiles } from "../configuration.ts";
+import type { Secure } from "../net/tcp-server.ts";
 import type { Logger } from "../telemetry/logger.ts";
+import type { MetricRegistry } from "../telemetry/metric-registry.ts";
 
 export interface Certificates {
   /** Undefined if HTTP, gRPC and the admin port use clear text. */
@@ -40,7 +40,7 @@ export function watchCertificates(
       ca: ca && asTrustAnchors(ca),
       // Probes have no certificate, so the handshake accepts all clients. Access rejects their calls.
       requestCert: ca !== undefined,
- rejectUnauthorized: false,
+      rejectUnauthorized: false,
       // A connection keeps the identity of its first handshake.
       secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
     };

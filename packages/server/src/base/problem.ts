@@ -8,21 +8,21 @@ export const PROBLEM_TYPE = "application/problem+json";
 /** All kinds of problems, with their HTTP status, their gRPC status and their title. */
 export const PROBLEMS = {
   "invalid-request": [400, "invalidArgument", "The request is not valid"],
-  "unauthenticated": [401, "unauthenticated", "The caller is not identified"],
-  "forbidden": [403, "permissionDenied", "The caller lacks the right"],
+  unauthenticated: [401, "unauthenticated", "The caller is not identified"],
+  forbidden: [403, "permissionDenied", "The caller lacks the right"],
   "unknown-policy": [404, "notFound", "There is no such policy"],
   "not-found": [404, "notFound", "Unknown path"],
   "method-not-allowed": [405, "unimplemented", "The path does not support this method"],
   "request-timeout": [408, "deadlineExceeded", "The request took too long to arrive"],
-  "conflict": [409, "aborted", "The change conflicts with the current state"],
+  conflict: [409, "aborted", "The change conflicts with the current state"],
   "not-stored": [503, "unavailable", "The change could not be stored"],
   "body-too-large": [413, "resourceExhausted", "The body is too large"],
   "unsupported-media-type": [415, "invalidArgument", "The body's type is not supported"],
   "header-too-large": [431, "resourceExhausted", "The request's header is too large"],
   "internal-error": [500, "internal", "The service failed"],
   "store-unavailable": [503, "unavailable", "The store could not decide"],
-  "overloaded": [503, "unavailable", "The service is overloaded"],
-  "stopping": [503, "unavailable", "The service is stopping"],
+  overloaded: [503, "unavailable", "The service is overloaded"],
+  stopping: [503, "unavailable", "The service is stopping"],
 } as const;
 
 /** The last part of `ProblemDetails.type`. */
@@ -72,7 +72,10 @@ export function problemOf(error: unknown, unexpected: (error: unknown) => void):
       return new ProblemError("stopping", "The service is stopping; try another node.");
   }
   unexpected(error);
-  return new ProblemError("internal-error", "Internal error; the log of the service has the cause.");
+  return new ProblemError(
+    "internal-error",
+    "Internal error; the log of the service has the cause.",
+  );
 }
 
 /** Created once, because overload answers many calls with it, and a stack trace takes longer than a decision. */

@@ -13,8 +13,6 @@ Examples:
   tidegate serve --config limits.yaml             serve that file
   tidegate check login user:42                    send a check to the local service; exit 0 allowed, 1 denied
   tidegate check api user:42 --cost 5 --json      take five units, print the answer as JSON
-  tidegate check api user:42 --reserve --cost 20  take an estimate; then --settle ID --actual 12
-  tidegate check jobs user:42 --acquire           take a permit; then --extend ID or --release ID
   tidegate check --every api=user:42 --every org=org:7
                                                   take from both keys, or from neither
   tidegate explain login user:42                  show why a key is denied, and until when

@@ -2,8 +2,8 @@
 
 import type { PolicyOptions } from "tidegate";
 import { createPolicy, OptionReader, show } from "tidegate/validation";
-import { validateForProxy } from "../doors/proxy-policy.ts";
 import type { EnvoyConfiguration } from "../doors/envoy/envoy-configuration.ts";
+import { validateForProxy } from "../doors/proxy-policy.ts";
 import { readRatelimitFiles } from "./ratelimit-files.ts";
 import { readAll } from "./read-access.ts";
 import { readDomains } from "./read-domains.ts";

@@ -7,9 +7,9 @@ import { createCaller } from "../access/caller.ts";
 import { toMs } from "../base/dates.ts";
 import { systemTimers } from "../base/timers.ts";
 import type { Configuration } from "../configuration.ts";
+import { policyRulesOf } from "../doors/doors.ts";
 import { flattenRules } from "../doors/envoy/envoy-door.ts";
 import { findMisfit } from "../node/control/policy-rules.ts";
-import { policyRulesOf } from "../doors/doors.ts";
 
 const MAX_WARNINGS = 20;
 

@@ -22,7 +22,11 @@ export interface Door {
    * @param running the configuration that the service has started with, for settings that need a restart.
    * @throws TidegateError INVALID_OPTION if the door uses the policy, and cannot enforce it.
    */
-  validatePolicy?(policy: ProposedPolicy, configuration: Configuration, running: Configuration): void;
+  validatePolicy?(
+    policy: ProposedPolicy,
+    configuration: Configuration,
+    running: Configuration,
+  ): void;
   /** Returns the forms of the keys, if the door builds them itself. */
   keyForms?(configuration: Configuration): KeyForm[];
   /**

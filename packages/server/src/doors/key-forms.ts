@@ -1,8 +1,8 @@
 // The forms of the keys that gates and Envoy rules build.
 
-import type { KeyForm } from "../node/control/policy-rules.ts";
 import { posix } from "node:path";
 import { addressKey, DEFAULT_IPV6_PREFIX } from "tidegate/validation";
+import type { KeyForm } from "../node/control/policy-rules.ts";
 
 /** A part of a key. The name of a header is in lower case. */
 export type KeyPart = "address" | "path" | "method" | `header:${string}`;

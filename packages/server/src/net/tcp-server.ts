@@ -1,12 +1,16 @@
 // Listens in clear text or with TLS, for gRPC and for the Redis protocol.
 
-import { type Address, ListenError, type PortSettings } from "./listen-error.ts";
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server } from "node:net";
-import { createServer as createTlsServer, type Server as TlsServer, type TlsOptions } from "node:tls";
+import {
+  createServer as createTlsServer,
+  type TlsOptions,
+  type Server as TlsServer,
+} from "node:tls";
 import type { Timers } from "../base/timers.ts";
 import { type Account, ARRIVAL_MS, HIGH_WATER_MARK, type PortRules } from "./account.ts";
 import type { ConnectionBudget } from "./connection-budget.ts";
+import { type Address, ListenError, type PortSettings } from "./listen-error.ts";
 
 /** The protocol on one socket. */
 export interface TcpConnection {

@@ -1,7 +1,5 @@
 // The node behind the doors: its limiter, its policies in force, its report, and its link to the other nodes.
 
-import type { PolicyRules } from "./control/policy-rules.ts";
-import { openLimiter, type Surroundings, type WatchedLimiter } from "./open-limiter.ts";
 import { hostname } from "node:os";
 import type { Decision } from "tidegate";
 import { countedKey } from "tidegate/validation";
@@ -12,9 +10,11 @@ import { withoutOverlap } from "../base/without-overlap.ts";
 import type { Configuration } from "../configuration.ts";
 import { type Cluster, type OwnNode, singleNode } from "./cluster/cluster.ts";
 import { type Control, openControl } from "./control/control.ts";
+import type { PolicyRules } from "./control/policy-rules.ts";
 import { writeDenialId } from "./denial-ids.ts";
-import type { TrafficReport } from "./traffic/traffic.ts";
+import { openLimiter, type Surroundings, type WatchedLimiter } from "./open-limiter.ts";
 import type { NodeStatus } from "./resources.ts";
+import type { TrafficReport } from "./traffic/traffic.ts";
 
 export interface NodeReport {
   readonly status: NodeStatus;
@@ -153,7 +153,14 @@ async function writeReport(
   const leases = Object.fromEntries(held.filter(([policy]) => telemetry.policies.has(policy)));
   const { revision, fileHash } = control.policies;
   const status = {
-...identity, version: readVersion(), store: storeName, readiness: readiness.check(), leases, revision, fileHash, problems: control.problems.all(),
+    ...identity,
+    version: readVersion(),
+    store: storeName,
+    readiness: readiness.check(),
+    leases,
+    revision,
+    fileHash,
+    problems: control.problems.all(),
   };
   return { status, traffic, isOverloaded: overload.isRecent };
 }

@@ -67,10 +67,7 @@ function writeNumber(value: number): string {
 }
 
 /** Returns the cumulative buckets, the sum and the count. */
-export function histogramSamples(
-  labels: Labels,
-  histogram: PlainHistogram,
-): Sample[] {
+export function histogramSamples(labels: Labels, histogram: PlainHistogram): Sample[] {
   const cumulative = histogram.cumulative();
   return [
     ...cumulative.map((value, index) => {

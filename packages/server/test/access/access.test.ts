@@ -1,5 +1,7 @@
 // Admin callers, and changes of the callers while connections are open.
 
+import type { Logger } from "../../src/telemetry/logger.ts";
+import { MetricRegistry } from "../../src/telemetry/metric-registry.ts";
 import assert from "node:assert/strict";
 import type { IncomingMessage } from "node:http";
 import { test } from "node:test";
@@ -51,22 +53,24 @@ const ADMINS = [
   ],
 ] as const;
 
+const around = (logger: Logger) => ({ logger, budget: BUDGET, metrics: new MetricRegistry() });
+
 for (const [settings, remoteAddress, headers, expected] of ADMINS) {
   const kind = settings === OPEN ? "without" : "with";
   test(`admin ${kind} access, from ${remoteAddress} with ${JSON.stringify(headers)}: ${expected}`, () => {
-    const access = createAccess(settings, createFakeLimiter(), createLogLines(), BUDGET);
+    const access = createAccess(settings, createFakeLimiter(), around(createLogLines()));
     const request = { socket: { remoteAddress }, headers: { host: "localhost:8082", ...headers } };
     const admin = () => access.admin(request as IncomingMessage);
     if (typeof expected === "number")
-      assert.throws(admin, ({ problem }: ProblemError) => problem.status === expected);
+      assert.throws(admin, ({ details }: ProblemError) => details.status === expected);
     else assert.deepEqual([admin().name, admin().may("admin")], [expected, expected === "local"]);
   });
 }
 
 test("the log warns once whenever other machines get open access", () => {
   const log = createLogLines();
-  createAccess({ host: "127.0.0.1" }, createFakeLimiter(), log, BUDGET);
-  const access = createAccess(OPEN, createFakeLimiter(), log, BUDGET);
+  createAccess({ host: "127.0.0.1" }, createFakeLimiter(), around(log));
+  const access = createAccess(OPEN, createFakeLimiter(), around(log));
   const counts = [OPEN, CLOSED, OPEN].map((settings) => {
     access.update(settings);
     return log.lines.length;

@@ -26,24 +26,6 @@ const QUESTIONS: readonly (readonly [
   ],
   [["", "a", "--peek"], ["peek", { key: "a" }], `would be allowed, ${LEFT}`],
   [
-    [...NAMED, "--reserve", "--cost", "5", "--ttl", "30s", "--id", "mine"],
-    ["reserve", { ...A, cost: 5, ttl: "30s", id: "mine" }],
-    `reserved 5 as r-1, to be settled within 30 s, ${LEFT}`,
-  ],
-  [
-    [...NAMED, "--settle", "r-1", "--actual", "0"],
-    ["settle", { ...A, id: "r-1" }, 0],
-    `settled, ${LEFT}`,
-  ],
-  [
-    [...NAMED, "--refund", "--cost", "2", "--id", "i"],
-    ["refund", { ...A, cost: 2, id: "i" }],
-    `refunded, ${LEFT}`,
-  ],
-  [[...NAMED, "--acquire"], ["acquire", A], `acquired 1 as p-1, held for 10 s, ${LEFT}`],
-  [[...NAMED, "--release", "p-1"], ["release", { ...A, id: "p-1" }], "released p-1"],
-  [["", "a", "--extend", "p-1"], ["extend", { key: "a", id: "p-1" }], "extended p-1"],
-  [
     ["--every", "api=user:42", "--every", "=a=b", "--cost", "2", "--id", "all"],
     [
       "checkEvery",
@@ -69,7 +51,7 @@ for (const [args, asked, said] of QUESTIONS) {
 const denied = { allowed: false, remaining: 0, retryAfterMs: 2_000 };
 const blocked = { ...denied, limitName: "blocked", limit: 0, resetAfterMs: 0 };
 const unlimited = {
-  ...{ limitName: "unlimited", limit: MAX_UNITS, remaining: MAX_UNITS },
+  limitName: "unlimited", limit: MAX_UNITS, remaining: MAX_UNITS,
   resetAfterMs: 0,
 };
 
@@ -166,18 +148,11 @@ const ANSWERS: readonly (readonly [
     "denied, the key is blocked for 1 m 30 s; after that, 200 is above its limits (api)",
   ],
   [
-    [...NAMED, "--reserve", "--cost", "200"],
-    "reserve",
-    { ...decisionWith({ ...denied, retryAfterMs: null }), id: "x", cost: 200, ttlMs: 1 },
+    [...NAMED, "--cost", "200"],
+    "check",
+    decisionWith({ ...denied, retryAfterMs: null }),
     1,
     "denied, and no wait helps: 200 is above the limit of 100 (api)",
-  ],
-  [
-    [...NAMED, "--acquire"],
-    "acquire",
-    { ...decisionWith(denied), id: "x", cost: 1, leaseMs: 1 },
-    1,
-    "denied, retry in 2 s (api: 0 of 100 remaining)",
   ],
   [
     ["--every", "api=a", "--every", "org=org:7"],
@@ -186,15 +161,6 @@ const ANSWERS: readonly (readonly [
     1,
     "denied, retry in 2 s (org for org:7, hour: 0 of 100 remaining)",
   ],
-  [
-    [...NAMED, "--settle", "gone", "--actual", "1"],
-    "settle",
-    { ...decisionWith(), settled: false },
-    1,
-    "not settled, the reservation does not exist or has expired; its estimate stays charged",
-  ],
-  [[...NAMED, "--release", "x"], "release", false, 1, "not released: x is no longer held"],
-  [[...NAMED, "--extend", "x"], "extend", false, 1, "not extended: x is no longer held"],
 ];
 
 for (const [args, method, answer, code, said] of ANSWERS) {
@@ -224,43 +190,21 @@ test("--peek prints each limit, if there are several", async (context) => {
 
 test("--json prints the answer of the service, with the same exit code", async (context) => {
   const { limiter, url } = await startDoors(context);
-  const release = await runHere(["check", ...NAMED, "--release", "x", "--json", "--url", url]);
-  assert.deepEqual([release.code, release.stdout], [0, '{"released":true}\n']);
-  limiter.answers.set("extend", false);
-  const extend = await runHere(["check", ...NAMED, "--extend", "x", "--json", "--url", url]);
-  assert.deepEqual([extend.code, extend.stdout], [1, '{"extended":false}\n']);
-  const reserve = await runHere(["check", ...NAMED, "--reserve", "--json", "--url", url]);
-  const expected = { ...decisionWith(), id: "r-1", cost: 5, ttlMs: 30_000 };
-  assert.deepEqual([reserve.code, JSON.parse(reserve.stdout)], [0, expected]);
+  const answer = decisionWith({ allowed: false, retryAfterMs: 5 });
+  for (const [decision, code] of [[decisionWith(), 0], [answer, 1]] as const) {
+    limiter.answers.set("peek", { ...decision, limits: [] });
+    const outcome = await runHere(["check", ...NAMED, "--peek", "--json", "--url", url]);
+    assert.deepEqual([outcome.code, JSON.parse(outcome.stdout)], [code, { ...decision, limits: [] }]);
+  }
 });
 
 // The exit code is never 1, which means a denial, and no request is sent.
 const MISTAKES: readonly (readonly [readonly string[], string])[] = [
-  [[...NAMED, "--reserve", "--peek"], "option '--peek' cannot be used with option '--reserve'"],
-  [
-    [...NAMED, "--settle", "a", "--refund"],
-    "option '--settle <id>' cannot be used with option '--refund'",
-  ],
-  [
-    [...NAMED, "--release", "a", "--every", "a=b"],
-    "option '--release <id>' cannot be used with option '--every <policy=key>'",
-  ],
-  [[...NAMED, "--ttl", "1s"], "--ttl needs --reserve"],
-  [[...NAMED, "--acquire", "--ttl", "1s"], "--ttl needs --reserve"],
-  [[...NAMED, "--actual", "1"], "--actual needs --settle"],
-  [[...NAMED, "--settle", "a"], "--settle needs --actual, the units actually used"],
-  [
-    [...NAMED, "--settle", "a", "--actual", "-1"],
-    "It must be a whole number from 0 to 999999999999999.",
-  ],
-  [
-    [...NAMED, "--settle", "a", "--actual", "1", "--cost", "1"],
-    "--cost cannot be used with --settle",
-  ],
+  [["--peek", "--every", "a=b"], "option '--peek' cannot be used with option '--every <policy=key>'"],
+  [[...NAMED, "--cost", "-1"], "It must be a whole number from 0 to 999999999999999."],
   [[...NAMED, "--peek", "--id", "a"], "--id cannot be used with --peek"],
-  [[...NAMED, "--extend", "a", "--id", "a"], "--id cannot be used with --extend"],
-  [["api", "--reserve"], "missing required argument 'key'"],
-  [["--acquire"], "missing required argument 'policy'"],
+  [["api", "--peek"], "missing required argument 'key'"],
+  [["--peek"], "missing required argument 'policy'"],
   [
     ["api", "a", "--every", "a=b"],
     "--every contains the policies and keys: leave POLICY and KEY out",

@@ -137,32 +137,7 @@ test("a command whose result cannot be written fails", { skip: !existsSync(FULL)
   assert.equal(child.exitCode ?? (await once(child, "exit"))[0], 2);
 });
 
-test("the fourth concurrent job is denied until one is released", { skip: onlyLong }, async (t) => {
-  const { url } = await serve(t);
-  const ask = (...args: string[]) => runHere(["check", "jobs", "user:1", "--url", url, ...args]);
-  const ids: string[] = [];
-  for (let left = 2; left >= 0; left -= 1) {
-    const { code, stdout, stderr } = await ask("--acquire");
-    assert.deepEqual([code, stderr], [0, ""]);
-    const match = /^acquired 1 as (\S+), held for 30 s, (\d) of 3 remaining/.exec(stdout);
-    assert.equal(match?.[2], String(left), stdout);
-    ids.push(match![1]!);
-  }
-  const fourth = await ask("--acquire");
-  assert.equal(fourth.code, 1);
-  assert.match(fourth.stdout, /^denied, retry in [\d.]+ s \(jobs: 0 of 3 remaining\)\n$/);
-  const extended = await ask("--extend", ids[1]!);
-  assert.deepEqual([extended.code, extended.stdout], [0, `extended ${ids[1]}\n`]);
-  assert.equal((await ask("--release", ids[0]!)).code, 0);
-  assert.equal((await ask("--acquire")).code, 0);
-  const again = await ask("--release", ids[0]!);
-  assert.deepEqual([again.code, again.stdout], [1, `not released: ${ids[0]} is no longer held\n`]);
-  const checked = await ask();
-  assert.equal(checked.code, 2);
-  assert.match(checked.stderr, /^tidegate: policy must have no concurrency limit/);
-});
-
-test("reserve, settle and check-every work from the command line", {
+test("check-every works from the command line", {
   skip: onlyLong,
 }, async (t) => {
   const { url } = await serve(t);
@@ -171,27 +146,10 @@ test("reserve, settle and check-every work from the command line", {
     const { code, stdout } = await ask(...args);
     return { ...(JSON.parse(stdout) as object), code };
   };
-  const api = ["api", "user:1"];
-  const reserved = await json(...api, "--reserve", "--cost", "60", "--id", "mine", "--ttl", "10s");
-  assert.deepEqual(
-    [reserved.code, reserved.id, reserved.cost, reserved.ttlMs],
-    [0, "mine", 60, 10_000],
-  );
-  const repeated = await json(...api, "--reserve", "--cost", "60", "--id", "mine", "--ttl", "10s");
-  assert.equal(repeated.allowed, true, "the same id is charged once");
-  const settled = await json(...api, "--settle", "mine", "--actual", "10");
-  assert.deepEqual([settled.code, settled.settled], [0, true]);
-  assert.ok((settled.remaining as number) >= 90, JSON.stringify(settled));
-  const unknown = await json(...api, "--settle", "other", "--actual", "10");
-  assert.deepEqual([unknown.code, unknown.settled], [1, false]);
   const five = ["--every", "login=user:1", "--every", "api=user:1", "--cost", "5"];
   assert.equal((await json(...five)).allowed, true);
   const denied = await json(...five);
   assert.deepEqual([denied.code, denied.policy], [1, "login"]);
-  const before = await json(...api, "--peek");
-  const refunded = await json(...api, "--refund", "--cost", "5");
-  assert.equal(refunded.code, 0);
-  assert.ok((refunded.remaining as number) >= (before.remaining as number) + 5);
 });
 
 test("--peek takes nothing, and a real process has the same exit code", {

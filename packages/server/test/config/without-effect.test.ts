@@ -1,10 +1,11 @@
 // Settings and changes that are valid, and would do nothing.
 
+import type { KeyPart } from "../../src/doors/key-forms.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { KeyPart } from "../../src/doors/gate/gate.ts";
 import { gateKey } from "../../src/doors/gate/gate-key.ts";
-import { findMisfit, keyFormsOf } from "../../src/doors/key-forms.ts";
+import { findMisfit } from "../../src/node/control/policy-rules.ts";
+import { policyRulesOf } from "../../src/doors/doors.ts";
 import { adminOf, bucket } from "../doors/admin/support.ts";
 import { serveFiles } from "../doors/envoy/support.ts";
 import { accepted, load, POLICIES, refused } from "./support.ts";
@@ -52,7 +53,7 @@ for (const [doors, fitting, others] of [
 test("every key that a gate builds fits its form", async () => {
   const key: KeyPart[] = ["header:x-user", "address", "method", "path"];
   const configuration = accepted(await load(POLICIES + gate(JSON.stringify(key))));
-  const forms = keyFormsOf(configuration).get("api");
+  const forms = policyRulesOf(configuration).keyForms.get("api");
   for (const user of ["", "Ann|%*", "x".repeat(9_000)])
     for (const address of ["192.0.2.1:80", "2001:DB8::1", "::1", "nonsense"])
       for (const uri of ["/", "/A//b/?c", "/a%7Cb%25", "/a%3Fb%23", "/%C3%84%20"]) {

@@ -35,7 +35,12 @@ function sayDecision({ kind, fields }: Question, decision: Decision, paint: Pain
   return { text: sayDenied(denied, decision, cost, kind), code: EXIT.failed };
 }
 
-function sayAllowed(verb: string, decision: Decision, kind: Question["kind"], paint: Paint): string {
+function sayAllowed(
+  verb: string,
+  decision: Decision,
+  kind: Question["kind"],
+  paint: Paint,
+): string {
   const { delayMs = 0, soft, nearLimit, shadow } = decision;
   if (decision.source === "fail-open") {
     const why = paint("yellow", "not counted, because the store does not answer");
@@ -53,7 +58,12 @@ function sayAllowed(verb: string, decision: Decision, kind: Question["kind"], pa
   return `${parts.join(", ")}${sayReset(decision)} (${sayWhose(decision, kind)})`;
 }
 
-function sayDenied(denied: string, decision: Decision, cost: number, kind: Question["kind"]): string {
+function sayDenied(
+  denied: string,
+  decision: Decision,
+  cost: number,
+  kind: Question["kind"],
+): string {
   const { retryAfterMs, resetAfterMs, limit } = decision;
   const of = sayWhose(decision, kind);
   if (isBlocked(decision)) {

@@ -1,14 +1,14 @@
 // `tidegate serve`: starts the service, prints the banner, and stops the service on a signal.
 
-import { SETTINGS } from "../../config/settings.ts";
-import { ListenError } from "../../net/listen-error.ts";
 import { TidegateError } from "tidegate";
 import { systemTimers } from "../../base/timers.ts";
 import { readVersion } from "../../base/version.ts";
 import { followFile, withChangesFile } from "../../config/follow-file.ts";
 import { type LoadedConfiguration, loadConfiguration } from "../../config/load-configuration.ts";
 import { formatProblem } from "../../config/problem.ts";
+import { SETTINGS } from "../../config/settings.ts";
 import type { Configuration } from "../../configuration.ts";
+import { ListenError } from "../../net/listen-error.ts";
 import type { Service } from "../../service.ts";
 import { createLogger, type Logger } from "../../telemetry/logger.ts";
 import { type Context, EXIT } from "../context.ts";

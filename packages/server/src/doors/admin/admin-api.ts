@@ -1,6 +1,5 @@
 // The admin API over HTTP: identifies the caller, finds the route, and writes the response.
 
-import type { DoorContext } from "../door.ts";
 import { readFile } from "node:fs/promises";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { TidegateError } from "tidegate";
@@ -9,6 +8,7 @@ import { withoutOverlap } from "../../base/without-overlap.ts";
 import { sendJson, sendProblem } from "../../net/http/answer.ts";
 import { receiveJson } from "../../net/http/receive-json.ts";
 import { collectStatus } from "../../node/insight/status.ts";
+import type { DoorContext } from "../door.ts";
 import { ADMIN_ROUTES } from "./admin-routes.ts";
 
 const OPENAPI = new URL("../../../admin-openapi.json", import.meta.url);

@@ -5,7 +5,6 @@ import { Document, isScalar, visit } from "yaml";
 import type { Caller } from "../../access/caller.ts";
 import { toMs } from "../../base/dates.ts";
 import { ProblemError } from "../../base/problem.ts";
-import type { ServiceNode } from "../../node/service-node.ts";
 import type { ChangeLog } from "../../node/control/change-log.ts";
 import { defineWithOverrides } from "../../node/control/definitions.ts";
 import {
@@ -25,6 +24,7 @@ import type {
   PolicyList,
   Status,
 } from "../../node/resources.ts";
+import type { ServiceNode } from "../../node/service-node.ts";
 import { readStatusQuery } from "../http/request-body.ts";
 import {
   KEY,

@@ -1,6 +1,5 @@
 // The paths of the admin port.
 
-import type { DoorContext, OpenDoor } from "../door.ts";
 import type { IncomingHttpHeaders, RequestListener, ServerResponse } from "node:http";
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
@@ -11,6 +10,7 @@ import { createWebServer } from "../../net/http/web-server.ts";
 import type { PortSettings } from "../../net/listen-error.ts";
 import { listen } from "../../net/tcp-server.ts";
 import { type Format, MEDIA_TYPES, type Metric } from "../../telemetry/exposition.ts";
+import type { DoorContext, OpenDoor } from "../door.ts";
 
 interface Content {
   readonly status: number;
@@ -31,7 +31,10 @@ const JSON_TYPE = "application/json; charset=utf-8";
 const TEXT_TYPE = "text/plain; charset=utf-8";
 
 /** @throws ListenError if the port is not available. */
-export async function startAdminServer(options: DoorContext, port: PortSettings): Promise<OpenDoor> {
+export async function startAdminServer(
+  options: DoorContext,
+  port: PortSettings,
+): Promise<OpenDoor> {
   const { unexpected } = options;
   const pages = createPages(options);
   const api = loadApi(options);

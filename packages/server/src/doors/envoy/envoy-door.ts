@@ -11,7 +11,9 @@ export const envoyDoor: Door = {
     // First the cheap test: there may be thousands of rules.
     if (suitsProxy(options)) return;
     const isUsed = Object.values(envoy?.domains ?? {}).some(({ descriptors, overridePolicy }) => {
-      return overridePolicy === name || flattenRules(descriptors).some((one) => one.policy === name);
+      return (
+        overridePolicy === name || flattenRules(descriptors).some((one) => one.policy === name)
+      );
     });
     if (isUsed) validateForProxy("the policy of an Envoy rule", name, options);
   },
@@ -71,4 +73,3 @@ function formOfOverrides(domain: string, policy: string): KeyForm {
     fits: (key) => /\*|^sha256:|\|.*\|/s.test(key),
   };
 }
-

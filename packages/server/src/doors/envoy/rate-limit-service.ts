@@ -1,19 +1,19 @@
 // envoy.service.ratelimit.v3.RateLimitService. After a gRPC error, Envoy admits the request by default. So only a wrong
 // token or right gets one; any fault that Envoy's client could cause is answered with a denial.
 
-import type { DoorContext, GrpcService } from "../door.ts";
-import type { EnvoyConfiguration } from "./envoy-configuration.ts";
-import { CALLS } from "../../calls/calls.ts";
-import { by } from "../../telemetry/exposition.ts";
 import { MAX_EVERY, messageOf, requestError, show } from "tidegate/validation";
 import type { Caller } from "../../access/caller.ts";
 import { ProblemError } from "../../base/problem.ts";
+import { CALLS } from "../../calls/calls.ts";
 import { statusOf } from "../../net/http2/error-status.ts";
 import type { ServerCall } from "../../net/http2/method.ts";
 import { STATUS } from "../../net/http2/status.ts";
+import { by } from "../../telemetry/exposition.ts";
 import { seldom } from "../../telemetry/fault-log.ts";
+import type { DoorContext, GrpcService } from "../door.ts";
 import { askLimiter, type Question } from "./ask-limiter.ts";
 import { toBytes } from "./descriptor-key.ts";
+import type { EnvoyConfiguration } from "./envoy-configuration.ts";
 import { type IndexedDomain, questionsOf } from "./questions.ts";
 import { readRequest } from "./read-request.ts";
 import { createRuleTree } from "./rule-tree.ts";

@@ -4,7 +4,7 @@
 import { addressKey } from "tidegate/validation";
 import { keyOf, toBytes } from "./descriptor-key.ts";
 import type { DescriptorRule } from "./envoy-configuration.ts";
-import type { Entry } from "./read-request.ts";
+import type { DescriptorEntry } from "./read-request.ts";
 
 /** The rules for one entry, by its key. */
 export type RuleTree = ReadonlyMap<string, Branches>;
@@ -44,7 +44,7 @@ export function createRuleTree(rules: readonly DescriptorRule[]): RuleTree {
 /** Returns the rule of the last entry, and a key of the values that no rule fixes. Undefined without a match. */
 export function findRule(
   tree: RuleTree,
-  entries: readonly Entry[],
+  entries: readonly DescriptorEntry[],
 ): { readonly rule: DescriptorRule; readonly key: string } | undefined {
   const values: string[] = [];
   let branch: Branch | undefined;

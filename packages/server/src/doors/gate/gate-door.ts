@@ -7,7 +7,7 @@ import { GATE_PREFIX } from "./gate.ts";
 
 export const gateDoor: Door = {
   validatePolicy({ name, options }, { gates }) {
-    if (gates?.values().some(({ policy }) => policy === name))
+    if ([...(gates?.values() ?? [])].some(({ policy }) => policy === name))
       validateForProxy("the policy of a gate", name, options);
   },
   keyForms({ gates = new Map() }) {

@@ -1,13 +1,13 @@
 // GET /gate/NAME: answers a proxy with a status, from the headers of a request alone.
 
-import type { DoorContext, HttpHandler } from "../door.ts";
-import { TokenNeeded } from "../../access/access.ts";
-import { CALLS } from "../../calls/calls.ts";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Decision, denialProblem, rateLimitHeaders } from "tidegate";
 import { show } from "tidegate/validation";
+import { TokenNeeded } from "../../access/access.ts";
 import { PROBLEM_TYPE, ProblemError } from "../../base/problem.ts";
+import { CALLS } from "../../calls/calls.ts";
 import { sendJson } from "../../net/http/answer.ts";
+import type { DoorContext, HttpHandler } from "../door.ts";
 import { GATE_PREFIX, type Gate } from "./gate.ts";
 import { gateKey } from "./gate-key.ts";
 

@@ -43,11 +43,11 @@ interface FileDescriptor {
 }
 
 /** Reads the proto files of all services, with `others` below proto/. None of them imports another. */
-export function loadDescriptors(others: readonly string[] = []): Descriptors {
+export function loadDescriptors(protoFiles: readonly string[]): Descriptors {
   const services: string[] = [];
   const files = new Map<string, Buffer>();
   const symbols = new Map<string, Buffer>();
-  for (const name of [...FILES, ...others]) {
+  for (const name of protoFiles) {
     const root = new protobuf.Root().loadSync(join(FOLDER, name), { keepCase: true });
     root.resolveAll();
     const file = onlyFile(root);

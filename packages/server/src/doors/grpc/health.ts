@@ -1,12 +1,12 @@
 // grpc.health.v1.Health for the whole server ("") and each of its services.
 
-import type { GrpcService } from "../door.ts";
 import { show } from "tidegate/validation";
 import { invalidArgument } from "../../net/http2/error-status.ts";
 import type { ServerCall } from "../../net/http2/method.ts";
 import { STATUS } from "../../net/http2/status.ts";
 import { tag, WIRE, WireError, WireReader } from "../../net/protobuf/wire-reader.ts";
 import { WireWriter } from "../../net/protobuf/wire-writer.ts";
+import type { GrpcService } from "../door.ts";
 
 export interface HealthService extends GrpcService {
   /** Sets all statuses, and sends them to the clients that watch them. */

@@ -1,11 +1,11 @@
 // tidegate.v1.RateLimiter: decodes a request, calls the limiter, and encodes the response.
 
 import { CALLS, type CallInput, runCall, type ServiceCall } from "../../calls/calls.ts";
-import type { DoorContext, GrpcService } from "../door.ts";
 import { statusOf } from "../../net/http2/error-status.ts";
 import type { Method, ServerCall } from "../../net/http2/method.ts";
 import { STATUS } from "../../net/http2/status.ts";
 import type { EndSpan } from "../../telemetry/tracing.ts";
+import type { DoorContext, GrpcService } from "../door.ts";
 import {
   decodeBatchRequest,
   decodeCheckRequest,

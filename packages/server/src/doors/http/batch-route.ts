@@ -1,11 +1,18 @@
 // POST /v1/batch, the route of tidegate-client: several calls of the limiter in one request, each with its own result
 // or problem. The response also has the policies, which a client needs for headers and for its fallback.
 
-import { CALLS, type CallInput, MAX_BATCH, requestsOf, runCall, type ServiceCall } from "../../calls/calls.ts";
-import type { DoorContext } from "../door.ts";
 import { joinWords, requestError } from "tidegate/validation";
 import type { Caller } from "../../access/caller.ts";
 import { problemOf } from "../../base/problem.ts";
+import {
+  CALLS,
+  type CallInput,
+  MAX_BATCH,
+  requestsOf,
+  runCall,
+  type ServiceCall,
+} from "../../calls/calls.ts";
+import type { DoorContext } from "../door.ts";
 import { catalogOf } from "./catalog.ts";
 import type { LimiterRoute } from "./limiter-routes.ts";
 import {

@@ -1,10 +1,10 @@
 // The policies as a client receives them. The catalog has no overrides, because their keys may be secret or personal.
 
-import type { PolicySet } from "../../node/control/live-policies.ts";
 import { hash } from "node:crypto";
 import type { PolicyOptions } from "tidegate";
 import { definitionOfLimit } from "tidegate/validation";
 import { type Caller, RIGHTS } from "../../access/caller.ts";
+import type { PolicySet } from "../../node/control/live-policies.ts";
 
 type Catalog = ReturnType<typeof createCatalog>;
 

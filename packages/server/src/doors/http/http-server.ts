@@ -1,14 +1,14 @@
 // The HTTP port: the routes under /v1, their OpenAPI document, and the health probes.
 
-import type { PortSettings } from "../../net/listen-error.ts";
-import type { DoorContext, OpenDoor } from "../door.ts";
 import type { Server as HttpListener, RequestListener } from "node:http";
 import { Server, type Socket } from "node:net";
 import { PROBLEM_TYPE, ProblemError, type ProblemName } from "../../base/problem.ts";
 import type { Timers } from "../../base/timers.ts";
 import { createWebServer, MAX_HEADER_BYTES } from "../../net/http/web-server.ts";
+import type { PortSettings } from "../../net/listen-error.ts";
 import { listen } from "../../net/tcp-server.ts";
 import { listenOnSocket } from "../../net/unix-socket.ts";
+import type { DoorContext, OpenDoor } from "../door.ts";
 import { createListener } from "./routes.ts";
 
 const KEEP_ALIVE_TIMEOUT_MS = 72_000;

@@ -1,8 +1,14 @@
 // The routes under /v1. Each one reads its input, calls the limiter and writes the response.
 
-import { CALLS, type CallContext, type CallInput, runCall, type ServiceCall } from "../../calls/calls.ts";
 import { type CheckRequest, type Decision, type Limiter, rateLimitHeaders } from "tidegate";
 import type { Caller } from "../../access/caller.ts";
+import {
+  CALLS,
+  type CallContext,
+  type CallInput,
+  runCall,
+  type ServiceCall,
+} from "../../calls/calls.ts";
 import {
   decisionJson,
   decisionsJson,
@@ -33,11 +39,7 @@ export interface LimiterRoute {
    * @param input the parsed body, or the query string of a GET request.
    * @throws ProblemError if the input is invalid or the caller lacks the right, or the TidegateError of the limiter.
    */
-  answer(
-    input: unknown,
-    caller: Caller,
-    context: CallContext,
-  ): Promise<WrittenAnswer>;
+  answer(input: unknown, caller: Caller, context: CallContext): Promise<WrittenAnswer>;
 }
 
 /** A JSON body, and the rate-limit headers if the response has a single decision. */

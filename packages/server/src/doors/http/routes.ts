@@ -1,11 +1,11 @@
 // The paths of the HTTP port.
 
-import type { DoorContext, HttpHandler } from "../door.ts";
 import { readFile } from "node:fs/promises";
 import type { RequestListener, ServerResponse } from "node:http";
 import { ProblemError, problemOf } from "../../base/problem.ts";
 import { sendJson, sendProblem } from "../../net/http/answer.ts";
 import { receiveJson } from "../../net/http/receive-json.ts";
+import type { DoorContext, HttpHandler } from "../door.ts";
 import { createBatchRoute } from "./batch-route.ts";
 import { withProblem } from "./decision-json.ts";
 import { LIMITER_ROUTES, type LimiterRoute } from "./limiter-routes.ts";

@@ -1,8 +1,15 @@
 // TIDEGATE.CHECK and its siblings. Each one reads its arguments, calls the limiter and encodes the result.
 
-import { CALLS, type CallContext, type CallInput, type ListRequest, runCall, type ServiceCall } from "../../calls/calls.ts";
 import type { CheckRequest, Decision } from "tidegate";
 import { requestError } from "tidegate/validation";
+import {
+  CALLS,
+  type CallContext,
+  type CallInput,
+  type ListRequest,
+  runCall,
+  type ServiceCall,
+} from "../../calls/calls.ts";
 import type { Command } from "./command.ts";
 import { failure } from "./replies.ts";
 
@@ -68,9 +75,7 @@ const EVERY: Syntax<ListRequest> = {
       });
     if (rest.length === 0) return { requests };
     const [option, id] = rest;
-    return option!.toUpperCase() === "ID" && id !== undefined
-      ? { requests, id }
-      : undefined;
+    return option!.toUpperCase() === "ID" && id !== undefined ? { requests, id } : undefined;
   },
 };
 

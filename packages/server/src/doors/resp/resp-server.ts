@@ -1,8 +1,8 @@
 // The port of the Redis protocol (RESP). The service loads this file only if `resp.port` is set.
 
-import type { DoorContext, OpenDoor } from "../door.ts";
 import type { PortSettings } from "../../net/listen-error.ts";
 import { startTcpServer } from "../../net/tcp-server.ts";
+import type { DoorContext, OpenDoor } from "../door.ts";
 import type { Command } from "./command.ts";
 import { CONNECTION_COMMANDS } from "./connection-commands.ts";
 import { createLimiterCommands } from "./limiter-commands.ts";

@@ -1,9 +1,9 @@
 // CL.THROTTLE, with the arguments, replies and error texts of redis-cell 0.5.0 (github.com/brandur/redis-cell).
 
-import { CALLS, type CallContext } from "../../calls/calls.ts";
 import { type Decision, type Limit, tokenBucket } from "tidegate";
 import { MAX_UNITS, messageOf } from "tidegate/validation";
 import { ProblemError } from "../../base/problem.ts";
+import { CALLS, type CallContext } from "../../calls/calls.ts";
 import { enforcesOwnLimits, ownLimitsOf } from "../own-limits.ts";
 import type { Command } from "./command.ts";
 import { failure } from "./replies.ts";
@@ -13,7 +13,10 @@ const USAGE = "Usage: cl.throttle <key> <max_burst> <count per period> <period> 
 const EMPTY_KEY = "\udc00";
 
 /** @param policy the policy that all calls count under. Without it, the command is off. */
-export function createThrottleCommand({ limiter, access }: CallContext, policy: string | undefined): Command {
+export function createThrottleCommand(
+  { limiter, access }: CallContext,
+  policy: string | undefined,
+): Command {
   if (policy === undefined)
     return () =>
       failure("ERR CL.THROTTLE is off; set resp.throttlePolicy in the configuration of Tidegate.");

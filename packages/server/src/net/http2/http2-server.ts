@@ -7,9 +7,13 @@ import { Connection, type Shared } from "./connection.ts";
 export type Http2ServerOptions = Omit<TcpServerOptions, "alpn"> & Shared;
 
 /** @throws ListenError if the port is not available. */
-export function startHttp2Server(options: Http2ServerOptions, port: PortSettings): Promise<TcpServer> {
+export function startHttp2Server(
+  options: Http2ServerOptions,
+  port: PortSettings,
+): Promise<TcpServer> {
   return startTcpServer(
-    { ...options, alpn: ["h2"] }, port,
+    { ...options, alpn: ["h2"] },
+    port,
     (account) => new Connection(account, options),
   );
 }

@@ -1,18 +1,18 @@
 // Changes a running service: by a new configuration file, or by the log of changes that all nodes share.
 
-import type { MetricRegistry } from "../../telemetry/metric-registry.ts";
-import type { Metric } from "../../telemetry/exposition.ts";
-import type { PolicyRules } from "./policy-rules.ts";
 import { isDeepStrictEqual } from "node:util";
 import { messageOf } from "tidegate/validation";
 import { formatProblem, type Problem } from "../../config/problem.ts";
 import { SETTINGS, type SettingName } from "../../config/settings.ts";
 import type { Configuration } from "../../configuration.ts";
+import type { Metric } from "../../telemetry/exposition.ts";
 import type { Logger } from "../../telemetry/logger.ts";
+import type { MetricRegistry } from "../../telemetry/metric-registry.ts";
 import { POLL_MS } from "../cluster/cluster.ts";
 import { readChangeFile } from "./change-file.ts";
 import type { ChangeLog } from "./change-log.ts";
 import { LivePolicies, type LivePoliciesOptions } from "./live-policies.ts";
+import type { PolicyRules } from "./policy-rules.ts";
 import { Problems, TOPICS } from "./problems.ts";
 import { findRefusals } from "./removed-settings.ts";
 import { SharedLog } from "./shared-log.ts";
@@ -36,7 +36,10 @@ export interface Control {
   stop(): Promise<void>;
 }
 
-type ControlOptions = Omit<LivePoliciesOptions, "problems"> & { readonly logger: Logger; readonly metrics: MetricRegistry };
+type ControlOptions = Omit<LivePoliciesOptions, "problems"> & {
+  readonly logger: Logger;
+  readonly metrics: MetricRegistry;
+};
 
 /** More lines at once would hide the rest of the log. */
 const MAX_LINES = 20;
@@ -70,7 +73,9 @@ export async function openControl(options: ControlOptions, rules: PolicyRules): 
     return undefined;
   };
   return {
-    policies, changes, problems,
+    policies,
+    changes,
+    problems,
     reload(loaded, rulesOf) {
       if (isStopped) return undefined;
       if ("problems" in loaded) return refuse(loaded.problems.map(formatProblem));

@@ -1,6 +1,5 @@
 // The policies in force: those of the file, with the changes made at run time on top.
 
-import { findMisfit, type PolicyRules } from "./policy-rules.ts";
 import { hash } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import type { CoordinationName, Limiter, OverrideOptions, PolicyOptions } from "tidegate";
@@ -26,6 +25,7 @@ import {
   toOverrideOptions,
   toPolicyOptions,
 } from "./definitions.ts";
+import { findMisfit, type PolicyRules } from "./policy-rules.ts";
 import type { Problems } from "./problems.ts";
 
 export interface LivePoliciesOptions {
@@ -181,7 +181,9 @@ export class LivePolicies {
       return options ? sayUnusedOptions(options, this.coordinationOf(options)) : undefined;
     }
     if (kind === "override" && value === null) return undefined;
-    const form = this.#rules.keyForms.get(policy)?.find((one) => !one.fits(key, kind === "override"));
+    const form = this.#rules.keyForms
+      .get(policy)
+      ?.find((one) => !one.fits(key, kind === "override"));
     if (form !== undefined) return `it has no effect on ${form.description}`;
     if (kind === "reset")
       return /.\*|\*./s.test(key)

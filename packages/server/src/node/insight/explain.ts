@@ -4,8 +4,8 @@ import { type CoordinationName, type Decision, isCounted, type Limit } from "tid
 import { definitionOfLimit } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
 import { sayDuration, sayLimit, sayNumber } from "../../base/words.ts";
-import type { ServiceNode } from "../service-node.ts";
 import type { Explanation, OverrideEntry, Verdict } from "../resources.ts";
+import type { ServiceNode } from "../service-node.ts";
 import { showOverride } from "./policy-list.ts";
 
 /** @param request names a policy that exists. */
@@ -80,7 +80,11 @@ function reasonOf(decision: Decision, cost: number, override: OverrideEntry | un
   return cost === 1 ? left : `${left}, and the request costs ${sayNumber(cost)}`;
 }
 
-function freshnessOf(node: ServiceNode, decision: Decision, coordination: CoordinationName): string {
+function freshnessOf(
+  node: ServiceNode,
+  decision: Decision,
+  coordination: CoordinationName,
+): string {
   if (!isCounted(decision)) return "The counts are unknown, because the store gave no answer.";
   if (decision.source === "fallback")
     return "Counted by this node alone, with its share of the limits, because the store does not answer.";

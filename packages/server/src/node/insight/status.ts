@@ -1,8 +1,8 @@
 // The status of all nodes: each reports its own, and the node that is asked adds them up.
 
 import { messageOf } from "tidegate/validation";
-import type { ServiceNode, NodeReport } from "../service-node.ts";
 import type { NodeStatus, Status } from "../resources.ts";
+import type { NodeReport, ServiceNode } from "../service-node.ts";
 import { addTraffic } from "../traffic/traffic.ts";
 
 export async function collectStatus(node: ServiceNode): Promise<Omit<Status, "caller">> {

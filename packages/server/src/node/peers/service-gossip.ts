@@ -1,8 +1,5 @@
 // The gossip of a service: its transport, its counters and log lines, and its state for /readyz.
 
-import { type Address, ListenError } from "../../net/listen-error.ts";
-import type { MetricRegistry } from "../../telemetry/metric-registry.ts";
-import { gossipMetrics } from "./gossip-metrics.ts";
 import type { GossipStatus, Peer, PeerChange, PeerState, TidegateError } from "tidegate";
 import { type Gossip, gossip, type HttpTransport, httpTransport } from "tidegate/gossip";
 import { formatPeerAddress } from "tidegate/validation";
@@ -11,8 +8,11 @@ import type { GossipConfiguration, PeersConfiguration } from "../../configuratio
 import { RANK } from "../../net/account.ts";
 import type { ConnectionBudget } from "../../net/connection-budget.ts";
 import { watchHttp } from "../../net/http/http-connection.ts";
+import { type Address, ListenError } from "../../net/listen-error.ts";
 import type { Logger } from "../../telemetry/logger.ts";
+import type { MetricRegistry } from "../../telemetry/metric-registry.ts";
 import { GossipCounts } from "./gossip-counts.ts";
+import { gossipMetrics } from "./gossip-metrics.ts";
 import { createPeersLog, type PeersLog } from "./peers-log.ts";
 
 /** Interval at which the node checks whether it has joined. `limiter.ping()` is not enough: it also needs the store. */
@@ -95,7 +95,10 @@ export async function openGossip(
   let hasJoined = false;
   return {
     gossip: gossip({
-      transport, fanout, maxMessageBytes, secret,
+      transport,
+      fanout,
+      maxMessageBytes,
+      secret,
       interval: intervalMs,
       regionInterval: regionIntervalMs,
     }),
@@ -189,7 +192,9 @@ function readinessOf(
   const shown = peers.map((peer): PeerReadiness => {
     const reason = joined && peer.state === "away" ? whyAway(peer.address) : undefined;
     return {
-      address: peer.address, region: peer.region, state: peer.state,
+      address: peer.address,
+      region: peer.region,
+      state: peer.state,
       since: sinceOf(peer),
       lagMs: peer.lagMs ?? null,
       reason,

@@ -2,6 +2,7 @@
 
 import { lastOf, type Timers } from "../../base/timers.ts";
 import { histogramSamples, type Metric, type Sample } from "../../telemetry/exposition.ts";
+import { CIRCUIT_LEVELS } from "../store/store-circuits.ts";
 import {
   DEGRADED_MODES,
   isStored,
@@ -10,7 +11,6 @@ import {
   type ServiceTelemetry,
   SOURCES,
 } from "./service-telemetry.ts";
-import { CIRCUIT_LEVELS } from "../store/store-circuits.ts";
 
 export async function* trafficMetrics(
   telemetry: ServiceTelemetry,

@@ -1,9 +1,6 @@
 // The counters of the service. They are plain numbers, which costs some tens of nanoseconds per decision, and become
 // metrics only in a scrape. Labels come from the configuration, so their number is bounded. Keys are never labels.
 
-import type { Overload } from "../../calls/overload.ts";
-import type { Logger } from "../../telemetry/logger.ts";
-import type { ServiceGossip } from "../peers/service-gossip.ts";
 import type {
   CircuitChange,
   CoordinationName,
@@ -19,10 +16,13 @@ import type {
   Warning,
 } from "tidegate";
 import { isCounted } from "tidegate";
+import type { Overload } from "../../calls/overload.ts";
+import type { Logger } from "../../telemetry/logger.ts";
 import { PlainHistogram } from "../../telemetry/plain-histogram.ts";
+import type { ServiceGossip } from "../peers/service-gossip.ts";
+import { StoreCircuits } from "../store/store-circuits.ts";
 import { DistinctKeys, hashOf } from "./distinct-keys.ts";
 import { Traffic } from "./traffic.ts";
-import { StoreCircuits } from "../store/store-circuits.ts";
 
 const SOURCE_INDEX: Readonly<Record<Source, number>> = {
   local: 0,

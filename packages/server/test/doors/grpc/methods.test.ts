@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { status } from "@grpc/grpc-js";
 import { TidegateError } from "tidegate";
-import { type Asked, startDoors } from "../../door-support.ts";
+import { type Asked, countTimed, startDoors } from "../../door-support.ts";
 import { decisionWith } from "../../service-support.ts";
 
 /** The fake limiter's decision in protobuf. Fields with default values are left out. */
@@ -216,11 +216,9 @@ test("an unreadable message gets a reason and does not reach the limiter", async
 });
 
 test("durations are recorded for each method", async (context) => {
-  const { grpc, telemetry } = await startDoors(context);
+  const { grpc, metrics } = await startDoors(context);
   for (const [method, , request] of METHODS) await grpc.call(method, request);
-  const timed = telemetry.calls.filter(({ transport }) => transport === "grpc");
-  assert.deepEqual(
-    timed.map(({ method, durations }) => [method, durations.cumulative().at(-1)]),
+  assert.deepEqual(await countTimed(metrics, "grpc"),
     [
       ["CheckLimit", 0],
       ["GetStatus", 0],

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { denialProblem, TidegateError } from "tidegate";
-import { type Asked, startDoors } from "../../door-support.ts";
+import { type Asked, countTimed, startDoors } from "../../door-support.ts";
 import { decisionWith } from "../../service-support.ts";
 
 const A = { policy: "api", key: "user:42" };
@@ -209,23 +209,19 @@ test("errors have the same problem document on every route", async (context) => 
 });
 
 test("durations are recorded for each route, and only POST is supported", async (context) => {
-  const { http, telemetry } = await startDoors(context);
+  const { http, metrics } = await startDoors(context);
   for (const [path, , body] of METHODS) {
     await http("POST", `/v1/${path}`, body);
     const wrong = await http("GET", `/v1/${path}`);
     assert.deepEqual([wrong.status, wrong.headers.allow], [405, "POST"]);
   }
-  const timed = telemetry.calls.filter(({ transport }) => transport === "http");
-  const counts = new Map(
-    timed.map(({ method, durations }) => [method, durations.cumulative().at(-1)]),
-  );
+  const counts = new Map(await countTimed(metrics, "http"));
   assert.deepEqual(
     counts,
     new Map([
       ["check", 0],
       ["check-all", 0],
       ["status", 0],
-      ["gate", 0],
       ["batch", 0],
       ...METHODS.map(([method]) => [method, 1] as const),
     ]),

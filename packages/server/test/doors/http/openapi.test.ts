@@ -1,12 +1,13 @@
 import assert from "node:assert/strict";
+import type { DoorContext } from "../../../src/doors/door.ts";
+import { MetricRegistry } from "../../../src/telemetry/metric-registry.ts";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { Ajv2020, type ValidateFunction } from "ajv/dist/2020.js";
 import { concurrency } from "tidegate";
 import { MAX_EVERY } from "tidegate/validation";
-import { MAX_BATCH } from "../../../src/calls/max-batch.ts";
-import { createRoutes, type HttpOptions } from "../../../src/doors/http/routes.ts";
-import { ServiceTelemetry } from "../../../src/node/traffic/service-telemetry.ts";
+import { MAX_BATCH } from "../../../src/calls/calls.ts";
+import { createRoutes } from "../../../src/doors/http/routes.ts";
 import { startDoors } from "../../door-support.ts";
 import { gossipWith } from "../../node/peers/support.ts";
 import {
@@ -55,7 +56,7 @@ test("the document has exactly the routes of the service", () => {
   const documented = operations.map(({ path, method }) => {
     return [path, method === "get" ? "GET, HEAD" : method.toUpperCase()] as const;
   });
-  const options = { telemetry: new ServiceTelemetry({}) } as unknown as HttpOptions;
+  const options = { metrics: new MetricRegistry() } as DoorContext;
   const served = Array.from(
     createRoutes(options),
     ([path, { methods }]) => [path, methods.join(", ")] as const,

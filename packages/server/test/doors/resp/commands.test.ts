@@ -26,8 +26,7 @@ test("CL.THROTTLE gives the recorded replies of redis-cell", async (context) => 
 });
 
 test("each command calls the limiter, or explains its mistake", async (context) => {
-  const policies = { ...POLICIES, jobs: { limits: [concurrency({ limit: 1, lease: "1h" })] } };
-  const { open, service } = await startResp(context, { policies });
+  const { open, service } = await startResp(context);
   const call = open();
   for (const [line, reply] of [
     ["CHECK api a", /^1,100,99,0,\d+,0,local,api$/],
@@ -40,17 +39,10 @@ test("each command calls the limiter, or explains its mistake", async (context) 
     ["CHECKEVERY api a 5 login a 1 ID both", /^1,2,1,/],
     ["PEEK api a", /^1,100,85,/],
     ["REFUND api a 5", /^1,100,90,/],
-    ["RESERVE api b 50 ID r TTL 900000", /^1,100,50,.*,r,900000$/],
-    ["SETTLE api b r 20", /^1,100,80,.*,1$/],
-    ["ACQUIRE jobs a ID p", /^1,1,0,.*,p,3600000$/],
-    ["ACQUIRE jobs a", /^0,.*,,0$/],
-    ["EXTEND jobs a p", /^1$/],
-    ["RELEASE jobs a p", /^1$/],
-    ["RELEASE jobs a p", /^0$/],
     ["CHECK api", /ERR usage: TIDEGATE.CHECK policy key \[cost\] \[ID id\]/],
     ["CHECK api a TTL 5", /ERR usage/],
+    ["PEEK api a ID once", /ERR usage/],
     ["CHECKEVERY api a", /ERR usage/],
-    ["SETTLE api b r", /ERR usage/],
     ['CHECK api a ""', /ERR cost must be a whole number/],
     ["PEEK other a", /ERR unknown policy/],
     ["RESET\r\n+OK", /ERR unknown command/],
@@ -59,7 +51,7 @@ test("each command calls the limiter, or explains its mistake", async (context) 
   }
   assert.match(await call("CL.THROTTLE a 1 1 1"), /is off; set resp.throttlePolicy/);
   const metrics = await createHttpClient(service.addresses.admin.port)("GET", "/metrics");
-  assert.match(metrics.text, /_count\{transport="resp",method="TIDEGATE.RELEASE"\} 2/);
+  assert.match(metrics.text, /_count\{transport="resp",method="TIDEGATE.REFUND"\} 1/);
 });
 
 test("HELLO returns a map in RESP3, and an array in RESP2", async (context) => {
@@ -96,11 +88,6 @@ test("commands need the rights of a token, until it is revoked", async (context)
     ["TIDEGATE.CHECKEVERY api a 1 login a 1", /NOPERM/],
     ...[
       "REFUND api a",
-      "RESERVE api a",
-      "SETTLE api a r 1",
-      "ACQUIRE api a",
-      "RELEASE api a p",
-      "EXTEND api a p",
     ].map((line) => [`TIDEGATE.${line}`, /NOPERM/] as const),
   ] as const) {
     assert.match(await call(line), reply, line);

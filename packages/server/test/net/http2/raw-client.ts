@@ -14,6 +14,7 @@ import type { TcpServer } from "../../../src/net/tcp-server.ts";
 const NOTHING = Buffer.alloc(0);
 
 export interface TestServer extends TcpServer {
+  readonly port: number;
   /** Calls that /test/Hang has not answered. */
   readonly hanging: (() => void)[];
   /** Messages that a handler has received. */
@@ -75,15 +76,13 @@ export async function startTestServer(
     budget,
     access: { admits: () => true },
     authenticate: () => undefined,
-    host: "127.0.0.1",
-    port: 0,
     methods,
     timers: systemTimers,
     unexpected: (error) => errors.push(error),
     ...options,
-  });
+  }, { name: "a test", setting: "port", host: "127.0.0.1", port: 0 });
   context.after(() => server.drain(0));
-  return Object.assign(state, server);
+  return Object.assign(state, server, server.address);
 }
 
 export interface Frame {

@@ -1,10 +1,13 @@
 import assert from "node:assert/strict";
+import { watchCertificates } from "../../../src/access/certificates.ts";
+import { systemTimers } from "../../../src/base/timers.ts";
+import { MetricRegistry } from "../../../src/telemetry/metric-registry.ts";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { writeMetrics } from "../../../src/node/traffic/metrics.ts";
-import { type PolicyFacts, ServiceTelemetry } from "../../../src/node/traffic/service-telemetry.ts";
 import { StoreCircuits } from "../../../src/node/store/store-circuits.ts";
-import { decisionWith } from "../../service-support.ts";
+import { trafficMetrics } from "../../../src/node/traffic/metrics.ts";
+import { type PolicyFacts, ServiceTelemetry } from "../../../src/node/traffic/service-telemetry.ts";
+import { createLogLines, decisionWith } from "../../service-support.ts";
 import { readSeries } from "../../telemetry/read-series.ts";
 
 const LOCAL: PolicyFacts = {
@@ -17,16 +20,11 @@ const LOCAL: PolicyFacts = {
 
 const CERTIFICATE = new URL("../../../../../test/fixtures/tls/certificate.pem", import.meta.url);
 
-const SOURCES = {
-  timers: { afterTurn: (work: () => void) => work() },
-  certificates: {},
-  access: { rejected: { unauthenticated: 0, forbidden: 0 } },
-  readProcess: async () => [],
-};
-
 /** Returns the metrics of the service as text, without those of the process. */
-function metricsOf(telemetry: ServiceTelemetry): Promise<string> {
-  return writeMetrics({ ...SOURCES, telemetry }, "prometheus");
+function metricsOf(telemetry: ServiceTelemetry, timers = { afterTurn: (work: () => void) => work() }): Promise<string> {
+  const metrics = new MetricRegistry();
+  metrics.add(() => trafficMetrics(telemetry, timers));
+  return metrics.write("prometheus", timers);
 }
 
 test("a name with quotes, backslashes and line breaks stays one label", async () => {
@@ -38,11 +36,10 @@ test("a name with quotes, backslashes and line breaks stays one label", async ()
 });
 
 test("the expiry of a certificate is a metric", async () => {
-  const certificates = { peers: readFileSync(CERTIFICATE, "utf8") };
-  const telemetry = new ServiceTelemetry({ api: LOCAL });
-  const series = readSeries(
-    await writeMetrics({ ...SOURCES, telemetry, certificates }, "prometheus"),
-  );
+  const tls = { cert: readFileSync(CERTIFICATE, "utf8"), key: "" };
+  const around = { metrics: new MetricRegistry(), timers: systemTimers, logger: createLogLines() };
+  watchCertificates({ gossip: { peers: { tls } } } as never, undefined, around);
+  const series = readSeries(await around.metrics.write("prometheus", systemTimers));
   const end = series.get('rate_limiter_certificate_expiry_timestamp_seconds{port="peers"}')!;
   assert.equal(new Date(1_000 * end).toISOString(), "2126-10-28T04:44:52.000Z");
 });
@@ -62,7 +59,7 @@ test("a scrape does not block checks", async () => {
       work();
     },
   };
-  await writeMetrics({ ...SOURCES, telemetry, timers }, "prometheus");
+  await metricsOf(telemetry, timers);
   assert.match(steps.join(), /sum,pause,sum,pause/);
 });
 
@@ -225,7 +222,7 @@ test("store failures have a series from the start, only for possible modes", asy
       search: { ...stored, onStoreFailure: "local" },
       node: LOCAL,
     },
-    circuits,
+    { circuits },
   );
   const start = {
     'rate_limiter_store_circuit_state{node=""}': 0,

@@ -1,14 +1,14 @@
 // envoy.service.rate_limit_quota.v3.RateLimitQuotaService: Envoy reports its usage, and receives its share of a limit.
 
-import { CALLS } from "../../../calls/calls.ts";
 import { messageOf, show } from "tidegate/validation";
 import { type ClaimLog, QuotaNode, type Usage } from "tidegate-quota";
 import { drawBytes } from "../../../base/random.ts";
 import { within } from "../../../base/timers.ts";
+import { CALLS } from "../../../calls/calls.ts";
 import { statusOf } from "../../../net/http2/error-status.ts";
 import type { ServerCall, StreamHandler } from "../../../net/http2/method.ts";
 import { STATUS } from "../../../net/http2/status.ts";
-import type { GrpcService, DoorContext } from "../../door.ts";
+import type { DoorContext, GrpcService } from "../../door.ts";
 import type { EnvoyConfiguration, QuotaRule } from "../envoy-configuration.ts";
 import { createQuotaKeys } from "./quota-keys.ts";
 import { type BucketReport, nameOf, readReports, writeActions } from "./quota-messages.ts";
