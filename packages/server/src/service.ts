@@ -20,7 +20,8 @@ import { MetricRegistry } from "./telemetry/metric-registry.ts";
 export interface Service {
   /** By the name of the door: "resp" only if the Redis protocol is on, and "peers" only with gossip. */
   readonly addresses: Readonly<
-    Record<"http" | "grpc" | "admin", Address> & Partial<Record<keyof typeof DOORS | "peers", Address>>
+    Record<"http" | "grpc" | "admin", Address> &
+      Partial<Record<keyof typeof DOORS | "peers", Address>>
   >;
   /**
    * Resolves to whether the service should receive requests. Waits for the first ping of the store, and with gossip for

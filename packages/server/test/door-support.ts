@@ -1,6 +1,5 @@
 // The HTTP and gRPC servers alone, over a fake limiter that records its calls and returns prepared results.
 
-import type { PolicySet } from "../src/node/control/live-policies.ts";
 import type { TestContext } from "node:test";
 import type { Decision, Limiter, PolicyDescription } from "tidegate";
 import { type Access, createAccess } from "../src/access/access.ts";
@@ -9,6 +8,7 @@ import type { DoorContext } from "../src/doors/door.ts";
 import { startGrpcServer } from "../src/doors/grpc/grpc-server.ts";
 import { startHttpServer } from "../src/doors/http/http-server.ts";
 import { ConnectionBudget } from "../src/net/connection-budget.ts";
+import type { PolicySet } from "../src/node/control/live-policies.ts";
 import type { ServiceNode } from "../src/node/service-node.ts";
 import { MetricRegistry } from "../src/telemetry/metric-registry.ts";
 import {
@@ -117,7 +117,9 @@ export interface Doors {
 /** Returns the number of timed calls by method. */
 export async function countTimed(metrics: MetricRegistry, transport: string) {
   const text = await metrics.write("prometheus", systemTimers);
-  const counts = text.matchAll(RegExp(`_count{transport="${transport}",method="(.*)"} (\\d+)`, "g"));
+  const counts = text.matchAll(
+    RegExp(`_count{transport="${transport}",method="(.*)"} (\\d+)`, "g"),
+  );
   return Array.from(counts, ([, method, count]) => [method!, Number(count)] as const);
 }
 

@@ -32,11 +32,11 @@ export interface LimiterOptions<Name extends string = string> {
   /** The policies by name; at least one. */
   readonly policies: Readonly<Record<Name, PolicyOptions>>;
   /** Decides requests that name no policy or an unknown one. By default, such requests are rejected. */
-  readonly defaultPolicy?: NoInfer<Name>;
+  readonly defaultPolicy?: NoInfer<Name> | undefined;
   /** Keeps the counts: redisStore() shares them with other nodes. Default: the memory of this process. */
   readonly store?: Store | undefined;
   /** How nodes share a count. Default: "central" with a shared store, otherwise "local". A policy can set its own. */
-  readonly coordination?: CoordinationName;
+  readonly coordination?: CoordinationName | undefined;
   /**
    * Hooks for your metrics and logs. Default: process warnings when a shared store becomes unavailable, is back, or
    * needs another setting.
@@ -52,7 +52,7 @@ export interface LimiterOptions<Name extends string = string> {
    * shared store is unavailable, and for gossip. A store in memory passed in `store` has its own. Default: 128 MiB, or
    * less with a small heap; see {@link MemoryStoreOptions}.
    */
-  readonly maxBytes?: number;
+  readonly maxBytes?: number | undefined;
   /**
    * Random numbers for jitter and for the memory store that the limiter creates. A store passed in `store` has its own.
    * Default: the system's random numbers.
@@ -72,7 +72,7 @@ export interface LimiterOptions<Name extends string = string> {
    * Region of this node, up to 64 characters; default "". It selects the node's part of the limits in policies with
    * `regions`. Nodes gossip more often within a region than between regions.
    */
-  readonly region?: string;
+  readonly region?: string | undefined;
   /**
    * Made by gossip() from "tidegate/gossip". Policies with coordination "gossip" need it; rejected if there are none.
    * Default: none.

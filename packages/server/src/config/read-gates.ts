@@ -1,8 +1,8 @@
 // Reads the section `gates` of a file.
 
-import type { KeyPart } from "../doors/key-forms.ts";
 import { MAX_UNITS, optionError, validateNumber, validateWord } from "tidegate/validation";
 import type { Gate } from "../doors/gate/gate.ts";
+import type { KeyPart } from "../doors/key-forms.ts";
 import { validateForProxy } from "../doors/proxy-policy.ts";
 import { readAll } from "./read-access.ts";
 import type { ReadPolicies } from "./read-policies.ts";

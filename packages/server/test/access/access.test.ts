@@ -1,7 +1,5 @@
 // Admin callers, and changes of the callers while connections are open.
 
-import type { Logger } from "../../src/telemetry/logger.ts";
-import { MetricRegistry } from "../../src/telemetry/metric-registry.ts";
 import assert from "node:assert/strict";
 import type { IncomingMessage } from "node:http";
 import { test } from "node:test";
@@ -9,6 +7,8 @@ import { createAccess } from "../../src/access/access.ts";
 import { hashToken } from "../../src/access/token.ts";
 import type { ProblemError } from "../../src/base/problem.ts";
 import type { AccessConfiguration } from "../../src/configuration.ts";
+import type { Logger } from "../../src/telemetry/logger.ts";
+import { MetricRegistry } from "../../src/telemetry/metric-registry.ts";
 import { createFakeLimiter, startDoors } from "../door-support.ts";
 import { createHttpClient, createLogLines, startTestService } from "../service-support.ts";
 

@@ -51,7 +51,9 @@ for (const [args, asked, said] of QUESTIONS) {
 const denied = { allowed: false, remaining: 0, retryAfterMs: 2_000 };
 const blocked = { ...denied, limitName: "blocked", limit: 0, resetAfterMs: 0 };
 const unlimited = {
-  limitName: "unlimited", limit: MAX_UNITS, remaining: MAX_UNITS,
+  limitName: "unlimited",
+  limit: MAX_UNITS,
+  remaining: MAX_UNITS,
   resetAfterMs: 0,
 };
 
@@ -191,16 +193,25 @@ test("--peek prints each limit, if there are several", async (context) => {
 test("--json prints the answer of the service, with the same exit code", async (context) => {
   const { limiter, url } = await startDoors(context);
   const answer = decisionWith({ allowed: false, retryAfterMs: 5 });
-  for (const [decision, code] of [[decisionWith(), 0], [answer, 1]] as const) {
+  for (const [decision, code] of [
+    [decisionWith(), 0],
+    [answer, 1],
+  ] as const) {
     limiter.answers.set("peek", { ...decision, limits: [] });
     const outcome = await runHere(["check", ...NAMED, "--peek", "--json", "--url", url]);
-    assert.deepEqual([outcome.code, JSON.parse(outcome.stdout)], [code, { ...decision, limits: [] }]);
+    assert.deepEqual(
+      [outcome.code, JSON.parse(outcome.stdout)],
+      [code, { ...decision, limits: [] }],
+    );
   }
 });
 
 // The exit code is never 1, which means a denial, and no request is sent.
 const MISTAKES: readonly (readonly [readonly string[], string])[] = [
-  [["--peek", "--every", "a=b"], "option '--peek' cannot be used with option '--every <policy=key>'"],
+  [
+    ["--peek", "--every", "a=b"],
+    "option '--peek' cannot be used with option '--every <policy=key>'",
+  ],
   [[...NAMED, "--cost", "-1"], "It must be a whole number from 0 to 999999999999999."],
   [[...NAMED, "--peek", "--id", "a"], "--id cannot be used with --peek"],
   [["api", "--peek"], "missing required argument 'key'"],

@@ -1,11 +1,11 @@
 // Settings and changes that are valid, and would do nothing.
 
-import type { KeyPart } from "../../src/doors/key-forms.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { gateKey } from "../../src/doors/gate/gate-key.ts";
-import { findMisfit } from "../../src/node/control/policy-rules.ts";
 import { policyRulesOf } from "../../src/doors/doors.ts";
+import { gateKey } from "../../src/doors/gate/gate-key.ts";
+import type { KeyPart } from "../../src/doors/key-forms.ts";
+import { findMisfit } from "../../src/node/control/policy-rules.ts";
 import { adminOf, bucket } from "../doors/admin/support.ts";
 import { serveFiles } from "../doors/envoy/support.ts";
 import { accepted, load, POLICIES, refused } from "./support.ts";

@@ -218,12 +218,10 @@ test("an unreadable message gets a reason and does not reach the limiter", async
 test("durations are recorded for each method", async (context) => {
   const { grpc, metrics } = await startDoors(context);
   for (const [method, , request] of METHODS) await grpc.call(method, request);
-  assert.deepEqual(await countTimed(metrics, "grpc"),
-    [
-      ["CheckLimit", 0],
-      ["GetStatus", 0],
-      ["CheckLimits", 0],
-      ...METHODS.map(([method]) => [method, 1]),
-    ],
-  );
+  assert.deepEqual(await countTimed(metrics, "grpc"), [
+    ["CheckLimit", 0],
+    ["GetStatus", 0],
+    ["CheckLimits", 0],
+    ...METHODS.map(([method]) => [method, 1]),
+  ]);
 });

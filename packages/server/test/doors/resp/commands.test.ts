@@ -86,9 +86,7 @@ test("commands need the rights of a token, until it is revoked", async (context)
     ["CL.THROTTLE b 1 1 1", /^0,2,/],
     ["CL.THROTTLE b 1 1 1 -1", /NOPERM/],
     ["TIDEGATE.CHECKEVERY api a 1 login a 1", /NOPERM/],
-    ...[
-      "REFUND api a",
-    ].map((line) => [`TIDEGATE.${line}`, /NOPERM/] as const),
+    ...["REFUND api a"].map((line) => [`TIDEGATE.${line}`, /NOPERM/] as const),
   ] as const) {
     assert.match(await call(line), reply, line);
   }

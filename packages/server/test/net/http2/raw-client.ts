@@ -72,15 +72,18 @@ export async function startTestServer(
   ]);
   const budget = new ConnectionBudget(options.timers ?? systemTimers);
   context.after(budget.stop);
-  const server = await startHttp2Server({
-    budget,
-    access: { admits: () => true },
-    authenticate: () => undefined,
-    methods,
-    timers: systemTimers,
-    unexpected: (error) => errors.push(error),
-    ...options,
-  }, { name: "a test", setting: "port", host: "127.0.0.1", port: 0 });
+  const server = await startHttp2Server(
+    {
+      budget,
+      access: { admits: () => true },
+      authenticate: () => undefined,
+      methods,
+      timers: systemTimers,
+      unexpected: (error) => errors.push(error),
+      ...options,
+    },
+    { name: "a test", setting: "port", host: "127.0.0.1", port: 0 },
+  );
   context.after(() => server.drain(0));
   return Object.assign(state, server, server.address);
 }

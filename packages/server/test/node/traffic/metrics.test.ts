@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import { watchCertificates } from "../../../src/access/certificates.ts";
-import { systemTimers } from "../../../src/base/timers.ts";
-import { MetricRegistry } from "../../../src/telemetry/metric-registry.ts";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { watchCertificates } from "../../../src/access/certificates.ts";
+import { systemTimers } from "../../../src/base/timers.ts";
 import { StoreCircuits } from "../../../src/node/store/store-circuits.ts";
 import { trafficMetrics } from "../../../src/node/traffic/metrics.ts";
 import { type PolicyFacts, ServiceTelemetry } from "../../../src/node/traffic/service-telemetry.ts";
+import { MetricRegistry } from "../../../src/telemetry/metric-registry.ts";
 import { createLogLines, decisionWith } from "../../service-support.ts";
 import { readSeries } from "../../telemetry/read-series.ts";
 
@@ -21,7 +21,10 @@ const LOCAL: PolicyFacts = {
 const CERTIFICATE = new URL("../../../../../test/fixtures/tls/certificate.pem", import.meta.url);
 
 /** Returns the metrics of the service as text, without those of the process. */
-function metricsOf(telemetry: ServiceTelemetry, timers = { afterTurn: (work: () => void) => work() }): Promise<string> {
+function metricsOf(
+  telemetry: ServiceTelemetry,
+  timers = { afterTurn: (work: () => void) => work() },
+): Promise<string> {
   const metrics = new MetricRegistry();
   metrics.add(() => trafficMetrics(telemetry, timers));
   return metrics.write("prometheus", timers);

@@ -31,14 +31,14 @@ export interface RedisStoreOptions {
    */
   readonly url?: string;
   /** Certificates for a `rediss://` url: an authority of your own, or a certificate of this client. */
-  readonly tls?: RedisTls;
+  readonly tls?: RedisTls | undefined;
   /**
    * The application's own client, of ioredis or redis. The store never closes it. In ioredis, set
    * `autoResendUnfulfilledCommands` to false, or a reconnect may charge a check twice.
    */
   readonly client?: RedisClient;
   /** Prefix of all Redis keys; default "tidegate". */
-  readonly prefix?: string;
+  readonly prefix?: string | undefined;
   /**
    * Returns the Cluster hash tag of a key. Keys with the same tag share a slot, and checkEvery() decides them in one
    * atomic step. By default each policy key has its own tag. All nodes must use the same function. If you change it,
@@ -55,7 +55,7 @@ export interface RedisStoreOptions {
    * `onStoreFailure` answers, so a failover to a confirmed replica forgets no count. Each check then takes a round trip
    * between Redis and its replica longer. With a `client`, it must be a single connection, which nothing else uses.
    */
-  readonly replicas?: number;
+  readonly replicas?: number | undefined;
   /** Source of the jitter on reconnects of a `url`. */
   readonly random?: Random;
   /** Sends the calls of one turn of the event loop as a batch, at its end. Default: the real event loop. */
