@@ -58,8 +58,8 @@ test("a service in memory loads neither the Redis store nor gossip", async (t) =
   })`;
   const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(hook)}`;
   const { stderr } = await serve(t, { NODE_OPTIONS });
-  await eventually(() => assert.match(stderr(), /stores\/memory\.ts.*"started"/s));
-  assert.doesNotMatch(stderr(), /src\/(stores\/redis|leases|resilience|gossip)\//);
+  await eventually(() => assert.match(stderr(), /memory-store\.ts.*"started"/s));
+  assert.doesNotMatch(stderr(), /src\/stores\/(redis|leasing|guarded|gossip)\//);
 });
 
 test("with the example policies, five logins are allowed and the sixth is denied", async (t) => {

@@ -76,7 +76,7 @@ export function decodeEveryRequest(bytes: Buffer): ListRequest {
     if (field === EVERY_ID) id = reader.string("id", "");
   });
   const named = requests.findIndex((request) => request.id !== undefined);
-  if (named === -1) return { requests, id };
+  if (named === -1) return id === undefined ? { requests } : { requests, id };
   throw new WireError(`requests[${named}].id must be left out: the whole call has one id`);
 }
 

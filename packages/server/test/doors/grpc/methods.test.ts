@@ -179,14 +179,14 @@ test("errors have the same status for every method", async (context) => {
     [
       new TidegateError("STORE_UNAVAILABLE", "secret refused"),
       status.UNAVAILABLE,
-      "the store could not decide; try again",
+      "The store could not decide; try again.",
     ],
     [
       new TidegateError("LIMITER_CLOSED", "closed"),
       status.UNAVAILABLE,
-      "the service is stopping; try another node",
+      "The service is stopping; try another node.",
     ],
-    [new Error("secret"), status.INTERNAL, "internal error"],
+    [new Error("secret"), status.INTERNAL, "Internal error; the log of the service has the cause."],
   ];
   for (const [method, asked, request] of METHODS) {
     for (const [error, code, details] of errors) {

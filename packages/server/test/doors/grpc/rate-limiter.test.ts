@@ -186,7 +186,7 @@ test("unreadable bytes are an INVALID_ARGUMENT with a reason", async (context) =
   });
   await assert.rejects(grpc.callBytes("CheckLimits", Buffer.from([0x0a, 4, 0x12, 2, 0xc3, 0x28])), {
     code: status.INVALID_ARGUMENT,
-    details: "requests[0]: key must be a string in UTF-8",
+    details: "requests[0].key must be a string in UTF-8",
   });
 });
 
@@ -204,12 +204,12 @@ test("a store outage is no error; an unexpected failure is INTERNAL without deta
   assert.deepEqual([open.allowed, open.source], [true, "fail-open"]);
   await assert.rejects(failWith(new TidegateError("LIMITER_CLOSED", "closed")), {
     code: status.UNAVAILABLE,
-    details: "the service is stopping; try another node",
+    details: "The service is stopping; try another node.",
   });
   assert.equal(log.lines.filter(({ level }) => level === "error").length, 0);
   const secret = new Error("secret-host: assertion failed");
   for (let times = 0; times < 3; times += 1) {
-    await assert.rejects(failWith(secret), { code: status.INTERNAL, details: "internal error" });
+    await assert.rejects(failWith(secret), { code: status.INTERNAL, details: "Internal error; the log of the service has the cause." });
   }
   const errors = log.lines.filter(({ level }) => level === "error");
   assert.deepEqual(

@@ -281,7 +281,7 @@ test("errors name the problem", () => {
     assert.match("wrong" in answer ? answer.wrong : "nothing", message, what);
   }
   const inBatch = Buffer.from([0x0a, 0, 0x0a, 3, 0x12, 1, 0xff]);
-  const wrong = "requests[1]: key must be a string in UTF-8";
+  const wrong = "requests[1].key must be a string in UTF-8";
   assert.deepEqual(decodeBatchRequest(inBatch), { wrong });
   assert.deepEqual(decodeEveryRequest(inBatch), { wrong });
 });

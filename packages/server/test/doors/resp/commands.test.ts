@@ -2,10 +2,10 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { connect } from "node:net";
 import { test } from "node:test";
-import { concurrency, manualClock, memoryStore } from "tidegate";
+import { manualClock, memoryStore } from "tidegate";
 import { hashToken } from "../../../src/access/token.ts";
 import { accepted, POLICIES as FILE, load, refused } from "../../config/support.ts";
-import { createHttpClient, POLICIES } from "../../service-support.ts";
+import { createHttpClient } from "../../service-support.ts";
 import { encode, startResp } from "./support.ts";
 
 test("CL.THROTTLE gives the recorded replies of redis-cell", async (context) => {
