@@ -137,7 +137,7 @@ function layerOf(path: string): Layer | undefined {
 export function directionProblems(path: string, text: string): string[] {
   const imports = importsOf(text);
   if (path.startsWith(LIBRARY)) return libraryProblems(path, imports);
-  if (path.startsWith("packages/server/src/")) return serverProblems(path, imports);
+  if (path.startsWith(SERVER)) return serverProblems(path, imports);
   if (/^(bench|examples|docs)\//.test(path)) {
     return imports
       .map(({ specifier }) => resolve(path, specifier))
@@ -166,12 +166,25 @@ function libraryProblems(path: string, imports: readonly Import[]): string[] {
   });
 }
 
+const SERVER = "packages/server/src/";
+
+/** The layers of the service. Imports point to earlier ones. */
+const SERVER_LAYERS = "base/ net/ config/ telemetry/ access/ calls/ node/ doors/ configuration service.ts index.ts cli/".split(" ");
+
+function levelOf(path: string): number {
+  return SERVER_LAYERS.findIndex((layer) => path.startsWith(SERVER + layer));
+}
+
 function serverProblems(path: string, imports: readonly Import[]): string[] {
+  const level = levelOf(path);
+  if (level === -1) return ["belongs to no layer of SERVER_LAYERS in test/tidy/import-rules.ts"];
   const doors = [
     "tidegate",
     "tidegate/gossip",
     "tidegate-quota",
     "tidegate/redis",
+    "tidegate-schema",
+    "tidegate-schema/yaml",
     "tidegate-simulator",
     "tidegate/validation",
   ];
@@ -182,8 +195,10 @@ function serverProblems(path: string, imports: readonly Import[]): string[] {
       return isForeign ? [`imports ${specifier}; the library's doors are ${doors.join(", ")}`] : [];
     }
     if (!target.startsWith("packages/server/")) return [`imports ${target}, outside the package`];
-    const upward = /\/src\/cli\//.test(target) && !/\/src\/cli\//.test(path);
-    return upward ? [`imports ${target}; nothing depends on the command line`] : [];
+    if (!target.startsWith(SERVER)) return [];
+    const [own, other] = [path, target].map((one) => /^doors\/[^/]+\//.exec(one.slice(SERVER.length))?.[0]);
+    if (own && other && own !== other) return [`imports ${target}, a part of another door`];
+    return levelOf(target) > level ? [`imports ${target}, which is not below it`] : [];
   });
 }
 
@@ -192,19 +207,36 @@ export function resolve(path: string, specifier: string): string | undefined {
   return specifier.startsWith(".") ? posix.join(posix.dirname(path), specifier) : undefined;
 }
 
-/** Returns import cycles, including type imports. */
+/**
+ * Returns import cycles, including type imports. In the sources of a package, a folder counts as a whole for the files
+ * and folders beside it.
+ */
 export function cycleProblems(sources: Sources): string[] {
+  const edges = new Map<string, Set<string>>();
+  for (const path of sources.keys()) {
+    for (const target of targetsOf(path, sources)) {
+      const [from, to] = /^packages\/[^/]+\/src\//.test(path) ? siblingsOf(path, target) : [path, target];
+      edges.set(from, (edges.get(from) ?? new Set<string>()).add(to));
+    }
+  }
   const done = new Set<string>();
   const problems: string[] = [];
   const visit = (path: string, trail: readonly string[]) => {
     const start = trail.indexOf(path);
     if (start !== -1) problems.push([...trail.slice(start), path].join(" → "));
     if (start !== -1 || done.has(path)) return;
-    for (const target of targetsOf(path, sources)) visit(target, [...trail, path]);
+    for (const target of edges.get(path) ?? []) visit(target, [...trail, path]);
     done.add(path);
   };
-  for (const path of sources.keys()) visit(path, []);
+  for (const path of edges.keys()) visit(path, []);
   return problems;
+}
+
+/** Shortens two paths to their first parts that differ. */
+function siblingsOf(path: string, target: string): [string, string] {
+  const [from, to] = [path.split("/"), target.split("/")];
+  const depth = from.findIndex((part, index) => part !== to[index]) + 1;
+  return [from.slice(0, depth).join("/"), to.slice(0, depth).join("/")];
 }
 
 function targetsOf(path: string, sources: Sources): string[] {

@@ -232,6 +232,11 @@ describe("directions", () => {
     ["server → another path", from(server("service.ts"), "tidegate/stores/memory"), 1],
     ["server → sources", from(server("service.ts"), "../../tidegate/src/limiter.ts"), 1],
     ["server → command line", from(server("service.ts"), "./cli/main.ts"), 1],
+    ["net → node", from(server("net/a.ts"), "../node/readiness.ts"), 1],
+    ["node → net", from(server("node/a.ts"), "../net/account.ts"), 0],
+    ["a door → another", from(server("doors/gate/a.ts"), "../http/routes.ts"), 1],
+    ["a door → the shared files", from(server("doors/gate/a.ts"), "../door.ts"), 0],
+    ["a server's folder of no layer", from(server("misc/a.ts"), "tidegate"), 1],
     ["bench → sources", from("bench/src/main.ts", "../../packages/tidegate/src/limiter.ts"), 1],
     ["bench → a door", from("bench/src/main.ts", "tidegate"), 0],
     [
@@ -263,6 +268,19 @@ describe("files together", () => {
   const exists = (path: string) => sources.has(path);
   cases([
     ["a cycle", () => cycleProblems(sources), 1],
+    [
+      "a cycle of folders, by a type",
+      () =>
+        cycleProblems(
+          new Map([
+            [server("node/a/one.ts"), 'import "../b/two.ts";'],
+            [server("node/b/two.ts"), ""],
+            [server("node/b/three.ts"), 'import type { A } from "../a/four.ts";'],
+            [server("node/a/four.ts"), ""],
+          ]),
+        ),
+      1,
+    ],
     ["no cycle", () => cycleProblems(acyclic), 0],
     ["a dead file", () => deadFiles(["a/door.ts"], sources), 1],
     ["none dead", () => deadFiles(["a/door.ts", "a/dead.ts"], sources), 0],

@@ -223,10 +223,8 @@ test("the error names a port in use, and the other ports are closed again", asyn
     await assert.rejects(startService(configuration, { store, logger: createLogLines() }), {
       name: "TidegateError",
       code: "INVALID_OPTION",
-      field,
-      message:
-        `${field} must be a free port, got ${port} on 127.0.0.1: ` +
-        "another program already listens there",
+      field: `ports.${field.replace("Port", "")}`,
+      message: RegExp(`^cannot listen on port ${port} of 127.0.0.1 for \\w+: another program`),
     });
     assert.equal(store.released, 1, field);
   }

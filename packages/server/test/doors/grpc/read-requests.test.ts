@@ -94,14 +94,14 @@ const CODECS: readonly Codec[] = [
     given: settle,
     expected({ actual, ...message }) {
       if (actual === undefined) return undefined;
-      return { held: asked({ id: "", ...message }), actual };
+      return { ...asked({ id: "", ...message }), actual };
     },
   },
   {
     messages: ["CheckLimitsRequest"],
     decode: decodeBatchRequest,
     given: fc.record({ requests: fc.array(check, { maxLength: 20 }) }),
-    expected: ({ requests }) => askedAll(requests),
+    expected: ({ requests }) => ({ requests: askedAll(requests) }),
   },
   {
     messages: ["CheckEveryRequest"],
@@ -112,7 +112,7 @@ const CODECS: readonly Codec[] = [
     ),
     expected({ requests, id }) {
       const all = askedAll(requests);
-      return all.some((request) => "id" in request) ? undefined : { requests: all, id };
+      return all.some((request) => "id" in request) ? undefined : { requests: all, ...(id !== undefined && { id }) };
     },
   },
 ];
@@ -193,7 +193,7 @@ test("an empty policy equals a missing one", () => {
     { key: "c", id: "" },
   ];
   assert.deepEqual(decodeBatchRequest(encode("CheckLimitsRequest", { requests })), {
-    value: requests,
+    value: { requests },
   });
 });
 
@@ -203,7 +203,7 @@ test("a settlement needs actual, even if it is 0", () => {
     wrong: "actual must be the units actually used, got nothing",
   });
   assert.deepEqual(decodeSettleRequest(encode("SettleRequest", { ...reservation, actual: 0 })), {
-    value: { held: reservation, actual: 0 },
+    value: { ...reservation, actual: 0 },
   });
 });
 

@@ -80,7 +80,7 @@ test("a service can stop before it has joined, and a failed start closes everyth
   await service.drain();
   assert.equal(await service.ready(), false);
   const taken = { ...GOSSIP, ...gossipWith({ members, port: node.transport.port }) };
-  await assert.rejects(startTestService(context, taken), { field: "peersPort" });
+  await assert.rejects(startTestService(context, taken), { field: "peers.port" });
   const wrong = { ...GOSSIP, ...gossipWith({ members }), defaultPolicy: "none" };
   await assert.rejects(startTestService(context, wrong), { field: "defaultPolicy" });
 });
