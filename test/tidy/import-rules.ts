@@ -169,7 +169,10 @@ function libraryProblems(path: string, imports: readonly Import[]): string[] {
 const SERVER = "packages/server/src/";
 
 /** The layers of the service. Imports point to earlier ones. */
-const SERVER_LAYERS = "base/ net/ config/ telemetry/ access/ calls/ node/ doors/ configuration service.ts index.ts cli/".split(" ");
+const SERVER_LAYERS =
+  "base/ net/ config/ telemetry/ access/ calls/ node/ doors/ configuration service.ts index.ts cli/".split(
+    " ",
+  );
 
 function levelOf(path: string): number {
   return SERVER_LAYERS.findIndex((layer) => path.startsWith(SERVER + layer));
@@ -196,7 +199,9 @@ function serverProblems(path: string, imports: readonly Import[]): string[] {
     }
     if (!target.startsWith("packages/server/")) return [`imports ${target}, outside the package`];
     if (!target.startsWith(SERVER)) return [];
-    const [own, other] = [path, target].map((one) => /^doors\/[^/]+\//.exec(one.slice(SERVER.length))?.[0]);
+    const [own, other] = [path, target].map(
+      (one) => /^doors\/[^/]+\//.exec(one.slice(SERVER.length))?.[0],
+    );
     if (own && other && own !== other) return [`imports ${target}, a part of another door`];
     return levelOf(target) > level ? [`imports ${target}, which is not below it`] : [];
   });
@@ -215,7 +220,9 @@ export function cycleProblems(sources: Sources): string[] {
   const edges = new Map<string, Set<string>>();
   for (const path of sources.keys()) {
     for (const target of targetsOf(path, sources)) {
-      const [from, to] = /^packages\/[^/]+\/src\//.test(path) ? siblingsOf(path, target) : [path, target];
+      const [from, to] = /^packages\/[^/]+\/src\//.test(path)
+        ? siblingsOf(path, target)
+        : [path, target];
       edges.set(from, (edges.get(from) ?? new Set<string>()).add(to));
     }
   }

@@ -36,10 +36,14 @@ export const CALLS = {
   check: call("check", (limiter, request: CheckRequest) => limiter.check(request)),
   checkNow: call("check", (limiter, request: CheckRequest) => limiter.checkNow(request)),
   checkAll: call("check", (limiter, { requests }: ListRequest) => limiter.checkAll(requests)),
-  checkEvery: call("check", (limiter, { requests, ...options }: ListRequest) => limiter.checkEvery(requests, options)),
+  checkEvery: call("check", (limiter, { requests, ...options }: ListRequest) =>
+    limiter.checkEvery(requests, options),
+  ),
   peek: call("check", (limiter, request: CheckRequest) => limiter.peek(request)),
   reserve: call("hold", (limiter, request: ReserveRequest) => limiter.reserve(request)),
-  settle: call("hold", (limiter, { actual, ...held }: SettleRequest) => limiter.settle(held, actual)),
+  settle: call("hold", (limiter, { actual, ...held }: SettleRequest) =>
+    limiter.settle(held, actual),
+  ),
   refund: call("hold", (limiter, request: CheckRequest) => limiter.refund(request)),
   acquire: call("hold", (limiter, request: CheckRequest) => limiter.acquire(request)),
   release: call("hold", (limiter, permit: Held) => limiter.release(permit)),

@@ -209,7 +209,10 @@ test("a store outage is no error; an unexpected failure is INTERNAL without deta
   assert.equal(log.lines.filter(({ level }) => level === "error").length, 0);
   const secret = new Error("secret-host: assertion failed");
   for (let times = 0; times < 3; times += 1) {
-    await assert.rejects(failWith(secret), { code: status.INTERNAL, details: "Internal error; the log of the service has the cause." });
+    await assert.rejects(failWith(secret), {
+      code: status.INTERNAL,
+      details: "Internal error; the log of the service has the cause.",
+    });
   }
   const errors = log.lines.filter(({ level }) => level === "error");
   assert.deepEqual(

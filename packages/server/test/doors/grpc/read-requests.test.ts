@@ -112,7 +112,9 @@ const CODECS: readonly Codec[] = [
     ),
     expected({ requests, id }) {
       const all = askedAll(requests);
-      return all.some((request) => "id" in request) ? undefined : { requests: all, ...(id !== undefined && { id }) };
+      return all.some((request) => "id" in request)
+        ? undefined
+        : { requests: all, ...(id !== undefined && { id }) };
     },
   },
 ];
