@@ -1,6 +1,6 @@
 // Compares the admissions of a run with the limits, for the "bound" check.
 
-import type { Limit } from "tidegate/internal";
+import type { CompiledLimit } from "tidegate/internal";
 import { type Subject, sayCount, sayUnits } from "../measure/subject.ts";
 import type { CheckResult } from "../reports/report.ts";
 import { sum } from "../world/sums.ts";
@@ -17,7 +17,7 @@ export interface Admitted extends AdmittedRequest {
 export interface Bound {
   /** Admissions in order of time. With failovers there is one history for each server that was the store. */
   readonly histories: readonly (readonly Admitted[])[];
-  readonly allowanceOf: (limit: Limit, key: string) => Allowance;
+  readonly allowanceOf: (limit: CompiledLimit, key: string) => Allowance;
   /** The end of the sentence in the verdict, such as "on each node". */
   readonly scope: string;
 }
@@ -26,7 +26,7 @@ export interface Bound {
  * Returns the units by which the regions' parts of a limit exceed the whole. Each part is at least 1, so a limit of 2
  * becomes 3 if it is split between three regions.
  */
-export function roundedUp({ configuration }: Subject, { limit }: Limit): number {
+export function roundedUp({ configuration }: Subject, { limit }: CompiledLimit): number {
   const weights = Object.values(configuration.options.regions ?? {});
   const whole = sum(weights);
   const parts = weights.map((weight) => Math.max(Math.floor((limit * weight) / whole), 1));

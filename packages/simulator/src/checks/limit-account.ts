@@ -1,7 +1,7 @@
 // Counts the units of one key that are in use, by the definition of each algorithm. It shares no code with the limiter,
 // so that it can check it.
 
-import type { Limit } from "tidegate/internal";
+import type { CompiledLimit } from "tidegate/internal";
 
 export interface AdmittedRequest {
   /** Time on the clock that the limit uses, such as the store's. */
@@ -29,7 +29,7 @@ export interface Excess {
 
 /** Returns the largest excess over a limit and its allowance, or 0 units. Admissions must be in order of time. */
 export function excessOf(
-  limit: Limit,
+  limit: CompiledLimit,
   admissions: readonly AdmittedRequest[],
   allowance: Allowance,
 ): Excess {
@@ -49,7 +49,7 @@ export function excessOf(
 
 /** Returns the units in use at `atUs`, after all admissions. Admissions must be in order of time. */
 export function unitsInUse(
-  limit: Limit,
+  limit: CompiledLimit,
   admissions: readonly AdmittedRequest[],
   atUs: number,
 ): number {
@@ -60,7 +60,7 @@ export function unitsInUse(
 
 /** Creates a function that takes admissions in order of time and returns the units in use after each. */
 function usedOf(
-  limit: Limit,
+  limit: CompiledLimit,
   startUs: number,
   holdUs: number,
 ): (admission: AdmittedRequest) => number {

@@ -49,7 +49,7 @@ export function withPath<Thrown>(
   if (!(error instanceof TidegateError) || error.problem === undefined) return error;
   const { problem, code, cause } = error;
   const path = typeof move === "function" ? move(problem.path) : move;
-  return invalid({ ...problem, path }, code, cause);
+  return path === problem.path ? error : invalid({ ...problem, path }, code, cause);
 }
 
 /** Returns the result of `check`. If it throws a problem, its path gets `prefix` in front. */

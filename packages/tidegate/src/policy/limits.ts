@@ -12,7 +12,7 @@ import {
 } from "../algorithms/calendar.ts";
 import { createCalendarWindowLimit } from "../algorithms/calendar-window.ts";
 import { createConcurrencyLimit } from "../algorithms/concurrency.ts";
-import type { Limit } from "../algorithms/dispatch.ts";
+import type { CompiledLimit } from "../algorithms/dispatch.ts";
 import { createFixedWindowLimit } from "../algorithms/fixed-window.ts";
 import { createLeakyBucketLimit } from "../algorithms/leaky-bucket.ts";
 import { createSlidingLogLimit } from "../algorithms/sliding-log.ts";
@@ -56,7 +56,7 @@ export function validatePolicyName(name: string): void {
 }
 
 /** A limit made by tokenBucket(), fixedWindow() or another factory. */
-export type LimitOption = Exclude<Limit, BlockLimit>;
+export type LimitOption = Exclude<CompiledLimit, BlockLimit>;
 
 /** Options of all limits. */
 interface NamedOptions {

@@ -2,7 +2,7 @@
 
 import { createBlockLimit } from "../algorithms/block.ts";
 import { isPlain } from "../algorithms/decide.ts";
-import type { Limit } from "../algorithms/dispatch.ts";
+import type { CompiledLimit } from "../algorithms/dispatch.ts";
 import { rulesOf } from "../algorithms/limit-base.ts";
 import { parseDuration, validateDuration } from "../options/duration.ts";
 import {
@@ -116,7 +116,7 @@ export interface OverrideOptions {
 export interface Policy {
   readonly name: string;
   /** Not frozen: V8 reads frozen arrays slowly. */
-  readonly limits: readonly Limit[];
+  readonly limits: readonly CompiledLimit[];
   readonly limitNames: readonly string[];
   /** Equal for two policies if and only if they make the same decisions and describe them alike. */
   readonly identity: string;
@@ -226,7 +226,7 @@ function policyOf(
 ): Policy {
   validateLimits(field, wholeLimits);
   const part = validateRegions(["policies", name, "regions"], settings.regions, region);
-  const limits: Limit[] = wholeLimits.map((limit) => {
+  const limits: CompiledLimit[] = wholeLimits.map((limit) => {
     return part === undefined ? limit : partOfLimit(limit, part.weight, part.whole);
   });
   const limitNames = limits.map((limit, index) => {
@@ -287,7 +287,7 @@ export function shareOfPolicy(policy: Policy, nodes: number): Policy {
   return share;
 }
 
-function maxCostOf(limits: readonly Limit[]): number {
+function maxCostOf(limits: readonly CompiledLimit[]): number {
   return Math.min(...limits.filter(({ soft }) => !soft).map(({ limit }) => limit));
 }
 
@@ -297,7 +297,7 @@ export function isNever({ maxCost }: Policy, cost: number): boolean {
 }
 
 /** Returns the properties that can differ between limits of the same rule. */
-function variantOf({ algorithm, limit, soft, windowUs }: Limit): unknown[] {
+function variantOf({ algorithm, limit, soft, windowUs }: CompiledLimit): unknown[] {
   const isTimed = algorithm === "concurrency" || algorithm === "block";
   return [algorithm, limit, soft, isTimed ? windowUs : 0];
 }

@@ -4,10 +4,10 @@
 import {
   advance,
   assume,
+  type CompiledLimit,
   charge,
   consumed,
   give,
-  type Limit,
   windowEnd,
 } from "../../algorithms/dispatch.ts";
 import { type State, stateOfLimit } from "../../algorithms/state.ts";
@@ -30,7 +30,7 @@ export function createAvailability(): Availability {
  * Brings plain limits to `now` and writes their availability to `into`. `refill` covers the next `spanUs` microseconds.
  */
 export function measureAvailability(
-  limits: readonly Limit[],
+  limits: readonly CompiledLimit[],
   key: State,
   spanUs: number,
   into: Availability,
@@ -51,7 +51,7 @@ export function measureAvailability(
 }
 
 /** Returns the units that a limit regains within a span in which no window ends. */
-function refillOf(limit: Limit, { numbers, at }: State, spanUs: number): number {
+function refillOf(limit: CompiledLimit, { numbers, at }: State, spanUs: number): number {
   if (limit.algorithm === "token-bucket") return (spanUs * limit.units) / limit.periodUs;
   // The previous window counts for less and less while the current one goes on.
   if (limit.algorithm === "sliding-window") return (spanUs * numbers[at + 2]!) / limit.windowUs;
@@ -59,12 +59,12 @@ function refillOf(limit: Limit, { numbers, at }: State, spanUs: number): number 
 }
 
 /** Whether the limit counts each window by itself. */
-export function isWindow(limit: Limit): boolean {
+export function isWindow(limit: CompiledLimit): boolean {
   return limit.algorithm !== "token-bucket";
 }
 
 /** Returns the start of the window that contains `now`. */
-export function windowStart(limit: Limit, now: number): number {
+export function windowStart(limit: CompiledLimit, now: number): number {
   return limit.algorithm === "calendar-window"
     ? limit.calendar.boundariesAround(now)[1]!
     : now - (now % limit.windowUs);
@@ -86,7 +86,11 @@ export function createRemoteUnits(limits: number): RemoteUnits {
  * Counts units that other nodes admitted.
  * @returns how many of them exceed the debt that can be repaid, which ends at the limit.
  */
-export function addRemoteUnits(limits: readonly Limit[], key: State, units: RemoteUnits): number {
+export function addRemoteUnits(
+  limits: readonly CompiledLimit[],
+  key: State,
+  units: RemoteUnits,
+): number {
   let forgiven = 0;
   for (let index = 0; index < limits.length; index += 1) {
     const limit = limits[index]!;
@@ -112,7 +116,7 @@ export function addRemoteUnits(limits: readonly Limit[], key: State, units: Remo
   return forgiven;
 }
 
-function isRepaid({ algorithm }: Limit): boolean {
+function isRepaid({ algorithm }: CompiledLimit): boolean {
   return algorithm === "token-bucket" || algorithm === "sliding-window";
 }
 
@@ -128,7 +132,7 @@ export interface SeenUsage {
 
 /** Raises the units in use to at least those of another node, less the refill since. */
 export function raiseUsage(
-  limits: readonly Limit[],
+  limits: readonly CompiledLimit[],
   key: State,
   { used, ageUs, most }: SeenUsage,
 ): void {
