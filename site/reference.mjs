@@ -8,7 +8,7 @@ import { root } from "../scripts/setup/packages.mjs";
 
 /** The name that users import, by source file. */
 const ENTRY_POINTS = new Map(
-  ["tidegate", "client"].flatMap((directory) => {
+  ["tidegate", "client", "simulator"].flatMap((directory) => {
     const folder = join(root, "packages", directory);
     const { name, exports } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
     return Object.entries(exports)
@@ -22,16 +22,24 @@ const EXPLAINED = /Options$|^(Decision|Limiter|RedisTls|Scenario|Telemetry)$/;
 
 /** Public types name these, but users neither write them nor read their fields. */
 const OPAQUE = [
-  ...["src/algorithms/dispatch.ts:Limit", "BlockLimit", "Overrides", "PolicySettings", "Options"],
-  ...[
-    "CheckedNetwork",
-    "CheckedTraffic",
-    "CheckedConfiguration",
-    "CheckedFault",
-    "Cut",
-    "Receiver",
-  ],
-  ...["Count", "Counts", "Hit", "ConnectionEvents", "GossipContext", "Choice", "Done"],
+  "src/algorithms/dispatch.ts:Limit",
+  "BlockLimit",
+  "Overrides",
+  "PolicySettings",
+  "Options",
+  "CheckedNetwork",
+  "CheckedTraffic",
+  "CheckedConfiguration",
+  "CheckedFault",
+  "Cut",
+  "Receiver",
+  "Count",
+  "Counts",
+  "Hit",
+  "ConnectionEvents",
+  "GossipContext",
+  "Choice",
+  "Done",
 ];
 
 const OPTIONS = {

@@ -11,6 +11,7 @@ import { createSchedule } from "./calls/schedule.ts";
 import { TidegateError } from "./errors.ts";
 import type { Limiter } from "./limiter.ts";
 import { optionError, positiveInteger, validateOptions, validatePort } from "./options/options.ts";
+import { invalid } from "./options/problem.ts";
 import { countedKey } from "./policy/counted-key.ts";
 import type { CoordinationName, PolicyOptions } from "./policy/policy.ts";
 import { validateKey, validateRequest } from "./policy/request.ts";
@@ -32,11 +33,11 @@ export interface LimiterOptions<Name extends string = string> {
   /** The policies by name; at least one. */
   readonly policies: Readonly<Record<Name, PolicyOptions>>;
   /** Decides requests that name no policy or an unknown one. By default, such requests are rejected. */
-  readonly defaultPolicy?: NoInfer<Name>;
+  readonly defaultPolicy?: NoInfer<Name> | undefined;
   /** Keeps the counts: redisStore() shares them with other nodes. Default: the memory of this process. */
-  readonly store?: Store;
+  readonly store?: Store | undefined;
   /** How nodes share a count. Default: "central" with a shared store, otherwise "local". A policy can set its own. */
-  readonly coordination?: CoordinationName;
+  readonly coordination?: CoordinationName | undefined;
   /**
    * Hooks for your metrics and logs. Default: process warnings when a shared store becomes unavailable, is back, or
    * needs another setting.
@@ -52,7 +53,7 @@ export interface LimiterOptions<Name extends string = string> {
    * shared store is unavailable, and for gossip. A store in memory passed in `store` has its own. Default: 128 MiB, or
    * less with a small heap; see {@link MemoryStoreOptions}.
    */
-  readonly maxBytes?: number;
+  readonly maxBytes?: number | undefined;
   /**
    * Random numbers for jitter and for the memory store that the limiter creates. A store passed in `store` has its own.
    * Default: the system's random numbers.
@@ -67,31 +68,33 @@ export interface LimiterOptions<Name extends string = string> {
    * `onStoreFailure: "local"` divide their limits by it, unless the store has already returned the true number.
    * Rejected without a shared store.
    */
-  readonly expectedNodes?: number;
+  readonly expectedNodes?: number | undefined;
   /**
    * Region of this node, up to 64 characters; default "". It selects the node's part of the limits in policies with
    * `regions`. Nodes gossip more often within a region than between regions.
    */
-  readonly region?: string;
+  readonly region?: string | undefined;
   /**
    * Made by gossip() from "tidegate/gossip". Policies with coordination "gossip" need it; rejected if there are none.
    * Default: none.
    */
-  readonly gossip?: Gossip;
+  readonly gossip?: Gossip | undefined;
 }
 
 const OPTIONS = [
-  ...[
-    "policies",
-    "defaultPolicy",
-    "store",
-    "coordination",
-    "telemetry",
-    "clock",
-    "maxBytes",
-    "random",
-  ],
-  ...["timer", "scheduler", "expectedNodes", "region", "gossip"],
+  "policies",
+  "defaultPolicy",
+  "store",
+  "coordination",
+  "telemetry",
+  "clock",
+  "maxBytes",
+  "random",
+  "timer",
+  "scheduler",
+  "expectedNodes",
+  "region",
+  "gossip",
 ];
 
 const MAX_NODES = 10_000;
@@ -224,8 +227,8 @@ function validateLimiter(options: LimiterOptions): void {
   }
   for (const field of ["random", "maxBytes"] as const) {
     if (store === undefined || isShared || options[field] === undefined) continue;
-    const message = `${field} must be passed to the store in memory instead: memoryStore({ ${field} })`;
-    throw new TidegateError("INVALID_OPTION", message, { field });
+    const expected = `passed to the store in memory instead: memoryStore({ ${field} })`;
+    throw invalid({ path: [field], expected });
   }
   const isRecord = typeof policies === "object" && policies !== null && !Array.isArray(policies);
   if (!isRecord || Object.keys(policies).length === 0) {
@@ -305,10 +308,12 @@ function storeOpener(
 }
 
 function noSharedStore(coordination: CoordinationName): TidegateError {
-  const message =
-    `coordination "${coordination}" needs a store that nodes share, such as redisStore(), got one in memory; ` +
-    'pass a redisStore(), or set coordination to "local"';
-  return new TidegateError("INVALID_OPTION", message, { field: "coordination" });
+  return invalid({
+    path: ["coordination"],
+    wrong: `"${coordination}" needs a store that nodes share, such as redisStore()`,
+    got: "one in memory",
+    remedy: 'pass a redisStore(), or set coordination to "local"',
+  });
 }
 
 function noGossip(): TidegateError {
@@ -322,12 +327,13 @@ function addPolicies(entries: PolicyEntries, options: LimiterOptions): void {
   const { policies, store, gossip, defaultPolicy } = options;
   const used = Object.entries(policies).map(([name, one]) => entries.coordinationOf(name, one));
   if (store?.open !== undefined && used.every((name) => name === "local" || name === "gossip")) {
-    throw new TidegateError(
-      "INVALID_OPTION",
-      'coordination must be "central" or "hybrid" for the policies that use the store: every policy is ' +
-        `"${used[0]}", which decides in memory; leave the store out, or change the coordination`,
-      { field: "coordination" },
-    );
+    throw invalid({
+      path: ["coordination"],
+      expected:
+        '"central" or "hybrid" for the policies that use the store: every policy is ' +
+        `"${used[0]}", which decides in memory`,
+      remedy: "leave the store out, or change the coordination",
+    });
   }
   if (gossip !== undefined && !used.includes("gossip")) {
     throw optionError("gossip", 'left out if no policy has coordination "gossip"', gossip);

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createLimiter, type Decision, fixedWindow, memoryStore, tokenBucket } from "tidegate";
 import { gossip } from "tidegate/gossip";
-import { show } from "../src/options/options.ts";
+import { show } from "../src/options/problem.ts";
 import { createManualClock } from "./support/manual-clock.ts";
 import { settled } from "./support/manual-timer.ts";
 
@@ -130,13 +130,16 @@ test("invalid requests reject with an error that names the field", async () => {
     const inBatch = {
       ...expected,
       field: `requests[1].${field}`,
-      message: `requests[1]: ${message}`,
+      message: `requests[1].${message.startsWith(field) ? "" : `${field}: `}${message}`,
     };
     await assert.rejects(
       limiter.checkAll([{ policy: "api", key: "a" }, request as never]),
       inBatch,
     );
   }
+});
+
+test("a list with an invalid request takes nothing, and a request must be an object", async () => {
   const { limiter } = createTestLimiter();
   const request = { policy: "api", key: "a" };
   await assert.rejects(limiter.checkAll([request, { policy: "api", key: "" }]));
@@ -148,7 +151,11 @@ test("invalid requests reject with an error that names the field", async () => {
     await assert.rejects(limiter.check(wrong), expected);
     await assert.rejects(limiter.peek(wrong), expected);
     await assert.rejects(limiter.reset(wrong), expected);
-    const inBatch = { ...expected, field: "requests[0]", message: `requests[0]: ${message}` };
+    const inBatch = {
+      ...expected,
+      field: "requests[0]",
+      message: message.replace("request", "requests[0]"),
+    };
     await assert.rejects(limiter.checkAll([wrong]), inBatch);
   }
 });

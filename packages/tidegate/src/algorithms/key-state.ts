@@ -10,10 +10,10 @@ import {
 import {
   advance,
   assume,
+  type CompiledLimit,
   charge,
   createEntries,
   give,
-  type Limit,
   lasting,
   markOf,
   remainingOf,
@@ -26,7 +26,7 @@ import { addRefund, instantOf, placeOf, placeTaken, type Refunds } from "./refun
 import { createState, mapLimits, type State, stateOfLimit } from "./state.ts";
 
 /** Creates the state of an unused key. */
-export function freshState(limits: readonly Limit[], now: number): State {
+export function freshState(limits: readonly CompiledLimit[], now: number): State {
   const numbers = new Float64Array(limits.reduce((sum, { width }) => sum + width, 0));
   const entries = limits.map(createEntries);
   return createState(numbers, now, entries.some((one) => one !== undefined) ? entries : undefined);
@@ -40,7 +40,7 @@ export function freshState(limits: readonly Limit[], now: number): State {
  * @returns the longest wait of the hard limits, with the block.
  */
 export function startBlock(
-  limits: readonly Limit[],
+  limits: readonly CompiledLimit[],
   key: State,
   wait: number,
   waits: Float64Array,
@@ -68,7 +68,7 @@ export interface Receipt {
  * @param refunds by limit, recorded by giveBack() so far.
  */
 export function takeFrom(
-  limits: readonly Limit[],
+  limits: readonly CompiledLimit[],
   key: State,
   { cost, permit }: { readonly cost: number; readonly permit?: string },
   refunds?: readonly Refunds[],
@@ -101,7 +101,7 @@ export interface Returned {
 
 /** @param refunds by limit, the record of all units given back while receipts can be used. This call adds to it. */
 export function giveBack(
-  limits: readonly Limit[],
+  limits: readonly CompiledLimit[],
   key: State,
   { units, takenAt, receipt }: Returned,
   refunds?: readonly Refunds[],
@@ -126,7 +126,7 @@ export function giveBack(
 }
 
 /** Takes `units` even if they are not available, down to a debt of the limit. A soft limit gives as many as it has. */
-export function chargeTo(limits: readonly Limit[], key: State, units: number): void {
+export function chargeTo(limits: readonly CompiledLimit[], key: State, units: number): void {
   mapLimits(limits, key, (limit, state) => {
     advance(limit, state);
     charge(limit, state, limit.soft ? Math.min(units, remainingOf(limit, state)) : units);
@@ -135,7 +135,7 @@ export function chargeTo(limits: readonly Limit[], key: State, units: number): v
 
 /** Returns a permit, with its first expiry if several limits hold it; undefined if none does. */
 export function findPermit(
-  limits: readonly Limit[],
+  limits: readonly CompiledLimit[],
   key: State,
   id: string,
 ): PermitHeld | undefined {
@@ -144,18 +144,18 @@ export function findPermit(
 }
 
 /** Releases a permit. Returns false if it is not held. */
-export function releasePermit(limits: readonly Limit[], key: State, id: string): boolean {
+export function releasePermit(limits: readonly CompiledLimit[], key: State, id: string): boolean {
   return mapPermits(limits, key, (_, state) => releaseConcurrency(state, id)).includes(true);
 }
 
 /** Restarts the lease of a permit. Returns false if it is not held. */
-export function extendPermit(limits: readonly Limit[], key: State, id: string): boolean {
+export function extendPermit(limits: readonly CompiledLimit[], key: State, id: string): boolean {
   return mapPermits(limits, key, (one, state) => extendConcurrency(one, state, id)).includes(true);
 }
 
 /** Advances and visits the concurrency limits of a key. */
 function mapPermits<Result>(
-  limits: readonly Limit[],
+  limits: readonly CompiledLimit[],
   key: State,
   visit: (limit: ConcurrencyLimit, state: State) => Result,
 ): (Result | undefined)[] {
@@ -170,7 +170,11 @@ function mapPermits<Result>(
  * Converts the states of the limits `before` to the limits `after`, see continuedLimits(). Units in use stay in use,
  * even if they exceed the new limit. Additional limits start unused. Do not use `key` afterwards.
  */
-export function carryOver(before: readonly Limit[], key: State, after: readonly Limit[]): State {
+export function carryOver(
+  before: readonly CompiledLimit[],
+  key: State,
+  after: readonly CompiledLimit[],
+): State {
   const carried = freshState(after, key.now);
   const continued = continuedLimits(before, after);
   mapLimits(after, carried, (limit, state) => {

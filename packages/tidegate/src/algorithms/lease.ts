@@ -1,7 +1,7 @@
 // Computes how many units a node is leased: a share of the available units, in proportion to the demand of all nodes.
 // Lua twin: stores/redis/lua/leases.lua.
 
-import { consumed, type Limit, windowEnd } from "./dispatch.ts";
+import { type CompiledLimit, consumed, windowEnd } from "./dispatch.ts";
 import { type State, stateOfLimit } from "./state.ts";
 
 /** How long the demand of a node counts, in microseconds. */
@@ -38,14 +38,14 @@ export function noteDemand(
 }
 
 /** Returns the units that all limits of a leasable policy have left; below 0 in debt. */
-export function leftOf(limits: readonly Limit[], key: State): number {
+export function leftOf(limits: readonly CompiledLimit[], key: State): number {
   return limits.reduce((least, one, index) => {
     return Math.min(least, one.limit - consumed(one, stateOfLimit(limits, key, index)));
   }, Number.POSITIVE_INFINITY);
 }
 
 /** Returns the microseconds until the first window of a limit ends; Infinity if none does. */
-export function windowLeft(limits: readonly Limit[], key: State): number {
+export function windowLeft(limits: readonly CompiledLimit[], key: State): number {
   return limits.reduce((least, one, index) => {
     return Math.min(least, windowEnd(one, stateOfLimit(limits, key, index)) - key.now);
   }, Number.POSITIVE_INFINITY);

@@ -170,7 +170,7 @@ test("policies with permits reject checks, and others reject permits: each error
   await assert.rejects(limiter.reserve(job), refused);
   await assert.rejects(limiter.refund(job), refused);
   await assert.rejects(limiter.settle({ ...job, id: "1" }, 1), refused);
-  const inList = { ...refused, field: "requests[1].policy", message: `requests[1]: ${acquireIt}` };
+  const inList = { ...refused, field: "requests[1].policy", message: `requests[1].${acquireIt}` };
   const api = { policy: "api", key: "a" };
   await assert.rejects(limiter.checkAll([api, job]), inList);
   await assert.rejects(limiter.checkEvery([api, job]), inList);

@@ -78,7 +78,7 @@ test("every call rejects an invalid key, and accepts every valid one", async () 
     const held = { policy: "job", key, id: "1" } as typeof job & { id: string };
     const message = `key must be a string of 1 to 65536 characters, got ${got}`;
     const refused = { code: "INVALID_REQUEST", field: "key", message };
-    const inList = { ...refused, field: "requests[0].key", message: `requests[0]: ${message}` };
+    const inList = { ...refused, field: "requests[0].key", message: `requests[0].${message}` };
     await assert.rejects(limiter.check(request), refused);
     await assert.rejects(limiter.checkAll([request]), inList);
     await assert.rejects(limiter.checkEvery([request]), inList);

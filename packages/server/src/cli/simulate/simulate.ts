@@ -3,20 +3,25 @@
 
 import { readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { type Report, simulate as runScenario, type Scenario } from "tidegate/simulation";
 import { didYouMean } from "tidegate/validation";
+import {
+  listScenarios,
+  loadShippedScenario,
+  type Report,
+  simulate as runScenario,
+  type Scenario,
+  sayReport,
+} from "tidegate-simulator";
 import { whyUnreadable } from "../../config/problem.ts";
-import { readScenario } from "../../simulation/read-scenario.ts";
-import { listScenarios, loadShippedScenario } from "../../simulation/shipped-scenarios.ts";
 import { type Context, EXIT } from "../context.ts";
 import { createPaint } from "../paint.ts";
 import { createProgressBar } from "../progress-bar.ts";
 import { reportProblems } from "../report-problems.ts";
+import { readScenario } from "./read-scenario.ts";
 import { type ReportFiles, validateFiles, writeFiles } from "./simulate-files.ts";
-import { sayReport } from "./simulate-report.ts";
 
 /** Options of `tidegate simulate`. */
-export interface SimulateOptions extends ReportFiles {
+export interface SimulateFlags extends ReportFiles {
   /** A file, or the name of a scenario that is part of the package. */
   readonly scenario?: string | undefined;
   readonly list?: boolean;
@@ -28,7 +33,7 @@ export interface SimulateOptions extends ReportFiles {
  * Runs the simulation. Returns 0, 1 if a check of the report failed, or 2 if the scenario is invalid or a file cannot
  * be written.
  */
-export async function simulate(options: SimulateOptions, context: Context): Promise<number> {
+export async function simulate(options: SimulateFlags, context: Context): Promise<number> {
   const { stdout, stderr, environment } = context;
   if (options.list === true) {
     stdout.write(sayList());
@@ -71,8 +76,8 @@ function load(named: string, context: Context): Scenario | undefined {
     bytes = isShipped ? loadShippedScenario(named) : readFileSync(resolve(directory, named));
   } catch (error) {
     const reason = whyUnreadable(error);
-    const shipped = didYouMean(named, names) || `; available are ${names.join(", ")}`;
-    stderr.write(`the scenario ${JSON.stringify(named)} cannot be read: ${reason}${shipped}\n`);
+    const shipped = didYouMean(named, names) ?? `available are ${names.join(", ")}`;
+    stderr.write(`the scenario ${JSON.stringify(named)} cannot be read: ${reason}; ${shipped}\n`);
     return undefined;
   }
   // Paths in a scenario are relative to its file.

@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { status } from "@grpc/grpc-js";
 import { TidegateError } from "tidegate";
-import { type Asked, startDoors } from "../../door-support.ts";
+import { requestError } from "tidegate/validation";
+import { type Asked, countTimed, startDoors } from "../../door-support.ts";
 import { decisionWith } from "../../service-support.ts";
 
 /** The fake limiter's decision in protobuf. Fields with default values are left out. */
@@ -167,7 +168,7 @@ test("errors have the same status for every method", async (context) => {
       'id must be a string, got ""',
     ],
     [
-      new TidegateError("INVALID_REQUEST", "ttl must be a duration, got -1", { field: "ttl" }),
+      requestError("ttl", "a duration", -1),
       status.INVALID_ARGUMENT,
       "ttl_ms must be a duration, got -1",
     ],
@@ -179,14 +180,14 @@ test("errors have the same status for every method", async (context) => {
     [
       new TidegateError("STORE_UNAVAILABLE", "secret refused"),
       status.UNAVAILABLE,
-      "the store could not decide; try again",
+      "The store could not decide; try again.",
     ],
     [
       new TidegateError("LIMITER_CLOSED", "closed"),
       status.UNAVAILABLE,
-      "the service is stopping; try another node",
+      "The service is stopping; try another node.",
     ],
-    [new Error("secret"), status.INTERNAL, "internal error"],
+    [new Error("secret"), status.INTERNAL, "Internal error; the log of the service has the cause."],
   ];
   for (const [method, asked, request] of METHODS) {
     for (const [error, code, details] of errors) {
@@ -216,16 +217,12 @@ test("an unreadable message gets a reason and does not reach the limiter", async
 });
 
 test("durations are recorded for each method", async (context) => {
-  const { grpc, telemetry } = await startDoors(context);
+  const { grpc, metrics } = await startDoors(context);
   for (const [method, , request] of METHODS) await grpc.call(method, request);
-  const timed = telemetry.calls.filter(({ transport }) => transport === "grpc");
-  assert.deepEqual(
-    timed.map(({ method, durations }) => [method, durations.cumulative().at(-1)]),
-    [
-      ["CheckLimit", 0],
-      ["GetStatus", 0],
-      ["CheckLimits", 0],
-      ...METHODS.map(([method]) => [method, 1]),
-    ],
-  );
+  assert.deepEqual(await countTimed(metrics, "grpc"), [
+    ["CheckLimit", 0],
+    ["GetStatus", 0],
+    ["CheckLimits", 0],
+    ...METHODS.map(([method]) => [method, 1]),
+  ]);
 });

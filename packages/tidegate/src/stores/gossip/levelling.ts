@@ -6,7 +6,7 @@
 // Only buckets that are used up are levelled. Published levels also differ by the units admitted between two
 // publications, and a step towards their mean would make correct counts wrong until the bucket is full.
 
-import { consumed, type Limit } from "../../algorithms/dispatch.ts";
+import { type CompiledLimit, consumed } from "../../algorithms/dispatch.ts";
 import { stateOfLimit } from "../../algorithms/state.ts";
 import { MAX_LIMITS, type Policy } from "../../policy/policy.ts";
 import type { NodeContext } from "./node-context.ts";
@@ -62,7 +62,11 @@ export class Levelling {
   }
 
   /** Charges units to each bucket of a key, or gives them back if they are below 0. Returns whether there were any. */
-  #charge(key: CountedKey, policy: Policy, unitsOf: (limit: Limit, index: number) => number) {
+  #charge(
+    key: CountedKey,
+    policy: Policy,
+    unitsOf: (limit: CompiledLimit, index: number) => number,
+  ) {
     let isChanged = false;
     for (let index = 0; index < policy.limits.length; index += 1) {
       const limit = policy.limits[index]!;
@@ -95,7 +99,7 @@ export class Levelling {
   }
 
   /** Returns the level above which a bucket is used up, in percent. Rounded up, as published levels are. */
-  #usedUpLevel({ windowUs }: Limit): number {
+  #usedUpLevel({ windowUs }: CompiledLimit): number {
     return Math.ceil(100 * (1 - (REFILL_ROUNDS * this.#context.intervalUs) / windowUs));
   }
 

@@ -1,6 +1,6 @@
 // Counts the units that other nodes admitted: the difference between the new and the old total of a register.
 
-import type { Limit } from "../../algorithms/dispatch.ts";
+import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import { MAX_LIMITS, type Policy } from "../../policy/policy.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { CountedKey, Register, WindowCount } from "./register.ts";
@@ -126,7 +126,7 @@ export class RemoteUsage {
    * Returns the distance from the present window here to another node's window: 0 for the same, -1 for the one before.
    * Rounded, since the nodes' clocks differ.
    */
-  #windowDistance(limit: Limit, remote: WindowCount): number {
+  #windowDistance(limit: CompiledLimit, remote: WindowCount): number {
     const startedAt = this.#now - (this.#steadyNow - remote.startedAt);
     return Math.round((startedAt - windowStart(limit, this.#now)) / limit.windowUs);
   }

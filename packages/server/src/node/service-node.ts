@@ -1,0 +1,166 @@
+// The node behind the doors: its limiter, its policies in force, its report, and its link to the other nodes.
+
+import { hostname } from "node:os";
+import type { Decision } from "tidegate";
+import { countedKey } from "tidegate/validation";
+import { type ClaimLog, memoryClaimLog } from "tidegate-quota";
+import { lastOf, nextTurn, type Timers } from "../base/timers.ts";
+import { readVersion } from "../base/version.ts";
+import { withoutOverlap } from "../base/without-overlap.ts";
+import type { Configuration } from "../configuration.ts";
+import { type Cluster, type OwnNode, singleNode } from "./cluster/cluster.ts";
+import { type Control, openControl } from "./control/control.ts";
+import type { PolicyRules } from "./control/policy-rules.ts";
+import { writeDenialId } from "./denial-ids.ts";
+import { openLimiter, type Surroundings, type WatchedLimiter } from "./open-limiter.ts";
+import type { NodeStatus } from "./resources.ts";
+import type { TrafficReport } from "./traffic/traffic.ts";
+
+export interface NodeReport {
+  readonly status: NodeStatus;
+  /** Whether the node has shed calls in the last minute. */
+  readonly isOverloaded: boolean;
+  /** By policy, for those with traffic. */
+  readonly traffic: Readonly<Record<string, TrafficReport>>;
+}
+
+export interface ServiceNode extends WatchedLimiter {
+  /** The configuration that the node has started with. */
+  readonly configuration: Configuration;
+  readonly control: Control;
+  readonly timers: Timers;
+  readonly name: string;
+  /** Starts to exchange changes and reports. The port tells the nodes of one machine apart. */
+  join(httpPort: number): Promise<void>;
+  report(): Promise<NodeReport>;
+  readonly otherReports: Cluster["reports"];
+  /** The log of claims on quotas. Its calls wait for `join`. */
+  readonly claims: ClaimLog;
+  /** Returns the id by which `explain` finds a denial. */
+  denialId(decision: Decision, cost: number): string;
+  /** Waits for the first ping of the store, and for the changes and counts of the other nodes. */
+  ready(): Promise<boolean>;
+}
+
+type NodeParts = WatchedLimiter & Pick<ServiceNode, "configuration" | "control" | "timers">;
+
+/** @throws TidegateError INVALID_OPTION if the configuration is wrong, or the file of changes cannot be read. */
+export async function openNode(
+  configuration: Configuration,
+  rules: PolicyRules,
+  around: Surroundings,
+): Promise<ServiceNode> {
+  const watched = await openLimiter(configuration, around);
+  try {
+    const control = await openControl({ ...around, ...watched, configuration }, rules);
+    return createNode({ ...watched, configuration, control, timers: around.timers });
+  } catch (error) {
+    await watched.close();
+    throw error;
+  }
+}
+
+function createNode(options: NodeParts): ServiceNode {
+  const { control, timers, gossip, readiness, storeWatch } = options;
+  const startedAt = timers.timestamp();
+  let name = hostname();
+  let cluster: Cluster | undefined;
+  const joined = Promise.withResolvers<Cluster>();
+  // A node gets no requests before it has the blocks and overrides of the others.
+  const opened = Promise.all([joined.promise, options.joined]).then(async () => {
+    await control.changes.catchUp();
+    readiness.opened();
+  });
+  const report = withoutOverlap(() => writeReport(options, { name, startedAt }));
+  return {
+    ...options,
+    get name() {
+      return name;
+    },
+    async join(httpPort) {
+      name = gossip?.transport.address ?? `${name}:${httpPort}`;
+      const asText = async () => JSON.stringify(await report());
+      const claims = memoryClaimLog(() => timers.now());
+      cluster = await openCluster(options, {
+        name,
+        replica: control.changes,
+        claims,
+        report: asText,
+      });
+      control.changes.follow(cluster);
+      joined.resolve(cluster);
+    },
+    report,
+    claims: async (text, after) => (await joined.promise).claims(text, after),
+    otherReports: async () => cluster?.reports() ?? new Map(),
+    denialId(decision, cost) {
+      const { revision } = control.policies;
+      const denial = {
+        ...decision,
+        key: countedKey(decision.key),
+        cost,
+        at: timers.timestamp(),
+        node: name,
+        revision,
+      };
+      return writeDenialId(control.changes.log.secret, denial);
+    },
+    async ready() {
+      if (storeWatch.state === "unknown") await storeWatch.check();
+      await opened;
+      return readiness.check().ready;
+    },
+    async close() {
+      await Promise.all([control.stop(), cluster?.close()]);
+      await options.close();
+    },
+  };
+}
+
+async function openCluster(
+  { configuration, gossip, timers }: NodeParts,
+  node: OwnNode,
+): Promise<Cluster> {
+  const { store, redisTls, redisPrefix = "tidegate" } = configuration;
+  if (store !== "memory") {
+    const { connectRedis } = await import("tidegate/redis");
+    const { ThroughRedis } = await import("./cluster/through-redis.ts");
+    return new ThroughRedis(connectRedis(store, redisTls), redisPrefix, node, timers);
+  }
+  if (gossip === undefined) return singleNode(node);
+  const { throughPeers } = await import("./cluster/through-peers.ts");
+  const peers = () => gossip.counts.status()?.peers ?? [];
+  return throughPeers(node, {
+    transport: gossip.transport,
+    peers,
+    secret: configuration.gossip!.peers.secret,
+    timers,
+  });
+}
+
+/** Pauses after each policy, so that a report does not delay checks. */
+async function writeReport(
+  { control, telemetry, overload, readiness, storeName, timers }: NodeParts,
+  identity: Pick<NodeStatus, "name" | "startedAt">,
+): Promise<NodeReport> {
+  const traffic: Record<string, TrafficReport> = {};
+  for (const [policy, counts] of telemetry.policies) {
+    if (counts.traffic === undefined) continue;
+    traffic[policy] = counts.traffic.report();
+    await nextTurn(timers);
+  }
+  const held = [...((await lastOf(telemetry.heldUnits(), timers)) ?? [])];
+  const leases = Object.fromEntries(held.filter(([policy]) => telemetry.policies.has(policy)));
+  const { revision, fileHash } = control.policies;
+  const status = {
+    ...identity,
+    version: readVersion(),
+    store: storeName,
+    readiness: readiness.check(),
+    leases,
+    revision,
+    fileHash,
+    problems: control.problems.all(),
+  };
+  return { status, traffic, isOverloaded: overload.isRecent };
+}
