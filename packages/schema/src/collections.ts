@@ -23,6 +23,8 @@ export interface Notes {
   readonly otherwise?: string;
   /** The environment variable that overrides the entry. */
   readonly variable?: string;
+  /** Whether a running service applies changes of the entry. Others need a restart. */
+  readonly reloads?: boolean;
 }
 
 /** An entry that may be left out. Its `default` is written as in a file, such as "10s". */

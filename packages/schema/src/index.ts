@@ -25,6 +25,7 @@ export {
 export { asWritten, LIMIT_EXAMPLE, limit, limits } from "./limits.ts";
 export {
   attempt,
+  below,
   convert,
   type OutputOf,
   type Parsed,

@@ -8,6 +8,7 @@ import {
   createOverrides,
   createPolicy,
   FAILURE_ANSWERS,
+  hasTrait,
   MAX_KEY_LENGTH,
   optionError,
   PARTITIONS,
@@ -77,7 +78,7 @@ export const overrideEntries = {
 export const override: Schema<OverrideOptions> = refine(
   section(overrideEntries, OVERRIDE_EXAMPLE),
   (value, report) => {
-    const held = value.limits?.find(({ algorithm }) => algorithm === "concurrency");
+    const held = value.limits?.find((limit) => hasTrait([limit], "holdsPermits"));
     const similar = held && createPolicy("p", { limits: [held] });
     attempt(() => validateOverride(value, similar), without(4, report));
   },

@@ -5,7 +5,6 @@ import {
   optionError,
   parseDuration,
   validateDuration,
-  validateFlag,
   validateNumber,
   validateWord,
 } from "tidegate/validation";
@@ -77,7 +76,10 @@ export function word<const T extends string>(words: readonly T[]): Schema<T> {
 
 /** True or false. */
 export const flag: Schema<boolean> = checked(
-  (field, value) => validateFlag(field, value ?? null),
+  (field, value) => {
+    if (typeof value === "boolean") return value;
+    throw optionError(field, "true or false", value);
+  },
   { type: "boolean" },
 );
 

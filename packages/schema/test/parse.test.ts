@@ -1,0 +1,115 @@
+// The building blocks: all problems as data, and the valid part of a value.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { describeProblem } from "tidegate/validation";
+import * as v from "valibot";
+import {
+  duration,
+  list,
+  named,
+  oneOrMany,
+  optional,
+  parse,
+  policy,
+  refine,
+  type Schema,
+  secret,
+  section,
+  text,
+  whole,
+} from "../src/index.ts";
+
+const messagesOf = (schema: Schema, data: unknown) =>
+  parse(schema, data).problems.map(describeProblem);
+
+const pool = section(
+  {
+    name: text(),
+    least: optional(whole(1, 9_999), { default: 1 }),
+    most: optional(whole(1, 9_999)),
+    wait: optional(duration(), { default: "1s" }),
+    tags: optional(oneOrMany(text())),
+  },
+  "{ name: a }",
+);
+
+test("fills in defaults, and converts durations, grouped digits and single values", () => {
+  assert.deepEqual(parse(pool, { name: "a", most: "1_000", tags: "x" }), {
+    value: { name: "a", least: 1, most: 1_000, wait: 1_000, tags: ["x"] },
+    problems: [],
+  });
+});
+
+test("reports every unknown key, every invalid value and every missing key", () => {
+  assert.deepEqual(messagesOf(list(pool, "a list"), [{ nmae: "a", leest: 1, most: {}, tags: [] }]), [
+    'unknown key "nmae" of [0]; did you mean "name"?',
+    'unknown key "leest" of [0]; did you mean "least"?',
+    "[0].name is missing: write a text",
+    "[0].most must be a whole number from 1 to 9999, got a map",
+    "[0].tags must be one value, or a list of at least one, got 0 of them",
+  ]);
+});
+
+test("a problem is data", () => {
+  assert.partialDeepStrictEqual(parse(named(text(), pool, "{}"), { p: { name: "a", most: 0 } }), {
+    problems: [{ path: ["p", "most"], expected: "a whole number from 1 to 9999", got: "0" }],
+  });
+});
+
+test("keeps the valid part, also under names of Object's members", () => {
+  const data = JSON.parse('{ "constructor": { "name": "a", "least": 0 }, "__proto__": 7, "b": {} }');
+  const { value, problems } = parse(named(text(), pool, "{}"), data);
+  assert.deepEqual(value, { constructor: { name: "a", least: 1, wait: 1_000 } });
+  assert.equal(problems.length, 3);
+});
+
+test("a check across values runs beside other problems, and does not blame an invalid value again", () => {
+  const checkedPool = refine(pool, ({ least, most = 0 }, report) => {
+    if (most < least) report({ path: ["most"], expected: "at least `least`" });
+  });
+  const paths = (data: object) => parse(checkedPool, data).problems.map(({ path }) => path.join());
+  assert.deepEqual(paths({ name: "a", least: 5, most: 2, wait: "x" }), ["wait", "most"]);
+  assert.deepEqual(paths({ name: "a", least: 5, most: "x" }), ["most"]);
+});
+
+test("a duration without a unit is a problem that code may ignore", () => {
+  assert.partialDeepStrictEqual(parse(duration(), 50), {
+    value: 50,
+    problems: [{ got: "50", isValidInCode: true }],
+  });
+});
+
+test("no problem contains a secret or a password", () => {
+  const token = secret(text("a hash", /^sha256:/));
+  assert.deepEqual(messagesOf(token, "hunter2"), ["the value must be a hash, got 7 characters"]);
+  for (const [schema, data] of [
+    [token, ["hunter2"]],
+    [whole(1, 2), "redis://ann:hunter2@host"],
+    [whole(1, 2), "redis:ann:hunter2@host"],
+    [pool, "hunter2"],
+  ] as const) {
+    const { problems } = parse(schema, data);
+    assert.equal(problems.length, 1);
+    assert.doesNotMatch(JSON.stringify(problems), /hunter2/);
+  }
+});
+
+test("works inside the schemas of valibot", () => {
+  const schema = v.object({ pool, on: v.boolean() }) as Schema;
+  assert.deepEqual(messagesOf(schema, { pool: {}, on: 1 }), [
+    "pool.name is missing: write a text",
+    "on must be boolean, got 1",
+  ]);
+});
+
+test("a policy stays as it is written, except that a burst becomes two token buckets", () => {
+  const window = { algorithm: "fixed-window", limit: 5, window: "1m" };
+  const written = { limits: [window], nearLimit: "90%", overrides: [{ key: "a", blocked: true }] };
+  assert.deepEqual(parse(policy, written), { value: written, problems: [] });
+  const burst = { algorithm: "burst", rate: "100/s", upTo: "150/s", for: "5s" };
+  assert.deepEqual(parse(policy, { limits: [burst] }).value?.limits, [
+    { algorithm: "token-bucket", capacity: 350, refill: "100/s" },
+    { algorithm: "token-bucket", capacity: 150, refill: "150/s" },
+  ]);
+});

@@ -1,0 +1,48 @@
+// YAML as plain data with positions. The tests of the service's configuration cover syntax errors and hostile files.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { formatProblem, named, optional, parse, section, text, whole } from "../src/index.ts";
+import { YamlFile } from "../src/yaml.ts";
+
+const item = section({ id: text(), count: optional(whole(1, 99)) }, "{ id: a }");
+const schema = named(text(), item, "{ a: { id: a } }");
+
+function read(yaml: string, { isLenient = false, maxValues = 100 } = {}) {
+  const options = { least: "an item", maxValues, isLenient: () => isLenient };
+  const file = new YamlFile("f.yaml", Buffer.from(yaml), options);
+  const { value, problems = [] } = file.data === undefined ? {} : parse(schema, file.data);
+  const all = [...file.problems, ...problems.map((problem) => file.locate(problem))];
+  return { value, problems: all.map(formatProblem) };
+}
+
+test("a text keeps its spelling, and a number its value", () => {
+  assert.deepEqual(read("a: { id: 0123, count: 0x10 }").value, { a: { id: "0123", count: 16 } });
+});
+
+test("a problem points at its value, at its key, or at the key of its parent", () => {
+  assert.deepEqual(read("a: &a { id: x, count: 0 }\nb:\n  cuont: 1\nc: *a\nd: { id }").problems, [
+    "f.yaml:1:23: a.count must be a whole number from 1 to 99, got 0",
+    'f.yaml:3:3: unknown key "cuont" of b; did you mean "count"?',
+    "f.yaml:2:1: b.id is missing: write a text",
+    "f.yaml:1:23: c.count must be a whole number from 1 to 99, got 0",
+    "f.yaml:5:6: d.id must be a text, got nothing",
+  ]);
+});
+
+test("a lenient map has merge keys, and no keys without a value", () => {
+  const yaml = "a: &a { id: x, count: 1 }\nb: &b { id: y }\nc: { <<: [*b, *a] }\nd: { <<: *a, count: }";
+  assert.partialDeepStrictEqual(read(yaml, { isLenient: true }), { problems: [] });
+  const { c, d } = read(yaml, { isLenient: true }).value!;
+  assert.deepEqual([c, d], [{ id: "y", count: 1 }, { id: "x" }]);
+  assert.match(read(yaml).problems[0]!, /3:6: << is a merge key/);
+});
+
+test("aliases cannot exceed the bounds", () => {
+  const wide = `a: &a [${"1, ".repeat(20)}]\nb: [${"*a, ".repeat(20)}]`;
+  for (const [yaml, maxValues] of [[wide, 100], ["&a [*a]", 1e6], ["&a { <<: *a }", 1e6]] as const) {
+    const { problems } = read(yaml, { isLenient: true, maxValues });
+    assert.equal(problems.length, 1);
+    assert.match(problems[0]!, /the file must have at most 72 levels and \d+ keys and values/);
+  }
+});
