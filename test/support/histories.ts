@@ -15,7 +15,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { MAX_UNITS } from "../../packages/tidegate/src/options/options.ts";
-import { windowFromFirstRequest } from "../../packages/tidegate/src/policy/limits.ts";
+import { windowFromFirstRequest } from "../../packages/tidegate/src/algorithms/limits.ts";
 import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/policy.ts";
 
 /** One step of a history. */

@@ -1,6 +1,6 @@
 // The public API of "tidegate".
 
-export type { CalendarPeriod, CalendarStart } from "./algorithms/calendar.ts";
+export type { CalendarPeriod, CalendarStart } from "./algorithms/calendar-window/calendar.ts";
 export type { Receipt } from "./algorithms/key-state.ts";
 export { createLimiter, type LimiterOptions } from "./create-limiter.ts";
 export { type Decision, isCounted, type LimitStatus, type Source } from "./decision.ts";
@@ -51,7 +51,7 @@ export {
   type TokenBucketOptions,
   tokenBucket,
   type WindowOptions,
-} from "./policy/limits.ts";
+} from "./algorithms/limits.ts";
 export type {
   CoordinationName,
   OnStoreFailure,

@@ -37,7 +37,7 @@ export { parseRedisUrl, type RedisAddress, validateKeyPrefix } from "./options/r
 export { asTrustAnchors } from "./options/trust-anchors.ts";
 export { compilePolicy } from "./policy/compile-policy.ts";
 export { countedKey } from "./policy/counted-key.ts";
-export { definitionOfLimit, validateName } from "./policy/limits.ts";
+export { definitionOfLimit, validateName } from "./algorithms/limits.ts";
 export { createOverrides } from "./policy/overrides.ts";
 export { COORDINATIONS, createPolicy } from "./policy/policy.ts";
 export { MAX_EVERY, MAX_KEY_LENGTH, requestError } from "./policy/request.ts";

@@ -2,9 +2,9 @@
 // it works on numbers only, without a clock, I/O or promises. Lua twin: check() in lua/plain-checks.lua.
 
 import { advance, type CompiledLimit, resetAfterUs, take, waitFor } from "./dispatch.ts";
-import { decideFixedWindow } from "./fixed-window.ts";
+import { decideFixedWindow } from "./fixed-window/arithmetic.ts";
 import { type State, stateOfLimit } from "./state.ts";
-import { decideWholeTokenBucket } from "./token-bucket.ts";
+import { decideWholeTokenBucket } from "./token-bucket/arithmetic.ts";
 
 /** Whether `decide` supports a limit: it must be hard and have plain numbers as its state. */
 export function isPlain({ soft, algorithm }: CompiledLimit): boolean {

@@ -1,7 +1,7 @@
 // Operations on one limit of any algorithm. They work on numbers only, without a clock or I/O.
 
 import { advanceBlock, type BlockLimit, leftOfBlock } from "./block.ts";
-import { advanceCalendarWindow, type CalendarWindowLimit } from "./calendar-window.ts";
+import { advanceCalendarWindow, type CalendarWindowLimit } from "./calendar-window/arithmetic.ts";
 import {
   advanceConcurrency,
   type ConcurrencyLimit,
@@ -9,10 +9,10 @@ import {
   resetAfterConcurrency,
   takeConcurrency,
   waitConcurrency,
-} from "./concurrency.ts";
+} from "./concurrency/arithmetic.ts";
 import { EntryLog } from "./entry-log.ts";
-import { advanceFixedWindow, type FixedWindowLimit } from "./fixed-window.ts";
-import type { LeakyBucketLimit } from "./leaky-bucket.ts";
+import { advanceFixedWindow, type FixedWindowLimit } from "./fixed-window/arithmetic.ts";
+import type { LeakyBucketLimit } from "./leaky-bucket/arithmetic.ts";
 import { Permits } from "./permits.ts";
 import {
   advanceSlidingLog,
@@ -24,7 +24,7 @@ import {
   type SlidingLogLimit,
   takeSlidingLog,
   waitSlidingLog,
-} from "./sliding-log.ts";
+} from "./sliding-log/arithmetic.ts";
 import {
   advanceSlidingWindow,
   consumedSlidingWindow,
@@ -32,7 +32,7 @@ import {
   resetAfterSlidingWindow,
   type SlidingWindowLimit,
   waitSlidingWindow,
-} from "./sliding-window.ts";
+} from "./sliding-window/arithmetic.ts";
 import type { State } from "./state.ts";
 import {
   advanceTokenBucket,
@@ -44,7 +44,7 @@ import {
   type TokenBucketLimit,
   takeTokenBucket,
   waitTokenBucket,
-} from "./token-bucket.ts";
+} from "./token-bucket/arithmetic.ts";
 import { countOf, giveCount, takeCount, waitCount } from "./window-count.ts";
 
 /** One algorithm with its checked numbers. */

@@ -6,7 +6,7 @@ import {
   extendConcurrency,
   permitsOf,
   releaseConcurrency,
-} from "./concurrency.ts";
+} from "./concurrency/arithmetic.ts";
 import {
   advance,
   assume,

@@ -1,7 +1,7 @@
 // Overrides: other limits for some keys of a policy, by exact key, address range or pattern. The most specific one
 // applies, until it ends. A check costs one look-up, even with ten thousand overrides.
 
-import { daysFromCivil } from "../algorithms/calendar.ts";
+import { daysFromCivil } from "../algorithms/calendar-window/calendar.ts";
 import { optionError, validateFlag, validateOptions } from "../options/options.ts";
 import { type FieldName, pathOf } from "../options/problem.ts";
 import { KeyPatterns } from "./key-patterns.ts";

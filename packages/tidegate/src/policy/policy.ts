@@ -13,7 +13,7 @@ import {
   validateWord,
 } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, within } from "../options/problem.ts";
-import { isLimit, LIMIT_FACTORIES, type LimitOption, validatePolicyName } from "./limits.ts";
+import { isLimit, LIMIT_FACTORIES, type LimitOption, validatePolicyName } from "../algorithms/limits.ts";
 import { validateRegions } from "./regions.ts";
 import { partOfLimit } from "./share.ts";
 

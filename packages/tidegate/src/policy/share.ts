@@ -1,7 +1,7 @@
 // Divides limits, for nodes or regions that decide without a common store.
 
-import { type BucketLimit, bucketOf, MAX_FILL_US } from "../algorithms/token-bucket.ts";
-import type { LimitOption } from "./limits.ts";
+import { type BucketLimit, bucketOf, MAX_FILL_US } from "../algorithms/token-bucket/arithmetic.ts";
+import type { LimitOption } from "../algorithms/limits.ts";
 
 /**
  * Returns `weight` parts out of `whole` of a limit: the same rule with fewer units, rounded down, but at least one. All

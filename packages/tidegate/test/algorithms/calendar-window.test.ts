@@ -6,7 +6,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { calendarWindow, type Limit } from "tidegate";
 import { onlyLong } from "../../../../test/support/size.ts";
-import type { CalendarWindowLimit } from "../../src/algorithms/calendar-window.ts";
+import type { CalendarWindowLimit } from "../../src/algorithms/calendar-window/arithmetic.ts";
 import { ZONES } from "../support/any-limit.ts";
 import { DAY, HOUR, runSteps } from "../support/step-table.ts";
 import { createOpenKey, createTestKey } from "../support/test-key.ts";

@@ -13,7 +13,7 @@ import {
   isTimeZone,
   USUAL_STARTS,
   WEEKDAYS,
-} from "../../src/algorithms/calendar.ts";
+} from "../../src/algorithms/calendar-window/calendar.ts";
 
 const SECOND_US = 1_000_000;
 const HOUR_US = 3_600 * SECOND_US;

@@ -11,7 +11,7 @@ import {
   slidingLog,
   slidingWindow,
   windowFromFirstRequest,
-} from "../../policy/limits.ts";
+} from "../../algorithms/limits.ts";
 import type { PolicyOptions } from "../../policy/policy.ts";
 import type { Store } from "../../ports/store.ts";
 

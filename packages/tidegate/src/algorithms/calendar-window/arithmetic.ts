@@ -4,8 +4,8 @@
 // next window. This node computes the boundaries, also for the Lua twin, algorithms.lua.
 
 import type { Calendar, CalendarPeriod, CalendarStart } from "./calendar.ts";
-import type { LimitBase } from "./limit-base.ts";
-import type { State } from "./state.ts";
+import type { LimitBase } from "../limit-base.ts";
+import type { State } from "../state.ts";
 
 /** At most `limit` units per `period` of the calendar. */
 export interface CalendarWindowLimit extends LimitBase {

@@ -3,9 +3,9 @@
 // boundary. If the clock is stepped back, no units become free, and no key is locked out for more than one extra
 // window. Lua twin: algorithms.lua.
 
-import type { LimitBase, WindowRule } from "./limit-base.ts";
-import type { State } from "./state.ts";
-import { waitCount } from "./window-count.ts";
+import type { LimitBase, WindowRule } from "../limit-base.ts";
+import type { State } from "../state.ts";
+import { waitCount } from "../window-count.ts";
 
 /** At most `limit` units in each window of `windowUs` microseconds. */
 export interface FixedWindowLimit extends LimitBase {

@@ -9,8 +9,8 @@
 //
 // Source: ITU-T I.371 annex A; Turner, "New directions in communications" (1986), as a queue.
 
-import type { State } from "./state.ts";
-import { type BucketLimit, type BucketRule, bucketOf } from "./token-bucket.ts";
+import type { State } from "../state.ts";
+import { type BucketLimit, type BucketRule, bucketOf } from "../token-bucket/arithmetic.ts";
 
 /** Lets one unit pass every periodUs / units microseconds, while up to `limit` - 1 units wait. */
 export interface LeakyBucketLimit extends BucketLimit {

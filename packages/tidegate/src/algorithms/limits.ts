@@ -1,6 +1,6 @@
 // The factories for limits, such as tokenBucket(). They check their options.
 
-import type { BlockLimit } from "../algorithms/block.ts";
+import type { BlockLimit } from "./block.ts";
 import {
   CALENDAR_PERIODS,
   type CalendarPeriod,
@@ -9,19 +9,19 @@ import {
   isTimeZone,
   USUAL_STARTS,
   WEEKDAYS,
-} from "../algorithms/calendar.ts";
-import { createCalendarWindowLimit } from "../algorithms/calendar-window.ts";
-import { createConcurrencyLimit } from "../algorithms/concurrency.ts";
-import type { CompiledLimit } from "../algorithms/dispatch.ts";
-import { createFixedWindowLimit } from "../algorithms/fixed-window.ts";
-import { createLeakyBucketLimit } from "../algorithms/leaky-bucket.ts";
-import { createSlidingLogLimit } from "../algorithms/sliding-log.ts";
-import { createSlidingWindowLimit } from "../algorithms/sliding-window.ts";
+} from "./calendar-window/calendar.ts";
+import { createCalendarWindowLimit } from "./calendar-window/arithmetic.ts";
+import { createConcurrencyLimit } from "./concurrency/arithmetic.ts";
+import type { CompiledLimit } from "./dispatch.ts";
+import { createFixedWindowLimit } from "./fixed-window/arithmetic.ts";
+import { createLeakyBucketLimit } from "./leaky-bucket/arithmetic.ts";
+import { createSlidingLogLimit } from "./sliding-log/arithmetic.ts";
+import { createSlidingWindowLimit } from "./sliding-window/arithmetic.ts";
 import {
   type BucketLimit,
   createTokenBucketLimit,
   MAX_FILL_US,
-} from "../algorithms/token-bucket.ts";
+} from "./token-bucket/arithmetic.ts";
 import { parseDuration } from "../options/duration.ts";
 import {
   BLOCKED_OR_UNLIMITED,

@@ -2,9 +2,9 @@
 // its units. If the clock is stepped back, no lease ends early, and none lasts longer than one full lease from then on.
 // If it is stepped forward, leases end early, while their holders may still be working. Lua twin: entries.lua.
 
-import type { LimitBase, WindowRule } from "./limit-base.ts";
-import type { Permits } from "./permits.ts";
-import type { State } from "./state.ts";
+import type { LimitBase, WindowRule } from "../limit-base.ts";
+import type { Permits } from "../permits.ts";
+import type { State } from "../state.ts";
 
 /** At most `limit` units held at once. A permit expires after `windowUs` microseconds unless it is extended. */
 export interface ConcurrencyLimit extends LimitBase {

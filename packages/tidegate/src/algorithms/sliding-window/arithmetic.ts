@@ -16,8 +16,8 @@
 //
 // Source: Cloudflare, "How we built rate limiting capable of scaling to millions of domains" (2017).
 
-import type { LimitBase, WindowRule } from "./limit-base.ts";
-import type { State } from "./state.ts";
+import type { LimitBase, WindowRule } from "../limit-base.ts";
+import type { State } from "../state.ts";
 
 /** At most `limit` units in `windowUs` microseconds. The previous window counts in proportion to its overlap. */
 export interface SlidingWindowLimit extends LimitBase {

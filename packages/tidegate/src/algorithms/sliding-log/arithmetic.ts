@@ -5,9 +5,9 @@
 // the limit is lowered, older entries remain until they expire. If the clock is stepped back, no units become free, and
 // no key is locked out for more than one extra window.
 
-import type { EntryLog } from "./entry-log.ts";
-import type { LimitBase, WindowRule } from "./limit-base.ts";
-import type { State } from "./state.ts";
+import type { EntryLog } from "../entry-log.ts";
+import type { LimitBase, WindowRule } from "../limit-base.ts";
+import type { State } from "../state.ts";
 
 /** At most `limit` units in any span of `windowUs` microseconds. */
 export interface SlidingLogLimit extends LimitBase {
