@@ -6,7 +6,15 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { root } from "./setup/packages.mjs";
 
-const directory = join(root, "packages", "tidegate", "src", "stores", "redis");
+const sources = join(root, "packages", "tidegate", "src");
+const directory = join(sources, "stores", "redis");
+
+/** The Lua of the algorithms' folders. Plain checks do not need those with a log or permits. */
+const algorithms = readdirSync(join(sources, "algorithms"), { recursive: true })
+  .filter((file) => file.endsWith(".lua"))
+  .sort()
+  .map((file) => readCode(join(sources, "algorithms", file)));
+const hasEntries = (code) => code.includes("limit.entries");
 
 /** Lua files that no part contains. */
 const unused = new Set(readdirSync(join(directory, "lua")));
@@ -21,21 +29,27 @@ const PARTS = [
   ...["history", "leases", "short-lease"].map(read),
   "end)() end",
   "if policy and (function()",
-  ...["algorithms", "policies", "plain-checks"].map(read),
+  read("algorithms"),
+  ...algorithms.filter((code) => !hasEntries(code)),
+  ...["policies", "plain-checks"].map(read),
   "if policy then (function()",
-  ...["history", "leases", "entries", "block", "changed-limits", "any-state"].map(read),
-  ...["refunds", "commands"].map(read),
+  ...["history", "leases", "entries"].map(read),
+  ...algorithms.filter(hasEntries),
+  ...["block", "changed-limits", "any-state", "refunds", "commands"].map(read),
   "end)() end",
   "end)() then return { now } end",
   "return reply",
 ];
 
-/** Returns a file without comments and indentation. */
 function read(name) {
   const file = `${name}.lua`;
   unused.delete(file);
-  const text = readFileSync(join(directory, "lua", file), "utf8");
-  return text
+  return readCode(join(directory, "lua", file));
+}
+
+/** Returns a file without comments and indentation. */
+function readCode(path) {
+  return readFileSync(path, "utf8")
     .replaceAll(/^\s*(--.*)?\n/gm, "")
     .replaceAll(/^ +/gm, "")
     .trim();
@@ -44,7 +58,7 @@ function read(name) {
 if (unused.size > 0) throw new Error(`not part of the script: ${[...unused].join(", ")}`);
 const text = PARTS.join("\n");
 const sha = createHash("sha1").update(text).digest("hex");
-const module = `// Written by \`npm run lua\` from the files in lua/. Do not edit.
+const module = `// Written by \`npm run lua\` from the files in lua/ and algorithms/. Do not edit.
 
 /** A Lua script and its SHA-1 in hex, for EVALSHA. */
 export interface Script {

@@ -1,6 +1,7 @@
 // Random histories of store operations, for tests that compare two stores: mixed policies of all algorithms, changed
 // limits, clock steps, batches, reservations, permits, ids, leases, blocks after denials, and restarted limiters.
 
+import { windowFromFirstRequest } from "../../packages/tidegate/src/algorithms/fixed-window/definition.ts";
 import fc from "fast-check";
 import {
   type CalendarWindowOptions,
@@ -15,7 +16,6 @@ import {
   tokenBucket,
 } from "tidegate";
 import { MAX_UNITS } from "../../packages/tidegate/src/options/options.ts";
-import { windowFromFirstRequest } from "../../packages/tidegate/src/algorithms/limits.ts";
 import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/policy.ts";
 
 /** One step of a history. */

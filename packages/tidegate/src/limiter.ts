@@ -1,5 +1,6 @@
 // The Limiter interface and its requests and results. createLimiter() returns one; middlewares depend on nothing else.
 
+import { type AlgorithmName } from "./algorithms/algorithms.ts";
 import type { Decision } from "./decision.ts";
 import type { PolicyOptions } from "./policy/policy.ts";
 
@@ -52,16 +53,6 @@ export interface LimitDescription {
   /** Whether requests beyond this limit are admitted and flagged instead of denied. */
   readonly soft: boolean;
 }
-
-/** Algorithms, by their names in configuration and on the wire. */
-export type AlgorithmName =
-  | "token-bucket"
-  | "fixed-window"
-  | "sliding-window"
-  | "sliding-log"
-  | "leaky-bucket"
-  | "calendar-window"
-  | "concurrency";
 
 /** The limits that apply to one key, or to all keys without an override. */
 export interface PolicyDescription {

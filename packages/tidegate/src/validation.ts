@@ -20,6 +20,7 @@ export {
   optionError,
   unknownKey,
   unknownName,
+  validateName,
   validateNumber,
   validateWord,
 } from "./options/options.ts";
@@ -37,7 +38,9 @@ export { parseRedisUrl, type RedisAddress, validateKeyPrefix } from "./options/r
 export { asTrustAnchors } from "./options/trust-anchors.ts";
 export { compilePolicy } from "./policy/compile-policy.ts";
 export { countedKey } from "./policy/counted-key.ts";
-export { definitionOfLimit, validateName } from "./algorithms/limits.ts";
+export { compileLimits, describeLimit, MAX_LIMITS, validateLimit } from "./algorithms/limits.ts";
+export type { AlgorithmOption, AlgorithmTraits } from "./algorithms/algorithm.ts";
+export { ALGORITHMS, hasTrait } from "./algorithms/algorithms.ts";
 export { createOverrides } from "./policy/overrides.ts";
 export { COORDINATIONS, createPolicy } from "./policy/policy.ts";
 export { MAX_EVERY, MAX_KEY_LENGTH, requestError } from "./policy/request.ts";

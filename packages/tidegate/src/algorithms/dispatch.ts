@@ -47,7 +47,7 @@ import {
 } from "./token-bucket/arithmetic.ts";
 import { countOf, giveCount, takeCount, waitCount } from "./window-count.ts";
 
-/** One algorithm with its checked numbers. */
+/** A limit with the numbers that its arithmetic needs. */
 export type CompiledLimit =
   | TokenBucketLimit
   | FixedWindowLimit
@@ -57,6 +57,11 @@ export type CompiledLimit =
   | CalendarWindowLimit
   | ConcurrencyLimit
   | BlockLimit;
+
+/** Whether the state has entries beside its numbers: a log, or permits. */
+export function hasEntries({ algorithm }: CompiledLimit): boolean {
+  return algorithm === "sliding-log" || algorithm === "concurrency";
+}
 
 /** Creates the entries of a new key; undefined if the algorithm has none. */
 export function createEntries(limit: CompiledLimit): EntryLog | Permits | undefined {

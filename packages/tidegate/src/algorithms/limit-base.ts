@@ -21,9 +21,6 @@ export interface LimitBase {
   readonly width: number;
 }
 
-/** The checked options of a limit that counts units in a span of time. */
-export type WindowRule = Omit<LimitBase, "rule" | "width">;
-
 /** Returns the format of a policy's states: the rules of its limits, with their names if the application set them. */
 export function rulesOf(limits: readonly LimitBase[]): string {
   return limits.map(({ name, rule }) => (name === undefined ? rule : `${name}=${rule}`)).join(";");

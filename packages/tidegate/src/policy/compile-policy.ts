@@ -1,5 +1,7 @@
 // Checks a policy against the rules of its coordination. Limiters, configuration files and scenarios all use it.
 
+import { ALGORITHMS, hasTrait } from "../algorithms/algorithms.ts";
+import { joinWords } from "../options/options.ts";
 import { optionError, validateWord } from "../options/options.ts";
 import { type FieldName, invalid, pathOf } from "../options/problem.ts";
 import { createOverrides } from "./overrides.ts";
@@ -86,17 +88,16 @@ function refuseUnused(name: string, options: PolicyOptions): void {
   }
 }
 
-const LEASABLE = new Set(["token-bucket", "fixed-window", "sliding-window", "calendar-window"]);
-
 /** @throws TidegateError INVALID_OPTION if a limit needs a store for every decision. */
 function requireLeasable(policy: Policy, coordination: CoordinationName, field: FieldName): void {
   const { limits, leasable } = policy;
   if (leasable) return;
-  const other = limits.find(({ soft, algorithm }) => soft || !LEASABLE.has(algorithm));
+  const other = limits.find((limit) => limit.soft || !hasTrait([limit], "leasable"));
+  const names = Object.keys(ALGORITHMS).filter((algorithm) => hasTrait([{ algorithm }], "leasable"));
   const kind = other?.soft === true ? "a soft limit" : `a ${other?.algorithm} limit`;
   throw invalid({
     path: pathOf(field),
-    expected: `token buckets, fixed, sliding or calendar windows, and not soft, for coordination "${coordination}"`,
+    expected: `${joinWords(names)} limits, and not soft, for coordination "${coordination}"`,
     got: kind,
     remedy: 'use coordination "central" for it',
   });

@@ -1,5 +1,8 @@
 // Policies: the options that an application writes, and the checked form that stores and coordinations decide by.
 
+import { compileLimits, MAX_LIMITS } from "../algorithms/limits.ts";
+import { hasTrait } from "../algorithms/algorithms.ts";
+import { validatePolicyName } from "../options/options.ts";
 import { createBlockLimit } from "../algorithms/block.ts";
 import { isPlain } from "../algorithms/decide.ts";
 import type { CompiledLimit } from "../algorithms/dispatch.ts";
@@ -13,7 +16,7 @@ import {
   validateWord,
 } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, within } from "../options/problem.ts";
-import { isLimit, LIMIT_FACTORIES, type LimitOption, validatePolicyName } from "../algorithms/limits.ts";
+import type { Limit } from "../algorithms/algorithms.ts";
 import { validateRegions } from "./regions.ts";
 import { partOfLimit } from "./share.ts";
 
@@ -46,12 +49,12 @@ const FAILURE_ANSWERS: readonly OnStoreFailure[] = ["allow", "deny", "local"];
 /** Options of a policy. */
 export interface PolicyOptions {
   /** One to eight limits. A request is admitted if all of them admit it. */
-  readonly limits: readonly LimitOption[];
+  readonly limits: readonly Limit[];
   /**
    * Limits to try beside `limits`. They count the same requests, except those of keys with an override, and deny none.
    * `telemetry.candidateDecided` and `explain` have their decisions.
    */
-  readonly candidate?: readonly LimitOption[];
+  readonly candidate?: readonly Limit[];
   /** Default: the limiter's `coordination`. */
   readonly coordination?: CoordinationName;
   /** Other limits for some keys. The most specific override that matches a key and has not ended applies. */
@@ -103,7 +106,7 @@ export interface OverrideOptions {
   /** A key, an address range such as "10.0.0.0/8", or a pattern with one `*` for any run of characters: "vip-*". */
   readonly key: string;
   /** Limits that replace the policy's. */
-  readonly limits?: readonly LimitOption[];
+  readonly limits?: readonly Limit[];
   /** Always admits, and counts nothing. */
   readonly unlimited?: boolean;
   /** Always denies. */
@@ -128,7 +131,7 @@ export interface Policy {
   readonly maxCost: number;
   /** Whether decide() can decide it: all limits are hard and have plain numbers as their state. */
   readonly plain: boolean;
-  /** Whether nodes can lease its units and spend them from memory: it is plain and has no leaky bucket. */
+  /** Whether nodes can lease its units and spend them from memory: it is plain, and all its algorithms allow it. */
   readonly leasable: boolean;
   /** Whether it has a concurrency limit, so that callers use `acquire` instead of `check`. */
   readonly hasPermits: boolean;
@@ -146,8 +149,6 @@ export interface Policy {
   readonly isRegional: boolean;
 }
 
-/** Maximum number of limits in a policy. */
-export const MAX_LIMITS = 8;
 /** Maximum `width` of a plain policy. */
 export const MAX_WIDTH = 3 * MAX_LIMITS;
 
@@ -161,9 +162,7 @@ const FRACTION = { least: 0, most: 1 };
 export const MAX_RECORD_MS = 86_400_000;
 
 const OPTIONS: readonly string[] = [
-  ...["limits", "coordination", "overrides", "nearLimit", "shadow", "blockFor", "idTtl"],
-  ...["deadline", "onStoreFailure", "syncInterval", "leaseFraction", "maxOvershoot"],
-  ...["partition", "regions", "candidate"],
+"limits", "coordination", "overrides", "nearLimit", "shadow", "blockFor", "idTtl", "deadline", "onStoreFailure", "syncInterval", "leaseFraction", "maxOvershoot", "partition", "regions", "candidate",
 ];
 
 /** Settings that apply to all keys of a policy, with or without an override. */
@@ -204,15 +203,15 @@ export function createCandidate(
 export function withLimits(
   policy: Policy,
   field: FieldName,
-  limits: readonly LimitOption[],
+  limits: readonly Limit[],
   settings: PolicySettings,
   region: string,
 ): Policy {
   const own = policyOf(policy.name, field, limits, settings, region);
   if (own.hasPermits === policy.hasPermits) return own;
   const expected = policy.hasPermits
-    ? "limits that include concurrency(), like the policy's"
-    : "limits without concurrency(), like the policy's";
+    ? "limits that include a concurrency limit, like the policy's"
+    : "limits without a concurrency limit, like the policy's";
   throw optionError(field, expected, limits);
 }
 
@@ -220,13 +219,13 @@ export function withLimits(
 function policyOf(
   name: string,
   field: FieldName,
-  wholeLimits: readonly LimitOption[],
+  wholeLimits: readonly Limit[],
   settings: PolicySettings,
   region: string,
 ): Policy {
-  validateLimits(field, wholeLimits);
+  const whole = compileLimits(wholeLimits, field);
   const part = validateRegions(["policies", name, "regions"], settings.regions, region);
-  const limits: CompiledLimit[] = wholeLimits.map((limit) => {
+  const limits: CompiledLimit[] = whole.map((limit) => {
     return part === undefined ? limit : partOfLimit(limit, part.weight, part.whole);
   });
   const limitNames = limits.map((limit, index) => {
@@ -252,9 +251,8 @@ function policyOf(
     width: limits.reduce((sum, { width }) => sum + width, 0),
     maxCost: maxCostOf(limits),
     plain,
-    // A leaky bucket returns the delay of each request, and a single node cannot compute it.
-    leasable: plain && limits.every(({ algorithm }) => algorithm !== "leaky-bucket"),
-    hasPermits: limits.some(({ algorithm }) => algorithm === "concurrency"),
+    leasable: plain && limits.every((limit) => hasTrait([limit], "leasable")),
+    hasPermits: hasTrait(limits, "holdsPermits"),
     nearRemaining: limits.map(({ limit }) => Math.floor(limit - near * limit + 1e-6)),
     shadow,
     idTtlUs,
@@ -300,17 +298,6 @@ export function isNever({ maxCost }: Policy, cost: number): boolean {
 function variantOf({ algorithm, limit, soft, windowUs }: CompiledLimit): unknown[] {
   const isTimed = algorithm === "concurrency" || algorithm === "block";
   return [algorithm, limit, soft, isTimed ? windowUs : 0];
-}
-
-function validateLimits(field: FieldName, limits: unknown): void {
-  if (!Array.isArray(limits) || limits.length < 1 || limits.length > MAX_LIMITS) {
-    throw optionError(field, `a list of 1 to ${MAX_LIMITS} limits`, limits);
-  }
-  for (const [index, limit] of limits.entries()) {
-    if (!isLimit(limit)) {
-      throw optionError(pathOf(field, index), `a limit made by ${LIMIT_FACTORIES}`, limit);
-    }
-  }
 }
 
 function validateNamesDiffer(field: FieldName, names: readonly string[]): void {

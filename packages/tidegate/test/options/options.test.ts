@@ -9,7 +9,6 @@ import {
   tokenBucket,
 } from "tidegate";
 import { BLOCKED_OR_UNLIMITED } from "../../src/options/options.ts";
-import { LIMIT_FACTORIES } from "../../src/algorithms/limits.ts";
 import { type Rejected, testRejected, untyped } from "../support/rejected-options.ts";
 
 const api = { limits: [tokenBucket({ capacity: 10, refill: "1/s" })] };

@@ -1,7 +1,7 @@
 // Calendar window: at most `limit` units per day, week, month or year, in the local time of a time zone. A day of 23 or
 // 25 hours is one day. Any span no longer than a window admits at most twice the limit, if there is a burst on each
 // side of midnight. If the clock is stepped back, no units become free, and no key is locked out beyond the end of the
-// next window. This node computes the boundaries, also for the Lua twin, algorithms.lua.
+// next window. This node computes the boundaries, also for the Lua twin, arithmetic.lua.
 
 import type { Calendar, CalendarPeriod, CalendarStart } from "./calendar.ts";
 import type { LimitBase } from "../limit-base.ts";
@@ -15,24 +15,6 @@ export interface CalendarWindowLimit extends LimitBase {
   /** First day of the windows; undefined for the usual one. */
   readonly startsOn: CalendarStart | undefined;
   readonly calendar: Calendar;
-}
-
-const DAY_US = 86_400_000_000;
-const WINDOW_US = {
-  day: DAY_US,
-  week: 7 * DAY_US,
-  month: 28 * DAY_US,
-  year: 365 * DAY_US,
-} as const;
-
-/** Creates the limit; the policy layer has checked the numbers. */
-export function createCalendarWindowLimit(
-  given: Omit<CalendarWindowLimit, "algorithm" | "windowUs" | "rule" | "width">,
-): CalendarWindowLimit {
-  const { period, timeZone, startsOn } = given;
-  const start = startsOn === undefined ? "" : `/${startsOn}`;
-  const rule = `cw,${period},${timeZone.replace(":", "")}${start}`;
-  return { algorithm: "calendar-window", ...given, windowUs: WINDOW_US[period], rule, width: 3 };
 }
 
 // State: numbers[at] = start of the window, numbers[at + 1] = units taken in it, numbers[at + 2] = its end.

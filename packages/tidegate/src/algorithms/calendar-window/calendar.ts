@@ -42,12 +42,12 @@ function fixedOffset(timeZone: string): number | undefined {
  * (Asia/Calcutta for Asia/Kolkata).
  */
 export function isTimeZone(value: unknown): value is string {
-  if (typeof value !== "string" || !/^[a-z]/i.test(value)) return false;
+  if (typeof value !== "string" || !/^[a-z][!-~]*$/i.test(value)) return false;
   const offset = fixedOffset(value);
   if (offset !== undefined) return Math.abs(offset) <= MAX_OFFSET_SECONDS;
   if (value.length === 3 && !THREE_LETTERS.test(value)) return false;
   try {
-    new Intl.DateTimeFormat("en-US", { timeZone: value });
+    formatOf(value);
     return true;
   } catch {
     return false;
@@ -139,9 +139,13 @@ export function createCalendar(
 /** Returns by how many seconds local time is ahead of UTC, at a time in whole seconds since the epoch. */
 type OffsetAt = (seconds: number) => number;
 
-function createOffsets(timeZone: string): OffsetAt {
-  const fixed = fixedOffset(timeZone);
-  if (fixed !== undefined) return () => fixed;
+/** By zone in lower case, so there are some hundred at most. A format takes far longer to create than a limit. */
+const formats = new Map<string, Intl.DateTimeFormat>();
+
+/** @throws RangeError if the platform has no such zone. */
+function formatOf(timeZone: string): Intl.DateTimeFormat {
+  const known = formats.get(timeZone.toLowerCase());
+  if (known !== undefined) return known;
   const format = new Intl.DateTimeFormat("en-US", {
     timeZone,
     calendar: "gregory",
@@ -154,6 +158,14 @@ function createOffsets(timeZone: string): OffsetAt {
     minute: "numeric",
     second: "numeric",
   });
+  formats.set(timeZone.toLowerCase(), format);
+  return format;
+}
+
+function createOffsets(timeZone: string): OffsetAt {
+  const fixed = fixedOffset(timeZone);
+  if (fixed !== undefined) return () => fixed;
+  const format = formatOf(timeZone);
   return (seconds) => {
     const shown = { year: 0, month: 0, day: 0, hour: 0, minute: 0, second: 0 };
     for (const { type, value } of format.formatToParts(seconds * 1_000)) {

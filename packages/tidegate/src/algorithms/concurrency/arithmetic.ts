@@ -1,19 +1,14 @@
 // Concurrency: at most `limit` units held at once. Each permit expires with its lease, so that a crashed holder frees
 // its units. If the clock is stepped back, no lease ends early, and none lasts longer than one full lease from then on.
-// If it is stepped forward, leases end early, while their holders may still be working. Lua twin: entries.lua.
+// If it is stepped forward, leases end early, while their holders may still be working. Lua twin: arithmetic.lua.
 
-import type { LimitBase, WindowRule } from "../limit-base.ts";
+import type { LimitBase } from "../limit-base.ts";
 import type { Permits } from "../permits.ts";
 import type { State } from "../state.ts";
 
 /** At most `limit` units held at once. A permit expires after `windowUs` microseconds unless it is extended. */
 export interface ConcurrencyLimit extends LimitBase {
   readonly algorithm: "concurrency";
-}
-
-/** Creates the limit; the policy layer has checked the numbers. */
-export function createConcurrencyLimit(rule: WindowRule): ConcurrencyLimit {
-  return { algorithm: "concurrency", ...rule, rule: "cc", width: 4 };
 }
 
 // State: the permits, and numbers[at] = units held, numbers[at + 1] = end of the first lease to end, numbers[at + 2] =

@@ -1,9 +1,9 @@
 // Fixed window: at most `limit` units per window, with windows aligned to the epoch. Any span of n windows' length
 // admits at most n + 1 times the limit; even a short one admits twice the limit if there is a burst on each side of a
 // boundary. If the clock is stepped back, no units become free, and no key is locked out for more than one extra
-// window. Lua twin: algorithms.lua.
+// window. Lua twin: arithmetic.lua.
 
-import type { LimitBase, WindowRule } from "../limit-base.ts";
+import type { LimitBase } from "../limit-base.ts";
 import type { State } from "../state.ts";
 import { waitCount } from "../window-count.ts";
 
@@ -12,21 +12,6 @@ export interface FixedWindowLimit extends LimitBase {
   readonly algorithm: "fixed-window";
   /** Windows start at a multiple of this: `windowUs`, or 1 if a key's first request starts its window. */
   readonly gridUs: number;
-}
-
-/**
- * Creates the limit; the policy layer has checked the numbers.
- * @param isAligned false only for the drop-in stores. Leases and gossip need the same windows on all nodes.
- */
-export function createFixedWindowLimit(rule: WindowRule, isAligned = true): FixedWindowLimit {
-  const [gridUs, suffix] = isAligned ? [rule.windowUs, ""] : [1, ",1"];
-  return {
-    algorithm: "fixed-window",
-    ...rule,
-    rule: `fw,${rule.windowUs}${suffix}`,
-    width: 2,
-    gridUs,
-  };
 }
 
 // State: numbers[at] = start of the window in microseconds, numbers[at + 1] = units taken in it.

@@ -1,5 +1,5 @@
 // Leaky bucket as a queue: units pass one by one at a fixed rate. Early units wait for their turn; if `queue` units
-// wait already, more are denied. Lua twin: algorithms.lua, as a token bucket.
+// wait already, more are denied. Lua twin: that of the token bucket.
 //
 // Implemented as GCRA: the theoretical arrival time is when the next unit may pass. So it has the state of a token
 // bucket of queue + 1 units, and admits as that does. Requests pass in the order in which they were admitted. In any
@@ -10,20 +10,11 @@
 // Source: ITU-T I.371 annex A; Turner, "New directions in communications" (1986), as a queue.
 
 import type { State } from "../state.ts";
-import { type BucketLimit, type BucketRule, bucketOf } from "../token-bucket/arithmetic.ts";
+import { type BucketLimit } from "../token-bucket/arithmetic.ts";
 
 /** Lets one unit pass every periodUs / units microseconds, while up to `limit` - 1 units wait. */
 export interface LeakyBucketLimit extends BucketLimit {
   readonly algorithm: "leaky-bucket";
-}
-
-/** Creates the limit; the policy layer has checked the numbers. At most `queue` units wait. */
-export function createLeakyBucketLimit(
-  rule: Omit<BucketRule, "capacity" | "soft"> & { readonly queue: number },
-): LeakyBucketLimit {
-  const { queue, units, periodUs, name } = rule;
-  const bucket = bucketOf({ capacity: queue + 1, units, periodUs, name });
-  return { algorithm: "leaky-bucket", ...bucket, rule: bucket.rule.replace("tb", "lb") };
 }
 
 /**

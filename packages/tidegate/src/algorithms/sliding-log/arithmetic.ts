@@ -1,22 +1,17 @@
 // Sliding window log: at most `limit` units in any span [t, t + window), exactly. It denies no request that would keep
-// to this. Lua twin: entries.lua.
+// to this. Lua twin: arithmetic.lua.
 //
 // Units taken at the same instant are one entry, so a key has at most `limit` entries, plus one if it is in debt. After
 // the limit is lowered, older entries remain until they expire. If the clock is stepped back, no units become free, and
 // no key is locked out for more than one extra window.
 
 import type { EntryLog } from "../entry-log.ts";
-import type { LimitBase, WindowRule } from "../limit-base.ts";
+import type { LimitBase } from "../limit-base.ts";
 import type { State } from "../state.ts";
 
 /** At most `limit` units in any span of `windowUs` microseconds. */
 export interface SlidingLogLimit extends LimitBase {
   readonly algorithm: "sliding-log";
-}
-
-/** Creates the limit; the policy layer has checked the numbers. */
-export function createSlidingLogLimit(rule: WindowRule): SlidingLogLimit {
-  return { algorithm: "sliding-log", ...rule, rule: `sl,${rule.windowUs}`, width: 3 };
 }
 
 // State: the log, and numbers[at] = units in it, numbers[at + 1] = time of its newest entry, numbers[at + 2] = time of

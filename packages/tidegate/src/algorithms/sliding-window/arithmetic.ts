@@ -1,6 +1,6 @@
 // Sliding window counter. It counts two clock-aligned windows: the current one in full, and the previous one in
 // proportion to its overlap with the window that ends now, as if its units were evenly spread. Lua twin:
-// algorithms.lua.
+// arithmetic.lua.
 //
 // Overshoot: an aligned window admits at most the limit L. Take a span of one window's length that begins at the
 // fraction f of a window with P units, A of them within the span. It admits at most L + A - ceil(P (1 - f)). That is at
@@ -16,17 +16,12 @@
 //
 // Source: Cloudflare, "How we built rate limiting capable of scaling to millions of domains" (2017).
 
-import type { LimitBase, WindowRule } from "../limit-base.ts";
+import type { LimitBase } from "../limit-base.ts";
 import type { State } from "../state.ts";
 
 /** At most `limit` units in `windowUs` microseconds. The previous window counts in proportion to its overlap. */
 export interface SlidingWindowLimit extends LimitBase {
   readonly algorithm: "sliding-window";
-}
-
-/** Creates the limit; the policy layer has checked the numbers. */
-export function createSlidingWindowLimit(rule: WindowRule): SlidingWindowLimit {
-  return { algorithm: "sliding-window", ...rule, rule: `sw,${rule.windowUs}`, width: 3 };
 }
 
 // State: numbers[at] = start of the window, numbers[at + 1] = units taken in it, numbers[at + 2] = in the previous one.

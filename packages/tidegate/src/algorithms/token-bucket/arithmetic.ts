@@ -1,6 +1,6 @@
 // Token bucket, implemented as GCRA. The state is the theoretical arrival time (TAT), at which the bucket is full
 // again, and a bound for clock changes. All arithmetic is on integers, so a rate such as 3/s never drifts. Lua twin:
-// algorithms.lua.
+// arithmetic.lua.
 //
 // Example: 100 units, refilled at 10/s. With 30 in use, TAT is now + 3 s. A cost of 5 moves it to now + 3.5 s. A cost
 // that would move it beyond now + 10 s is denied.
@@ -34,15 +34,7 @@ export interface BucketLimit extends LimitBase {
   readonly unitsMax: number;
 }
 
-/**
- * Computes the derived numbers of a bucket. `capacity × units` and the time to fill, in microseconds, must be below
- * 2^52; the policy layer checks that and names the option.
- */
-export function createTokenBucketLimit(rule: BucketRule): TokenBucketLimit {
-  return { algorithm: "token-bucket", ...bucketOf(rule) };
-}
-
-export interface BucketRule {
+interface BucketRule {
   readonly capacity: number;
   readonly units: number;
   readonly periodUs: number;
@@ -50,7 +42,10 @@ export interface BucketRule {
   readonly soft?: boolean;
 }
 
-/** Computes the numbers of a token bucket or a leaky bucket. */
+/**
+ * Computes the numbers of a token bucket or a leaky bucket. `capacity × units` and the time to fill, in microseconds,
+ * must be below 2^52; validateBucket() checks that.
+ */
 export function bucketOf(rule: BucketRule): BucketLimit {
   const divisor = greatestCommonDivisor(rule.units, rule.periodUs);
   const units = rule.units / divisor;

@@ -1,6 +1,7 @@
 // Decides a request with the calls that its policies need: `check`, `checkEvery`, `schedule` for a queue, or
 // `withPermit` for a concurrency limit. It is independent of the framework, and leaves the response to its caller.
 
+import { hasTrait } from "../../algorithms/algorithms.ts";
 import { combineDecisions, type Decision, withDegraded } from "../../decision.ts";
 import type { CheckRequest, Held, Limiter, PolicyDescription } from "../../limiter.ts";
 import { memoize } from "../../policy/memoize.ts";
@@ -20,7 +21,7 @@ const CALLS = ["peek", "check", "schedule", "withPermit"] as const;
 
 /** Whether a policy has a concurrency limit, so that its permits must be acquired. */
 export function holdsPermits({ limits }: PolicyDescription): boolean {
-  return limits.some(({ algorithm }) => algorithm === "concurrency");
+  return hasTrait(limits, "holdsPermits");
 }
 
 // Descriptions are frozen, and V8 searches frozen arrays slowly.
@@ -28,7 +29,7 @@ const callFor = memoize(
   ({ name, limits }: PolicyDescription, limiter: Limiter): Question["call"] => {
     // A policy with permits needs them even if an override gives the key no limits.
     if (holdsPermits(limiter.describe(name))) return "withPermit";
-    return limits.some(({ algorithm }) => algorithm === "leaky-bucket") ? "schedule" : "check";
+    return hasTrait(limits, "delays") ? "schedule" : "check";
   },
 );
 

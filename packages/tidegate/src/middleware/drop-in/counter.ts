@@ -1,17 +1,15 @@
 // The limiter behind a drop-in store. The other library passes its numbers with each call, so they are `ownLimits`.
 
+import { windowFromFirstRequest } from "../../algorithms/fixed-window/definition.ts";
+import { slidingLog } from "../../algorithms/sliding-log/definition.ts";
+import { slidingWindow } from "../../algorithms/sliding-window/definition.ts";
 import { createLimiter } from "../../create-limiter.ts";
 import type { Decision } from "../../decision.ts";
 import { TidegateError } from "../../errors.ts";
 import type { CheckRequest, Limiter } from "../../limiter.ts";
 import { MAX_DURATION_MS } from "../../options/duration.ts";
 import { MAX_UNITS, optionError, validateOptions, validateWord } from "../../options/options.ts";
-import {
-  type LimitOption,
-  slidingLog,
-  slidingWindow,
-  windowFromFirstRequest,
-} from "../../algorithms/limits.ts";
+import type { Limit } from "../../algorithms/algorithms.ts";
 import type { PolicyOptions } from "../../policy/policy.ts";
 import type { Store } from "../../ports/store.ts";
 
@@ -51,7 +49,7 @@ export class Counter {
   readonly #policy: PolicyOptions;
   #limiter!: Limiter;
   #isOpen = false;
-  readonly #limits = new Map<string, readonly LimitOption[]>();
+  readonly #limits = new Map<string, readonly Limit[]>();
   readonly #blockingPolicies = new Set<string>();
 
   /** @param name of the other library; it becomes the name of the policy. */
@@ -132,7 +130,7 @@ export class Counter {
   }
 }
 
-function limitOf({ limit = MAX_UNITS, windowMs, slides }: Rule): LimitOption {
+function limitOf({ limit = MAX_UNITS, windowMs, slides }: Rule): Limit {
   const options = { limit: Math.min(Math.floor(limit), MAX_UNITS), window: durationOf(windowMs) };
   if (!slides || limit >= MAX_UNITS) return windowFromFirstRequest(options);
   return limit <= MAX_LOGGED ? slidingLog(options) : slidingWindow(options);

@@ -1,8 +1,9 @@
 // Reads gossip messages; message.ts has their layout. Messages may come from anyone, so each value is checked, and each
 // size before memory is allocated for it.
 
+import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import { MAX_COUNTED } from "../../policy/counted-key.ts";
-import { CANDIDATE, MAX_LIMITS } from "../../policy/policy.ts";
+import { CANDIDATE } from "../../policy/policy.ts";
 import { ByteReader, MalformedMessage } from "./bytes.ts";
 import {
   type Header,

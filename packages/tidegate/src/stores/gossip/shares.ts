@@ -13,7 +13,8 @@
 // - Fractions of a unit are granted at random, so a hundred nodes with a share of 0.05 units each admit five units in
 //   total, not none.
 
-import { MAX_LIMITS, type Policy } from "../../policy/policy.ts";
+import { MAX_LIMITS } from "../../algorithms/limits.ts";
+import { type Policy } from "../../policy/policy.ts";
 import { decodeDemand } from "./demand.ts";
 import { Levelling } from "./levelling.ts";
 import type { ClusterView, GroupView, NodeContext } from "./node-context.ts";

@@ -1,6 +1,7 @@
 // Runs all commands besides plain checks, in memory. Twin of redis/lua/commands.lua: a differential test keeps the two
 // equal, so change both sides.
 
+import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import { peek } from "../../algorithms/decide.ts";
 import {
   chargeTo,
@@ -24,7 +25,7 @@ import {
   withLimits,
 } from "../../decision.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
-import { MAX_LIMITS, MAX_RECORD_MS, type Policy } from "../../policy/policy.ts";
+import { MAX_RECORD_MS, type Policy } from "../../policy/policy.ts";
 import type { Command, LeaseRequest, Outcome, Part, TakeCommand } from "../../ports/store.ts";
 import { askedOf, isEstimate, limitsOf, reusedId } from "../request-identity.ts";
 import { KeyHistories } from "./key-histories.ts";

@@ -2,6 +2,7 @@
 // takes of several keys. lua/main.lua documents the call and its reply. Plain checks, the most frequent commands, are
 // written and read here.
 
+import { hasEntries } from "../../algorithms/dispatch.ts";
 import { longestWait } from "../../algorithms/decide.ts";
 import { createDecision, type Decision, withLimits } from "../../decision.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
@@ -232,10 +233,7 @@ function capacitiesOf({ limits }: Policy, nowUs: number): string {
 /** Appends the Redis keys of a key's logs and permits. */
 function pushEntries({ limits }: Policy, name: string, keys: string[]): void {
   for (const [index, limit] of limits.entries()) {
-    const { algorithm } = limit;
-    if (algorithm === "sliding-log" || algorithm === "concurrency") {
-      keys.push(entriesKey(name, limits, index));
-    }
+    if (hasEntries(limit)) keys.push(entriesKey(name, limits, index));
   }
 }
 

@@ -1,7 +1,9 @@
 // The check that a ping sends. It writes, as other checks do: a Redis that answers PING may be loading, read-only or
 // full, or may lack scripts or the permissions that the policies need.
 
-import { concurrency, fixedWindow, slidingLog } from "../../algorithms/limits.ts";
+import { fixedWindow } from "../../algorithms/fixed-window/definition.ts";
+import { slidingLog } from "../../algorithms/sliding-log/definition.ts";
+import { concurrency } from "../../algorithms/concurrency/definition.ts";
 import { createPolicy, type Policy } from "../../policy/policy.ts";
 import { Batch } from "./batch.ts";
 import type { PendingCheck } from "./command.ts";

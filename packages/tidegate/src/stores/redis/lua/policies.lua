@@ -6,6 +6,8 @@ local function isRuleNumber(number) return number > 0 and number < LARGEST end
 
 -- Reads a limit from its rule, such as "tb,period,units" or "burst=fw,window". Returns nil for any other text: values
 -- of other programs must not be misread. The kinds of later versions begin with their count of numbers: "3xy,…".
+-- Such a kind needs no line here: it gets the first number of its rule as limit.window, and reads others from
+-- limit.rule.
 local function limitOf(text, capacity)
   local name, rule = nil, text
   if find(text, '=', 1, true) then name, rule = match(text, '^([^=]*)=(.*)$') end
@@ -26,9 +28,10 @@ local function limitOf(text, capacity)
     elseif find(rule, '^cw,%l+,[%w/_+-]+$') then limit = { kind = 'cw' }
     elseif rule == 'cc' or rule == 'bl' then limit = { kind = rule }
     else
-      local width = match(rule, '^(%d)%l')
+      local width
+      width, kind, window = match(rule, '^(%d)(%l+),?(%d*)')
       if not width then return nil end
-      limit = { width = tonumber(width) }
+      limit = { width = tonumber(width), kind = MAKE[kind] and kind, window = tonumber(window) }
     end
   end
   limit.capacity, limit.name, limit.rule = capacity, name, rule

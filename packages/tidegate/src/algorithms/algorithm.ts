@@ -1,0 +1,119 @@
+// The description of an algorithm: its options, its traits and its words. Schemas, forms and messages are made from it.
+
+import { validateFlag, validateName, validateOptions } from "../options/options.ts";
+import type { FieldName } from "../options/problem.ts";
+import type { LimitBase } from "./limit-base.ts";
+
+/** An option of an algorithm. */
+export interface AlgorithmOption<Value = unknown> {
+  /** Its type. A duration is a text such as "1m"; in code it may also be a number of milliseconds. */
+  readonly kind: "integer" | "duration" | "rate" | "text" | "flag" | "integer-or-text";
+  readonly required: boolean;
+  /** A few words, for editors and forms. */
+  readonly description: string;
+  readonly example: string | number | boolean;
+  /** The valid texts, if there are only a few. */
+  readonly choices?: readonly string[];
+  /** Bounds of an integer, inclusive. */
+  readonly least?: number;
+  readonly most?: number;
+  /**
+   * Checks the option by itself, and returns the value to compute with. `value` is undefined if it is left out.
+   * @throws TidegateError INVALID_OPTION with the path `field`.
+   */
+  read(field: FieldName, value: unknown): Value;
+}
+
+/** The options of an algorithm, by name. */
+export type AlgorithmOptions = Readonly<Record<string, AlgorithmOption>>;
+
+/** The results of `read`, by option. */
+export type OptionValues<Options extends AlgorithmOptions> = {
+  readonly [Name in keyof Options]: ReturnType<Options[Name]["read"]>;
+};
+
+/** Properties of an algorithm that decide which calls, doors and coordinations can use it. */
+export interface AlgorithmTraits {
+  /** Units are held as permits, so callers use `acquire` instead of `check`. */
+  readonly holdsPermits?: boolean;
+  /** An admitted request may have to wait for `delayMs`. */
+  readonly delays?: boolean;
+  /** Nodes can decide it in their memory, with the coordinations "hybrid" and "gossip". */
+  readonly leasable?: boolean;
+}
+
+/** An algorithm with these options. `Compiled` has the numbers that its arithmetic needs. */
+export interface Algorithm<
+  Options extends AlgorithmOptions = AlgorithmOptions,
+  Compiled extends LimitBase = LimitBase,
+> extends AlgorithmTraits {
+  readonly options: Options;
+  /**
+   * Checks the options against each other, and computes the numbers.
+   * @param written the options as the user wrote them, for messages.
+   */
+  compile(values: OptionValues<Options>, written: Readonly<Record<string, unknown>>): Compiled;
+  /** Describes a limit in words, such as "100 at once, refilled at 10/s". */
+  describe(limit: Compiled): string;
+}
+
+/** Returns `algorithm`, with the types of its options. */
+export function defineAlgorithm<Options extends AlgorithmOptions, Compiled extends LimitBase>(
+  algorithm: Algorithm<Options, Compiled>,
+): Algorithm<Options, Compiled> {
+  return algorithm;
+}
+
+/**
+ * Checks each option by itself, and returns their values.
+ * @param owner the factory or algorithm, for the message about an unknown option.
+ */
+export function readOptions<Options extends AlgorithmOptions>(
+  owner: string,
+  options: Options,
+  written: object,
+): OptionValues<Options> {
+  const names = Object.keys(options);
+  validateOptions(owner, written, names);
+  const values: Record<string, unknown> = {};
+  for (const name of names) values[name] = options[name]!.read(name, Reflect.get(written, name));
+  return values as OptionValues<Options>;
+}
+
+/** Checks the options of a limit, and computes its numbers. */
+export function compileWith<Options extends AlgorithmOptions, Compiled extends LimitBase>(
+  algorithm: Algorithm<Options, Compiled>,
+  owner: string,
+  written: object,
+): Compiled {
+  const values = readOptions(owner, algorithm.options, written);
+  return algorithm.compile(values, written as Record<string, unknown>);
+}
+
+/** Options of all limits. */
+export interface NamedOptions {
+  /** Name in decisions and headers; derived from the policy's name by default. */
+  readonly name?: string | undefined;
+}
+
+export const NAME: AlgorithmOption<string | undefined> = {
+  kind: "text",
+  required: false,
+  description: "Name in decisions and headers",
+  example: "hourly",
+  read: (field, value) => (value === undefined ? undefined : validateName(field, value)),
+};
+
+/** Options of limits that can be soft. */
+export interface SoftOptions extends NamedOptions {
+  /** Never denies. Requests beyond the limit are admitted with `decision.soft` and take the units that are left. */
+  readonly soft?: boolean | undefined;
+}
+
+export const SOFT: AlgorithmOption<boolean> = {
+  kind: "flag",
+  required: false,
+  description: "Flag, but admit",
+  example: true,
+  read: validateFlag,
+};

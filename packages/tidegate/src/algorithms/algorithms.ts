@@ -1,0 +1,52 @@
+// The list of all algorithms. The library, the service, the client and the dashboard have no other.
+
+import type { AlgorithmOptions, AlgorithmTraits } from "./algorithm.ts";
+import { BURST, type BurstOptions } from "./burst/definition.ts";
+import { CALENDAR_WINDOW, type CalendarWindowOptions } from "./calendar-window/definition.ts";
+import { CONCURRENCY, type ConcurrencyOptions } from "./concurrency/definition.ts";
+import { FIXED_WINDOW, type FixedWindowOptions } from "./fixed-window/definition.ts";
+import { LEAKY_BUCKET, type LeakyBucketOptions } from "./leaky-bucket/definition.ts";
+import { SLIDING_LOG, type SlidingLogOptions } from "./sliding-log/definition.ts";
+import { SLIDING_WINDOW, type SlidingWindowOptions } from "./sliding-window/definition.ts";
+import { TOKEN_BUCKET, type TokenBucketOptions } from "./token-bucket/definition.ts";
+
+/**
+ * A limit is plain data: `{ algorithm: "token-bucket", capacity: 100, refill: "10/s" }`. It is the same in code, in
+ * YAML and in JSON. A factory such as tokenBucket() checks the options, and returns this object.
+ */
+export type Limit =
+  | ({ readonly algorithm: "token-bucket" } & TokenBucketOptions)
+  | ({ readonly algorithm: "fixed-window" } & FixedWindowOptions)
+  | ({ readonly algorithm: "sliding-window" } & SlidingWindowOptions)
+  | ({ readonly algorithm: "sliding-log" } & SlidingLogOptions)
+  | ({ readonly algorithm: "leaky-bucket" } & LeakyBucketOptions)
+  | ({ readonly algorithm: "calendar-window" } & CalendarWindowOptions)
+  | ({ readonly algorithm: "concurrency" } & ConcurrencyOptions)
+  | ({ readonly algorithm: "burst" } & BurstOptions);
+
+/** Algorithms, by their names in configuration and on the wire. A burst is two token buckets. */
+export type AlgorithmName = Exclude<Limit["algorithm"], "burst">;
+
+export const DEFINITIONS = {
+  "token-bucket": TOKEN_BUCKET,
+  "fixed-window": FIXED_WINDOW,
+  "sliding-window": SLIDING_WINDOW,
+  "sliding-log": SLIDING_LOG,
+  "leaky-bucket": LEAKY_BUCKET,
+  "calendar-window": CALENDAR_WINDOW,
+  concurrency: CONCURRENCY,
+  burst: BURST,
+};
+
+/** The options and traits of each algorithm, by its name. */
+export const ALGORITHMS: Readonly<
+  Record<Limit["algorithm"], AlgorithmTraits & { readonly options: AlgorithmOptions }>
+> = DEFINITIONS;
+
+/** Whether one of the limits has an algorithm with this trait. */
+export function hasTrait(
+  limits: readonly { readonly algorithm: string }[],
+  trait: keyof AlgorithmTraits,
+): boolean {
+  return limits.some(({ algorithm }) => ALGORITHMS[algorithm as AlgorithmName]?.[trait] === true);
+}

@@ -1,0 +1,53 @@
+// A burst is a short form of two token buckets, so it has no arithmetic of its own.
+
+import { optionError } from "../../options/options.ts";
+import { NAME, readOptions } from "../algorithm.ts";
+import { durationOption, rateOption } from "../number-options.ts";
+import { type TokenBucketOptions, tokenBucket } from "../token-bucket/definition.ts";
+
+/** `rate` in the long run, and bursts at `upTo` for the time `for`: `{ rate: "100/s", upTo: "150/s", for: "5s" }`. */
+export interface BurstOptions {
+  /** Rate in the long run, such as "100/s". */
+  readonly rate: string;
+  /** Rate during a burst, such as "150/s". */
+  readonly upTo: string;
+  /** Length of a burst, such as "5s". A number means milliseconds. */
+  readonly for: string | number;
+  /** Prefix of the two limits' names; by default, their names are derived from the policy's. */
+  readonly name?: string | undefined;
+}
+
+export const BURST = {
+  leasable: true,
+  options: {
+    rate: rateOption("Rate in the long run"),
+    upTo: rateOption("Rate during a burst", "150/s"),
+    for: durationOption("Length of a burst", "5s"),
+    name: NAME,
+  },
+};
+
+/**
+ * Creates two token buckets for a policy: `limits: burst({ rate: "100/s", upTo: "150/s", for: "5s" })`. One is refilled
+ * at `rate` and holds one second of it plus the burst, here 100 + 5 × 50 units. The other is refilled at `upTo` and
+ * holds one second of it, here 150 units.
+ * @throws TidegateError INVALID_OPTION naming the option.
+ */
+export function burst(options: BurstOptions): ({ readonly algorithm: "token-bucket" } & TokenBucketOptions)[] {
+  const { rate, upTo, for: forUs, name } = readOptions("burst", BURST.options, options);
+  const ratePerUs = rate.units / rate.periodUs;
+  const upToPerUs = upTo.units / upTo.periodUs;
+  if (upToPerUs <= ratePerUs) {
+    throw optionError("upTo", `a rate above ${options.rate}`, options.upTo);
+  }
+  const second = 1_000_000;
+  const sustained = Math.max(1, ratePerUs * second) + (upToPerUs - ratePerUs) * forUs;
+  const capacity = Math.round(sustained);
+  const peak = Math.max(1, Math.round(upToPerUs * second));
+  const names =
+    name === undefined ? [{}, {}] : [{ name: `${name}-rate` }, { name: `${name}-peak` }];
+  return [
+    tokenBucket({ capacity, refill: options.rate, ...names[0] }),
+    tokenBucket({ capacity: peak, refill: options.upTo, ...names[1] }),
+  ];
+}

@@ -1,0 +1,113 @@
+// The options and words of the calendar window, and its factory.
+
+import { optionError, validateNumber, validateWord } from "../../options/options.ts";
+import { compileWith, defineAlgorithm, NAME, SOFT, type SoftOptions } from "../algorithm.ts";
+import { WINDOW_OPTIONS } from "../number-options.ts";
+import { sayNumber } from "../words.ts";
+import type { CalendarWindowLimit } from "./arithmetic.ts";
+import { CALENDAR_PERIODS, type CalendarPeriod, type CalendarStart, createCalendar, isTimeZone, USUAL_STARTS, WEEKDAYS } from "./calendar.ts";
+
+/** At most `limit` units per day, week, month or year. */
+export interface CalendarWindowOptions extends SoftOptions {
+  /** Units per window. */
+  readonly limit: number;
+  /** Length of a window. */
+  readonly per: CalendarPeriod;
+  /**
+   * First day of each window. For weeks: a weekday, default "monday". For months: 1 to 31, default 1; a month without
+   * that day starts on its last day. For years: month and day, default "01-01".
+   */
+  readonly startsOn?: CalendarStart | undefined;
+  /** IANA time zone such as "Europe/Berlin", or a fixed offset such as "UTC+05:30"; default "UTC". */
+  readonly timeZone?: string | undefined;
+}
+
+/** The shortest usual length of each period. */
+const DAYS = { day: 1, week: 7, month: 28, year: 365 };
+
+export const CALENDAR_WINDOW = defineAlgorithm({
+  leasable: true,
+  options: {
+    limit: WINDOW_OPTIONS.limit,
+    per: {
+      kind: "text",
+      required: true,
+      description: "Length of a window",
+      example: "month",
+      choices: CALENDAR_PERIODS,
+      read: (field, value) => validateWord(field, value, CALENDAR_PERIODS),
+    },
+    startsOn: {
+      kind: "integer-or-text",
+      required: false,
+      description: "First day of each window",
+      example: 15,
+      // The valid values depend on `per`.
+      read: (_field, value) => value,
+    },
+    timeZone: {
+      kind: "text",
+      required: false,
+      description: "IANA time zone or fixed offset",
+      example: "Europe/Berlin",
+      read(field, value = "UTC") {
+        if (isTimeZone(value)) return value;
+        const expected = 'a time zone such as "Europe/Berlin", "UTC" or "UTC+05:30"';
+        throw optionError(field, expected, value);
+      },
+    },
+    name: NAME,
+    soft: SOFT,
+  },
+  compile({ limit, per: period, startsOn: start, timeZone, name, soft }): CalendarWindowLimit {
+    const startsOn = readStart(period, start);
+    const suffix = startsOn === undefined ? "" : `/${startsOn}`;
+    return {
+      algorithm: "calendar-window",
+      limit,
+      period,
+      startsOn,
+      timeZone,
+      calendar: createCalendar(period, timeZone, startsOn),
+      soft,
+      name,
+      windowUs: DAYS[period] * 86_400_000_000,
+      rule: `cw,${period},${timeZone.replace(":", "")}${suffix}`,
+      width: 3,
+    };
+  },
+  describe({ limit, period, startsOn, timeZone }) {
+    const day = typeof startsOn === "number" ? `day ${startsOn}` : startsOn;
+    return `${sayNumber(limit)} per ${period}${day ? ` from ${day}` : ""} in ${timeZone}`;
+  },
+});
+
+/**
+ * Creates a calendar window: at most `limit` units per day, week, month or year, in the local time of a time zone.
+ * Bursts on both sides of a boundary can admit 2 × limit within one window's length.
+ * @throws TidegateError INVALID_OPTION naming the option.
+ */
+export function calendarWindow(options: CalendarWindowOptions): { readonly algorithm: "calendar-window" } & CalendarWindowOptions {
+  compileWith(CALENDAR_WINDOW, "calendarWindow", options);
+  return { algorithm: "calendar-window", ...options };
+}
+
+/** Checks the first day of calendar windows. Returns undefined for the usual one. */
+function readStart(period: CalendarPeriod, value: unknown): CalendarStart | undefined {
+  if (value === undefined || value === USUAL_STARTS[period]) return undefined;
+  switch (period) {
+    case "day":
+      throw optionError("startsOn", "left out for days, which start at midnight", value);
+    case "week":
+      return validateWord("startsOn", value, WEEKDAYS);
+    case "month":
+      return validateNumber("startsOn", value, { least: 1, most: 31, whole: true });
+    case "year":
+      if (typeof value === "string" && DAY_OF_YEAR.test(value)) return value;
+      throw optionError("startsOn", 'month and day of each year, such as "04-01"', value);
+  }
+}
+
+/** Month and day. February has 28 days, because each year must have the day. */
+const DAY_OF_YEAR =
+  /^(?:(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])|(?:0[13-9]|1[0-2])-(?:29|30)|(?:0[13578]|1[02])-31)$/;

@@ -1,0 +1,41 @@
+// The options and words of the concurrency limit, and its factory.
+
+import { compileWith, defineAlgorithm, NAME, type NamedOptions } from "../algorithm.ts";
+import { durationOption, MAX_ENTRIES, unitsOption } from "../number-options.ts";
+import { sayLength, sayNumber } from "../words.ts";
+import type { ConcurrencyLimit } from "./arithmetic.ts";
+
+/** At most `limit` units held at once. A permit expires after `ttl`, e.g. "30s", unless it is extended. */
+export interface ConcurrencyOptions extends NamedOptions {
+  /** Units that may be held at once, up to 1,000,000. */
+  readonly limit: number;
+  /** Time until a permit expires unless it is extended, such as "30s". A number means milliseconds. */
+  readonly ttl: string | number;
+}
+
+export const CONCURRENCY = defineAlgorithm({
+  holdsPermits: true,
+  options: {
+    limit: unitsOption("Units that may be held at once", 10, {
+      most: MAX_ENTRIES,
+      reason: "each permit needs memory",
+    }),
+    ttl: durationOption("Time until a permit expires", "30s"),
+    name: NAME,
+  },
+  compile({ limit, ttl: windowUs, name }): ConcurrencyLimit {
+    return { algorithm: "concurrency", limit, windowUs, soft: false, name, rule: "cc", width: 4 };
+  },
+  describe: ({ limit, windowUs }) =>
+    `${sayNumber(limit)} at once, each held ${sayLength(windowUs)} at most`,
+});
+
+/**
+ * Creates a concurrency limit: at most `limit` units held at once, by permits that callers acquire and release. A
+ * permit that is neither released nor extended expires after its `ttl`.
+ * @throws TidegateError INVALID_OPTION naming the option.
+ */
+export function concurrency(options: ConcurrencyOptions): { readonly algorithm: "concurrency" } & ConcurrencyOptions {
+  compileWith(CONCURRENCY, "concurrency", options);
+  return { algorithm: "concurrency", ...options };
+}

@@ -1,0 +1,42 @@
+// The options and words of the fixed window, and its factory.
+
+import { compileWith, defineAlgorithm } from "../algorithm.ts";
+import { WINDOW_OPTIONS, type WindowOptions } from "../number-options.ts";
+import { sayLength, sayNumber } from "../words.ts";
+import type { FixedWindowLimit } from "./arithmetic.ts";
+
+/** At most `limit` units in each `window`, counted from 1970 in UTC: "1w" starts on Thursdays. */
+export type FixedWindowOptions = WindowOptions;
+
+/**
+ * Marks a window that starts with a key's first request. Only the drop-in stores can set it, because leases and gossip
+ * need the same windows on all nodes.
+ */
+const FROM_FIRST_REQUEST = Symbol("from first request");
+
+export const FIXED_WINDOW = defineAlgorithm({
+  leasable: true,
+  options: WINDOW_OPTIONS,
+  compile({ limit, window: windowUs, name, soft }, written): FixedWindowLimit {
+    const [gridUs, suffix] = FROM_FIRST_REQUEST in written ? [1, ",1"] : [windowUs, ""];
+    const rule = `fw,${windowUs}${suffix}`;
+    return { algorithm: "fixed-window", limit, windowUs, soft, name, rule, width: 2, gridUs };
+  },
+  describe: ({ limit, windowUs }) => `${sayNumber(limit)} per ${sayLength(windowUs)}`,
+});
+
+/**
+ * Creates a fixed window: at most `limit` units per window. Windows are aligned to the epoch, so "1w" starts on
+ * Thursdays; calendarWindow() has weeks and months. Bursts on both sides of a boundary can admit 2 × limit within one
+ * window's length.
+ * @throws TidegateError INVALID_OPTION naming the option.
+ */
+export function fixedWindow(options: FixedWindowOptions): { readonly algorithm: "fixed-window" } & FixedWindowOptions {
+  compileWith(FIXED_WINDOW, "fixedWindow", options);
+  return { algorithm: "fixed-window", ...options };
+}
+
+/** Like fixedWindow(), but a key's first request starts its window. Only for the drop-in stores. */
+export function windowFromFirstRequest(options: FixedWindowOptions): ReturnType<typeof fixedWindow> {
+  return Object.assign(fixedWindow(options), { [FROM_FIRST_REQUEST]: true });
+}

@@ -1,0 +1,55 @@
+// The options and words of the leaky bucket, and its factory.
+
+import { MAX_UNITS, validateNumber } from "../../options/options.ts";
+import { compileWith, defineAlgorithm, NAME, type NamedOptions } from "../algorithm.ts";
+import { rateOption } from "../number-options.ts";
+import { bucketOf } from "../token-bucket/arithmetic.ts";
+import { validateBucket } from "../token-bucket/definition.ts";
+import { sayNumber, sayRate } from "../words.ts";
+import type { LeakyBucketLimit } from "./arithmetic.ts";
+
+/** Lets units pass at `rate`, e.g. "10/s", while up to `queue` units wait. */
+export interface LeakyBucketOptions extends NamedOptions {
+  /** Steady rate at which units pass, such as "10/s". */
+  readonly rate: string;
+  /** Units that may wait for their turn. Further requests are denied. */
+  readonly queue: number;
+}
+
+const QUEUE = { least: 0, most: MAX_UNITS - 1 };
+
+// Not leasable: a single node cannot compute the delay of a request.
+export const LEAKY_BUCKET = defineAlgorithm({
+  delays: true,
+  options: {
+    rate: rateOption("Steady rate at which units pass"),
+    queue: {
+      kind: "integer",
+      required: true,
+      description: "Units that may wait for their turn",
+      example: 50,
+      ...QUEUE,
+      read: (field, value) => validateNumber(field, value, { ...QUEUE, whole: true }),
+    },
+    name: NAME,
+  },
+  compile({ rate, queue, name }, written): LeakyBucketLimit {
+    const bucket = bucketOf({ capacity: queue + 1, ...rate, name });
+    validateBucket(bucket, "rate", written.rate, `a queue of ${queue}`);
+    return { algorithm: "leaky-bucket", ...bucket, rule: bucket.rule.replace("tb", "lb") };
+  },
+  describe(limit) {
+    const queue = limit.limit === 1 ? "none" : `up to ${sayNumber(limit.limit - 1)}`;
+    return `${sayRate(limit)}, ${queue} waiting`;
+  },
+});
+
+/**
+ * Creates a leaky bucket that works as a queue: units pass evenly spaced at `rate`. An early request is admitted with
+ * the time to wait in `decision.delayMs`; if `queue` units are waiting already, it is denied.
+ * @throws TidegateError INVALID_OPTION naming the option.
+ */
+export function leakyBucket(options: LeakyBucketOptions): { readonly algorithm: "leaky-bucket" } & LeakyBucketOptions {
+  compileWith(LEAKY_BUCKET, "leakyBucket", options);
+  return { algorithm: "leaky-bucket", ...options };
+}

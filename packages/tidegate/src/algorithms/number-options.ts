@@ -1,0 +1,58 @@
+// The kinds of options that several algorithms have: units, durations and rates.
+
+import { parseDuration } from "../options/duration.ts";
+import { BLOCKED_OR_UNLIMITED, MAX_UNITS, optionError, positiveInteger } from "../options/options.ts";
+import { parseRate, type Rate } from "../options/rate.ts";
+import { type AlgorithmOption, NAME, SOFT, type SoftOptions } from "./algorithm.ts";
+
+/** The most units of an algorithm that stores an entry for each, of 16 bytes or more. */
+export const MAX_ENTRIES = 1_000_000;
+
+/** Values that other rate limiters accept for "no limit". */
+const NO_LIMIT: readonly unknown[] = [0, -1, Number.POSITIVE_INFINITY, "unlimited"];
+
+/** A required number of units. `reason` explains the maximum in the error message. */
+export function unitsOption(
+  description: string,
+  example: number,
+  { most, reason } = { most: MAX_UNITS, reason: "larger counts would not be exact" },
+): AlgorithmOption<number> {
+  return {
+    kind: "integer",
+    required: true,
+    description,
+    example,
+    least: 1,
+    most,
+    read(field, value) {
+      if (!NO_LIMIT.includes(value)) return positiveInteger(field, value, most, reason);
+      throw optionError(field, "a positive integer", value, BLOCKED_OR_UNLIMITED);
+    },
+  };
+}
+
+/** A required duration. Its value is in microseconds. */
+export function durationOption(description: string, example: string): AlgorithmOption<number> {
+  const read: AlgorithmOption<number>["read"] = (field, value) => 1_000 * parseDuration(field, value);
+  return { kind: "duration", required: true, description, example, read };
+}
+
+/** A required rate. */
+export function rateOption(description: string, example = "10/s"): AlgorithmOption<Rate> {
+  return { kind: "rate", required: true, description, example, read: parseRate };
+}
+
+/** At most `limit` units per `window`, e.g. "1m" or a number of milliseconds. */
+export interface WindowOptions extends SoftOptions {
+  /** Units per window. */
+  readonly limit: number;
+  /** A duration such as "60s" or "15m". A number means milliseconds. */
+  readonly window: string | number;
+}
+
+export const WINDOW_OPTIONS = {
+  limit: unitsOption("Units per window", 1_000),
+  window: durationOption("Length of a window", "1m"),
+  name: NAME,
+  soft: SOFT,
+};

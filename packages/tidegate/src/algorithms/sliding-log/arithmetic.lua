@@ -1,0 +1,135 @@
+-- The sliding log in Redis: a list of entries, oldest first, each of two little-endian doubles (instant, units). Twin
+-- of arithmetic.ts.
+
+local function readEntry(text) return unpackNumbers('<dd', text) end
+local function writeEntry(instant, units) return pack('<dd', instant, units) end
+
+-- Calls work(instant, units) for each entry, from the oldest on, until it returns true.
+local function eachOldest(key, work)
+  local from = 0
+  while true do
+    local list = call('LRANGE', key, from, from + CHUNK - 1)
+    for i = 1, #list do
+      local instant, units = readEntry(list[i])
+      if work(instant, units) then return end
+    end
+    if #list < CHUNK then return end
+    from = from + CHUNK
+  end
+end
+
+local function clearLog(limit, s, at, instant, units)
+  drop(limit.entries)
+  if units > 0 then
+    call('RPUSH', limit.entries, writeEntry(instant, units))
+    limit.renewed = true
+  else
+    instant = 0
+  end
+  s[at], s[at + 1], s[at + 2] = units, instant, instant
+end
+
+local function pushEntry(limit, s, at, units)
+  local instant, key = max(now, s[at + 1]), limit.entries
+  local newest = s[at] > 0 and s[at + 1] == instant and call('LINDEX', key, -1)
+  if newest then
+    local _, there = readEntry(newest)
+    call('LSET', key, -1, writeEntry(instant, there + units))
+  else
+    call('RPUSH', key, writeEntry(instant, units))
+    limit.renewed = true
+    if s[at] == 0 then s[at + 2] = instant end
+  end
+  s[at], s[at + 1] = s[at] + units, instant
+end
+
+function MAKE.sl()
+  return {
+    width = 3,
+    mark = 1,
+    advance = function(limit, s, at)
+      if s[at] == 0 then return end
+      local key, window = limit.entries, limit.window
+      if s[at + 1] - now > window then clearLog(limit, s, at, now, s[at]) end
+      if now - s[at + 2] < window then return end
+      if now - s[at + 1] >= window then
+        clearLog(limit, s, at, 0, 0)
+        return
+      end
+      local dropped, used, oldest = 0, s[at], 0
+      eachOldest(key, function(instant, units)
+        if now - instant < window then
+          oldest = instant
+          return true
+        end
+        dropped, used = dropped + 1, used - units
+      end)
+      if oldest == 0 then
+        -- The list is gone: Redis may have evicted it.
+        clearLog(limit, s, at, 0, 0)
+        return
+      end
+      call('LTRIM', key, dropped, -1)
+      s[at], s[at + 2] = used, oldest
+    end,
+    wait = function(limit, s, at, cost)
+      if cost > limit.capacity then return NEVER end
+      local missing = s[at] + cost - limit.capacity
+      if cost == 0 or missing <= 0 then return 0 end
+      local free = s[at + 2]
+      if missing > 1 then
+        eachOldest(limit.entries, function(instant, units)
+          free, missing = instant, missing - units
+          return missing <= 0
+        end)
+      end
+      return free + limit.window - now
+    end,
+    take = pushEntry,
+    charge = function(limit, s, at, units)
+      local charged = min(units, 2 * limit.capacity - s[at])
+      if charged <= 0 then return end
+      local key = limit.entries
+      if call('LLEN', key) > limit.capacity then
+        local instant, there = readEntry(call('LINDEX', key, -1))
+        local later = max(now, instant)
+        call('LSET', key, -1, writeEntry(later, there))
+        s[at + 1] = later
+      end
+      pushEntry(limit, s, at, charged)
+    end,
+    give = function(limit, s, at, units, takenAt)
+      local key, left, index = limit.entries, units, -1
+      while left > 0 and s[at] > 0 do
+        local text = call('LINDEX', key, index)
+        if not text then break end
+        local instant, there = readEntry(text)
+        if takenAt == NEVER or instant == takenAt then
+          local given = min(left, there)
+          left, s[at] = left - given, s[at] - given
+          if given < there then
+            call('LSET', key, index, writeEntry(instant, there - given))
+          elseif index == -1 then
+            call('RPOP', key)
+          else
+            call('LSET', key, index, 'given')
+            call('LREM', key, -1, 'given')
+          end
+          if takenAt ~= NEVER then break end
+        elseif instant < takenAt then
+          break
+        else
+          index = index - 1
+        end
+      end
+      local oldest, newest = call('LINDEX', key, 0), call('LINDEX', key, -1)
+      s[at + 1] = newest and readEntry(newest) or 0
+      s[at + 2] = oldest and readEntry(oldest) or 0
+    end,
+    consumed = function(_, s, at) return s[at] end,
+    reset = function(limit, s, at)
+      if s[at] > 0 then return s[at + 1] + limit.window - now end
+      return 0
+    end,
+  }
+end

@@ -1,0 +1,34 @@
+// The options and words of the sliding window log, and its factory.
+
+import { compileWith, defineAlgorithm } from "../algorithm.ts";
+import { MAX_ENTRIES, unitsOption, WINDOW_OPTIONS, type WindowOptions } from "../number-options.ts";
+import { sayLength, sayNumber } from "../words.ts";
+import type { SlidingLogLimit } from "./arithmetic.ts";
+
+/** At most `limit` units in any `window`, exactly. */
+export type SlidingLogOptions = WindowOptions;
+
+export const SLIDING_LOG = defineAlgorithm({
+  options: {
+    ...WINDOW_OPTIONS,
+    limit: unitsOption("Units in any window", 1_000, {
+      most: MAX_ENTRIES,
+      reason: "each unit can need its own memory; a sliding-window allows more",
+    }),
+  },
+  compile({ limit, window: windowUs, name, soft }): SlidingLogLimit {
+    const rule = `sl,${windowUs}`;
+    return { algorithm: "sliding-log", limit, windowUs, soft, name, rule, width: 3 };
+  },
+  describe: ({ limit, windowUs }) => `${sayNumber(limit)} in any ${sayLength(windowUs)}`,
+});
+
+/**
+ * Creates a sliding window log: at most `limit` units in any span of one window's length, exactly. It stores one entry
+ * for each instant at which units were taken, so a key needs memory for up to `limit` entries.
+ * @throws TidegateError INVALID_OPTION naming the option.
+ */
+export function slidingLog(options: SlidingLogOptions): { readonly algorithm: "sliding-log" } & SlidingLogOptions {
+  compileWith(SLIDING_LOG, "slidingLog", options);
+  return { algorithm: "sliding-log", ...options };
+}

@@ -1,0 +1,30 @@
+// The options and words of the sliding window counter, and its factory.
+
+import { compileWith, defineAlgorithm } from "../algorithm.ts";
+import { WINDOW_OPTIONS, type WindowOptions } from "../number-options.ts";
+import { sayLength, sayNumber } from "../words.ts";
+import type { SlidingWindowLimit } from "./arithmetic.ts";
+
+/** At most `limit` units in the last `window`, estimated from two counters. */
+export type SlidingWindowOptions = WindowOptions;
+
+export const SLIDING_WINDOW = defineAlgorithm({
+  leasable: true,
+  options: WINDOW_OPTIONS,
+  compile({ limit, window: windowUs, name, soft }): SlidingWindowLimit {
+    const rule = `sw,${windowUs}`;
+    return { algorithm: "sliding-window", limit, windowUs, soft, name, rule, width: 3 };
+  },
+  describe: ({ limit, windowUs }) => `about ${sayNumber(limit)} in any ${sayLength(windowUs)}`,
+});
+
+/**
+ * Creates a sliding window counter: at most `limit` units in the last window. The previous clock-aligned window counts
+ * in proportion to its overlap, which is exact for evenly spread traffic. Any span of one window's length admits less
+ * than 2 × limit.
+ * @throws TidegateError INVALID_OPTION naming the option.
+ */
+export function slidingWindow(options: SlidingWindowOptions): { readonly algorithm: "sliding-window" } & SlidingWindowOptions {
+  compileWith(SLIDING_WINDOW, "slidingWindow", options);
+  return { algorithm: "sliding-window", ...options };
+}

@@ -1,0 +1,53 @@
+// The options and words of the token bucket, and its factory.
+
+import { optionError } from "../../options/options.ts";
+import { invalid, show } from "../../options/problem.ts";
+import { compileWith, defineAlgorithm, NAME, SOFT, type SoftOptions } from "../algorithm.ts";
+import { rateOption, unitsOption } from "../number-options.ts";
+import { sayNumber, sayRate } from "../words.ts";
+import { type BucketLimit, bucketOf, MAX_FILL_US, type TokenBucketLimit } from "./arithmetic.ts";
+
+/** A bucket of `capacity` units, refilled at the rate `refill`, e.g. "10/s". */
+export interface TokenBucketOptions extends SoftOptions {
+  /** The largest burst, in units. A new key starts with all of them. */
+  readonly capacity: number;
+  /** Rate at which units come back, such as "10/s" or "100/15m". */
+  readonly refill: string;
+}
+
+export const TOKEN_BUCKET = defineAlgorithm({
+  leasable: true,
+  options: {
+    capacity: unitsOption("The largest burst, in units", 100),
+    refill: rateOption("Rate at which units come back"),
+    name: NAME,
+    soft: SOFT,
+  },
+  compile({ capacity, refill, name, soft }, written): TokenBucketLimit {
+    const bucket = bucketOf({ capacity, ...refill, name, soft });
+    validateBucket(bucket, "refill", written.refill, `a capacity of ${capacity}`);
+    return { algorithm: "token-bucket", ...bucket };
+  },
+  describe: (limit) => `${sayNumber(limit.limit)} at once, refilled at ${sayRate(limit)}`,
+});
+
+/**
+ * Creates a token bucket: bursts of up to `capacity` units, and the rate `refill` in the long run. In any span of
+ * length t it admits at most capacity + rate × t.
+ * @throws TidegateError INVALID_OPTION naming the option.
+ */
+export function tokenBucket(options: TokenBucketOptions): { readonly algorithm: "token-bucket" } & TokenBucketOptions {
+  compileWith(TOKEN_BUCKET, "tokenBucket", options);
+  return { algorithm: "token-bucket", ...options };
+}
+
+/** Rejects rates that the bucket cannot compute exactly, and buckets that take more than 100 years to fill. */
+export function validateBucket(limit: BucketLimit, field: string, rate: unknown, size: string): void {
+  if (limit.windowUs > MAX_FILL_US) {
+    throw invalid({ path: [field], wrong: `must fill ${size} within 36500d`, got: show(rate) });
+  }
+  if (limit.limit * limit.units > 2 ** 52) {
+    const expected = `a rate that stays exact with ${size}`;
+    throw optionError(field, expected, rate, "write one with fewer digits, or use a window");
+  }
+}
