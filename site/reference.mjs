@@ -22,7 +22,7 @@ const EXPLAINED = /Options$|^(Decision|Limiter|RedisTls|Scenario|Telemetry)$/;
 
 /** Public types name these, but users neither write them nor read their fields. */
 const OPAQUE = [
-  "src/algorithms/dispatch.ts:Limit",
+  "CompiledLimit",
   "BlockLimit",
   "Overrides",
   "PolicySettings",

@@ -18,7 +18,7 @@ const limiter = createLimiter({
     // If that Redis does not respond in time, other requests pass, but logins get a 503.
     login: { limits: [fixedWindow({ limit: 3, window: "1m" })], onStoreFailure: "deny" },
     mail: { limits: [leakyBucket({ rate: "1/s", queue: 2 })] },
-    exports: { limits: [concurrency({ limit: 2, lease: "10s" })] },
+    exports: { limits: [concurrency({ limit: 2, ttl: "10s" })] },
   },
 });
 

@@ -42,7 +42,7 @@ policies:
     limits:
       # Three jobs at once. Each job acquires a permit and releases it at the end. If a job crashes, its permit expires
       # after at most 30 seconds.
-      - { algorithm: concurrency, limit: 3, lease: 30s }
+      - { algorithm: concurrency, limit: 3, ttl: 30s }
 
   # More options of a policy. If Redis does not answer within the deadline, onStoreFailure decides: allow, deny, or
   # local, which applies this node's share of the limits in its own memory.

@@ -1,22 +1,26 @@
 // Random histories of store operations, for tests that compare two stores: mixed policies of all algorithms, changed
 // limits, clock steps, batches, reservations, permits, ids, leases, blocks after denials, and restarted limiters.
 
-import { windowFromFirstRequest } from "../../packages/tidegate/src/algorithms/fixed-window/definition.ts";
 import fc from "fast-check";
 import {
+  type AlgorithmName,
   type CalendarWindowOptions,
   calendarWindow,
   concurrency,
   fixedWindow,
   type Limit,
   leakyBucket,
-  type PolicyOptions,
   slidingLog,
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { windowFromFirstRequest } from "../../packages/tidegate/src/algorithms/fixed-window/definition.ts";
 import { MAX_UNITS } from "../../packages/tidegate/src/options/options.ts";
-import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/policy.ts";
+import {
+  createPolicy,
+  type Policy,
+  type PolicyOptions,
+} from "../../packages/tidegate/src/policy/policy.ts";
 
 /** One step of a history. */
 export interface Step {
@@ -148,10 +152,10 @@ function limitArbitraries(name: fc.Arbitrary<{ readonly name?: string }>, isLate
       calendarRuleArbitrary,
       calendarStartArbitrary,
     ).map((rule) => calendarWindow(rule)),
-    concurrency: named(fc.record({ limit: capacityArbitrary, lease: windowArbitrary })).map(
-      (rule) => concurrency(rule),
+    concurrency: named(fc.record({ limit: capacityArbitrary, ttl: windowArbitrary })).map((rule) =>
+      concurrency(rule),
     ),
-  } as const satisfies Record<Limit["algorithm"], fc.Arbitrary<Limit>>;
+  } as const satisfies Record<AlgorithmName, fc.Arbitrary<Limit>>;
 }
 
 const UNNAMED = limitArbitraries(fc.constant({}), false);
@@ -164,7 +168,7 @@ const NAMED = limitArbitraries(
   true,
 );
 
-export const ALGORITHMS = Object.keys(UNNAMED) as Limit["algorithm"][];
+export const ALGORITHMS = Object.keys(UNNAMED) as AlgorithmName[];
 
 const NOT_HELD = ALGORITHMS.filter((algorithm) => algorithm !== "concurrency");
 
@@ -196,7 +200,7 @@ function policyArbitrary(
       blocks,
     )
     .map(([list, shadow, block]) => {
-      return createPolicy(name, { limits: list, shadow, ...block, idTtl: "5s" });
+      return policyOf(name, { limits: list, shadow, ...block, idTtl: "5s" });
     });
 }
 
@@ -262,7 +266,7 @@ function stepsArbitrary(acts: readonly Act[], cost: fc.Arbitrary<number>): fc.Ar
  * @param restarts whether limiters also restart, repeat earlier groups, and borrow, and policies have blocks and names.
  */
 export function historyArbitrary(
-  algorithm: Limit["algorithm"],
+  algorithm: AlgorithmName,
   restarts: boolean,
 ): fc.Arbitrary<History> {
   const arbitraries = restarts ? NAMED : UNNAMED;
@@ -318,7 +322,20 @@ export const BUSY_LEASES: fc.Arbitrary<History> = fc
     ),
   )
   .map(([limit, steps]) => ({
-    policies: [createPolicy("api", { limits: [limit] })],
-    other: createPolicy("web", { limits: [limit] }),
+    policies: [policyOf("api", { limits: [limit] })],
+    other: policyOf("web", { limits: [limit] }),
     steps: steps.map((step) => ({ ...step, key: "a", policy: 0, others: [] })),
   }));
+
+const writtenOptions = new WeakMap<Policy, PolicyOptions>();
+
+function policyOf(name: string, options: PolicyOptions): Policy {
+  const policy = createPolicy(name, options);
+  writtenOptions.set(policy, options);
+  return policy;
+}
+
+/** Returns the options from which a policy of a history was made. */
+export function optionsOf(policy: Policy): PolicyOptions {
+  return writtenOptions.get(policy)!;
+}

@@ -7,6 +7,7 @@ import type { LeaseBack, Outcome, Part, Store } from "../../packages/tidegate/sr
 import { bareStore } from "../../packages/tidegate/test/support/bare-store.ts";
 import type { ManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
 import type { History, Step } from "./histories.ts";
+import { optionsOf } from "./histories.ts";
 
 /** A group of checks under one id. */
 interface Whole {
@@ -160,13 +161,6 @@ function openNode(history: History, clock: ManualClock, store: Store): Node {
     limiters: history.policies.map((policy) => open(policy, store)),
     inSlots: history.policies.map((policy) => open(policy, slots)),
   };
-}
-
-function optionsOf({ limits: all, shadow, idTtlUs }: Policy) {
-  const limits = all.filter((limit) => limit.algorithm !== "block");
-  const block = all.find(({ algorithm }) => algorithm === "block");
-  const blockFor = block === undefined ? {} : { blockFor: block.windowUs / 1_000 };
-  return { limits, shadow, ...blockFor, idTtl: idTtlUs / 1_000 };
 }
 
 /** Wraps a store so that no two keys can be taken in one step, as in a Cluster. */

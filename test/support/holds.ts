@@ -1,5 +1,5 @@
 // Checks from outside that permits never exceed their limit. A permit counts from its grant until it is released or its
-// lease may have ended.
+// ttl may have ended.
 
 import assert from "node:assert/strict";
 
@@ -19,12 +19,12 @@ export interface Hold {
 /** The permits of one key. At most `limit` units may be held at once. */
 export class Holds {
   readonly #limit: number;
-  readonly #leaseMs: number;
+  readonly #ttlMs: number;
   readonly #holds = new Set<{ readonly cost: number; until: number }>();
 
-  constructor(limit: number, leaseMs: number) {
+  constructor(limit: number, ttlMs: number) {
     this.#limit = limit;
-    this.#leaseMs = leaseMs;
+    this.#ttlMs = ttlMs;
   }
 
   /** Records a permit that was requested at `askedMs`. Throws if the limit is exceeded. */
@@ -34,7 +34,7 @@ export class Holds {
     this.#check();
     const kept = (held: boolean) => {
       const early = Math.ceil(hold.until - performance.now());
-      assert.ok(held || early <= 0, `a permit was lost ${early} ms before its lease ended`);
+      assert.ok(held || early <= 0, `a permit was lost ${early} ms before its ttl ended`);
     };
     return {
       extended: (held, askedAgainMs) => {
@@ -48,7 +48,7 @@ export class Holds {
   }
 
   #endOf(askedMs: number): number {
-    return askedMs + this.#leaseMs - CLOCK_MS;
+    return askedMs + this.#ttlMs - CLOCK_MS;
   }
 
   #check(): void {

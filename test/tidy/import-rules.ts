@@ -24,6 +24,7 @@ const BELOW_MIDDLEWARE = [
   "decision.ts",
   "errors.ts",
   "options/",
+  "algorithms/",
   "policy/",
   "runtime/",
 ];
@@ -39,7 +40,7 @@ export const LAYERS: readonly Layer[] = [
   { files: ["options/"], may: ["errors.ts"], packages: [] },
   { files: ["algorithms/"], may: ["errors.ts", "options/"], packages: [] },
   { files: ["decision.ts"], may: ["options/", "algorithms/", "policy/policy.ts"], packages: [] },
-  { files: ["limiter.ts"], may: ["decision.ts", "policy/policy.ts"], packages: [] },
+  { files: ["limiter.ts"], may: ["algorithms/", "decision.ts", "policy/policy.ts"], packages: [] },
   {
     files: ["policy/"],
     may: ["options/", "algorithms/", "errors.ts", "runtime/sha256.ts"],

@@ -77,7 +77,7 @@ export const ALGORITHMS: readonly Subject[] = [
 export const HELD: readonly Held[] = [
   {
     name: "permit",
-    policies: { api: { limits: [concurrency({ limit: 1_000, lease: "1h" })] } },
+    policies: { api: { limits: [concurrency({ limit: 1_000, ttl: "1h" })] } },
     hold: (limiter, key) => limiter.acquire({ policy: "api", key }),
     hasEntries: true,
   },
@@ -115,7 +115,7 @@ export const CALLS: readonly Subject[] = [
   },
   {
     name: PERMIT,
-    policies: { api: { limits: [concurrency({ limit: 100, lease: "30s" })] } },
+    policies: { api: { limits: [concurrency({ limit: 100, ttl: "30s" })] } },
     async ask(limiter, key) {
       return { allowed: await limiter.release(await limiter.acquire({ policy: "api", key })) };
     },

@@ -86,8 +86,8 @@ const SUBJECTS: readonly Subject[] = [
   {
     name: "concurrency",
     title: "Concurrency",
-    written: `concurrency({ limit: ${LIMIT}, lease: "${window}" })`,
-    limit: concurrency({ limit: LIMIT, lease: WINDOW_MS }),
+    written: `concurrency({ limit: ${LIMIT}, ttl: "${window}" })`,
+    limit: concurrency({ limit: LIMIT, ttl: WINDOW_MS }),
     windows: [],
   },
 ];
@@ -123,7 +123,7 @@ function picture({ title, written, limit, windows, name }: Subject, run: Run): s
     windows,
     holds,
     span: holds
-      ? { fromMs: firstCrashMs(run), toMs: firstCrashMs(run) + WINDOW_MS, label: "a lease" }
+      ? { fromMs: firstCrashMs(run), toMs: firstCrashMs(run) + WINDOW_MS, label: "a ttl" }
       : {
           fromMs: busiest.fromMs,
           toMs: busiest.fromMs + WINDOW_MS,

@@ -7,7 +7,7 @@ export const SHOWN_MS = 12_000;
 /** The limit of all pictures, in units. */
 export const LIMIT = 10;
 
-/** The period of the limit: the length of a window, the refill time of a bucket, or a lease. */
+/** The period of the limit: the length of a window, the refill time of a bucket, or a ttl. */
 export const WINDOW_MS = 4_000;
 
 /** The rate of the buckets. */

@@ -2,6 +2,7 @@
 
 import type { CheckRequest, Decision, Held, Limiter, Permit, Timer } from "tidegate";
 import { abortable, createSystemId, withPermit } from "tidegate/internal";
+import { hasTrait } from "tidegate/validation";
 import type { Call, Denials, Remote } from "./remote.ts";
 import { checkBody, heldBody } from "./request-bodies.ts";
 
@@ -41,7 +42,7 @@ export function createPermits(remote: Remote, timer: Timer): Permits {
         const body = checkBody(request);
         const fallback = async ([denial]: Denials) => {
           const empty = holdNothing(denial ?? remote.decideUnknown(body), body);
-          return empty ? { ...empty, leaseMs: 0 } : remote.mirror.limiter.acquire(body);
+          return empty ? { ...empty, ttlMs: 0 } : remote.mirror.limiter.acquire(body);
         };
         // The caller never receives the new id of a late or aborted permit, so only this call can release it.
         const drop = (permit: Permit) => {
@@ -61,12 +62,12 @@ export function createPermits(remote: Remote, timer: Timer): Permits {
       const acquire = async () => {
         const permit = await permits.acquire(request, options);
         const { limits } = remote.describe(permit.policy, permit.key);
-        const leases = limits.filter(({ algorithm }) => algorithm === "concurrency");
-        // A new permit has a full lease; one that was held under this id has only the rest.
-        const isNew = request.id === undefined || leases.length === 0;
+        const held = limits.filter((limit) => hasTrait([limit], "holdsPermits"));
+        // A new permit has a full ttl; one that was held under this id has only the rest.
+        const isNew = request.id === undefined || held.length === 0;
         return {
           permit,
-          leaseMs: isNew ? permit.leaseMs : Math.min(...leases.map(({ windowMs }) => windowMs)),
+          ttlMs: isNew ? permit.ttlMs : Math.min(...held.map(({ windowMs }) => windowMs)),
         };
       };
       return withPermit(permits, acquire, timer, work, options?.signal);

@@ -3,37 +3,19 @@
 
 import {
   type CheckRequest,
-  calendarWindow,
-  concurrency,
   createLimiter,
   type Decision,
-  fixedWindow,
-  type Limit,
   type Limiter,
-  leakyBucket,
   type PolicyDescription,
   type PolicyOptions,
   type Store,
-  slidingLog,
-  slidingWindow,
   type Telemetry,
   TidegateError,
-  tokenBucket,
 } from "tidegate";
-import { countedKey, messageOf, validateWord } from "tidegate/validation";
+import { countedKey, messageOf } from "tidegate/validation";
 import type { Settings } from "./client-options.ts";
 import { createFallbackStore, createSheddingStore } from "./fallback-store.ts";
-import type { Answer, Catalog, PolicyDefinition } from "./protocol.ts";
-
-const FACTORIES: Readonly<Record<string, (options: never) => Limit>> = {
-  "token-bucket": tokenBucket,
-  "fixed-window": fixedWindow,
-  "sliding-window": slidingWindow,
-  "sliding-log": slidingLog,
-  "leaky-bucket": leakyBucket,
-  "calendar-window": calendarWindow,
-  concurrency,
-};
+import type { Answer, Catalog } from "./protocol.ts";
 
 /** Keys whose override is remembered. A forgotten one returns with the next answer for its key. */
 const MAX_OVERRIDES = 10_000;
@@ -81,10 +63,7 @@ export class Mirror {
     if (catalog.version === this.version) return;
     this.version = catalog.version;
     try {
-      this.#open(
-        Object.entries(catalog.policies).map(([name, one]) => [name, toOptions(one)]),
-        catalog,
-      );
+      this.#open(Object.entries(catalog.policies), catalog);
     } catch (error) {
       const message = `The client cannot read the policies of the service; update it: ${messageOf(error)}`;
       this.#telemetry.warned?.({ code: "TIDEGATE_CLIENT_OUTDATED", message });
@@ -134,13 +113,4 @@ export class Mirror {
 
 function nameOf({ policy, key }: CheckRequest): string {
   return countedKey(JSON.stringify([policy, key]));
-}
-
-function toOptions(definition: PolicyDefinition): PolicyOptions {
-  const limits = definition.limits.map(({ algorithm, ...options }) => {
-    return FACTORIES[validateWord("algorithm", algorithm, Object.keys(FACTORIES))]!(
-      options as never,
-    );
-  });
-  return { ...definition, limits };
 }

@@ -32,13 +32,9 @@ export interface Problem {
 /** The policies for which the client has a right, without their overrides. */
 export interface Catalog {
   readonly version: string;
-  readonly policies: Readonly<Record<string, PolicyDefinition>>;
+  readonly policies: Readonly<Record<string, PolicyOptions>>;
   readonly defaultPolicy?: string;
   readonly region?: string;
-}
-
-export interface PolicyDefinition extends Omit<PolicyOptions, "limits"> {
-  readonly limits: readonly { readonly algorithm: string }[];
 }
 
 /** Whether the service refused the work before it took any units. */

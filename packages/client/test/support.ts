@@ -23,7 +23,7 @@ export const POLICIES = {
   },
   strict: { limits: upTo(4), onStoreFailure: "deny" },
   shared: { limits: upTo(4), onStoreFailure: "local" },
-  jobs: { limits: [concurrency({ limit: 1, lease: "1h" })], onStoreFailure: "local" },
+  jobs: { limits: [concurrency({ limit: 1, ttl: "1h" })], onStoreFailure: "local" },
 } satisfies Record<string, PolicyOptions>;
 
 export const API = { policy: "api", key: "ada" };

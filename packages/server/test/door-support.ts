@@ -49,7 +49,7 @@ export function createFakeLimiter(): FakeLimiter {
     ["checkAll", [decision, decision]],
     ["reserve", { ...decision, id: "r-1", cost: 5, ttlMs: 30_000 }],
     ["settle", { ...decision, settled: true }],
-    ["acquire", { ...decision, id: "p-1", cost: 1, leaseMs: 10_000 }],
+    ["acquire", { ...decision, id: "p-1", cost: 1, ttlMs: 10_000 }],
     ["release", true],
     ["extend", true],
   ]);

@@ -38,7 +38,7 @@ policies:
       - { algorithm: leaky-bucket, rate: 1/1h, queue: 2 }
   jobs:
     limits:
-      - { algorithm: concurrency, limit: 2, lease: 1h }
+      - { algorithm: concurrency, limit: 2, ttl: 1h }
 `;
 
 async function startFromFile(context: TestContext, store: string) {
@@ -184,7 +184,7 @@ for (const source of ["local", "store"] as const) {
 
       const jobs = { policy: "jobs", key: "a" };
       const permit = await grpc.call("Acquire", jobs);
-      assert.equal(permit.lease_ms, 3_600_000);
+      assert.equal(permit.ttl_ms, 3_600_000);
       await grpc.call("Acquire", jobs);
       const full = await post("acquire", jobs);
       assert.deepEqual([full.allowed, "id" in full], [false, false]);

@@ -1,6 +1,6 @@
 // The Limiter interface and its requests and results. createLimiter() returns one; middlewares depend on nothing else.
 
-import { type AlgorithmName } from "./algorithms/algorithms.ts";
+import type { AlgorithmName } from "./algorithms/algorithms.ts";
 import type { Decision } from "./decision.ts";
 import type { PolicyOptions } from "./policy/policy.ts";
 
@@ -46,7 +46,7 @@ export interface LimitDescription {
   /** Capacity, count or permits, in units. For a leaky bucket: its queue plus one. */
   readonly limit: number;
   /**
-   * Length of the window, time to refill an empty bucket, or lease of a permit, in milliseconds, rounded up. For a
+   * Length of the window, time to refill an empty bucket, or ttl of a permit, in milliseconds, rounded up. For a
    * calendar window: 1, 7, 28 or 365 days.
    */
   readonly windowMs: number;
@@ -121,10 +121,10 @@ export interface Permit extends Decision {
   readonly cost: number;
   /**
    * Milliseconds until the permit expires unless it is released or extended. If it was already held: the rest of its
-   * lease, at least 1. 0 if there is no permit to expire: it was denied, only shadow mode admitted it, the key is
+   * ttl, at least 1. 0 if there is no permit to expire: it was denied, only shadow mode admitted it, the key is
    * unlimited, or the store is unavailable and the policy admits.
    */
-  readonly leaseMs: number;
+  readonly ttlMs: number;
 }
 
 /** Identifies a permit or a reservation. Every Permit and every Reservation is a Held. */
@@ -230,7 +230,7 @@ export interface Limiter<Name extends string = string> {
   ): Promise<Permit>;
   /** Releases a permit. Returns false if it was no longer held. */
   release(permit: Held, options?: CallOptions): Promise<boolean>;
-  /** Restarts the lease of a permit. Returns false if it was no longer held. */
+  /** Restarts the ttl of a permit. Returns false if it was no longer held. */
   extend(permit: Held, options?: CallOptions): Promise<boolean>;
   /**
    * Acquires a permit, runs `work`, extends the permit while it runs, and releases it afterwards, also if `work`
@@ -278,7 +278,7 @@ export interface Limiter<Name extends string = string> {
   ping(): Promise<void>;
   /**
    * Waits for the calls in flight, then closes everything that the limiter opened. Later calls reject with
-   * LIMITER_CLOSED. Requests that wait in schedule() still get their turn. Permits end with their lease.
+   * LIMITER_CLOSED. Requests that wait in schedule() still get their turn. Permits end with their ttl.
    */
   close(): Promise<void>;
 }

@@ -29,7 +29,7 @@ test("checkNow repeats the answer to an id", () => {
 });
 
 test("checkNow throws where check rejects", async () => {
-  const jobs = { limits: [concurrency({ limit: 1, lease: "1s" })] };
+  const jobs = { limits: [concurrency({ limit: 1, ttl: "1s" })] };
   const limiter = createLimiter({ policies: { api: { limits: LIMITS }, jobs } });
   assert.throws(() => limiter.checkNow({ policy: "x" as string, key: "k" }), {
     code: "UNKNOWN_POLICY",

@@ -180,7 +180,7 @@ inEveryWorld("blockFor", (world) => {
   });
 
   test("permits can be released and extended while their key is blocked", async () => {
-    const limiter = open({ limits: [concurrency({ limit: 1, lease: "1h" })] });
+    const limiter = open({ limits: [concurrency({ limit: 1, ttl: "1h" })] });
     const permit = await limiter.acquire(login);
     assert.equal((await limiter.acquire(login)).allowed, false);
     assert.equal(await limiter.extend(permit), true);

@@ -301,7 +301,7 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     assert.equal(await left(), 10);
     await limiter.check({ ...request, cost: 6 });
     assert.equal((await limiter.settle(reservation, 0)).remaining, 4);
-    const held = limiterOf([concurrency({ limit: 1, lease: "1h" })]);
+    const held = limiterOf([concurrency({ limit: 1, ttl: "1h" })]);
     const permit = await held.limiter.acquire(held.request);
     await held.limiter.reset(held.request);
     assert.equal(await held.left(), 1);

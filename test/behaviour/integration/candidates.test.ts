@@ -54,7 +54,7 @@ inEveryWorld("candidates", (world) => {
   });
 
   test("a candidate holds the permits that callers hold", async (context) => {
-    const permits = (limit: number) => [concurrency({ limit, lease: "1m" })];
+    const permits = (limit: number) => [concurrency({ limit, ttl: "1m" })];
     const limiter = world.open({ api: { limits: permits(1), candidate: permits(5) } });
     context.after(() => limiter.close());
     const permit = await limiter.acquire(request);

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
-import type { Limit } from "tidegate";
+import type { AlgorithmName } from "tidegate";
 import { ALGORITHMS, BUSY_LEASES, historyArbitrary } from "../../support/histories.ts";
 import { holdEqual } from "../../support/hold-equal.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
@@ -14,7 +14,7 @@ import { onlyLong, sized } from "../../support/size.ts";
 const HISTORIES = sized(2_000, 40);
 const SEEDS = JSON.parse(
   readFileSync(new URL("../../fixtures/differential-seeds.json", import.meta.url), "utf8"),
-) as { algorithm: Limit["algorithm"]; seed: number; restarts: boolean; numRuns?: number }[];
+) as { algorithm: AlgorithmName; seed: number; restarts: boolean; numRuns?: number }[];
 
 /** Each test has its own Redis. A test that exceeds its time then ends with it, and cannot spoil the next ones. */
 async function startOwnRedis(context: TestContext): Promise<RedisServer> {

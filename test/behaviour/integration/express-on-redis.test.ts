@@ -15,10 +15,10 @@ import { patient } from "../../support/patient.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 
 const PACE_MS = 50;
-const LEASE_MS = 1_000;
+const TTL_MS = 1_000;
 const policies = {
   mail: { limits: [leakyBucket({ rate: `1/${PACE_MS}ms`, queue: 9 })] },
-  exports: { limits: [concurrency({ limit: 2, lease: LEASE_MS })] },
+  exports: { limits: [concurrency({ limit: 2, ttl: TTL_MS })] },
   orders: { limits: [fixedWindow({ limit: 5, window: "36500d" })] },
 };
 
@@ -98,7 +98,7 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
     await eventually(async () => {
       const denied = await fetch(urls[0]!);
       assert.deepEqual([denied.status, denied.headers.get("retry-after")], [429, "1"]);
-      assert.ok(performance.now() - began > 2.5 * LEASE_MS);
+      assert.ok(performance.now() - began > 2.5 * TTL_MS);
     });
     assert.equal(handled, 2);
     abort.abort();

@@ -18,6 +18,7 @@ import {
 import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { recordKey, redisKey } from "../../../packages/tidegate/src/stores/redis/key.ts";
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
+import { numbersOf } from "../../../packages/tidegate/test/support/numbers-of.ts";
 import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 import { sized } from "../../support/size.ts";
@@ -145,7 +146,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
   for (const limits of LIMITS.slice(0, sized(LIMITS.length, 3))) {
     const policy = createPolicy("api", { limits });
 
-    test(`are ignored by the limits of ${policy.rules}${limits[0]!.soft ? ", soft" : ""}`, async () => {
+    test(`are ignored by the limits of ${policy.rules}${numbersOf(limits[0]!).soft ? ", soft" : ""}`, async () => {
       for (const value of FOREIGN) {
         await expectUnused(policy, JSON.stringify(value.toString("latin1")), (name) => {
           return server.client.set(name, value);
@@ -153,7 +154,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
       }
     });
 
-    test(`of another type are ignored: ${policy.rules}${limits[0]!.soft ? ", soft" : ""}`, async () => {
+    test(`of another type are ignored: ${policy.rules}${numbersOf(limits[0]!).soft ? ", soft" : ""}`, async () => {
       await expectUnused(policy, "a list", (name) => server.client.rpush(name, "x"));
       await expectUnused(policy, "a hash", (name) => server.client.hset(name, "x", "1"));
       await expectUnused(policy, "a sorted set", (name) => server.client.zadd(name, 1, "1:x"));
@@ -192,7 +193,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
   });
 
   test("foreign values in place of permits count as none", async () => {
-    const policy = createPolicy("job", { limits: [concurrency({ limit: 2, lease: "1m" })] });
+    const policy = createPolicy("job", { limits: [concurrency({ limit: 2, ttl: "1m" })] });
     const name = redisKey("tidegate", "job", "k");
     const acquire = (permit: string) => {
       return store.run({ kind: "take", parts: [{ policy, key: "k", cost: 1 }], permit });

@@ -78,7 +78,7 @@ test("each part has a decision while the store is down", async (context) => {
 });
 
 test("calls that cannot apply ownLimits or each reject them", async () => {
-  const jobs = { limits: [concurrency({ limit: 1, lease: "1s" })] };
+  const jobs = { limits: [concurrency({ limit: 1, ttl: "1s" })] };
   const limiter = createLimiter({ policies: { api, jobs } });
   const request = { policy: "api", key: "ann", ownLimits: TWO };
   await assert.rejects(limiter.reserve(request), /left out for a reservation/);

@@ -15,7 +15,7 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
   const limiterOf = policiesOf(open, `permits${suite}`);
 
   const permitsNamed = (name?: string) =>
-    concurrency({ limit: 5, lease: "1h", ...(name && { name }) });
+    concurrency({ limit: 5, ttl: "1h", ...(name && { name }) });
   const log = slidingLog({ limit: 100, window: AGES });
 
   test("the permits of a removed limit do not return with its name", async () => {
@@ -37,10 +37,7 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
   });
 
   test("permits never exceed their limit and are released once, whatever their ids", async () => {
-    const limits = [
-      concurrency({ limit: 5, lease: "1h" }),
-      slidingLog({ limit: 100, window: AGES }),
-    ];
+    const limits = [concurrency({ limit: 5, ttl: "1h" }), slidingLog({ limit: 100, window: AGES })];
     const { limiter, policy, request, left } = limiterOf(limits);
     const permits = await Promise.all(Array.from({ length: 12 }, () => limiter.acquire(request)));
     const held = permits.filter(({ allowed }) => allowed);
@@ -72,45 +69,42 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
     await assert.rejects(limiter.check(request), { field: "policy" });
   });
 
-  test("acquiring a held permit again under its id does not extend its lease", async () => {
+  test("acquiring a held permit again under its id does not extend its ttl", async () => {
     const limits = [
-      concurrency({ limit: 5, lease: "2h" }),
-      concurrency({ limit: 5, lease: "1h", name: "short" }),
+      concurrency({ limit: 5, ttl: "2h" }),
+      concurrency({ limit: 5, ttl: "1h", name: "short" }),
     ];
     const { limiter, policy, request, left } = limiterOf(limits);
     for (const [index, id] of AWKWARD.entries()) {
       const own = { ...request, key: `k${index}`, id };
       const cost = 1 + (index % 4);
       const first = await limiter.acquire({ ...own, cost });
-      assert.deepEqual([first.cost, first.leaseMs], [cost, 3_600_000], JSON.stringify(id));
+      assert.deepEqual([first.cost, first.ttlMs], [cost, 3_600_000], JSON.stringify(id));
       for (const asked of [cost, 1, 9]) {
         const again = await limiter.acquire({ ...own, cost: asked });
         assert.deepEqual([again.allowed, again.cost], [true, cost], JSON.stringify(id));
-        assert.ok(again.leaseMs <= 3_600_000 && again.leaseMs > 3_000_000, `${again.leaseMs}`);
+        assert.ok(again.ttlMs <= 3_600_000 && again.ttlMs > 3_000_000, `${again.ttlMs}`);
       }
       assert.equal(await left(own.key), 5 - cost);
     }
     const held = { ...request, id: "a" };
     await limiter.acquire(held);
     await eventually(async () => {
-      assert.ok((await limiter.acquire(held)).leaseMs < 3_600_000, "the lease runs on");
+      assert.ok((await limiter.acquire(held)).ttlMs < 3_600_000, "the ttl runs on");
     });
-    limiter.setPolicy(policy, patiently({ limits: [concurrency({ limit: 5, lease: "3h" })] }));
-    assert.ok(
-      (await limiter.acquire(held)).leaseMs <= 7_200_000,
-      "the lease of the time of its grant",
-    );
+    limiter.setPolicy(policy, patiently({ limits: [concurrency({ limit: 5, ttl: "3h" })] }));
+    assert.ok((await limiter.acquire(held)).ttlMs <= 7_200_000, "the ttl of the time of its grant");
     assert.equal(await limiter.extend(held), true);
-    assert.ok((await limiter.acquire(held)).leaseMs > 7_200_000, "a new permit has the new lease");
+    assert.ok((await limiter.acquire(held)).ttlMs > 7_200_000, "a new permit has the new ttl");
   });
 
-  test("trap 10: a permit whose holder crashed returns when its lease ends, also after an extension", async () => {
-    const { limiter, request, left } = limiterOf([concurrency({ limit: 2, lease: 900 })]);
+  test("trap 10: a permit whose holder crashed returns when its ttl ends, also after an extension", async () => {
+    const { limiter, request, left } = limiterOf([concurrency({ limit: 2, ttl: 900 })]);
     const both = () => Promise.all([limiter.acquire(request), limiter.acquire(request)]);
     let [gone, kept] = await both();
     assert.equal((await limiter.acquire(request)).allowed, false);
     await eventually(async () => {
-      // A busy machine may extend it too late. Then both leases have ended.
+      // A busy machine may extend it too late. Then both ttls have ended.
       if (!(await limiter.extend(kept))) [gone, kept] = await both();
       assert.equal(await left(), 1);
     });
@@ -120,7 +114,7 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
   });
 
   test("held permits survive changed limits, and do not count as consumption of other algorithms", async () => {
-    const held = (limit: number) => concurrency({ limit, lease: "1h" });
+    const held = (limit: number) => concurrency({ limit, ttl: "1h" });
     const { limiter, policy, request, left } = limiterOf([held(5)]);
     const permit = await limiter.acquire({ ...request, cost: 3 });
     limiter.setPolicy(

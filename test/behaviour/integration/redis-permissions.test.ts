@@ -49,7 +49,7 @@ test("a Redis user with the permissions of SECURITY.md can do everything", {
           leakyBucket({ rate: "100/s", queue: 9 }),
         ],
       },
-      jobs: { limits: [concurrency({ limit: 3, lease: "1m" })] },
+      jobs: { limits: [concurrency({ limit: 3, ttl: "1m" })] },
       leased: {
         limits: [tokenBucket({ capacity: 20, refill: "1/h" })],
         coordination: "hybrid",
@@ -100,7 +100,7 @@ test("trap 24: a ping fails without a permission that the policies need", {
   await ping(slidingWindow({ limit: 9, window: "1h" }));
   const message = /lacks a permission; `redis-cli ACL LOG` names it/;
   await assert.rejects(ping(slidingLog({ limit: 3, window: "1h" })), message);
-  await assert.rejects(ping(concurrency({ limit: 3, lease: "1m" })), message);
+  await assert.rejects(ping(concurrency({ limit: 3, ttl: "1m" })), message);
 });
 
 test("in a Redis Cluster the user needs the two commands that SECURITY.md adds", {

@@ -31,9 +31,9 @@ const policies = {
       calendarWindow({ limit: 100, per: "day", timeZone: "Asia/Kolkata" }),
     ],
   },
-  crowd: { limits: [concurrency({ limit: 1_000, lease: "1m" })] },
+  crowd: { limits: [concurrency({ limit: 1_000, ttl: "1m" })] },
   job: {
-    limits: [concurrency({ limit: 3, lease: "1m" }), slidingLog({ limit: 99, window: "1h" })],
+    limits: [concurrency({ limit: 3, ttl: "1m" }), slidingLog({ limit: 99, window: "1h" })],
   },
 };
 

@@ -11,7 +11,7 @@ import { race, runRounds } from "../../support/race.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 import { onlyLong } from "../../support/size.ts";
 import { unitsInRedis } from "../../support/units-in-redis.ts";
-import { LEASE_MS, LIMITS } from "./policies.ts";
+import { LIMITS, TTL_MS } from "./policies.ts";
 
 /** Adds up the unexpired permits that Redis holds. */
 const HELD_NOW = `
@@ -38,7 +38,7 @@ describe("acquire and release, in 8 processes at once", { skip: onlyLong || with
   test("trap 10: held permits never exceed the limit, and those of killed processes return", async () => {
     const limit = LIMITS.leased;
     await runRounds([redis], 5_000, async (round) => {
-      const holds = new Map(KEYS.map((key) => [key, new Holds(limit, LEASE_MS)]));
+      const holds = new Map(KEYS.map((key) => [key, new Holds(limit, TTL_MS)]));
       let held = 0;
       const unanswered = await race(fleet, round, async (random, place) => {
         const asked = { policy: "leased", key: random.pick(KEYS), cost: random.between(1, 3) };
@@ -70,7 +70,7 @@ describe("acquire and release, in 8 processes at once", { skip: onlyLong || with
       );
       for (const key of KEYS) {
         const { resetAfterMs } = await fleet.call(0, "peek", { policy: "leased", key });
-        assert.ok(resetAfterMs <= LEASE_MS, `all of ${key} comes back within ${resetAfterMs} ms`);
+        assert.ok(resetAfterMs <= TTL_MS, `all of ${key} comes back within ${resetAfterMs} ms`);
       }
       await eventually(async () => {
         for (const key of KEYS) {
@@ -78,7 +78,7 @@ describe("acquire and release, in 8 processes at once", { skip: onlyLong || with
           assert.equal(remaining, limit);
           assert.equal(await unitsInRedis(redis.client, "leased", key), 0);
         }
-      }, 2 * LEASE_MS);
+      }, 2 * TTL_MS);
     });
   });
 

@@ -17,7 +17,7 @@ const AGE = "36500d";
  * Lease of the permits of `leased` and `guarded`, if they are not extended. A third of it, after which a holder extends
  * its permit, must not be 1 s: see extendDeadlines().
  */
-export const LEASE_MS = 3_300;
+export const TTL_MS = 3_300;
 
 /** The limit of each policy; the tightest one if it has several. */
 export const LIMITS = {
@@ -67,7 +67,7 @@ export const policies: Readonly<Record<PolicyName, PolicyOptions>> = {
   // One entry per unit: a log in debt is full.
   "estimate-few": { limits: [slidingLog({ limit: LIMITS["estimate-few"], window: AGE })] },
   contest: { limits: [fixedWindow({ limit: LIMITS.contest, window: AGE })] },
-  held: { limits: [concurrency({ limit: LIMITS.held, lease: "10m" })] },
-  leased: { limits: [concurrency({ limit: LIMITS.leased, lease: LEASE_MS })] },
-  guarded: { limits: [concurrency({ limit: LIMITS.guarded, lease: LEASE_MS })] },
+  held: { limits: [concurrency({ limit: LIMITS.held, ttl: "10m" })] },
+  leased: { limits: [concurrency({ limit: LIMITS.leased, ttl: TTL_MS })] },
+  guarded: { limits: [concurrency({ limit: LIMITS.guarded, ttl: TTL_MS })] },
 };

@@ -16,6 +16,7 @@ import {
   type TrafficOptions,
   validateScenario,
 } from "tidegate-simulator";
+import { numbersOf } from "../../../packages/tidegate/test/support/numbers-of.ts";
 import { chance, ratioBetween, type SeededRandom } from "../../support/seeded-random.ts";
 import { drawFault } from "./draw-fault.ts";
 
@@ -42,13 +43,18 @@ export function drawLeases(seed: number, random: SeededRandom): Scenario {
     onStoreFailure: random.pick(["allow", "deny", "local"]),
     maxOvershoot: lends ? random.pick(moves ? [0.5, 1] : [0.05, 0.2, 0.5, 1]) : 0,
   } satisfies PolicyOptions;
-  const perSecond = Math.min(...limits.map(({ limit, windowUs }) => (limit * 1e6) / windowUs));
+  const perSecond = Math.min(
+    ...limits.map(numbersOf).map(({ limit, windowUs }) => (limit * 1e6) / windowUs),
+  );
   const [least, from, to] = moves ? ([0.1, 2, 6] as const) : ([20, 0.3, 30] as const);
   const rate =
     keys *
     Math.min(Math.max(perSecond * ratioBetween(random, from, to), least), moves ? 50 : 3_000);
   const scenario: Scenario = {
-    name: `seed ${seed}: ${limits.map(({ limit, rule }) => `${limit} of ${rule}`).join(" and ")}`,
+    name: `seed ${seed}: ${limits
+      .map(numbersOf)
+      .map(({ limit, rule }) => `${limit} of ${rule}`)
+      .join(" and ")}`,
     seed,
     duration: `${seconds}s`,
     nodes: { count: nodes, clockSkewMs: 3_600_000 },

@@ -17,6 +17,7 @@ import {
   type TrafficOptions,
   validateScenario,
 } from "tidegate-simulator";
+import { numbersOf } from "../../../packages/tidegate/test/support/numbers-of.ts";
 import {
   chance,
   createSeededRandom,
@@ -66,7 +67,10 @@ function drawAny(seed: number, random: SeededRandom): Scenario {
   const isCalm = chance(random) < 0.25;
   const limits = drawLimits(random);
   const scenario: Scenario = {
-    name: `seed ${seed}: ${limits.map(({ limit, rule }) => `${limit} of ${rule}`).join(" and ")}`,
+    name: `seed ${seed}: ${limits
+      .map(numbersOf)
+      .map(({ limit, rule }) => `${limit} of ${rule}`)
+      .join(" and ")}`,
     seed,
     duration: `${seconds}s`,
     nodes,
@@ -179,7 +183,9 @@ function drawTraffic(
   nodes: number,
 ): TrafficOptions {
   const count = random.pick([1, 1, 2, 5]);
-  const ofLimit = Math.min(...limits.map(({ limit, windowUs }) => (limit * 1e6) / windowUs));
+  const ofLimit = Math.min(
+    ...limits.map(numbersOf).map(({ limit, windowUs }) => (limit * 1e6) / windowUs),
+  );
   const asked = ofLimit * ratioBetween(random, 0.3, 20) * count;
   const from = random.between(0, seconds - 1);
   const spread = random.pick(["random", "random", "round-robin", "by-key"] as const);

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { concurrency, fixedWindow, slidingLog, tokenBucket } from "tidegate";
+import { numbersOf } from "../../../packages/tidegate/test/support/numbers-of.ts";
 import { ALGORITHMS, inEveryWorld } from "./worlds.ts";
 
 const hour = (limit: number) => [fixedWindow({ limit, window: "1h" })];
@@ -10,7 +11,7 @@ const PIECES = ["", "a", "b", "a:b", "a_b", "_", ":", "{a}", "}", "%7D", "\0", "
 
 inEveryWorld("counting", (world) => {
   test("trap 1: keys, policies, ids and permits never collide, also if they are equal when joined", async () => {
-    const job = { limits: [concurrency({ limit: 1, lease: "1h" })] };
+    const job = { limits: [concurrency({ limit: 1, ttl: "1h" })] };
     const limiter = world.open({
       a: { limits: hour(9) },
       "a.b": { limits: hour(9) },
@@ -62,7 +63,7 @@ inEveryWorld("counting", (world) => {
       );
       assert.equal(answers.filter(({ allowed }) => allowed).length, 10, name);
     }
-    const limiter = world.open({ job: { limits: [concurrency({ limit: 10, lease: "1m" })] } });
+    const limiter = world.open({ job: { limits: [concurrency({ limit: 10, ttl: "1m" })] } });
     const permits = await Promise.all(
       Array.from({ length: 60 }, () => limiter.acquire({ policy: "job", key: "k" })),
     );
@@ -137,7 +138,7 @@ inEveryWorld("counting", (world) => {
     const policies = {
       api: { limits: hour(100) },
       log: { limits: [slidingLog({ limit: 100, window: "1h" })] },
-      job: { limits: [concurrency({ limit: 2, lease: "1h" })] },
+      job: { limits: [concurrency({ limit: 2, ttl: "1h" })] },
     };
     const limiter = world.openLossy(policies, () => lost);
     const repeat = async <T>(call: () => Promise<T>): Promise<T> => {
@@ -177,7 +178,7 @@ inEveryWorld("counting", (world) => {
       const request = { policy: "api", key: "k" };
       let used = 0;
       for (let turn = 1; turn <= 60; turn += 1) {
-        const cost = Math.floor(((limit.limit / 100) * ((turn * 7) % 13)) / 13) + 1;
+        const cost = Math.floor(((numbersOf(limit).limit / 100) * ((turn * 7) % 13)) / 13) + 1;
         if (turn % 3 === 0) {
           const actual = Math.floor(cost / turn);
           await limiter.settle(await limiter.reserve({ ...request, cost }), actual);
@@ -191,9 +192,9 @@ inEveryWorld("counting", (world) => {
       }
       const { remaining } = await limiter.peek({ ...request, cost: 0 });
       // A fraction of a microsecond of a bucket's time is not given back.
-      const slack = "partUs" in limit && limit.partUs > 0 ? 1 : 0;
-      const off = limit.limit - used - remaining;
-      assert.ok(off >= 0 && off <= slack, `${off} units off, ${limit.rule}`);
+      const slack = limit.algorithm === "token-bucket" && numbersOf(limit).partUs > 0 ? 1 : 0;
+      const off = numbersOf(limit).limit - used - remaining;
+      assert.ok(off >= 0 && off <= slack, `${off} units off, ${numbersOf(limit).rule}`);
     }
   });
 });

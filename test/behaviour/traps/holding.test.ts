@@ -23,7 +23,7 @@ test("trap 14: while Redis hangs, calls for units and permits end by themselves 
     store: bareStore(redisStore({ url: server.url })),
     policies: patient({
       api: { limits: [fixedWindow({ limit: 100, window: "36500d" })], idTtl: "1h" },
-      job: { limits: [concurrency({ limit: 5, lease: "1h" })] },
+      job: { limits: [concurrency({ limit: 5, ttl: "1h" })] },
     }),
   });
   try {
@@ -121,7 +121,7 @@ inEveryWorld("holding", (world) => {
 
   test("trap 17: a permit that expired during a partition blocks nobody, nor does its holder afterwards", async () => {
     let lost = false;
-    const policies = { job: { limits: [concurrency({ limit: 2, lease: "1m" })] } };
+    const policies = { job: { limits: [concurrency({ limit: 2, ttl: "1m" })] } };
     const limiter = world.openLossy(policies, () => lost);
     const [first, second] = await Promise.all([limiter.acquire(job), limiter.acquire(job)]);
     // Only the responses are lost: the first holder's calls arrive.
@@ -135,12 +135,12 @@ inEveryWorld("holding", (world) => {
     assert.equal(await limiter.extend(first), true);
     await world.pass(30_000);
     const other = await limiter.acquire(job);
-    assert.equal(other.allowed, true, "the lease of the second is over");
+    assert.equal(other.allowed, true, "the ttl of the second is over");
     const denied = await limiter.acquire(job);
     assert.deepEqual(
       [denied.allowed, (await limiter.peek(job)).retryAfterMs],
       [false, 30_000],
-      "one lease, from then",
+      "one ttl, from then",
     );
     await world.pass(30_000);
     assert.equal((await limiter.acquire(job)).allowed, true);
@@ -203,20 +203,20 @@ inEveryWorld("holding over a stepped clock", (world) => {
     assert.equal(await left(), 5, "the id expired, so it is a new request");
   });
 
-  test("trap 15: a permit can be released and extended after a clock step, unless its lease ended", async () => {
+  test("trap 15: a permit can be released and extended after a clock step, unless its ttl ended", async () => {
     for (const [stepMs, isHeld] of [
       [-1, true],
       [-3_600_000, true],
       [59_999, true],
       [60_000, false],
     ] as const) {
-      const limiter = world.open({ job: { limits: [concurrency({ limit: 2, lease: "1m" })] } });
+      const limiter = world.open({ job: { limits: [concurrency({ limit: 2, ttl: "1m" })] } });
       const [first, second] = await Promise.all([limiter.acquire(job), limiter.acquire(job)]);
       await world.pass(stepMs);
       assert.equal(await limiter.extend(first), isHeld, `${stepMs} ms`);
       assert.equal(await limiter.release(second), isHeld, `${stepMs} ms`);
       await world.pass(59_999);
-      assert.equal((await limiter.peek(job)).remaining, isHeld ? 1 : 2, "one lease from then");
+      assert.equal((await limiter.peek(job)).remaining, isHeld ? 1 : 2, "one ttl from then");
       await world.pass(1);
       assert.equal((await limiter.peek(job)).remaining, 2);
       await world.pass(-stepMs - 60_000);

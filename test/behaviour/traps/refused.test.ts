@@ -38,7 +38,7 @@ test("trap 11: an option that nothing implements is refused as unknown at every 
     slidingLog: () => slidingLog(extra({ limit: 1, window: "1s" })),
     leakyBucket: () => leakyBucket(extra({ rate: "1/s", queue: 1 })),
     calendarWindow: () => calendarWindow(extra({ limit: 1, per: "day" })),
-    concurrency: () => concurrency(extra({ limit: 1, lease: "1s" })),
+    concurrency: () => concurrency(extra({ limit: 1, ttl: "1s" })),
     burst: () => burst(extra({ rate: "1/s", upTo: "2/s", for: "1s" })),
   };
   for (const [where, call] of Object.entries(table)) {
@@ -67,7 +67,7 @@ test("trap 22: a limit that is zero, fractional or too large is refused", () => 
       () => slidingWindow({ limit, window: "1s" }),
       () => slidingLog({ limit, window: "1s" }),
       () => calendarWindow({ limit, per: "day" }),
-      () => concurrency({ limit, lease: "1s" }),
+      () => concurrency({ limit, ttl: "1s" }),
     ];
     for (const call of table) {
       assert.throws(call, (error: TidegateError) => {
@@ -116,7 +116,7 @@ inEveryWorld("invalid and impossible requests", (world) => {
   test("trap 22: an empty key and one of 1 MB are refused; one with NUL or newline is a key", async () => {
     const limiter = world.open({
       api: { limits },
-      job: { limits: [concurrency({ limit: 1, lease: "1m" })] },
+      job: { limits: [concurrency({ limit: 1, ttl: "1m" })] },
     });
     for (const key of ["", "x".repeat(1_000_000)]) {
       const refused = { code: "INVALID_REQUEST", field: "key" };

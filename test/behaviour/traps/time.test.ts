@@ -130,7 +130,7 @@ inEveryWorld("time", (world) => {
   });
 
   test("trap 15: a clock step neither frees a permit early nor keeps it forever", async () => {
-    const limiter = world.open({ job: { limits: [concurrency({ limit: 1, lease: "1m" })] } });
+    const limiter = world.open({ job: { limits: [concurrency({ limit: 1, ttl: "1m" })] } });
     const job = { policy: "job", key: "k" };
     for (const backMs of [1, 30_000, 3_600_000, 400 * 86_400_000]) {
       const permit = await limiter.acquire(job);
@@ -140,7 +140,7 @@ inEveryWorld("time", (world) => {
       assert.equal(denied.allowed, false, `${backMs} ms back`);
       assert.ok(denied.resetAfterMs <= 120_000, `${denied.resetAfterMs} ms`);
       await world.pass(denied.resetAfterMs);
-      assert.equal(await limiter.extend(permit), false, "its lease has ended");
+      assert.equal(await limiter.extend(permit), false, "its ttl has ended");
       await world.pass(backMs);
     }
   });

@@ -231,7 +231,7 @@ test("the form of a policy keeps every option of every algorithm", async (t) => 
         startsOn: 15,
         timeZone: "Asia/Tokyo",
       },
-      { algorithm: "concurrency", limit: 2, lease: "30s" },
+      { algorithm: "concurrency", limit: 2, ttl: "30s" },
       ...windows.map((algorithm) => ({ algorithm, limit: 4, window: "1h", soft: true })),
     ],
     [

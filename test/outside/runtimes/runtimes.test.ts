@@ -66,7 +66,7 @@ before(async () => {
 socket: ${socket}
 policies:
   api: { limits: [{ algorithm: token-bucket, capacity: 2, refill: 1/1d }] }
-  jobs: { limits: [{ algorithm: concurrency, limit: 1, lease: 1h }] }
+  jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1h }] }
 `);
   serviceUrl = `http://127.0.0.1:${service.httpPort}`;
 });

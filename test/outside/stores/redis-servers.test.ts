@@ -29,7 +29,7 @@ const policies = patient({
   window: { limits: [fixedWindow({ limit: 10, window: "36500d" })] },
   pair: { limits: [fixedWindow({ limit: 20, window: "36500d" })] },
   leased: { limits: [tokenBucket({ capacity: 10, refill: "1/d" })], coordination: "hybrid" },
-  jobs: { limits: [concurrency({ limit: 2, lease: "1h" })] },
+  jobs: { limits: [concurrency({ limit: 2, ttl: "1h" })] },
 });
 
 let shards: RedisServer[];
@@ -78,7 +78,7 @@ async function assertExact(context: TestContext, options: RedisStoreOptions): Pr
   const permit = await limiter.acquire({ policy: "jobs", key: "a", cost: 2 });
   // A limit that gets a name gets another Redis key for its entries.
   const log = slidingLog({ limit: 10, window: "1d", name: "named" });
-  const jobs = concurrency({ limit: 2, lease: "1h", name: "named" });
+  const jobs = concurrency({ limit: 2, ttl: "1h", name: "named" });
   limiter.setPolicy("log", { ...policies.log, limits: [log] });
   limiter.setPolicy("jobs", { ...policies.jobs, limits: [jobs] });
   assert.equal((await limiter.refund({ policy: "log", key: "a", cost: 3 })).remaining, 9);

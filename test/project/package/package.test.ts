@@ -200,7 +200,7 @@ test("a limiter in memory bundles for any platform into 32 kB, without leases an
   t.diagnostic(`minified and gzipped: ${bytes} bytes`);
   assert.ok(bytes <= 32_000, `${bytes} bytes`);
   assert.ok(files.includes("src/create-limiter.ts"));
-  assert.doesNotMatch(files.join(), /\/(leases|resilience|gossip|redis)\//);
+  assert.doesNotMatch(files.join(), /\/(leasing|guarded|gossip|redis)\//);
 });
 
 test("an application bundled into one file starts with Redis", {

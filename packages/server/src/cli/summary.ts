@@ -1,8 +1,13 @@
 // Describes a configuration, for the banner and for `tidegate config check`.
 
 import type { PolicyOptions } from "tidegate";
-import { formatPeerAddress, parseDuration, redactRedisUrl } from "tidegate/validation";
-import { sayDuration, sayLimit, sayNumber, sayPercent } from "../base/words.ts";
+import {
+  describeLimit,
+  formatPeerAddress,
+  parseDuration,
+  redactRedisUrl,
+} from "tidegate/validation";
+import { sayDuration, sayNumber, sayPercent } from "../base/words.ts";
 import type { Configuration } from "../configuration.ts";
 import { sayQuotas } from "../doors/envoy/quota/quota-rules.ts";
 
@@ -104,7 +109,7 @@ export function sayPolicies(configuration: Configuration): string[] {
   const width = Math.max(...shown.map(([name]) => name.length));
   const lines = shown.map(([name, policy]) => {
     const own = sayOwn(policy, name === defaultPolicy);
-    return `${name.padEnd(width)}  ${policy.limits.map(sayLimit).join("; ")}${own}`;
+    return `${name.padEnd(width)}  ${policy.limits.map(describeLimit).join("; ")}${own}`;
   });
   const more = policies.length - shown.length;
   return more === 0 ? lines : [...lines, `and ${more} more`];

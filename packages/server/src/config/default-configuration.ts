@@ -17,7 +17,7 @@ export const EXAMPLE_POLICIES: Readonly<Record<string, PolicyOptions>> = {
     ],
   },
   login: { limits: [tokenBucket({ capacity: 5, refill: "5/1m" })] },
-  jobs: { limits: [concurrency({ limit: 3, lease: "30s" })] },
+  jobs: { limits: [concurrency({ limit: 3, ttl: "30s" })] },
 };
 
 /** The defaults of all settings, except those of gossip. */

@@ -2,6 +2,7 @@
 // 1970-01-01, a Thursday.
 
 import type { PolicyOptions } from "tidegate";
+import { compileLimits } from "tidegate/validation";
 
 const DAY_US = 86_400_000_000;
 
@@ -15,7 +16,7 @@ const PERIODS = [
 /** Returns a warning for each such window, with the limit to write instead. */
 export function findOddWindows(policies: ReadonlyMap<string, PolicyOptions>): string[] {
   return Array.from(policies).flatMap(([name, { limits }]) => {
-    return limits.flatMap((limit, index) => {
+    return compileLimits(limits).flatMap((limit, index) => {
       const days = limit.windowUs / DAY_US;
       const found = PERIODS.find(([least, most]) => days >= least && days <= most);
       if (limit.algorithm !== "fixed-window" || found === undefined) return [];

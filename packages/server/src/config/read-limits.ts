@@ -37,7 +37,7 @@ const ALGORITHMS: Readonly<
   "sliding-log": [slidingLog, WINDOW],
   "leaky-bucket": [leakyBucket, ["rate", "queue", "name"]],
   "calendar-window": [calendarWindow, ["limit", "per", "startsOn", "timeZone", "soft", "name"]],
-  concurrency: [concurrency, ["limit", "lease", "name"]],
+  concurrency: [concurrency, ["limit", "ttl", "name"]],
   burst: [burst, ["rate", "upTo", "for", "name"]],
 };
 const NAMES = Object.keys(ALGORITHMS);
@@ -45,18 +45,9 @@ const ALL_KEYS = [...new Set(Object.values(ALGORITHMS).flatMap(([, keys]) => key
 
 /** Values that replace invalid ones, so that the factory checks the other options, too. */
 const VALID: Readonly<Record<string, unknown>> = {
-  ...{ capacity: 1, limit: 1, queue: 0, per: "day", window: "1s", lease: "1s", for: "1s" },
+  ...{ capacity: 1, limit: 1, queue: 0, per: "day", window: "1s", ttl: "1s", for: "1s" },
   ...{ refill: "1/s", rate: "1/36500d", upTo: "1000000/s" },
 };
-
-/** Creates the limits of a definition that was read before. */
-export function createLimits({
-  algorithm,
-  ...options
-}: Readonly<Record<string, unknown>>): Limit[] {
-  const [create] = ALGORITHMS[oneOf(NAMES)("algorithm", algorithm)]!;
-  return [create(options as never)].flat();
-}
 
 /** Reads a list of limits. Reports all problems, and returns undefined if there are any. */
 export function readLimits(file: YamlFile, field: Field): readonly Limit[] | undefined {

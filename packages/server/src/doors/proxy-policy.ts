@@ -1,12 +1,12 @@
 // The policies that a proxy can enforce, through a gate or through Envoy's rate limit filter.
 
 import type { PolicyOptions } from "tidegate";
-import { optionError } from "tidegate/validation";
+import { hasTrait, optionError } from "tidegate/validation";
 
 export function suitsProxy(options: PolicyOptions | undefined): boolean {
   const { limits = [], overrides = [] } = options ?? {};
   const all = [...limits, ...overrides.flatMap((override) => override.limits ?? [])];
-  return all.every(({ algorithm }) => algorithm !== "concurrency" && algorithm !== "leaky-bucket");
+  return !hasTrait(all, "holdsPermits") && !hasTrait(all, "delays");
 }
 
 /** @throws TidegateError INVALID_OPTION if a proxy cannot enforce the policy or one of its overrides. */

@@ -1,21 +1,14 @@
 // The JSON of the admin API, for the service, the commands and the dashboard. Times are ISO 8601 in UTC.
 
-import type { CoordinationName, Decision, LimitStatus } from "tidegate";
+import type { CoordinationName, Decision, Limit, LimitStatus, PolicyOptions } from "tidegate";
 import type { ReadinessAnswer } from "./readiness.ts";
 
-/** A limit as in the configuration file: `{ algorithm: "token-bucket", capacity: 100, refill: "10/s" }`. */
-export type LimitDefinition = Readonly<Record<string, string | number | boolean>>;
-
 /** A policy as in the configuration file, without its overrides. */
-export interface PolicyDefinition {
-  readonly limits: readonly LimitDefinition[];
-  readonly candidate?: readonly LimitDefinition[];
-  readonly [option: string]: unknown;
-}
+export type PolicyDefinition = Omit<PolicyOptions, "overrides">;
 
 /** An override as in the configuration file, without its key. */
 export interface OverrideDefinition {
-  readonly limits?: readonly LimitDefinition[];
+  readonly limits?: readonly Limit[];
   readonly unlimited?: boolean;
   readonly blocked?: boolean;
   readonly until?: string;
@@ -83,8 +76,8 @@ export interface PolicyEntry {
   readonly summary: string;
   readonly candidateSummary?: string;
   /** Units per second that one key can take in the long run; absent if there are only concurrency limits. */
-  readonly rate?: number;
-  readonly candidateRate?: number;
+  readonly rate?: number | undefined;
+  readonly candidateRate?: number | undefined;
   /** Absent if it is from the file. */
   readonly origin?: Origin;
   /** Overrides that have not ended. */
@@ -184,7 +177,7 @@ export interface Explanation extends Verdict {
   /** When the request is admitted; null if no wait helps. */
   readonly admittedAt: string | null;
   /** The limits of this key as definitions, as a start for an override. */
-  readonly definitions: readonly LimitDefinition[];
+  readonly definitions: readonly Limit[];
   readonly override?: OverrideEntry;
   readonly candidate?: Verdict;
   readonly revision: number;

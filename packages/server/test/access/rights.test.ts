@@ -40,7 +40,7 @@ const callers = Object.fromEntries(
     { ...grant, tokenHashes: [hashToken(name)] },
   ]),
 );
-const permits = { limits: [concurrency({ limit: 100, lease: "1h" })] };
+const permits = { limits: [concurrency({ limit: 100, ttl: "1h" })] };
 const policies = {
   "a-api": POLICIES.api!,
   "b-api": POLICIES.api!,

@@ -12,7 +12,8 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
-import { sayDuration, sayLimit } from "../../src/base/words.ts";
+import { describeLimit } from "tidegate/validation";
+import { sayDuration } from "../../src/base/words.ts";
 import { writeBanner } from "../../src/cli/serve/banner.ts";
 import { sayPolicies } from "../../src/cli/summary.ts";
 import { accepted, load, POLICIES } from "../config/support.ts";
@@ -54,12 +55,12 @@ const limits: readonly (readonly [string, string])[] = [
 for (const [refill, expected] of limits) {
   test(`formats a refill of ${refill} as ${expected}`, () => {
     const limit = tokenBucket({ capacity: 1_000, refill });
-    assert.equal(sayLimit(limit), `1,000 at once, refilled at ${expected}`);
+    assert.equal(describeLimit(limit), `1,000 at once, refilled at ${expected}`);
   });
 }
 
 test("formats a window in its largest unit", () => {
-  const say = (window: string) => sayLimit(fixedWindow({ limit: 1_000, window }));
+  const say = (window: string) => describeLimit(fixedWindow({ limit: 1_000, window }));
   assert.deepEqual(["60s", "90s", "1500ms", "24h"].map(say), [
     "1,000 per 1m",
     "1,000 per 90s",
@@ -80,13 +81,13 @@ const rules: readonly (readonly [Limit, string])[] = [
   [calendarWindow({ limit: 5, per: "day" }), "5 per day in UTC"],
   [calendarWindow({ limit: 5, per: "month", startsOn: 15 }), "5 per month from day 15 in UTC"],
   [calendarWindow({ limit: 5, per: "week", startsOn: "sunday" }), "5 per week from sunday in UTC"],
-  [concurrency({ limit: 3, lease: "30s" }), "3 at once, each held 30s at most"],
+  [concurrency({ limit: 3, ttl: "30s" }), "3 at once, each held 30s at most"],
   [tokenBucket({ capacity: 10, refill: "1/s", soft: true }), "10 at once, refilled at 1/s (soft)"],
   [slidingLog({ limit: 5, window: "2s", soft: true }), "5 in any 2s (soft)"],
 ];
 
 for (const [limit, expected] of rules) {
-  test(`formats a limit as ${expected}`, () => assert.equal(sayLimit(limit), expected));
+  test(`formats a limit as ${expected}`, () => assert.equal(describeLimit(limit), expected));
 }
 
 test("special options of a policy follow its limits", async () => {
@@ -138,7 +139,7 @@ test("the banner has commands with a real policy and the real ports", async () =
 });
 
 test("the banner acquires if the policy has a concurrency limit, and checks otherwise", async () => {
-  const jobs = "jobs: { limits: [{ algorithm: concurrency, limit: 1, lease: 1s }] }";
+  const jobs = "jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] }";
   const other = "other: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] }";
   const both = await bannerOf(`policies: { ${jobs}, ${other} }\n`);
   assert.match(both, /\/v1\/check .*"policy":"other".*\n.*"policy":"other".*\/CheckLimit\n/);

@@ -184,15 +184,15 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     `1:29: ${L}.per must be day, week, month or year, got nothing`,
   ],
   [
-    "a lease without unit",
-    limit("{ algorithm: concurrency, limit: 3, lease: 30 }"),
-    `1:72: ${L}.lease must be ${WITH_UNIT}, got 30`,
+    "a ttl without unit",
+    limit("{ algorithm: concurrency, limit: 3, ttl: 30 }"),
+    `1:72: ${L}.ttl must be ${WITH_UNIT}, got 30`,
   ],
   [
     "concurrency without options",
     limit("{ algorithm: concurrency }"),
     `1:29: ${L}.limit must be a positive integer, got nothing`,
-    `1:29: ${L}.lease must be ${DURATION}, got nothing`,
+    `1:29: ${L}.ttl must be ${DURATION}, got nothing`,
   ],
   [
     "burst without options",

@@ -250,7 +250,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   ],
   [
     "concurrency limit only in an override",
-    overrides("{ key: a, limits: [{ algorithm: concurrency, limit: 1, lease: 1s }] }"),
+    overrides("{ key: a, limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] }"),
     `5:27: ${O}[0].limits must be limits without concurrency(), like the policy's`,
   ],
   [

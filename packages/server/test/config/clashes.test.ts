@@ -78,7 +78,7 @@ const clashes: readonly (readonly [string, string, Environment, ...string[]])[] 
   [
     "limits without support for leases, in two policies",
     "store: redis://h\ncoordination: hybrid\npolicies:\n" +
-      "  jobs: { limits: [{ algorithm: concurrency, limit: 1, lease: 1s }] }\n" +
+      "  jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] }\n" +
       "  plan: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s, soft: true }] }\n" +
       "  mail: { coordination: central, limits: [{ algorithm: leaky-bucket, rate: 1/s, queue: 1 }] }\n",
     {},

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { numbersOf } from "../../../tidegate/test/support/numbers-of.ts";
 import { EXAMPLE_POLICIES } from "../../src/config/default-configuration.ts";
 import type { Environment } from "../../src/config/environment.ts";
 import { loadConfiguration } from "../../src/config/load-configuration.ts";
@@ -278,7 +279,7 @@ policies:
   const { policies } = accepted(await load(text));
   const { limits, overrides } = policies.api!;
   assert.deepEqual(
-    limits.map(({ limit }) => limit),
+    limits.map(numbersOf).map(({ limit }) => limit),
     [1_000_000, 2_000, 3_001],
   );
   assert.deepEqual(overrides, []);

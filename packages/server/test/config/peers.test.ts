@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { numbersOf } from "../../../tidegate/test/support/numbers-of.ts";
 import type { Environment } from "../../src/config/environment.ts";
 import { loadConfiguration } from "../../src/config/load-configuration.ts";
 import { formatProblem } from "../../src/config/problem.ts";
@@ -145,12 +146,12 @@ policies:
     partition: share
     regions: { eu: 3, us: 1 }
     limits: [{ algorithm: fixed-window, limit: 8, window: 1m }]
-  node: { coordination: local, limits: [{ algorithm: concurrency, limit: 1, lease: 1s }] }
+  node: { coordination: local, limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] }
 `;
   const { policies } = accepted(await load(text, TRUSTED));
   const { limits, ...own } = policies.api!;
   assert.deepEqual(own, { partition: "share", regions: { eu: 3, us: 1 } });
-  assert.equal(limits[0]!.limit, 8, "the whole; the library takes the region's part");
+  assert.equal(numbersOf(limits[0]!).limit, 8, "the whole; the library takes the region's part");
 });
 
 const ADDRESS = "an address such as 10.0.0.1:8083 or tidegate-1:8083";

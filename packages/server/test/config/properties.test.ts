@@ -74,7 +74,7 @@ const anyLimit = fc.oneof(
   leaky,
   bursting,
 );
-const PERMITS = { algorithm: "concurrency" as const, limit: 3, lease: "30s" };
+const PERMITS = { algorithm: "concurrency" as const, limit: 3, ttl: "30s" };
 const FACTORIES = {
   "token-bucket": tokenBucket,
   "fixed-window": fixedWindow,

@@ -7,7 +7,7 @@ import { startResp } from "./resp/support.ts";
 
 const ONE = [{ algorithm: "fixed-window", limit: 1, window: "36500d" }];
 const QUEUE = [{ algorithm: "leaky-bucket", rate: "1/h", queue: 100 }];
-const PERMITS = [{ algorithm: "concurrency", limit: 1, lease: "1m" }];
+const PERMITS = [{ algorithm: "concurrency", limit: 1, ttl: "1m" }];
 const GATES = { gates: { web: { policy: "api", key: "address" } } };
 const PEERS = {
   policies: { api: { limits: ONE }, other: { limits: ONE, coordination: "gossip" } },

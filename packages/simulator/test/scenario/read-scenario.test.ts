@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { readScenario } from "../../../server/src/cli/simulate/read-scenario.ts";
 import { formatProblem } from "../../../server/src/config/problem.ts";
+import { numbersOf } from "../../../tidegate/test/support/numbers-of.ts";
 
 const RIGHT = `name: example
 duration: 10s
@@ -34,7 +35,7 @@ test("a scenario is read", () => {
   assert.equal(scenario.name, "example");
   assert.deepEqual(scenario.traffic, [{ rate: 10, keys: ["a", "b"], from: "0s" }]);
   assert.deepEqual(Object.keys(scenario.configurations), ["central", "with leases"]);
-  assert.deepEqual(scenario.configurations["with leases"]!.limits[0]!.limit, 5);
+  assert.deepEqual(numbersOf(scenario.configurations["with leases"]!.limits[0]!).limit, 5);
   assert.deepEqual(scenario.faults, [
     { fault: "store-hangs", at: "2s", for: "1s", loses: "500ms" },
   ]);

@@ -173,7 +173,7 @@ const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
     /^configurations.a.limits/,
   ],
   [
-    { configurations: { a: { limits: [concurrency({ limit: 5, lease: "1m" })] } } },
+    { configurations: { a: { limits: [concurrency({ limit: 5, ttl: "1m" })] } } },
     "configurations.a.limits",
     /no concurrency limit/,
   ],

@@ -148,7 +148,7 @@ export function releasePermit(limits: readonly CompiledLimit[], key: State, id: 
   return mapPermits(limits, key, (_, state) => releaseConcurrency(state, id)).includes(true);
 }
 
-/** Restarts the lease of a permit. Returns false if it is not held. */
+/** Restarts the ttl of a permit. Returns false if it is not held. */
 export function extendPermit(limits: readonly CompiledLimit[], key: State, id: string): boolean {
   return mapPermits(limits, key, (one, state) => extendConcurrency(one, state, id)).includes(true);
 }

@@ -6,7 +6,7 @@ export interface LimitBase {
   /** Maximum number of units: capacity, count or permits. */
   readonly limit: number;
   /**
-   * Length of the window, time to refill an empty bucket, or lease of a permit, in microseconds. For a calendar window:
+   * Length of the window, time to refill an empty bucket, or ttl of a permit, in microseconds. For a calendar window:
    * its shortest usual length.
    */
   readonly windowUs: number;

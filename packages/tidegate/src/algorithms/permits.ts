@@ -20,7 +20,7 @@ export class Permits {
   #last: Held | undefined;
   /**
    * The permit inserted last, or its neighbour if that is gone. The next one usually belongs beside it: at the end of
-   * the list or, after leases have become shorter, before all permits with longer ones.
+   * the list or, after ttls have become shorter, before all permits with longer ones.
    */
   #recent: Held | undefined;
 

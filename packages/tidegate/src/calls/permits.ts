@@ -16,7 +16,7 @@ import {
   validateHeld,
 } from "./call-context.ts";
 import type { Entry } from "./policy-entries.ts";
-import { type PermitLease, withPermit } from "./with-permit.ts";
+import { type PermitTtl, withPermit } from "./with-permit.ts";
 
 type PermitCalls = Pick<Limiter, "acquire" | "release" | "extend" | "withPermit">;
 
@@ -24,15 +24,15 @@ export function createPermits(context: CallContext): PermitCalls {
   async function acquire(
     request: CheckRequest,
     signal: AbortSignal | undefined,
-  ): Promise<PermitLease> {
+  ): Promise<PermitTtl> {
     const entry = validateCheck(context, request);
     requirePermits(entry);
     const { key, id = createSystemId(), cost = 1 } = request;
     if (cost === 0) throw requestError("cost", "at least 1 for a permit", cost);
     const target = context.entries.target(entry, key, cost);
     if (target.fixed !== undefined) {
-      const answer = { key, id, cost, leaseMs: 0 };
-      return { permit: { ...reported(context, target.fixed, cost), ...answer }, leaseMs: 0 };
+      const answer = { key, id, cost, ttlMs: 0 };
+      return { permit: { ...reported(context, target.fixed, cost), ...answer }, ttlMs: 0 };
     }
     const { policy, store } = target;
     const parts = [{ policy, key: countedKey(key), cost }];
@@ -46,15 +46,15 @@ export function createPermits(context: CallContext): PermitCalls {
       // The caller never received the new id, so only this call can release the permit.
       await change("release", { policy: policy.name, key, id }).catch(() => false);
     }
-    const leaseMs = done && isCounted(decision) ? leaseMsOf(policy) : 0;
+    const ttlMs = done && isCounted(decision) ? ttlMsOf(policy) : 0;
     const own =
       held === undefined
-        ? { id, cost, leaseMs }
-        : { id, cost: held.units, leaseMs: Math.max(Math.floor(held.leftUs / 1_000), 1) };
+        ? { id, cost, ttlMs }
+        : { id, cost: held.units, ttlMs: Math.max(Math.floor(held.leftUs / 1_000), 1) };
     const answer = orLater(target, withRetryHint(policy, decision));
     return {
       permit: { ...reported(context, answer, cost), key, ...own },
-      leaseMs,
+      ttlMs,
     };
   }
 
@@ -84,7 +84,7 @@ export function createPermits(context: CallContext): PermitCalls {
 
 const RETRY_HINT_MS = 1_000;
 
-/** The store's wait ends with a lease. Most permits are released long before that, so a caller should retry sooner. */
+/** The store's wait ends with a ttl. Most permits are released long before that, so a caller should retry sooner. */
 function withRetryHint({ limits, limitNames }: Policy, decision: Decision): Decision {
   if ((decision.retryAfterMs ?? 0) <= RETRY_HINT_MS || decision.source === "fail-closed")
     return decision;
@@ -94,10 +94,10 @@ function withRetryHint({ limits, limitNames }: Policy, decision: Decision): Deci
     : decision;
 }
 
-/** Returns the shortest lease among a policy's concurrency limits, in milliseconds. */
-function leaseMsOf({ limits }: Policy): number {
-  const leases = limits.filter(({ algorithm }) => algorithm === "concurrency");
-  return Math.min(...leases.map(({ windowUs }) => windowUs)) / 1_000;
+/** Returns the shortest ttl among a policy's concurrency limits, in milliseconds. */
+function ttlMsOf({ limits }: Policy): number {
+  const held = limits.filter(({ algorithm }) => algorithm === "concurrency");
+  return Math.min(...held.map(({ windowUs }) => windowUs)) / 1_000;
 }
 
 function requirePermits({ policy }: Entry): void {

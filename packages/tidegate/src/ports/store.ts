@@ -162,7 +162,7 @@ export type Command =
   /** Replaces the units taken under the record `id` by the part's cost. */
   | { readonly kind: "settle"; readonly part: Part; readonly id: string }
   | LeaseCommand
-  /** Releases a permit, or restarts its lease. */
+  /** Releases a permit, or restarts its ttl. */
   | { readonly kind: "release" | "extend"; readonly part: Part; readonly permit: string }
   /** Clears a key. Its ids and reservations stay, but units taken before the reset can no longer be given back. */
   | { readonly kind: "reset"; readonly part: Part };
@@ -231,6 +231,6 @@ export interface Outcome {
   readonly at: number;
   /** Only for a lease. */
   readonly lease?: LeaseGrant;
-  /** Only for a take whose permit was already held, so that nothing was taken: its units and the rest of its lease. */
+  /** Only for a take whose permit was already held, so that nothing was taken: its units and the rest of its ttl. */
   readonly held?: { readonly units: number; readonly leftUs: number };
 }

@@ -8,6 +8,7 @@ import { calendarWindow, type Limit } from "tidegate";
 import { onlyLong } from "../../../../test/support/size.ts";
 import type { CalendarWindowLimit } from "../../src/algorithms/calendar-window/arithmetic.ts";
 import { ZONES } from "../support/any-limit.ts";
+import { numbersOf } from "../support/numbers-of.ts";
 import { DAY, HOUR, runSteps } from "../support/step-table.ts";
 import { createOpenKey, createTestKey } from "../support/test-key.ts";
 import { type Admission, busiestSpan, replay, trafficArbitrary } from "../support/traffic.ts";
@@ -148,7 +149,7 @@ test("calendar window: a local day, week or month admits at most the limit, any 
       fc.constantFrom(...STARTS),
       trafficArbitrary,
       (rule, start, traffic) => {
-        const limit = calendarWindow(rule) as CalendarWindowLimit;
+        const limit = calendarWindow(rule);
         const admitted = admissionsFrom(limit, start, traffic);
         const perWindow = new Map<string, number>();
         for (const { at, cost } of admitted) {
@@ -159,7 +160,7 @@ test("calendar window: a local day, week or month admits at most the limit, any 
         const most = busiestSpan(admitted, SHORTEST_US[rule.per]);
         assert.ok(most <= 2 * rule.limit);
         if (most > rule.limit) beyond += 1;
-        if (admitted.some(({ at }) => isOdd(limit, at))) odd += 1;
+        if (admitted.some(({ at }) => isOdd(numbersOf(limit), at))) odd += 1;
       },
     ),
     { numRuns: 400 },

@@ -1,5 +1,5 @@
 // Concurrency: tables of answers, then properties. At most the limit is held at any instant. A permit that is neither
-// released nor extended returns when its lease ends, and within one lease even if the clock steps.
+// released nor extended returns when its ttl ends, and within one ttl even if the clock steps.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -7,13 +7,14 @@ import fc from "fast-check";
 import { concurrency, type Decision, type Limit, memoryStore } from "tidegate";
 import { createPolicy } from "../../src/policy/policy.ts";
 import { createServerClock } from "../support/manual-clock.ts";
+import { numbersOf } from "../support/numbers-of.ts";
 import { runPermitSteps } from "../support/step-table.ts";
 import { START_US } from "../support/traffic.ts";
 
-const jobs = concurrency({ limit: 3, lease: "30s" });
+const jobs = concurrency({ limit: 3, ttl: "30s" });
 
 runPermitSteps(
-  "concurrency: a permit is held until its release, or for a lease after it was acquired or extended",
+  "concurrency: a permit is held until its release, or for a ttl after it was acquired or extended",
   [jobs],
   [
     [0, "acquire", "a", 1, true, 2, 0, 30_000],
@@ -48,7 +49,7 @@ runPermitSteps(
 );
 
 runPermitSteps(
-  "concurrency: after any clock step back, at most one lease remains",
+  "concurrency: after any clock step back, at most one ttl remains",
   [jobs],
   [
     [3_600_000, "acquire", "a", 2, true, 1, 0, 30_000],
@@ -62,7 +63,7 @@ runPermitSteps(
 );
 
 runPermitSteps(
-  "concurrency: a clock stepped forward ends the leases, and gives one limit",
+  "concurrency: a clock stepped forward ends the ttls, and gives one limit",
   [jobs],
   [
     [0, "acquire", "a", 3, true, 0, 0, 30_000],
@@ -73,14 +74,14 @@ runPermitSteps(
 );
 
 interface Step {
-  /** How long after the step before, in thousandths of a lease, and microseconds more. */
+  /** How long after the step before, in thousandths of a ttl, and microseconds more. */
   readonly thousandths: number;
   readonly us: number;
   readonly act: "acquire" | "release" | "extend" | "pass";
   /** Index of the permit, and its units. */
   readonly id: number;
   readonly cost: number;
-  /** By how many thousandths of a lease the clock is off from then on; 0 for hardly any. */
+  /** By how many thousandths of a ttl the clock is off from then on; 0 for hardly any. */
   readonly stepped: number;
 }
 
@@ -108,10 +109,10 @@ const stepsArbitrary = fc.array(
 
 const ruleArbitrary = fc.record({
   limit: fc.integer({ min: 1, max: 8 }),
-  lease: fc.oneof(fc.integer({ min: 1, max: 100 }), fc.constantFrom(30_000, 86_400_000)),
+  ttl: fc.oneof(fc.integer({ min: 1, max: 100 }), fc.constantFrom(30_000, 86_400_000)),
 });
 
-/** A held permit, and the end of its lease in true time. */
+/** A held permit, and the end of its ttl in true time. */
 interface Held {
   readonly cost: number;
   endsUs: number;
@@ -155,7 +156,7 @@ function backAt(held: ReadonlyMap<number, Held>, missing: number): number {
   return Number.POSITIVE_INFINITY;
 }
 
-test("concurrency: a permit is held until its release or the end of its lease; never more than the limit", () => {
+test("concurrency: a permit is held until its release or the end of its ttl; never more than the limit", () => {
   const seen = { denied: 0, crashed: 0, extended: 0, full: 0 };
   fc.assert(
     fc.property(ruleArbitrary, stepsArbitrary, (rule, steps) => {
@@ -163,14 +164,16 @@ test("concurrency: a permit is held until its release or the end of its lease; n
       const { clock, acquire, change, look } = createHolders(limit);
       const held = new Map<number, Held>();
       for (const { thousandths, us, act, id, cost } of steps) {
-        clock.setUs(clock.now() + Math.floor((thousandths * limit.windowUs) / 1_000) + us);
+        clock.setUs(
+          clock.now() + Math.floor((thousandths * numbersOf(limit).windowUs) / 1_000) + us,
+        );
         const now = clock.now();
         for (const [other, { endsUs }] of held) {
           if (endsUs > now) continue;
           held.delete(other);
           seen.crashed += 1;
         }
-        const endsUs = now + limit.windowUs;
+        const endsUs = now + numbersOf(limit).windowUs;
         if (act === "acquire") {
           const again = held.has(id);
           const missing = unitsOf(held) + cost - rule.limit;
@@ -205,7 +208,7 @@ test("concurrency: a permit is held until its release or the end of its lease; n
     assert.ok(count > 150, `${what} ${count} times`);
 });
 
-test("concurrency: after clock steps no wait exceeds a lease, and a step back ends no lease early", () => {
+test("concurrency: after clock steps no wait exceeds a ttl, and a step back ends no ttl early", () => {
   const seen = { steppedBack: 0, kept: 0, waited: 0 };
   fc.assert(
     fc.property(ruleArbitrary, stepsArbitrary, fc.boolean(), (rule, steps, forward) => {
@@ -215,11 +218,11 @@ test("concurrency: after clock steps no wait exceeds a lease, and a step back en
       let trueUs = 0;
       let lastId = 0;
       for (const { thousandths, us, act, id, cost, stepped } of steps) {
-        const passedUs = Math.floor((thousandths * limit.windowUs) / 1_000) + us;
+        const passedUs = Math.floor((thousandths * numbersOf(limit).windowUs) / 1_000) + us;
         trueUs += passedUs;
         clock.setUs(clock.now() + passedUs);
         const before = look(0).remaining;
-        const stepUs = Math.floor((stepped * limit.windowUs) / 1_000);
+        const stepUs = Math.floor((stepped * numbersOf(limit).windowUs) / 1_000);
         if (stepUs < 0 || forward) clock.setUs(clock.now() + stepUs);
         const { remaining } = look(0);
         if (stepUs <= 0) assert.equal(remaining, before, "a step back frees nothing");
@@ -228,26 +231,26 @@ test("concurrency: after clock steps no wait exceeds a lease, and a step back en
         if (act === "acquire") {
           lastId += 1;
           const { done } = acquire(lastId, cost);
-          if (done) held.set(lastId, { cost, endsUs: trueUs + limit.windowUs });
+          if (done) held.set(lastId, { cost, endsUs: trueUs + numbersOf(limit).windowUs });
         } else if (act === "release") {
           const which = whose(held, id);
           change("release", which);
           held.delete(which);
         }
-        // A step forward ends leases early, since they are counted on that clock. A step back never does.
+        // A step forward ends ttls early, since they are counted on that clock. A step back never does.
         if (!forward) {
           assert.ok(look(0).remaining <= rule.limit - unitsOf(held));
           seen.kept += held.size;
         }
         for (let units = 1; units <= rule.limit; units += 1) {
           const { retryAfterMs } = look(units);
-          assert.ok(retryAfterMs !== null && retryAfterMs <= rule.lease, `${retryAfterMs} ms`);
+          assert.ok(retryAfterMs !== null && retryAfterMs <= rule.ttl, `${retryAfterMs} ms`);
           if (retryAfterMs > 0) seen.waited += 1;
         }
-        assert.ok(look(0).resetAfterMs <= rule.lease);
+        assert.ok(look(0).resetAfterMs <= rule.ttl);
       }
-      clock.advanceMs(rule.lease);
-      assert.equal(look(rule.limit).allowed, true, "all of them are back after a lease");
+      clock.advanceMs(rule.ttl);
+      assert.equal(look(rule.limit).allowed, true, "all of them are back after a ttl");
     }),
     { numRuns: 400 },
   );
@@ -255,9 +258,9 @@ test("concurrency: after clock steps no wait exceeds a lease, and a step back en
     assert.ok(count > 150, `${what} ${count} times`);
 });
 
-test("concurrency: lost permits return after exactly one lease, also after a step back of an hour", () => {
+test("concurrency: lost permits return after exactly one ttl, also after a step back of an hour", () => {
   for (const stepMs of [0, -10, -3_600_000]) {
-    const { clock, acquire, look } = createHolders(concurrency({ limit: 5, lease: "30s" }));
+    const { clock, acquire, look } = createHolders(concurrency({ limit: 5, ttl: "30s" }));
     for (let id = 0; id < 5; id += 1) assert.ok(acquire(id, 1).done);
     assert.equal(acquire(5, 1).done, false);
     clock.advanceMs(stepMs);

@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { fixedWindow } from "tidegate";
+import { numbersOf } from "../support/numbers-of.ts";
 import { runSteps } from "../support/step-table.ts";
 import { admissionsOf, createTestKey } from "../support/test-key.ts";
 import { boundaryFrom, busiestSpan, START_US, trafficArbitrary } from "../support/traffic.ts";
@@ -72,12 +73,12 @@ test("fixed window: each window admits at most the limit, any span of n windows 
       const admitted = admissionsOf([limit], traffic);
       const perWindow = new Map<number, number>();
       for (const { at, cost } of admitted) {
-        const index = Math.floor(at / limit.windowUs);
+        const index = Math.floor(at / numbersOf(limit).windowUs);
         perWindow.set(index, (perWindow.get(index) ?? 0) + cost);
       }
       for (const sum of perWindow.values()) assert.ok(sum <= rule.limit);
       for (const windows of [1, 2, 5]) {
-        const most = busiestSpan(admitted, windows * limit.windowUs);
+        const most = busiestSpan(admitted, windows * numbersOf(limit).windowUs);
         assert.ok(most <= (windows + 1) * rule.limit, `${most} in ${windows} windows`);
         if (windows === 1 && most > rule.limit) beyond += 1;
       }
@@ -95,7 +96,7 @@ test("fixed window: bursts on both sides of a boundary can get twice the limit, 
       const boundary = boundaryFrom(limit, START_US);
       const instants = [boundary - 1];
       for (let index = 0; index < windows; index += 1) {
-        instants.push(boundary + index * limit.windowUs);
+        instants.push(boundary + index * numbersOf(limit).windowUs);
       }
       for (const instant of instants) {
         key.clock.setUs(instant);
@@ -103,7 +104,7 @@ test("fixed window: bursts on both sides of a boundary can get twice the limit, 
         assert.equal(key.check(1).allowed, false, "and no more");
       }
       assert.equal(instants.length, windows + 1);
-      assert.equal(instants.at(-1)! - instants[0]!, (windows - 1) * limit.windowUs + 1);
+      assert.equal(instants.at(-1)! - instants[0]!, (windows - 1) * numbersOf(limit).windowUs + 1);
     }),
     { numRuns: 100 },
   );

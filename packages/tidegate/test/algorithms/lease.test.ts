@@ -9,6 +9,7 @@ import { advance, take } from "../../src/algorithms/dispatch.ts";
 import { grantOf, leftOf, windowLeft } from "../../src/algorithms/lease.ts";
 import { createState, mapLimits } from "../../src/algorithms/state.ts";
 import { MAX_UNITS } from "../../src/options/options.ts";
+import { numbersOf } from "../support/numbers-of.ts";
 
 const TABLE: [
   room: number,
@@ -95,7 +96,7 @@ test("consecutive grants never exceed the room, for any nodes", () => {
 /** Returns the states of a key after these units were taken. */
 function stateOf(limits: readonly Limit[], now: number, taken: readonly number[]) {
   const key = { ...createState(new Float64Array(20), now), at: 3 };
-  mapLimits(limits, key, (limit, state) => {
+  mapLimits(limits.map(numbersOf), key, (limit, state) => {
     advance(limit, state);
     take(limit, state, taken[state.index]!);
   });
@@ -110,10 +111,10 @@ test("the remaining units are those in all limits, and negative for a key in deb
     fixedWindow({ limit: 30, window: "1h" }),
     slidingWindow({ limit: 8, window: "1h" }),
   ];
-  assert.equal(leftOf(limits, stateOf(limits, NOW, [0, 0, 0])), 8);
-  assert.equal(leftOf(limits, stateOf(limits, NOW, [4, 4, 0])), 6);
-  assert.equal(leftOf(limits, stateOf(limits, NOW, [4, 28, 1])), 2);
-  assert.equal(leftOf(limits, stateOf(limits, NOW, [4, 33, 8])), -3);
+  assert.equal(leftOf(limits.map(numbersOf), stateOf(limits, NOW, [0, 0, 0])), 8);
+  assert.equal(leftOf(limits.map(numbersOf), stateOf(limits, NOW, [4, 4, 0])), 6);
+  assert.equal(leftOf(limits.map(numbersOf), stateOf(limits, NOW, [4, 28, 1])), 2);
+  assert.equal(leftOf(limits.map(numbersOf), stateOf(limits, NOW, [4, 33, 8])), -3);
 });
 
 test("a lease ends with the earliest window of its limits", () => {
@@ -133,6 +134,6 @@ test("a lease ends with the earliest window of its limits", () => {
       NOW,
       limits.map(() => 1),
     );
-    assert.equal(windowLeft(limits, state), expected, limits[0]!.algorithm);
+    assert.equal(windowLeft(limits.map(numbersOf), state), expected, limits[0]!.algorithm);
   }
 });

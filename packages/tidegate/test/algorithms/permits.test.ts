@@ -16,11 +16,11 @@ const step = fc.record({
   id: fc.nat(8).map((number) => `p${number}`),
   units: fc.integer({ min: 1, max: 3 }),
   instant: fc.nat(12),
-  /** Whether instants only move forward, as without clock steps and changed leases. */
+  /** Whether instants only move forward, as without clock steps and changed ttls. */
   follows: fc.boolean(),
 });
 
-test("the ends of leases match a simple list, for random histories", () => {
+test("the ends of ttls match a simple list, for random histories", () => {
   const seen = new Set<string>();
   fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 60, size: "max" }), (steps) => {

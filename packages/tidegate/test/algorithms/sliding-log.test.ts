@@ -7,6 +7,7 @@ import fc from "fast-check";
 import { createLimiter, type Limit, memoryStore, slidingLog } from "tidegate";
 import { EntryLog } from "../../src/algorithms/entry-log.ts";
 import { createManualClock } from "../support/manual-clock.ts";
+import { numbersOf } from "../support/numbers-of.ts";
 import { runSteps } from "../support/step-table.ts";
 import { createOpenKey, createTestKey, type OpenKey } from "../support/test-key.ts";
 import {
@@ -103,14 +104,14 @@ test("sliding log: any span admits at most the limit, and a request within it is
       const admitted: Admission[] = [];
       replay(traffic, limit, key.clock, (cost) => {
         const now = key.clock.now();
-        const used = unitsBetween(admitted, now - limit.windowUs + 1, now + 1);
+        const used = unitsBetween(admitted, now - numbersOf(limit).windowUs + 1, now + 1);
         const decision = key.check(cost);
         assert.equal(decision.allowed, cost === 0 || used + cost <= rule.limit);
         if (decision.allowed) admitted.push({ at: now, cost });
         else if (cost <= rule.limit) denied += 1;
         assert.equal(decision.remaining, rule.limit - used - (decision.allowed ? cost : 0));
       });
-      const most = busiestSpan(admitted, limit.windowUs);
+      const most = busiestSpan(admitted, numbersOf(limit).windowUs);
       assert.ok(most <= rule.limit, `${most} of ${rule.limit}`);
       if (most === rule.limit) full += 1;
     }),
@@ -133,15 +134,15 @@ test("sliding log: admits the whole limit again in every window, exactly when ea
         const units = Math.min(offsets.length, rule.limit);
         for (let round = 0; round < 3; round += 1) {
           for (let index = 0; index < units; index += 1) {
-            const into = Math.floor((limit.windowUs * offsets[index]!) / 1_000);
-            const at = START_US + round * limit.windowUs + into;
+            const into = Math.floor((numbersOf(limit).windowUs * offsets[index]!) / 1_000);
+            const at = START_US + round * numbersOf(limit).windowUs + into;
             const cost = index === 0 ? rule.limit - units + 1 : 1;
             if (round > 0) assert.equal(key.take(at - 1, cost), false, "a microsecond before");
             assert.ok(key.take(at, cost));
             admitted.push({ at, cost });
           }
         }
-        assert.equal(busiestSpan(admitted, limit.windowUs), rule.limit);
+        assert.equal(busiestSpan(admitted, numbersOf(limit).windowUs), rule.limit);
       },
     ),
     { numRuns: 200 },
@@ -198,17 +199,21 @@ function act(
       key.limit = slidingLog(ruleOf(key.limit));
       break;
     case "raise":
-      key.limit = slidingLog({ ...ruleOf(key.limit), limit: key.limit.limit + 3 });
+      key.limit = slidingLog({ ...ruleOf(key.limit), limit: numbersOf(key.limit).limit + 3 });
       break;
     case "lower":
-      key.limit = slidingLog({ ...ruleOf(key.limit), limit: Math.ceil(key.limit.limit / 2) });
+      key.limit = slidingLog({
+        ...ruleOf(key.limit),
+        limit: Math.ceil(numbersOf(key.limit).limit / 2),
+      });
       break;
     case "step-back":
       break;
   }
 }
 
-function ruleOf({ limit, windowUs }: Limit) {
+function ruleOf(given: Limit) {
+  const { limit, windowUs } = numbersOf(given);
   return { limit, window: windowUs / 1_000 };
 }
 
@@ -231,16 +236,17 @@ test("sliding log: never more entries than units, plus one for debt, for random 
         traffic.forEach((burst, index) => {
           const kind = acts[index]!;
           now = instantOf(burst, key.limit, now);
-          if (kind === "step-back") now -= Math.floor(burst.share * 3 * key.limit.windowUs);
+          if (kind === "step-back")
+            now -= Math.floor(burst.share * 3 * numbersOf(key.limit).windowUs);
           for (let time = 0; time < burst.times; time += 1) {
             act(key, kind, now, costOf(burst, key.limit), taken);
             // A log in debt has one entry more. Under a lowered limit it still has the entries of the old one, and
             // loses them over time.
-            const debt = key.numbers[0]! > key.limit.limit ? 1 : 0;
-            checkLog(key, Math.max(key.limit.limit + debt, most));
+            const debt = key.numbers[0]! > numbersOf(key.limit).limit ? 1 : 0;
+            checkLog(key, Math.max(numbersOf(key.limit).limit + debt, most));
             most = key.log.size;
-            if (key.log.size === key.limit.limit) filled += 1;
-            if (key.numbers[0]! > key.limit.limit) inDebt += 1;
+            if (key.log.size === numbersOf(key.limit).limit) filled += 1;
+            if (key.numbers[0]! > numbersOf(key.limit).limit) inDebt += 1;
             now += kind === "take" ? 1 : 0;
           }
         });

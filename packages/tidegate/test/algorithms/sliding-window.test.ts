@@ -8,6 +8,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { slidingWindow } from "tidegate";
 import { ceilDivide } from "../support/bucket-oracle.ts";
+import { numbersOf } from "../support/numbers-of.ts";
 import { runSteps } from "../support/step-table.ts";
 import { admissionsOf, createOpenKey } from "../support/test-key.ts";
 import {
@@ -113,7 +114,7 @@ test("sliding window: a span exceeds the limit only if the end of the earlier wi
   fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
       const limit = slidingWindow(rule);
-      const { windowUs } = limit;
+      const { windowUs } = numbersOf(limit);
       const admitted = admissionsOf([limit], traffic);
       for (const { at } of admitted) {
         // Of all spans that end with this admission the longest, [t, t + W).
@@ -147,7 +148,7 @@ test("sliding window: a span can reach L + floor(P f) to the microsecond, and so
       fc.integer({ min: 1, max: 10 }),
       (rule, thousandths, tenths) => {
         const limit = slidingWindow(rule);
-        const { windowUs } = limit;
+        const { windowUs } = numbersOf(limit);
         const key = createOpenKey(limit);
         const boundary = boundaryFrom(limit, START_US);
         const intoUs = (windowUs / 1_000) * thousandths;
@@ -178,7 +179,7 @@ test("sliding window: after even traffic any span admits at most the limit", () 
       trafficArbitrary,
       (rule, tenths, offset, traffic) => {
         const limit = slidingWindow(rule);
-        const { windowUs } = limit;
+        const { windowUs } = numbersOf(limit);
         const units = Math.ceil((Math.min(rule.limit, 200) * tenths) / 10);
         const key = createOpenKey(limit);
         const boundary = boundaryFrom(limit, START_US);
@@ -229,7 +230,7 @@ test("sliding window: of n units the m-th returns at m / n of the next window", 
   fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
       const limit = slidingWindow(rule);
-      const { windowUs } = limit;
+      const { windowUs } = numbersOf(limit);
       const key = createOpenKey(limit);
       const admitted: Admission[] = [];
       let now = START_US;

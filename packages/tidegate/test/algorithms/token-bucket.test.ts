@@ -13,6 +13,7 @@ import {
   ruleArbitrary,
 } from "../support/bucket-oracle.ts";
 import { createManualClock } from "../support/manual-clock.ts";
+import { numbersOf } from "../support/numbers-of.ts";
 import { runSteps } from "../support/step-table.ts";
 import { admissionsOf, createTestKey } from "../support/test-key.ts";
 import { replay, START_US, trafficArbitrary } from "../support/traffic.ts";
@@ -185,7 +186,7 @@ test("token bucket: admits the whole capacity at once, and after any span the wh
     fc.property(ruleArbitrary, fc.integer({ min: 1, max: 1_000 }), (rule, thousandths) => {
       const limit = bucketOf(rule);
       const key = createTestKey([limit]);
-      const spanUs = Math.floor((limit.windowUs / 1_000) * thousandths);
+      const spanUs = Math.floor((numbersOf(limit).windowUs / 1_000) * thousandths);
       assert.ok(key.check(rule.capacity).allowed);
       key.clock.setUs(START_US + spanUs);
       const back = (BigInt(rule.units) * BigInt(spanUs)) / (BigInt(rule.periodMs) * 1_000n);

@@ -29,7 +29,7 @@ const policies = {
     ],
   },
   marked: { limits: hour(10), shadow: true, overrides: [{ key: "bad", blocked: true }] },
-  job: { limits: [concurrency({ limit: 1, lease: "1m" })] },
+  job: { limits: [concurrency({ limit: 1, ttl: "1m" })] },
 };
 
 function create() {

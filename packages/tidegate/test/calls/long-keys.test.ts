@@ -35,7 +35,7 @@ test("every call counts a long key, alone and in every coordination", async () =
   });
   for (const options of [{}, ...shared]) {
     const job = {
-      limits: [concurrency({ limit: 1, lease: "1m" })],
+      limits: [concurrency({ limit: 1, ttl: "1m" })],
       coordination: "central",
     } as const;
     const policies = { api: { limits }, ...(options.store === undefined ? {} : { job }) };

@@ -226,12 +226,12 @@ test("if the cost exceeds temporary limits, the time to retry is that of the nex
 
 test("a permit of a blocked key has no time to retry if there are never enough permits", async () => {
   const until = Date.UTC(2026, 0, 1, 0, 0, 1);
-  const one = [concurrency({ limit: 1, lease: "10s" })];
+  const one = [concurrency({ limit: 1, ttl: "10s" })];
   const overrides = [
     { key: "late", blocked: true, until },
     { key: "few", limits: one, until },
   ];
-  const limits = [concurrency({ limit: 2, lease: "10s" })];
+  const limits = [concurrency({ limit: 2, ttl: "10s" })];
   const { limiter } = createTestLimiter({ job: { limits, overrides } });
   const waitFor = async (key: string, cost: number) => {
     return (await limiter.acquire({ policy: "job", key, cost })).retryAfterMs;
@@ -301,7 +301,7 @@ test("overrides can have other algorithms and another number of limits", async (
 });
 
 test("a policy and its overrides all have permits, or none has", async () => {
-  const held = concurrency({ limit: 2, lease: "10s" });
+  const held = concurrency({ limit: 2, ttl: "10s" });
   const table: [limits: unknown, override: unknown, message: RegExp][] = [
     [[held], window(5), /overrides\[0\]\.limits must be limits that include concurrency\(\)/],
     [window(5), [held], /overrides\[0\]\.limits must be limits without concurrency\(\)/],
@@ -314,10 +314,10 @@ test("a policy and its overrides all have permits, or none has", async () => {
       message,
     });
   }
-  const overrides = [{ key: "big", limits: [concurrency({ limit: 4, lease: "5s" })] }];
+  const overrides = [{ key: "big", limits: [concurrency({ limit: 4, ttl: "5s" })] }];
   const { limiter } = createTestLimiter({ job: { limits: [held], overrides } });
   const acquire = (key: string) => limiter.acquire({ policy: "job", key, cost: 2 });
-  assert.deepEqual([(await acquire("a")).leaseMs, (await acquire("big")).leaseMs], [10_000, 5_000]);
+  assert.deepEqual([(await acquire("a")).ttlMs, (await acquire("big")).ttlMs], [10_000, 5_000]);
   assert.deepEqual([(await acquire("a")).allowed, (await acquire("big")).allowed], [false, true]);
 });
 

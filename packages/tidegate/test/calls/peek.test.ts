@@ -29,7 +29,7 @@ test("a peek returns the numbers of every limit, and takes nothing", async () =>
 test("the limit that decides has the same numbers as the decision, also for logs and permits", async () => {
   const jobs = [
     slidingLog({ limit: 3, window: "1h", name: "log" }),
-    concurrency({ limit: 5, lease: "10s", name: "held" }),
+    concurrency({ limit: 5, ttl: "10s", name: "held" }),
   ];
   const { limiter } = createTestLimiter({ jobs: { limits: jobs } });
   const job = { policy: "jobs", key: "a" };

@@ -1,4 +1,4 @@
-// acquire, release and extend: the holders of units, and the end of their leases.
+// acquire, release and extend: the holders of units, and the end of their ttls.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -17,7 +17,7 @@ import { createTestLimiter } from "../support/test-limiter.ts";
 const job = { policy: "job", key: "j" };
 
 function create(limit = 3, more: ReturnType<typeof fixedWindow>[] = []) {
-  const limits = [concurrency({ limit, lease: "10s" }), ...more];
+  const limits = [concurrency({ limit, ttl: "10s" }), ...more];
   const own = createTestLimiter({ job: { limits }, api: { limits: more.length ? more : limits } });
   const held = async () => limit - (await own.limiter.peek({ ...job, cost: 0 })).remaining;
   return { ...own, held };
@@ -27,14 +27,14 @@ test("permits are held until they are released, each once", async () => {
   const { limiter, held } = create(2);
   const first = await limiter.acquire(job);
   assert.deepEqual(
-    [first.allowed, first.cost, first.leaseMs, first.remaining, first.limitName],
+    [first.allowed, first.cost, first.ttlMs, first.remaining, first.limitName],
     [true, 1, 10_000, 1, "job"],
   );
   const second = await limiter.acquire(job);
   assert.notEqual(first.id, second.id);
   const denied = await limiter.acquire(job);
   assert.deepEqual([denied.allowed, denied.retryAfterMs], [false, 1_000]);
-  assert.equal((await limiter.peek(job)).retryAfterMs, 10_000, "a peek has the end of the lease");
+  assert.equal((await limiter.peek(job)).retryAfterMs, 10_000, "a peek has the end of the ttl");
   assert.equal(await limiter.release(first), true);
   assert.equal(await limiter.release(first), false, "it is held no more");
   assert.equal(await limiter.release(denied), false, "it never was");
@@ -44,7 +44,7 @@ test("permits are held until they are released, each once", async () => {
   assert.equal(await held(), 2);
 });
 
-test("a permit expires with its lease, unless it is extended", async () => {
+test("a permit expires with its ttl, unless it is extended", async () => {
   const { limiter, clock, held } = create(2);
   const kept = await limiter.acquire(job);
   const left = await limiter.acquire(job);
@@ -53,7 +53,7 @@ test("a permit expires with its lease, unless it is extended", async () => {
   const denied = await limiter.acquire(job);
   assert.deepEqual([denied.allowed, denied.retryAfterMs], [false, 1]);
   clock.advanceMs(1);
-  assert.equal(await held(), 1, "the lease of one has ended");
+  assert.equal(await held(), 1, "the ttl of one has ended");
   assert.equal(await limiter.extend(left), false, "and begins no more");
   assert.equal(await limiter.release(left), false);
   clock.advanceMs(9_998);
@@ -96,14 +96,14 @@ test("acquiring again under the same id holds one permit", async () => {
   assert.equal((await limiter.acquire(request)).allowed, true, "free to be taken again");
 });
 
-test("acquiring again under the same id returns the units and the rest of the lease", async () => {
+test("acquiring again under the same id returns the units and the rest of the ttl", async () => {
   const { limiter, clock, held } = create(5);
   const request = { ...job, id: "worker-1" };
   const first = await limiter.acquire({ ...request, cost: 3 });
-  assert.deepEqual([first.cost, first.leaseMs], [3, 10_000]);
+  assert.deepEqual([first.cost, first.ttlMs], [3, 10_000]);
   const again = async (cost: number) => {
     const permit = await limiter.acquire({ ...request, cost });
-    return [permit.allowed, permit.cost, permit.leaseMs];
+    return [permit.allowed, permit.cost, permit.ttlMs];
   };
   assert.deepEqual(await again(3), [true, 3, 10_000]);
   clock.advanceMs(4_000);
@@ -126,16 +126,16 @@ test("acquiring again under the same id returns the units and the rest of the le
   assert.equal(await held(), 2);
 });
 
-test("with several concurrency limits, leaseMs is the shortest lease", async () => {
+test("with several concurrency limits, ttlMs is the shortest ttl", async () => {
   const limits = [
-    concurrency({ limit: 4, lease: "10s", name: "long" }),
-    concurrency({ limit: 4, lease: "3s", name: "short" }),
+    concurrency({ limit: 4, ttl: "10s", name: "long" }),
+    concurrency({ limit: 4, ttl: "3s", name: "short" }),
   ];
   const { limiter, clock } = createTestLimiter({ job: { limits } });
   const request = { ...job, id: "a", cost: 2 };
   const answer = async () => {
     const permit = await limiter.acquire(request);
-    return [permit.cost, permit.leaseMs];
+    return [permit.cost, permit.ttlMs];
   };
   assert.deepEqual(await answer(), [2, 3_000]);
   clock.advanceMs(1_000);
@@ -218,13 +218,13 @@ test("unlimited and blocked keys hold no permits", async () => {
     { key: "free", unlimited: true },
     { key: "bad", blocked: true },
   ];
-  const limits = [concurrency({ limit: 1, lease: "10s" })];
+  const limits = [concurrency({ limit: 1, ttl: "10s" })];
   const { limiter } = createTestLimiter({ job: { limits, overrides } });
   const free = await Promise.all(
     Array.from({ length: 5 }, () => limiter.acquire({ policy: "job", key: "free" })),
   );
   for (const permit of free) {
-    assert.deepEqual([permit.allowed, permit.leaseMs], [true, 0]);
+    assert.deepEqual([permit.allowed, permit.ttlMs], [true, 0]);
     assert.deepEqual([await limiter.extend(permit), await limiter.release(permit)], [true, true]);
   }
   const bad = await limiter.acquire({ policy: "job", key: "bad" });
@@ -232,16 +232,16 @@ test("unlimited and blocked keys hold no permits", async () => {
   assert.deepEqual([await limiter.extend(bad), await limiter.release(bad)], [false, false]);
 });
 
-test("changed limits and leases apply to new permits", async () => {
+test("changed limits and ttls apply to new permits", async () => {
   const { limiter, clock, held } = create(3);
   const old = await limiter.acquire({ ...job, cost: 3 });
-  limiter.setPolicy("job", { limits: [concurrency({ limit: 1, lease: "2s" })] });
+  limiter.setPolicy("job", { limits: [concurrency({ limit: 1, ttl: "2s" })] });
   const denied = await limiter.acquire(job);
-  assert.deepEqual([denied.allowed, denied.remaining, denied.leaseMs], [false, 0, 0]);
+  assert.deepEqual([denied.allowed, denied.remaining, denied.ttlMs], [false, 0, 0]);
   assert.deepEqual([denied.retryAfterMs, denied.resetAfterMs], [1_000, 10_000]);
   assert.equal(await limiter.release(old), true);
   const permit = await limiter.acquire(job);
-  assert.deepEqual([permit.allowed, permit.leaseMs], [true, 2_000]);
+  assert.deepEqual([permit.allowed, permit.ttlMs], [true, 2_000]);
   clock.advanceMs(2_000);
   assert.equal(await held(), 2, "one remains of one");
 });
@@ -257,12 +257,12 @@ test("reset releases all permits", async () => {
 });
 
 test("a shadow policy grants more permits than its limit, and reports it", async () => {
-  const limits = [concurrency({ limit: 1, lease: "10s" })];
+  const limits = [concurrency({ limit: 1, ttl: "10s" })];
   const { limiter } = createTestLimiter({ job: { limits, shadow: true } });
   const permit = await limiter.acquire(job);
   const beyond = await limiter.acquire(job);
   assert.deepEqual([beyond.allowed, beyond.shadow, permit.shadow], [true, true, false]);
-  assert.deepEqual([beyond.leaseMs, permit.leaseMs], [0, 10_000]);
+  assert.deepEqual([beyond.ttlMs, permit.ttlMs], [0, 10_000]);
   assert.equal(await limiter.release(beyond), false, "there is nothing to release");
   assert.equal(await limiter.release(permit), true);
 });
@@ -270,7 +270,7 @@ test("a shadow policy grants more permits than its limit, and reports it", async
 test("an aborted acquisition is released, unless the caller gave it an id", async () => {
   const clock = createManualClock();
   const store = createSharedStore(clock);
-  const limits = [concurrency({ limit: 1, lease: "10s" })];
+  const limits = [concurrency({ limit: 1, ttl: "10s" })];
   const { limiter } = createTestLimiter({ job: { limits } }, { clock, store });
   const giveUp = async (id?: string) => {
     const controller = new AbortController();
@@ -295,7 +295,7 @@ function createTinyStore() {
 
 test("keys that share a count get their permits back", async () => {
   const { clock, store } = createTinyStore();
-  const limits = [concurrency({ limit: 1, lease: "10s" }), slidingLog({ limit: 9, window: "1s" })];
+  const limits = [concurrency({ limit: 1, ttl: "10s" }), slidingLog({ limit: 9, window: "1s" })];
   const { limiter } = createTestLimiter({ job: { limits } }, { clock, store });
   const room = await limiter.acquire({ policy: "job", key: "first" });
   const shared = await limiter.acquire({ policy: "job", key: "second" });
@@ -315,12 +315,12 @@ test("keys that share a count get their permits back", async () => {
 
 test("a permit of a key that shared a count is found by its id, even after the key has its own", async () => {
   const { clock, store } = createTinyStore();
-  const limits = [concurrency({ limit: 2, lease: "10s" })];
+  const limits = [concurrency({ limit: 2, ttl: "10s" })];
   const { limiter } = createTestLimiter({ job: { limits } }, { clock, store });
   const room = await limiter.acquire({ policy: "job", key: "first" });
   const acquire = (key: string) => limiter.acquire({ policy: "job", key, id: "run-1" });
   const second = await acquire("second");
-  assert.deepEqual([second.allowed, second.remaining, second.leaseMs], [true, 1, 10_000]);
+  assert.deepEqual([second.allowed, second.remaining, second.ttlMs], [true, 1, 10_000]);
   const third = await acquire("k143076");
   assert.deepEqual([third.allowed, third.remaining], [true, 0], "not that of another key");
   assert.equal(await limiter.release(third), true);
@@ -328,18 +328,18 @@ test("a permit of a key that shared a count is found by its id, even after the k
   for (const released of [false, true]) {
     if (released) await limiter.release(room);
     const again = await acquire("second");
-    assert.deepEqual([again.allowed, again.leaseMs], [true, 9_000]);
+    assert.deepEqual([again.allowed, again.ttlMs], [true, 9_000]);
   }
   assert.equal(await limiter.release(second), true);
   assert.equal(await limiter.release(second), false, "it was held once");
   const fresh = await acquire("second");
-  assert.deepEqual([fresh.remaining, fresh.leaseMs, store.size], [1, 10_000, 1]);
+  assert.deepEqual([fresh.remaining, fresh.ttlMs, store.size], [1, 10_000, 1]);
 });
 
 test("trap 40: only a denial for lack of permits has a short hint instead of its wait", async () => {
   const { limiter } = create();
   const limits = [
-    concurrency({ limit: 1, lease: "1h" }),
+    concurrency({ limit: 1, ttl: "1h" }),
     tokenBucket({ capacity: 1, refill: "1/m" }),
   ];
   limiter.setPolicy("job", { limits });

@@ -11,7 +11,7 @@ const job = { policy: "job", key: "j" };
 const hour = (limit: number) => [fixedWindow({ limit, window: "1h" })];
 const policies = {
   api: { limits: hour(10) },
-  job: { limits: [concurrency({ limit: 1, lease: "10s" })] },
+  job: { limits: [concurrency({ limit: 1, ttl: "10s" })] },
 };
 
 /** Every call of a limiter, with valid arguments. */

@@ -8,6 +8,7 @@ import { fixedWindow, type Limit, memoryStore, slidingLog, tokenBucket } from "t
 import { sized } from "../../../../test/support/size.ts";
 import { createPolicy } from "../../src/policy/policy.ts";
 import { createManualClock } from "../support/manual-clock.ts";
+import { numbersOf } from "../support/numbers-of.ts";
 
 interface Use {
   readonly atUs: number;
@@ -121,7 +122,7 @@ test("without passing time, the units in use are the sum of the actual costs, se
       const used = uses.reduce((sum, { units }) => sum + units, 0);
       // At 7/s the refill time of a unit is no whole number of microseconds, so a fraction of one may not be given
       // back.
-      const begun = limit.algorithm === "token-bucket" && limit.partUs > 0 ? 1 : 0;
+      const begun = limit.algorithm === "token-bucket" && numbersOf(limit).partUs > 0 ? 1 : 0;
       assert.ok(remaining === 150 - used || remaining === 150 - used - begun, `${remaining}`);
     }),
     { numRuns: sized(5_000) },

@@ -11,6 +11,7 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import { numbersOf } from "../support/numbers-of.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
 
 const a = { policy: "api", key: "a" };
@@ -51,7 +52,7 @@ test("settling replaces the estimate with a smaller, equal or larger cost", asyn
       clock.advanceMs(1_000);
       const settlement = await limiter.settle(reservation, actual);
       assert.deepEqual([settlement.settled, settlement.allowed], [true, true]);
-      assert.equal(settlement.remaining, 80 - used, `${limit.rule}, ${actual}`);
+      assert.equal(settlement.remaining, 80 - used, `${numbersOf(limit).rule}, ${actual}`);
       assert.equal(await left(), 80 - used);
     }
   }
@@ -77,7 +78,11 @@ test("settling again changes nothing, and reports that it is settled", async () 
     await limiter.check({ ...a, cost: 5 });
     for (const actual of [10, 0, 100]) {
       const again = await limiter.settle(reservation, actual);
-      assert.deepEqual([again.settled, again.remaining], [true, 85], `${limit.rule}, ${actual}`);
+      assert.deepEqual(
+        [again.settled, again.remaining],
+        [true, 85],
+        `${numbersOf(limit).rule}, ${actual}`,
+      );
     }
     assert.equal(await left(), 85);
   }
@@ -136,7 +141,7 @@ test("unused units of a reservation do not return after its window", async () =>
     clock.advanceMs(60_000);
     await limiter.check({ ...a, cost: 30 });
     const settlement = await limiter.settle(reservation, 20);
-    assert.deepEqual([settlement.settled, settlement.remaining], [true, 70], limit.rule);
+    assert.deepEqual([settlement.settled, settlement.remaining], [true, 70], numbersOf(limit).rule);
     assert.equal(await left(), 70, "the 30 of somebody else are in use");
   }
 });
@@ -181,12 +186,12 @@ test("settling at a higher cost can put the key in debt, by at most its limit", 
     assert.deepEqual([settlement.settled, settlement.remaining], [true, 0]);
     assert.equal((await limiter.check(a)).allowed, false);
     await limiter.refund({ ...a, cost: 30 });
-    assert.equal(await left(), 0, `${limit.rule}: 100 of 100 are in use`);
+    assert.equal(await left(), 0, `${numbersOf(limit).rule}: 100 of 100 are in use`);
     await limiter.refund({ ...a, cost: 1 });
     assert.equal(await left(), 1);
     await limiter.settle(await limiter.reserve(a), 1_000_000_000);
     await limiter.refund({ ...a, cost: 100 });
-    assert.equal(await left(), 0, `${limit.rule}: the debt is 100, not a billion`);
+    assert.equal(await left(), 0, `${numbersOf(limit).rule}: the debt is 100, not a billion`);
     await limiter.refund({ ...a, cost: 40 });
     assert.equal(await left(), 40);
   }
@@ -203,7 +208,7 @@ test("a debt ends with its window or is refilled in time", async () => {
     const { limiter, clock } = create(limit);
     await limiter.settle(await limiter.reserve(a), 5_000);
     const { resetAfterMs, allowed } = await limiter.check(a);
-    assert.deepEqual([allowed, resetAfterMs], [false, overMs], limit.rule);
+    assert.deepEqual([allowed, resetAfterMs], [false, overMs], numbersOf(limit).rule);
     clock.advanceMs(overMs);
     assert.equal((await limiter.check({ ...a, cost: 10 })).allowed, true);
   }
@@ -217,7 +222,7 @@ test("a reset drops earlier refunds, and higher costs are still charged", async 
     await limiter.reset(a);
     clock.advanceMs(1);
     await limiter.check({ ...a, cost: 30 });
-    assert.equal((await limiter.settle(less, 0)).remaining, 70, limit.rule);
+    assert.equal((await limiter.settle(less, 0)).remaining, 70, numbersOf(limit).rule);
     assert.equal((await limiter.settle(more, 15)).remaining, 65);
     const since = await limiter.reserve({ ...a, cost: 20 });
     assert.equal((await limiter.settle(since, 0)).remaining, 65);
@@ -252,7 +257,7 @@ test("a place in a queue is not refunded, and a higher cost delays later request
 test("refund returns the most recent units, and never more than the key's limit", async () => {
   for (const limit of HUNDREDS) {
     const { limiter, clock, left } = create(limit);
-    assert.equal((await limiter.refund({ ...a, cost: 5 })).remaining, 100, limit.rule);
+    assert.equal((await limiter.refund({ ...a, cost: 5 })).remaining, 100, numbersOf(limit).rule);
     await limiter.check({ ...a, cost: 30 });
     clock.advanceMs(1);
     await limiter.check({ ...a, cost: 30 });

@@ -16,7 +16,7 @@ const policies = {
       { key: "bad", blocked: true },
     ],
   },
-  job: { limits: [concurrency({ limit: 1, lease: "10s" })] },
+  job: { limits: [concurrency({ limit: 1, ttl: "10s" })] },
   queue: { limits: [leakyBucket({ rate: "1/s", queue: 3 })] },
 };
 

@@ -12,14 +12,14 @@ import { createTestLimiter } from "../support/test-limiter.ts";
 const job = { policy: "job", key: "j" };
 
 function create({
-  lease = "9s",
+  ttl = "9s",
   shadow = false,
   overrides = [{ key: "free", unlimited: true }],
   bare = false,
 } = {}) {
   const clock = createManualClock();
   const store = createSharedStore(clock);
-  const policies = { job: { limits: [concurrency({ limit: 1, lease })], shadow, overrides } };
+  const policies = { job: { limits: [concurrency({ limit: 1, ttl })], shadow, overrides } };
   const own = createTestLimiter(policies, { clock, store: bare ? bareStore(store) : store });
   const isHeld = async () => (await own.limiter.peek(job)).allowed === false;
   const kinds = () => store.works.map(({ kind }) => kind).join(" ");
@@ -48,7 +48,7 @@ function createWork<Value>() {
 test("returns the result of the callback, and releases the permit", async () => {
   const { limiter, isHeld, timer } = create();
   const result = await limiter.withPermit(job, async (permit, signal) => {
-    assert.deepEqual([permit.allowed, permit.leaseMs, signal.aborted], [true, 9_000, false]);
+    assert.deepEqual([permit.allowed, permit.ttlMs, signal.aborted], [true, 9_000, false]);
     assert.equal(await isHeld(), true);
     return 42;
   });
@@ -83,7 +83,7 @@ test("if the callback throws, the permit is released and the error is passed on"
   assert.deepEqual([await isHeld(), timer.size], [false, 0]);
 });
 
-test("the permit is extended three times per lease while the callback runs, and not afterwards", async () => {
+test("the permit is extended three times per ttl while the callback runs, and not afterwards", async () => {
   const { limiter, timer, isHeld, kinds } = create();
   const work = createWork<string>();
   const call = limiter.withPermit(job, work.run);
@@ -97,7 +97,7 @@ test("the permit is extended three times per lease while the callback runs, and 
   assert.deepEqual([timer.size, await isHeld()], [0, false]);
 });
 
-test("a permit that was already held is first extended within the rest of its lease", async () => {
+test("a permit that was already held is first extended within the rest of its ttl", async () => {
   const { limiter, timer, isHeld, kinds } = create();
   const request = { ...job, id: "worker-1" };
   await limiter.acquire(request);
@@ -133,7 +133,7 @@ test("if the permit is lost, the signal aborts and the extensions stop", async (
   assert.equal((await call).allowed, true);
 });
 
-test("one failed extension is harmless; if all fail, the signal aborts at the end of the lease", async () => {
+test("one failed extension is harmless; if all fail, the signal aborts at the end of the ttl", async () => {
   const { limiter, timer, store } = create();
   const work = createWork<string>();
   const call = limiter.withPermit(job, work.run);
@@ -150,7 +150,7 @@ test("one failed extension is harmless; if all fail, the signal aborts at the en
   await call;
 });
 
-test("a lease starts when the call that extends it is sent", async () => {
+test("a ttl starts when the call that extends it is sent", async () => {
   const { limiter, timer, store } = create({ bare: true });
   const work = createWork<string>();
   const gate = Promise.withResolvers<void>();
@@ -202,7 +202,7 @@ test("a failed release hides neither the result nor the error", async () => {
   store.endings.push("ok", "lost", "ok", "lost");
   const result = await limiter.withPermit(job, async () => "value");
   assert.equal(result.allowed && result.value, "value");
-  assert.equal(await isHeld(), true, "until its lease ends");
+  assert.equal(await isHeld(), true, "until its ttl ends");
   clock.advanceMs(9_000);
   await assert.rejects(
     limiter.withPermit(job, async () => {

@@ -33,14 +33,14 @@ export function describeKeys(serve: Serve): void {
     ["a queue", leakyBucket({ rate: "1/s", queue: 0 }), '"one";q=1;w=1'],
     [
       "a concurrency limit",
-      concurrency({ limit: 1, lease: "1s" }),
+      concurrency({ limit: 1, ttl: "1s" }),
       '"one";q=1;qu="concurrent-requests"',
     ],
   ];
   for (const [what, limit, told] of kinds) {
     const own: OverrideOptions =
       limit.algorithm === "concurrency"
-        ? { key: "vip:*", limits: [concurrency({ limit: 9, lease: "1s", name: "vip" })] }
+        ? { key: "vip:*", limits: [concurrency({ limit: 9, ttl: "1s", name: "vip" })] }
         : { key: "vip:*", limits: [fixedWindow({ limit: 9, window: "1h", name: "vip" })] };
     const toldOwn =
       limit.algorithm === "concurrency" ? '"vip";q=9;qu="concurrent-requests"' : '"vip";q=9;w=3600';

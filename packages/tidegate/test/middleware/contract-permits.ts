@@ -34,7 +34,7 @@ export function describePermits(serve: Serve): void {
     assert.equal(denied.status, 429);
     assert.equal(denied.headers.get("ratelimit-policy"), '"exports";q=2;qu="concurrent-requests"');
     assert.equal(denied.headers.get("ratelimit"), '"exports";r=0');
-    assert.equal(denied.headers.get("retry-after"), "1", "trap 40: not the end of a lease");
+    assert.equal(denied.headers.get("retry-after"), "1", "trap 40: not the end of a ttl");
     const problem = (await denied.json()) as Record<string, unknown>;
     assert.deepEqual(problem["violated-policies"], ["exports"]);
     assert.match(String(problem.detail), /try again in 1 second/);
@@ -85,7 +85,7 @@ export function describePermits(serve: Serve): void {
     assert.equal(await heldBy(limiter), 0);
   });
 
-  it("keeps the permit during a long response, for many leases", async () => {
+  it("keeps the permit during a long response, for many ttls", async () => {
     const gate = createGate();
     const { server, limiter, store, timer } = await serveExports(gate);
     const long = get(server);
@@ -96,7 +96,7 @@ export function describePermits(serve: Serve): void {
       await timer.untilDueIn(10_000);
     }
     assert.equal(await heldBy(limiter), 1);
-    assert.equal(store.count("extend"), 30, "three times a lease");
+    assert.equal(store.count("extend"), 30, "three times a ttl");
     gate.open(0);
     await (await long).text();
     await store.untilAsked("release", 1);
@@ -177,7 +177,7 @@ export function describePermits(serve: Serve): void {
     const { limiter, store } = createSetup(undefined, {
       reports: {
         limits: [
-          concurrency({ limit: 2, lease: "30s", name: "running" }),
+          concurrency({ limit: 2, ttl: "30s", name: "running" }),
           fixedWindow({ limit: 1, window: "1m", name: "minute" }),
         ],
       },

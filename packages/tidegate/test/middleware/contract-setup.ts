@@ -102,7 +102,7 @@ const POLICIES: Record<string, PolicyOptions> = {
     ],
   },
   mail: { limits: [leakyBucket({ rate: "1/s", queue: 2 })] },
-  exports: { limits: [concurrency({ limit: 2, lease: "30s" })] },
+  exports: { limits: [concurrency({ limit: 2, ttl: "30s" })] },
 };
 
 /** The options of each limiter from createSetup(), for an adapter that serves it over the network. */

@@ -20,7 +20,7 @@ export function createTestLimiter(): Limiter {
     policies: {
       api: { limits: [tokenBucket({ capacity: 3, refill: "1/10s" })] },
       login: { limits: [fixedWindow({ limit: 2, window: "1m" })] },
-      exports: { limits: [concurrency({ limit: 2, lease: "30s" })] },
+      exports: { limits: [concurrency({ limit: 2, ttl: "30s" })] },
     },
   });
 }

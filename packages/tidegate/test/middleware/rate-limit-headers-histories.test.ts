@@ -56,7 +56,7 @@ const limits: readonly fc.Arbitrary<Limit>[] = [
     .map(calendarWindow),
 ];
 const anyLimit = fc.oneof(...limits);
-const permits = fc.record({ limit: units(6), lease: units(60_000) }).map(concurrency);
+const permits = fc.record({ limit: units(6), ttl: units(60_000) }).map(concurrency);
 
 /** Policies of a kind, and half of them of that alone, since a decision is about one limit only. */
 function policiesOf(one: fc.Arbitrary<Limit>): fc.Arbitrary<PolicyOptions> {
@@ -220,8 +220,8 @@ function check(
   assert.match(retryAfter, /^[1-9]\d{0,14}$/);
   assert.ok(t === undefined || Number(retryAfter) >= Number(t), "Retry-After is never before t");
   const bound = description.limits.find((limit) => limit.name === name);
-  // The wait of a denied permit is a hint. That of a peek is the end of a lease.
-  if (bound?.algorithm === "concurrency" && "leaseMs" in decision) {
+  // The wait of a denied permit is a hint. That of a peek is the end of a ttl.
+  if (bound?.algorithm === "concurrency" && "ttlMs" in decision) {
     assert.equal(retryAfter, "1");
     return looks;
   }

@@ -154,7 +154,7 @@ describe("rateLimitHeaders", () => {
     });
   }
 
-  it("counts permits in concurrent requests, without a window, and gives only the end of a lease as a time", () => {
+  it("counts permits in concurrent requests, without a window, and gives only the end of a ttl as a time", () => {
     const permits = described({ algorithm: "concurrency", limit: 3, windowMs: 30_000 });
     const numbers = { limit: 3, remaining: 0, resetAfterMs: 29_000 };
     assert.deepEqual(rateLimitHeaders(decisionOf(numbers), permits), {

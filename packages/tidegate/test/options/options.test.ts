@@ -60,7 +60,7 @@ const table: Rejected[] = [
   ],
   [
     "too many permits",
-    () => concurrency({ limit: 1_000_001, lease: "1s" }),
+    () => concurrency({ limit: 1_000_001, ttl: "1s" }),
     "limit must be at most 1000000, got 1000001 (each permit needs memory)",
   ],
   [
@@ -161,9 +161,10 @@ const table: Rejected[] = [
     "policies.api.limits must be a list of 1 to 8 limits, got []",
   ],
   [
-    "limit not made",
+    "limit without an algorithm",
     () => createLimiter({ policies: { api: { limits: [untyped({ capacity: 1 })] } } }),
-    `policies.api.limits[0] must be a limit made by ${LIMIT_FACTORIES}, got {"capacity":1}`,
+    "policies.api.limits[0].algorithm must be token-bucket, fixed-window, sliding-window, sliding-log, " +
+      "leaky-bucket, calendar-window, concurrency or burst, got nothing",
   ],
   [
     "limit names twice",
@@ -280,24 +281,24 @@ const table: Rejected[] = [
   ],
   ["maxBytes 0", () => memoryStore({ maxBytes: 0 }), "maxBytes must be a positive integer, got 0"],
   [
-    "a limit with other numbers",
+    "a copy of a limit with a wrong number",
     () =>
       createLimiter({
-        policies: { api: { limits: [{ ...fixedWindow({ limit: 1, window: "1m" }), limit: 9 }] } },
+        policies: { api: { limits: [{ ...fixedWindow({ limit: 1, window: "1m" }), limit: 0.5 }] } },
       }),
-    `policies.api.limits[0] must be a limit made by ${LIMIT_FACTORIES}, got ` +
-      '{"algorithm":"fixed-window","limit":9,"windowUs":60000000,"soft":false,"rule"...',
+    "policies.api.limits[0].limit must be a positive integer, got 0.5",
   ],
   [
     "a hole among limits",
     () => createLimiter({ policies: { api: { limits: new Array(1) } } }),
-    `policies.api.limits[0] must be a limit made by ${LIMIT_FACTORIES}, got nothing`,
+    "policies.api.limits[0] must be a limit such as " +
+      '{ algorithm: "token-bucket", capacity: 100, refill: "10/s" }, got nothing',
   ],
   [
     "policies as a list",
     () => createLimiter({ policies: [api] as never }),
     "policies must be an object with at least one policy, got " +
-      '[{"limits":[{"algorithm":"token-bucket","limit":10,"windowUs":10000000,"perio...',
+      '[{"limits":[{"algorithm":"token-bucket","capacity":10,"refill":"1/s"}]}]',
   ],
   [
     "clock invalid",

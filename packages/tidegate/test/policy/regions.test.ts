@@ -11,6 +11,7 @@ import {
 import { partOfLimit } from "../../src/policy/share.ts";
 import { createFaultyStore } from "../support/faulty-store.ts";
 import { createManualClock } from "../support/manual-clock.ts";
+import { numbersOf } from "../support/numbers-of.ts";
 
 const regions = { eu: 3, us: 1 };
 
@@ -46,7 +47,7 @@ test("each region gets its part of the limits and of the limits in overrides", (
 
 test("each region's bucket refills at exactly its part of the rate", () => {
   const whole = tokenBucket({ capacity: 100, refill: "10/s" });
-  const part = partOfLimit(whole, 3, 4);
+  const part = partOfLimit(numbersOf(whole), 3, 4);
   assert.equal(part.algorithm, "token-bucket");
   // Three quarters of 10/s are 7.5/s: 75 units take ten seconds.
   assert.equal(part.limit, 75);
@@ -55,7 +56,7 @@ test("each region's bucket refills at exactly its part of the rate", () => {
 
 test("a part that is not exact is rounded down", () => {
   const whole = tokenBucket({ capacity: 1_000_000_000, refill: "4000037/s" });
-  const part = partOfLimit(whole, 997, 1_000);
+  const part = partOfLimit(numbersOf(whole), 997, 1_000);
   assert.ok(part.algorithm === "token-bucket");
   const perSecond = (1e6 * part.units) / part.periodUs;
   assert.ok(perSecond <= 0.997 * 4_000_037 && perSecond > 0.99 * 4_000_037, `${perSecond}/s`);

@@ -18,27 +18,28 @@ import { createPolicy, shareOfPolicy } from "../../src/policy/policy.ts";
 import { partOfLimit } from "../../src/policy/share.ts";
 import { hardLimit } from "../support/any-limit.ts";
 import { createManualClock } from "../support/manual-clock.ts";
+import { numbersOf } from "../support/numbers-of.ts";
 
 const nodesArbitrary = fc.integer({ min: 1, max: 10 });
 
-const shareOfLimit = (limit: Limit, nodes: number) => partOfLimit(limit, 1, nodes);
+const shareOfLimit = (limit: Limit, nodes: number) => partOfLimit(numbersOf(limit), 1, nodes);
 
-test("units are divided and rounded down to at least 1; window, lease and name stay", () => {
+test("units are divided and rounded down to at least 1; window, ttl and name stay", () => {
   const table: [limit: Limit, nodes: number, units: number][] = [
     [fixedWindow({ limit: 10, window: "1m", name: "a" }), 1, 10],
     [fixedWindow({ limit: 10, window: "1m", name: "a" }), 3, 3],
     [slidingWindow({ limit: 10, window: "1m", soft: true }), 10, 1],
     [slidingLog({ limit: 10, window: "1m" }), 11, 1],
     [calendarWindow({ limit: 1_000, per: "month", timeZone: "Europe/Berlin" }), 7, 142],
-    [concurrency({ limit: 5, lease: "30s" }), 2, 2],
+    [concurrency({ limit: 5, ttl: "30s" }), 2, 2],
   ];
   for (const [limit, nodes, units] of table) {
-    assert.deepEqual(shareOfLimit(limit, nodes), { ...limit, limit: units });
+    assert.deepEqual(shareOfLimit(limit, nodes), { ...numbersOf(limit), limit: units });
   }
 });
 
 test("the refill rate of a bucket is divided exactly, even if its capacity cannot be", () => {
-  const rateOf = (limit: Limit) => {
+  const rateOf = (limit: ReturnType<typeof shareOfLimit>) => {
     assert.ok("periodUs" in limit);
     return { limit: limit.limit, unitUs: limit.periodUs / limit.units };
   };
@@ -56,7 +57,7 @@ test("a bucket that fills slowly has a share that is exact in a double", () => {
   const bucket = tokenBucket({ capacity: 1, refill: "1/30d" });
   const share = shareOfLimit(bucket, 10_000);
   assert.equal(share.limit, 1);
-  assert.ok(Number.isSafeInteger(share.windowUs) && share.windowUs >= bucket.windowUs);
+  assert.ok(Number.isSafeInteger(share.windowUs) && share.windowUs >= numbersOf(bucket).windowUs);
 });
 
 test("all shares together are at most the limit, or one unit for each node", () => {
@@ -64,7 +65,7 @@ test("all shares together are at most the limit, or one unit for each node", () 
     fc.property(hardLimit, fc.integer({ min: 1, max: 10_000 }), (limit, nodes) => {
       const share = shareOfLimit(limit, nodes);
       assert.ok(Number.isInteger(share.limit) && share.limit >= 1);
-      assert.ok(share.limit * nodes <= Math.max(limit.limit, nodes));
+      assert.ok(share.limit * nodes <= Math.max(numbersOf(limit).limit, nodes));
       assert.ok(share.windowUs > 0 && Object.isFrozen(share));
     }),
   );
@@ -73,9 +74,9 @@ test("all shares together are at most the limit, or one unit for each node", () 
 test("a share can be divided again for more nodes, and the share of one node is the limit", () => {
   fc.assert(
     fc.property(hardLimit, nodesArbitrary, (limit, nodes) => {
-      const again = shareOfLimit(shareOfLimit(limit, nodes), 1);
+      const again = partOfLimit(shareOfLimit(limit, nodes), 1, 1);
       assert.deepEqual(again, shareOfLimit(limit, nodes));
-      assert.equal(shareOfLimit(limit, 1).limit, limit.limit);
+      assert.equal(shareOfLimit(limit, 1).limit, numbersOf(limit).limit);
     }),
   );
 });

@@ -2,6 +2,7 @@
 
 import fc from "fast-check";
 import {
+  type AlgorithmName,
   calendarWindow,
   concurrency,
   fixedWindow,
@@ -13,7 +14,7 @@ import {
 } from "tidegate";
 
 /** An algorithm's name in configuration. */
-export type Algorithm = Limit["algorithm"];
+export type Algorithm = AlgorithmName;
 
 const unitsArbitrary = fc.oneof(
   { arbitrary: fc.integer({ min: 1, max: 12 }), weight: 6 },
@@ -76,7 +77,7 @@ export function limitArbitraries(soft?: boolean): Readonly<Record<Algorithm, fc.
       })
       .map((rule) => calendarWindow(rule)),
     concurrency: fc
-      .record({ limit: unitsArbitrary, lease: windowArbitrary })
+      .record({ limit: unitsArbitrary, ttl: windowArbitrary })
       .map((rule) => concurrency(rule)),
   };
 }

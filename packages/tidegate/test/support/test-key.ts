@@ -8,6 +8,7 @@ import type { EntryLog } from "../../src/algorithms/entry-log.ts";
 import { chargeTo, freshState, giveBack, takeFrom } from "../../src/algorithms/key-state.ts";
 import { createPolicy } from "../../src/policy/policy.ts";
 import { createServerClock, type ManualClock } from "./manual-clock.ts";
+import { numbersOf } from "./numbers-of.ts";
 import { type Admission, type Burst, replay, START_US } from "./traffic.ts";
 
 /** A key in a store. */
@@ -89,7 +90,7 @@ export interface OpenKey {
 
 /** Creates a key that was never seen; `limit` may be changed for another of the same rule. */
 export function createOpenKey(limit: Limit): OpenKey & { limit: Limit } {
-  const state = freshState([limit], 0);
+  const state = freshState([numbersOf(limit)], 0);
   const { numbers } = state;
   const waits = new Float64Array(1);
   const key = {
@@ -97,25 +98,26 @@ export function createOpenKey(limit: Limit): OpenKey & { limit: Limit } {
     numbers,
     log: state.entries?.[0] as EntryLog,
     waitUs(now: number, cost: number) {
-      peek([key.limit], { ...state, now }, cost, waits);
+      peek([numbersOf(key.limit)], { ...state, now }, cost, waits);
       return waits[0]!;
     },
     take(now: number, cost: number, permit = "p") {
       const there = key.waitUs(now, cost) === 0;
-      if (there) takeFrom([key.limit], { ...state, now }, { cost, permit });
+      if (there) takeFrom([numbersOf(key.limit)], { ...state, now }, { cost, permit });
       return there;
     },
-    charge: (now: number, units: number) => chargeTo([key.limit], { ...state, now }, units),
+    charge: (now: number, units: number) =>
+      chargeTo([numbersOf(key.limit)], { ...state, now }, units),
     give(now: number, units: number, takenAt = Number.POSITIVE_INFINITY) {
-      giveBack([key.limit], { ...state, now }, { units, takenAt });
+      giveBack([numbersOf(key.limit)], { ...state, now }, { units, takenAt });
     },
     used(now: number) {
       key.waitUs(now, 0);
-      return consumed(key.limit, { ...state, now });
+      return consumed(numbersOf(key.limit), { ...state, now });
     },
     resetUs(now: number) {
       key.waitUs(now, 0);
-      return longestReset([key.limit], { ...state, now });
+      return longestReset([numbersOf(key.limit)], { ...state, now });
     },
   };
   return key;

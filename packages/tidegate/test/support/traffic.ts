@@ -4,6 +4,7 @@
 import fc from "fast-check";
 import type { Limit } from "tidegate";
 import type { ManualClock } from "./manual-clock.ts";
+import { numbersOf } from "./numbers-of.ts";
 
 /** Some instant that no window begins at. */
 export const START_US = Date.UTC(2026, 6, 1, 12, 34, 56, 789) * 1_000 + 123;
@@ -95,14 +96,14 @@ export function replay(
 }
 
 /** Returns the cost of a burst's requests. */
-export function costOf({ share, cost }: Cost, { limit }: Limit): number {
-  return Math.floor(share * limit) + cost;
+export function costOf({ share, cost }: Cost, limit: Limit): number {
+  return Math.floor(share * numbersOf(limit).limit) + cost;
 }
 
 /** Returns when a burst comes after `now`. */
 export function instantOf({ windows, units, aligned, us }: When, limit: Limit, now: number) {
-  const unitUs = Math.ceil(limit.windowUs / limit.limit);
-  const then = now + Math.floor(windows * limit.windowUs) + units * unitUs;
+  const unitUs = Math.ceil(numbersOf(limit).windowUs / numbersOf(limit).limit);
+  const then = now + Math.floor(windows * numbersOf(limit).windowUs) + units * unitUs;
   const instant = (aligned ? boundaryFrom(limit, then) : then) + us;
   return Math.max(instant < END_US ? instant : now, now);
 }
@@ -110,10 +111,10 @@ export function instantOf({ windows, units, aligned, us }: When, limit: Limit, n
 /** Returns the next instant from `now` on at which a window begins. */
 export function boundaryFrom(limit: Limit, now: number): number {
   if (limit.algorithm === "calendar-window") {
-    const boundaries = limit.calendar.boundariesAround(now);
+    const boundaries = numbersOf(limit).calendar.boundariesAround(now);
     return boundaries[1] === now ? now : boundaries[2]!;
   }
-  return Math.ceil(now / limit.windowUs) * limit.windowUs;
+  return Math.ceil(now / numbersOf(limit).windowUs) * numbersOf(limit).windowUs;
 }
 
 /** Units that were admitted at an instant. */

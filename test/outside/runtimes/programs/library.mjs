@@ -8,7 +8,7 @@ const limiter = createLimiter({
   policies: {
     month: { limits: [calendarWindow({ limit: 5, per: "month", timeZone: "Asia/Kolkata" })] },
     mail: { limits: [leakyBucket({ rate: "100/s", queue: 1 })] },
-    jobs: { limits: [concurrency({ limit: 1, lease: "1m" })] },
+    jobs: { limits: [concurrency({ limit: 1, ttl: "1m" })] },
   },
 });
 const onRealTime = createLimiter({

@@ -2,15 +2,10 @@
 
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
+import type { Limit } from "tidegate";
 import { messageOf, optionError, unknownName } from "tidegate/validation";
 import { parse } from "yaml";
-import type {
-  ChangeEntry,
-  ChangeList,
-  Explanation,
-  LimitDefinition,
-  PolicyList,
-} from "../../node/resources.ts";
+import type { ChangeEntry, ChangeList, Explanation, PolicyList } from "../../node/resources.ts";
 import {
   askService,
   describeRefusal,
@@ -180,7 +175,7 @@ export class AdminActions {
 const pathOf = (policy: string) => `/policies/${encodeURIComponent(policy)}`;
 
 /** Reads "token-bucket capacity=100 refill=10/s". The service checks the names and values. */
-function parseLimit(text: string): LimitDefinition {
+function parseLimit(text: string): Limit {
   const [algorithm = "", ...pairs] = text.trim().split(/[\s,]+(?=\w+=)/);
   if (pairs.length === 0) {
     throw optionError(

@@ -1,5 +1,6 @@
 // The banner of `tidegate serve`: the addresses, the policies, and commands to paste that send a first request.
 
+import { hasTrait } from "tidegate/validation";
 import { ANONYMOUS, createCaller, type Right } from "../../access/caller.ts";
 import type { Configuration } from "../../configuration.ts";
 import type { Service } from "../../service.ts";
@@ -84,7 +85,7 @@ function flagsOf({ access, tls }: Configuration, right: Right, policy: string): 
 function whatToAsk({ policies }: Configuration) {
   const names = ["login", ...Object.keys(policies)];
   const policy = names.find((name) => {
-    return policies[name]?.limits.every(({ algorithm }) => algorithm !== "concurrency");
+    return name in policies && !hasTrait(policies[name]!.limits, "holdsPermits");
   });
   return policy === undefined
     ? { policy: names[1]!, path: "/v1/acquire", method: "Acquire" }

@@ -1,6 +1,6 @@
 // Turns the descriptors of a request into questions for the limiter, by the rules of their domain.
 
-import { fixedWindow, type Limiter } from "tidegate";
+import { fixedWindow, type Limit, type Limiter } from "tidegate";
 import { messageOf, requestError } from "tidegate/validation";
 import { enforcesOwnLimits, ownLimitsOf } from "../own-limits.ts";
 import type { Question } from "./ask-limiter.ts";
@@ -55,9 +55,14 @@ function useLowestOverrides(overrides: readonly Question[]): void {
   if (overrides.length < 2) return;
   for (const same of Map.groupBy(overrides, ({ request }) => request.key).values()) {
     const lists = same.map(({ request }) => request.ownLimits!);
-    const ownLimits = lists.reduce((a, b) => (a[0]!.limit <= b[0]!.limit ? a : b));
+    const ownLimits = lists.reduce((a, b) => (unitsOf(a) <= unitsOf(b) ? a : b));
     for (const one of same) one.request = { ...one.request, ownLimits };
   }
+}
+
+/** The limit of an override is a window, so it has `limit`. */
+function unitsOf([window]: readonly Limit[]): number {
+  return (window as Extract<Limit, { limit: number }>).limit;
 }
 
 function questionOf({ cost, isRefund }: Descriptor, policy: string, key: string): Question {

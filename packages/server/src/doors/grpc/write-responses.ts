@@ -91,7 +91,7 @@ export function encodeReservation(reservation: Reservation): Buffer {
 
 /** Writes an AcquireResponse. */
 export function encodePermit(permit: Permit): Buffer {
-  return encodeHeld(permit, permit.leaseMs);
+  return encodeHeld(permit, permit.ttlMs);
 }
 
 /** Writes a SettleResponse. */

@@ -2,7 +2,6 @@
 
 import { hash } from "node:crypto";
 import type { PolicyOptions } from "tidegate";
-import { definitionOfLimit } from "tidegate/validation";
 import { type Caller, RIGHTS } from "../../access/caller.ts";
 import type { PolicySet } from "../../node/control/live-policies.ts";
 
@@ -32,7 +31,6 @@ function createCatalog({ policies, defaultPolicy, region }: PolicySet, caller: C
 }
 
 function define(policy: PolicyOptions) {
-  const { shadow, nearLimit, blockFor, idTtl, onStoreFailure, regions } = policy;
-  const limits = policy.limits.map(definitionOfLimit);
+  const { limits, shadow, nearLimit, blockFor, idTtl, onStoreFailure, regions } = policy;
   return { limits, shadow, nearLimit, blockFor, idTtl, onStoreFailure, regions };
 }

@@ -37,7 +37,7 @@ export function reservationJson(reservation: Reservation): string {
 
 /** Writes the response to POST /v1/acquire. */
 export function permitJson(permit: Permit): string {
-  return heldJson(permit, `"leaseMs":${permit.leaseMs}`);
+  return heldJson(permit, `"ttlMs":${permit.ttlMs}`);
 }
 
 /** Writes the response to POST /v1/settle. */

@@ -1,7 +1,7 @@
 // The door of the Redis protocol (RESP).
 
 import type { PolicyOptions } from "tidegate";
-import { optionError } from "tidegate/validation";
+import { hasTrait, optionError } from "tidegate/validation";
 import type { Door } from "../door.ts";
 
 export const THROTTLE_POLICY = "a policy without gossip and without a concurrency limit";
@@ -11,7 +11,7 @@ export function suitsThrottle(
   { limits }: PolicyOptions,
   coordination: string | undefined,
 ): boolean {
-  return coordination !== "gossip" && limits.every(({ algorithm }) => algorithm !== "concurrency");
+  return coordination !== "gossip" && !hasTrait(limits, "holdsPermits");
 }
 
 export const respDoor: Door = {

@@ -1,28 +1,18 @@
-// Converts between the options of the library and definitions: the same as plain data, in the form of the file.
+// Policies and overrides as the admin API shows them: without the overrides of a policy or the key of an override, and
+// in words.
 
 import type { Limit, OverrideOptions, PolicyOptions } from "tidegate";
-import { definitionOfLimit } from "tidegate/validation";
+import { describeLimit } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
-import { sayLimit } from "../../base/words.ts";
-import { createLimits } from "../../config/read-limits.ts";
-import type { LimitDefinition, OverrideDefinition, PolicyDefinition } from "../resources.ts";
+import type { OverrideDefinition, PolicyDefinition } from "../resources.ts";
 
-export function definePolicy({
-  overrides: _,
-  limits,
-  candidate,
-  ...rest
-}: PolicyOptions): PolicyDefinition {
-  return {
-    limits: limits.map(definitionOfLimit),
-    ...(candidate && { candidate: candidate.map(definitionOfLimit) }),
-    ...rest,
-  };
+export function definePolicy({ overrides: _, ...definition }: PolicyOptions): PolicyDefinition {
+  return definition;
 }
 
 export function defineOverride({ limits, unlimited, until }: OverrideOptions): OverrideDefinition {
   const end = until === undefined ? {} : { until: toIso(toMs(until)) };
-  if (limits !== undefined) return { limits: limits.map(definitionOfLimit), ...end };
+  if (limits !== undefined) return { limits, ...end };
   return unlimited === true ? { unlimited, ...end } : { blocked: true, ...end };
 }
 
@@ -35,25 +25,8 @@ export function defineWithOverrides(options: PolicyOptions): object {
   return { ...definePolicy(options), ...(overrides.length > 0 && { overrides }) };
 }
 
-const limitsOf = (definitions: readonly LimitDefinition[]) => definitions.flatMap(createLimits);
-
-export function toPolicyOptions({ limits, candidate, ...rest }: PolicyDefinition): PolicyOptions {
-  return {
-    limits: limitsOf(limits),
-    ...(candidate && { candidate: limitsOf(candidate) }),
-    ...rest,
-  };
-}
-
-export function toOverrideOptions(
-  key: string,
-  { limits, ...rest }: OverrideDefinition,
-): OverrideOptions {
-  return { key, ...(limits && { limits: limitsOf(limits) }), ...rest };
-}
-
 export function summarizeLimits(limits: readonly Limit[]): string {
-  return limits.map(sayLimit).join("; ");
+  return limits.map(describeLimit).join("; ");
 }
 
 export function summarizePolicy({ limits, candidate, shadow }: PolicyOptions): string {

@@ -15,12 +15,7 @@ import {
   revisionOf,
   type Target,
 } from "./change-log.ts";
-import {
-  summarizeOverride,
-  summarizePolicy,
-  toOverrideOptions,
-  toPolicyOptions,
-} from "./definitions.ts";
+import { summarizeOverride, summarizePolicy } from "./definitions.ts";
 import { digestOf, type LivePolicies } from "./live-policies.ts";
 
 export interface Edit extends Target {
@@ -165,7 +160,7 @@ function summarize({ key, value }: Edit, written: Change["after"]): string {
   if (definition === null) return "removed";
   const summary =
     key === undefined
-      ? summarizePolicy(toPolicyOptions(definition as PolicyDefinition))
-      : summarizeOverride(toOverrideOptions(key, definition as OverrideDefinition));
+      ? summarizePolicy(definition as PolicyDefinition)
+      : summarizeOverride({ key, ...(definition as OverrideDefinition) });
   return value === null ? `as in the file: ${summary}` : summary;
 }

@@ -18,13 +18,7 @@ import {
   revisionOf,
   type Target,
 } from "./change-log.ts";
-import {
-  defineOverride,
-  definePolicy,
-  defineWithOverrides,
-  toOverrideOptions,
-  toPolicyOptions,
-} from "./definitions.ts";
+import { defineOverride, definePolicy, defineWithOverrides } from "./definitions.ts";
 import { findMisfit, type PolicyRules } from "./policy-rules.ts";
 import type { Problems } from "./problems.ts";
 
@@ -177,7 +171,7 @@ export class LivePolicies {
   /** Returns the reason why a new change does less than its author may expect. */
   findCaveat({ kind, policy, key = "" }: Target, value: Change["after"]): string | undefined {
     if (kind === "policy") {
-      const options = value && toPolicyOptions(value as PolicyDefinition);
+      const options = value as PolicyDefinition | null;
       return options ? sayUnusedOptions(options, this.coordinationOf(options)) : undefined;
     }
     if (kind === "override" && value === null) return undefined;
@@ -336,9 +330,9 @@ function combine(
   changes: readonly Change[],
 ): PolicyOptions | undefined {
   const own = changes.find(({ kind }) => kind === "policy");
-  const options = own === undefined ? base : toPolicyOptions(own.after as PolicyDefinition);
+  const options = own === undefined ? base : (own.after as PolicyDefinition);
   const added = changes.flatMap(({ kind, key, after }): OverrideOptions | [] => {
-    return kind === "override" ? toOverrideOptions(key!, after as OverrideDefinition) : [];
+    return kind === "override" ? { key: key!, ...(after as OverrideDefinition) } : [];
   });
   const byKey = new Map(base && overridesOf(base));
   for (const one of added) byKey.set(canonicalKey(one.key), one);

@@ -1,9 +1,9 @@
 // Explains why a key is admitted or denied. Takes nothing.
 
 import { type CoordinationName, type Decision, isCounted, type Limit } from "tidegate";
-import { definitionOfLimit } from "tidegate/validation";
+import { describeLimit, validateLimit } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
-import { sayDuration, sayLimit, sayNumber } from "../../base/words.ts";
+import { sayDuration, sayNumber } from "../../base/words.ts";
 import type { Explanation, OverrideEntry, Verdict } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { showOverride } from "./policy-list.ts";
@@ -25,7 +25,7 @@ export async function explain(
       changes.find(({ key }) => key === pattern),
     );
   const isFixed = applied !== undefined && applied.limits === undefined;
-  const limits = applied?.limits ?? options.limits;
+  const limits = (applied?.limits ?? options.limits).flatMap(validateLimit);
   const { retryAfterMs, source } = decision;
   const misfit = policies.findMisfit(request.policy, request.key, false);
   const note = misfit === undefined ? "" : ` This is no key of ${misfit}.`;
@@ -34,7 +34,7 @@ export async function explain(
     summary: summarize(decision, request.cost, override) + note,
     ...verdictOf(decision, isFixed ? [] : limits),
     admittedAt: retryAfterMs === null ? null : toIso(toMs(node.timers.timestamp()) + retryAfterMs),
-    definitions: limits.map(definitionOfLimit),
+    definitions: limits,
     ...(override && { override }),
     ...(candidate &&
       isCounted(candidate) && { candidate: verdictOf(candidate, options.candidate!) }),
@@ -53,7 +53,7 @@ function verdictOf(decision: Required<Decision>, limits: readonly Limit[]): Verd
     allowed,
     limitName,
     retryAfterMs,
-    limits: states.map((one, index) => ({ ...one, summary: sayLimit(limits[index]!) })),
+    limits: states.map((one, index) => ({ ...one, summary: describeLimit(limits[index]!) })),
   };
 }
 

@@ -1,6 +1,7 @@
 // The policies in force, as the admin API shows them.
 
 import type { Limit, OverrideOptions } from "tidegate";
+import { compileLimits, hasTrait } from "tidegate/validation";
 import { toMs } from "../../base/dates.ts";
 import type { Change } from "../control/change-log.ts";
 import {
@@ -16,15 +17,14 @@ export function showPolicy(policies: LivePolicies, name: string, nowMs: number):
   const { options, changes } = policies.byName.get(name)!;
   const { limits, candidate, overrides = [] } = options;
   const byKey = new Map(changes.map((change) => [change.key, change]));
-  const [rate, candidateRate] = [rateOf(limits), rateOf(candidate ?? [])];
   return {
     name,
     coordination: policies.coordinationOf(options),
     definition: definePolicy(options),
     summary: summarizeLimits(limits),
     ...(candidate && { candidateSummary: summarizeLimits(candidate) }),
-    ...(Number.isFinite(rate) && { rate }),
-    ...(Number.isFinite(candidateRate) && { candidateRate }),
+    rate: rateOf(limits),
+    candidateRate: candidate && rateOf(candidate),
     ...originOf(byKey.get(undefined)),
     overrides: overrides
       .filter(({ until }) => until === undefined || toMs(until) > nowMs)
@@ -47,8 +47,11 @@ function originOf(change: Change | undefined): { origin?: Origin } {
   return { origin: { id, revision, at, author, caller, reason } };
 }
 
-/** Returns the units per second that the limits admit in the long run; Infinity if none bounds them. */
-function rateOf(limits: readonly Limit[]): number {
-  const rates = limits.filter(({ algorithm, soft }) => algorithm !== "concurrency" && !soft);
+/** Returns the units per second that the limits admit in the long run; undefined if none bounds them. */
+function rateOf(limits: readonly Limit[]): number | undefined {
+  const rates = compileLimits(limits).filter(
+    (limit) => !limit.soft && !hasTrait([limit], "holdsPermits"),
+  );
+  if (rates.length === 0) return undefined;
   return Math.min(...rates.map(({ limit, windowUs }) => (1_000_000 * limit) / windowUs));
 }

@@ -89,7 +89,7 @@ export function factsOf(policy: PolicyOptions, coordination: CoordinationName): 
   const all = [...limits, ...overrides.flatMap((override) => override.limits ?? [])];
   return {
     source: USUAL_SOURCES[coordination],
-    soft: all.some((limit) => limit.soft),
+    soft: all.some((limit) => "soft" in limit && limit.soft),
     shadow,
     onStoreFailure,
     lends: maxOvershoot > 0,

@@ -100,7 +100,7 @@ test("a long key is blocked and reset by the hash that lists show", async (conte
 
 test("a wrong change names its field, and is not recorded", async (context) => {
   const node = await startNode(context);
-  const permits = [{ algorithm: "concurrency", limit: 1, lease: "1s" }];
+  const permits = [{ algorithm: "concurrency", limit: 1, ttl: "1s" }];
   const overrides: [object, RegExp][] = [
     [{ limits: bucket(-5) }, /400 limits\[0\].capacity must be .* got -5/],
     [{ limits: permits }, /400 limits must be limits without concurrency/],

@@ -118,7 +118,7 @@ const inSection = (section: string) => ({
   "tidegate.yaml": `
 policies:
   api: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] }
-  jobs: { limits: [{ algorithm: concurrency, limit: 1, lease: 1s }] }
+  jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] }
 envoy: { ${section} }`,
 });
 const inRule = (rule: string) =>

@@ -165,7 +165,7 @@ for (const [gate, problem] of [
   test(`the file may not have the gate ${gate}`, () => {
     const file = FILE.replace(
       "api:",
-      "jobs: { limits: [{ algorithm: concurrency, limit: 1, lease: 1s }] }, api:",
+      "jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] }, api:",
     );
     const problems = problemsOf(`${file}gates: { ${gate} }`);
     assert.equal(problems.length, 1, problems.join("\n"));

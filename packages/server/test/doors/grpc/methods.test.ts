@@ -90,7 +90,7 @@ const CALLS: readonly (readonly [
     "Acquire",
     { ...A, cost: 1, id: "p-1" },
     ["acquire", { ...A, cost: 1, id: "p-1" }],
-    { decision: DECISION, id: "p-1", cost: 1, lease_ms: 10_000 },
+    { decision: DECISION, id: "p-1", cost: 1, ttl_ms: 10_000 },
   ],
   ["Release", { ...A, id: "p-1" }, ["release", { ...A, id: "p-1" }], { released: true }],
   ["Release", { key: "a" }, ["release", { key: "a", id: "" }], { released: true }],
@@ -109,7 +109,7 @@ test("a denial is a normal response without the id of a reservation or permit", 
   const { grpc, limiter } = await startDoors(context);
   const denied = decisionWith({ allowed: false, remaining: 0, retryAfterMs: null });
   limiter.answers.set("reserve", { ...denied, id: "asked-under", cost: 5, ttlMs: 30_000 });
-  limiter.answers.set("acquire", { ...denied, id: "asked-under", cost: 1, leaseMs: 10_000 });
+  limiter.answers.set("acquire", { ...denied, id: "asked-under", cost: 1, ttlMs: 10_000 });
   const decision = {
     policy: "api",
     key: "user:42",

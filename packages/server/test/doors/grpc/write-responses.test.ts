@@ -121,8 +121,8 @@ test("protobufjs reads written reservations and permits; denied ones have no id"
       const expected = { decision: onTheWire(given), ...named };
       const reservation = encodeReservation({ ...given, id, cost, ttlMs: ms });
       assert.deepEqual(read("ReserveResponse", reservation), { ...expected, ttl_ms: heldMs });
-      const permit = encodePermit({ ...given, id, cost, leaseMs: ms });
-      assert.deepEqual(read("AcquireResponse", permit), { ...expected, lease_ms: heldMs });
+      const permit = encodePermit({ ...given, id, cost, ttlMs: ms });
+      assert.deepEqual(read("AcquireResponse", permit), { ...expected, ttl_ms: heldMs });
     }),
     { numRuns: sized(500) },
   );

@@ -62,7 +62,7 @@ const CALLS: readonly (readonly [
     "acquire",
     { key: "a", id: "p-1" },
     ["acquire", { key: "a", id: "p-1" }],
-    `{${FIELDS},"id":"p-1","cost":1,"leaseMs":10000}`,
+    `{${FIELDS},"id":"p-1","cost":1,"ttlMs":10000}`,
   ],
   ["release", { ...A, id: "p-1" }, ["release", { ...A, id: "p-1" }], '{"released":true}'],
   ["extend", { key: "a", id: "p-1" }, ["extend", { key: "a", id: "p-1" }], '{"extended":true}'],
@@ -94,7 +94,7 @@ test("a denial is a 200 with Retry-After, without the id of a reservation or per
   const { http, limiter } = await startDoors(context);
   const denied = decisionWith({ allowed: false, remaining: 0, retryAfterMs: 2_000 });
   limiter.answers.set("reserve", { ...denied, id: "asked-under", cost: 5, ttlMs: 30_000 });
-  limiter.answers.set("acquire", { ...denied, id: "asked-under", cost: 1, leaseMs: 10_000 });
+  limiter.answers.set("acquire", { ...denied, id: "asked-under", cost: 1, ttlMs: 10_000 });
   limiter.answers.set("checkEvery", denied);
   const bodies = { reserve: A, acquire: A, "check-every": { requests: [A] } };
   for (const [path, body] of Object.entries(bodies)) {
@@ -155,7 +155,7 @@ const WRONG: readonly (readonly [string, unknown, string | undefined, RegExp])[]
   ["settle", { ...A, id: "i", actual: 1, cost: 1 }, "cost", /unknown field/],
   ["settle", { id: "i", actual: 1 }, "key", /a string, got nothing/],
   ["refund", { ...A, actual: 1 }, "actual", /unknown field/],
-  ["acquire", { ...A, lease: "1s" }, "lease", /unknown field/],
+  ["acquire", { ...A, ttl: "1s" }, "ttl", /unknown field/],
   ["release", A, "id", /a string, got nothing/],
   ["release", { ...A, id: "i", cost: 1 }, "cost", /unknown field/],
   ["extend", { ...A, id: null }, "id", /a string, got null/],

@@ -92,7 +92,7 @@ test("every reference resolves, and every example matches its schema", () => {
 });
 
 test("a permit costs at least 1, in the document and in the service", async (context) => {
-  const policies = { jobs: { limits: [concurrency({ limit: 1, lease: "1m" })] } };
+  const policies = { jobs: { limits: [concurrency({ limit: 1, ttl: "1m" })] } };
   const { http } = await startTestService(context, { policies });
   const asked = { policy: "jobs", key: "a", cost: 0 };
   assert.equal(validator("/components/schemas/AcquireRequest")(asked), false);
@@ -166,7 +166,7 @@ test("reservations and permits match the schemas, allowed or denied", async (con
     limiter.answers.set(method, denied);
   }
   limiter.answers.set("reserve", { ...denied, id: "i", cost: 1, ttlMs: 1 });
-  limiter.answers.set("acquire", { ...denied, id: "i", cost: 1, leaseMs: 1 });
+  limiter.answers.set("acquire", { ...denied, id: "i", cost: 1, ttlMs: 1 });
   limiter.answers.set("settle", { ...decisionWith(), settled: false });
   limiter.answers.set("release", false);
   limiter.answers.set("extend", false);

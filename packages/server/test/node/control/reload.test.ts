@@ -99,7 +99,7 @@ test("changes survive a kill, and are reported if they hide or no longer fit the
   await service.hasLeft(20);
   writeFileSync(
     file,
-    "policies: { api: { limits: [{ algorithm: concurrency, limit: 1, lease: 1s }] } }",
+    "policies: { api: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] } }",
   );
   await service.shows(new RegExp(`^change ${unfit.id} is not in force`));
   assert.equal((await service.explain({ policy: "api", key: "bad" })).allowed, false);

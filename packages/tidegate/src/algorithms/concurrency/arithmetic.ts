@@ -1,6 +1,6 @@
-// Concurrency: at most `limit` units held at once. Each permit expires with its lease, so that a crashed holder frees
-// its units. If the clock is stepped back, no lease ends early, and none lasts longer than one full lease from then on.
-// If it is stepped forward, leases end early, while their holders may still be working. Lua twin: arithmetic.lua.
+// Concurrency: at most `limit` units held at once. Each permit expires with its ttl, so that a crashed holder frees
+// its units. If the clock is stepped back, no ttl ends early, and none lasts longer than one full ttl from then on.
+// If it is stepped forward, ttls end early, while their holders may still be working. Lua twin: arithmetic.lua.
 
 import type { LimitBase } from "../limit-base.ts";
 import type { Permits } from "../permits.ts";
@@ -11,11 +11,11 @@ export interface ConcurrencyLimit extends LimitBase {
   readonly algorithm: "concurrency";
 }
 
-// State: the permits, and numbers[at] = units held, numbers[at + 1] = end of the first lease to end, numbers[at + 2] =
-// end of the last, numbers[at + 3] = longest lease granted while any unit is held. All zeros: no unit is held.
+// State: the permits, and numbers[at] = units held, numbers[at + 1] = end of the first ttl to end, numbers[at + 2] =
+// end of the last, numbers[at + 3] = longest ttl granted while any unit is held. All zeros: no unit is held.
 
 /**
- * Removes expired permits. If a lease ends later than the longest lease from now, the clock was stepped back; the lease
+ * Removes expired permits. If a ttl ends later than the longest ttl from now, the clock was stepped back; the ttl
  * is shortened to that.
  */
 export function advanceConcurrency(state: State): void {
@@ -31,7 +31,7 @@ export function advanceConcurrency(state: State): void {
   settleEnds(state);
 }
 
-/** Keeps the rest of all leases after the date was changed by `us`. */
+/** Keeps the rest of all ttls after the date was changed by `us`. */
 export function followDateConcurrency(state: State, us: number): void {
   const permits = permitsOf(state);
   permits.followDate(us);
@@ -84,7 +84,7 @@ export function releaseConcurrency(state: State, id: string): boolean {
   return true;
 }
 
-/** Restarts the lease of a permit. Returns false if it is not held. */
+/** Restarts the ttl of a permit. Returns false if it is not held. */
 export function extendConcurrency(limit: ConcurrencyLimit, state: State, id: string): boolean {
   const { numbers, at, now } = state;
   const permits = permitsOf(state);

@@ -325,7 +325,7 @@ export class GuardedStore implements Store {
     },
   };
 
-  /** Undoes a command answered too late. If this fails, units return with time, and permits when their lease ends. */
+  /** Undoes a command answered too late. If this fails, units return with time, and permits when their ttl ends. */
   #undo(command: Command): void {
     Promise.resolve(this.#store.run(command)).catch(() => undefined);
   }

@@ -1,9 +1,9 @@
 // The check that a ping sends. It writes, as other checks do: a Redis that answers PING may be loading, read-only or
 // full, or may lack scripts or the permissions that the policies need.
 
+import { concurrency } from "../../algorithms/concurrency/definition.ts";
 import { fixedWindow } from "../../algorithms/fixed-window/definition.ts";
 import { slidingLog } from "../../algorithms/sliding-log/definition.ts";
-import { concurrency } from "../../algorithms/concurrency/definition.ts";
 import { createPolicy, type Policy } from "../../policy/policy.ts";
 import { Batch } from "./batch.ts";
 import type { PendingCheck } from "./command.ts";
@@ -12,7 +12,7 @@ const PLAIN = fixedWindow({ limit: 1_000_000_000, window: "1s" });
 /** Algorithms that need Redis commands of their own. */
 const OTHERS = [
   slidingLog({ limit: 1_000_000, window: "1s" }),
-  concurrency({ limit: 1_000_000, lease: "1s" }),
+  concurrency({ limit: 1_000_000, ttl: "1s" }),
 ];
 
 export class Probe {

@@ -6,6 +6,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { type Decision, fixedWindow, type Limit, tokenBucket } from "tidegate";
 import { ALGORITHMS, checkedLimit, hardLimit, limitArbitraries } from "../../support/any-limit.ts";
+import { numbersOf } from "../../support/numbers-of.ts";
 import { runSteps } from "../../support/step-table.ts";
 import { createOpenKey, createTestKey } from "../../support/test-key.ts";
 import {
@@ -32,7 +33,7 @@ for (const [name, limitsArbitrary, numRuns] of POLICIES) {
     fc.assert(
       fc.property(limitsArbitrary, trafficArbitrary, (limits, traffic) => {
         const key = createTestKey(limits);
-        const smallest = Math.min(...limits.map(({ limit }) => limit));
+        const smallest = Math.min(...limits.map(numbersOf).map(({ limit }) => limit));
         replay(traffic, limits[0]!, key.clock, (cost) => {
           const decision = key.check(cost);
           assert.equal(decision.retryAfterMs === 0, decision.allowed);
@@ -141,11 +142,11 @@ for (const algorithm of ALGORITHMS) {
         const key = createTestKey([limit]);
         replay(before, limit, key.clock, (cost) => cost > 0 && key.check(cost));
         const { resetAfterMs, remaining } = key.peek(0);
-        assert.equal(resetAfterMs === 0, remaining === limit.limit);
+        assert.equal(resetAfterMs === 0, remaining === numbersOf(limit).limit);
         if (resetAfterMs === 0) return;
         reset += 1;
         key.clock.advanceMs(resetAfterMs - 1);
-        assert.ok(key.peek(0).remaining < limit.limit, "1 ms before");
+        assert.ok(key.peek(0).remaining < numbersOf(limit).limit, "1 ms before");
         key.clock.advanceMs(1);
         const fresh = key.sibling("fresh");
         assert.deepEqual(unnamed(key.peek(0)), unnamed(fresh.peek(0)));

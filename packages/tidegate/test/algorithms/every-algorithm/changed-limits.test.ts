@@ -104,10 +104,10 @@ runSteps(
   ],
 );
 
-const jobs = (limit: number, lease = "30s") => concurrency({ limit, lease });
+const jobs = (limit: number, ttl = "30s") => concurrency({ limit, ttl });
 
 runPermitSteps(
-  "concurrency: raised, then lowered, and with a shorter lease for new permits",
+  "concurrency: raised, then lowered, and with a shorter ttl for new permits",
   [jobs(3)],
   [
     [0, "acquire", "a", 3, true, 0, 0, 30_000],
@@ -123,7 +123,7 @@ runPermitSteps(
 );
 
 runPermitSteps(
-  "concurrency: a permit with a shorter lease expires before earlier ones, which are kept",
+  "concurrency: a permit with a shorter ttl expires before earlier ones, which are kept",
   [jobs(3)],
   [
     [0, "acquire", "a", 1, true, 2, 0, 30_000],

@@ -13,7 +13,9 @@ import {
   slidingWindow,
   tokenBucket,
 } from "tidegate";
+import type { CompiledLimit } from "../../../src/algorithms/dispatch.ts";
 import { ALGORITHMS, type Algorithm, COUNTING, limitArbitraries } from "../../support/any-limit.ts";
+import { numbersOf } from "../../support/numbers-of.ts";
 import { createOpenKey, createTestKey } from "../../support/test-key.ts";
 import {
   type Burst,
@@ -47,7 +49,8 @@ const stepsArbitrary = fc.array(
   { minLength: 30, maxLength: 30 },
 );
 
-const stepUs = ({ thousandths, us }: Step, { windowUs }: Limit) => {
+const stepUs = ({ thousandths, us }: Step, limit: Limit) => {
+  const { windowUs } = numbersOf(limit);
   return Math.floor((windowUs / 1_000) * thousandths) + us;
 };
 
@@ -100,7 +103,10 @@ function happenings(
 }
 
 /** The longest time for which a cost within the limit is denied: without clock steps, and with them. */
-const LONGEST: Record<Algorithm, (limit: Limit, now: number) => { usual: number; most: number }> = {
+const LONGEST: Record<
+  Algorithm,
+  (limit: CompiledLimit, now: number) => { usual: number; most: number }
+> = {
   "token-bucket": ({ windowUs }) => ({ usual: windowUs, most: windowUs }),
   "leaky-bucket": ({ windowUs }) => ({ usual: windowUs, most: windowUs }),
   "fixed-window": ({ windowUs }) => ({ usual: windowUs, most: 2 * windowUs }),
@@ -124,8 +130,8 @@ for (const algorithm of ALGORITHMS) {
         stepsArbitrary,
         (limit, traffic, steps) => {
           happenings(limit, traffic, steps, (key, now) => {
-            const { usual, most } = LONGEST[algorithm](limit, now);
-            for (const cost of [1, limit.limit]) {
+            const { usual, most } = LONGEST[algorithm](numbersOf(limit), now);
+            for (const cost of [1, numbersOf(limit).limit]) {
               const wait = key.waitUs(now, cost);
               assert.ok(wait <= most, `${wait} of ${most}`);
               if (wait > 0) seen.denied += 1;
@@ -157,7 +163,7 @@ for (const algorithm of ALGORITHMS) {
           let start = 0;
           let count = 0;
           happenings(limit, traffic, steps, (key, now, step) => {
-            const far = algorithm === "sliding-window" && start - now > limit.windowUs;
+            const far = algorithm === "sliding-window" && start - now > numbersOf(limit).windowUs;
             const stays = far ? count : used;
             if (step < 0) {
               assert.ok(key.used(now) >= stays, `${key.used(now)} in use, and before ${stays}`);
@@ -182,11 +188,14 @@ for (const algorithm of COUNTING.filter((name) => name !== "token-bucket")) {
       fc.property(limitArbitraries(false)[algorithm], stepArbitrary, (limit, thousandths) => {
         const key = createOpenKey(limit);
         const fresh = createOpenKey(limit);
-        assert.ok(key.take(START_US, limit.limit));
-        key.give(START_US, limit.limit);
+        assert.ok(key.take(START_US, numbersOf(limit).limit));
+        key.give(START_US, numbersOf(limit).limit);
         const now = START_US + stepUs({ thousandths, us: 0 }, limit);
-        for (const one of [key, fresh]) assert.ok(one.take(now, limit.limit));
-        assert.equal(key.waitUs(now, limit.limit), fresh.waitUs(now, limit.limit));
+        for (const one of [key, fresh]) assert.ok(one.take(now, numbersOf(limit).limit));
+        assert.equal(
+          key.waitUs(now, numbersOf(limit).limit),
+          fresh.waitUs(now, numbersOf(limit).limit),
+        );
         assert.equal(key.resetUs(now), fresh.resetUs(now));
       }),
       { numRuns: 100 },
@@ -215,7 +224,8 @@ for (const [algorithm, mostOf] of FLOODS) {
         (limit, traffic, steps) => {
           const events = happenings(limit, traffic, steps);
           // No day in these zones is shorter; the others' windows all are as long.
-          const spanUs = limit.windowUs - (algorithm === "calendar-window" ? 3_600_000_000 : 0);
+          const spanUs =
+            numbersOf(limit).windowUs - (algorithm === "calendar-window" ? 3_600_000_000 : 0);
           const span = { cost: 0, forward: 0, back: 0 };
           const count = ({ cost, step }: Event, sign: number) => {
             span.cost += sign * cost;
@@ -229,10 +239,10 @@ for (const [algorithm, mostOf] of FLOODS) {
               count(events[first]!, -1);
             }
             const { cost, forward, back } = span;
-            const most = mostOf(limit.limit, forward, back);
+            const most = mostOf(numbersOf(limit).limit, forward, back);
             assert.ok(cost <= most, `${cost} of ${most}, ${forward} forward, ${back} back`);
             seen.steps += forward + back;
-            if (cost > mostOf(limit.limit, 0, 0)) seen.beyond += 1;
+            if (cost > mostOf(numbersOf(limit).limit, 0, 0)) seen.beyond += 1;
           }
         },
       ),

@@ -14,6 +14,7 @@ import {
 } from "tidegate";
 import { MAX_UNITS } from "../../../src/options/options.ts";
 import { ceilDivide } from "../../support/bucket-oracle.ts";
+import { numbersOf } from "../../support/numbers-of.ts";
 import { createOpenKey, createTestKey } from "../../support/test-key.ts";
 import { boundaryFrom, START_US } from "../../support/traffic.ts";
 
@@ -54,7 +55,7 @@ test("sliding window: weights are exact up to units × microseconds = 2^52, and 
   fc.assert(
     fc.property(weighedArbitrary, ({ windowMs, units, leftUs }) => {
       const limit = slidingWindow({ limit: MAX_UNITS, window: windowMs });
-      const { windowUs } = limit;
+      const { windowUs } = numbersOf(limit);
       const key = createOpenKey(limit);
       const start = windowUs;
       key.numbers.set([start, 0, units]);
@@ -95,9 +96,9 @@ test("sliding window: waits are exact to the microsecond, for all numbers", () =
       const { windowMs, units, leftUs } = weighed;
       const limit = slidingWindow({ limit: Math.min(units + more, MAX_UNITS), window: windowMs });
       const key = createOpenKey(limit);
-      const start = limit.windowUs;
+      const start = numbersOf(limit).windowUs;
       key.numbers.set([start, Math.floor((units * taken) / 4), units]);
-      const now = start + limit.windowUs - Math.max(leftUs, 1);
+      const now = start + numbersOf(limit).windowUs - Math.max(leftUs, 1);
       const part = Math.min(Math.ceil((units * cost) / 1_000), units);
       for (const asked of [part, Math.max(limit.limit - units, 1)]) {
         const wait = key.waitUs(now, asked);
@@ -134,7 +135,7 @@ const LARGE: [string, Limit, number][] = [
 for (const [name, limit, days] of LARGE) {
   test(`${name}: the largest limit is filled exactly by a thousand uneven requests`, () => {
     const key = createTestKey([limit]);
-    let left = limit.limit;
+    let left = numbersOf(limit).limit;
     for (let part = 1; part < 1_000; part += 1) {
       key.clock.setUs(key.clock.now() + 1);
       const cost = Math.floor((left * (part % 7)) / 1_000) + 1;
@@ -149,9 +150,9 @@ for (const [name, limit, days] of LARGE) {
     assert.equal(key.check(1).allowed, false);
     assert.ok(last.resetAfterMs <= days * 86_400_000, `${last.resetAfterMs}`);
     key.clock.advanceMs(last.resetAfterMs - 1);
-    assert.ok(key.peek(0).remaining < limit.limit, "1 ms before");
+    assert.ok(key.peek(0).remaining < numbersOf(limit).limit, "1 ms before");
     key.clock.advanceMs(1);
-    assert.equal(key.check(limit.limit).allowed, true);
+    assert.equal(key.check(numbersOf(limit).limit).allowed, true);
   });
 }
 

@@ -12,6 +12,7 @@ import {
   hardLimit,
   limitArbitraries,
 } from "../../support/any-limit.ts";
+import { numbersOf } from "../../support/numbers-of.ts";
 import { createTestKey } from "../../support/test-key.ts";
 import { replay, trafficArbitrary } from "../../support/traffic.ts";
 
@@ -96,7 +97,8 @@ const shareArbitrary = fc.oneof(
 );
 
 /** Returns whether this share of a limit is used, in exact integers. */
-function isNear({ limit }: Limit, remaining: number, share: number): boolean {
+function isNear(given: Limit, remaining: number, share: number): boolean {
+  const { limit } = numbersOf(given);
   return BigInt(limit - remaining) * 100_000n >= BigInt(share) * BigInt(limit);
 }
 

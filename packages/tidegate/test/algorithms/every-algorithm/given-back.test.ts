@@ -6,6 +6,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { fixedWindow, type Limit, slidingLog, slidingWindow, tokenBucket } from "tidegate";
 import { ALGORITHMS, COUNTING, limitArbitraries } from "../../support/any-limit.ts";
+import { numbersOf } from "../../support/numbers-of.ts";
 import { createOpenKey, createTestKey } from "../../support/test-key.ts";
 import { type Admission, replay, START_US, trafficArbitrary } from "../../support/traffic.ts";
 import { createLedger, type Ledger } from "./ledgers.ts";
@@ -23,15 +24,18 @@ for (const algorithm of ALGORITHMS) {
           const before = key.peek(0);
           if (turn % 3 === 0) {
             const { decision } = key.refund(cost);
-            const most = Math.min(limit.limit, before.remaining + cost);
+            const most = Math.min(numbersOf(limit).limit, before.remaining + cost);
             if (!gives) assert.deepEqual(decision, before);
             // Of a counter it may be units of the window before, which count in part.
             else if (algorithm === "sliding-window") assert.ok(decision.remaining <= most);
             else assert.equal(decision.remaining, most);
-            assert.ok(decision.remaining >= before.remaining && decision.remaining <= limit.limit);
+            assert.ok(
+              decision.remaining >= before.remaining &&
+                decision.remaining <= numbersOf(limit).limit,
+            );
             assert.deepEqual(key.peek(0), decision);
             if (decision.remaining > before.remaining) seen.given += 1;
-            if (decision.remaining === limit.limit) seen.full += 1;
+            if (decision.remaining === numbersOf(limit).limit) seen.full += 1;
           } else if (cost > 0 && key.check(cost).allowed && turn % 3 === 1 && gives) {
             assert.deepEqual(key.refund(cost).decision, before, "as before it was taken");
             seen.again += 1;
@@ -96,7 +100,7 @@ for (const [algorithm, keptArbitrary] of Object.entries(KEPT)) {
             const share = shares[turn % shares.length]!;
             const id = `r${turn}`;
             turn += 1;
-            const remains = () => Math.max(limit.limit - ledger.used(now), 0);
+            const remains = () => Math.max(numbersOf(limit).limit - ledger.used(now), 0);
             if (turn % 5 === 0) {
               ledger.give(now, cost, Number.POSITIVE_INFINITY);
               key.refund(cost);
@@ -119,8 +123,8 @@ for (const [algorithm, keptArbitrary] of Object.entries(KEPT)) {
               open.push({ id, at: now, estimate: cost });
             }
             assert.equal(key.peek(0).remaining, remains());
-            assert.ok(ledger.used(now) <= 2 * limit.limit);
-            if (ledger.used(now) > limit.limit) seen.debt += 1;
+            assert.ok(ledger.used(now) <= 2 * numbersOf(limit).limit);
+            if (ledger.used(now) > numbersOf(limit).limit) seen.debt += 1;
           },
         );
       }),
@@ -135,21 +139,23 @@ for (const [algorithm, keptArbitrary] of Object.entries(KEPT)) {
       fc.property(keptArbitrary, fc.nat(12), (create, taken) => {
         const { limit } = create();
         const key = createOpenKey(limit);
-        const first = Math.min(taken, limit.limit);
+        const first = Math.min(taken, numbersOf(limit).limit);
         assert.ok(key.take(START_US, first));
         key.charge(START_US, 1);
         assert.equal(key.used(START_US), first + 1);
         for (let time = 0; time < 2; time += 1) {
           key.charge(START_US, 1_000_000_000);
-          assert.equal(key.used(START_US), 2 * limit.limit);
+          assert.equal(key.used(START_US), 2 * numbersOf(limit).limit);
         }
         assert.equal(key.take(START_US, 1), false);
-        const wait = key.waitUs(START_US, limit.limit);
+        const wait = key.waitUs(START_US, numbersOf(limit).limit);
         const windows = /token-bucket|sliding-window/.test(algorithm) ? 2 : 1;
         const longest =
-          algorithm === "calendar-window" ? key.resetUs(START_US) : windows * limit.windowUs;
+          algorithm === "calendar-window"
+            ? key.resetUs(START_US)
+            : windows * numbersOf(limit).windowUs;
         assert.ok(wait > 0 && wait <= longest, `${wait} of ${longest}`);
-        assert.ok(key.take(START_US + wait, limit.limit), "and then all of it");
+        assert.ok(key.take(START_US + wait, numbersOf(limit).limit), "and then all of it");
       }),
       { numRuns: 100 },
     );

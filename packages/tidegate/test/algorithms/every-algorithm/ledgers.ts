@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import type { Limit } from "tidegate";
 import { ceilDivide, type Rule } from "../../support/bucket-oracle.ts";
+import { numbersOf } from "../../support/numbers-of.ts";
 
 /** Units in use of one limit. Instants are in microseconds, and never decrease. */
 export interface Ledger {
@@ -18,7 +19,7 @@ export interface Ledger {
 
 /** Units that may still be charged. */
 function chargeable(limit: Limit, used: number, units: number): number {
-  return Math.max(Math.min(units, 2 * limit.limit - used), 0);
+  return Math.max(Math.min(units, 2 * numbersOf(limit).limit - used), 0);
 }
 
 /** Creates a ledger by window. `startOf` returns the start of a window, `weigh` the units in use of the windows. */
@@ -55,7 +56,10 @@ function createWindowLedger(
 function createLogLedger(limit: Limit): Ledger {
   const entries: { at: number; units: number }[] = [];
   const used = (now: number) => {
-    return entries.reduce((sum, { at, units }) => sum + (now - at < limit.windowUs ? units : 0), 0);
+    return entries.reduce(
+      (sum, { at, units }) => sum + (now - at < numbersOf(limit).windowUs ? units : 0),
+      0,
+    );
   };
   return {
     used,
@@ -66,7 +70,7 @@ function createLogLedger(limit: Limit): Ledger {
     give(now, units, takenAt) {
       let left = units;
       for (const entry of [...entries].reverse()) {
-        if (now - entry.at >= limit.windowUs) break;
+        if (now - entry.at >= numbersOf(limit).windowUs) break;
         if (takenAt !== Number.POSITIVE_INFINITY && entry.at !== takenAt) continue;
         const given = Math.min(left, entry.units);
         entry.units -= given;
@@ -104,7 +108,7 @@ function createBucketLedger(limit: Limit, { units: perUs, periodMs }: Rule): Led
 
 /** Creates the ledger of a limit; `rule` is that of a bucket. */
 export function createLedger(limit: Limit, rule?: Rule): Ledger {
-  const { windowUs } = limit;
+  const { windowUs } = numbersOf(limit);
   const startOf = (now: number) => now - (now % windowUs);
   const countAt = (counts: ReadonlyMap<number, number>, start: number) => counts.get(start) ?? 0;
   switch (limit.algorithm) {
@@ -114,7 +118,7 @@ export function createLedger(limit: Limit, rule?: Rule): Ledger {
     case "fixed-window":
       return createWindowLedger(limit, startOf, (counts, now) => countAt(counts, startOf(now)), 0);
     case "calendar-window": {
-      const start = (now: number) => limit.calendar.boundariesAround(now)[1]!;
+      const start = (now: number) => numbersOf(limit).calendar.boundariesAround(now)[1]!;
       return createWindowLedger(limit, start, (counts, now) => countAt(counts, start(now)), 0);
     }
     case "sliding-window":

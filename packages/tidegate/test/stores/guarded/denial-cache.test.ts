@@ -86,7 +86,7 @@ test("admissions, shadow decisions and permits are not cached", () => {
   cache.add(policy, "k", 1, admissionOf(policy, "k"), NOW);
   const shadow = createApi({ shadow: true });
   cache.add(shadow, "k", 1, admissionOf(shadow, "k", { shadow: true }), NOW);
-  const job = createPolicy("job", { limits: [concurrency({ limit: 1, lease: "1m" }), ...limits] });
+  const job = createPolicy("job", { limits: [concurrency({ limit: 1, ttl: "1m" }), ...limits] });
   cache.add(job, "k", 1, denialOf(job, "k", 60_000), NOW);
   assert.deepEqual([cache.isEmpty, cache.size], [true, 0]);
   cache.drop(job, "k", NOW);

@@ -16,6 +16,7 @@ import { createPolicy, type OnStoreFailure } from "../../../src/policy/policy.ts
 import { FailureAnswers } from "../../../src/stores/guarded/failure-answers.ts";
 import { hardLimit } from "../../support/any-limit.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
+import { numbersOf } from "../../support/numbers-of.ts";
 
 const limits = [fixedWindow({ limit: 10, window: "1h" })];
 const policyOf = (
@@ -141,7 +142,7 @@ test("allow admits up to the limits and denies nothing, for any limits", () => {
   const { answers } = createAnswers();
   fc.assert(
     fc.property(fc.array(hardLimit, { minLength: 1, maxLength: 4 }), fc.boolean(), (many, more) => {
-      const least = Math.min(...many.map(({ limit }) => limit));
+      const least = Math.min(...many.map(numbersOf).map(({ limit }) => limit));
       for (const onStoreFailure of ["allow", "deny"] as const) {
         const policy = policyOf(onStoreFailure, { limits: many });
         const decision = answers.decide(policy, "k", least + (more ? 1 : 0), true, 300);
@@ -204,7 +205,7 @@ test("units taken in memory are refunded, settled, released and extended there, 
   const settled = answers.change({ kind: "settle", part: { ...local, cost: 1 }, id: "r" });
   assert.deepEqual([settled?.done, settled?.decision.remaining], [true, 4]);
   assert.equal(answers.change({ kind: "settle", part: local, id: "unknown" }), undefined);
-  const job = policyOf("local", { limits: [concurrency({ limit: 2, lease: "1m" })] }, "job");
+  const job = policyOf("local", { limits: [concurrency({ limit: 2, ttl: "1m" })] }, "job");
   const held = { policy: job, key: "k", cost: 1 };
   answers.take({ kind: "take", parts: [held], permit: "p" }, 300);
   assert.equal(answers.change({ kind: "extend", part: held, permit: "p" })?.done, true);

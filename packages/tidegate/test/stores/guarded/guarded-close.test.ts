@@ -10,7 +10,7 @@ import { createGuardedLimiter, type GuardedLimiter, POLICIES } from "./guarded-l
 
 const policies = {
   ...POLICIES,
-  job: { limits: [concurrency({ limit: 4, lease: "1m" })], onStoreFailure: "local" },
+  job: { limits: [concurrency({ limit: 4, ttl: "1m" })], onStoreFailure: "local" },
 } as const;
 
 /** Makes every kind of call, and counts the settled ones. */

@@ -232,7 +232,7 @@ test("only the part of a checkEvery that denied is cached", async () => {
 test("requests of shadow policies and for permits always go to the store", async () => {
   const { limiter, store } = createGuardedLimiter({
     shadow: { limits, shadow: true },
-    job: { limits: [concurrency({ limit: 1, lease: "1m" })] },
+    job: { limits: [concurrency({ limit: 1, ttl: "1m" })] },
   });
   await limiter.check({ policy: "shadow", key: "k", cost: 10 });
   const permit = await limiter.acquire({ policy: "job", key: "k" });

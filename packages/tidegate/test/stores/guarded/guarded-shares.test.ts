@@ -10,6 +10,7 @@ import { FailureAnswers } from "../../../src/stores/guarded/failure-answers.ts";
 import { ALGORITHMS, limitArbitraries } from "../../support/any-limit.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { settled } from "../../support/manual-timer.ts";
+import { numbersOf } from "../../support/numbers-of.ts";
 import {
   type Burst,
   costOf,
@@ -24,21 +25,25 @@ function mostOf(limit: Limit, units: number, fromUs: number, toUs: number): numb
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
-      return units + Math.floor(((toUs - fromUs) * limit.units) / limit.periodUs) + 1;
+      return (
+        units +
+        Math.floor(((toUs - fromUs) * numbersOf(limit).units) / numbersOf(limit).periodUs) +
+        1
+      );
     case "calendar-window": {
       let windows = 1;
       for (let at = fromUs; ; windows += 1) {
-        at = limit.calendar.boundariesAround(at)[2]!;
+        at = numbersOf(limit).calendar.boundariesAround(at)[2]!;
         if (at > toUs) return units * windows;
       }
     }
     case "fixed-window":
     case "sliding-window": {
-      const windowOf = (us: number) => Math.floor(us / limit.windowUs);
+      const windowOf = (us: number) => Math.floor(us / numbersOf(limit).windowUs);
       return units * (windowOf(toUs) - windowOf(fromUs) + 1);
     }
     default:
-      return units * (Math.floor((toUs - fromUs) / limit.windowUs) + 1);
+      return units * (Math.floor((toUs - fromUs) / numbersOf(limit).windowUs) + 1);
   }
 }
 
@@ -63,7 +68,7 @@ function admittedBy(limit: Limit, nodes: number, traffic: readonly Burst[], firs
     const cost = costOf(burst, limit);
     // Each node gets the full cost of a burst, and also its whole share in single units.
     for (let time = 0; time < burst.times * nodes; time += 1) ask(Math.ceil(cost / nodes));
-    for (let time = 0; time < Math.min(limit.limit, 12) + nodes; time += 1) ask(1);
+    for (let time = 0; time < Math.min(numbersOf(limit).limit, 12) + nodes; time += 1) ask(1);
   }
   return { admitted, endUs: clock.now() };
 }
@@ -80,7 +85,7 @@ for (const name of ALGORITHMS) {
       fc.property(arbitrary, ([limit, nodes, traffic, first]) => {
         const { admitted, endUs } = admittedBy(limit, nodes, traffic.slice(0, 8), first);
         // In each window or refill. If there are more nodes than units, each node has one.
-        const units = Math.max(limit.limit, nodes);
+        const units = Math.max(numbersOf(limit).limit, nodes);
         const most = mostOf(limit, units, START_US, endUs) + nodes;
         assert.ok(admitted <= most, `${admitted} of ${most}`);
       }),

@@ -7,7 +7,7 @@ import { settled } from "../../support/manual-timer.ts";
 import { ANSWERS, brief, createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
 
 const AWAY = { name: "TidegateError", code: "STORE_UNAVAILABLE", transient: true };
-const permits = [concurrency({ limit: 4, lease: "1m" })];
+const permits = [concurrency({ limit: 4, ttl: "1m" })];
 const WITH_JOBS = {
   ...POLICIES,
   "job-allow": { limits: permits, onStoreFailure: "allow" },
@@ -131,7 +131,7 @@ test("local: permits are this node's share in memory, and are extended and relea
     limiter.acquire(request),
   ]);
   assert.deepEqual([first.allowed, second.allowed, third.allowed], [true, true, false]);
-  assert.deepEqual([first.source, first.leaseMs], ["fallback", 60_000]);
+  assert.deepEqual([first.source, first.ttlMs], ["fallback", 60_000]);
   assert.equal(await limiter.extend(first), true);
   assert.equal(await limiter.release(first), true);
   assert.equal((await limiter.acquire(request)).allowed, true);
@@ -140,11 +140,11 @@ test("local: permits are this node's share in memory, and are extended and relea
   assert.equal(await limiter.release(second), false, "the store does not know it either");
 });
 
-test("allow and deny: an uncounted permit has no lease, and a denial grants none", async () => {
+test("allow and deny: an uncounted permit has no ttl, and a denial grants none", async () => {
   const { limiter, goAway } = createGuardedLimiter(WITH_JOBS);
   await goAway();
   const open = await limiter.acquire({ policy: "job-allow", key: "k" });
-  assert.deepEqual([open.allowed, open.leaseMs, open.source], [true, 0, "fail-open"]);
+  assert.deepEqual([open.allowed, open.ttlMs, open.source], [true, 0, "fail-open"]);
   const closed = await limiter.acquire({ policy: "job-deny", key: "k" });
   assert.deepEqual([closed.allowed, closed.source], [false, "fail-closed"]);
   const result = await limiter.withPermit({ policy: "job-allow", key: "k" }, async () => "done");

@@ -39,7 +39,7 @@ function createPaced(options: Partial<PolicyOptions> = {}, paced = createPacedSt
     policies: {
       api: { limits, overrides: [{ key: "bot", blocked: true }], ...options },
       all: { limits: [fixedWindow({ limit: 1_000_000, window: "1h" })] },
-      jobs: { limits: [concurrency({ limit: FLOOD_LIMIT, lease: "1h" })], coordination: "central" },
+      jobs: { limits: [concurrency({ limit: FLOOD_LIMIT, ttl: "1h" })], coordination: "central" },
     },
   });
   const check = (key: string, policy = "api") => limiter.check({ policy, key });

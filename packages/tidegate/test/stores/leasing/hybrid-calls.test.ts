@@ -308,7 +308,7 @@ test("limits that do not support leases are rejected", () => {
   const cases: [Limit, string][] = [
     [slidingLog({ limit: 5, window: "1h" }), "a sliding-log limit"],
     [leakyBucket({ queue: 5, rate: "1/s" }), "a leaky-bucket limit"],
-    [concurrency({ limit: 5, lease: "1h" }), "a concurrency limit"],
+    [concurrency({ limit: 5, ttl: "1h" }), "a concurrency limit"],
     [fixedWindow({ limit: 5, window: "1h", soft: true }), "a soft limit"],
   ];
   for (const [limit, what] of cases) {

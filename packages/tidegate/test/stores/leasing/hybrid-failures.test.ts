@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow, TidegateError, tokenBucket } from "tidegate";
 import { settled } from "../../support/manual-timer.ts";
+import { numbersOf } from "../../support/numbers-of.ts";
 import { createHybridNodes, type HybridNodes } from "./hybrid-nodes.ts";
 
 const HOUR = fixedWindow({ limit: 100, window: "1h" });
@@ -165,7 +166,7 @@ const MINUTE = fixedWindow({ limit: 100, window: "1m" });
 /** Creates nodes that are certain of their number, for so long that earlier nodes cannot have left a debt. */
 async function createCertainNodes(maxOvershoot: number, count = 2, limit = MINUTE) {
   const nodes = createHybridNodes([limit], { maxOvershoot, leaseFraction: 0 }, { count });
-  await nodes.timer.advanceMs(3_500 + (2 * limit.windowUs) / 1_000);
+  await nodes.timer.advanceMs(3_500 + (2 * numbersOf(limit).windowUs) / 1_000);
   return nodes;
 }
 

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { calendarWindow, fixedWindow, slidingWindow, tokenBucket } from "tidegate";
 import { settled } from "../../support/manual-timer.ts";
+import { numbersOf } from "../../support/numbers-of.ts";
 import { BUCKET, createHybridNodes } from "./hybrid-nodes.ts";
 
 const HOUR = fixedWindow({ limit: 100, window: "1h" });
@@ -156,7 +157,9 @@ const WAITS = [
 
 for (const limits of [...WAITS.map((limit) => [limit]), WAITS.slice(0, 4)]) {
   for (const syncInterval of ["10ms", "100ms", "3s"]) {
-    const name = limits.map(({ algorithm, windowUs }) => `${algorithm} of ${windowUs / 1e6} s`);
+    const name = limits
+      .map(numbersOf)
+      .map(({ algorithm, windowUs }) => `${algorithm} of ${windowUs / 1e6} s`);
     test(`retryAfterMs is correct: ${name.join(", ")}, syncInterval ${syncInterval}`, async () => {
       for (const [spent, first, cost] of [
         [20, 1, 1],

@@ -63,8 +63,8 @@ test("trap 15: a date set back does not empty a bucket", async () => {
   assert.equal((await limiter.check(api)).remaining, 98);
 });
 
-test("a permit lasts for its lease after the date was changed", async () => {
-  const { limiter, time } = create({ job: { limits: [concurrency({ limit: 1, lease: "30s" })] } });
+test("a permit lasts for its ttl after the date was changed", async () => {
+  const { limiter, time } = create({ job: { limits: [concurrency({ limit: 1, ttl: "30s" })] } });
   const job = { policy: "job", key: "a" };
   await limiter.acquire(job);
   for (const changedUs of [3_600 * SECOND_US, -3_600 * SECOND_US]) {

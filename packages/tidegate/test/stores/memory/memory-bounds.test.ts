@@ -108,7 +108,7 @@ test("trap 9: a log that denies requests is not dropped", async () => {
 
 test("trap 9: keys with held permits are kept, and keys without are dropped", async () => {
   const { limiter, clock, store, told } = create(
-    { job: { limits: [concurrency({ limit: 2, lease: "10m" })] } },
+    { job: { limits: [concurrency({ limit: 2, ttl: "10m" })] } },
     50 * PERMIT,
   );
   const acquire = (key: string) => limiter.acquire({ policy: "job", key });

@@ -4,6 +4,7 @@
 import { createHash } from "node:crypto";
 import { readdirSync } from "node:fs";
 import { readFile } from "node:fs/promises";
+import { ALGORITHMS, MAX_LIMITS } from "tidegate/validation";
 
 const MAIN = new URL("./page/main.js", import.meta.url);
 
@@ -31,9 +32,17 @@ const FILES = new Map<string, string | URL>([
 
 const IMPORT_MAP = JSON.stringify({
   imports: Object.fromEntries(
-    Object.keys(LIBRARIES).map((name) => [name, `./dashboard/${name}.js`]),
+    [...Object.keys(LIBRARIES), "tidegate/validation"].map((name) => [
+      name,
+      `./dashboard/${name}.js`,
+    ]),
   ),
 });
+
+/** The data of "tidegate/validation" that the forms are made from, as a module for the browser. */
+const VALIDATION = `export const ALGORITHMS = ${JSON.stringify(ALGORITHMS)};
+export const MAX_LIMITS = ${MAX_LIMITS};
+`;
 
 const STYLE_LINKS = Object.keys(STYLES).map(
   (name) => `<link rel="stylesheet" href="dashboard/${name}.css">`,
@@ -83,6 +92,10 @@ const answer = (status: number, type: string, body: string) => {
 const ANSWERS = new Map([
   ["/", Promise.resolve(answer(200, "text/html", DOCUMENT))],
   ["/dashboard/icon.svg", Promise.resolve(answer(200, "image/svg+xml", ICON))],
+  [
+    "/dashboard/tidegate/validation.js",
+    Promise.resolve(answer(200, "text/javascript", VALIDATION)),
+  ],
 ]);
 
 /** Returns the answer to a GET of "/" or of a path below "/dashboard/". */

@@ -54,7 +54,7 @@ export function findQuotaWarnings(configuration: Quotas): string[] {
 export function isTokenBucket({ limits, overrides = [] }: PolicyOptions): boolean {
   return [limits, ...overrides.map((one) => one.limits ?? [])].every((list) => {
     return (
-      list.length <= 1 && list.every(({ algorithm, soft }) => algorithm === "token-bucket" && !soft)
+      list.length <= 1 && list.every((limit) => limit.algorithm === "token-bucket" && !limit.soft)
     );
   });
 }

@@ -3,7 +3,7 @@
 -- KEYS  policy keys in the order of ARGV, then the keys of their logs, permits and records; all in one Cluster slot.
 -- ARGV  number of policies, then for each policy:
 --         its rules (the format of the stored numbers), with ";" between limits;
---         its capacities: "100", "100s" for a soft limit, behind ":" a permit's lease in us, the length of a block in
+--         its capacities: "100", "100s" for a soft limit, behind ":" a permit's ttl in us, the length of a block in
 --         us, or the five boundaries of calendar windows in us;
 --         the number of its keys, then the commands of each key:
 --           "5", "1,5,?2"  checks of plain limits by their costs; with "?" they only peek;

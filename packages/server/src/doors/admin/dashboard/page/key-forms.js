@@ -7,7 +7,8 @@ import { html } from "./html.js";
 import { LimitFields, readLimits } from "./limit-fields.js";
 import { useService } from "./service.js";
 
-/** @import { LimitDefinition, OverrideEntry } from "../../../../node/resources.ts" */
+/** @import { Limit } from "tidegate" */
+/** @import { OverrideEntry } from "../../../../node/resources.ts" */
 /** @import { Form } from "./service.js" */
 /** @typedef {{ policy: string, key: string, revision: number }} Target */
 
@@ -16,7 +17,7 @@ import { useService } from "./service.js";
  * @property {string} policy
  * @property {number} revision
  * @property {string} [key] without it, the form has a field for the key
- * @property {readonly LimitDefinition[]} limits
+ * @property {readonly Limit[]} limits
  * @property {OverrideEntry | undefined} [existing] the override to edit
  * @property {number} [exceeded] index of the limit that denies
  * @property {boolean} [isBlock]

@@ -1,45 +1,26 @@
 // Form fields for a list of limits. The service validates the values.
 
 import { useRef, useState } from "preact/hooks";
+import { ALGORITHMS, MAX_LIMITS } from "tidegate/validation";
 import { withValue } from "./components.js";
 import { html } from "./html.js";
 
-/** @import { LimitDefinition } from "../../../../node/resources.ts" */
+/** @import { Limit } from "tidegate" */
 
-const MAX_LIMITS = 8;
 const EXCEEDED = html`<span class="badge bad">exceeded</span>`;
-const WINDOW = ["limit", "window", "name", "soft"];
 
-/** The options of each algorithm, as in config/read-limits.ts. @type {Record<string, string[]>} */
-const ALGORITHMS = {
-  "token-bucket": ["capacity", "refill", "name", "soft"],
-  "fixed-window": WINDOW,
-  "sliding-window": WINDOW,
-  "sliding-log": WINDOW,
-  "leaky-bucket": ["rate", "queue", "name"],
-  "calendar-window": ["limit", "per", "startsOn", "timeZone", "name", "soft"],
-  concurrency: ["limit", "lease", "name"],
-  burst: ["rate", "upTo", "for", "name"],
-};
+/** @param {unknown} algorithm */
+const optionsOf = (algorithm) =>
+  Object.entries(ALGORITHMS[/** @type {Limit["algorithm"]} */ (algorithm)]?.options ?? {});
 
-/** Required options have an example. @type {Record<string, { label: string, example?: string, isNumber?: true }>} */
-const OPTIONS = {
-  capacity: { label: "Capacity", example: "100", isNumber: true },
-  refill: { label: "Refill", example: "10/s" },
-  limit: { label: "Limit", example: "1000", isNumber: true },
-  window: { label: "Window", example: "1m" },
-  rate: { label: "Rate", example: "10/s" },
-  queue: { label: "Queue", example: "50", isNumber: true },
-  per: { label: "Per", example: "month" },
-  startsOn: { label: "Starts on", isNumber: true },
-  timeZone: { label: "Time zone" },
-  lease: { label: "Lease", example: "30s" },
-  upTo: { label: "Up to", example: "150/s" },
-  for: { label: "For", example: "5s" },
-  name: { label: "Name" },
-};
+/** Returns "Time zone" for "timeZone", and "TTL" for an abbreviation without vowels. @param {string} option */
+function labelOf(option) {
+  if (!/[aeiou]/.test(option)) return option.toUpperCase();
+  const words = option.replace(/[A-Z]/g, " $&").toLowerCase();
+  return words.charAt(0).toUpperCase() + words.slice(1);
+}
 
-/** @param {{ initial: readonly LimitDefinition[], exceeded?: number }} props */
+/** @param {{ initial: readonly Partial<Limit>[], exceeded?: number }} props */
 export function LimitFields({ initial, exceeded }) {
   const [rows, setRows] = useState(initial.map((limit, id) => ({ limit, id })));
   const addButton = useRef(/** @type {HTMLElement | null} */ (null));
@@ -57,7 +38,7 @@ export function LimitFields({ initial, exceeded }) {
     const button = html`<button type="button" onClick=${() => remove(id)}>Remove</button>`;
     return html`<fieldset class="limit" key=${id}>
       <legend>Limit ${index + 1} ${limit === initial[exceeded ?? -1] && EXCEEDED}</legend>
-      <${Limit} limit=${limit} index=${index} />
+      <${OneLimit} limit=${limit} index=${index} />
       ${rows.length > 1 && button}
     </fieldset>`;
   });
@@ -65,20 +46,20 @@ export function LimitFields({ initial, exceeded }) {
     <div><button type="button" ref=${addButton} aria-disabled=${isFull} onClick=${add}>Add a limit</button></div>`;
 }
 
-/** @param {{ limit: LimitDefinition, index: number }} props */
-function Limit({ limit, index }) {
+/** @param {{ limit: Record<string, unknown>, index: number }} props */
+function OneLimit({ limit, index }) {
   const [algorithm, setAlgorithm] = useState(String(limit.algorithm));
-  const fields = ALGORITHMS[algorithm]?.map((option) => {
+  const fields = optionsOf(algorithm).map(([option, { kind, required, description, example }]) => {
     const name = `${index}.${option}`;
-    if (option === "soft") {
+    if (kind === "flag") {
       return html`<label class="choice" key=${option}>
-        <input type="checkbox" name=${name} defaultChecked=${limit.soft} />Soft: flag, but admit
+        <input type="checkbox" name=${name} defaultChecked=${limit[option]} />
+        ${labelOf(option)}: ${description.toLowerCase()}
       </label>`;
     }
-    const { label, example } = OPTIONS[option] ?? {};
-    return html`<label key=${option}>${label}
-      <input name=${name} defaultValue=${limit[option]} required=${example !== undefined}
-        placeholder=${example ? `e.g. ${example}` : "optional"} />
+    return html`<label key=${option}>${labelOf(option)}
+      <input name=${name} defaultValue=${limit[option]} required=${required} title=${description}
+        placeholder=${required ? `e.g. ${example}` : "optional"} />
     </label>`;
   });
   return html`<label>Algorithm
@@ -94,11 +75,11 @@ export function readLimits(fields) {
   return fields.getAll("algorithm").map((algorithm, index) => {
     /** @type {Record<string, unknown>} */
     const limit = { algorithm };
-    for (const option of ALGORITHMS[String(algorithm)] ?? []) {
+    for (const [option, { kind }] of optionsOf(algorithm)) {
       const text = String(fields.get(`${index}.${option}`) ?? "").trim();
-      const isNumber = OPTIONS[option]?.isNumber && /^\d+([,_]\d{3})*$/.test(text);
+      const isNumber = kind.startsWith("integer") && /^\d+([,_]\d{3})*$/.test(text);
       if (isNumber) limit[option] = Number(text.replace(/\D/g, ""));
-      else if (text !== "") limit[option] = option === "soft" ? true : text;
+      else if (text !== "") limit[option] = kind === "flag" ? true : text;
     }
     return limit;
   });

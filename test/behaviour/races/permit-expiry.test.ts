@@ -1,4 +1,4 @@
-// Permits of processes that work for longer than a lease, or are killed. Eight processes compete for a few permits.
+// Permits of processes that work for longer than a ttl, or are killed. Eight processes compete for a few permits.
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
@@ -7,11 +7,11 @@ import { FLEET_SIZE, type Fleet, startFleet } from "../../support/fleet.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 import { onlyLong } from "../../support/size.ts";
 import { nowMs } from "../../support/units-in-redis.ts";
-import { LEASE_MS, LIMITS } from "./policies.ts";
+import { LIMITS, TTL_MS } from "./policies.ts";
 
 const guarded = { policy: "guarded", key: "work" };
 
-describe("leases of 8 processes", { skip: withoutRedis }, () => {
+describe("ttls of 8 processes", { skip: withoutRedis }, () => {
   let redis: RedisServer;
   let fleet: Fleet;
   before(async () => {
@@ -31,9 +31,9 @@ describe("leases of 8 processes", { skip: withoutRedis }, () => {
     });
   }
 
-  test("trap 10: permits of killed holders return when their leases end, and not before", async () => {
+  test("trap 10: permits of killed holders return when their ttls end, and not before", async () => {
     let denials = 0;
-    // On a busy machine the leases may end before another process asks. That proves nothing, so try again.
+    // On a busy machine the ttls may end before another process asks. That proves nothing, so try again.
     for (let attempt = 1; denials === 0 && attempt <= 20; attempt += 1) {
       denials = await denialsUntilReturn(`killed ${attempt}`);
     }
@@ -57,18 +57,18 @@ describe("leases of 8 processes", { skip: withoutRedis }, () => {
       if (!allowed) denials.push({ askedMs, retryAfterMs });
       return allowed;
     });
-    assert.ok(admittedMs >= beforeMs + LEASE_MS, "none is admitted before the leases end");
+    assert.ok(admittedMs >= beforeMs + TTL_MS, "none is admitted before the ttls end");
     for (const { askedMs, retryAfterMs } of denials) {
-      assert.ok(askedMs < afterMs + LEASE_MS, "none is denied once the leases have ended");
-      const isInTime = retryAfterMs !== null && retryAfterMs <= LEASE_MS;
+      assert.ok(askedMs < afterMs + TTL_MS, "none is denied once the ttls have ended");
+      const isInTime = retryAfterMs !== null && retryAfterMs <= TTL_MS;
       assert.ok(isInTime, `retry after ${retryAfterMs} ms`);
     }
     const { id } = permits[0]!;
-    assert.equal(await fleet.call(5, "release", { ...asked, id }), false, "the lease has ended");
+    assert.equal(await fleet.call(5, "release", { ...asked, id }), false, "the ttl has ended");
     return denials.length;
   }
 
-  test("trap 10: work that takes longer than its lease keeps its permit, until its process is killed", {
+  test("trap 10: work that takes longer than its ttl keeps its permit, until its process is killed", {
     skip: onlyLong,
   }, async () => {
     const workers = [0, 1, 2];
@@ -89,9 +89,9 @@ describe("leases of 8 processes", { skip: withoutRedis }, () => {
     let admitted = 0;
     await eventually(async () => {
       admitted += await admittedOf();
-      assert.ok((await nowMs(redis.client)) > begunMs + 2.2 * LEASE_MS);
+      assert.ok((await nowMs(redis.client)) > begunMs + 2.2 * TTL_MS);
     });
-    assert.equal(admitted, 0, "no other holder was admitted for more than two leases");
+    assert.equal(admitted, 0, "no other holder was admitted for more than two ttls");
     await fleet.kill(0);
     const killedMs = await nowMs(redis.client);
     let deniedMs = 0;
@@ -102,7 +102,7 @@ describe("leases of 8 processes", { skip: withoutRedis }, () => {
       return admitted > 0;
     });
     assert.equal(admitted, 1, "the permit of the one that was killed, and no other");
-    assert.ok(deniedMs < killedMs + 2 * LEASE_MS);
+    assert.ok(deniedMs < killedMs + 2 * TTL_MS);
     await killed;
     for (const place of [1, 2]) {
       await fleet.call(place, "endWork", `work-${place}`);

@@ -1,0 +1,73 @@
+// A limit is plain data, and one table describes the options of all algorithms.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import fc from "fast-check";
+import { burst, createLimiter, type Limit, manualClock, tokenBucket } from "tidegate";
+import { ALGORITHMS, createPolicy, describeLimit, validateLimit } from "tidegate/validation";
+import { limitArbitraries } from "../support/any-limit.ts";
+
+const BURST = { rate: "100/s", upTo: "150/s", for: "5s" };
+
+test("a factory returns its options with the algorithm, and JSON keeps them", () => {
+  const options = { capacity: 100, refill: "10/s" };
+  assert.deepEqual(tokenBucket(options), { algorithm: "token-bucket", ...options });
+  const identityOf = (limit: Limit) => createPolicy("api", { limits: [limit] }).identity;
+  fc.assert(
+    fc.property(fc.oneof(...Object.values(limitArbitraries())), (limit) => {
+      assert.equal(identityOf(JSON.parse(JSON.stringify(limit))), identityOf(limit));
+    }),
+  );
+});
+
+test("a literal works in a policy, an override, a candidate, ownLimits and setPolicy", async () => {
+  const of = (limit: number): Limit[] => [{ algorithm: "fixed-window", limit, window: "1m" }];
+  const api = { limits: of(1), candidate: of(2), overrides: [{ key: "vip", limits: of(3) }] };
+  const limiter = createLimiter({ policies: { api }, defaultPolicy: "api", clock: manualClock() });
+  assert.equal((await limiter.check({ key: "a" })).limit, 1);
+  assert.equal((await limiter.explain({ key: "a" })).candidate?.limit, 2);
+  assert.equal((await limiter.check({ key: "vip" })).limit, 3);
+  assert.equal((await limiter.check({ key: "a", ownLimits: of(4) })).limit, 4);
+  limiter.setPolicy("api", { limits: of(5) });
+  assert.equal((await limiter.check({ key: "a" })).limit, 5);
+});
+
+test("a literal burst is two token buckets, which both count towards the maximum", () => {
+  const literal: Limit = { algorithm: "burst", ...BURST };
+  assert.deepEqual(validateLimit(literal), burst(BURST));
+  const policyOf = (limits: Limit[]) => createPolicy("api", { limits });
+  assert.equal(policyOf([literal]).identity, policyOf(burst(BURST)).identity);
+  assert.throws(() => policyOf(new Array(5).fill(literal)), {
+    message:
+      "policies.api.limits must be a list of 1 to 8 limits, got 10 of them, because a burst counts as two",
+  });
+});
+
+test("a wrong literal is rejected with its whole path", () => {
+  const table: [limit: object, field: string, message: RegExp][] = [
+    [{ algorithm: "token-buckt" }, "algorithm", /; did you mean token-bucket\?$/],
+    [{ algorithm: "constructor" }, "algorithm", /must be token-bucket, /],
+    [{ algorithm: "token-bucket", capacity: 1 }, "refill", /must be a rate .*, got nothing$/],
+    [{ algorithm: "concurrency", limit: 1, tll: 1 }, "tll", /of policies.api.limits\[0\]; did/],
+    [{ algorithm: "burst", ...BURST, upTo: "1/s" }, "upTo", /must be a rate above 100\/s/],
+  ];
+  for (const [limit, name, message] of table) {
+    const field = `policies.api.limits[0].${name}`;
+    assert.throws(() => createPolicy("api", { limits: [limit as Limit] }), { field, message });
+  }
+});
+
+for (const [algorithm, { options }] of Object.entries(ALGORITHMS)) {
+  test(`${algorithm}: the examples make a limit, and exactly the required options are needed`, () => {
+    const examples = Object.entries(options).map(([name, { example }]) => [name, example]);
+    const limit = { algorithm, ...Object.fromEntries(examples) };
+    assert.match(describeLimit(limit), /^(about )?\d/);
+    for (const [field, { required, least, most }] of Object.entries(options)) {
+      const check = (value: unknown) => () => validateLimit({ ...limit, [field]: value });
+      if (required) assert.throws(check(undefined), { field });
+      else check(undefined)();
+      if (least !== undefined) assert.throws(check(least - 1), { field });
+      if (most !== undefined) assert.throws(check(most + 1), { field });
+    }
+  });
+}
