@@ -87,7 +87,7 @@ function readLimit(file: YamlFile, field: Field): readonly Limit[] | undefined {
   const reader = new OptionReader();
   const limits = reader.create(
     (given) => [create(given as never)].flat(),
-    Object.fromEntries(options),
+    Object.fromEntries(options.filter(([name]) => fields.has(name) || name in VALID)),
     { inner: "", outer: `${field.path}.` },
     VALID,
   );

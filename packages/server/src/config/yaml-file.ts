@@ -26,7 +26,7 @@ const MAX_SYNTAX_ERRORS = 5;
 
 /** Keys whose value is a duration, in policies, limits and scenarios. */
 const DURATIONS = new Set([
-  ...["duration", "at", "for", "loses", "every", "from", "until", "window", "lease"],
+  ...["duration", "at", "for", "loses", "every", "from", "until", "window", "ttl"],
   ...["deadline", "syncInterval", "idTtl", "blockFor", "interval", "regionInterval"],
 ]);
 

@@ -85,7 +85,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "refill too slow",
     limit("{ algorithm: token-bucket, capacity: 2, refill: 1/36500d }"),
-    `1:77: ${L}.refill must fill the capacity of 2 within 36500d, got "1/36500d"`,
+    `1:77: ${L}.refill must fill a capacity of 2 within 36500d, got "1/36500d"`,
   ],
   [
     "token bucket without options",
@@ -145,14 +145,14 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "sliding log with a high limit",
     limit("{ algorithm: sliding-log, limit: 1000001, window: 1s }"),
-    `1:62: ${L}.limit must be at most 1000000, as each unit can need its own memory ` +
-      "(slidingWindow() allows more), got 1000001",
+    `1:62: ${L}.limit must be at most 1000000, got 1000001 ` +
+      "(each unit can need its own memory; a sliding-window allows more)",
   ],
   [
     "leaky bucket without options",
     limit("{ algorithm: leaky-bucket }"),
-    `1:29: ${L}.queue must be a whole number from 0 to 999999999999998, got nothing`,
     `1:29: ${L}.rate must be ${RATE}, got nothing`,
+    `1:29: ${L}.queue must be a whole number from 0 to 999999999999998, got nothing`,
   ],
   [
     "leaky bucket with two invalid options",
@@ -186,7 +186,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "a ttl without unit",
     limit("{ algorithm: concurrency, limit: 3, ttl: 30 }"),
-    `1:72: ${L}.ttl must be ${WITH_UNIT}, got 30`,
+    `1:70: ${L}.ttl must be ${WITH_UNIT}, got 30`,
   ],
   [
     "concurrency without options",

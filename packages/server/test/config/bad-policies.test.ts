@@ -251,7 +251,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "concurrency limit only in an override",
     overrides("{ key: a, limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] }"),
-    `5:27: ${O}[0].limits must be limits without concurrency(), like the policy's`,
+    `5:27: ${O}[0].limits must be limits without a concurrency limit, like the policy's`,
   ],
   [
     "two overrides with one key",

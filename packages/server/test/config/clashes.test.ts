@@ -11,8 +11,8 @@ const IN_MEMORY = "coordination must be local or gossip with the store in memory
 const policyOf = (coordination: string) =>
   POLICIES.replace("{ limits", `{ coordination: ${coordination}, limits`);
 const unleasable = (name: string, what: string) =>
-  `policies.${name}.limits must be token buckets, fixed, sliding or calendar windows, and not soft, for ` +
-  `coordination "hybrid", got ${what}; use coordination "central" for it`;
+  `policies.${name}.limits must be token-bucket, fixed-window, sliding-window, calendar-window or burst limits, ` +
+  `and not soft, for coordination "hybrid", got ${what}; use coordination "central" for it`;
 const NAMES = ["api", "login", ..."abcdefghijk"];
 const many = NAMES.map(
   (name) => `${name}: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] }`,

@@ -287,7 +287,8 @@ const wrong: readonly (readonly [string, string, Environment, ...string[]])[] = 
       "policies: { jobs: { limits: [{ algorithm: leaky-bucket, rate: 1/s, queue: 1 }] },",
     ),
     TRUSTED,
-    "2:29: policies.jobs.limits must be token buckets, fixed, sliding or calendar windows, and not soft, " +
+    "2:29: policies.jobs.limits must be token-bucket, fixed-window, sliding-window, " +
+      "calendar-window or burst limits, and not soft, " +
       'for coordination "gossip", got a leaky-bucket limit; use coordination "central" for it',
   ],
 ];

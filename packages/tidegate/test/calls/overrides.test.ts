@@ -303,8 +303,8 @@ test("overrides can have other algorithms and another number of limits", async (
 test("a policy and its overrides all have permits, or none has", async () => {
   const held = concurrency({ limit: 2, ttl: "10s" });
   const table: [limits: unknown, override: unknown, message: RegExp][] = [
-    [[held], window(5), /overrides\[0\]\.limits must be limits that include concurrency\(\)/],
-    [window(5), [held], /overrides\[0\]\.limits must be limits without concurrency\(\)/],
+    [[held], window(5), /overrides\[0\]\.limits must be limits that include a concurrency limit/],
+    [window(5), [held], /overrides\[0\]\.limits must be limits without a concurrency limit/],
   ];
   for (const [limits, override, message] of table) {
     const overrides = [{ key: "a", limits: override as never }];

@@ -126,7 +126,7 @@ test("invalid options change nothing", async () => {
     ["api", undefined, "policies.api"],
     ["api", {}, "policies.api.limits"],
     ["api", { limits: [] }, "policies.api.limits"],
-    ["api", { limits: [{ algorithm: "fixed-window", limit: 1 }] }, "policies.api.limits[0]"],
+    ["api", { limits: [{ algorithm: "fixed-window", limit: 1 }] }, "policies.api.limits[0].window"],
     ["api", { limits: hour(99), overrides: [{ key: "b" }] }, "policies.api.overrides[0]"],
     ["api", { limits: hour(99), coordination: "gosip" }, "policies.api.coordination"],
     ["api", { limits: hour(99), coordination: "gossip" }, "gossip"],

@@ -81,7 +81,7 @@ const table: Rejected[] = [
   [
     "refill too slow",
     () => tokenBucket({ capacity: 1_000_000, refill: "1/1d" }),
-    'refill must fill the capacity of 1000000 within 36500d, got "1/1d"',
+    'refill must fill a capacity of 1000000 within 36500d, got "1/1d"',
   ],
   [
     "option unknown",

@@ -103,7 +103,7 @@ test("a wrong change names its field, and is not recorded", async (context) => {
   const permits = [{ algorithm: "concurrency", limit: 1, ttl: "1s" }];
   const overrides: [object, RegExp][] = [
     [{ limits: bucket(-5) }, /400 limits\[0\].capacity must be .* got -5/],
-    [{ limits: permits }, /400 limits must be limits without concurrency/],
+    [{ limits: permits }, /400 limits must be limits without a concurrency limit/],
     [{}, /400 The body must be .* exactly one of/],
     [{ blocked: true, key: "*a*" }, /400 key must be/],
     [{ blocked: true, for: "soon" }, /400 for must be/],

@@ -317,7 +317,8 @@ test("limits that do not support leases are rejected", () => {
         code: "INVALID_OPTION",
         field: "policies.api.limits",
         message:
-          "policies.api.limits must be token buckets, fixed, sliding or calendar windows, and not soft, " +
+          "policies.api.limits must be token-bucket, fixed-window, sliding-window, " +
+          "calendar-window or burst limits, and not soft, " +
           `for coordination "hybrid", got ${what}; use coordination "central" for it`,
       });
     }
