@@ -4,11 +4,13 @@ import type { TestContext } from "node:test";
 import type { Decision, Limiter, PolicyDescription } from "tidegate";
 import { type Access, createAccess } from "../src/access/access.ts";
 import { systemTimers } from "../src/base/timers.ts";
+import type { DoorContext } from "../src/doors/door.ts";
 import { startGrpcServer } from "../src/doors/grpc/grpc-server.ts";
 import { startHttpServer } from "../src/doors/http/http-server.ts";
-import type { HttpOptions } from "../src/doors/http/routes.ts";
 import { ConnectionBudget } from "../src/net/connection-budget.ts";
-import { ServiceTelemetry } from "../src/node/service-telemetry.ts";
+import type { PolicySet } from "../src/node/control/live-policies.ts";
+import type { ServiceNode } from "../src/node/service-node.ts";
+import { MetricRegistry } from "../src/telemetry/metric-registry.ts";
 import {
   createGrpcClient,
   createHttpClient,
@@ -103,7 +105,7 @@ const DESCRIPTION: PolicyDescription = {
 export interface Doors {
   readonly access: Access;
   readonly limiter: FakeLimiter;
-  readonly telemetry: ServiceTelemetry;
+  readonly metrics: MetricRegistry;
   readonly http: HttpClient;
   /** URL of the HTTP server. */
   readonly url: string;
@@ -112,33 +114,37 @@ export interface Doors {
   readonly unexpected: unknown[];
 }
 
+/** Returns the number of timed calls by method. */
+export async function countTimed(metrics: MetricRegistry, transport: string) {
+  const text = await metrics.write("prometheus", systemTimers);
+  const counts = text.matchAll(
+    RegExp(`_count{transport="${transport}",method="(.*)"} (\\d+)`, "g"),
+  );
+  return Array.from(counts, ([, method, count]) => [method!, Number(count)] as const);
+}
+
 /** Starts HTTP and gRPC over a fake limiter, and closes them after the test. */
 export async function startDoors(
   context: Pick<TestContext, "after">,
-  overrides: Partial<HttpOptions> = {},
+  overrides: Partial<DoorContext> = {},
+  inForce: PolicySet = { policies: {} },
 ): Promise<Doors> {
   const limiter = createFakeLimiter();
-  const facts = {
-    source: "local" as const,
-    soft: false,
-    shadow: false,
-    onStoreFailure: "allow" as const,
-    lends: false,
-  };
-  const telemetry = new ServiceTelemetry({ api: facts });
   const unexpected: unknown[] = [];
   const budget = new ConnectionBudget(systemTimers);
   context.after(budget.stop);
-  const options = {
-    budget,
-    host: "127.0.0.1",
-    port: 0,
-    limiter,
-    access: createAccess({ host: "127.0.0.1" }, limiter, createLogLines(), budget),
-    telemetry,
-    policySet: () => ({ policies: {} }),
+  const around = { budget, logger: createLogLines(), metrics: new MetricRegistry() };
+  const node = {
+    control: { policies: { inForce } },
     denialId: () => "urn:tidegate:denial:tgd_1",
-    gates: () => undefined,
+  };
+  const options: DoorContext = {
+    ...around,
+    limiter,
+    access: createAccess({ host: "127.0.0.1" }, limiter, around),
+    node: node as unknown as ServiceNode,
+    httpRoutes: new Map(),
+    grpcServices: [],
     timers: systemTimers,
     readiness: {
       draining: false,
@@ -148,25 +154,25 @@ export async function startDoors(
         draining: false,
         circuits: [{ node: "", state: "closed" as const, since: "2027-01-31T12:00:00.000Z" }],
       }),
-      opened: () => undefined,
-      startDraining: () => undefined,
+      watch: () => undefined,
     },
     unexpected: (error: unknown) => void unexpected.push(error),
     ...overrides,
   };
-  const httpServer = await startHttpServer(options);
-  const grpcServer = await startGrpcServer(options);
-  const grpc = createGrpcClient(grpcServer.port);
+  const free = { name: "a test", setting: "port", host: "127.0.0.1", port: 0 };
+  const httpServer = await startHttpServer(options, free);
+  const grpcServer = await startGrpcServer(options, free);
+  const grpc = createGrpcClient(grpcServer.address!.port);
   context.after(async () => {
     grpc.close();
-    await Promise.all([httpServer.close(), grpcServer.drain(0)]);
+    await Promise.all([httpServer.drain!(0), grpcServer.drain!(0)]);
   });
-  const { port } = httpServer;
+  const { port } = httpServer.address!;
   const url = `http://127.0.0.1:${port}`;
   return {
     access: options.access,
     limiter,
-    telemetry,
+    metrics: options.metrics,
     grpc,
     unexpected,
     url,

@@ -1,7 +1,7 @@
 // The entry point "tidegate/internal": the parts of the library that Tidegate's other packages use. It is no public
 // API, and may change in any release.
 
-export type { Limit } from "./algorithms/dispatch.ts";
+export type { CompiledLimit } from "./algorithms/dispatch.ts";
 export { abortable } from "./calls/call-context.ts";
 export { Turns } from "./calls/schedule.ts";
 export { withPermit } from "./calls/with-permit.ts";

@@ -1,7 +1,7 @@
 // The units by which gossip may exceed a limit: admissions that have not reached the other nodes yet, and the whole
 // limit again for each group of nodes that is cut off. docs/coordination/bounds.md explains this.
 
-import type { Limit } from "tidegate/internal";
+import type { CompiledLimit } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
 import type { CheckedFault } from "../scenario/validate-faults.ts";
 import type { CheckedNetwork } from "../scenario/validate-network.ts";
@@ -17,7 +17,7 @@ const MAX_LOSS = 0.5;
 const SHARE_ERROR = 0.05;
 
 /** Returns the units by which all nodes together may exceed a limit at any time. */
-export function gossipAllowance(subject: Subject, limit: Limit): number {
+export function gossipAllowance(subject: Subject, limit: CompiledLimit): number {
   const { scenario } = subject;
   const spreadUs = spreadTimeUs(subject);
   const whole = (spanUs: number) => limit.limit + refilled(limit, spanUs);
@@ -39,7 +39,7 @@ export function gossipAllowance(subject: Subject, limit: Limit): number {
  * Returns the number of additional windows that can overlap with one, because each node's windows follow its own clock.
  * If clocks differ a little, this is the next window; if they differ a lot, one window of each other node.
  */
-function shiftedWindows({ scenario }: Subject, { windowUs }: Limit): number {
+function shiftedWindows({ scenario }: Subject, { windowUs }: CompiledLimit): number {
   const apartUs = 2_000 * scenario.clockSkewMs;
   if (apartUs === 0) return 0;
   return apartUs < windowUs / 4 ? 1 : Math.max(scenario.nodes - 1, 1);
@@ -93,16 +93,16 @@ function soloNodes(fault: CheckedFault, { scenario, configuration }: Subject): n
  * Returns the units that nodes may admit beyond the limit before updates have spread: half a bucket and its refill, or
  * the limit of a whole window.
  */
-function burst(limit: Limit, spreadUs: number): number {
+function burst(limit: CompiledLimit, spreadUs: number): number {
   return isBucket(limit) ? limit.limit / 2 + refilled(limit, spreadUs) : limit.limit;
 }
 
 /** Returns the units that a bucket refills in `spanUs`; 0 for windows. */
-function refilled(limit: Limit, spanUs: number): number {
+function refilled(limit: CompiledLimit, spanUs: number): number {
   return isBucket(limit) ? (limit.limit * spanUs) / limit.windowUs : 0;
 }
 
-function isBucket({ algorithm }: Limit): boolean {
+function isBucket({ algorithm }: CompiledLimit): boolean {
   return algorithm === "token-bucket";
 }
 

@@ -1,7 +1,7 @@
 // The effects of leases on the checks: nodes spend units after the store debited them, and return unused ones.
 
 import type { Policy } from "tidegate";
-import type { Limit } from "tidegate/internal";
+import type { CompiledLimit } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
 import { type AdmittedRequest, unitsInUse } from "./limit-account.ts";
 
@@ -11,7 +11,7 @@ export function leaseUs({ syncIntervalMs }: Policy): number {
 }
 
 /** Returns the units that `maxOvershoot` adds to a limit. */
-export function overshoot({ maxOvershoot }: Policy, { limit }: Limit): number {
+export function overshoot({ maxOvershoot }: Policy, { limit }: CompiledLimit): number {
   const units = Math.floor(maxOvershoot * limit);
   // Debt from the previous window can round up to one more unit.
   return units === 0 ? 0 : units + 1;

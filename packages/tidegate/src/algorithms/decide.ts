@@ -1,13 +1,13 @@
 // Decides several limits as one, all or nothing. The caller owns the states. Most decisions in memory take this path:
 // it works on numbers only, without a clock, I/O or promises. Lua twin: check() in lua/plain-checks.lua.
 
-import { advance, type Limit, resetAfterUs, take, waitFor } from "./dispatch.ts";
+import { advance, type CompiledLimit, resetAfterUs, take, waitFor } from "./dispatch.ts";
 import { decideFixedWindow } from "./fixed-window.ts";
 import { type State, stateOfLimit } from "./state.ts";
 import { decideWholeTokenBucket } from "./token-bucket.ts";
 
 /** Whether `decide` supports a limit: it must be hard and have plain numbers as its state. */
-export function isPlain({ soft, algorithm }: Limit): boolean {
+export function isPlain({ soft, algorithm }: CompiledLimit): boolean {
   return (
     !soft && algorithm !== "sliding-log" && algorithm !== "concurrency" && algorithm !== "block"
   );
@@ -19,7 +19,7 @@ export function isPlain({ soft, algorithm }: Limit): boolean {
  * @returns microseconds until all of them admit: 0 if admitted, Infinity for never.
  */
 export function decide(
-  limits: readonly Limit[],
+  limits: readonly CompiledLimit[],
   state: State,
   cost: number,
   consume: boolean,
@@ -35,7 +35,12 @@ export function decide(
   return decideEvery(limits, state, cost, consume);
 }
 
-function decideEvery(limits: readonly Limit[], key: State, cost: number, consume: boolean): number {
+function decideEvery(
+  limits: readonly CompiledLimit[],
+  key: State,
+  cost: number,
+  consume: boolean,
+): number {
   const wait = peek(limits, key, cost);
   if (wait > 0 || !consume || cost === 0) return wait;
   for (let index = 0; index < limits.length; index += 1) {
@@ -49,7 +54,7 @@ function decideEvery(limits: readonly Limit[], key: State, cost: number, consume
  * @param waits receives, by limit, the microseconds until it admits: 0 for now, Infinity for never.
  */
 export function peek(
-  limits: readonly Limit[],
+  limits: readonly CompiledLimit[],
   key: State,
   cost: number,
   waits?: Float64Array,
@@ -67,7 +72,7 @@ export function peek(
 }
 
 /** Like peek(), for plain limits whose states a store has advanced already. */
-export function longestWait(limits: readonly Limit[], key: State, cost: number): number {
+export function longestWait(limits: readonly CompiledLimit[], key: State, cost: number): number {
   let longest = 0;
   for (let index = 0; index < limits.length; index += 1) {
     longest = Math.max(longest, waitFor(limits[index]!, stateOfLimit(limits, key, index), cost));
@@ -76,7 +81,7 @@ export function longestWait(limits: readonly Limit[], key: State, cost: number):
 }
 
 /** Returns the microseconds until all limits are unused. */
-export function longestReset(limits: readonly Limit[], key: State): number {
+export function longestReset(limits: readonly CompiledLimit[], key: State): number {
   let longest = 0;
   for (let index = 0; index < limits.length; index += 1) {
     longest = Math.max(longest, resetAfterUs(limits[index]!, stateOfLimit(limits, key, index)));

@@ -48,7 +48,7 @@ import {
 import { countOf, giveCount, takeCount, waitCount } from "./window-count.ts";
 
 /** One algorithm with its checked numbers. */
-export type Limit =
+export type CompiledLimit =
   | TokenBucketLimit
   | FixedWindowLimit
   | SlidingWindowLimit
@@ -59,13 +59,13 @@ export type Limit =
   | BlockLimit;
 
 /** Creates the entries of a new key; undefined if the algorithm has none. */
-export function createEntries(limit: Limit): EntryLog | Permits | undefined {
+export function createEntries(limit: CompiledLimit): EntryLog | Permits | undefined {
   if (limit.algorithm === "sliding-log") return new EntryLog();
   return limit.algorithm === "concurrency" ? new Permits() : undefined;
 }
 
 /** Brings the state to `now`. */
-export function advance(limit: Limit, state: State): void {
+export function advance(limit: CompiledLimit, state: State): void {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
@@ -93,7 +93,7 @@ export function advance(limit: Limit, state: State): void {
 }
 
 /** Returns the microseconds until `limit` alone admits `cost`: 0 for now, Infinity for never. */
-export function waitFor(limit: Limit, state: State, cost: number): number {
+export function waitFor(limit: CompiledLimit, state: State, cost: number): number {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
@@ -116,7 +116,7 @@ export function waitFor(limit: Limit, state: State, cost: number): number {
  * Takes `cost` units, which must be available.
  * @param permit id of the permit for a concurrency limit; other limits ignore it.
  */
-export function take(limit: Limit, state: State, cost: number, permit = ""): void {
+export function take(limit: CompiledLimit, state: State, cost: number, permit = ""): void {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
@@ -141,7 +141,7 @@ export function take(limit: Limit, state: State, cost: number, permit = ""): voi
 /**
  * Takes `units` even if they are not available, until twice the limit is in use. Concurrency limits are not charged.
  */
-export function charge(limit: Limit, state: State, units: number): void {
+export function charge(limit: CompiledLimit, state: State, units: number): void {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
@@ -162,7 +162,7 @@ export function charge(limit: Limit, state: State, units: number): void {
 }
 
 /** Returns a mark that identifies the units just taken, for `give`. */
-export function markOf(limit: Limit, { numbers, at }: State): number {
+export function markOf(limit: CompiledLimit, { numbers, at }: State): number {
   // The time of a log's newest entry, the start of a window, or the time at which a bucket is full again.
   return numbers[limit.algorithm === "sliding-log" ? at + 1 : at]!;
 }
@@ -173,7 +173,7 @@ export function markOf(limit: Limit, { numbers, at }: State): number {
  * released instead.
  * @returns for a token bucket, by how many microseconds units taken later return earlier.
  */
-export function give(limit: Limit, state: State, units: number, mark: number): number {
+export function give(limit: CompiledLimit, state: State, units: number, mark: number): number {
   switch (limit.algorithm) {
     case "token-bucket":
       return giveTokenBucket(limit, state, units, mark);
@@ -196,7 +196,7 @@ export function give(limit: Limit, state: State, units: number, mark: number): n
 }
 
 /** Returns the units in use. */
-export function consumed(limit: Limit, state: State): number {
+export function consumed(limit: CompiledLimit, state: State): number {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
@@ -215,12 +215,12 @@ export function consumed(limit: Limit, state: State): number {
 }
 
 /** Returns the units available at `now`. */
-export function remainingOf(limit: Limit, state: State): number {
+export function remainingOf(limit: CompiledLimit, state: State): number {
   return Math.max(limit.limit - consumed(limit, state), 0);
 }
 
 /** Returns the microseconds until `limit` is unused. */
-export function resetAfterUs(limit: Limit, state: State): number {
+export function resetAfterUs(limit: CompiledLimit, state: State): number {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
@@ -243,7 +243,7 @@ export function resetAfterUs(limit: Limit, state: State): number {
  * Returns the units in use at `now`, to carry them over to another algorithm. The state can be at any time, and its
  * entries are not needed. Held permits and blocks do not count.
  */
-export function lasting(limit: Limit, state: State): number {
+export function lasting(limit: CompiledLimit, state: State): number {
   switch (limit.algorithm) {
     case "concurrency":
     case "block":
@@ -262,7 +262,7 @@ export function lasting(limit: Limit, state: State): number {
  * Adapts the state after the date was changed by `us`: buckets, logs, permits and blocks go by the time that
  * passes. Windows keep to the date.
  */
-export function followDate(limit: Limit, state: State, us: number): void {
+export function followDate(limit: CompiledLimit, state: State, us: number): void {
   const { numbers, at } = state;
   switch (limit.algorithm) {
     case "token-bucket":
@@ -280,7 +280,7 @@ export function followDate(limit: Limit, state: State, us: number): void {
 }
 
 /** Sets the state to `units` taken at `now`, which may exceed the limit. Its entries must be empty. */
-export function assume(limit: Limit, state: State, units: number): void {
+export function assume(limit: CompiledLimit, state: State, units: number): void {
   state.numbers.fill(0, state.at, state.at + limit.width);
   if (units === 0 || limit.algorithm === "concurrency") return;
   advance(limit, state);
@@ -289,7 +289,7 @@ export function assume(limit: Limit, state: State, units: number): void {
 }
 
 /** Returns the instant at which the window of a limit ends; Infinity if it has no windows. */
-export function windowEnd({ algorithm, windowUs }: Limit, { numbers, at }: State): number {
+export function windowEnd({ algorithm, windowUs }: CompiledLimit, { numbers, at }: State): number {
   if (algorithm === "calendar-window") return numbers[at + 2]!;
   const isAligned = algorithm === "fixed-window" || algorithm === "sliding-window";
   return isAligned ? numbers[at]! + windowUs : Number.POSITIVE_INFINITY;

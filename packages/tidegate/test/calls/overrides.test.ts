@@ -357,7 +357,7 @@ test("invalid overrides are rejected by name", () => {
     [[{ ...good, until: "2026-01-01T00:00:00" }], "policies.api.overrides[0].until"],
     [[{ ...good, until: "2026-02-30T00:00:00Z" }], "policies.api.overrides[0].until"],
     [[{ ...good, until: -1 }], "policies.api.overrides[0].until"],
-    [[{ ...good, expires: 5 }], "expires"],
+    [[{ ...good, expires: 5 }], "policies.api.overrides[0].expires"],
   ];
   for (const [overrides, field] of table) {
     assert.throws(

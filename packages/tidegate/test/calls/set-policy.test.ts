@@ -131,7 +131,7 @@ test("invalid options change nothing", async () => {
     ["api", { limits: hour(99), coordination: "gosip" }, "policies.api.coordination"],
     ["api", { limits: hour(99), coordination: "gossip" }, "gossip"],
     ["api", { limits: hour(99), nearLimit: 2 }, "policies.api.nearLimit"],
-    ["api", { limits: hour(99), limit: 5 }, "limit"],
+    ["api", { limits: hour(99), limit: 5 }, "policies.api.limit"],
     ["api", { limits: hour(99), coordination: "central" }, "coordination"],
     ["", { limits: hour(99) }, 'policies[""]'],
     ["a b", { limits: hour(99) }, 'policies["a b"]'],

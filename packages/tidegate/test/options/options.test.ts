@@ -154,7 +154,7 @@ const table: Rejected[] = [
   [
     "policy name",
     () => createLimiter({ policies: { "a:b": api } }),
-    `the name of a policy must be ${NAME}, got "a:b"`,
+    `policies["a:b"]: the name of a policy must be ${NAME}, got "a:b"`,
   ],
   [
     "limits empty",

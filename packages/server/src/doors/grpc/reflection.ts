@@ -20,12 +20,12 @@ const ERROR = 7;
 /** Returns the methods by path. `failed` receives the error if the proto files cannot be read. */
 export function createReflectionMethods(
   failed: (error: unknown) => void,
-  otherFiles: readonly string[] = [],
+  protoFiles: readonly string[],
 ): [string, Method][] {
   let loading: Promise<Descriptors> | undefined;
   const open = (call: ServerCall): StreamHandler => {
     loading ??= import("./descriptors.ts").then(({ loadDescriptors }) =>
-      loadDescriptors(otherFiles),
+      loadDescriptors(protoFiles),
     );
     const loaded = loading.catch((error: unknown) => {
       failed(error);
@@ -65,13 +65,11 @@ function responseTo(request: Buffer, { services, files, symbols }: Descriptors):
   const reader = new WireReader(request);
   let kind = 0;
   let name = "";
-  while (reader.position < reader.end) {
-    const field = reader.uint32();
+  reader.readFields((field) => {
     const number = field >>> 3;
     if (number > 2) kind = number;
     if ((field & 7) === WIRE.bytes && number !== 5) name = reader.string("the request", "");
-    else reader.skip(field & 7);
-  }
+  });
   if (kind === LIST_SERVICES)
     return encode(
       SERVICES,

@@ -4,13 +4,7 @@ import { hash } from "node:crypto";
 import type { PolicyOptions } from "tidegate";
 import { definitionOfLimit } from "tidegate/validation";
 import { type Caller, RIGHTS } from "../../access/caller.ts";
-
-/** The policies in force. */
-export interface PolicySet {
-  readonly policies: Readonly<Record<string, PolicyOptions>>;
-  readonly defaultPolicy?: string | undefined;
-  readonly region?: string | undefined;
-}
+import type { PolicySet } from "../../node/control/live-policies.ts";
 
 type Catalog = ReturnType<typeof createCatalog>;
 

@@ -12,7 +12,7 @@ import {
   MAX_AGE_MS,
   MAX_READ_VERSION,
   MAX_REGION,
-  MAX_UNITS,
+  MAX_SENT_UNITS,
   MESSAGE_VERSION,
   type MessageSink,
   type ReceivedNames,
@@ -139,7 +139,7 @@ function readPolicy(reader: ByteReader, policies: string[]): string {
 
 function readUnits(reader: ByteReader): number {
   const units = reader.signed();
-  if (Math.abs(units) > MAX_UNITS) throw new MalformedMessage("too many units");
+  if (Math.abs(units) > MAX_SENT_UNITS) throw new MalformedMessage("too many units");
   return units;
 }
 

@@ -2,7 +2,7 @@
 // collector nothing, and growth copies nothing. A key that is being limited is never evicted.
 
 import { longestReset, peek } from "../../algorithms/decide.ts";
-import { followDate, type Limit, remainingOf } from "../../algorithms/dispatch.ts";
+import { type CompiledLimit, followDate, remainingOf } from "../../algorithms/dispatch.ts";
 import { carryOver } from "../../algorithms/key-state.ts";
 import { rulesOf } from "../../algorithms/limit-base.ts";
 import { createState, type KeyEntries, mapLimits, type State } from "../../algorithms/state.ts";
@@ -37,11 +37,11 @@ export class KeyTable {
   /** Whether keys have different limits. Then call adopt() before deciding on a slot. */
   mixed = false;
   /** Limits of all slots, unless `mixed`. */
-  #limits: readonly Limit[];
+  #limits: readonly CompiledLimit[];
   /** Limits by slot, if `mixed`. */
-  #definitions: (readonly Limit[])[] = [];
+  #definitions: (readonly CompiledLimit[])[] = [];
   /** Number of slots with each list of limits other than #limits. */
-  readonly #holders = new Map<readonly Limit[], number>();
+  readonly #holders = new Map<readonly CompiledLimit[], number>();
   /** Logs and permits by slot; undefined until there are any. */
   #entries: (KeyEntries | undefined)[] | undefined;
   /** Size of the entries by slot, as counted in #usage. */
@@ -59,7 +59,7 @@ export class KeyTable {
   readonly #free: number[] = [];
   #hand = 0;
 
-  constructor(limits: readonly Limit[], usage: MemoryUsage) {
+  constructor(limits: readonly CompiledLimit[], usage: MemoryUsage) {
     this.#limits = limits;
     this.#usage = usage;
     this.#stride = limits.reduce((sum, { width }) => sum + width, 0);
@@ -91,7 +91,7 @@ export class KeyTable {
     return typeof this.#keys[slot] === "number";
   }
 
-  limitsOf(slot: number): readonly Limit[] {
+  limitsOf(slot: number): readonly CompiledLimit[] {
     return this.mixed ? this.#definitions[slot]! : this.#limits;
   }
 
@@ -102,7 +102,7 @@ export class KeyTable {
   }
 
   /** Sets the limits for the next decisions. Keys with other limits make the table `mixed`. */
-  use(limits: readonly Limit[]): void {
+  use(limits: readonly CompiledLimit[]): void {
     if (this.mixed || limits === this.#limits) return;
     if (this.#slots.size === 0 || sameLimits(limits, this.#limits)) {
       this.#limits = limits;
@@ -113,7 +113,7 @@ export class KeyTable {
   }
 
   /** Converts the state of a slot to `limits`. Units in use stay in use. Returns whether the list has changed. */
-  adopt(slot: number, limits: readonly Limit[], now: number): boolean {
+  adopt(slot: number, limits: readonly CompiledLimit[], now: number): boolean {
     const before = this.#definitions[slot]!;
     if (before === limits) return false;
     this.#define(slot, limits);
@@ -122,14 +122,14 @@ export class KeyTable {
     return true;
   }
 
-  #define(slot: number, limits: readonly Limit[]): void {
+  #define(slot: number, limits: readonly CompiledLimit[]): void {
     this.#countHolder(this.#definitions[slot] ?? this.#limits, -1);
     this.#countHolder(limits, 1);
     this.#definitions[slot] = limits;
   }
 
   /** The size of a list counts once, for as long as any slot has it. */
-  #countHolder(limits: readonly Limit[], change: 1 | -1): void {
+  #countHolder(limits: readonly CompiledLimit[], change: 1 | -1): void {
     if (limits === this.#limits) return;
     const before = this.#holders.get(limits) ?? 0;
     const after = before + change;
@@ -153,7 +153,7 @@ export class KeyTable {
   }
 
   /** Adds a key with a copy of its state. The caller has made room. */
-  insert(name: CountName, limits: readonly Limit[], state: State): number {
+  insert(name: CountName, limits: readonly CompiledLimit[], state: State): number {
     const key = typeof name === "string" ? ownCopy(name) : name;
     let slot = this.#free.pop();
     if (slot === undefined) {
@@ -300,12 +300,12 @@ export class KeyTable {
 }
 
 /** Whether the numbers of a state have the same meaning under both. */
-function sameRules(a: readonly Limit[], b: readonly Limit[]): boolean {
+function sameRules(a: readonly CompiledLimit[], b: readonly CompiledLimit[]): boolean {
   return rulesOf(a) === rulesOf(b);
 }
 
 /** Whether both decide alike on any state. */
-function sameLimits(a: readonly Limit[], b: readonly Limit[]): boolean {
+function sameLimits(a: readonly CompiledLimit[], b: readonly CompiledLimit[]): boolean {
   return (
     sameRules(a, b) &&
     a.every(({ limit, soft }, index) => {

@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { onlyLong } from "../../../../../test/support/size.ts";
 import { below, createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, slidingWindow, tokenBucket } from "../../../src/index.ts";
-import { type Header, MAX_UNITS, MAX_VERSION } from "../../../src/stores/gossip/message.ts";
+import { type Header, MAX_SENT_UNITS, MAX_VERSION } from "../../../src/stores/gossip/message.ts";
 import { CountedKey } from "../../../src/stores/gossip/register.ts";
 import { Cluster, type ClusterNode } from "./cluster.ts";
 import { headerOf, messageOf, nodeStateOf, readWhole, writeRegister } from "./messages.ts";
@@ -176,12 +176,12 @@ test("a peer that sends false units blocks a key for at most the time of a refil
   const liar = nodeStateOf("00000000000000ff", "liar:1");
   const header = await answerTo(cluster, node);
   cluster.deliver(node.address, messageOf([[liar, 0]], 0, header));
-  for (const units of [MAX_UNITS, -MAX_UNITS, MAX_UNITS]) {
+  for (const units of [MAX_SENT_UNITS, -MAX_SENT_UNITS, MAX_SENT_UNITS]) {
     for (const [policy, key] of [
       ["api", "victim"],
       ["hot", "victim"],
     ] as const) {
-      const windows = [{ startedAt: 0, present: MAX_UNITS, before: MAX_UNITS }];
+      const windows = [{ startedAt: 0, present: MAX_SENT_UNITS, before: MAX_SENT_UNITS }];
       const from = liar.version;
       const levels = new Uint8Array(policy === "api" ? 3 : 1).fill(255);
       writeRegister(liar, new CountedKey(policy, key), { units, levels, demand: 255, windows });
