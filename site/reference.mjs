@@ -1,16 +1,46 @@
 // Generates the reference of the library from its docstrings, with TypeDoc. A missing docstring fails the build, and so
 // does a public type that names a type that is not exported.
 
-import { readFileSync } from "node:fs";
 import { join, relative, sep } from "node:path";
 import { Application, Converter, ReflectionKind } from "typedoc";
+import { listPackages } from "../scripts/packing/workspaces.mjs";
 import { root } from "../scripts/setup/packages.mjs";
+
+/**
+ * The packages with an API for users. Each lists the types that its public types name, but that users neither write nor
+ * read.
+ */
+const OPAQUE = {
+  tidegate: [
+    "CompiledLimit",
+    "BlockLimit",
+    "Overrides",
+    "PolicySettings",
+    "Options",
+    "Count",
+    "Counts",
+    "Hit",
+    "ConnectionEvents",
+    "GossipContext",
+    "Choice",
+    "Done",
+  ],
+  "tidegate-client": [],
+  "tidegate-simulator": [
+    "CheckedNetwork",
+    "CheckedTraffic",
+    "CheckedConfiguration",
+    "CheckedFault",
+    "Cut",
+    "MessageReceiver",
+  ],
+};
 
 /** The name that users import, by source file. */
 const ENTRY_POINTS = new Map(
-  ["tidegate", "client", "simulator"].flatMap((directory) => {
-    const folder = join(root, "packages", directory);
-    const { name, exports } = JSON.parse(readFileSync(join(folder, "package.json"), "utf8"));
+  listPackages().flatMap(({ directory, manifest: { name, exports } }) => {
+    if (!(name in OPAQUE)) return [];
+    const folder = join(root, directory);
     return Object.entries(exports)
       .filter(([path, target]) => typeof target !== "string" && path !== "./internal")
       .map(([path, target]) => [join(folder, target["@tidegate/source"]), name + path.slice(1)]);
@@ -19,28 +49,6 @@ const ENTRY_POINTS = new Map(
 
 /** Every export needs a docstring. So does every member of these types. Elsewhere, a name may say all. */
 const EXPLAINED = /Options$|^(Decision|Limiter|RedisTls|Scenario|Telemetry)$/;
-
-/** Public types name these, but users neither write them nor read their fields. */
-const OPAQUE = [
-  "src/algorithms/dispatch.ts:Limit",
-  "BlockLimit",
-  "Overrides",
-  "PolicySettings",
-  "Options",
-  "CheckedNetwork",
-  "CheckedTraffic",
-  "CheckedConfiguration",
-  "CheckedFault",
-  "Cut",
-  "Receiver",
-  "Count",
-  "Counts",
-  "Hit",
-  "ConnectionEvents",
-  "GossipContext",
-  "Choice",
-  "Done",
-];
 
 const OPTIONS = {
   plugin: [import.meta.resolve("typedoc-plugin-markdown")],
@@ -57,7 +65,6 @@ const OPTIONS = {
   sort: ["source-order"],
   groupOrder: ["Functions", "Classes", "Interfaces", "Type Aliases", "*"],
   validation: { notExported: true, invalidLink: true },
-  intentionallyNotExported: OPAQUE,
   logLevel: "Warn",
   entryFileName: "index",
   hidePageHeader: true,
@@ -141,8 +148,11 @@ function shorten(page) {
 
 function reportGaps(app, project) {
   // TypeDoc reports missing exports only for the package of this name.
-  project.packageName = "tidegate";
-  app.validate(project);
+  for (const [name, opaque] of Object.entries(OPAQUE)) {
+    project.packageName = name;
+    app.options.setValue("intentionallyNotExported", opaque);
+    app.validate(project);
+  }
   // Its own check of docstrings would demand one for all members or for none.
   const exports = project.children
     .flatMap(({ children }) => children)
