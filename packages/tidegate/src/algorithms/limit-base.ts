@@ -6,7 +6,7 @@ export interface LimitBase {
   /** Maximum number of units: capacity, count or permits. */
   readonly limit: number;
   /**
-   * Length of the window, time to refill an empty bucket, or lease of a permit, in microseconds. For a calendar window:
+   * Length of the window, time to refill an empty bucket, or ttl of a permit, in microseconds. For a calendar window:
    * its shortest usual length.
    */
   readonly windowUs: number;
@@ -20,9 +20,6 @@ export interface LimitBase {
   /** Length of the state, in numbers. All zeros are the state of an unused key. */
   readonly width: number;
 }
-
-/** The checked options of a limit that counts units in a span of time. */
-export type WindowRule = Omit<LimitBase, "rule" | "width">;
 
 /** Returns the format of a policy's states: the rules of its limits, with their names if the application set them. */
 export function rulesOf(limits: readonly LimitBase[]): string {

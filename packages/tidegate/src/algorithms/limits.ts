@@ -1,0 +1,66 @@
+// Checks limits, which are plain data, and computes the numbers that the algorithms need.
+
+import { optionError, validateWord } from "../options/options.ts";
+import { type FieldName, invalid, pathOf, within } from "../options/problem.ts";
+import { type Algorithm, compileWith } from "./algorithm.ts";
+import { DEFINITIONS, type Limit } from "./algorithms.ts";
+import type { BlockLimit } from "./block.ts";
+import { burst } from "./burst/definition.ts";
+import type { CompiledLimit } from "./dispatch.ts";
+
+/** Maximum number of limits in a policy. */
+export const MAX_LIMITS = 8;
+
+/** The compiled form of a Limit. Only a policy adds a block. */
+export type CountingLimit = Exclude<CompiledLimit, BlockLimit>;
+
+const NAMES = Object.keys(DEFINITIONS) as Limit["algorithm"][];
+
+/**
+ * Checks a limit, and returns it in a list. A burst becomes its two token buckets.
+ * @throws TidegateError INVALID_OPTION with a path inside the limit, such as `["refill"]`.
+ */
+export function validateLimit(value: unknown): Limit[] {
+  compileLimit(value as Limit);
+  const { algorithm, ...options } = value as Limit;
+  return algorithm === "burst" ? burst(options as never) : [value as Limit];
+}
+
+/**
+ * Checks the limits of a policy, and returns their numbers. A burst becomes two token buckets.
+ * @throws TidegateError INVALID_OPTION with a path that starts with `field`.
+ */
+export function compileLimits(limits: readonly Limit[], field: FieldName = "limits"): CountingLimit[] {
+  const expected = `a list of 1 to ${MAX_LIMITS} limits`;
+  if (!Array.isArray(limits) || limits.length < 1 || limits.length > MAX_LIMITS) {
+    throw optionError(field, expected, limits);
+  }
+  const compiled: CountingLimit[] = [];
+  for (const [index, limit] of limits.entries()) {
+    compiled.push(...within(pathOf(field, index), () => compileLimit(limit)));
+  }
+  if (compiled.length <= MAX_LIMITS) return compiled;
+  const got = `${compiled.length} of them, because a burst counts as two`;
+  throw invalid({ path: pathOf(field), expected, got });
+}
+
+/** Describes a limit: "100 at once, refilled at 10/s", "1,000 per month in Europe/Berlin", "5 in any 2s (soft)". */
+export function describeLimit(limit: Limit): string {
+  const texts = compileLimit(limit).map((one) => {
+    const algorithm: Algorithm = DEFINITIONS[one.algorithm];
+    return `${algorithm.describe(one)}${one.soft ? " (soft)" : ""}`;
+  });
+  return texts.join("; ");
+}
+
+function compileLimit(limit: Limit): CountingLimit[] {
+  if (typeof limit !== "object" || limit === null || Array.isArray(limit)) {
+    const expected = 'a limit such as { algorithm: "token-bucket", capacity: 100, refill: "10/s" }';
+    throw optionError([], expected, limit);
+  }
+  const { algorithm, ...options } = limit;
+  const name = validateWord("algorithm", algorithm, NAMES);
+  if (name === "burst") return burst(options as never).flatMap(compileLimit);
+  const definition: Algorithm = DEFINITIONS[name];
+  return [Object.freeze(compileWith(definition, name, options)) as CountingLimit];
+}
