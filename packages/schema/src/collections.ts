@@ -83,7 +83,9 @@ function readEntry(entry: Schema, key: string, input: unknown, report: Report): 
     return standard === undefined ? undefined : parse(entry, standard).value;
   }
   if (input !== undefined) return undefined;
-  const { expected = "a value" } = (parse(entry, undefined).problems[0] ?? {}) as { expected?: string };
+  const { expected = "a value" } = (parse(entry, undefined).problems[0] ?? {}) as {
+    expected?: string;
+  };
   report({ path: [key], wrong: `is missing: write ${expected}`, atKey: true });
   return undefined;
 }
@@ -138,7 +140,10 @@ export function list<T>(
   expected: string,
   { least = 0, most = Number.POSITIVE_INFINITY } = {},
 ): Schema<readonly T[]> {
-  const bounds = { ...(least > 0 && { minItems: least }), ...(most < Infinity && { maxItems: most }) };
+  const bounds = {
+    ...(least > 0 && { minItems: least }),
+    ...(most < Infinity && { maxItems: most }),
+  };
   return withRun(v.pipe(v.array(item), v.metadata(bounds)), (input, report) => {
     const items = input === null ? [] : input;
     if (!Array.isArray(items) || items.length < least || items.length > most) {

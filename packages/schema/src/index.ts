@@ -31,11 +31,11 @@ export {
   type Parsed,
   type Path,
   parse,
+  parsePart,
   type Report,
   refine,
   type Schema,
   type SchemaProblem,
-  parsePart,
   withRun,
   wrongPaths,
 } from "./parse.ts";

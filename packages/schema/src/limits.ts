@@ -43,7 +43,10 @@ const sections = Object.entries(ALGORITHMS).map(([name, { options }]) => {
     const schema = schemaOf(option);
     return [key, required ? described(schema, description) : optional(schema, { description })];
   });
-  return [name, section({ algorithm: word([name]), ...Object.fromEntries(entries) }, LIMIT_EXAMPLE)];
+  return [
+    name,
+    section({ algorithm: word([name]), ...Object.fromEntries(entries) }, LIMIT_EXAMPLE),
+  ];
 });
 
 /** One limit as it is written. The result is a list, because a burst becomes two token buckets. */

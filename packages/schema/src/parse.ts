@@ -43,7 +43,10 @@ export function parse<S extends Schema>(schema: S, data: unknown): Parsed<Output
   const problems = issues.map((issue) => {
     const { problem } = issue as { problem?: SchemaProblem };
     const path = issue.path?.map(({ key }) => key as string | number) ?? [];
-    return below(path, problem ?? { path: [], expected: `${issue.expected}`, got: show(issue.input) });
+    return below(
+      path,
+      problem ?? { path: [], expected: `${issue.expected}`, got: show(issue.input) },
+    );
   });
   return { value: typed ? output : undefined, problems };
 }

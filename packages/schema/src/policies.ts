@@ -69,7 +69,8 @@ export const overrideEntries = {
   unlimited: optional(flag, { description: "`true`: always admitted, and not counted" }),
   blocked: optional(flag, { description: "`true`: always denied" }),
   until: optional(checkedText(validateUntil, { asWritten: false }), {
-    description: "the end: a time with its offset, `2027-01-31T12:00:00Z` or `2027-01-31T13:00:00+01:00`",
+    description:
+      "the end: a time with its offset, `2027-01-31T12:00:00Z` or `2027-01-31T13:00:00+01:00`",
     otherwise: "no end",
   }),
 } satisfies Record<keyof OverrideOptions, Schema>;
@@ -106,7 +107,7 @@ export const policyEntries = {
   }),
   nearLimit: optional(checked(option("nearLimit"), { ...FRACTION, type: ["number", "string"] }), {
     description:
-      'usage of a limit from which decisions have [`nearLimit`](#limits-that-warn): `"80%"`, or `0.8`; above 0, up to 1',
+      'usage of a limit from which decisions have [`nearLimit`](#limits-that-warn): `80%` or `0.8`; above 0, up to 1',
     otherwise: "`80%`",
   }),
   shadow: optional(flag, {
@@ -156,10 +157,11 @@ export const policyEntries = {
   }),
   regions: optional(named(text(), whole(1, 1_000), "{ eu: 3, us: 1 }"), {
     description:
-      "[weights of regions](#regions), such as `{ eu: 3, us: 1 }`. Each region enforces its part of the limits by itself",
+      "[weights of regions](#regions), such as `{ eu: 3, us: 1 }`. Each region enforces its part of the limits alone",
   }),
   candidate: optional(limits, {
-    description: "[limits to try](admin.md#try-a-limit-first) beside `limits`. They deny no request",
+    description:
+      "[limits to try](admin.md#try-a-limit-first) beside `limits`. They deny no request",
   }),
 } satisfies Record<keyof PolicyOptions, Schema>;
 

@@ -14,7 +14,7 @@ import { attempt, parsePart, type Schema, withRun } from "./parse.ts";
 /** Returns the valid value, or throws a TidegateError with a `problem`. */
 export type Check<T> = (field: string, value: unknown) => T;
 
-/** Keywords of JSON Schema, such as `{ type: "string", minLength: 1 }`. They describe a check, and do not replace it. */
+/** Keywords of JSON Schema, such as `{ type: "string", minLength: 1 }`. They only describe a check. */
 export type Keywords = Readonly<Record<string, unknown>>;
 
 /** A number or a boolean of a YAML file, with its spelling. As a key or a name, 0123 must not become "123". */
@@ -40,7 +40,8 @@ export function kindOf(input: unknown): string {
 export function checked<T>(check: Check<T>, keywords: Keywords): Schema<T> {
   const isNumber = keywords.type === "integer" || keywords.type === "number";
   return withRun(v.pipe(v.unknown(), v.metadata(keywords)), (input, report) => {
-    let value = input instanceof Unquoted ? (keywords.asWritten ? input.source : input.value) : input;
+    let value =
+      input instanceof Unquoted ? (keywords.asWritten ? input.source : input.value) : input;
     if (isNumber && typeof value === "string" && GROUPED.test(value))
       value = Number(value.replaceAll("_", ""));
     const shown = typeof value === "object" && { got: kindOf(value) };
@@ -110,7 +111,9 @@ export function withUnit<T>(check: Check<T>): Schema<T> {
 
 /** A duration with its unit, such as "10s", in milliseconds. */
 export function duration(bounds?: DurationBounds): Schema<number> {
-  return withUnit(bounds ? (field, value) => validateDuration(field, value, bounds) : parseDuration);
+  return withUnit(
+    bounds ? (field, value) => validateDuration(field, value, bounds) : parseDuration,
+  );
 }
 
 const SIZE = /^(\d{1,9}) ?(B|KiB|MiB)?$/;

@@ -86,14 +86,20 @@ export class YamlFile {
 
   #decode(bytes: Uint8Array): string | undefined {
     if (bytes.length > MAX_FILE_BYTES)
-      return this.#add(0, `the file must have ${MAX_FILE_BYTES} bytes at most, got ${bytes.length}`);
+      return this.#add(
+        0,
+        `the file must have ${MAX_FILE_BYTES} bytes at most, got ${bytes.length}`,
+      );
     const text = new TextDecoder().decode(bytes);
     if (isUtf8(bytes)) return text;
     const mark = 256 * bytes[0]! + bytes[1]!;
     const is = mark === 0xfffe || mark === 0xfeff ? "is UTF-16" : "has bytes that are not";
     const lines = text.split("\ufffd", 1)[0]!.split("\n");
     const place = { file: this.#name, line: lines.length, column: lines.at(-1)!.length + 1 };
-    this.problems.push({ message: `the file must be in UTF-8, but ${is}: save it as UTF-8`, place });
+    this.problems.push({
+      message: `the file must be in UTF-8, but ${is}: save it as UTF-8`,
+      place,
+    });
     return undefined;
   }
 
@@ -174,7 +180,8 @@ export class YamlFile {
     const bases = isSeq(merge?.value) ? merge.value.items.toReversed() : merge ? [merge.value] : [];
     const inherited = bases.flatMap((base) => {
       const { value } = this.#nodesOf(base, base);
-      if (!isMap(value)) return this.#add(value, "<< must be followed by a map, or a list of maps") ?? [];
+      if (!isMap(value))
+        return this.#add(value, "<< must be followed by a map, or a list of maps") ?? [];
       return this.#spend(value, depth) ? [...this.#entriesOf(value, path, depth + 1)] : [];
     });
     const hasValue = ({ key, value }: Nodes) =>

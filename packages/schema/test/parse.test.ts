@@ -42,13 +42,16 @@ test("fills in defaults, and converts durations, grouped digits and single value
 });
 
 test("reports every unknown key, every invalid value and every missing key", () => {
-  assert.deepEqual(messagesOf(list(pool, "a list"), [{ nmae: "a", leest: 1, most: {}, tags: [] }]), [
-    'unknown key "nmae" of [0]; did you mean "name"?',
-    'unknown key "leest" of [0]; did you mean "least"?',
-    "[0].name is missing: write a text",
-    "[0].most must be a whole number from 1 to 9999, got a map",
-    "[0].tags must be one value, or a list of at least one, got 0 of them",
-  ]);
+  assert.deepEqual(
+    messagesOf(list(pool, "a list"), [{ nmae: "a", leest: 1, most: {}, tags: [] }]),
+    [
+      'unknown key "nmae" of [0]; did you mean "name"?',
+      'unknown key "leest" of [0]; did you mean "least"?',
+      "[0].name is missing: write a text",
+      "[0].most must be a whole number from 1 to 9999, got a map",
+      "[0].tags must be one value, or a list of at least one, got 0 of them",
+    ],
+  );
 });
 
 test("a problem is data", () => {
@@ -58,7 +61,9 @@ test("a problem is data", () => {
 });
 
 test("keeps the valid part, also under names of Object's members", () => {
-  const data = JSON.parse('{ "constructor": { "name": "a", "least": 0 }, "__proto__": 7, "b": {} }');
+  const data = JSON.parse(
+    '{ "constructor": { "name": "a", "least": 0 }, "__proto__": 7, "b": {} }',
+  );
   const { value, problems } = parse(named(text(), pool, "{}"), data);
   assert.deepEqual(value, { constructor: { name: "a", least: 1, wait: 1_000 } });
   assert.equal(problems.length, 3);

@@ -31,7 +31,8 @@ test("a problem points at its value, at its key, or at the key of its parent", (
 });
 
 test("a lenient map has merge keys, and no keys without a value", () => {
-  const yaml = "a: &a { id: x, count: 1 }\nb: &b { id: y }\nc: { <<: [*b, *a] }\nd: { <<: *a, count: }";
+  const yaml =
+    "a: &a { id: x, count: 1 }\nb: &b { id: y }\nc: { <<: [*b, *a] }\nd: { <<: *a, count: }";
   assert.partialDeepStrictEqual(read(yaml, { isLenient: true }), { problems: [] });
   const { c, d } = read(yaml, { isLenient: true }).value!;
   assert.deepEqual([c, d], [{ id: "y", count: 1 }, { id: "x" }]);
@@ -40,7 +41,11 @@ test("a lenient map has merge keys, and no keys without a value", () => {
 
 test("aliases cannot exceed the bounds", () => {
   const wide = `a: &a [${"1, ".repeat(20)}]\nb: [${"*a, ".repeat(20)}]`;
-  for (const [yaml, maxValues] of [[wide, 100], ["&a [*a]", 1e6], ["&a { <<: *a }", 1e6]] as const) {
+  for (const [yaml, maxValues] of [
+    [wide, 100],
+    ["&a [*a]", 1e6],
+    ["&a { <<: *a }", 1e6],
+  ] as const) {
     const { problems } = read(yaml, { isLenient: true, maxValues });
     assert.equal(problems.length, 1);
     assert.match(problems[0]!, /the file must have at most 72 levels and \d+ keys and values/);

@@ -1,6 +1,9 @@
 // The entry point "tidegate/validation": the checks of the library, for programs that read options from elsewhere, such
 // as a file. Errors name the path of the option, its value and the remedy.
 
+export type { AlgorithmOption, AlgorithmTraits } from "./algorithms/algorithm.ts";
+export { ALGORITHMS, hasTrait } from "./algorithms/algorithms.ts";
+export { compileLimits, describeLimit, MAX_LIMITS, validateLimit } from "./algorithms/limits.ts";
 export { type FieldPath, type FieldProblem, formatPath, messageOf } from "./errors.ts";
 export { canonicalKey } from "./options/address-ranges.ts";
 export { addressKey, DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "./options/client-address.ts";
@@ -38,9 +41,6 @@ export { parseRedisUrl, type RedisAddress, validateKeyPrefix } from "./options/r
 export { asTrustAnchors } from "./options/trust-anchors.ts";
 export { compilePolicy } from "./policy/compile-policy.ts";
 export { countedKey } from "./policy/counted-key.ts";
-export { compileLimits, describeLimit, MAX_LIMITS, validateLimit } from "./algorithms/limits.ts";
-export type { AlgorithmOption, AlgorithmTraits } from "./algorithms/algorithm.ts";
-export { ALGORITHMS, hasTrait } from "./algorithms/algorithms.ts";
 export { createOverrides } from "./policy/overrides.ts";
-export { COORDINATIONS, createPolicy } from "./policy/policy.ts";
+export { COORDINATIONS, createPolicy, FAILURE_ANSWERS, PARTITIONS } from "./policy/policy.ts";
 export { MAX_EVERY, MAX_KEY_LENGTH, requestError } from "./policy/request.ts";

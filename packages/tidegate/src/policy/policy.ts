@@ -1,22 +1,22 @@
 // Policies: the options that an application writes, and the checked form that stores and coordinations decide by.
 
-import { compileLimits, MAX_LIMITS } from "../algorithms/limits.ts";
+import type { Limit } from "../algorithms/algorithms.ts";
 import { hasTrait } from "../algorithms/algorithms.ts";
-import { validatePolicyName } from "../options/options.ts";
 import { createBlockLimit } from "../algorithms/block.ts";
 import { isPlain } from "../algorithms/decide.ts";
 import type { CompiledLimit } from "../algorithms/dispatch.ts";
 import { rulesOf } from "../algorithms/limit-base.ts";
+import { compileLimits, MAX_LIMITS } from "../algorithms/limits.ts";
 import { parseDuration, validateDuration } from "../options/duration.ts";
 import {
   optionError,
   validateFlag,
   validateNumber,
   validateOptions,
+  validatePolicyName,
   validateWord,
 } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, within } from "../options/problem.ts";
-import type { Limit } from "../algorithms/algorithms.ts";
 import { validateRegions } from "./regions.ts";
 import { partOfLimit } from "./share.ts";
 
@@ -39,12 +39,14 @@ export const COORDINATIONS: readonly CoordinationName[] = ["local", "central", "
  */
 export type Partition = "full" | "share";
 
-const PARTITIONS: readonly Partition[] = ["full", "share"];
+/** All values of `partition`. */
+export const PARTITIONS: readonly Partition[] = ["full", "share"];
 
 /** Decision if the store does not answer: admit, deny, or decide in this node's memory by its share of the limits. */
 export type OnStoreFailure = "allow" | "deny" | "local";
 
-const FAILURE_ANSWERS: readonly OnStoreFailure[] = ["allow", "deny", "local"];
+/** All values of `onStoreFailure`. */
+export const FAILURE_ANSWERS: readonly OnStoreFailure[] = ["allow", "deny", "local"];
 
 /** Options of a policy. */
 export interface PolicyOptions {
@@ -162,7 +164,21 @@ const FRACTION = { least: 0, most: 1 };
 export const MAX_RECORD_MS = 86_400_000;
 
 const OPTIONS: readonly string[] = [
-"limits", "coordination", "overrides", "nearLimit", "shadow", "blockFor", "idTtl", "deadline", "onStoreFailure", "syncInterval", "leaseFraction", "maxOvershoot", "partition", "regions", "candidate",
+  "limits",
+  "coordination",
+  "overrides",
+  "nearLimit",
+  "shadow",
+  "blockFor",
+  "idTtl",
+  "deadline",
+  "onStoreFailure",
+  "syncInterval",
+  "leaseFraction",
+  "maxOvershoot",
+  "partition",
+  "regions",
+  "candidate",
 ];
 
 /** Settings that apply to all keys of a policy, with or without an override. */
