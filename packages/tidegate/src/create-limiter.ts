@@ -25,8 +25,7 @@ import type { Timer } from "./ports/timer.ts";
 import { validateClock, withSteady } from "./runtime/steady-clock.ts";
 import { systemRandom, systemScheduler, systemTimer } from "./runtime/system.ts";
 import { createSystemClock } from "./runtime/system-clock.ts";
-import { createWarningTelemetry } from "./runtime/warnings.ts";
-import { memoryStore } from "./stores/memory/memory-store.ts";
+import { InMemory } from "./stores/memory/memory-store.ts";
 
 /** Options of createLimiter(). */
 export interface LimiterOptions<Name extends string = string> {
@@ -112,8 +111,7 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
   const { timer = systemTimer } = options;
   // All parts use one clock, because they compare its readings.
   const clock = withSteady(options.clock ?? createSystemClock());
-  const isShared = options.store?.open !== undefined;
-  const telemetry = options.telemetry ?? (isShared ? createWarningTelemetry(clock) : undefined);
+  const telemetry = options.telemetry ?? options.store?.defaultTelemetry?.(clock);
   const { entries, stores } = openPolicies(options, clock, telemetry);
   let closing: Promise<void> | undefined;
   const requireOpen = () => {
@@ -289,7 +287,7 @@ function storeOpener(
   return (coordination) => {
     if (coordination === "local") {
       const isLocal = store !== undefined && openShared === undefined;
-      return isLocal ? store : memoryStore({ clock, random, maxBytes });
+      return isLocal ? store : new InMemory({ clock, random, maxBytes });
     }
     if (coordination !== "gossip") {
       if (openShared === undefined) throw noSharedStore(coordination);

@@ -3,7 +3,8 @@
 
 export type { AlgorithmOption, AlgorithmTraits } from "./algorithms/algorithm.ts";
 export { ALGORITHMS, hasTrait } from "./algorithms/algorithms.ts";
-export { compileLimits, describeLimit, MAX_LIMITS, validateLimit } from "./algorithms/limits.ts";
+export { compileLimits, MAX_LIMITS, validateLimit } from "./algorithms/limits.ts";
+export { describeLimit } from "./algorithms/words.ts";
 export { type FieldPath, type FieldProblem, formatPath, messageOf } from "./errors.ts";
 export { canonicalKey } from "./options/address-ranges.ts";
 export { addressKey, DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "./options/client-address.ts";

@@ -53,8 +53,11 @@ export interface Algorithm<
    * @param written the options as the user wrote them, for messages.
    */
   compile(values: OptionValues<Options>, written: Readonly<Record<string, unknown>>): Compiled;
-  /** Describes a limit in words, such as "100 at once, refilled at 10/s". */
-  describe(limit: Compiled): string;
+  /**
+   * Describes a limit in words, such as "100 at once, refilled at 10/s".
+   * @param texts the options, formatted for people by their kind.
+   */
+  describe(texts: Readonly<Record<keyof Options, string>>, limit: Compiled): string;
 }
 
 /** Returns `algorithm`, with the types of its options. */

@@ -30,7 +30,10 @@ export function validateLimit(value: unknown): Limit[] {
  * Checks the limits of a policy, and returns their numbers. A burst becomes two token buckets.
  * @throws TidegateError INVALID_OPTION with a path that starts with `field`.
  */
-export function compileLimits(limits: readonly Limit[], field: FieldName = "limits"): CountingLimit[] {
+export function compileLimits(
+  limits: readonly Limit[],
+  field: FieldName = "limits",
+): CountingLimit[] {
   const expected = `a list of 1 to ${MAX_LIMITS} limits`;
   if (!Array.isArray(limits) || limits.length < 1 || limits.length > MAX_LIMITS) {
     throw optionError(field, expected, limits);
@@ -42,15 +45,6 @@ export function compileLimits(limits: readonly Limit[], field: FieldName = "limi
   if (compiled.length <= MAX_LIMITS) return compiled;
   const got = `${compiled.length} of them, because a burst counts as two`;
   throw invalid({ path: pathOf(field), expected, got });
-}
-
-/** Describes a limit: "100 at once, refilled at 10/s", "1,000 per month in Europe/Berlin", "5 in any 2s (soft)". */
-export function describeLimit(limit: Limit): string {
-  const texts = compileLimit(limit).map((one) => {
-    const algorithm: Algorithm = DEFINITIONS[one.algorithm];
-    return `${algorithm.describe(one)}${one.soft ? " (soft)" : ""}`;
-  });
-  return texts.join("; ");
 }
 
 function compileLimit(limit: Limit): CountingLimit[] {

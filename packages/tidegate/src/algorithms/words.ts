@@ -1,4 +1,30 @@
-// Formats the numbers of limits for people.
+// Describes limits in words. Each algorithm has its sentence, and this file formats the numbers in it.
+
+import type { Rate } from "../options/rate.ts";
+import { type Algorithm, type AlgorithmOption, readOptions } from "./algorithm.ts";
+import { type AlgorithmName, DEFINITIONS, type Limit } from "./algorithms.ts";
+import { validateLimit } from "./limits.ts";
+
+/** Describes a limit: "100 at once, refilled at 10/s", "1,000 per month in Europe/Berlin", "5 in any 2s (soft)". */
+export function describeLimit(limit: Limit): string {
+  return validateLimit(limit).map(describeOne).join("; ");
+}
+
+function describeOne({ algorithm: name, ...written }: Limit): string {
+  const algorithm: Algorithm = DEFINITIONS[name as AlgorithmName];
+  const values = readOptions(name, algorithm.options, written);
+  const texts = Object.entries(algorithm.options).map(([option, { kind }]) => {
+    return [option, sayValue(kind, values[option])];
+  });
+  const compiled = algorithm.compile(values, written);
+  return algorithm.describe(Object.fromEntries(texts), compiled) + (compiled.soft ? " (soft)" : "");
+}
+
+function sayValue(kind: AlgorithmOption["kind"], value: unknown): string {
+  if (kind === "rate") return sayRate(value as Rate);
+  if (kind === "duration") return sayLength(value as number);
+  return kind === "integer" ? sayNumber(value as number) : String(value);
+}
 
 const UNITS_US = [
   ["s", 1_000_000],
@@ -8,13 +34,13 @@ const UNITS_US = [
 ] as const;
 
 /** Formats a whole number with commas: "1,000". */
-export function sayNumber(number: number): string {
+function sayNumber(number: number): string {
   // Not toLocaleString(), whose first call takes 40 ms.
   return String(number).replace(/\B(?=(\d{3})+$)/g, ",");
 }
 
 /** Formats a rate, if possible per second, minute, hour or day: "10/s". */
-export function sayRate({ units, periodUs }: { units: number; periodUs: number }): string {
+function sayRate({ units, periodUs }: Rate): string {
   for (const [unit, microseconds] of UNITS_US) {
     const count = (units * microseconds) / periodUs;
     if (count >= 1 && Number.isInteger(count)) return `${sayNumber(count)}/${unit}`;
@@ -23,7 +49,7 @@ export function sayRate({ units, periodUs }: { units: number; periodUs: number }
 }
 
 /** Formats a duration of whole milliseconds in the largest unit that needs no fraction: "15m". */
-export function sayLength(microseconds: number): string {
+function sayLength(microseconds: number): string {
   const found = UNITS_US.findLast(([, length]) => microseconds % length === 0);
   const [unit, length] = found ?? ["ms", 1_000];
   return `${microseconds / length}${unit}`;

@@ -1,7 +1,6 @@
 // Overrides: other limits for some keys of a policy, by exact key, address range or pattern. The most specific one
 // applies, until it ends. A check costs one look-up, even with ten thousand overrides.
 
-import { daysFromCivil } from "../algorithms/calendar-window/calendar.ts";
 import { optionError, validateFlag, validateOptions } from "../options/options.ts";
 import { type FieldName, pathOf } from "../options/problem.ts";
 import { KeyPatterns } from "./key-patterns.ts";
@@ -101,12 +100,12 @@ function readRuling(
 }
 
 const INSTANT =
-  /^([1-9]\d{3})-(\d\d)-(\d\d)[Tt](\d\d):(\d\d)(?::(\d\d)(?:\.(\d{1,9}))?)?(?:[Zz]|([+-])(\d\d):(\d\d))$/;
+  /^([1-9]\d{3}-\d\d-\d\d)T(?:[01]\d|2[0-3]):\d\d(?::\d\d(?:\.\d{1,9})?)?(?:Z|[+-]\d\d:\d\d)$/;
 
 /** Parses a time, in microseconds since the epoch; Infinity if it is left out. */
 function readUntil(field: FieldName, value: unknown): number {
   if (value === undefined) return Number.POSITIVE_INFINITY;
-  const milliseconds = typeof value === "string" ? parseInstant(value) : value;
+  const milliseconds = typeof value === "string" ? parseInstant(value.trim().toUpperCase()) : value;
   if (typeof milliseconds === "number" && milliseconds >= 0 && milliseconds <= MAX_INSTANT_MS) {
     return Math.round(milliseconds * 1_000);
   }
@@ -120,21 +119,7 @@ const MAX_INSTANT_MS = 253_402_300_799_999;
 
 /** Parses an RFC 3339 time, in milliseconds since the epoch; NaN if it is invalid. */
 function parseInstant(text: string): number {
-  const match = INSTANT.exec(text.trim());
-  if (match === null) return Number.NaN;
-  const [year, month, day, hour, minute, second = 0] = match
-    .slice(1, 7)
-    .map((part) => Number(part ?? 0));
-  const fraction = Number(`0.${match[7] ?? 0}`);
-  const offset =
-    (Number(match[9] ?? 0) * 60 + Number(match[10] ?? 0)) * (match[8] === "-" ? -1 : 1);
-  const isDate = month! >= 1 && month! <= 12 && day! >= 1 && day! <= daysInMonth(year!, month!);
-  if (!isDate || hour! > 23 || minute! > 59 || second > 59) return Number.NaN;
-  const days = daysFromCivil(year!, month!, day!);
-  const minutes = days * 1_440 + hour! * 60 + minute! - offset;
-  return Math.round((minutes * 60 + second + fraction) * 1_000);
-}
-
-function daysInMonth(year: number, month: number): number {
-  return daysFromCivil(year, month + 1, 1) - daysFromCivil(year, month, 1);
+  const date = INSTANT.exec(text)?.[1];
+  // Date.parse() turns the 30th of February into a day of March.
+  return date && new Date(date).toJSON()?.startsWith(date) ? Date.parse(text) : Number.NaN;
 }

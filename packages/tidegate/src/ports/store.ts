@@ -18,6 +18,8 @@ export interface Store {
    * any store that returns promises. A store without it counts for one process.
    */
   open?(context: StoreContext): (coordination: "central" | "hybrid") => Store;
+  /** Returns the telemetry of a limiter that has none. `shareStore()` adds it: process warnings about outages. */
+  defaultTelemetry?(clock: SteadyClock): Telemetry;
   /** Prepares the store for a policy. Called before the first request for it. */
   use?(policy: Policy): void;
   /**

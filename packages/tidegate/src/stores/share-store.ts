@@ -2,6 +2,7 @@
 
 import type { Store, StoreContext } from "../ports/store.ts";
 import { createSystemId } from "../runtime/system.ts";
+import { createWarningTelemetry } from "../runtime/warnings.ts";
 import { GuardedStore } from "./guarded/guarded-store.ts";
 import { LeasingStore } from "./leasing/leasing-store.ts";
 import { memoryStore } from "./memory/memory-store.ts";
@@ -14,7 +15,10 @@ export function shareStore<T extends Store>(
   store: T,
   current = (): Store => store,
 ): T & Required<Pick<Store, "open">> {
-  return Object.assign(store, { open: (context: StoreContext) => openStore(current(), context) });
+  return Object.assign(store, {
+    open: (context: StoreContext) => openStore(current(), context),
+    defaultTelemetry: createWarningTelemetry,
+  });
 }
 
 function openStore(store: Store, context: StoreContext): ReturnType<Required<Store>["open"]> {

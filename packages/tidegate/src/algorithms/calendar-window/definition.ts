@@ -3,9 +3,16 @@
 import { optionError, validateNumber, validateWord } from "../../options/options.ts";
 import { compileWith, defineAlgorithm, NAME, SOFT, type SoftOptions } from "../algorithm.ts";
 import { WINDOW_OPTIONS } from "../number-options.ts";
-import { sayNumber } from "../words.ts";
 import type { CalendarWindowLimit } from "./arithmetic.ts";
-import { CALENDAR_PERIODS, type CalendarPeriod, type CalendarStart, createCalendar, isTimeZone, USUAL_STARTS, WEEKDAYS } from "./calendar.ts";
+import {
+  CALENDAR_PERIODS,
+  type CalendarPeriod,
+  type CalendarStart,
+  createCalendar,
+  isTimeZone,
+  USUAL_STARTS,
+  WEEKDAYS,
+} from "./calendar.ts";
 
 /** At most `limit` units per day, week, month or year. */
 export interface CalendarWindowOptions extends SoftOptions {
@@ -76,9 +83,9 @@ export const CALENDAR_WINDOW = defineAlgorithm({
       width: 3,
     };
   },
-  describe({ limit, period, startsOn, timeZone }) {
+  describe({ limit, per, timeZone }, { startsOn }) {
     const day = typeof startsOn === "number" ? `day ${startsOn}` : startsOn;
-    return `${sayNumber(limit)} per ${period}${day ? ` from ${day}` : ""} in ${timeZone}`;
+    return `${limit} per ${per}${day ? ` from ${day}` : ""} in ${timeZone}`;
   },
 });
 
@@ -87,7 +94,9 @@ export const CALENDAR_WINDOW = defineAlgorithm({
  * Bursts on both sides of a boundary can admit 2 × limit within one window's length.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function calendarWindow(options: CalendarWindowOptions): { readonly algorithm: "calendar-window" } & CalendarWindowOptions {
+export function calendarWindow(
+  options: CalendarWindowOptions,
+): { readonly algorithm: "calendar-window" } & CalendarWindowOptions {
   compileWith(CALENDAR_WINDOW, "calendarWindow", options);
   return { algorithm: "calendar-window", ...options };
 }

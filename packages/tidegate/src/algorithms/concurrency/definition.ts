@@ -2,7 +2,6 @@
 
 import { compileWith, defineAlgorithm, NAME, type NamedOptions } from "../algorithm.ts";
 import { durationOption, MAX_ENTRIES, unitsOption } from "../number-options.ts";
-import { sayLength, sayNumber } from "../words.ts";
 import type { ConcurrencyLimit } from "./arithmetic.ts";
 
 /** At most `limit` units held at once. A permit expires after `ttl`, e.g. "30s", unless it is extended. */
@@ -26,8 +25,7 @@ export const CONCURRENCY = defineAlgorithm({
   compile({ limit, ttl: windowUs, name }): ConcurrencyLimit {
     return { algorithm: "concurrency", limit, windowUs, soft: false, name, rule: "cc", width: 4 };
   },
-  describe: ({ limit, windowUs }) =>
-    `${sayNumber(limit)} at once, each held ${sayLength(windowUs)} at most`,
+  describe: ({ limit, ttl }) => `${limit} at once, each held ${ttl} at most`,
 });
 
 /**
@@ -35,7 +33,9 @@ export const CONCURRENCY = defineAlgorithm({
  * permit that is neither released nor extended expires after its `ttl`.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function concurrency(options: ConcurrencyOptions): { readonly algorithm: "concurrency" } & ConcurrencyOptions {
+export function concurrency(
+  options: ConcurrencyOptions,
+): { readonly algorithm: "concurrency" } & ConcurrencyOptions {
   compileWith(CONCURRENCY, "concurrency", options);
   return { algorithm: "concurrency", ...options };
 }

@@ -2,7 +2,6 @@
 
 import { compileWith, defineAlgorithm } from "../algorithm.ts";
 import { WINDOW_OPTIONS, type WindowOptions } from "../number-options.ts";
-import { sayLength, sayNumber } from "../words.ts";
 import type { FixedWindowLimit } from "./arithmetic.ts";
 
 /** At most `limit` units in each `window`, counted from 1970 in UTC: "1w" starts on Thursdays. */
@@ -22,7 +21,7 @@ export const FIXED_WINDOW = defineAlgorithm({
     const rule = `fw,${windowUs}${suffix}`;
     return { algorithm: "fixed-window", limit, windowUs, soft, name, rule, width: 2, gridUs };
   },
-  describe: ({ limit, windowUs }) => `${sayNumber(limit)} per ${sayLength(windowUs)}`,
+  describe: ({ limit, window }) => `${limit} per ${window}`,
 });
 
 /**
@@ -31,12 +30,16 @@ export const FIXED_WINDOW = defineAlgorithm({
  * window's length.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function fixedWindow(options: FixedWindowOptions): { readonly algorithm: "fixed-window" } & FixedWindowOptions {
+export function fixedWindow(
+  options: FixedWindowOptions,
+): { readonly algorithm: "fixed-window" } & FixedWindowOptions {
   compileWith(FIXED_WINDOW, "fixedWindow", options);
   return { algorithm: "fixed-window", ...options };
 }
 
 /** Like fixedWindow(), but a key's first request starts its window. Only for the drop-in stores. */
-export function windowFromFirstRequest(options: FixedWindowOptions): ReturnType<typeof fixedWindow> {
+export function windowFromFirstRequest(
+  options: FixedWindowOptions,
+): ReturnType<typeof fixedWindow> {
   return Object.assign(fixedWindow(options), { [FROM_FIRST_REQUEST]: true });
 }

@@ -5,7 +5,6 @@ import { compileWith, defineAlgorithm, NAME, type NamedOptions } from "../algori
 import { rateOption } from "../number-options.ts";
 import { bucketOf } from "../token-bucket/arithmetic.ts";
 import { validateBucket } from "../token-bucket/definition.ts";
-import { sayNumber, sayRate } from "../words.ts";
 import type { LeakyBucketLimit } from "./arithmetic.ts";
 
 /** Lets units pass at `rate`, e.g. "10/s", while up to `queue` units wait. */
@@ -38,10 +37,7 @@ export const LEAKY_BUCKET = defineAlgorithm({
     validateBucket(bucket, "rate", written.rate, `a queue of ${queue}`);
     return { algorithm: "leaky-bucket", ...bucket, rule: bucket.rule.replace("tb", "lb") };
   },
-  describe(limit) {
-    const queue = limit.limit === 1 ? "none" : `up to ${sayNumber(limit.limit - 1)}`;
-    return `${sayRate(limit)}, ${queue} waiting`;
-  },
+  describe: ({ rate, queue }) => `${rate}, ${queue === "0" ? "none" : `up to ${queue}`} waiting`,
 });
 
 /**
@@ -49,7 +45,9 @@ export const LEAKY_BUCKET = defineAlgorithm({
  * the time to wait in `decision.delayMs`; if `queue` units are waiting already, it is denied.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function leakyBucket(options: LeakyBucketOptions): { readonly algorithm: "leaky-bucket" } & LeakyBucketOptions {
+export function leakyBucket(
+  options: LeakyBucketOptions,
+): { readonly algorithm: "leaky-bucket" } & LeakyBucketOptions {
   compileWith(LEAKY_BUCKET, "leakyBucket", options);
   return { algorithm: "leaky-bucket", ...options };
 }

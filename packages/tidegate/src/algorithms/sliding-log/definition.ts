@@ -2,7 +2,6 @@
 
 import { compileWith, defineAlgorithm } from "../algorithm.ts";
 import { MAX_ENTRIES, unitsOption, WINDOW_OPTIONS, type WindowOptions } from "../number-options.ts";
-import { sayLength, sayNumber } from "../words.ts";
 import type { SlidingLogLimit } from "./arithmetic.ts";
 
 /** At most `limit` units in any `window`, exactly. */
@@ -20,7 +19,7 @@ export const SLIDING_LOG = defineAlgorithm({
     const rule = `sl,${windowUs}`;
     return { algorithm: "sliding-log", limit, windowUs, soft, name, rule, width: 3 };
   },
-  describe: ({ limit, windowUs }) => `${sayNumber(limit)} in any ${sayLength(windowUs)}`,
+  describe: ({ limit, window }) => `${limit} in any ${window}`,
 });
 
 /**
@@ -28,7 +27,9 @@ export const SLIDING_LOG = defineAlgorithm({
  * for each instant at which units were taken, so a key needs memory for up to `limit` entries.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function slidingLog(options: SlidingLogOptions): { readonly algorithm: "sliding-log" } & SlidingLogOptions {
+export function slidingLog(
+  options: SlidingLogOptions,
+): { readonly algorithm: "sliding-log" } & SlidingLogOptions {
   compileWith(SLIDING_LOG, "slidingLog", options);
   return { algorithm: "sliding-log", ...options };
 }

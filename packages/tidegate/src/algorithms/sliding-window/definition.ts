@@ -2,7 +2,6 @@
 
 import { compileWith, defineAlgorithm } from "../algorithm.ts";
 import { WINDOW_OPTIONS, type WindowOptions } from "../number-options.ts";
-import { sayLength, sayNumber } from "../words.ts";
 import type { SlidingWindowLimit } from "./arithmetic.ts";
 
 /** At most `limit` units in the last `window`, estimated from two counters. */
@@ -15,7 +14,7 @@ export const SLIDING_WINDOW = defineAlgorithm({
     const rule = `sw,${windowUs}`;
     return { algorithm: "sliding-window", limit, windowUs, soft, name, rule, width: 3 };
   },
-  describe: ({ limit, windowUs }) => `about ${sayNumber(limit)} in any ${sayLength(windowUs)}`,
+  describe: ({ limit, window }) => `about ${limit} in any ${window}`,
 });
 
 /**
@@ -24,7 +23,9 @@ export const SLIDING_WINDOW = defineAlgorithm({
  * than 2 × limit.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function slidingWindow(options: SlidingWindowOptions): { readonly algorithm: "sliding-window" } & SlidingWindowOptions {
+export function slidingWindow(
+  options: SlidingWindowOptions,
+): { readonly algorithm: "sliding-window" } & SlidingWindowOptions {
   compileWith(SLIDING_WINDOW, "slidingWindow", options);
   return { algorithm: "sliding-window", ...options };
 }

@@ -4,7 +4,6 @@ import { optionError } from "../../options/options.ts";
 import { invalid, show } from "../../options/problem.ts";
 import { compileWith, defineAlgorithm, NAME, SOFT, type SoftOptions } from "../algorithm.ts";
 import { rateOption, unitsOption } from "../number-options.ts";
-import { sayNumber, sayRate } from "../words.ts";
 import { type BucketLimit, bucketOf, MAX_FILL_US, type TokenBucketLimit } from "./arithmetic.ts";
 
 /** A bucket of `capacity` units, refilled at the rate `refill`, e.g. "10/s". */
@@ -28,7 +27,7 @@ export const TOKEN_BUCKET = defineAlgorithm({
     validateBucket(bucket, "refill", written.refill, `a capacity of ${capacity}`);
     return { algorithm: "token-bucket", ...bucket };
   },
-  describe: (limit) => `${sayNumber(limit.limit)} at once, refilled at ${sayRate(limit)}`,
+  describe: ({ capacity, refill }) => `${capacity} at once, refilled at ${refill}`,
 });
 
 /**
@@ -36,13 +35,20 @@ export const TOKEN_BUCKET = defineAlgorithm({
  * length t it admits at most capacity + rate × t.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function tokenBucket(options: TokenBucketOptions): { readonly algorithm: "token-bucket" } & TokenBucketOptions {
+export function tokenBucket(
+  options: TokenBucketOptions,
+): { readonly algorithm: "token-bucket" } & TokenBucketOptions {
   compileWith(TOKEN_BUCKET, "tokenBucket", options);
   return { algorithm: "token-bucket", ...options };
 }
 
 /** Rejects rates that the bucket cannot compute exactly, and buckets that take more than 100 years to fill. */
-export function validateBucket(limit: BucketLimit, field: string, rate: unknown, size: string): void {
+export function validateBucket(
+  limit: BucketLimit,
+  field: string,
+  rate: unknown,
+  size: string,
+): void {
   if (limit.windowUs > MAX_FILL_US) {
     throw invalid({ path: [field], wrong: `must fill ${size} within 36500d`, got: show(rate) });
   }

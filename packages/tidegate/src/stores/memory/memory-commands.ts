@@ -1,7 +1,6 @@
-// Runs all commands besides plain checks, in memory. Twin of redis/lua/commands.lua: a differential test keeps the two
-// equal, so change both sides.
+// Runs all commands besides plain checks and leases, in memory. Twin of redis/lua/commands.lua: a differential test
+// keeps the two equal, so change both sides.
 
-import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import { peek } from "../../algorithms/decide.ts";
 import {
   chargeTo,
@@ -14,7 +13,8 @@ import {
   startBlock,
   takeFrom,
 } from "../../algorithms/key-state.ts";
-import { DEMAND_US, grantOf, leftOf, noteDemand, windowLeft } from "../../algorithms/lease.ts";
+import { leftOf } from "../../algorithms/lease.ts";
+import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import type { Refunds } from "../../algorithms/refunds.ts";
 import type { State } from "../../algorithms/state.ts";
 import {
@@ -26,7 +26,7 @@ import {
 } from "../../decision.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { MAX_RECORD_MS, type Policy } from "../../policy/policy.ts";
-import type { Command, LeaseRequest, Outcome, Part, TakeCommand } from "../../ports/store.ts";
+import type { Command, LeaseCommand, Outcome, Part, TakeCommand } from "../../ports/store.ts";
 import { askedOf, isEstimate, limitsOf, reusedId } from "../request-identity.ts";
 import { KeyHistories } from "./key-histories.ts";
 import { isShared, type KeySpace, keep, type Place, permitName, stateAt } from "./key-space.ts";
@@ -43,10 +43,11 @@ interface Located {
   readonly inserted: boolean;
 }
 
+/** `histories`, `give`, `charge` and `locate` are public for grant-lease.ts. */
 export class MemoryCommands {
   readonly #keys: KeySpace;
   readonly #answers: RecordedAnswers;
-  readonly #histories: KeyHistories;
+  readonly histories: KeyHistories;
   /** Room for a policy's limits, and its block. */
   readonly #waits = new Float64Array(MAX_LIMITS + 1);
   /** Called with the net units that a key was charged; below 0 if units were given back. */
@@ -56,7 +57,7 @@ export class MemoryCommands {
   constructor(keys: KeySpace, maxBytes: number, sweeps: boolean) {
     this.#keys = keys;
     this.#answers = new RecordedAnswers(maxBytes / 2, sweeps);
-    this.#histories = new KeyHistories(maxBytes / 2, sweeps);
+    this.histories = new KeyHistories(maxBytes / 2, sweeps);
   }
 
   /** Decides a check or a peek, under any policy. */
@@ -70,10 +71,10 @@ export class MemoryCommands {
   /** Keeps recorded answers and receipts valid after the date was changed by `us`. */
   followDate(us: number): void {
     this.#answers.followDate(us);
-    this.#histories.followDate(us);
+    this.histories.followDate(us);
   }
 
-  run(command: Command, now: number): Outcome {
+  run(command: Exclude<Command, LeaseCommand>, now: number): Outcome {
     switch (command.kind) {
       case "take":
         for (const { policy } of command.parts) this.#keys.sweep(policy, now);
@@ -83,12 +84,9 @@ export class MemoryCommands {
         if (command.undoes !== undefined) this.#answers.undo(command.undoes, now);
         return this.#recorded(command, now, ([part]) => {
           const { takenAt, receipt } = command;
-          const done = this.#give(part!, { units: part!.cost, takenAt, receipt }, now);
+          const done = this.give(part!, { units: part!.cost, takenAt, receipt }, now);
           return this.#standing(part!, done, now);
         });
-      case "lease":
-        this.#keys.sweep(command.part.policy, now);
-        return this.#lease(command.part, command.ask, now);
       case "settle":
         return this.#settle(command.part, command.id, now);
       case "release":
@@ -109,21 +107,21 @@ export class MemoryCommands {
   /** Removes a key. Units taken before can no longer be given back. */
   #reset({ policy, key }: Part, now: number): void {
     this.#keys.remove(policy, key);
-    const history = this.#histories.of(policy, key, now);
-    this.#histories.remember(policy, key, { ...history, resetAt: now }, MAX_RECORD_US, now);
+    const history = this.histories.of(policy, key, now);
+    this.histories.remember(policy, key, { ...history, resetAt: now }, MAX_RECORD_US, now);
   }
 
   /** Gives back units of a part. Returns false if its key was reset after they were taken. */
-  #give(part: Part, returned: Returned, now: number): boolean {
+  give(part: Part, returned: Returned, now: number): boolean {
     const { policy, key } = part;
-    const history = this.#histories.find(policy, key, now);
+    const history = this.histories.find(policy, key, now);
     if (history !== undefined && returned.takenAt <= history.resetAt) return false;
     const state = this.#stateOf(part, now);
     peek(policy.limits, state, 0);
     const before = leftOf(policy.limits, state);
     giveBack(policy.limits, state, returned, history?.refunds);
     this.onCharge?.(policy, key, before - leftOf(policy.limits, state));
-    if (history !== undefined) this.#histories.remember(policy, key, history, 0, now);
+    if (history !== undefined) this.histories.remember(policy, key, history, 0, now);
     return true;
   }
 
@@ -174,7 +172,7 @@ export class MemoryCommands {
   #take(parts: readonly Part[], now: number, command: Partial<TakeCommand> = {}): Outcome {
     const { receiptUs = 0, deniedUs = 0 } = command;
     const permit = ownCopy(command.permit ?? "");
-    const located = this.#locate(parts, now);
+    const located = this.locate(parts, now);
     const held = permit === "" ? undefined : this.#findHeld(located, permit, now);
     if (held !== undefined) {
       for (const { place, inserted } of located) if (inserted) place.table.remove(place.slot);
@@ -212,7 +210,7 @@ export class MemoryCommands {
     const outcome = this.#take(command.parts, now, command);
     if (outcome.decision.allowed) return outcome;
     const [part] = command.parts as [Part];
-    this.#charge(part, part.cost, now);
+    this.charge(part, part.cost, now);
     const after = this.#peek(part, now);
     // With `deniedUs`, the limits themselves may still admit.
     const decision = after.allowed ? outcome.decision : after;
@@ -229,8 +227,8 @@ export class MemoryCommands {
     now: number,
   ): readonly Refunds[] | undefined {
     if (!hasBucket(policy)) return undefined;
-    const history = this.#histories.of(policy, key, now);
-    this.#histories.remember(policy, key, history, receiptUs, now);
+    const history = this.histories.of(policy, key, now);
+    this.histories.remember(policy, key, history, receiptUs, now);
     return history.refunds;
   }
 
@@ -256,49 +254,16 @@ export class MemoryCommands {
       const excess = part.cost - receipt.cost;
       // Under other rules the marks have another meaning. Then the instant alone identifies the units.
       const own = record!.rules === part.policy.rules ? receipt : undefined;
-      if (excess > 0) this.#charge(part, excess, now);
+      if (excess > 0) this.charge(part, excess, now);
       else if (excess < 0)
-        this.#give(part, { units: -excess, takenAt: outcome!.at, receipt: own }, now);
+        this.give(part, { units: -excess, takenAt: outcome!.at, receipt: own }, now);
       record!.settled = true;
     }
     return this.#standing(part, true, now);
   }
 
-  #lease(part: Part, ask: LeaseRequest, now: number): Outcome {
-    const { policy, key, cost: least } = part;
-    for (const back of ask.backs) {
-      // Later than that, the history may have lost the refunds that the marks depend on.
-      if (now - back.takenAt > ask.keepUs && hasBucket(policy)) continue;
-      this.#give(part, back, now);
-    }
-    if (ask.owed > 0) this.#charge(part, ask.owed, now);
-    const [located] = this.#locate([part], now);
-    const { state, waits, place, inserted } = located!;
-    peek(policy.limits, state, 0, waits);
-    const history = this.#histories.of(policy, key, now);
-    const { demand, demands } = noteDemand(history.demands, ask.node, ask.want, now);
-    const room = Math.max(leftOf(policy.limits, state), 0);
-    const units = ask.want > 0 ? grantOf(room, ask, least, demand) : 0;
-    // The history lasts while granted units may be given back, or else while the demand counts.
-    const keepUs = units > 0 ? ask.keepUs : ask.want > 0 ? DEMAND_US : 0;
-    this.#histories.remember(policy, key, { ...history, demands }, keepUs, now);
-    const receipt =
-      units > 0 ? takeFrom(policy.limits, state, { cost: units }, history.refunds) : undefined;
-    // The decision shows the wait for the least useful amount, after the grant.
-    const wait = peek(policy.limits, state, least, waits);
-    if (inserted && units === 0) place.table.remove(place.slot);
-    const lease = {
-      units,
-      windowLeftUs: windowLeft(policy.limits, state),
-      debt: Math.max(-leftOf(policy.limits, state), 0),
-      numbers: state.numbers.slice(state.at, state.at + policy.width),
-    };
-    const decision = decisionOf(part, state, { wait, waits });
-    return { decision, done: units > 0, receipts: [receipt], at: now, lease };
-  }
-
-  #charge(part: Part, units: number, now: number): void {
-    const located = this.#locate([part], now);
+  charge(part: Part, units: number, now: number): void {
+    const located = this.locate([part], now);
     const { state, place } = located[0]!;
     chargeTo(part.policy.limits, state, units);
     place.table.weigh(place.slot);
@@ -339,7 +304,7 @@ export class MemoryCommands {
   }
 
   /** Finds or creates a place for every part, and never evicts one part for another. */
-  #locate(parts: readonly Part[], now: number): Located[] {
+  locate(parts: readonly Part[], now: number): Located[] {
     const kept = new Map<KeyTable, Set<number>>();
     return parts.map((part) => {
       const { policy, key } = part;
@@ -360,11 +325,11 @@ export class MemoryCommands {
 const MAX_RECORD_US = 1_000 * MAX_RECORD_MS;
 
 /** Whether the policy has a token bucket: only there do refunds move the marks of receipts. */
-function hasBucket({ limits }: Policy): boolean {
+export function hasBucket({ limits }: Policy): boolean {
   return limits.some(({ algorithm }) => algorithm === "token-bucket");
 }
 
-function decisionOf(
+export function decisionOf(
   { policy, key, cost }: Part,
   state: State,
   { wait, taken = false, waits }: Omit<Verdict, "cost" | "source">,

@@ -20,6 +20,7 @@ import { validateClock, withSteady } from "../../runtime/steady-clock.ts";
 import { maxHeapBytes, systemRandom } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
+import { grantLease } from "./grant-lease.ts";
 import { KeySpace } from "./key-space.ts";
 import { MemoryCommands } from "./memory-commands.ts";
 
@@ -65,7 +66,7 @@ const SWEEP_EVERY = 16;
  * @throws TidegateError INVALID_OPTION naming the option.
  */
 export function memoryStore(options: MemoryStoreOptions = {}): MemoryStore {
-  return new InMemory(options);
+  return new InMemory(options, grantLease);
 }
 
 /** Returns the default of `maxBytes`. */
@@ -82,12 +83,15 @@ export class InMemory implements MemoryStore {
   /** State of a key without a slot. */
   readonly #scratch = new Float64Array(MAX_WIDTH);
   readonly #listeners = new Listeners();
+  readonly #grant: typeof grantLease | undefined;
   #tick = 0;
   #hasWarned = false;
   /** Changes of the date that the states have followed. */
   #steppedUs: number;
 
-  constructor(options: MemoryStoreOptions) {
+  /** @param grant only a store that limiters can share needs it. */
+  constructor(options: MemoryStoreOptions, grant?: typeof grantLease) {
+    this.#grant = grant;
     validateOptions("memoryStore", options, ["maxBytes", "clock", "random", "sweepSlots"]);
     const {
       maxBytes = defaultMaxBytes(),
@@ -165,7 +169,10 @@ export class InMemory implements MemoryStore {
   }
 
   run(command: Command): Outcome {
-    return this.commands.run(command, this.now());
+    const now = this.now();
+    if (command.kind !== "lease") return this.commands.run(command, now);
+    this.keys.sweep(command.part.policy, now);
+    return this.#grant!(this.commands, command, now);
   }
 
   split(parts: readonly Part[]): readonly (readonly Part[])[] {

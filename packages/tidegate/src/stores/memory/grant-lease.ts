@@ -1,0 +1,45 @@
+// Grants leases from memory, for a memory store that several limiters share. The store that a limiter creates for itself
+// grants none, so its bundle needs no part of this. Twin of lease() in redis/lua/commands.lua.
+
+import { peek } from "../../algorithms/decide.ts";
+import { takeFrom } from "../../algorithms/key-state.ts";
+import { DEMAND_US, grantOf, leftOf, noteDemand, windowLeft } from "../../algorithms/lease.ts";
+import type { LeaseCommand, Outcome } from "../../ports/store.ts";
+import { decisionOf, hasBucket, type MemoryCommands } from "./memory-commands.ts";
+
+export function grantLease(
+  commands: MemoryCommands,
+  { part, ask }: LeaseCommand,
+  now: number,
+): Outcome {
+  const { policy, key, cost: least } = part;
+  for (const back of ask.backs) {
+    // Later than that, the history may have lost the refunds that the marks depend on.
+    if (now - back.takenAt > ask.keepUs && hasBucket(policy)) continue;
+    commands.give(part, back, now);
+  }
+  if (ask.owed > 0) commands.charge(part, ask.owed, now);
+  const [located] = commands.locate([part], now);
+  const { state, waits, place, inserted } = located!;
+  peek(policy.limits, state, 0, waits);
+  const history = commands.histories.of(policy, key, now);
+  const { demand, demands } = noteDemand(history.demands, ask.node, ask.want, now);
+  const room = Math.max(leftOf(policy.limits, state), 0);
+  const units = ask.want > 0 ? grantOf(room, ask, least, demand) : 0;
+  // The history lasts while granted units may be given back, or else while the demand counts.
+  const keepUs = units > 0 ? ask.keepUs : ask.want > 0 ? DEMAND_US : 0;
+  commands.histories.remember(policy, key, { ...history, demands }, keepUs, now);
+  const receipt =
+    units > 0 ? takeFrom(policy.limits, state, { cost: units }, history.refunds) : undefined;
+  // The decision shows the wait for the least useful amount, after the grant.
+  const wait = peek(policy.limits, state, least, waits);
+  if (inserted && units === 0) place.table.remove(place.slot);
+  const lease = {
+    units,
+    windowLeftUs: windowLeft(policy.limits, state),
+    debt: Math.max(-leftOf(policy.limits, state), 0),
+    numbers: state.numbers.slice(state.at, state.at + policy.width),
+  };
+  const decision = decisionOf(part, state, { wait, waits });
+  return { decision, done: units > 0, receipts: [receipt], at: now, lease };
+}
