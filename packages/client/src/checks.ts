@@ -3,7 +3,7 @@
 import type { CheckRequest, Decision, Limiter, Timer } from "tidegate";
 import { abortable, Turns, withDegraded } from "tidegate/internal";
 import { requestError } from "tidegate/validation";
-import type { Denials, Remote } from "./remote.ts";
+import type { Remote, RequestDenials } from "./remote.ts";
 import { checkBodies, checkBody } from "./request-bodies.ts";
 
 type Checks = Pick<Limiter, "check" | "checkNow" | "checkAll" | "checkEvery" | "peek" | "schedule">;
@@ -21,7 +21,7 @@ export function createChecks(remote: Remote, timer: Timer): Checks {
     abortable(options?.signal, async () => {
       const body = checkBody(request);
       if (options?.chargeDenied) throw requestError("chargeDenied", "left out for a client", true);
-      const fallback = async ([denial]: Denials) => denial ?? checkAlone(body);
+      const fallback = async ([denial]: RequestDenials) => denial ?? checkAlone(body);
       return reported(await remote.call({ method: "check", body }, { fallback }), body);
     });
   return {
@@ -34,7 +34,7 @@ export function createChecks(remote: Remote, timer: Timer): Checks {
     checkAll: (all, options) =>
       abortable(options?.signal, async () => {
         const requests = checkBodies(all);
-        const fallback = (denials: Denials) =>
+        const fallback = (denials: RequestDenials) =>
           Promise.all(requests.map((one, index) => denials[index] ?? checkAlone(one)));
         const decisions = await remote.call(
           { method: "checkAll", body: { requests } },
@@ -47,7 +47,7 @@ export function createChecks(remote: Remote, timer: Timer): Checks {
         if (options?.each !== undefined)
           throw requestError("each", "left out for a client", options.each);
         const body = { requests: checkBodies(all), id: options?.id };
-        const fallback = async (denials: Denials) =>
+        const fallback = async (denials: RequestDenials) =>
           denials.find(Boolean) ?? checkEveryAlone(remote, body.requests, options);
         const decision = await remote.call({ method: "checkEvery", body }, { fallback });
         return reported(
@@ -58,7 +58,7 @@ export function createChecks(remote: Remote, timer: Timer): Checks {
     peek: (request, options) =>
       abortable(options?.signal, () => {
         const body = checkBody(request);
-        const fallback = async ([denial]: Denials) => {
+        const fallback = async ([denial]: RequestDenials) => {
           const decision = denial ?? remote.decideUnknown(body);
           return decision ? { ...decision, limits: [] } : mirror.limiter.peek(body);
         };

@@ -4,9 +4,9 @@ import { type Limiter, TidegateError } from "tidegate";
 import { systemTimer } from "tidegate/internal";
 import { createChecks } from "./checks.ts";
 import { type ClientOptions, readSettings } from "./client-options.ts";
-import { createPermits, createReservations } from "./holds.ts";
+import { createHolds } from "./holds.ts";
 import { Remote } from "./remote.ts";
-import { checkBody } from "./request-bodies.ts";
+import { deriveRemoteCalls } from "./remote-calls.ts";
 
 /**
  * Creates a limiter that sends its calls to a Tidegate service. It connects at the first call. If the service does not
@@ -20,13 +20,13 @@ export function createClient<Name extends string = string>(options: ClientOption
   const remote = new Remote(readSettings(options));
   const { mirror } = remote;
   const { timer = systemTimer } = options;
+  const derived = deriveRemoteCalls(remote);
   return {
+    ...derived,
     ...createChecks(remote, timer),
-    ...createReservations(remote),
-    ...createPermits(remote, timer),
-    explain: async (request) => remote.call({ method: "explain", body: checkBody(request) }),
+    ...createHolds(remote, derived, timer),
     async reset(request) {
-      await remote.call({ method: "reset", body: checkBody(request) });
+      await derived.reset(request);
       if (remote.hasFallenBack) await mirror.limiter.reset(request).catch(() => undefined);
     },
     describe: (policy, key) => remote.describe(policy, key),

@@ -99,12 +99,12 @@ export class Mirror {
     const { onServiceFailure: onStoreFailure } = this.#settings;
     const entries = policies.map(([name, one]) => [
       name,
-      { ...one, ...(onStoreFailure && { onStoreFailure }) },
+      { ...one, onStoreFailure: onStoreFailure ?? one.onStoreFailure },
     ]);
     const options = {
       policies: Object.fromEntries(entries),
       region,
-      ...(defaultPolicy && { defaultPolicy }),
+      defaultPolicy,
     };
     this.#limiter = createLimiter<string>({ ...options, store: this.#store });
     this.#shedding = createLimiter<string>({ ...options, store: createSheddingStore() });

@@ -26,19 +26,19 @@ import { QueuedCalls } from "./queued-calls.ts";
 import { createTiming } from "./runtime/platform.ts";
 
 /** A call of the method with this name. */
-export interface Call {
+export interface RemoteCall {
   readonly method: keyof Limiter;
   readonly body: CheckRequest | { readonly requests: readonly CheckRequest[] };
 }
 
 /** By request: a denial because of overload, or the one that a peek at another address has found. */
-export type Denials = readonly (Decision | undefined)[];
+export type RequestDenials = readonly (Decision | undefined)[];
 
 export interface CallHandlers<Result> {
   /** Decides without the service. Without it, the call rejects with STORE_UNAVAILABLE. */
-  readonly fallback?: (denials: Denials) => Promise<Result>;
+  readonly fallback?: (denials: RequestDenials) => Promise<Result>;
   /** Receives a result that arrives after the deadline. */
-  readonly late?: (result: Result) => void;
+  readonly late?: ((result: Result) => void) | undefined;
 }
 
 const WARNINGS = {
@@ -84,7 +84,10 @@ export class Remote {
       throw new TidegateError("LIMITER_CLOSED", "the limiter is closed");
   }
 
-  async call<Result>(call: Call, { fallback, late }: CallHandlers<Result> = {}): Promise<Result> {
+  async call<Result>(
+    call: RemoteCall,
+    { fallback, late }: CallHandlers<Result> = {},
+  ): Promise<Result> {
     this.requireOpen();
     const requests = "requests" in call.body ? call.body.requests : [call.body];
     const receiveLate = late && (({ result }: Answer) => result && late(result as Result));

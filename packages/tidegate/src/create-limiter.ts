@@ -1,20 +1,13 @@
 // createLimiter(): checks the options, opens the stores that the policies need, and attaches the calls.
 
-import { type CallContext, validateCheck } from "./calls/call-context.ts";
-import { type Calls, withCandidates, withPolicyName } from "./calls/candidates.ts";
-import { createCheckEvery } from "./calls/check-every.ts";
-import { createChecks } from "./calls/checks.ts";
-import { createPermits } from "./calls/permits.ts";
+import type { CallContext } from "./calls/call-context.ts";
+import { withCandidates } from "./calls/candidates.ts";
 import { PolicyEntries, validateCoordination } from "./calls/policy-entries.ts";
-import { createReservations } from "./calls/reservations.ts";
-import { createSchedule } from "./calls/schedule.ts";
 import { TidegateError } from "./errors.ts";
 import type { Limiter } from "./limiter.ts";
 import { optionError, positiveInteger, validateOptions, validatePort } from "./options/options.ts";
 import { invalid } from "./options/problem.ts";
-import { countedKey } from "./policy/counted-key.ts";
 import type { CoordinationName, PolicyOptions } from "./policy/policy.ts";
-import { validateKey, validateRequest } from "./policy/request.ts";
 import type { Clock, SteadyClock } from "./ports/clock.ts";
 import type { Gossip } from "./ports/gossip-context.ts";
 import type { Random } from "./ports/random.ts";
@@ -127,18 +120,8 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
     alsoCharged: telemetry?.alsoCharged?.bind(telemetry),
     timer,
   };
-  const candidate = candidateCalls(context, telemetry);
-  const calls = withCandidates(createCalls, context, candidate);
   return {
-    ...calls,
-    async explain(request) {
-      const override = entries.overrideOf(validateCheck(context, request), request.key);
-      const [decision, tried] = await Promise.all([
-        calls.peek(request),
-        entries.hasCandidate(request) ? candidate().peek(request).then(withPolicyName) : undefined,
-      ]);
-      return { decision, override, candidate: tried };
-    },
+    ...withCandidates(context, telemetry),
     describe: (policy, key, ownLimits) => entries.describe(policy, key, ownLimits),
     setPolicy(name, policyOptions) {
       requireOpen();
@@ -157,43 +140,6 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
       entries.generation += 1;
       closing ??= detachAll(stores, telemetry);
       return closing;
-    },
-  };
-}
-
-/** Creates the calls for candidates with their first use: V8 optimizes a closure better if it has no twin. */
-function candidateCalls(
-  { entries, entryOf, timer }: CallContext,
-  telemetry: Telemetry | undefined,
-): () => Calls {
-  let calls: Calls | undefined;
-  return () => {
-    calls ??= createCalls({
-      entries,
-      entryOf: (policy) => entries.candidateOf(entryOf(policy))!,
-      decided: (decision) => telemetry?.candidateDecided?.(withPolicyName(decision)),
-      timer,
-    });
-    return calls;
-  };
-}
-
-function createCalls(context: CallContext): Calls {
-  const { entries } = context;
-  return {
-    ...createChecks(context),
-    ...createCheckEvery(context),
-    ...createSchedule(context),
-    ...createReservations(context),
-    ...createPermits(context),
-    async reset(request) {
-      validateRequest(request);
-      const entry = context.entryOf(request.policy);
-      const { key } = request;
-      validateKey(key);
-      const target = entries.target(entry, key);
-      const policy = target.fixed === undefined ? target.policy : entry.policy;
-      await entry.store.run({ kind: "reset", part: { policy, key: countedKey(key), cost: 0 } });
     },
   };
 }

@@ -3,6 +3,7 @@
 
 export type { CompiledLimit } from "./algorithms/dispatch.ts";
 export { abortable } from "./calls/call-context.ts";
+export { type AnyCall, deriveCalls, type LimiterCalls } from "./calls/call-table.ts";
 export { Turns } from "./calls/schedule.ts";
 export { withPermit } from "./calls/with-permit.ts";
 export { createUnlimited, withDegraded } from "./decision.ts";

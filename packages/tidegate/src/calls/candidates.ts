@@ -2,47 +2,47 @@
 // for a candidate, and its errors never reach them.
 
 import type { Decision } from "../decision.ts";
-import type { CheckOptions, CheckRequest, Limiter } from "../limiter.ts";
+import type { CheckOptions, CheckRequest, Held } from "../limiter.ts";
 import { CANDIDATE } from "../policy/policy.ts";
-import type { CallContext } from "./call-context.ts";
-import type { PolicyEntries } from "./policy-entries.ts";
-
-/** The methods of a limiter that take or return units. */
-export type Calls = Omit<
-  Limiter,
-  "describe" | "explain" | "setPolicy" | "deletePolicy" | "ping" | "close"
->;
+import type { Telemetry } from "../ports/telemetry.ts";
+import { type CallContext, validateCheck } from "./call-context.ts";
+import { type AnyCall, deriveCalls, type LimiterCalls } from "./call-table.ts";
+import { createCalls, type DecidingCalls } from "./create-calls.ts";
 
 const ignore = () => undefined;
 const NOW = Promise.resolve();
 
-/**
- * Creates the calls of a limiter.
- * @param candidate returns the same calls for the candidates of the policies.
- */
+/** Creates the calls of a limiter. */
 export function withCandidates(
-  createCalls: (context: CallContext) => Calls,
   context: CallContext,
-  candidate: () => Calls,
-): Calls {
+  telemetry: Telemetry | undefined,
+): LimiterCalls {
   const { entries } = context;
+  const { candidate, repeat, after } = createRepeater(context, telemetry);
   const checked = (request: CheckRequest, answer: Promise<unknown>, options?: CheckOptions) => {
     const chargeDenied = options?.chargeDenied === true;
     after(answer, () => repeat(request, () => candidate().check(request, { chargeDenied })));
   };
   const enforced = createCalls({ ...context, checked });
-  const { repeat, after, both } = createRepeater(enforced, candidate, entries);
+  const derived = deriveCalls((name, effect) => {
+    const callOf = (calls: DecidingCalls) => calls[name as keyof DecidingCalls] as AnyCall;
+    if (effect === "look") return callOf(enforced);
+    return (request, ...rest) =>
+      after(callOf(enforced)(request, ...rest), (answer) => {
+        const call = callOf(candidate());
+        if (effect === "take") for (const one of [request].flat()) repeat(one, candidate().check);
+        else if (effect === "hold") repeat({ ...request, id: (answer as Held).id }, call);
+        else repeat(request, () => call(request, ...rest));
+      });
+  });
   return {
+    ...derived,
     check: enforced.check,
     checkNow(request) {
       const decision = enforced.checkNow(request);
       if (entries.hasCandidates && decision !== undefined) repeat(request, candidate().check);
       return decision;
     },
-    checkAll: (requests, options) =>
-      after(enforced.checkAll(requests, options), () => {
-        for (const request of requests) repeat(request, candidate().check);
-      }),
     checkEvery: (requests, options) =>
       after(enforced.checkEvery(requests, options), ({ allowed, policy }) => {
         // If another policy denies, the candidate would not have been charged either.
@@ -53,27 +53,27 @@ export function withCandidates(
         const { each: _, ...shared } = options ?? {};
         if (tried.length > 0) candidate().checkEvery(tried, shared).catch(ignore);
       }),
-    peek: enforced.peek,
+    async explain(request) {
+      const override = entries.overrideOf(validateCheck(context, request), request.key);
+      const [decision, tried] = await Promise.all([
+        enforced.peek(request),
+        entries.hasCandidate(request) ? candidate().peek(request).then(withPolicyName) : undefined,
+      ]);
+      return { decision, override, candidate: tried };
+    },
     schedule(request, options) {
       // Not after the answer, which waits for its turn.
       checked(request, NOW);
       return enforced.schedule(request, options);
     },
-    reserve: (request, options) =>
-      after(enforced.reserve(request, options), ({ id }) => {
-        repeat({ ...request, id }, candidate().reserve);
-      }),
-    ...{ settle: both("settle"), refund: both("refund") },
     reset: (request) =>
       after(enforced.reset(request), () => {
         // Also during an override: the candidate still has counts from before.
         if (entries.candidateOf(entries.find(request.policy)))
           candidate().reset(request).catch(ignore);
       }),
-    ...{ release: both("release"), extend: both("extend") },
     acquire: (request, options) =>
-      after(enforced.acquire(request, options), ({ id, allowed }) => {
-        repeat({ ...request, id }, candidate().acquire);
+      after(derived.acquire(request, options), ({ id, allowed }) => {
         // The caller releases no denied permit.
         if (!allowed) repeat(request, () => candidate().release({ ...request, id }));
       }),
@@ -85,7 +85,21 @@ export function withCandidates(
   };
 }
 
-function createRepeater(enforced: Calls, candidate: () => Calls, entries: PolicyEntries) {
+function createRepeater(
+  { entries, entryOf, timer }: CallContext,
+  telemetry: Telemetry | undefined,
+) {
+  let calls: DecidingCalls | undefined;
+  /** Creates the calls for candidates with their first use: V8 optimizes a closure better if it has no twin. */
+  const candidate = () => {
+    calls ??= createCalls({
+      entries,
+      entryOf: (policy) => entries.candidateOf(entryOf(policy))!,
+      decided: (decision) => telemetry?.candidateDecided?.(withPolicyName(decision)),
+      timer,
+    });
+    return calls;
+  };
   const repeat = (request: CheckRequest, call: (request: CheckRequest) => Promise<unknown>) => {
     if (entries.hasCandidate(request)) call(request).catch(ignore);
   };
@@ -94,17 +108,10 @@ function createRepeater(enforced: Calls, candidate: () => Calls, entries: Policy
     if (entries.hasCandidates) answer.then(work).catch(ignore);
     return answer;
   };
-  const both = <Name extends "settle" | "refund" | "release" | "extend">(name: Name) => {
-    const call = (calls: Calls, given: unknown[]) => Reflect.apply(calls[name], undefined, given);
-    return ((...given: [CheckRequest]) =>
-      after(call(enforced, given), () => {
-        repeat(given[0], () => call(candidate(), given));
-      })) as unknown as Calls[Name];
-  };
-  return { repeat, after, both };
+  return { candidate, repeat, after };
 }
 
 /** Returns the decision of a candidate under the name of its policy. */
-export function withPolicyName<Kind extends Decision>(decision: Kind): Kind {
+function withPolicyName<Kind extends Decision>(decision: Kind): Kind {
   return { ...decision, policy: decision.policy.slice(0, -CANDIDATE.length) };
 }

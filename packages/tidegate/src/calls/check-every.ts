@@ -166,7 +166,7 @@ async function takeEvery(
     const { store, parts: all } = first!;
     // A single part with an id is the same as a `check`, so it may be settled later and needs a receipt.
     const receiptUs = all.length === 1 ? (record?.ttlUs ?? 0) : 0;
-    const outcome = await store.run({ ...takeOf(all, record), receiptUs });
+    const outcome = await store.run({ kind: "take", parts: all, record, receiptUs });
     for (const decision of outcome.decisions ?? []) each?.(decision);
     return outcome.decision;
   }
@@ -174,7 +174,7 @@ async function takeEvery(
   const receiptUs = (record?.ttlUs ?? 0) + RECEIPT_US;
   const settled = await Promise.allSettled(
     groups.map(async (group) => {
-      return group.store.run({ ...takeOf(group.parts, record), whole: parts, receiptUs });
+      return group.store.run({ kind: "take", parts: group.parts, record, whole: parts, receiptUs });
     }),
   );
   const refused = settled.find(isRefused);
@@ -213,10 +213,6 @@ function isRefused(result: PromiseSettledResult<Outcome>): result is PromiseReje
     result.reason instanceof TidegateError &&
     result.reason.code === "INVALID_REQUEST"
   );
-}
-
-function takeOf(parts: readonly Part[], record: RecordOptions | undefined) {
-  return { kind: "take", parts, ...(record === undefined ? {} : { record }) } as const;
 }
 
 /** Gives back the units of the groups that admitted. If this fails, the units stay taken, so no limit is exceeded. */

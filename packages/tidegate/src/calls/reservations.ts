@@ -66,7 +66,7 @@ export function createReservations(
           kind: "give",
           part: { policy, key: countedKey(key), cost },
           takenAt: Number.POSITIVE_INFINITY,
-          ...(id === undefined ? {} : { record: { id, ttlUs: policy.idTtlUs } }),
+          record: id === undefined ? undefined : { id, ttlUs: policy.idTtlUs },
         });
         return decision;
       }),

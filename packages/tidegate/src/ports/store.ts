@@ -134,7 +134,7 @@ export type Command =
       /** All parts of the call, in any order, if this command has only one group of them. */
       readonly whole?: readonly Part[];
       /** If the id has a record, its answer is returned and nothing is taken. */
-      readonly record?: RecordOptions;
+      readonly record?: RecordOptions | undefined;
       /** Id of the permit that concurrency limits grant. */
       readonly permit?: string;
       /** Whether the permit's id is new, so that no other caller can use it. */
@@ -157,7 +157,7 @@ export type Command =
       readonly part: Part;
       readonly takenAt: number;
       readonly receipt?: Receipt;
-      readonly record?: RecordOptions;
+      readonly record?: RecordOptions | undefined;
       /** Record of the take that is given back. */
       readonly undoes?: Undone;
     }

@@ -33,7 +33,9 @@ export const BURST = {
  * holds one second of it, here 150 units.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function burst(options: BurstOptions): ({ readonly algorithm: "token-bucket" } & TokenBucketOptions)[] {
+export function burst(
+  options: BurstOptions,
+): ({ readonly algorithm: "token-bucket" } & TokenBucketOptions)[] {
   const { rate, upTo, for: forUs, name } = readOptions("burst", BURST.options, options);
   const ratePerUs = rate.units / rate.periodUs;
   const upToPerUs = upTo.units / upTo.periodUs;
@@ -44,10 +46,8 @@ export function burst(options: BurstOptions): ({ readonly algorithm: "token-buck
   const sustained = Math.max(1, ratePerUs * second) + (upToPerUs - ratePerUs) * forUs;
   const capacity = Math.round(sustained);
   const peak = Math.max(1, Math.round(upToPerUs * second));
-  const names =
-    name === undefined ? [{}, {}] : [{ name: `${name}-rate` }, { name: `${name}-peak` }];
   return [
-    tokenBucket({ capacity, refill: options.rate, ...names[0] }),
-    tokenBucket({ capacity: peak, refill: options.upTo, ...names[1] }),
+    tokenBucket({ capacity, refill: options.rate, name: name && `${name}-rate` }),
+    tokenBucket({ capacity: peak, refill: options.upTo, name: name && `${name}-peak` }),
   ];
 }

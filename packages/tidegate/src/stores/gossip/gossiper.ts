@@ -87,8 +87,11 @@ export class Gossiper {
     this.#timestampZero = this.#startedAt - Math.floor(random.next() * TIMESTAMP_RANGE_US) - 1;
     const { intervalMs, fanout } = options.gossip;
     this.#requests = new RequestQueue({
-      ...{ timer: options.timer, steady, send: (address) => this.#ask(address) },
-      ...{ timeoutMs: intervalMs / fanout, maxTimeoutMs: MAX_TIMEOUT_ROUNDS * intervalMs },
+      timer: options.timer,
+      steady,
+      send: (address) => this.#ask(address),
+      timeoutMs: intervalMs / fanout,
+      maxTimeoutMs: MAX_TIMEOUT_ROUNDS * intervalMs,
     });
   }
 
@@ -290,8 +293,14 @@ export class Gossiper {
     const now = this.#context.steady();
     replica.own.asOf = now;
     const header = {
-      ...{ kind, instance, address, region, to, hasJoined: this.#context.cluster.hasJoined },
-      ...{ askedAddress: answered?.to ?? "", declinesPush },
+      kind,
+      instance,
+      address,
+      region,
+      to,
+      hasJoined: this.#context.cluster.hasJoined,
+      askedAddress: answered?.to ?? "",
+      declinesPush,
       timestamp: Math.floor(now - this.#timestampZero),
       echo: answered?.timestamp ?? 0,
     };

@@ -68,7 +68,11 @@ export class GossipingStore implements Store {
     const intervalUs = 1_000 * intervalMs;
     const slowestUs = 1_000 * Math.max(regionIntervalMs, intervalMs);
     this.#context = {
-      ...{ store, random, region, cluster, intervalUs },
+      store,
+      random,
+      region,
+      cluster,
+      intervalUs,
       policyOf: (key) => this.#policyOf(key),
       basePolicyOf: (key) => options.policyOf(key.policyName),
       wall: () => clock.now(),
@@ -87,7 +91,8 @@ export class GossipingStore implements Store {
     this.#shares = new Shares(this.#context);
     this.#peers = new Peers(
       {
-        ...{ replica: this.#replica, cluster },
+        replica: this.#replica,
+        cluster,
         members: () => transport.members(),
         changed: (change) => telemetry?.peerChanged?.(change),
         awayAfterUs: awayAfter(intervalUs),
@@ -96,8 +101,11 @@ export class GossipingStore implements Store {
       clock.steady(),
     );
     this.#gossiper = new Gossiper(this.#context, {
-      ...{ gossip, timer },
-      ...{ replica: this.#replica, peers: this.#peers, publisher: this.#publisher },
+      gossip,
+      timer,
+      replica: this.#replica,
+      peers: this.#peers,
+      publisher: this.#publisher,
       transport: withSignatures(gossip, telemetry),
       eachMessage: () => this.#usage.startMessage(),
       eachRound: () => {
@@ -252,7 +260,10 @@ export class GossipingStore implements Store {
     const { cluster, steady } = this.#context;
     const now = steady();
     return {
-      ...{ address, instance, region, joined: cluster.hasJoined },
+      address,
+      instance,
+      region,
+      joined: cluster.hasJoined,
       peers: this.#peers.all(now),
       rounds: cluster.round,
       lagMs: Math.round(this.#peers.lagUs(now) / 1_000),

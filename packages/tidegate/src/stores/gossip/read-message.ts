@@ -59,7 +59,9 @@ function readHeader(reader: ByteReader): Header {
   if (kind === undefined) throw new MalformedMessage("unknown kind");
   const flags = reader.byte();
   return {
-    ...{ kind, hasJoined: (flags & 1) !== 0, declinesPush: (flags & 2) !== 0 },
+    kind,
+    hasJoined: (flags & 1) !== 0,
+    declinesPush: (flags & 2) !== 0,
     instance: readInstance(reader),
     address: reader.text(MAX_ADDRESS),
     region: reader.text(MAX_REGION),

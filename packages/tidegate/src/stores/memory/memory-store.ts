@@ -66,6 +66,11 @@ const SWEEP_EVERY = 16;
  * @throws TidegateError INVALID_OPTION naming the option.
  */
 export function memoryStore(options: MemoryStoreOptions = {}): MemoryStore {
+  validateOptions("memoryStore", options, ["maxBytes", "clock", "random", "sweepSlots"]);
+  const { clock, random, sweepSlots = SWEEP_SLOTS } = options;
+  validateClock("clock", clock);
+  validatePort("random", random, "next");
+  validateNumber("sweepSlots", sweepSlots, { least: 0, most: 1_000, whole: true });
   return new InMemory(options, grantLease);
 }
 
@@ -92,15 +97,11 @@ export class InMemory implements MemoryStore {
   /** @param grant only a store that limiters can share needs it. */
   constructor(options: MemoryStoreOptions, grant?: typeof grantLease) {
     this.#grant = grant;
-    validateOptions("memoryStore", options, ["maxBytes", "clock", "random", "sweepSlots"]);
     const {
       maxBytes = defaultMaxBytes(),
       random = systemRandom,
       sweepSlots = SWEEP_SLOTS,
     } = options;
-    validateClock("clock", options.clock);
-    validatePort("random", random, "next");
-    validateNumber("sweepSlots", sweepSlots, { least: 0, most: 1_000, whole: true });
     positiveInteger("maxBytes", maxBytes, MOST_BYTES);
     this.#clock = withSteady(options.clock ?? createSystemClock());
     this.#steppedUs = this.#clock.steppedUs;

@@ -60,10 +60,15 @@ export function openIoredis(address: RedisAddress, tls: ConnectionOptions, delay
   const { Redis, Cluster } = loadIoredis();
   const { username, password, family, database: db } = address;
   const shared = {
-    ...{ username, password, family, connectTimeout: CONNECT_TIMEOUT_MS, maxRetriesPerRequest: 0 },
+    username,
+    password,
+    family,
+    connectTimeout: CONNECT_TIMEOUT_MS,
+    maxRetriesPerRequest: 0,
     // Without the permission for CLIENT SETINFO, Redis would log a refused command for each connection.
     disableClientInfo: true,
-    ...{ sentinelCommandTimeout: CALL_TIMEOUT_MS, autoResendUnfulfilledCommands: false },
+    sentinelCommandTimeout: CALL_TIMEOUT_MS,
+    autoResendUnfulfilledCommands: false,
     ...(address.tls ? { tls } : {}),
     disconnectTimeout: CALL_TIMEOUT_MS,
     // After a failover, the host name or the Sentinels lead to the new master. `true` only reconnects; 2 would also

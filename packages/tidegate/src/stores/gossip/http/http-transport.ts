@@ -112,7 +112,11 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
   let receiver: Receiver | undefined;
   let handler: RequestHandler | undefined;
   const server = await startPeerServer({
-    ...{ listen, tls, connections, receiver: () => receiver, handler: () => handler },
+    listen,
+    tls,
+    connections,
+    receiver: () => receiver,
+    handler: () => handler,
     refused: (reason, bytes) => telemetry?.refused?.(reason, bytes),
   });
   const { port } = server;
