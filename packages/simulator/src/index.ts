@@ -1,7 +1,8 @@
 // The entry point "tidegate-simulator".
 
-export type { OptionProblem as ScenarioProblem } from "tidegate/validation";
-export { type LogFields, readLog } from "./logs/read-log.ts";
+export { type ReadScenario, readScenario } from "./files/read-scenario.ts";
+export type { LoadLog } from "./files/replayed-logs.ts";
+export { listScenarios, loadShippedScenario } from "./files/shipped-scenarios.ts";
 export type {
   CheckResult,
   ConfigurationReport,
@@ -16,25 +17,21 @@ export type {
 export { writeCsv } from "./reports/report-csv.ts";
 export { writePage } from "./reports/report-page.ts";
 export { type PaintText, sayReport } from "./reports/report-text.ts";
-export type {
-  ConfigurationOptions,
-  EnvoysOptions,
-  FaultOptions,
-  FaultTime,
-  KeysOptions,
-  LinkOptions,
-  NetworkOptions,
-  ReplayedRequest,
-  Scenario,
-  ScenarioNodesOptions,
-  TrafficOptions,
+export type { ConfigurationOptions, EnvoysOptions } from "./scenario/configurations.ts";
+export type { FaultOptions, NetworkPartition } from "./scenario/faults.ts";
+export type { LinkOptions, NetworkOptions } from "./scenario/network.ts";
+export type { ScenarioNodesOptions } from "./scenario/nodes.ts";
+export type { ReplayedRequest } from "./scenario/replay.ts";
+export {
+  type CheckedScenario,
+  type Scenario,
+  type ScenarioProblem,
+  validateScenario,
 } from "./scenario/scenario.ts";
-export { listScenarios, loadShippedScenario } from "./scenario/shipped-scenarios.ts";
-export { type CheckedScenario, validateScenario } from "./scenario/validate-scenario.ts";
+export type { KeysOptions, TrafficOptions } from "./scenario/streams.ts";
 export { type Progress, type SimulateOptions, simulate } from "./simulate.ts";
 export {
   type MessageCounts,
-  type NetworkPartition,
   SimulatedNetwork,
   type SimulatedNetworkOptions,
 } from "./world/simulated-network.ts";

@@ -2,17 +2,17 @@
 // limiter that sees every request runs beside them, for comparison.
 
 import type { Random } from "tidegate";
-import { TidegateError } from "tidegate";
+import { invalid } from "tidegate/validation";
 import { Checkers } from "./checks/checkers.ts";
 import { EnvoyRun } from "./envoys/envoy-run.ts";
 import { Meter } from "./measure/meter.ts";
 import type { Subject } from "./measure/subject.ts";
 import type { ConfigurationReport, Report } from "./reports/report.ts";
 import { reportFault } from "./reports/report-fault.ts";
+import type { CheckedConfiguration } from "./scenario/configurations.ts";
+import { failoversOf } from "./scenario/faults.ts";
 import type { Scenario } from "./scenario/scenario.ts";
-import type { CheckedConfiguration } from "./scenario/validate-configurations.ts";
-import { failoversOf } from "./scenario/validate-faults.ts";
-import { type CheckedScenario, validateScenario } from "./scenario/validate-scenario.ts";
+import { type CheckedScenario, validateScenario } from "./scenario/scenario.ts";
 import { planFaults } from "./world/fault-plan.ts";
 import { createSeededRandom } from "./world/seeded-random.ts";
 import { SimulatedNetwork } from "./world/simulated-network.ts";
@@ -51,8 +51,8 @@ const REST_US = 5_000_000;
 export async function simulate(scenario: Scenario, options: SimulateOptions = {}): Promise<Report> {
   const result = validateScenario(scenario);
   if ("problems" in result) {
-    const { field, message } = result.problems[0]!;
-    throw new TidegateError("INVALID_OPTION", message, { field });
+    const { field, message, ...problem } = result.problems[0]!;
+    throw invalid(problem);
   }
   const { checked } = result;
   const configurations: ConfigurationReport[] = [];

@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { simulate } from "tidegate-simulator";
-import { readScenario } from "../../server/src/cli/simulate/read-scenario.ts";
+import { readScenario } from "../src/files/read-scenario.ts";
+import { listScenarios } from "../src/files/shipped-scenarios.ts";
 import { sayReport } from "../src/reports/report-text.ts";
-import { listScenarios } from "../src/scenario/shipped-scenarios.ts";
 
 const documentation = ["simulation.md", "scenarios.md"]
   .map((page) => readFileSync(new URL(`../../../docs/${page}`, import.meta.url), "utf8"))

@@ -3,7 +3,7 @@
 
 import { type Subject, sayUnits } from "../measure/subject.ts";
 import type { CheckResult } from "../reports/report.ts";
-import { failoversOf } from "../scenario/validate-faults.ts";
+import { failoversOf } from "../scenario/faults.ts";
 import type { DecidedRequest } from "../world/simulated-node.ts";
 import { sum } from "../world/sums.ts";
 import { gossipAllowance } from "./gossip-allowance.ts";

@@ -4,7 +4,7 @@
 import type { Units } from "../measure/meter.ts";
 import { type Subject, sayCount, sayUnits } from "../measure/subject.ts";
 import type { CheckResult } from "../reports/report.ts";
-import type { CheckedFault } from "../scenario/validate-faults.ts";
+import type { CheckedFault } from "../scenario/faults.ts";
 import type { DecidedRequest, SimulatedNode } from "../world/simulated-node.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
 import { BoundCheck, type Totals } from "./bound-check.ts";

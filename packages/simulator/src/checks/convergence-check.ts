@@ -4,7 +4,7 @@
 import type { Units } from "../measure/meter.ts";
 import type { Subject } from "../measure/subject.ts";
 import type { CheckResult } from "../reports/report.ts";
-import type { CheckedFault } from "../scenario/validate-faults.ts";
+import type { CheckedFault } from "../scenario/faults.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
 
 /** Gossip rounds until the nodes have converged, and the number of rounds that are measured after that. */

@@ -3,9 +3,9 @@
 
 import type { CompiledLimit } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
-import type { CheckedFault } from "../scenario/validate-faults.ts";
-import type { CheckedNetwork } from "../scenario/validate-network.ts";
-import { completeNetwork } from "../scenario/validate-network.ts";
+import type { CheckedFault } from "../scenario/faults.ts";
+import type { CheckedNetwork } from "../scenario/network.ts";
+import { completeNetwork } from "../scenario/network.ts";
 
 /** Gossip rounds until an update has reached all nodes, for up to 200 nodes. */
 const ROUNDS = 5;

@@ -10,8 +10,8 @@ import {
 import { Meter } from "../measure/meter.ts";
 import type { Subject } from "../measure/subject.ts";
 import type { CheckResult, ConfigurationReport } from "../reports/report.ts";
-import { POLICY } from "../scenario/validate-configurations.ts";
-import { failoversOf } from "../scenario/validate-faults.ts";
+import { POLICY } from "../scenario/configurations.ts";
+import { failoversOf } from "../scenario/faults.ts";
 import { planFaults } from "../world/fault-plan.ts";
 import { createSeededRandom, createWeighted } from "../world/seeded-random.ts";
 import { SimulatedNetwork } from "../world/simulated-network.ts";

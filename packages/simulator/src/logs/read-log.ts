@@ -4,7 +4,7 @@
 import { isUtf8 } from "node:buffer";
 import { gunzipSync } from "node:zlib";
 import { addressKey, DEFAULT_IPV6_PREFIX, MAX_UNITS, show } from "tidegate/validation";
-import type { ReplayedRequest } from "../scenario/scenario.ts";
+import type { ReplayedRequest } from "../scenario/replay.ts";
 import { createLineReader, type LineFields } from "./log-lines.ts";
 import { INSTANTS, parseInstant } from "./parse-instant.ts";
 

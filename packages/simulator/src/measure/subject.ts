@@ -1,7 +1,7 @@
 // The subject of all checks: one configuration in a scenario. Also formats counts for their messages.
 
-import type { CheckedConfiguration } from "../scenario/validate-configurations.ts";
-import type { CheckedScenario } from "../scenario/validate-scenario.ts";
+import type { CheckedConfiguration } from "../scenario/configurations.ts";
+import type { CheckedScenario } from "../scenario/scenario.ts";
 
 /** A configuration in a scenario. `startUs` is the start of the traffic. */
 export interface Subject {

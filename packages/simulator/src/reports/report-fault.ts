@@ -1,7 +1,6 @@
 // Converts a checked fault to its form in the report.
 
-import type { CheckedFault } from "../scenario/validate-faults.ts";
-import type { NetworkPartition } from "../world/simulated-network.ts";
+import type { CheckedFault, NetworkPartition } from "../scenario/faults.ts";
 import type { FaultReport } from "./report.ts";
 
 /** Returns the report of a fault. A fault that outlasts the traffic ends with it. */

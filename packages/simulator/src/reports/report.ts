@@ -1,7 +1,7 @@
 // The report of a simulation: plain data that can be written as JSON.
 
 import type { CoordinationName, Source } from "tidegate";
-import type { NetworkOptions } from "../scenario/scenario.ts";
+import type { NetworkOptions } from "../scenario/network.ts";
 import type { MessageCounts } from "../world/simulated-network.ts";
 
 /** The result of `simulate`. */

@@ -1,7 +1,7 @@
 // Schedules the faults of a scenario in virtual time.
 
-import type { CheckedFault, StoreFault } from "../scenario/validate-faults.ts";
-import { completeNetwork } from "../scenario/validate-network.ts";
+import type { CheckedFault, StoreFault } from "../scenario/faults.ts";
+import { completeNetwork } from "../scenario/network.ts";
 import type { SimulatedNetwork } from "./simulated-network.ts";
 import type { SimulatedNode } from "./simulated-node.ts";
 import type { Return, SimulatedStore } from "./simulated-store.ts";

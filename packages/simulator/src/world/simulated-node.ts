@@ -3,7 +3,7 @@
 import type { Decision, GossipStatus, Limiter, Random } from "tidegate";
 import { createLimiter } from "tidegate";
 import { gossip } from "tidegate/gossip";
-import { type CheckedConfiguration, POLICY } from "../scenario/validate-configurations.ts";
+import { type CheckedConfiguration, POLICY } from "../scenario/configurations.ts";
 import { type ConnectedStore, connect, type SimulatedStore } from "./simulated-store.ts";
 import { SimulatedTransport } from "./simulated-transport.ts";
 import { addTo, sum } from "./sums.ts";

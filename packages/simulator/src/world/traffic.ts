@@ -2,7 +2,7 @@
 // configuration gets the same requests.
 
 import type { Random } from "tidegate";
-import type { CheckedTraffic } from "../scenario/validate-traffic.ts";
+import type { CheckedTraffic } from "../scenario/streams.ts";
 import { createSeededRandom, createWeighted, exponential } from "./seeded-random.ts";
 
 /** A request of the simulated traffic. */

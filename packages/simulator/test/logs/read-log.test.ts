@@ -3,7 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { gzipSync } from "node:zlib";
-import { readRequests } from "../../../server/src/cli/simulate/replayed-logs.ts";
+import { parse } from "tidegate-schema";
+import { streamWithLog } from "../../src/files/replayed-logs.ts";
 import { parseInstant } from "../../src/logs/parse-instant.ts";
 import { type LogFields, readLog } from "../../src/logs/read-log.ts";
 
@@ -153,12 +154,11 @@ test("warns if all requests come from a few private addresses, as behind two pro
       `${network}.${index % hosts} - - ${AT} ${REQUEST} 200 5 "-" "-" "192.0.2.${index}"`;
     const log = Array.from({ length: 200 }, (_, index) => line(index)).join("\n");
     const notes: string[] = [];
-    readRequests(
-      { log: "a.log" },
-      "traffic",
+    const stream = streamWithLog(
       () => Buffer.from(log),
       (note) => notes.push(note),
     );
+    parse(stream, { log: "a.log" });
     return notes.join();
   };
   assert.match(notesFor("10.0.0", 2), /have the key "10.0.0.0" or "10.0.0.1"; if that is a proxy/);

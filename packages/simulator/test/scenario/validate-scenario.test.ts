@@ -17,19 +17,19 @@ const right: Scenario = {
 const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
   [{ name: 1 }, "name", /^name must be a name of 1 to 120 letters, got 1$/],
   [{ duration: "long" }, "duration", /^duration must be a duration such as/],
-  [{ duration: "2h" }, "duration", /^duration must be at most 1h, got "2h"/],
+  [{ duration: "2h" }, "duration", /^duration must be a duration of at most 1h, got "2h"/],
   [{ seed: -1 }, "seed", /^seed must be a whole number from 0 to 4294967295, got -1$/],
-  [{ sed: 1 }, "sed", /^unknown option "sed" of scenario; did you mean "seed"\?$/],
+  [{ sed: 1 }, "sed", /^unknown key "sed"; did you mean "seed"\?$/],
   [{ nodes: { count: 0 } }, "nodes.count", /^nodes.count must be a whole number from 1 to 200/],
-  [{ nodes: 3 }, "nodes", /^nodes must be an object with count, regions, clockSkewMs/],
-  [
-    { nodes: { regions: {} } },
-    "nodes.regions",
-    /must be an object with the nodes of 1 to 16 regions/,
-  ],
+  [{ nodes: 3 }, "nodes", /^nodes must be a map such as \{ count: 5 \}, got 3$/],
+  [{ nodes: { regions: {} } }, "nodes.regions", /must be a map with the nodes of 1 to 16 regions/],
   [{ nodes: { regions: { eu: 0 } } }, "nodes.regions.eu", /must be a whole number from 1 to 200/],
   [{ nodes: { count: 2, regions: { eu: 3 } } }, "nodes.count", /must be left out or 3, the number/],
-  [{ nodes: { regions: { a: 150, b: 150 } } }, "nodes.regions", /must have 200 nodes at most/],
+  [
+    { nodes: { regions: { a: 150, b: 150 } } },
+    "nodes.regions",
+    /with at most 200 nodes in all, got 300$/,
+  ],
   [{ network: { duplication: 2 } }, "network.duplication", /must be a number from 0 to 1, got 2$/],
   [
     { network: { betweenRegions: { latencyMs: -1 } } },
@@ -39,7 +39,7 @@ const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
   [
     { network: { betweenRegions: { duplication: 1 } } },
     "network.betweenRegions.duplication",
-    /^unknown option "duplication" of network.betweenRegions/,
+    /^unknown key "duplication" of network.betweenRegions/,
   ],
   [{ network: { loss: 2 } }, "network.loss", /^network.loss must be a number from 0 to 1, got 2$/],
   [{ traffic: [] }, "traffic", /^traffic must be a list of 1 to 16 streams/],
@@ -48,7 +48,7 @@ const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
     "traffic[0].rate",
     /^traffic\[0\].rate must be a number of requests per second/,
   ],
-  [{ traffic: [{ rate: 1 }] }, "traffic[0].keys", /^traffic\[0\].keys must be an object/],
+  [{ traffic: [{ rate: 1 }] }, "traffic[0].keys", /^traffic\[0\].keys must be a map such as/],
   [
     { traffic: [{ rate: 1, keys: ["a"], arrivals: "possion" }] } as never,
     "traffic[0].arrivals",
@@ -86,11 +86,15 @@ const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
     "traffic[0].requests[1].atMs",
     /^traffic\[0\].requests\[1\].atMs must be milliseconds since the first request, got -1$/,
   ],
-  [{ traffic: [{ requests: [{ atMs: 0, key: "" }] }] }, "traffic[0].requests[0]", /^key must be/],
+  [
+    { traffic: [{ requests: [{ atMs: 0, key: "" }] }] },
+    "traffic[0].requests[0].key",
+    /\.key must be/,
+  ],
   [
     { traffic: [{ requests: [{ atMs: 0, key: "a" }], keys: ["a"] }] },
     "traffic[0].keys",
-    /must be left out if the stream replays requests$/,
+    /must be left out if the stream replays requests, got \["a"\]$/,
   ],
   [
     { traffic: [{ requests: [{ atMs: 0, key: "a" }], speed: 0 }] },
@@ -100,9 +104,9 @@ const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
   [
     { traffic: [{ rate: 1, keys: ["a"], speed: 2 }] },
     "traffic[0].speed",
-    /unless the stream replays requests$/,
+    /unless the stream replays requests, got 2$/,
   ],
-  [{ configurations: {} }, "configurations", /must be an object with 1 to 8 configurations/],
+  [{ configurations: {} }, "configurations", /must be a map with 1 to 8 configurations/],
   [
     { configurations: { a: { limits, coordination: "gosip" } } },
     "configurations.a.coordination",
@@ -121,7 +125,7 @@ const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
   [
     { configurations: { a: { limits, coordination: "gossip", gossip: { region: "eu" } } } },
     "configurations.a.gossip.region",
-    /^unknown option "region" of configurations.a.gossip/,
+    /^unknown key "region" of configurations.a.gossip/,
   ],
   [
     { configurations: { a: { limits, coordination: "gossip", partition: "half" } } },
@@ -147,7 +151,7 @@ const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
       configurations: { a: { limits, regions: { eu: 0 } } },
     },
     "configurations.a.regions.eu",
-    /^configurations.a.regions.eu must be a positive integer, got 0/,
+    /^configurations.a.regions.eu must be a whole number from 1 to 1000, got 0/,
   ],
   [
     {
@@ -189,7 +193,7 @@ const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
   [
     { faults: [{ at: "1s" }] },
     "faults[0].fault",
-    /^faults\[0\].fault must be one of store-refuses/,
+    /^faults\[0\].fault is missing: write store-refuses/,
   ],
   [{ faults: [{ fault: "crsh" }] }, "faults[0].fault", /^faults\[0\].fault must be store-refuses/],
   [
@@ -246,12 +250,12 @@ const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
   [
     { faults: [{ fault: "partition", at: 0, for: "1s", sides: [[1], [2]], nodes: [1] }] },
     "faults[0].nodes",
-    /^unknown option "nodes"/,
+    /^unknown key "nodes"/,
   ],
   [
     { faults: [{ fault: "clock-step", at: "1s", for: "1s", stepMs: 5 }] },
     "faults[0].for",
-    /^unknown option "for"/,
+    /^unknown key "for"/,
   ],
 ];
 
@@ -288,6 +292,27 @@ test("all problems are reported together", () => {
       "configurations.a.onStoreFailure",
     ],
   );
+});
+
+test("an invalid part does not hide the problems between other parts", () => {
+  const result = validateScenario({
+    ...right,
+    name: "",
+    traffic: [5, { rate: 1, keys: ["a"], until: "11s" }],
+    configurations: { a: { limits, syncInterval: "1s", leaseFraction: 0.5 } },
+    faults: [{ fault: "crash" }, { fault: "reload", at: "11s" }],
+  } as Scenario);
+  assert.ok("problems" in result);
+  assert.deepEqual(result.problems.map(({ field }) => field).sort(), [
+    "configurations.a.leaseFraction",
+    "configurations.a.syncInterval",
+    "faults[0].at",
+    "faults[0].for",
+    "faults[1].at",
+    "name",
+    "traffic[0]",
+    "traffic[1].until",
+  ]);
 });
 
 for (const nodes of [{ count: 0 }, { cuont: 6 }, 3, { regions: { eu: 2, us: 0 } }, {}]) {

@@ -4,20 +4,20 @@
 import { readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { didYouMean } from "tidegate/validation";
+import { whyUnreadable } from "tidegate-schema";
 import {
   listScenarios,
   loadShippedScenario,
   type Report,
+  readScenario,
   simulate as runScenario,
   type Scenario,
   sayReport,
 } from "tidegate-simulator";
-import { whyUnreadable } from "../../config/problem.ts";
 import { type Context, EXIT } from "../context.ts";
 import { createPaint } from "../paint.ts";
 import { createProgressBar } from "../progress-bar.ts";
 import { reportProblems } from "../report-problems.ts";
-import { readScenario } from "./read-scenario.ts";
 import { type ReportFiles, validateFiles, writeFiles } from "./simulate-files.ts";
 
 /** Options of `tidegate simulate`. */

@@ -5,8 +5,8 @@ import { test } from "node:test";
 import { tokenBucket } from "tidegate";
 import { type ConfigurationReport, type Report, type Scenario, simulate } from "tidegate-simulator";
 import { onlyLong } from "../../../../test/support/size.ts";
-import { readScenario } from "../../../server/src/cli/simulate/read-scenario.ts";
-import { listScenarios, loadShippedScenario } from "../../src/scenario/shipped-scenarios.ts";
+import { readScenario } from "../../src/files/read-scenario.ts";
+import { listScenarios, loadShippedScenario } from "../../src/files/shipped-scenarios.ts";
 
 const SCALE = 10;
 

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { readScenario } from "../../../server/src/cli/simulate/read-scenario.ts";
-import { formatProblem } from "../../../server/src/config/problem.ts";
+import { formatProblem } from "tidegate-schema";
 import { numbersOf } from "../../../tidegate/test/support/numbers-of.ts";
+import { readScenario } from "../../src/files/read-scenario.ts";
 
 const RIGHT = `name: example
 duration: 10s
@@ -47,8 +47,8 @@ const wrong: readonly (readonly [from: string, to: string, said: readonly RegExp
     "duration: 10s",
     "duraton: 10s",
     [
-      /^s.yaml:1:1: duration must be a duration .*, got nothing/,
-      /^s.yaml:2:1: unknown option "duraton" of scenario; did you mean "duration"\?$/,
+      /^s.yaml:1:1: duration is missing: write a duration such as/,
+      /^s.yaml:2:1: unknown key "duraton"; did you mean "duration"\?$/,
     ],
   ],
   ["count: 2", "count: two", [/^s.yaml:3:17: nodes.count must be a whole number .* got "two"$/]],
@@ -58,17 +58,27 @@ const wrong: readonly (readonly [from: string, to: string, said: readonly RegExp
     "",
     [/^s.yaml:5:5: traffic\[0\].rate must be a number of requests per second, .* got nothing$/],
   ],
-  ["keys: [a, b]", "keys: 5", [/^s.yaml:5:23: traffic\[0\].keys must be an object with count/]],
+  [
+    "keys: [a, b]",
+    "keys: 5",
+    [
+      /^s.yaml:5:23: traffic\[0\].keys must be a map such as \{ count: 100 \}, or a list of keys, got 5$/,
+    ],
+  ],
   [
     "capacity: 5",
     "capacity: 0",
     [/^s.yaml:9:46: configurations.central.limits\[0\].capacity must/],
   ],
-  ["hybrid", "gosip", [/^s.yaml:12:19: configurations.with leases.coordination must be .*"gosip"/]],
+  [
+    "hybrid",
+    "gosip",
+    [/^s.yaml:12:19: configurations\["with leases"\].coordination must be .*"gosip"/],
+  ],
   [
     "hybrid\n",
     "central\n",
-    [/^s.yaml:13:19: configurations.with leases.syncInterval must be left out: .* "hybrid"/],
+    [/^s.yaml:13:19: configurations\["with leases"\].syncInterval must be left out: .* "hybrid"/],
   ],
   ["fault: store-hangs", "fault: store-hang", [/^s.yaml:15:14: faults\[0\].fault must be store-/]],
   ["at: 2s", "at: 20s", [/^s.yaml:15:31: faults\[0\].at must be before the end/]],
@@ -108,18 +118,18 @@ test("a log is replaced with its requests, with a note about unreadable lines", 
 
 const wrongLogs: readonly (readonly [written: string, said: RegExp])[] = [
   ["log: no.csv", /^s.yaml:5:12: traffic\[0\].log "no.csv" cannot be read: there is no such file$/],
-  ["log: 5", /^s.yaml:5:12: traffic\[0\].log must be the path of a log, got 5$/],
+  ["log: [a]", /^s.yaml:5:12: traffic\[0\].log must be the path of a log, got a list$/],
   [
     "log: bad.csv",
     /^s.yaml:5:12: traffic\[0\].log "bad.csv" has 1 of 1 lines .*; line 2 does not have the 2 columns/,
   ],
   [
     "log: a.csv, fields: { tim: ts }",
-    /^s.yaml:5:34: .*fields.tim is unknown; did you mean time\?$/,
+    /^s.yaml:5:29: unknown key "tim" of traffic\[0\].fields; did you mean "time"\?$/,
   ],
   [
-    "log: a.csv, fields: { key: 5 }",
-    /^s.yaml:5:34: .*fields.key must be the name of a field, got 5$/,
+    "log: a.csv, fields: { key: [] }",
+    /^s.yaml:5:34: .*fields.key must be the name of a field, got a list$/,
   ],
   [
     "log: a.csv, fields: { key: ip }",
@@ -127,9 +137,11 @@ const wrongLogs: readonly (readonly [written: string, said: RegExp])[] = [
   ],
   ["log: a.csv, rate: 5", /^s.yaml:5:25: traffic\[0\].rate must be left out if the stream replays/],
   [
-    "log: a.csv, logs: b",
-    /^s.yaml:5:19: unknown option "logs" of traffic\[0\]; known are .*, log, fields, speed$/,
+    "log: a.csv, other: b",
+    /^s.yaml:5:19: unknown key "other" of traffic\[0\]; known are .*, speed, requests, log, fields$/,
   ],
+  ["log: a.csv, requests: []", /^s.yaml:5:29: traffic\[0\].requests must be left out with a log$/],
+  ["rate: 5, keys: [a], fields: {}", /^s.yaml:5:35: .*fields must be left out without a log$/],
   ["rate: 5, keys: [a], speed: 2", /^s.yaml:5:34: traffic\[0\].speed must be left out/],
 ];
 for (const [written, said] of wrongLogs) {
@@ -166,10 +178,13 @@ test("aliases cannot make a file grow without a bound", () => {
   }
   const problems = problemsOf(lines.join("\n"));
   assert.equal(problems.length, 1, problems.join("\n").slice(0, 2_000));
-  assert.match(problems[0]!, /more values, or deeper ones, than a scenario may have/);
+  assert.match(problems[0]!, /at most \d+ levels and \d+ keys and values: check its aliases/);
 });
 
 test("a problem under a name with brackets and dots has a position", () => {
   const [problem] = problemsOf(RIGHT.replace("with leases:", '"a[b].c":').replace("200ms", "200m"));
-  assert.match(problem!, /^s.yaml:13:19: configurations.a\[b\].c.syncInterval must be a duration/);
+  assert.match(
+    problem!,
+    /^s.yaml:13:19: configurations\["a\[b\].c"\].syncInterval must be a duration/,
+  );
 });

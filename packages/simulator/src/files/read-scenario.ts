@@ -1,0 +1,71 @@
+// Reads a scenario from a YAML file. Its problems have a line and a column.
+
+import { readFileSync } from "node:fs";
+import {
+  type FileProblem,
+  parse,
+  parsePart,
+  refine,
+  type Schema,
+  section,
+  sortProblems,
+  withRun,
+} from "tidegate-schema";
+import { YamlFile } from "tidegate-schema/yaml";
+import {
+  completeScenario,
+  SCENARIO_EXAMPLE,
+  type Scenario,
+  scenarioEntries,
+  trafficOf,
+} from "../scenario/scenario.ts";
+import { type LoadLog, streamWithLog } from "./replayed-logs.ts";
+
+/** Bounds the keys and values that YAML aliases can multiply. A real scenario has far fewer. */
+const MAX_VALUES = 400_000;
+
+/** A valid scenario, and remarks about the logs that it replays. */
+export interface ReadScenario {
+  readonly scenario: Scenario;
+  readonly notes: readonly string[];
+}
+
+/** Returns the schema of a file, whose streams can name logs. */
+export function scenarioFile(load: LoadLog, note: (text: string) => void) {
+  const traffic = trafficOf(streamWithLog(load, note));
+  const written = section({ ...scenarioEntries, traffic }, SCENARIO_EXAMPLE);
+  // In a file, a duration without its unit is wrong, and must not be compared with other values.
+  const withUnits = withRun<Schema<Scenario>>(written, (input, report) =>
+    parsePart(written, input, (problem) => report({ ...problem, isValidInCode: false })),
+  );
+  return refine(withUnits, (scenario, report, isWrong) => {
+    completeScenario(scenario, { report, isWrong });
+  });
+}
+
+/**
+ * Reads the scenario in `bytes`. Returns all problems if it is invalid.
+ * @param name name of the file, for messages.
+ * @param load loads the logs that the scenario replays; by default from the file system.
+ */
+export function readScenario(
+  name: string,
+  bytes: Uint8Array,
+  load: LoadLog = readFileSync,
+): ReadScenario | { readonly problems: readonly FileProblem[] } {
+  const file = new YamlFile(name, bytes, { least: SCENARIO_EXAMPLE, maxValues: MAX_VALUES });
+  if (file.data === undefined) return { problems: file.problems };
+  const notes: string[] = [];
+  const schema = scenarioFile(load, (note) => notes.push(note));
+  const { value, problems } = parse(schema, file.data);
+  // Configurations often share their limits through an alias. A problem in those is reported once.
+  const seen = new Set<string>();
+  for (const problem of problems) {
+    const { path, ...parts } = problem;
+    const identity = JSON.stringify([file.placeOf(path), path.at(-1), parts]);
+    if (!seen.has(identity)) file.problems.push(file.locate(problem));
+    seen.add(identity);
+  }
+  if (file.problems.length > 0) return { problems: sortProblems(file.problems) };
+  return { scenario: value!, notes };
+}

@@ -1,0 +1,76 @@
+// Schemas that several parts of a scenario use. They return values as they are written, so their types are those that
+// users write. Each part then has a function that compares it with the other parts, and fills in its defaults.
+
+import { optionError, parseDuration } from "tidegate/validation";
+import {
+  asWritten,
+  checked,
+  list,
+  type Path,
+  parsePart,
+  type Report,
+  type Schema,
+  text,
+  withRun,
+  withUnit,
+} from "tidegate-schema";
+import * as v from "valibot";
+
+/** Receives the problems between the parts of a scenario. */
+export interface Findings {
+  /** Drops a problem whose path has one already. */
+  readonly report: Report;
+  /** Whether the value at a path is invalid, and therefore left out or replaced. */
+  readonly isWrong: (path: Path) => boolean;
+}
+
+/** Other parts of the scenario that streams and faults refer to. */
+export interface ScenarioFrame extends Findings {
+  readonly durationUs: number;
+  /** The region of each node; undefined if the nodes are invalid. */
+  readonly regions: readonly string[] | undefined;
+}
+
+export const DAY_MS = 86_400_000;
+
+/** Converts a valid `span` or `instant` to microseconds. */
+export function toUs(value: unknown): number {
+  return value === 0 || value === "0s" ? 0 : 1_000 * parseDuration([], value);
+}
+
+/** A duration. */
+export const span = withUnit(asWritten<string | number>(parseDuration));
+
+/** A time since the start of the scenario. It can be 0. */
+export const instant = withUnit(asWritten<string | number>((_, value) => toUs(value)));
+
+export function nameOf(most: number): Schema<string> {
+  return text(`a name of 1 to ${most} letters`, new RegExp(`^[\\s\\S]{1,${most}}$`));
+}
+
+/** A number whose range depends on other parts. */
+export const anyNumber = checked(
+  (field, value) => {
+    if (Number.isFinite(value)) return value as number;
+    throw optionError(field, "a number", value);
+  },
+  { type: "number" },
+);
+
+export const nodeList = list(anyNumber, "a list of nodes, such as [1, 2]");
+
+/** Uses the first schema for the values that `isFirst` accepts, and else the second. */
+export function either<A, B>(
+  isFirst: (input: unknown) => boolean,
+  first: Schema<A>,
+  second: Schema<B>,
+): Schema<A | B> {
+  return withRun(v.union([first, second]), (input, report) =>
+    parsePart<A | B>(isFirst(input) ? first : second, input, report),
+  );
+}
+
+/** Replaces an invalid value after its report, so that the other parts are still compared with each other. */
+export function orElse<T>(schema: Schema<T>, standIn: NoInfer<T>): Schema<T> {
+  return withRun(schema, (input, report) => parsePart(schema, input, report) ?? standIn);
+}

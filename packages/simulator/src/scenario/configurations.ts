@@ -1,0 +1,151 @@
+// The configurations that a scenario compares. The library checks their policies and their gossip.
+
+import type { CoordinationName, Policy, PolicyOptions } from "tidegate";
+import type { GossipOptions } from "tidegate/gossip";
+import { validateGossip } from "tidegate/internal";
+import { compilePolicy } from "tidegate/validation";
+import {
+  attempt,
+  below,
+  LIMIT_EXAMPLE,
+  optional,
+  policyEntries,
+  type Report,
+  type Schema,
+  type SectionOf,
+  section,
+  whole,
+  word,
+} from "tidegate-schema";
+import { anyNumber, type ScenarioFrame, span, toUs } from "./blocks.ts";
+import type { CheckedTraffic } from "./streams.ts";
+
+/** Name of the simulated policy. */
+export const POLICY = "simulated";
+
+const envoysEntries = {
+  /** 1 to 200. */
+  count: whole(1, 200),
+  /** "even" (default): all have the same load. "zipf": the n-th has an n-th of the load of the first. */
+  distribution: optional(word(["even", "zipf"])),
+  /** When the first Envoy stops, and the others get its requests. Default: never. */
+  stops: optional(span),
+};
+
+/** The Envoys in front of the nodes. Each request goes to a random one. @interface */
+export type EnvoysOptions = SectionOf<typeof envoysEntries>;
+
+const gossipEntries = {
+  interval: optional(span),
+  fanout: optional(anyNumber),
+  regionInterval: optional(span),
+  maxMessageBytes: optional(anyNumber),
+} satisfies Partial<Record<keyof GossipOptions, Schema>>;
+
+const ownEntries = {
+  /** Settings of the gossip between nodes, as for `gossip()`. Only with coordination "gossip". */
+  gossip: optional(section(gossipEntries, "{ interval: 100ms }")),
+  /** Envoys decide the requests, and the nodes are their quota service. Only with `limits`: one token bucket. */
+  envoys: optional<Schema<EnvoysOptions>>(section(envoysEntries, "{ count: 5 }")),
+};
+
+const { overrides, shadow, blockFor, candidate, ...simulated } = policyEntries;
+
+/** The policy to simulate. `coordination` defaults to "central". @interface */
+export type ConfigurationOptions = Pick<PolicyOptions, keyof typeof simulated> &
+  SectionOf<typeof ownEntries>;
+
+export const configuration: Schema<ConfigurationOptions> = section(
+  { ...simulated, ...ownEntries },
+  `{ limits: [${LIMIT_EXAMPLE}] }`,
+);
+
+/** A configuration with its defaults. */
+export type CheckedConfiguration = NonNullable<ReturnType<typeof completeConfiguration>>;
+
+/** Checks a configuration against the rest of the scenario. Returns undefined if its policy is invalid. */
+export function completeConfiguration(
+  name: string,
+  given: ConfigurationOptions,
+  frame: ScenarioFrame & { readonly traffic: readonly CheckedTraffic[] },
+) {
+  // The other checks depend on the coordination.
+  if (frame.isWrong(["configurations", name, "coordination"])) return undefined;
+  const report: Report = (problem) => frame.report(below(["configurations", name], problem));
+  const { coordination = "central", gossip, envoys, ...others } = given;
+  if (gossip !== undefined && coordination !== "gossip") {
+    const expected = "left out unless coordination is gossip";
+    report({ path: ["gossip"], expected, got: coordination });
+  }
+  const options = { ...others, coordination };
+  const { regions, ...undivided } = options;
+  const policy = compile(undivided, "", report);
+  if (policy === undefined) return undefined;
+  const divided = regions && { limits: options.limits, coordination, regions };
+  for (const region of new Set(frame.regions))
+    if (divided && compile(divided, region, report) === undefined) break;
+  if (policy.hasPermits)
+    report({
+      path: ["limits"],
+      wrong: "must have no concurrency limit: permits are not simulated",
+    });
+  if (envoys !== undefined) checkEnvoys(given, { policy, traffic: frame.traffic }, report);
+  return {
+    name,
+    coordination,
+    /** Policy options for `createLimiter`. */
+    options: options as PolicyOptions,
+    /** The policy with the limits for all regions together. */
+    policy,
+    gossip: coordination === "gossip" ? completeGossip(gossip ?? {}, report) : undefined,
+    envoys: envoys && {
+      /** Weight of each Envoy in the traffic. */
+      weights: Array.from({ length: envoys.count }, (_, index) =>
+        envoys.distribution === "zipf" ? 1 / (index + 1) : 1,
+      ),
+      stopsUs: envoys.stops === undefined ? undefined : toUs(envoys.stops),
+    },
+  };
+}
+
+/** Compiles the policy as a limiter does. The library throws for the first problem, so it repeats without that option. */
+function compile(
+  options: PolicyOptions & { readonly coordination: CoordinationName },
+  region: string,
+  report: Report,
+): Policy | undefined {
+  return attempt(
+    () => compilePolicy(POLICY, options, { coordination: options.coordination, region }).policy,
+    (problem) => {
+      const path = problem.path.slice(["policies", POLICY].length);
+      report({ ...problem, path });
+      const { [path[0] as "deadline"]: wrong, ...left } = options;
+      if (wrong !== undefined && "limits" in left) compile(left, region, report);
+    },
+  );
+}
+
+function completeGossip(options: SectionOf<typeof gossipEntries>, report: Report) {
+  const transport = { address: "simulated", open() {}, send() {}, members: () => [], close() {} };
+  const checked = attempt(() => validateGossip({ ...options, transport }), report);
+  return checked && { ...checked, options };
+}
+
+function checkEnvoys(
+  { envoys, limits, ...others }: ConfigurationOptions,
+  { policy, traffic }: { readonly policy: Policy; readonly traffic: readonly CheckedTraffic[] },
+  report: Report,
+): void {
+  for (const name of Object.keys(others))
+    report({ path: [name], expected: "left out with envoys" });
+  if (
+    policy.limits.some(({ algorithm, soft }, at) => at > 0 || soft || algorithm !== "token-bucket")
+  )
+    report({ path: ["limits"], expected: "one token bucket with envoys, and not soft" });
+  if (traffic.some(({ cost, replay }) => cost !== 1 || replay?.costs.some((one) => one !== 1))) {
+    const wrong = "needs traffic with a cost of 1: Envoy's quota filter counts requests";
+    report({ path: ["envoys"], wrong });
+  }
+  if (envoys?.stops !== undefined && envoys.count === 1)
+    report({ path: ["envoys", "stops"], wrong: "needs a count of at least 2" });
+}

@@ -1,0 +1,238 @@
+// The faults of a scenario. Two faults of one kind must not overlap on a node: only one could apply.
+
+import { show, validateNumber } from "tidegate/validation";
+import {
+  attempt,
+  below,
+  decimal,
+  type Entries,
+  flag,
+  list,
+  type OutputOf,
+  optional,
+  type Report,
+  section,
+  variant,
+  word,
+} from "tidegate-schema";
+import {
+  anyNumber,
+  DAY_MS,
+  either,
+  instant,
+  nameOf,
+  nodeList,
+  type ScenarioFrame,
+  span,
+  toUs,
+} from "./blocks.ts";
+import { type NetworkOptions, networkEntries } from "./network.ts";
+
+const EXAMPLE = "{ fault: crash, at: 5s, for: 2s }";
+const SIDES =
+  "a list of at least 2 sides without common nodes, each a region or a list of nodes, such as [[1, 2], [3]]";
+
+function kind<const Name extends string, E extends Entries>(name: Name, own: E) {
+  return section({ fault: word([name]), at: instant, ...own }, EXAMPLE);
+}
+
+const nodes = optional(nodeList);
+const outage = {
+  for: span,
+  /** The store comes back empty. */
+  forgets: optional(flag),
+  /** A failover to a replica that lacks the last writes: "500ms" loses the last half second before the fault. */
+  loses: optional(span),
+};
+
+const betweenNodes = kind("partition", {
+  for: span,
+  /** Each a list of nodes or a region, such as [[1, 2], [3]] or ["eu", "us"]. Nodes on no side reach all others. */
+  sides: list(either(Array.isArray, nodeList, nameOf(60)), SIDES),
+  /** "forward" loses only messages to a later side in the list, "back" those to an earlier one. Default "both". */
+  lost: optional(word(["both", "forward", "back"])),
+  /** Number of the side that the store is on, from 1. By default all nodes reach the store. */
+  store: optional(anyNumber),
+});
+
+const KINDS = {
+  "store-refuses": kind("store-refuses", outage),
+  "store-hangs": kind("store-hangs", outage),
+  "store-freezes": kind("store-freezes", outage),
+  crash: kind("crash", { for: span, nodes }),
+  pause: kind("pause", { for: span, nodes }),
+  partition: kind("partition", {
+    for: span,
+    nodes,
+    /** The lost messages: "questions" to the store, "answers" from it, or "both" (default). */
+    lost: optional(word(["both", "questions", "answers"])),
+  }),
+  network: kind("network", { for: span, ...networkEntries }),
+  restart: kind("restart", { nodes }),
+  reload: kind("reload", { nodes }),
+  "clock-step": kind("clock-step", { nodes, stepMs: decimal(-DAY_MS, DAY_MS) }),
+};
+
+const hasSides = (input: unknown) =>
+  Object(input).fault === "partition" && "sides" in Object(input);
+
+export const fault = either(hasSides, betweenNodes, variant("fault", KINDS, EXAMPLE));
+
+/**
+ * A fault that starts `at` a time since the start of the scenario, and lasts `for` a duration. `nodes` count from 1;
+ * the default is all. Two faults of one kind must not overlap on a node, except partitions with `sides`.
+ * - "store-refuses": the store rejects every call at once.
+ * - "store-hangs": the store accepts calls, but neither executes nor answers them.
+ * - "store-freezes": the store executes and answers the calls when the fault ends. It takes no `loses`.
+ * - "crash": nodes lose their memory, and start again when the fault ends.
+ * - "pause": nodes freeze, and continue with their memory when the fault ends.
+ * - "partition": messages between `nodes` and the store are lost, or those between `sides`.
+ * - "network": the given options replace those of the scenario until the fault ends.
+ * - "restart": new nodes replace the old ones, which shut down gracefully, as in a rolling deployment.
+ * - "reload": nodes apply the same policy again, as after a change of the configuration file.
+ * - "clock-step": the clocks of nodes jump by `stepMs`, back if it is negative, and stay there.
+ * @useDeclaredType
+ */
+export type FaultOptions = OutputOf<typeof fault>;
+
+/** Direction in which messages between a node and the store are lost: "questions" to it, "answers" from it. */
+export type Cut = "both" | "questions" | "answers";
+
+/** A partition: messages between nodes on different sides are lost. */
+export interface NetworkPartition {
+  /** Side of each node, from 0; undefined if the node reaches all sides. */
+  readonly sideOf: readonly (number | undefined)[];
+  /** Side of the store, from 0; undefined if all nodes reach it. */
+  readonly storeSide: number | undefined;
+  /** Direction of the loss: "forward" is from a side to a later one, "back" to an earlier one. */
+  readonly lost: "both" | "forward" | "back";
+}
+
+/** An outage of the store. */
+export interface StoreFault {
+  readonly fault: Extract<keyof typeof KINDS, `store-${string}`>;
+  readonly forgets: boolean;
+  /** A failover loses the writes of this long before its start; 0 without a failover. */
+  readonly losesUs: number;
+}
+
+/** A fault with its defaults. Its nodes count from 0. If it has no duration, `untilUs` equals `atUs`. */
+export type CheckedFault = {
+  readonly atUs: number;
+  readonly untilUs: number;
+  readonly nodes: readonly number[];
+} & (
+  | StoreFault
+  | { readonly fault: "crash" | "pause" | "restart" | "reload" }
+  | { readonly fault: "partition"; readonly lost: Cut }
+  | { readonly fault: "partition"; readonly partition: NetworkPartition }
+  | { readonly fault: "network"; readonly network: NetworkOptions }
+  | { readonly fault: "clock-step"; readonly stepMs: number }
+);
+
+/** Checks the faults against the rest of the scenario and each other, and fills in their defaults. */
+export function completeFaults(faults: readonly FaultOptions[], frame: ScenarioFrame) {
+  const done: CheckedFault[] = [];
+  for (const [index, options] of faults.entries()) {
+    const report: Report = (problem) => frame.report(below(["faults", index], problem));
+    const one = completeFault(options, { ...frame, report });
+    const before = done.findIndex((other) => doOverlap(one, other));
+    if (before !== -1)
+      report({ path: [], wrong: `must not overlap faults[${before}], a fault of the same kind` });
+    done.push(one);
+  }
+  return done;
+}
+
+function completeFault(options: FaultOptions, frame: ScenarioFrame): CheckedFault {
+  const { durationUs, report } = frame;
+  const atUs = toUs(options.at);
+  if (atUs >= durationUs) {
+    const expected = `before the end of the scenario at ${durationUs / 1_000} ms`;
+    report({ path: ["at"], expected, got: show(options.at) });
+  }
+  const time = { atUs, untilUs: atUs + ("for" in options ? toUs(options.for) : 0) };
+  switch (options.fault) {
+    case "store-refuses":
+    case "store-hangs":
+    case "store-freezes": {
+      const { fault, forgets = false, loses } = options;
+      const refuse = (why: string) =>
+        loses && report({ path: ["loses"], expected: `left out ${why}`, got: show(loses) });
+      if (forgets) refuse("if forgets is true, because all data is lost");
+      else if (fault === "store-freezes")
+        refuse("for store-freezes, because a frozen store loses no data");
+      return { ...time, nodes: [], fault, forgets, losesUs: toUs(loses ?? 0) };
+    }
+    case "network": {
+      const { fault, at: _, for: __, ...network } = options;
+      return { ...time, nodes: [], fault, network };
+    }
+    case "partition":
+      if ("sides" in options) return { ...time, fault: "partition", ...divide(options, frame) };
+      return {
+        ...time,
+        fault: "partition",
+        ...select(options, frame),
+        lost: options.lost ?? "both",
+      };
+    case "clock-step":
+      return { ...time, fault: "clock-step", ...select(options, frame), stepMs: options.stepMs };
+    default:
+      return { ...time, fault: options.fault, ...select(options, frame) };
+  }
+}
+
+/** Whether a list has only nodes of the scenario, counted from 1, and none of them twice. */
+function areNodes(nodes: readonly number[], { regions }: ScenarioFrame): boolean {
+  const most = regions?.length ?? Number.POSITIVE_INFINITY;
+  const isNode = (node: number) => Number.isInteger(node) && node >= 1 && node <= most;
+  return nodes.every(isNode) && new Set(nodes).size === nodes.length;
+}
+
+function select({ nodes }: { readonly nodes?: readonly number[] }, frame: ScenarioFrame) {
+  const { regions, report } = frame;
+  if (nodes !== undefined && (nodes.length === 0 || !areNodes(nodes, frame))) {
+    const expected = `a list of nodes from 1 ${regions ? `to ${regions.length}` : "on"}`;
+    report({ path: ["nodes"], expected, got: show(nodes) });
+  }
+  return { nodes: nodes?.map((node) => node - 1) ?? [...(regions ?? []).keys()] };
+}
+
+/** Returns the partition, and all nodes that are on a side. */
+function divide(options: OutputOf<typeof betweenNodes>, frame: ScenarioFrame) {
+  const { sides, store, lost = "both" } = options;
+  const { regions = [], report } = frame;
+  const lists = sides.map((side) =>
+    typeof side === "string"
+      ? regions.flatMap((one, node) => (one === side ? node + 1 : []))
+      : side,
+  );
+  const hasEmpty = regions.length > 0 && lists.some((nodes) => nodes.length === 0);
+  if (lists.length < 2 || hasEmpty || !areNodes(lists.flat(), frame))
+    report({ path: ["sides"], expected: SIDES, got: show(sides) });
+  const bounds = { least: 1, most: Math.max(lists.length, 1), whole: true };
+  if (store !== undefined) attempt(() => validateNumber("store", store, bounds), report);
+  const sideOf = regions.map((_, node) => {
+    const side = lists.findIndex((nodes) => nodes.includes(node + 1));
+    return side === -1 ? undefined : side;
+  });
+  const partition = { sideOf, storeSide: store === undefined ? undefined : store - 1, lost };
+  return { nodes: lists.flat().map((node) => node - 1), partition };
+}
+
+function doOverlap(one: CheckedFault, other: CheckedFault): boolean {
+  if ("partition" in one || "partition" in other) return false;
+  const kindOf = ({ fault }: CheckedFault) => (fault.startsWith("store-") ? "store" : fault);
+  const shareNodes = one.nodes.length === 0 || one.nodes.some((node) => other.nodes.includes(node));
+  const shareTime = one.atUs < other.untilUs && other.atUs < one.untilUs;
+  return kindOf(one) === kindOf(other) && shareNodes && shareTime;
+}
+
+/** Returns the store's failovers in order. Each loses the writes after `keptUs`, up to `atUs`, in virtual time. */
+export function failoversOf(faults: readonly CheckedFault[], startUs: number) {
+  return faults
+    .flatMap((one) => ("losesUs" in one && one.losesUs > 0 ? one : []))
+    .map(({ atUs, losesUs }) => ({ atUs: startUs + atUs, keptUs: startUs + atUs - losesUs }))
+    .sort((one, other) => one.atUs - other.atUs);
+}

@@ -1,0 +1,59 @@
+// The nodes of a scenario, and their regions.
+
+import { show } from "tidegate/validation";
+import {
+  decimal,
+  named,
+  optional,
+  type Schema,
+  type SectionOf,
+  section,
+  whole,
+} from "tidegate-schema";
+import { DAY_MS, type Findings, nameOf } from "./blocks.ts";
+
+const MAX_NODES = 200;
+const MAX_REGIONS = 16;
+const REGIONS_EXAMPLE = "{ eu: 3, us: 2 }";
+
+const entries = {
+  /** Number of nodes, 1 to 200. Optional if `regions` is set. */
+  count: optional(whole(1, MAX_NODES)),
+  /** Number of nodes in each region, such as { eu: 3, us: 2 }. The store is in the first region. */
+  regions: optional(named(nameOf(60), whole(1, MAX_NODES), REGIONS_EXAMPLE)),
+  /** Largest difference between a node's clock and the store's, in either direction, at most 1 day. Default 0. */
+  clockSkewMs: optional(decimal(0, DAY_MS)),
+};
+
+/** The nodes, each with a limiter of its own. @interface */
+export type ScenarioNodesOptions = SectionOf<typeof entries>;
+
+export const nodes: Schema<ScenarioNodesOptions> = section(entries, "{ count: 5 }");
+
+/** Returns the region of each node, or "" for each if there are no regions. Undefined if the nodes are invalid. */
+export function assignRegions(
+  { count, regions }: ScenarioNodesOptions,
+  { report, isWrong }: Findings,
+): readonly string[] | undefined {
+  const refuse = (name: string, expected: string, got: string) =>
+    void report({ path: ["nodes", name], expected, got });
+  if (isWrong(["nodes", "regions"])) return undefined;
+  if (regions === undefined) {
+    if (count !== undefined) return new Array<string>(count).fill("");
+    return refuse("count", `a whole number from 1 to ${MAX_NODES}`, "nothing");
+  }
+  const counts = Object.entries(regions);
+  if (counts.length < 1 || counts.length > MAX_REGIONS) {
+    const expected = `a map with the nodes of 1 to ${MAX_REGIONS} regions, such as ${REGIONS_EXAMPLE}`;
+    return refuse("regions", expected, show(regions));
+  }
+  const all = counts.flatMap(([region, length]) => new Array<string>(length).fill(region));
+  if (all.length > MAX_NODES)
+    return refuse("regions", `a map with at most ${MAX_NODES} nodes in all`, show(all.length));
+  if (count === undefined || count === all.length) return all;
+  return refuse(
+    "count",
+    `left out or ${all.length}, the number of nodes in all regions`,
+    show(count),
+  );
+}

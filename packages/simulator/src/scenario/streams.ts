@@ -1,0 +1,162 @@
+// The streams of requests in the traffic of a scenario.
+
+import { optionError, show } from "tidegate/validation";
+import {
+  below,
+  checked,
+  decimal,
+  list,
+  optional,
+  refine,
+  type Schema,
+  type SectionOf,
+  section,
+  text,
+  whole,
+  word,
+} from "tidegate-schema";
+import { anyNumber, either, instant, nameOf, type ScenarioFrame, span, toUs } from "./blocks.ts";
+import { prepareReplay, REQUESTS_EXPECTED, type ReplayedRequest, requestKey } from "./replay.ts";
+
+const MAX_KEYS = 100_000;
+const MILLION = 1_000_000;
+const KEYS_EXAMPLE = "{ count: 100 }, or a list of keys";
+
+export const STREAM_EXAMPLE = "{ rate: 100, keys: [a, b] }";
+
+const keysEntries = {
+  /** Number of keys, 1 to 100,000. */
+  count: whole(1, MAX_KEYS),
+  /** Text before the number. Default "user:". */
+  prefix: optional(text("a text of at most 100 letters", /^[\s\S]{0,100}$/)),
+  /** "even" (default): all keys are equally frequent. "zipf": key n is 1/n^exponent times as frequent as key 1. */
+  distribution: optional(word(["even", "zipf"])),
+  /** Exponent of "zipf", 0.1 to 5. Default 1. */
+  exponent: optional(decimal(0.1, 5)),
+};
+
+/** Generated keys: "user:1", "user:2" and so on. @interface */
+export type KeysOptions = SectionOf<typeof keysEntries>;
+
+const generatedKeys: Schema<KeysOptions> = refine(
+  section(keysEntries, KEYS_EXAMPLE),
+  ({ distribution, exponent }, report, isWrong) => {
+    if (exponent === undefined || distribution === "zipf" || isWrong(["distribution"])) return;
+    report({ path: ["exponent"], expected: "left out unless distribution is zipf" });
+  },
+);
+const listedKeys = list(requestKey, `a list of 1 to ${MAX_KEYS} keys`, {
+  least: 1,
+  most: MAX_KEYS,
+});
+
+function validateRequests(field: string, value: unknown): Iterable<ReplayedRequest> {
+  if (typeof value === "object" && Symbol.iterator in Object(value)) return value as never;
+  throw optionError(field, REQUESTS_EXPECTED, value);
+}
+
+export const streamEntries = {
+  /** Name in the report. Default "traffic 1", "traffic 2" and so on. */
+  name: optional(nameOf(60)),
+  /** Requests per second, over all nodes. */
+  rate: optional(decimal(0.001, MILLION)),
+  /** "poisson" (default): at random, independent of each other. "constant": evenly spaced. */
+  arrivals: optional(word(["poisson", "constant"])),
+  /** Sends `requests` requests at once, at the start of the stream and then after every interval of `every`. */
+  burst: optional(
+    section({ every: span, requests: whole(1, MILLION) }, "{ every: 5s, requests: 100 }"),
+  ),
+  /** Keys of the requests: a list of names, or options that generate them. */
+  keys: optional(either(Array.isArray, listedKeys, generatedKeys)),
+  /** How requests are spread over the nodes. "by-key" sends each key to one node. Default "random". */
+  spread: optional(word(["random", "round-robin", "by-key"])),
+  /** Share of the traffic for each node, such as [8, 1, 1]. Only with spread "random". Default: equal shares. */
+  weights: optional(list(anyNumber, "a list of numbers, one for each node")),
+  /** Units that each request takes. Default 1. */
+  cost: optional(whole(1, MILLION)),
+  /** Start of the stream, from the start of the scenario. Default 0. */
+  from: optional(instant),
+  /** End of the stream, from the start of the scenario. Default: the end of the scenario. */
+  until: optional(span),
+  /** Speed of the replay: 10 replays ten minutes in one. Only with `requests`. Default 1. */
+  speed: optional(decimal(0.001, MILLION)),
+  /**
+   * Recorded requests to replay, in any order, instead of `rate`, `arrivals`, `burst`, `keys` and `cost`. An array, or
+   * another iterable that can be iterated more than once.
+   */
+  requests: optional(checked(validateRequests, { type: "array" })),
+};
+
+/** A stream of requests. Set `rate`, `burst` or both; or `requests` to replay recorded ones. @interface */
+export type TrafficOptions = SectionOf<typeof streamEntries>;
+
+/** A stream with its defaults. With `replay`, it has no `rate`, `burst`, `keys` and `cost` of its own. */
+export type CheckedTraffic = Readonly<ReturnType<typeof completeStream>>;
+
+/** Checks the stream with this index against the rest of the scenario, and fills in its defaults. */
+export function completeStream(options: TrafficOptions, index: number, frame: ScenarioFrame) {
+  const { burst, requests, speed = 1 } = options;
+  const fromUs = toUs(options.from ?? 0);
+  const untilUs = options.until === undefined ? frame.durationUs : toUs(options.until);
+  const path = ["traffic", index];
+  checkCombination(options, path, frame);
+  if (fromUs >= untilUs || untilUs > frame.durationUs) {
+    const expected = `after the start of the stream and at most the scenario's duration, ${frame.durationUs / 1_000} ms`;
+    frame.report({ path: [...path, "until"], expected, got: show(options.until) });
+  }
+  return {
+    name: options.name ?? `traffic ${index + 1}`,
+    /** Requests per second; 0 if there are only bursts. */
+    rate: options.rate ?? 0,
+    arrivals: options.arrivals ?? "poisson",
+    burst: burst && { everyUs: toUs(burst.every), requests: burst.requests },
+    keys: listKeys(options.keys),
+    spread: options.spread ?? "random",
+    /** Weight of each node. */
+    weights: options.weights ?? frame.regions?.map(() => 1) ?? [],
+    cost: options.cost ?? 1,
+    replay:
+      requests &&
+      prepareReplay(requests, { speed, fromUs, untilUs }, (problem) =>
+        frame.report(below([...path, "requests"], problem)),
+      ),
+    fromUs,
+    untilUs,
+  };
+}
+
+function checkCombination(
+  options: TrafficOptions,
+  path: readonly (string | number)[],
+  { regions, report, isWrong }: ScenarioFrame,
+): void {
+  const has = (name: keyof TrafficOptions) => name in options || isWrong([...path, name]);
+  const refuse = (name: keyof TrafficOptions, expected: string) =>
+    report({ path: [...path, name], expected, got: show(options[name]) });
+  if (has("requests")) {
+    for (const name of ["rate", "arrivals", "burst", "keys", "cost"] as const)
+      if (has(name)) refuse(name, "left out if the stream replays requests");
+  } else {
+    if (!has("rate") && !has("burst"))
+      refuse("rate", "a number of requests per second, unless burst is set");
+    if (!has("keys")) refuse("keys", `a map such as ${KEYS_EXAMPLE}`);
+    if (has("speed")) refuse("speed", "left out unless the stream replays requests");
+  }
+  const { weights, spread = "random" } = options;
+  if (weights === undefined) return;
+  if (spread !== "random") refuse("weights", `left out unless spread is random, not ${spread}`);
+  const fitsNodes = weights.length === (regions ?? weights).length;
+  if (fitsNodes && weights.every((one) => one >= 0) && weights.some((one) => one > 0)) return;
+  const length = regions === undefined ? "" : `${regions.length} `;
+  refuse("weights", `a list of ${length}numbers, one for each node, not all of them 0`);
+}
+
+function listKeys(keys: TrafficOptions["keys"] = []) {
+  if (!("count" in keys)) return { names: keys, weights: keys.map(() => 1) };
+  const { count: length, prefix = "user:", distribution, exponent = 1 } = keys;
+  const power = distribution === "zipf" ? exponent : 0;
+  return {
+    names: Array.from({ length }, (_, index) => `${prefix}${index + 1}`),
+    weights: Array.from({ length }, (_, index) => (index + 1) ** -power),
+  };
+}
