@@ -1,5 +1,7 @@
 // The errors that callers receive, the same at every door. Over HTTP they are problem details (RFC 9457).
 
+import * as v from "valibot";
+import { count, resource, text } from "./json-schemas.ts";
 import { TidegateError } from "tidegate";
 
 export const PROBLEM_TYPE = "application/problem+json";
@@ -24,18 +26,20 @@ export const PROBLEMS = {
   stopping: [503, "unavailable", "The service is stopping"],
 } as const;
 
-/** The last part of `ProblemDetails.type`. */
+/** The last part of a problem's `type`. */
 export type ProblemName = keyof typeof PROBLEMS;
 
-/** The body of an error response. `type` is an identifier, not a URL to open. */
-export interface ProblemDetails {
-  readonly type: string;
-  readonly title: string;
-  readonly status: number;
-  readonly detail: string;
-  /** Path of the invalid field, e.g. "cost" or "requests[3].key". */
-  readonly field?: string | undefined;
-}
+export const problemDetails = resource(
+  "Problem",
+  {
+    type: text("Identifier of the kind of problem; not a URL to open"),
+    title: text(),
+    status: count(),
+    detail: text("The problem and its remedy"),
+    field: v.optional(text("The invalid field, such as requests[3].cost")),
+  },
+  "Problem details, RFC 9457",
+);
 
 /** Thrown to reject a request. The caller receives the message. */
 export class ProblemError extends Error {
@@ -48,7 +52,7 @@ export class ProblemError extends Error {
     this.field = field;
   }
 
-  get details(): ProblemDetails {
+  get details(): v.InferOutput<typeof problemDetails> {
     const [status, , title] = PROBLEMS[this.kind];
     const type = `urn:problem-type:tidegate:${this.kind}`;
     return { type, title, status, detail: this.message, field: this.field };

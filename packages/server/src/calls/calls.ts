@@ -1,56 +1,57 @@
 // The calls that the service offers, each with the right that it needs. A door adds only its codec.
 
-import type { CheckRequest, Held, Limiter, ReserveRequest } from "tidegate";
+import type { CheckRequest, Limiter } from "tidegate";
+import type { GenericSchema } from "valibot";
 import type { Access } from "../access/access.ts";
 import type { Caller, Right } from "../access/caller.ts";
-
-/** The most requests in one call of `checkAll`, or in one batch of calls. */
-export const MAX_BATCH = 1_000;
-
-/** Several requests. `checkEvery` decides them as one, under one id. */
-export interface ListRequest {
-  readonly requests: readonly CheckRequest[];
-  readonly id?: string;
-}
-
-/** A reservation and its actual cost. */
-export interface SettleRequest extends Held {
-  readonly actual: number;
-}
+import {
+  acquireRequest,
+  checkAllRequest,
+  checkEveryRequest,
+  checkRequest,
+  heldRequest,
+  type ListRequest,
+  reserveRequest,
+  settleRequest,
+} from "./requests.ts";
 
 export type CallInput = CheckRequest | ListRequest;
 
 export interface ServiceCall<Input extends CallInput, Result> {
   readonly right: Right;
-  readonly run: (limiter: Limiter, input: Input) => Result;
+  readonly input: GenericSchema<unknown, Input>;
+  run(limiter: Limiter, input: Input): Result;
 }
 
 function call<Input extends CallInput, Result>(
   right: Right,
+  input: GenericSchema<unknown, Input>,
   run: (limiter: Limiter, input: Input) => Result,
 ): ServiceCall<Input, Result> {
-  return { right, run };
+  return { right, input, run };
 }
 
 export const CALLS = {
-  check: call("check", (limiter, request: CheckRequest) => limiter.check(request)),
-  checkNow: call("check", (limiter, request: CheckRequest) => limiter.checkNow(request)),
-  checkAll: call("check", (limiter, { requests }: ListRequest) => limiter.checkAll(requests)),
-  checkEvery: call("check", (limiter, { requests, ...options }: ListRequest) =>
+  check: call("check", checkRequest, (limiter, request) => limiter.check(request)),
+  checkAll: call("check", checkAllRequest, (limiter, { requests }) => limiter.checkAll(requests)),
+  checkEvery: call("check", checkEveryRequest, (limiter, { requests, ...options }) =>
     limiter.checkEvery(requests, options),
   ),
-  peek: call("check", (limiter, request: CheckRequest) => limiter.peek(request)),
-  reserve: call("hold", (limiter, request: ReserveRequest) => limiter.reserve(request)),
-  settle: call("hold", (limiter, { actual, ...held }: SettleRequest) =>
-    limiter.settle(held, actual),
-  ),
-  refund: call("hold", (limiter, request: CheckRequest) => limiter.refund(request)),
-  acquire: call("hold", (limiter, request: CheckRequest) => limiter.acquire(request)),
-  release: call("hold", (limiter, permit: Held) => limiter.release(permit)),
-  extend: call("hold", (limiter, permit: Held) => limiter.extend(permit)),
-  explain: call("admin", (limiter, request: CheckRequest) => limiter.explain(request)),
-  reset: call("admin", (limiter, request: CheckRequest) => limiter.reset(request)),
+  peek: call("check", checkRequest, (limiter, request) => limiter.peek(request)),
+  reserve: call("hold", reserveRequest, (limiter, request) => limiter.reserve(request)),
+  settle: call("hold", settleRequest, (limiter, { actual, ...held }) => limiter.settle(held, actual)),
+  refund: call("hold", checkRequest, (limiter, request) => limiter.refund(request)),
+  acquire: call("hold", acquireRequest, (limiter, request) => limiter.acquire(request)),
+  release: call("hold", heldRequest, (limiter, permit) => limiter.release(permit)),
+  extend: call("hold", heldRequest, (limiter, permit) => limiter.extend(permit)),
+  explain: call("admin", checkRequest, (limiter, request) => limiter.explain(request)),
+  reset: call("admin", checkRequest, (limiter, request) => limiter.reset(request)),
 };
+
+/** A check without a promise. It returns undefined if memory cannot decide. */
+export const CHECK_NOW = call(CALLS.check.right, checkRequest, (limiter, request) =>
+  limiter.checkNow(request),
+);
 
 /** The parts of the service that a call needs. */
 export interface CallContext {

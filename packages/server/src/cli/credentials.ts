@@ -6,7 +6,17 @@ import { resolve } from "node:path";
 import { createSecureContext } from "node:tls";
 import { messageOf } from "tidegate/validation";
 import { CommandError, type Context } from "./context.ts";
-import type { Credentials } from "./load/load-client.ts";
+
+/** The token of a client as a header, and its certificates in PEM. */
+export interface Credentials {
+  readonly headers: { readonly authorization?: string };
+  readonly tls: {
+    readonly ca?: string;
+    readonly cert?: string;
+    readonly key?: string;
+    readonly allowPartialTrustChain?: boolean;
+  };
+}
 
 const FILES = { ca: "TIDEGATE_CA", cert: "TIDEGATE_CERT", key: "TIDEGATE_KEY" };
 

@@ -1,23 +1,10 @@
 // The readiness of this node, the same for HTTP, gRPC and the log. A store that fails does not change it, because the
 // policies then decide by `onStoreFailure`. A readiness check never waits for the store.
 
-import type { GossipReadiness, ServiceGossip } from "./peers/service-gossip.ts";
-import type { NodeCircuit, StoreCircuits } from "./store/store-circuits.ts";
-import type { StoreState, StoreWatch } from "./store/store-watch.ts";
-
-/** The body of /readyz. */
-export interface ReadinessAnswer {
-  readonly ready: boolean;
-  /** "unknown" until the first ping has ended or timed out. */
-  readonly store: StoreState;
-  /** Why the store, or a node of it, is unavailable. */
-  readonly reason?: string | undefined;
-  readonly draining: boolean;
-  /** One for each node of a shared store. */
-  readonly circuits: readonly NodeCircuit[];
-  /** Set if a policy has coordination "gossip". */
-  readonly gossip?: GossipReadiness | undefined;
-}
+import type { ReadinessAnswer } from "./resources.ts";
+import type { ServiceGossip } from "./peers/service-gossip.ts";
+import type { StoreCircuits } from "./store/store-circuits.ts";
+import type { StoreWatch } from "./store/store-watch.ts";
 
 /**
  * A node becomes ready when its ports are open, the first ping of the store has ended, and gossip, if used, has joined

@@ -1,198 +1,245 @@
-// The JSON of the admin API, for the service, the commands and the dashboard. Times are ISO 8601 in UTC.
+// The JSON of the admin API and of /readyz, for the service, the commands and the dashboard.
 
-import type { CoordinationName, Decision, LimitStatus } from "tidegate";
-import type { ReadinessAnswer } from "./readiness.ts";
+import type { Limit } from "tidegate";
+import { COORDINATIONS } from "tidegate/validation";
+import { limit, overrideEntries, policyEntries, section } from "tidegate-schema";
+import * as v from "valibot";
+import { about, count, flag, listOf, resource, text, time } from "../base/json-schemas.ts";
+import { decisionEntries, limitStatus } from "../calls/results.ts";
 
-/** A limit as in the configuration file: `{ algorithm: "token-bucket", capacity: 100, refill: "10/s" }`. */
-export type LimitDefinition = Readonly<Record<string, string | number | boolean>>;
+const circuit = v.strictObject({
+  node: text("Address of the node; empty if there is only one"),
+  state: v.picklist(["closed", "half-open", "open"]),
+  since: time("When the circuit last opened or closed"),
+});
 
-/** A policy as in the configuration file, without its overrides. */
-export interface PolicyDefinition {
-  readonly limits: readonly LimitDefinition[];
-  readonly candidate?: readonly LimitDefinition[];
-  readonly [option: string]: unknown;
-}
+const peer = v.strictObject({
+  address: text(),
+  region: text(),
+  state: v.picklist(["reachable", "away"]),
+  since: time("The last change of state"),
+  lagMs: v.nullable(count("Age of the data from this peer; null if there is none")),
+  reason: v.optional(text("If the peer is away: why the last message to it failed, if known")),
+});
 
-/** An override as in the configuration file, without its key. */
-export interface OverrideDefinition {
-  readonly limits?: readonly LimitDefinition[];
-  readonly unlimited?: boolean;
-  readonly blocked?: boolean;
-  readonly until?: string;
-}
+const gossip = v.strictObject({
+  joined: flag("Whether this node has received the counts of the others; it is not ready before"),
+  address: text("Address of this node for its peers"),
+  region: text(),
+  reachable: count("Number of reachable nodes, including this one"),
+  nodes: count("Number of expected nodes"),
+  lagMs: count("Age of the most outdated data from a reachable node"),
+  peers: listOf(peer),
+});
 
-/** Members of the body of every request that changes something. */
-export interface ChangeRequest {
-  readonly reason: string;
-  /** Default: the name of the caller. */
-  readonly author?: string;
-  /**
-   * The revision that the author has seen. The request is refused with 409 if its policy or override has changed since.
-   * Without it, a request never replaces an earlier change that is in force.
-   */
-  readonly revision?: number;
-}
+export const readiness = resource("Readiness", {
+  ready: flag(),
+  store: about(
+    v.picklist(["unknown", "reachable", "unavailable"]),
+    "unknown while the service starts; unavailable while onStoreFailure answers",
+  ),
+  reason: v.optional(text("Why the store, or a node of it, is unavailable")),
+  draining: flag(),
+  circuits: listOf(circuit, "Circuits to the nodes of a shared store"),
+  gossip: v.optional(about(gossip, "Present if a policy uses gossip")),
+});
 
-/** The author, time and reason of a change. */
-export interface Origin {
-  readonly id: string;
-  readonly revision: number;
-  readonly at: string;
-  readonly author: string;
-  /** Name of the token or certificate. Unlike `author`, the caller cannot choose it. */
-  readonly caller: string;
-  readonly reason: string;
-}
+const { overrides: _, ...ownEntries } = policyEntries;
+const { key: __, ...effectEntries } = overrideEntries;
 
-/** A recorded change. */
-export interface ChangeEntry extends Origin {
-  readonly kind: "policy" | "override" | "reset";
-  readonly policy: string;
-  /** Key or pattern; absent for a policy. */
-  readonly key?: string;
-  /** The definitions in force before and after; null for none. Before a reset: the numbers of the key. */
-  readonly before: PolicyDefinition | OverrideDefinition | readonly LimitStatus[] | null;
-  readonly after: PolicyDefinition | OverrideDefinition | null;
-  /** The change in words: "blocked until 2027-01-31T12:00:00.000Z". */
-  readonly summary: string;
-  /** Id of the change that this one undoes. */
-  readonly undoes?: string;
-  readonly canUndo: boolean;
-  /** Whether a change from the other side of a partition has replaced it. */
-  readonly conflict: boolean;
-}
+export const policyDefinition = about(section(ownEntries, "{ limits: [...] }"), {
+  title: "PolicyDefinition",
+  description: "A policy as in the configuration file, without its overrides",
+});
 
-/** GET /admin/v1/changes: newest first. */
-export interface ChangeList {
-  readonly revision: number;
-  readonly changes: readonly ChangeEntry[];
-}
+const overrideDefinition = resource("OverrideDefinition", effectEntries);
 
-export interface OverrideEntry extends OverrideDefinition {
-  readonly key: string;
-  readonly summary: string;
-  /** Absent if it is from the file. */
-  readonly origin?: Origin;
-}
+const origin = resource(
+  "Origin",
+  {
+    id: text(),
+    revision: count(),
+    at: time(),
+    author: text(),
+    caller: text("Name of the token or certificate. Unlike `author`, the caller cannot choose it"),
+    reason: text(),
+  },
+  "The change that set something. Absent if it is from the file",
+);
 
-export interface PolicyEntry {
-  readonly name: string;
-  readonly coordination: CoordinationName;
-  readonly definition: PolicyDefinition;
-  /** The limits in words: "100 at once, refilled at 10/s". */
-  readonly summary: string;
-  readonly candidateSummary?: string;
-  /** Units per second that one key can take in the long run; absent if there are only concurrency limits. */
-  readonly rate?: number;
-  readonly candidateRate?: number;
-  /** Absent if it is from the file. */
-  readonly origin?: Origin;
-  /** Overrides that have not ended. */
-  readonly overrides: readonly OverrideEntry[];
-}
+const definition = v.union([policyDefinition, overrideDefinition]);
 
-/** GET /admin/v1/policies */
-export interface PolicyList {
-  readonly revision: number;
-  readonly policies: readonly PolicyEntry[];
-}
+export const change = resource("Change", {
+  ...origin.entries,
+  kind: v.picklist(["policy", "override", "reset"]),
+  policy: text(),
+  key: v.optional(text("Key or pattern; absent for a policy")),
+  before: about(
+    v.nullable(v.union([definition, listOf(v.looseObject(limitStatus.entries) as unknown as typeof limitStatus)])),
+    "The definition in force before; null for none. For a reset: the numbers of the key",
+  ),
+  after: v.nullable(definition),
+  summary: text('The change in words: "blocked until 2027-01-31T12:00:00.000Z"'),
+  undoes: v.optional(text("Id of the change that this one undoes")),
+  canUndo: flag(),
+  conflict: flag("Whether a change from the other side of a partition has replaced it"),
+});
 
-/** Requests by outcome. */
-export interface Outcomes {
-  readonly allowed: number;
-  readonly denied: number;
-  /** Answered by `onStoreFailure`; they also count as allowed or denied. */
-  readonly degraded: number;
-  readonly candidateDenied: number;
-}
+export const changeList = resource("ChangeList", {
+  revision: count(),
+  changes: listOf(change, "Newest first"),
+});
 
-/** Ten seconds of traffic. All figures are per second. */
-export interface TrafficPoint extends Outcomes {
-  readonly at: string;
-  /** Units that the busiest key took, to compare with the `rate` of the policy. */
-  readonly busiestKey: number;
-}
+const overrideEntry = resource("Override", {
+  ...overrideEntries,
+  summary: text(),
+  origin: v.optional(origin),
+});
 
-/** A key with a count. Among very many keys the count may be too low, never too high. */
-export interface KeyCount {
-  readonly key: string;
-  readonly count: number;
-}
+const rate = v.optional(
+  about(v.number(), "Units per second that one key can take in the long run, if that is limited"),
+);
 
-/** The traffic of a policy on all nodes: of the last 60 to 70 seconds, except `series`. */
-export interface PolicyTraffic extends Outcomes {
-  readonly policy: string;
-  readonly distinctKeys: number;
-  /** Up to 20 keys each: by denied requests, by units taken, and by requests that the candidate would deny. */
-  readonly mostDenied: readonly KeyCount[];
-  readonly mostUsed: readonly KeyCount[];
-  readonly mostCandidateDenied: readonly KeyCount[];
-  /** Up to 15 minutes, oldest first. Empty without traffic. */
-  readonly series: readonly TrafficPoint[];
-}
+const policyEntry = resource("Policy", {
+  name: text(),
+  coordination: v.picklist(COORDINATIONS),
+  definition: policyDefinition,
+  summary: text('The limits in words: "100 at once, refilled at 10/s"'),
+  candidateSummary: v.optional(text()),
+  rate,
+  candidateRate: rate,
+  origin: v.optional(origin),
+  overrides: listOf(overrideEntry, "Overrides that have not ended"),
+});
 
-export interface NodeStatus {
-  readonly name: string;
-  readonly version: string;
-  readonly startedAt: string;
-  /** "memory", or the address of Redis without its password. */
-  readonly store: string;
-  readonly readiness: ReadinessAnswer;
-  /** Units that the node has leased, by policy. */
-  readonly leases: Readonly<Record<string, number>>;
-  readonly revision: number;
-  /** Hash of the policies in the node's file. */
-  readonly fileHash: string;
-  /** Sentences, for example about a wrong file, with line and column. */
-  readonly problems: readonly string[];
-}
+export const policyList = resource("PolicyList", {
+  revision: count(),
+  policies: listOf(policyEntry),
+});
 
-/** GET /admin/v1/status */
-export interface Status {
-  /** Name of the node that answered. */
-  readonly node: string;
-  /** Name of the caller's token or certificate. */
-  readonly caller: string;
-  /** One sentence for each reason why answers, or these figures, are not as usual. */
-  readonly degraded: readonly string[];
-  readonly nodes: readonly NodeStatus[];
-  /** One for each policy. */
-  readonly traffic: readonly PolicyTraffic[];
-}
+const outcomes = v.strictObject({
+  allowed: v.number(),
+  denied: v.number(),
+  degraded: about(v.number(), "Answered by onStoreFailure; they also count as allowed or denied"),
+  candidateDenied: v.number(),
+});
 
-/** The decision that a request would get now. */
-export interface Verdict extends Pick<Decision, "allowed" | "limitName" | "retryAfterMs"> {
-  /** Empty if the key is blocked or unlimited by an override, or if the store does not answer. */
-  readonly limits: readonly (LimitStatus & { readonly summary: string })[];
-}
+const trafficPoint = resource(
+  "TrafficPoint",
+  {
+    at: time(),
+    ...outcomes.entries,
+    busiestKey: about(v.number(), "Units that the busiest key took"),
+  },
+  "Ten seconds of traffic. All figures are per second",
+);
 
-/** A denial in the past. */
-export interface Denial
-  extends Pick<Decision, "limitName" | "limit" | "remaining" | "retryAfterMs" | "source"> {
-  readonly at: string;
-  readonly node: string;
-  readonly revision: number;
-}
+const keyCount = resource("KeyCount", {
+  key: text(),
+  count: count("Among very many keys it may be too low, never too high"),
+});
 
-/** GET /admin/v1/explain */
-export interface Explanation extends Verdict {
-  readonly policy: string;
-  readonly key: string;
-  readonly cost: number;
-  /** The answer in one sentence. */
-  readonly summary: string;
-  /** When the request is admitted; null if no wait helps. */
-  readonly admittedAt: string | null;
-  /** The limits of this key as definitions, as a start for an override. */
-  readonly definitions: readonly LimitDefinition[];
-  readonly override?: OverrideEntry;
-  readonly candidate?: Verdict;
-  readonly revision: number;
-  readonly fileHash: string;
-  readonly node: string;
-  readonly source: Decision["source"];
-  /** The origin and age of the numbers, in one sentence. */
-  readonly freshness: string;
-  /** Set if the key was found by the id of a denial. */
-  readonly denial?: Denial;
-}
+const policyTraffic = resource(
+  "Traffic",
+  {
+    policy: text(),
+    ...outcomes.entries,
+    distinctKeys: count("An estimate"),
+    mostDenied: listOf(keyCount, "Up to 20 keys, by denied requests"),
+    mostUsed: listOf(keyCount, "By units taken"),
+    mostCandidateDenied: listOf(keyCount, "By requests that the candidate would deny"),
+    series: listOf(trafficPoint, "Up to 15 minutes, oldest first"),
+  },
+  "The traffic of a policy on all nodes: of the last 60 to 70 seconds, except `series`",
+);
+
+const nodeStatus = resource("Node", {
+  name: text(),
+  version: text(),
+  startedAt: time(),
+  store: text('"memory", or the address of Redis without its password'),
+  readiness,
+  leases: about(v.record(text(), v.number()), "Units that the node has leased, by policy"),
+  revision: count(),
+  fileHash: text("Hash of the policies in the node's file"),
+  problems: listOf(text(), "Sentences, for example about a wrong file"),
+});
+
+export const serviceStatus = resource("Status", {
+  node: text("Name of the node that answered"),
+  caller: text("Name of the caller's token or certificate"),
+  degraded: listOf(text(), "Reasons why answers, or these figures, are not as usual"),
+  nodes: listOf(nodeStatus),
+  traffic: listOf(policyTraffic, "One for each policy"),
+});
+
+const { allowed, limitName, remaining, retryAfterMs, source } = decisionEntries;
+
+const outlook = resource(
+  "Outlook",
+  {
+    allowed,
+    limitName,
+    retryAfterMs,
+    limits: listOf(
+      resource("LimitState", { ...limitStatus.entries, summary: text() }),
+      "Empty if the key is blocked or unlimited by an override, or if the store does not answer",
+    ),
+  },
+  "The decision that a request would get now",
+);
+
+const denial = resource(
+  "Denial",
+  {
+    at: time(),
+    node: text(),
+    revision: count(),
+    limitName,
+    limit: decisionEntries.limit,
+    remaining,
+    retryAfterMs,
+    source,
+  },
+  "The denial that an id stands for",
+);
+
+export const explanation = resource("Explanation", {
+  policy: text(),
+  key: text(),
+  cost: count(),
+  summary: text("The answer in one sentence"),
+  ...outlook.entries,
+  admittedAt: v.nullable(time("When the request is admitted; null if no wait helps")),
+  definitions: listOf(limit as unknown as v.GenericSchema<unknown, Limit>, "The limits of this key, as a start for an override"),
+  override: v.optional(overrideEntry),
+  candidate: v.optional(outlook),
+  revision: count(),
+  fileHash: text(),
+  node: text(),
+  source,
+  freshness: text("The origin and age of the numbers, in one sentence"),
+  denial: v.optional(denial),
+});
+
+export type NodeCircuit = v.InferOutput<typeof circuit>;
+export type PeerReadiness = v.InferOutput<typeof peer>;
+export type GossipReadiness = v.InferOutput<typeof gossip>;
+export type ReadinessAnswer = v.InferOutput<typeof readiness>;
+export type PolicyDefinition = v.InferOutput<typeof policyDefinition>;
+export type OverrideDefinition = v.InferOutput<typeof overrideDefinition>;
+export type Origin = v.InferOutput<typeof origin>;
+export type ChangeEntry = v.InferOutput<typeof change>;
+export type ChangeList = v.InferOutput<typeof changeList>;
+export type OverrideEntry = v.InferOutput<typeof overrideEntry>;
+export type PolicyEntry = v.InferOutput<typeof policyEntry>;
+export type PolicyList = v.InferOutput<typeof policyList>;
+export type Outcomes = v.InferOutput<typeof outcomes>;
+export type TrafficPoint = v.InferOutput<typeof trafficPoint>;
+export type KeyCount = v.InferOutput<typeof keyCount>;
+export type PolicyTraffic = v.InferOutput<typeof policyTraffic>;
+export type NodeStatus = v.InferOutput<typeof nodeStatus>;
+export type Status = v.InferOutput<typeof serviceStatus>;
+export type Outlook = v.InferOutput<typeof outlook>;
+export type Denial = v.InferOutput<typeof denial>;
+export type Explanation = v.InferOutput<typeof explanation>;

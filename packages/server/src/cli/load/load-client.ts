@@ -12,17 +12,6 @@ export interface LoadClient {
   close(): void;
 }
 
-/** The token of a client as a header, and its certificates in PEM. */
-export interface Credentials {
-  readonly headers: { readonly authorization?: string };
-  readonly tls: {
-    readonly ca?: string;
-    readonly cert?: string;
-    readonly key?: string;
-    readonly allowPartialTrustChain?: boolean;
-  };
-}
-
 /** How long an answer may take. */
 const TIMEOUT_MS = 10_000;
 

@@ -4,7 +4,7 @@
 
 import type { CheckRequest, Held, ReserveRequest } from "tidegate";
 import { MAX_EVERY } from "tidegate/validation";
-import { type ListRequest, MAX_BATCH, type SettleRequest } from "../../calls/calls.ts";
+import { type ListRequest, MAX_BATCH, type SettleRequest } from "../../calls/requests.ts";
 import { tag, WIRE, WireError, WireReader } from "../../net/protobuf/wire-reader.ts";
 
 // All requests for a single key use the same number for the same field.

@@ -2,116 +2,85 @@
 // or problem. The response also has the policies, which a client needs for headers and for its fallback.
 
 import { joinWords, requestError } from "tidegate/validation";
+import * as v from "valibot";
 import type { Caller } from "../../access/caller.ts";
-import { problemOf } from "../../base/problem.ts";
-import {
-  CALLS,
-  type CallInput,
-  MAX_BATCH,
-  requestsOf,
-  runCall,
-  type ServiceCall,
-} from "../../calls/calls.ts";
+import { about, listOf, resource } from "../../base/json-schemas.ts";
+import { problemDetails, problemOf } from "../../base/problem.ts";
+import { CALLS, type CallInput, requestsOf, runCall, type ServiceCall } from "../../calls/calls.ts";
+import { boundedList, MAX_BATCH } from "../../calls/requests.ts";
+import { readJson } from "../../net/http/read-json.ts";
 import type { DoorContext } from "../door.ts";
-import { catalogOf } from "./catalog.ts";
+import { catalog, catalogOf } from "./catalog.ts";
 import type { LimiterRoute } from "./limiter-routes.ts";
-import {
-  readBatchBody,
-  readCheckBody,
-  readEveryBody,
-  readFields,
-  readHeldBody,
-  readReserveBody,
-  readSettleBody,
-  type Shape,
-} from "./request-body.ts";
 
 const MAX_CALLS = 100;
 /** Enough for the longest key, even if JSON escapes each character. */
 const MAX_BYTES = 524_288;
 
-const BATCH: Shape = {
-  calls: { type: "list", expected: `a list of at most ${MAX_CALLS} calls`, needed: true },
-  catalogVersion: { type: "string", expected: "the version of the last catalog" },
-};
-const CALL: Shape = {
-  method: { type: "string", expected: "the name of a method", needed: true },
-  body: { type: "object", expected: "an object", needed: true },
-};
+const METHODS = new Map<string, ServiceCall<CallInput, Promise<unknown>>>(Object.entries(CALLS));
 
-interface BatchItem {
-  readonly method: string;
-  readonly body: { readonly requests?: unknown } | null;
-}
-
-function method<Input extends CallInput>(
-  read: (body: unknown) => Input,
-  call: ServiceCall<Input, Promise<unknown>>,
-) {
-  return async (context: DoorContext, caller: Caller, body: unknown) => {
-    const input = read(body);
-    return { result: await runCall(context, caller, call, input), requests: requestsOf(input) };
-  };
-}
-
-const METHODS: Readonly<Record<string, ReturnType<typeof method>>> = {
-  check: method(readCheckBody, CALLS.check),
-  checkAll: method(readBatchBody, CALLS.checkAll),
-  checkEvery: method(readEveryBody, CALLS.checkEvery),
-  peek: method(readCheckBody, CALLS.peek),
-  reserve: method(readReserveBody, CALLS.reserve),
-  settle: method(readSettleBody, CALLS.settle),
-  refund: method(readCheckBody, CALLS.refund),
-  acquire: method(readCheckBody, CALLS.acquire),
-  release: method(readHeldBody, CALLS.release),
-  extend: method(readHeldBody, CALLS.extend),
-  explain: method(readCheckBody, CALLS.explain),
-  reset: method(readCheckBody, CALLS.reset),
-};
-
-export function createBatchRoute(options: DoorContext): LimiterRoute {
-  return {
-    method: "POST",
-    path: "/v1/batch",
-    name: "batch",
-    maxBytes: MAX_BYTES,
-    async answer(input, caller) {
-      const { calls, catalogVersion } = readBatch(input);
-      const answers = await Promise.all(calls.map((call) => run(options, caller, call)));
-      const catalog = catalogOf(options.node.control.policies.inForce, caller);
-      const json = JSON.stringify(
-        catalog.version === catalogVersion ? { answers } : { answers, catalog },
-      );
-      return { result: undefined, json, headers: undefined, denied: undefined };
+const batchItem = v.strictObject({
+  method: about(v.string("the name of a method"), { enum: [...METHODS.keys()] }),
+  body: about(
+    v.custom<{ requests?: unknown } | null>((body) => typeof body === "object", "an object"),
+    {
+      type: "object",
+      description: "The body of the method's own route. For peek, explain and reset: that of /v1/check.",
     },
-  };
-}
+  ),
+});
 
-function readBatch(input: unknown) {
-  const { calls, catalogVersion } = readFields<{ calls: BatchItem[]; catalogVersion?: string }>(
-    input,
-    [],
-    BATCH,
-  );
-  if (calls.length > MAX_CALLS) throw requestError("calls", `at most ${MAX_CALLS}`, calls.length);
-  let decisions = 0;
-  for (const [index, call] of calls.entries()) {
-    const requests = readFields<BatchItem>(call, ["calls", index], CALL).body?.requests;
-    decisions += Array.isArray(requests) ? Math.max(requests.length, 1) : 1;
-  }
-  if (decisions > MAX_BATCH)
-    throw requestError("calls", `at most ${MAX_BATCH} requests in total`, decisions);
-  return { calls, catalogVersion };
-}
+const body = resource("BatchRequest", {
+  calls: boundedList(batchItem, MAX_CALLS, "calls"),
+  catalogVersion: v.exactOptional(v.string("the version of the last catalog")),
+});
 
-async function run(context: DoorContext, caller: Caller, call: BatchItem) {
+const batchAnswer = v.strictObject({
+  result: v.optional(about(v.unknown(), "The return value of the library's method")),
+  overrides: v.optional(
+    listOf(
+      v.nullable(about(v.custom<object>(() => true), { type: "object" })),
+      "For each request: the limits of its key's override, as describe() of the library returns them, or null. " +
+        "Absent if all are null.",
+    ),
+  ),
+  problem: v.optional(problemDetails),
+});
+
+export const BATCH_ROUTE: LimiterRoute = {
+  summary: "Make several calls in one request",
+  description:
+    "The route of tidegate-client. The calls begin in order. Each needs the right of its own route, and succeeds or " +
+    `fails alone; reset and explain need the right admin. The body may have ${MAX_BYTES} bytes and ${MAX_BATCH} ` +
+    "requests in total.",
+  body,
+  maxBytes: MAX_BYTES,
+  response: resource("BatchResponse", { answers: listOf(batchAnswer), catalog: v.optional(catalog) }),
+  async answer(input, caller, context) {
+    const { calls, catalogVersion } = readJson(body, input);
+    let total = 0;
+    for (const requests of calls.map((call) => call.body?.requests))
+      total += Array.isArray(requests) ? Math.max(requests.length, 1) : 1;
+    if (total > MAX_BATCH) throw requestError("calls", `at most ${MAX_BATCH} requests in total`, total);
+    const answers = await Promise.all(calls.map((call) => run(context, caller, call)));
+    const current = catalogOf(context.node.control.policies.inForce, caller);
+    const isKnown = current.version === catalogVersion;
+    return { json: JSON.stringify({ answers, catalog: isKnown ? undefined : current }) };
+  },
+};
+
+async function run(
+  context: DoorContext,
+  caller: Caller,
+  { method, body }: v.InferOutput<typeof batchItem>,
+): Promise<v.InferOutput<typeof batchAnswer>> {
   const { limiter, unexpected } = context;
   try {
-    if (!Object.hasOwn(METHODS, call.method)) {
-      throw requestError("method", joinWords(Object.keys(METHODS)), call.method);
-    }
-    const { result, requests } = await METHODS[call.method]!(context, caller, call.body);
-    const overrides = requests.map(({ policy = "", key }) => {
+    const call = METHODS.get(method);
+    if (call === undefined) throw requestError("method", joinWords([...METHODS.keys()]), method);
+    const input = readJson(call.input, body);
+    const result = await runCall(context, caller, call, input);
+    const overrides = requestsOf(input).map(({ policy = "", key }) => {
       const own = limiter.describe(policy, key);
       return own === limiter.describe(own.name) ? null : own;
     });

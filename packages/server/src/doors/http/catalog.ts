@@ -1,12 +1,25 @@
 // The policies as a client receives them. The catalog has no overrides, because their keys may be secret or personal.
 
+import * as v from "valibot";
+import { about, resource, text } from "../../base/json-schemas.ts";
 import { hash } from "node:crypto";
 import type { PolicyOptions } from "tidegate";
 import { definitionOfLimit } from "tidegate/validation";
 import { type Caller, RIGHTS } from "../../access/caller.ts";
 import type { PolicySet } from "../../node/control/live-policies.ts";
 
-type Catalog = ReturnType<typeof createCatalog>;
+export const catalog = resource(
+  "Catalog",
+  {
+    version: text(),
+    policies: about(v.record(text(), v.unknown()), "By name, in the form of the configuration file"),
+    defaultPolicy: v.optional(text()),
+    region: v.optional(text()),
+  },
+  "The policies for which the caller has a right, without overrides. Absent if catalogVersion is current.",
+);
+
+type Catalog = v.InferOutput<typeof catalog>;
 
 const catalogs = new WeakMap<Caller, { readonly set: PolicySet; readonly catalog: Catalog }>();
 
@@ -14,9 +27,9 @@ const catalogs = new WeakMap<Caller, { readonly set: PolicySet; readonly catalog
 export function catalogOf(set: PolicySet, caller: Caller): Catalog {
   const known = catalogs.get(caller);
   if (known?.set === set) return known.catalog;
-  const catalog = createCatalog(set, caller);
-  catalogs.set(caller, { set, catalog });
-  return catalog;
+  const created = createCatalog(set, caller);
+  catalogs.set(caller, { set, catalog: created });
+  return created;
 }
 
 function createCatalog({ policies, defaultPolicy, region }: PolicySet, caller: Caller) {

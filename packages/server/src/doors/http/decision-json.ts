@@ -30,25 +30,15 @@ export function decisionsJson(decisions: readonly Decision[]): string {
   return `{"decisions":[${decisions.map(decisionJson).join(",")}]}`;
 }
 
-/** Writes the response to POST /v1/reserve. */
-export function reservationJson(reservation: Reservation): string {
-  return heldJson(reservation, `"ttlMs":${reservation.ttlMs}`);
-}
-
-/** Writes the response to POST /v1/acquire. */
-export function permitJson(permit: Permit): string {
-  return heldJson(permit, `"leaseMs":${permit.leaseMs}`);
-}
-
 /** Writes the response to POST /v1/settle. */
 export function settlementJson(settlement: Settlement): string {
   return `{${fieldsOf(settlement)},"settled":${settlement.settled}}`;
 }
 
 /** Adds the id, the cost and the time limit. A denied request has none of them, because nothing is held. */
-function heldJson(held: Permit | Reservation, time: string): string {
+export function holdJson(held: Permit | Reservation): string {
   if (!held.allowed) return decisionJson(held);
-  return `{${fieldsOf(held)},"id":${JSON.stringify(held.id)},"cost":${held.cost},${time}}`;
+  return `{${fieldsOf(held)},"id":${JSON.stringify(held.id)},"cost":${held.cost},"ttlMs":${held.ttlMs}}`;
 }
 
 /** Only the key can contain characters that JSON must escape. Names are validated in the configuration. */

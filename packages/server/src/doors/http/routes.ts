@@ -6,9 +6,10 @@ import { ProblemError, problemOf } from "../../base/problem.ts";
 import { sendJson, sendProblem } from "../../net/http/answer.ts";
 import { receiveJson } from "../../net/http/receive-json.ts";
 import type { DoorContext, HttpHandler } from "../door.ts";
-import { createBatchRoute } from "./batch-route.ts";
-import { withProblem } from "./decision-json.ts";
+import { BATCH_ROUTE } from "./batch-route.ts";
 import { LIMITER_ROUTES, type LimiterRoute } from "./limiter-routes.ts";
+
+export const V1_ROUTES = { ...LIMITER_ROUTES, batch: BATCH_ROUTE };
 
 const GET = ["GET", "HEAD"];
 /** The status of a span whose client did not wait for the response, as in nginx. */
@@ -31,8 +32,8 @@ export function createRoutes(options: DoorContext): ReadonlyMap<string, Route> {
   // One text for all responses: a client may ask a thousand times and read none.
   let document: Promise<string> | undefined;
   return new Map<string, Route>([
-    ...[...LIMITER_ROUTES, createBatchRoute(options)].map(
-      (route) => [route.path, createLimiterRoute(options, route)] as const,
+    ...Object.entries(V1_ROUTES).map(
+      ([name, route]) => [`/v1/${name}`, createLimiterRoute(options, name, route)] as const,
     ),
     [
       "/openapi.json",
@@ -83,30 +84,27 @@ export function createListener(options: DoorContext): RequestListener {
 
 function createLimiterRoute(
   context: DoorContext,
-  { name, method, path, maxBytes, answer }: LimiterRoute,
+  name: string,
+  { query, maxBytes, answer }: LimiterRoute,
 ): Route {
-  const { access, tracing, timers, readiness, metrics, node } = context;
+  const { access, tracing, timers, readiness, metrics } = context;
   const observe = metrics.timer("http", name);
   return {
-    methods: method === "GET" ? GET : [method],
+    methods: query ? GET : ["POST"],
     async answer(request, response) {
       const caller = access.identify(request.socket, request.headers);
-      const endSpan = tracing?.http(request.method!, path, request.headers);
+      const endSpan = tracing?.http(request.method!, `/v1/${name}`, request.headers);
       let result: unknown;
       if (endSpan !== undefined)
         response.on("close", () =>
           endSpan(response.headersSent ? response.statusCode : CLIENT_LEFT, result),
         );
-      const input = method === "GET" ? queryOf(request.url!) : await receiveJson(request, maxBytes);
+      const input = query ? queryOf(request.url!) : await receiveJson(request, maxBytes);
       const startedMs = timers.now();
       try {
         const written = await answer(input, caller, context);
-        const { json, headers, denied } = written;
         result = written.result;
-        const body = denied
-          ? withProblem(json, denied.decision, node.denialId(denied.decision, denied.cost))
-          : json;
-        sendJson(response, readiness, 200, body, headers);
+        sendJson(response, readiness, 200, written.json, written.headers);
       } finally {
         observe(timers.now() - startedMs);
       }

@@ -1,12 +1,12 @@
 // TIDEGATE.CHECK and its siblings. Each one reads its arguments, calls the limiter and encodes the result.
 
+import type { ListRequest } from "../../calls/requests.ts";
 import type { CheckRequest, Decision } from "tidegate";
 import { requestError } from "tidegate/validation";
 import {
-  CALLS,
+  CALLS, CHECK_NOW,
   type CallContext,
   type CallInput,
-  type ListRequest,
   runCall,
   type ServiceCall,
 } from "../../calls/calls.ts";
@@ -36,7 +36,7 @@ export function createLimiterCommands(context: CallContext): Record<string, Comm
     };
   }
   return {
-    "TIDEGATE.CHECK": command(WITH_ID, CALLS.check, CALLS.checkNow),
+    "TIDEGATE.CHECK": command(WITH_ID, CALLS.check, CHECK_NOW),
     "TIDEGATE.CHECKEVERY": command(EVERY, CALLS.checkEvery),
     "TIDEGATE.PEEK": command(PLAIN, CALLS.peek),
     "TIDEGATE.REFUND": command(WITH_ID, CALLS.refund),

@@ -3,7 +3,7 @@
 import { type Decision, type Limit, tokenBucket } from "tidegate";
 import { MAX_UNITS, messageOf } from "tidegate/validation";
 import { ProblemError } from "../../base/problem.ts";
-import { CALLS, type CallContext } from "../../calls/calls.ts";
+import { CALLS, CHECK_NOW, type CallContext } from "../../calls/calls.ts";
 import { enforcesOwnLimits, ownLimitsOf } from "../own-limits.ts";
 import type { Command } from "./command.ts";
 import { failure } from "./replies.ts";
@@ -42,7 +42,7 @@ export function createThrottleCommand(
     if (capacity === 0 && enforcesOwnLimits(limiter, request))
       return `*5\r\n:${quantity > 0 ? 1 : 0}\r\n:0\r\n:0\r\n:-1\r\n:0\r\n`;
     const reply = (decision: Decision) => throttleReply(decision, count / seconds);
-    const decision = call === CALLS.check && CALLS.checkNow.run(limiter, request);
+    const decision = call === CALLS.check && CHECK_NOW.run(limiter, request);
     return decision ? reply(decision) : call.run(limiter, request).then(reply);
   };
 }

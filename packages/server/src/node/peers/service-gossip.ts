@@ -1,6 +1,7 @@
 // The gossip of a service: its transport, its counters and log lines, and its state for /readyz.
 
-import type { GossipStatus, Peer, PeerChange, PeerState, TidegateError } from "tidegate";
+import type { GossipReadiness, PeerReadiness } from "../resources.ts";
+import type { GossipStatus, Peer, PeerChange, TidegateError } from "tidegate";
 import { type Gossip, gossip, type HttpTransport, httpTransport } from "tidegate/gossip";
 import { formatPeerAddress } from "tidegate/validation";
 import type { Timers } from "../../base/timers.ts";
@@ -17,32 +18,6 @@ import { createPeersLog, type PeersLog } from "./peers-log.ts";
 
 /** Interval at which the node checks whether it has joined. `limiter.ping()` is not enough: it also needs the store. */
 const CHECK_EVERY_MS = 1_000;
-
-/** Another node in the response of /readyz. */
-export interface PeerReadiness {
-  readonly address: string;
-  readonly region: string;
-  readonly state: PeerState;
-  /** When it changed to this state, in ISO 8601. */
-  readonly since: string;
-  /** Age of the newest data from it; null if there is none. */
-  readonly lagMs: number | null;
-  /** Why a node is away, if that is known. */
-  readonly reason?: string | undefined;
-}
-
-/** The state of gossip in the response of /readyz. */
-export interface GossipReadiness {
-  /** Whether this node has the counts of the others. */
-  readonly joined: boolean;
-  readonly address: string;
-  readonly region: string;
-  /** Reachable nodes and all nodes, both with this one. */
-  readonly reachable: number;
-  readonly nodes: number;
-  readonly lagMs: number;
-  readonly peers: readonly PeerReadiness[];
-}
 
 /** The gossip of a service. */
 export interface ServiceGossip {

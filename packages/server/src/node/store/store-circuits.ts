@@ -1,6 +1,7 @@
 // The circuit state of each store node, for metrics, readiness and the log. The number of nodes is bounded, even if
 // nodes are replaced under new addresses again and again.
 
+import type { NodeCircuit } from "../resources.ts";
 import type { CircuitChange, CircuitState } from "tidegate";
 import { systemTimers, type Timers } from "../../base/timers.ts";
 
@@ -13,15 +14,6 @@ export const CIRCUIT_LEVELS: Readonly<Record<CircuitState, number>> = {
   "half-open": 1,
   open: 2,
 };
-
-/** The circuit to one node. The limiter has one for each deadline; this is the worst state among them. */
-export interface NodeCircuit {
-  /** Address of the node; "" if the store has a single node. */
-  readonly node: string;
-  readonly state: CircuitState;
-  /** When the circuit last changed between closed and not closed, in ISO 8601. Probes do not change it. */
-  readonly since: string;
-}
 
 /** A change of a node's circuit. */
 export interface NodeChange extends NodeCircuit {

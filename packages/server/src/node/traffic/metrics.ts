@@ -1,5 +1,6 @@
 // The metrics of the limiter, read from its counters when they are scraped.
 
+import { SOURCES } from "../../calls/results.ts";
 import { lastOf, type Timers } from "../../base/timers.ts";
 import { histogramSamples, type Metric, type Sample } from "../../telemetry/exposition.ts";
 import { CIRCUIT_LEVELS } from "../store/store-circuits.ts";
@@ -9,7 +10,6 @@ import {
   LEASE_EVENTS,
   type PolicyCounts,
   type ServiceTelemetry,
-  SOURCES,
 } from "./service-telemetry.ts";
 
 export async function* trafficMetrics(

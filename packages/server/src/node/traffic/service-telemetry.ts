@@ -1,6 +1,7 @@
 // The counters of the service. They are plain numbers, which costs some tens of nanoseconds per decision, and become
 // metrics only in a scrape. Labels come from the configuration, so their number is bounded. Keys are never labels.
 
+import { SOURCE_INDEX, SOURCES } from "../../calls/results.ts";
 import type {
   CircuitChange,
   CoordinationName,
@@ -23,19 +24,6 @@ import type { ServiceGossip } from "../peers/service-gossip.ts";
 import { StoreCircuits } from "../store/store-circuits.ts";
 import { DistinctKeys, hashOf } from "./distinct-keys.ts";
 import { Traffic } from "./traffic.ts";
-
-const SOURCE_INDEX: Readonly<Record<Source, number>> = {
-  local: 0,
-  store: 1,
-  cache: 2,
-  "fail-open": 3,
-  "fail-closed": 4,
-  fallback: 5,
-  lease: 6,
-  overload: 7,
-};
-/** All sources of decisions, in the order of the counters. */
-export const SOURCES = Object.keys(SOURCE_INDEX) as readonly Source[];
 
 /** The sources of degraded decisions (an index in SOURCES), each with the `onStoreFailure` that leads to it. */
 export const DEGRADED_MODES: readonly (readonly [source: number, mode: OnStoreFailure])[] = [
