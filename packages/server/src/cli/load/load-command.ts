@@ -1,5 +1,6 @@
 // `tidegate load`: sends checks to running services at a steady rate, and shows their answers and latencies.
 
+import type { Credentials } from "../credentials.ts";
 import type { CheckRequest } from "tidegate";
 import { systemTimers } from "../../base/timers.ts";
 import { CommandError, type Context, EXIT, type Output } from "../context.ts";
@@ -10,7 +11,7 @@ import { stopSignal } from "../stop-signal.ts";
 import { createGrpcClient } from "./grpc-client.ts";
 import { createHttpClient } from "./http-client.ts";
 import { type Load, startLoad } from "./load.ts";
-import type { Credentials, LoadClient } from "./load-client.ts";
+import type { LoadClient } from "./load-client.ts";
 import { createRequests, goalsOf, type LoadOptions, planOf, urlsOf } from "./load-options.ts";
 import { reportOf, sayHeader, sayIntroduction, saySecond, saySummary } from "./load-report.ts";
 

@@ -1,12 +1,18 @@
 // The routes under /admin/v1. A caller sees and changes only the policies that its right `admin` is for.
 
+import type { GenericSchema } from "valibot";
+import { type OutputOf, policyName, type Schema } from "tidegate-schema";
+import { readQuery } from "../../net/http/read-json.ts";
+import { plainRequest } from "../../calls/requests.ts";
+import { type ChangeEntry, type ChangeList, change, changeList, type Explanation, explanation, type PolicyList, policyList, type Status, serviceStatus } from "../../node/resources.ts";
+import { changeRequest, explainQuery, keyRequest, overrideRequest, policiesQuery, policyRequest, readBody, readOverride } from "./read-edits.ts";
 import { countedKey, requestError, show, unknownName } from "tidegate/validation";
 import { Document, isScalar, visit } from "yaml";
 import type { Caller } from "../../access/caller.ts";
 import { toMs } from "../../base/dates.ts";
 import { ProblemError } from "../../base/problem.ts";
 import type { ChangeLog } from "../../node/control/change-log.ts";
-import { defineWithOverrides } from "../../node/control/definitions.ts";
+import { defineOverride, definePolicy, defineWithOverrides } from "../../node/control/definitions.ts";
 import {
   type Authorship,
   applyEdit,
@@ -17,24 +23,7 @@ import {
 import { readDenialId } from "../../node/denial-ids.ts";
 import { explain } from "../../node/insight/explain.ts";
 import { showPolicy } from "../../node/insight/policy-list.ts";
-import type {
-  ChangeEntry,
-  ChangeList,
-  Explanation,
-  PolicyList,
-  Status,
-} from "../../node/resources.ts";
 import type { ServiceNode } from "../../node/service-node.ts";
-import { readStatusQuery } from "../http/request-body.ts";
-import {
-  KEY,
-  OVERRIDE,
-  type OverrideBody,
-  POLICY,
-  readChange,
-  readOverrideDefinition,
-  readPolicyDefinition,
-} from "./read-edits.ts";
 
 export interface AdminCall {
   readonly node: ServiceNode;
@@ -47,20 +36,79 @@ export interface AdminCall {
   readonly status: () => Promise<Omit<Status, "caller">>;
 }
 
-/** Returns an object for JSON, or a text of YAML. */
-type Handler = (call: AdminCall) => object | string | Promise<object>;
+export interface AdminRoute {
+  readonly summary: string;
+  readonly query?: GenericSchema;
+  readonly body?: Schema;
+  readonly response: GenericSchema;
+  /** Returns an object for JSON, or a text of YAML. */
+  answer(call: AdminCall): object | string | Promise<object>;
+}
 
-/** Handlers by path and method. */
-export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Handler>>>> = {
-  "/status": { GET: getStatus },
-  "/explain": { GET: getExplanation },
-  "/policies": { GET: getPolicies },
-  "/policies/{policy}": { PUT: putPolicy, DELETE: deletePolicy },
-  "/policies/{policy}/overrides": { PUT: putOverride, DELETE: deleteOverride },
-  "/policies/{policy}/reset": { POST: reset },
-  "/changes": { GET: getChanges },
-  "/changes/{id}/undo": { POST: undo },
+/** By path and method. */
+export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, AdminRoute>>>> = {
+  "/status": {
+    GET: {
+      summary: "Nodes, traffic and the keys that are limited now",
+      response: serviceStatus,
+      answer: getStatus,
+    },
+  },
+  "/explain": {
+    GET: {
+      summary: "Why a key is denied or admitted; takes nothing",
+      query: explainQuery,
+      response: explanation,
+      answer: getExplanation,
+    },
+  },
+  "/policies": {
+    GET: {
+      summary: "The policies and overrides in force",
+      query: policiesQuery,
+      response: policyList,
+      answer: listPolicies,
+    },
+  },
+  "/policies/{policy}": {
+    PUT: edit("Add or replace a policy; counts and overrides stay", policyRequest, setPolicy),
+    DELETE: edit("Return to the policy in the file, or remove it", changeRequest, revertPolicy),
+  },
+  "/policies/{policy}/overrides": {
+    PUT: edit("Give a key either other limits, or no limit, or a block", overrideRequest, setOverride),
+    DELETE: edit("Remove an override that was set at run time", keyRequest, removeOverride),
+  },
+  "/policies/{policy}/reset": {
+    POST: edit("Clear the counts of a key; cannot be undone", keyRequest, reset),
+  },
+  "/changes": { GET: { summary: "The recorded changes", response: changeList, answer: getChanges } },
+  "/changes/{id}/undo": { POST: edit("Undo a change", changeRequest, undo) },
 };
+
+type ChangeFields = OutputOf<typeof changeRequest>;
+type FieldsOf<S extends Schema> = Omit<OutputOf<S>, keyof ChangeFields>;
+
+/** A call that changes something. */
+interface EditCall extends AdminCall {
+  readonly by: Authorship & { readonly revision: number | undefined };
+}
+
+function edit<S extends Schema<ChangeFields>>(
+  summary: string,
+  body: S,
+  apply: (call: EditCall, fields: FieldsOf<S>) => Promise<ChangeEntry>,
+): AdminRoute {
+  return {
+    summary,
+    body,
+    response: change,
+    answer(call) {
+      const caller = call.caller.name;
+      const { reason, author = caller, revision, ...fields } = readBody(body, call.body);
+      return apply({ ...call, by: { author, caller, reason, revision } }, fields as FieldsOf<S>);
+    },
+  };
+}
 
 async function getStatus({ caller, status }: AdminCall): Promise<Status> {
   const all = { ...(await status()), caller: caller.name };
@@ -85,7 +133,7 @@ async function getExplanation(call: AdminCall): Promise<Explanation> {
   const parameters = new URLSearchParams(query);
   const id = parameters.get("id");
   if (id === null) {
-    const { policy = node.configuration.defaultPolicy, key, cost = 1 } = readStatusQuery(query);
+    const { policy = node.configuration.defaultPolicy, key, cost = 1 } = readQuery(plainRequest, query);
     if (policy === undefined) throw requestError("policy", "the name of a policy", policy);
     findPolicy(call, policy);
     return explain(node, { policy, key, cost });
@@ -102,7 +150,7 @@ async function getExplanation(call: AdminCall): Promise<Explanation> {
   return { ...(await explain(node, { policy, key, cost })), denial };
 }
 
-function getPolicies(call: AdminCall): PolicyList | string {
+function listPolicies(call: AdminCall): PolicyList | string {
   const { policies } = call.node.control;
   const { revision } = policies;
   const names = policyNames(call);
@@ -131,45 +179,36 @@ function getChanges({ node: { control }, caller }: AdminCall): ChangeList {
   return { revision: control.policies.revision, changes };
 }
 
-function putPolicy(call: AdminCall): Promise<ChangeEntry> {
-  const policy = requireRight(call, call.name);
-  const { by, fields } = readChange<{ definition: object }>(call.body, POLICY, call.caller);
-  const value = readPolicyDefinition(policy, fields.definition);
-  return record(call, () => ({ kind: "policy", policy, value, ...by }));
+function setPolicy(call: EditCall, { definition }: FieldsOf<typeof policyRequest>) {
+  const policy = readBody(policyName, requireRight(call, call.name));
+  return record(call, () => ({ kind: "policy", policy, value: definePolicy(definition), ...call.by }));
 }
 
-function deletePolicy(call: AdminCall): Promise<ChangeEntry> {
+function revertPolicy(call: EditCall) {
   const policy = requireRight(call, call.name);
-  const { by } = readChange(call.body, {}, call.caller);
-  return record(call, () => ({ kind: "policy", policy, value: null, ...by }));
+  return record(call, () => ({ kind: "policy", policy, value: null, ...call.by }));
 }
 
-function putOverride(call: AdminCall): Promise<ChangeEntry> {
+function setOverride(call: EditCall, fields: FieldsOf<typeof overrideRequest>) {
   const policy = requireRight(call, call.name);
-  const { by, fields } = readChange<OverrideBody>(call.body, OVERRIDE, call.caller);
   return record(call, () => {
     // Only now: another node may have added the policy a moment ago.
-    const value = readOverrideDefinition(findPolicy(call, policy), fields, nowOf(call));
-    return { kind: "override", policy, key: fields.key, value, ...by };
+    const value = defineOverride(readOverride(findPolicy(call, policy), fields, nowOf(call)));
+    return { kind: "override", policy, key: fields.key, value, ...call.by };
   });
 }
 
-function deleteOverride(call: AdminCall): Promise<ChangeEntry> {
+function removeOverride(call: EditCall, { key }: FieldsOf<typeof keyRequest>) {
   const policy = requireRight(call, call.name);
-  const { by, fields } = readChange<{ key: string }>(call.body, KEY, call.caller);
-  return record(call, () => ({ kind: "override", policy, key: fields.key, value: null, ...by }));
+  return record(call, () => ({ kind: "override", policy, key, value: null, ...call.by }));
 }
 
-async function reset(call: AdminCall): Promise<ChangeEntry> {
-  const { name: policy, node } = call;
+async function reset(call: EditCall, { key }: FieldsOf<typeof keyRequest>) {
+  const { name: policy, node, by } = call;
   findPolicy(call, policy);
-  const {
-    by,
-    fields: { key },
-  } = readChange<{ key: string }>(call.body, KEY, call.caller);
   const { limits: before } = await explain(node, { policy, key, cost: 0 });
   // Recorded first, so that there is no reset without a record.
-  const change = await record(call, () => ({
+  const recorded = await record(call, () => ({
     kind: "reset",
     policy,
     key: countedKey(key),
@@ -183,22 +222,22 @@ async function reset(call: AdminCall): Promise<ChangeEntry> {
       "The reset is recorded, but the store did not confirm it; repeat it.",
     );
   });
-  return change;
+  return recorded;
 }
 
-function undo(call: AdminCall): Promise<ChangeEntry> {
-  const { by } = readChange(call.body, {}, call.caller);
+function undo(call: EditCall) {
+  const { by } = call;
   return record(call, (log) => {
-    const change = log.changes.find(({ id }) => id === call.name);
-    if (change === undefined) {
+    const found = log.changes.find(({ id }) => id === call.name);
+    if (found === undefined) {
       throw new ProblemError(
         "not-found",
         `No change has the id ${show(call.name)}; \`tidegate changes\` lists them.`,
       );
     }
-    requireRight(call, change.policy);
-    const edit = undoOf(log, change);
-    return { ...edit, ...by, revision: by.revision ?? edit.revision };
+    requireRight(call, found.policy);
+    const reverse = undoOf(log, found);
+    return { ...reverse, ...by, revision: by.revision ?? reverse.revision };
   });
 }
 

@@ -1,105 +1,95 @@
-// Reads the bodies of admin requests. Definitions go through the reader of the configuration file, as JSON is YAML. So
-// the API accepts the same policies as the file, and an export is a valid file.
+// The input of admin requests. Definitions have the schemas of the configuration file. So the API accepts the same
+// policies as the file, and an export is a valid file.
 
-import type { PolicyOptions } from "tidegate";
-import { parseDuration, requestError, validateNumber } from "tidegate/validation";
-import type { Caller } from "../../access/caller.ts";
+import type { OverrideOptions, PolicyOptions } from "tidegate";
+import { describeProblem, formatPath, requestError } from "tidegate/validation";
+import {
+  described,
+  duration,
+  type Entries,
+  type OutputOf,
+  optional,
+  overrideEntries,
+  parse,
+  policy,
+  type Schema,
+  section,
+  text,
+  whole,
+} from "tidegate-schema";
+import * as v from "valibot";
 import { toIso, toMs } from "../../base/dates.ts";
+import { about } from "../../base/json-schemas.ts";
 import { ProblemError } from "../../base/problem.ts";
-import { readFileSettings } from "../../config/read-file.ts";
-import { defineOverride, definePolicy } from "../../node/control/definitions.ts";
-import type { Authorship } from "../../node/control/edits.ts";
-import type { ChangeRequest, OverrideDefinition, PolicyDefinition } from "../../node/resources.ts";
-import { readFields, type Shape } from "../http/request-body.ts";
+import { plainRequest } from "../../calls/requests.ts";
+import { policyDefinition } from "../../node/resources.ts";
 
-const CHANGE: Shape = {
-  reason: { type: "string", expected: 'a text such as "ticket 4711"', needed: true },
-  author: { type: "string", expected: "a name" },
-  revision: { type: "number", expected: "a whole number" },
-};
-export const KEY: Shape = { key: { type: "string", expected: "a string", needed: true } };
-export const POLICY: Shape = {
-  definition: {
-    type: "object",
-    expected: "a policy as in the file, with its limits",
-    needed: true,
-  },
-};
-export const OVERRIDE: Shape = {
-  ...KEY,
-  limits: { type: "list", expected: "a list of limits as in the file" },
-  unlimited: { type: "boolean", expected: "true" },
-  blocked: { type: "boolean", expected: "true" },
-  until: { type: "string", expected: 'a time such as "2027-01-31T12:00:00Z"' },
-  for: { type: "string", expected: 'a duration such as "1h"' },
-};
+const MAX_PROBLEMS = 10;
 
-export type OverrideBody = OverrideDefinition & { readonly key: string; readonly for?: string };
-
-/** Splits a body into the members of every change, and those of `shape`. */
-export function readChange<Fields>(
-  body: unknown,
-  shape: Shape,
-  caller: Caller,
-): {
-  readonly by: Authorship & { readonly revision: number | undefined };
-  readonly fields: Fields;
-} {
-  const {
-    reason,
-    author = caller.name,
-    revision,
-    ...fields
-  } = readFields<ChangeRequest>(body, [], { ...shape, ...CHANGE });
-  validateLine("reason", reason, 500);
-  validateLine("author", author, 200);
-  if (revision !== undefined) {
-    validateNumber("revision", revision, { least: 0, most: Number.MAX_SAFE_INTEGER, whole: true });
-  }
-  return { by: { author, caller: caller.name, reason, revision }, fields: fields as Fields };
+function line(maxLength: number): Schema<string> {
+  const pattern = RegExp(`^(?=.*\\S)[^\\x00-\\x1f\\x7f-\\x9f]{1,${maxLength}}$`);
+  return about(text(`one line of 1 to ${maxLength} characters`, pattern), { minLength: 1, maxLength });
 }
 
-function validateLine(field: string, text: string, most: number): void {
-  if (text.trim() !== "" && text.length <= most && !/\p{Cc}/u.test(text)) return;
-  throw requestError(field, `one line of 1 to ${most} characters`, text);
+/** The body of a request that changes something. */
+function changeBody<Own extends Entries>(title: string, own: Own) {
+  const common = {
+    reason: described(line(500), 'Why, such as "ticket 4711"'),
+    author: optional(line(200), { description: "Default: the name of the caller" }),
+    revision: optional(whole(0, Number.MAX_SAFE_INTEGER), {
+      description:
+        "The revision that you have seen. The request gets 409 if its policy or override has changed since. " +
+        "Without it, no earlier change in force is replaced.",
+    }),
+  };
+  return about(section({ ...own, ...common }, '{ "reason": "ticket 4711" }'), { title });
 }
 
-export function readPolicyDefinition(name: string, definition: object | null): PolicyDefinition {
-  if (definition !== null && "overrides" in definition) {
-    const detail =
-      "definition.overrides must be left out: a policy keeps its overrides, and each is set on its own";
-    throw new ProblemError("invalid-request", detail, "definition.overrides");
-  }
-  return definePolicy(readPolicy(name, definition, ""));
+export const changeRequest = changeBody("ChangeRequest", {});
+
+export const keyRequest = changeBody("KeyRequest", {
+  key: about(text("a text that is not empty", /[\s\S]/), { minLength: 1 }),
+});
+
+export const policyRequest = changeBody("PolicyRequest", { definition: policyDefinition });
+
+export const overrideRequest = changeBody("OverrideRequest", {
+  ...overrideEntries,
+  for: optional(duration(), { description: 'A duration such as "2h", instead of until' }),
+});
+
+export const explainQuery = v.strictObject({
+  ...v.partial(plainRequest).entries,
+  id: v.optional(about(v.string(), "The `instance` of a denial, instead of the other parameters")),
+});
+
+export const policiesQuery = v.strictObject({
+  format: v.optional(v.picklist(["json", "yaml"])),
+});
+
+/**
+ * @param skipped number of keys to leave out at the start of the paths in errors.
+ * @throws ProblemError with a line for each problem.
+ */
+export function readBody<S extends Schema>(schema: S, body: unknown, skipped = 0): OutputOf<S> {
+  const { value, problems } = parse(schema, body);
+  if (problems.length === 0) return value;
+  const shown = problems.slice(0, MAX_PROBLEMS).map((one) => ({ ...one, path: one.path.slice(skipped) }));
+  const field = formatPath(shown[0]!.path).slice(0, 200) || undefined;
+  throw new ProblemError("invalid-request", shown.map(describeProblem).join("\n"), field);
 }
 
-export function readOverrideDefinition(
-  policy: PolicyOptions,
-  body: OverrideBody,
+/** Checks an override together with its policy. */
+export function readOverride(
+  { limits }: PolicyOptions,
+  { for: durationMs, ...override }: OverrideOptions & { readonly for?: number },
   nowMs: number,
-): OverrideDefinition {
-  const { for: duration, ...override } = body;
-  if (duration !== undefined) {
-    if (body.until !== undefined) throw requestError("for", "left out if there is until", duration);
-    override.until = toIso(nowMs + parseDuration("for", duration));
+): OverrideOptions {
+  if (durationMs !== undefined) {
+    if (override.until !== undefined) throw requestError("until", "left out if there is for", override.until);
+    override.until = toIso(nowMs + durationMs);
   }
-  const whole = { limits: definePolicy(policy).limits, overrides: [override] };
-  const definition = defineOverride(readPolicy("p", whole, "overrides[0]").overrides![0]!);
-  if (toMs(definition.until ?? nowMs + 1) <= nowMs)
-    throw requestError("until", "in the future", body.until);
-  return definition;
-}
-
-/** @param part the path of the body within the policy. Errors name their fields without it. */
-function readPolicy(name: string, definition: unknown, part: string): PolicyOptions {
-  const text = JSON.stringify({ policies: { [name]: definition } });
-  const { policies, problems } = readFileSettings("body", Buffer.from(text), {});
-  if (problems.length === 0) return policies.get(name)!;
-  const path = `policies.${name}${part && `.${part}`}`;
-  const lines = problems.slice(0, 10).map(({ message }) => {
-    return message
-      .replace(`${path}.`, "")
-      .replace(`${path} `, part === "" ? "definition " : "The body ");
-  });
-  throw new ProblemError("invalid-request", lines.join("\n"));
+  readBody(policy, { limits, overrides: [override] }, 2);
+  if (toMs(override.until ?? nowMs + 1) <= nowMs) throw requestError("until", "in the future", override.until);
+  return override;
 }

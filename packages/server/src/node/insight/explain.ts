@@ -4,7 +4,7 @@ import { type CoordinationName, type Decision, isCounted, type Limit } from "tid
 import { definitionOfLimit } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
 import { sayDuration, sayLimit, sayNumber } from "../../base/words.ts";
-import type { Explanation, OverrideEntry, Verdict } from "../resources.ts";
+import type { Explanation, OverrideEntry, Outlook } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { showOverride } from "./policy-list.ts";
 
@@ -32,12 +32,12 @@ export async function explain(
   return {
     ...request,
     summary: summarize(decision, request.cost, override) + note,
-    ...verdictOf(decision, isFixed ? [] : limits),
+    ...outlookOf(decision, isFixed ? [] : limits),
     admittedAt: retryAfterMs === null ? null : toIso(toMs(node.timers.timestamp()) + retryAfterMs),
     definitions: limits.map(definitionOfLimit),
     ...(override && { override }),
     ...(candidate &&
-      isCounted(candidate) && { candidate: verdictOf(candidate, options.candidate!) }),
+      isCounted(candidate) && { candidate: outlookOf(candidate, options.candidate!) }),
     ...{ revision, fileHash, node: node.name, source },
     freshness: isFixed
       ? "The override decides; no count is needed."
@@ -45,7 +45,7 @@ export async function explain(
   };
 }
 
-function verdictOf(decision: Required<Decision>, limits: readonly Limit[]): Verdict {
+function outlookOf(decision: Required<Decision>, limits: readonly Limit[]): Outlook {
   const { allowed, limitName, retryAfterMs } = decision;
   const isWhole = isCounted(decision) && decision.limits.length === limits.length;
   const states = isWhole ? decision.limits : [];
