@@ -54,14 +54,14 @@ export const CHECK_NOW = call(CALLS.check.right, checkRequest, (limiter, request
 );
 
 /** The parts of the service that a call needs. */
-export interface CallContext {
+export interface CallParts {
   readonly limiter: Limiter;
   readonly access: Access;
 }
 
 /** @throws ProblemError, at once, if the caller lacks the right for one of the requests. */
 export function runCall<Input extends CallInput, Result>(
-  { limiter, access }: CallContext,
+  { limiter, access }: CallParts,
   caller: Caller,
   { right, run }: ServiceCall<Input, Result>,
   input: Input,

@@ -4,7 +4,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Access } from "../access/access.ts";
 import type { Timers } from "../base/timers.ts";
-import type { CallContext } from "../calls/calls.ts";
+import type { CallParts } from "../calls/calls.ts";
 import type { Configuration } from "../configuration.ts";
 import type { Method } from "../net/http2/method.ts";
 import type { Address } from "../net/listen-error.ts";
@@ -49,7 +49,7 @@ export interface OpenDoor {
 }
 
 /** The parts of the service that doors use. */
-export interface DoorContext extends CallContext, Listening {
+export interface DoorContext extends CallParts, Listening {
   readonly access: Access;
   readonly node: ServiceNode;
   readonly readiness: Pick<Readiness, "check" | "draining" | "watch">;

@@ -18,7 +18,7 @@ import { BatchSpanProcessor, type SpanExporter, TracerProvider } from "@opentele
 import type { Decision } from "tidegate";
 import { type Timers, within } from "../base/timers.ts";
 import { readVersion } from "../base/version.ts";
-import type { Field } from "../net/http2/hpack.ts";
+import type { HeaderField } from "../net/http2/hpack.ts";
 import { STATUS } from "../net/http2/status.ts";
 import type { Logger } from "./logger.ts";
 
@@ -28,7 +28,7 @@ export type EndSpan = (status: number, result?: unknown) => void;
 /** `http` and `grpc` start a span. They return undefined unless the caller has sent a sampled trace. */
 export interface Tracing {
   http(method: string, route: string, headers: IncomingHttpHeaders): EndSpan | undefined;
-  grpc(method: string, metadata: readonly Field[]): EndSpan | undefined;
+  grpc(method: string, metadata: readonly HeaderField[]): EndSpan | undefined;
   /** Exports the remaining spans, for two seconds at most. */
   close(): Promise<void>;
 }

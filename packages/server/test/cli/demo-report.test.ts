@@ -13,7 +13,7 @@ import {
 import { sayCircuits, sayPeriod, sayVerdict } from "../../src/cli/demo/report.ts";
 import { SHARED, shareLimit } from "../../src/cli/demo/shared-limit.ts";
 import { watchStalls } from "../../src/cli/demo/stalls.ts";
-import { Tally } from "../../src/cli/demo/traffic.ts";
+import { DemoTally } from "../../src/cli/demo/traffic.ts";
 import type { Paint } from "../../src/cli/paint.ts";
 import { decisionWith } from "../service-support.ts";
 
@@ -59,7 +59,7 @@ test("without an answer from Redis, the demo does not judge the limit", async ()
 });
 
 test("a line shows the answers per second and their most frequent source", () => {
-  const tally = new Tally();
+  const tally = new DemoTally();
   const answers = [...Array(40).fill("fail-open"), ...Array(20).fill("store")] as Source[];
   for (const [index, source] of answers.entries()) {
     const decision = decisionWith({ allowed: index > 1, limit: 30, remaining: 0, source });
@@ -104,7 +104,7 @@ const verdicts: readonly (readonly [
 
 for (const [name, answers, expected, mark] of verdicts) {
   test(`the verdict on an answer: ${name}`, () => {
-    const tally = new Tally();
+    const tally = new DemoTally();
     for (const [tookMs, stalledMs] of answers)
       tally.add("deny", answerFrom("store"), { tookMs, stalledMs });
     const text = sayVerdict(tally, plain);

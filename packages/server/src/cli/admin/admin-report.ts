@@ -8,7 +8,7 @@ import type {
   Explanation,
   Origin,
   PolicyList,
-  Verdict,
+  Outlook,
 } from "../../node/resources.ts";
 import { writeTable } from "../summary.ts";
 
@@ -82,7 +82,7 @@ function sayOrigin(origin: Origin | undefined): string {
   return `revision ${revision}, by ${author}${author === caller ? "" : ` (as ${caller})`} at ${at}: ${reason}`;
 }
 
-function sayLimits({ limits }: Verdict): string[] {
+function sayLimits({ limits }: Outlook): string[] {
   return limits.map(({ name, remaining, limit, resetAfterMs, summary }) => {
     const full = resetAfterMs === 0 ? "" : `, all back in ${sayDuration(resetAfterMs)}`;
     return `${name}: ${sayNumber(remaining)} of ${sayNumber(limit)} left${full} (${summary})`;

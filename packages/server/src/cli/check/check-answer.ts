@@ -5,7 +5,7 @@ import { MAX_UNITS } from "tidegate/validation";
 import { sayDuration, sayNumber } from "../../base/words.ts";
 import { EXIT } from "../context.ts";
 import type { Paint } from "../paint.ts";
-import type { Question } from "./check-question.ts";
+import type { CheckQuestion } from "./check-question.ts";
 
 /** Output and exit code of the command. */
 export interface Said {
@@ -14,7 +14,7 @@ export interface Said {
 }
 
 /** Describes the body of a response. Returns undefined if the body does not fit the request. */
-export function sayBody(question: Question, body: unknown, paint: Paint): Said | undefined {
+export function sayBody(question: CheckQuestion, body: unknown, paint: Paint): Said | undefined {
   if (typeof body !== "object" || body === null || !isDecision(body)) return undefined;
   const { text, code } = sayDecision(question, body, paint);
   return { text: [text, ...sayLimits(body)].join("\n"), code };
@@ -25,7 +25,7 @@ function isDecision(body: object): body is Decision {
   return typeof allowed === "boolean" && [limit, remaining, resetAfterMs].every(Number.isFinite);
 }
 
-function sayDecision({ kind, fields }: Question, decision: Decision, paint: Paint): Said {
+function sayDecision({ kind, fields }: CheckQuestion, decision: Decision, paint: Paint): Said {
   const would = kind === "peek" ? "would be " : "";
   if (decision.allowed) {
     return { text: sayAllowed(`${would}allowed`, decision, kind, paint), code: EXIT.ok };
@@ -38,7 +38,7 @@ function sayDecision({ kind, fields }: Question, decision: Decision, paint: Pain
 function sayAllowed(
   verb: string,
   decision: Decision,
-  kind: Question["kind"],
+  kind: CheckQuestion["kind"],
   paint: Paint,
 ): string {
   const { delayMs = 0, soft, nearLimit, shadow } = decision;
@@ -62,7 +62,7 @@ function sayDenied(
   denied: string,
   decision: Decision,
   cost: number,
-  kind: Question["kind"],
+  kind: CheckQuestion["kind"],
 ): string {
   const { retryAfterMs, resetAfterMs, limit } = decision;
   const of = sayWhose(decision, kind);
@@ -104,7 +104,7 @@ function sayLeft({ remaining, limit }: Pick<Decision, "remaining" | "limit">): s
 }
 
 /** Returns policy and limit, and with `--every` also the key. */
-function sayWhose(decision: Decision, kind: Question["kind"]): string {
+function sayWhose(decision: Decision, kind: CheckQuestion["kind"]): string {
   const { policy, key, limitName } = decision;
   const own = limitName === policy || isBlocked(decision) || isUnlimited(decision);
   const whose = kind === "every" ? `${policy} for ${key}` : policy;

@@ -3,7 +3,7 @@
 import { UsageError } from "../context.ts";
 
 /** Options of `tidegate check`. At most one of them chooses the kind of request; the default is a check. */
-export interface CheckOptions {
+export interface CheckArguments {
   readonly policy?: string;
   readonly key?: string;
   readonly cost?: number;
@@ -17,14 +17,14 @@ export interface CheckOptions {
 }
 
 /** A request to the service. `fields` is the query of a GET, or the body of a POST. */
-export interface Question {
+export interface CheckQuestion {
   readonly kind: "check" | "peek" | "every";
   readonly path: string;
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
 /** @throws UsageError if the options are wrong. */
-export function questionOf(options: CheckOptions): Question {
+export function questionOf(options: CheckArguments): CheckQuestion {
   const wrong = wrongIn(options);
   if (wrong !== undefined) throw new UsageError(wrong);
   const { policy, key, cost, id, peek, every } = options;
@@ -39,7 +39,7 @@ export function questionOf(options: CheckOptions): Question {
     : { kind: "check", path: "/v1/check", fields };
 }
 
-function wrongIn({ policy, key, id, peek, every }: CheckOptions): string | undefined {
+function wrongIn({ policy, key, id, peek, every }: CheckArguments): string | undefined {
   if (peek && id !== undefined) return "--id cannot be used with --peek";
   if (every === undefined) {
     const missing = policy === undefined ? "policy" : "key";

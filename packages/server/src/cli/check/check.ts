@@ -5,13 +5,13 @@ import { askService, describeRefusal } from "../ask-service.ts";
 import { CommandError, type Context } from "../context.ts";
 import { createPaint } from "../paint.ts";
 import { sayBody } from "./check-answer.ts";
-import { type CheckOptions, type Question, questionOf } from "./check-question.ts";
+import { type CheckArguments, type CheckQuestion, questionOf } from "./check-question.ts";
 
 /**
  * Sends the request. Returns 0 if it was allowed, and 1 if it was denied.
  * @throws CommandError if the service rejected it or did not respond.
  */
-export async function check(options: CheckOptions, context: Context): Promise<number> {
+export async function check(options: CheckArguments, context: Context): Promise<number> {
   const { stdout, environment } = context;
   const question = questionOf(options);
   const response = await send(context, options.url, question);
@@ -22,7 +22,7 @@ export async function check(options: CheckOptions, context: Context): Promise<nu
   return said.code;
 }
 
-function send(context: Context, url: string, { kind, path, fields }: Question) {
+function send(context: Context, url: string, { kind, path, fields }: CheckQuestion) {
   if (kind !== "peek") return askService(context, url, path, { method: "POST", json: fields });
   const pairs = Object.entries(fields).filter(([, value]) => value !== undefined);
   const query = pairs.map(([name, value]) => `${name}=${encodeURIComponent(String(value))}`);

@@ -27,7 +27,7 @@ import {
   DEADLINE_MS,
   policiesFor,
   startTraffic,
-  Tally,
+  DemoTally,
 } from "./traffic.ts";
 
 export interface DemoOptions {
@@ -112,9 +112,9 @@ async function play(stage: Stage): Promise<void> {
   const startedMs = timers.now();
   const phases: Period[] = [];
   let state = UP;
-  let phase = { tally: new Tally(), fromMs: startedMs };
-  let second = new Tally();
-  const all = new Tally();
+  let phase = { tally: new DemoTally(), fromMs: startedMs };
+  let second = new DemoTally();
+  const all = new DemoTally();
   let backMs: number | undefined;
   const event = (sentence: string) => {
     screen.write(`  ${paint("yellow", "*")} ${paint("bold", sentence)}`);
@@ -123,7 +123,7 @@ async function play(stage: Stage): Promise<void> {
     const nowMs = timers.now();
     const lastedS = (nowMs - phase.fromMs) / 1_000;
     phases.push({ redis: state, circuits: "", seconds: lastedS, tally: phase.tally });
-    phase = { tally: new Tally(), fromMs: nowMs };
+    phase = { tally: new DemoTally(), fromMs: nowMs };
   };
   const stopTraffic = startTraffic(limiters, key, timers, (...answer) => {
     for (const tally of [second, phase.tally, all]) tally.add(...answer);
@@ -146,7 +146,7 @@ async function play(stage: Stage): Promise<void> {
         tally: second,
       };
       screen.writeSecond(sayPeriod(`${count} s`, period, paint));
-      [second, fromMs] = [new Tally(), timers.now()];
+      [second, fromMs] = [new DemoTally(), timers.now()];
       const fault = faultAt(count);
       if (fault === undefined) continue;
       const sentence = await redis[fault]();

@@ -61,13 +61,13 @@ export async function startOwnRedis(environment: Context["environment"]): Promis
   };
 }
 
-interface Server {
+interface RedisProcess {
   readonly child: ChildProcess;
   readonly ended: Promise<void>;
 }
 
 /** Starts TIDEGATE_REDIS_SERVER if it is set, or else the first of redis-server and valkey-server that is installed. */
-async function startServer(environment: Context["environment"], port: number): Promise<Server> {
+async function startServer(environment: Context["environment"], port: number): Promise<RedisProcess> {
   const { TIDEGATE_REDIS_SERVER: given } = environment;
   for (const program of given ? [given] : ["redis-server", "valkey-server"]) {
     try {
@@ -90,7 +90,7 @@ TIDEGATE_REDIS_SERVER names a redis-server that is not on the PATH.`,
 }
 
 /** Runs a server that stores nothing on disk. Resolves when it accepts connections. */
-function run(program: string, port: number, env: Context["environment"]): Promise<Server> {
+function run(program: string, port: number, env: Context["environment"]): Promise<RedisProcess> {
   const args = `--port ${port} --bind 127.0.0.1 --appendonly no --save`.split(" ");
   const child = spawn(program, [...args, "", "--dir", tmpdir()], { env });
   const kill = () => child.kill("SIGKILL");

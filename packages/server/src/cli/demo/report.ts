@@ -3,7 +3,7 @@
 import type { CircuitState } from "tidegate";
 import { sayDuration, sayNumber } from "../../base/words.ts";
 import type { Paint } from "../paint.ts";
-import { DEADLINE_MS, MODES, type Tally, TOLERANCE_MS } from "./traffic.ts";
+import { DEADLINE_MS, MODES, type DemoTally, TOLERANCE_MS } from "./traffic.ts";
 
 /** The state of a Redis that works. */
 export const UP = "up";
@@ -19,7 +19,7 @@ export interface Period {
   /** The state of the circuits. Empty for a time in which it changes. */
   readonly circuits: string;
   readonly seconds: number;
-  readonly tally: Tally;
+  readonly tally: DemoTally;
 }
 
 /** Returns the two lines above the columns. */
@@ -65,7 +65,7 @@ export function sayCircuits(states: readonly CircuitState[]): string {
 
 /** Compares the time of all answers with the deadline. It blames the machine only for the stalls that were measured. */
 export function sayVerdict(
-  { answers, slowest, stalled, missed, ownMs }: Tally,
+  { answers, slowest, stalled, missed, ownMs }: DemoTally,
   paint: Paint,
 ): string {
   const deadline = `the deadline of ${DEADLINE_MS} ms`;

@@ -25,7 +25,7 @@ export const DEADLINE_MS = 50;
 export const TOLERANCE_MS = 10;
 
 /** The time of an answer. */
-export interface Timing {
+export interface DemoTiming {
   readonly tookMs: number;
   /** The part of that time in which the machine did not run this process. */
   readonly stalledMs: number;
@@ -39,9 +39,9 @@ export function policiesFor(nodes: number): Record<string, PolicyOptions> {
 }
 
 /** Counts the answers of a period. */
-export class Tally {
+export class DemoTally {
   answers = 0;
-  slowest: Timing = { tookMs: 0, stalledMs: 0 };
+  slowest: DemoTiming = { tookMs: 0, stalledMs: 0 };
   /** Number of answers that were late only by stalls. */
   stalled = 0;
   /** Number of answers that were late even without their stalls. */
@@ -52,7 +52,7 @@ export class Tally {
     MODES.map((mode) => [mode, { admitted: 0, denied: 0, sources: new Map<Source, number>() }]),
   );
 
-  add(mode: Mode, { allowed, source }: Decision, timing: Timing): void {
+  add(mode: Mode, { allowed, source }: Decision, timing: DemoTiming): void {
     const count = this.counts.get(mode)!;
     count[allowed ? "admitted" : "denied"] += 1;
     count.sources.set(source, (count.sources.get(source) ?? 0) + 1);
@@ -69,7 +69,7 @@ export function startTraffic(
   limiters: readonly Limiter[],
   key: string,
   timers: Timers,
-  answered: (mode: Mode, decision: Decision, timing: Timing) => void,
+  answered: (mode: Mode, decision: Decision, timing: DemoTiming) => void,
 ): () => Promise<unknown> {
   const inFlight = new Set<Promise<void>>();
   const stalls = watchStalls(timers);

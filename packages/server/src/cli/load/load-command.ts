@@ -10,13 +10,13 @@ import { createProgressBar } from "../progress-bar.ts";
 import { stopSignal } from "../stop-signal.ts";
 import { createGrpcClient } from "./grpc-client.ts";
 import { createHttpClient } from "./http-client.ts";
-import { type Load, startLoad } from "./load.ts";
+import { type LoadTest, startLoad } from "./load.ts";
 import type { LoadClient } from "./load-client.ts";
-import { createRequests, goalsOf, type LoadOptions, planOf, urlsOf } from "./load-options.ts";
+import { createRequests, goalsOf, type LoadArguments, planOf, urlsOf } from "./load-options.ts";
 import { reportOf, sayHeader, sayIntroduction, saySecond, saySummary } from "./load-report.ts";
 
 /** Runs the test. Returns 0, or 1 if a goal was missed. */
-export async function load(options: LoadOptions, context: Context): Promise<number> {
+export async function load(options: LoadArguments, context: Context): Promise<number> {
   const { stdout, stderr, environment } = context;
   const plan = planOf(options);
   const goals = goalsOf(options);
@@ -85,7 +85,7 @@ function describeFailure(url: string, { code = "", message }: NodeJS.ErrnoExcept
 }
 
 /** Writes a line each second. Returns the function that writes the last one. */
-function showEachSecond(running: Load, requests: number, output: Output, paint: Paint): () => void {
+function showEachSecond(running: LoadTest, requests: number, output: Output, paint: Paint): () => void {
   const bar = createProgressBar(output);
   const startedMs = systemTimers.now();
   let shownMs = startedMs;

@@ -10,7 +10,7 @@ import { GOAL_FORM, type Goal, parseGoal } from "./goals.ts";
 import type { TrafficPlan } from "./traffic.ts";
 
 /** The options as they are written. */
-export interface LoadOptions {
+export interface LoadArguments {
   /** Empty for the default policy. */
   readonly policy: string;
   readonly url?: readonly string[];
@@ -31,7 +31,7 @@ const DEFAULT_URL = "grpc://127.0.0.1:8081";
 const DEFAULT_DURATION = "10s";
 
 /** Returns the traffic to send. It ends by time, by number, or by the first of both. */
-export function planOf(options: LoadOptions): TrafficPlan {
+export function planOf(options: LoadArguments): TrafficPlan {
   const { rate, concurrency, requests = Number.POSITIVE_INFINITY } = options;
   const isEndless = options.requests === undefined && options.duration === undefined;
   const duration = isEndless ? DEFAULT_DURATION : options.duration;
@@ -44,7 +44,7 @@ export function planOf(options: LoadOptions): TrafficPlan {
 }
 
 /** Returns the addresses of the services. */
-export function urlsOf(options: LoadOptions): readonly URL[] {
+export function urlsOf(options: LoadArguments): readonly URL[] {
   const urls = (options.url ?? [DEFAULT_URL]).map((text) => {
     const url = readUrl(text, /^(grpc|http)s?:$/);
     if (url !== undefined) return url;
@@ -63,7 +63,7 @@ export function urlsOf(options: LoadOptions): readonly URL[] {
 }
 
 /** Returns the goals. Without one for errors there must be none. */
-export function goalsOf({ goal = [] }: LoadOptions): readonly Goal[] {
+export function goalsOf({ goal = [] }: LoadArguments): readonly Goal[] {
   const texts = goal.some((text) => text.startsWith("errors=")) ? goal : ["errors=0", ...goal];
   return texts.map((text) => {
     return parseGoal(text) ?? misused(`--goal must be ${GOAL_FORM}, got ${JSON.stringify(text)}`);
@@ -72,7 +72,7 @@ export function goalsOf({ goal = [] }: LoadOptions): readonly Goal[] {
 
 /** Creates the source of requests. Their keys are drawn by chance, so that each key reaches every service. */
 export function createRequests(
-  { policy, cost, keys, hot }: LoadOptions,
+  { policy, cost, keys, hot }: LoadArguments,
   random: () => number = Math.random,
 ): () => CheckRequest {
   const fields = { ...(policy === "" ? {} : { policy }), ...(cost === undefined ? {} : { cost }) };

@@ -4,8 +4,8 @@ import { sayDuration, sayNumber, sayPercent } from "../../base/words.ts";
 import type { Paint } from "../paint.ts";
 import { writeTable } from "../summary.ts";
 import { type Goal, isMet } from "./goals.ts";
-import type { Load } from "./load.ts";
-import type { LoadOptions } from "./load-options.ts";
+import type { LoadTest } from "./load.ts";
+import type { LoadArguments } from "./load-options.ts";
 import type { Latency, Tally } from "./tally.ts";
 import type { TrafficPlan } from "./traffic.ts";
 
@@ -36,7 +36,7 @@ const TOO_BUSY = 0.8;
 
 /** Sums up a test. */
 export function reportOf(
-  { total, traffic, reasons }: Pick<Load, "total" | "traffic" | "reasons">,
+  { total, traffic, reasons }: Pick<LoadTest, "total" | "traffic" | "reasons">,
   plan: TrafficPlan,
   goals: readonly Goal[],
   clientBusy: number,
@@ -84,7 +84,7 @@ function warningsOf(plan: TrafficPlan, missed: number | undefined, clientBusy: n
 
 /** Writes what is sent, and to which services. */
 export function sayIntroduction(
-  { policy, rate }: LoadOptions,
+  { policy, rate }: LoadArguments,
   urls: readonly URL[],
   paint: Paint,
 ): string {

@@ -3,12 +3,12 @@
 import type { CheckRequest } from "tidegate";
 import type { Timers } from "../../base/timers.ts";
 import type { LoadClient } from "./load-client.ts";
-import { type Outcome, Tally } from "./tally.ts";
-import { startTraffic, type Traffic, type TrafficPlan } from "./traffic.ts";
+import { type CheckOutcome, Tally } from "./tally.ts";
+import { startTraffic, type LoadTraffic, type TrafficPlan } from "./traffic.ts";
 
 /** A load test that is running. */
-export interface Load {
-  readonly traffic: Traffic;
+export interface LoadTest {
+  readonly traffic: LoadTraffic;
   /** All answers so far. */
   readonly total: Tally;
   /** Why requests failed, with the number of times. */
@@ -27,12 +27,12 @@ export function startLoad(
   clients: readonly LoadClient[],
   nextRequest: () => CheckRequest,
   timers: Timers,
-): Load {
+): LoadTest {
   const total = new Tally();
   let recent = new Tally();
   let turn = 0;
   const reasons = new Map<string, number>();
-  const fail = (error: unknown): Outcome => {
+  const fail = (error: unknown): CheckOutcome => {
     const { message } = error as Error;
     const isListed = reasons.has(message) || reasons.size < MAX_REASONS;
     const reason = isListed ? message : OTHER_REASONS;
@@ -44,7 +44,7 @@ export function startLoad(
     turn += 1;
     const outcome = await client
       .check(nextRequest())
-      .then((allowed): Outcome => (allowed ? "allowed" : "denied"), fail);
+      .then((allowed): CheckOutcome => (allowed ? "allowed" : "denied"), fail);
     const latencyMs = timers.now() - dueMs;
     total.add(outcome, latencyMs);
     recent.add(outcome, latencyMs);

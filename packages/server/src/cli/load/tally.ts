@@ -3,7 +3,7 @@
 import { PlainHistogram } from "../../telemetry/plain-histogram.ts";
 
 /** How a request ended. */
-export type Outcome = "allowed" | "denied" | "errors";
+export type CheckOutcome = "allowed" | "denied" | "errors";
 
 /** Latencies in milliseconds. All are NaN if there was no answer. */
 export interface Latency {
@@ -26,7 +26,7 @@ export class Tally {
   #maxMs = Number.NaN;
 
   /** Counts a request. The latency of an error does not count: it may have failed at once. */
-  add(outcome: Outcome, latencyMs: number): void {
+  add(outcome: CheckOutcome, latencyMs: number): void {
     this[outcome] += 1;
     if (outcome === "errors") return;
     this.#latencies.observe(latencyMs);

@@ -15,7 +15,7 @@ export interface TrafficPlan {
 }
 
 /** Traffic that is running. */
-export interface Traffic {
+export interface LoadTraffic {
   /** Resolves when all requests are sent and answered, or after `stop`. */
   readonly ended: Promise<void>;
   /** Requests sent so far. */
@@ -38,7 +38,7 @@ export function startTraffic(
   { rate, requests, durationMs, concurrency }: TrafficPlan,
   timers: Pick<Timers, "now" | "after">,
   send: (dueMs: number) => Promise<void>,
-): Traffic {
+): LoadTraffic {
   const startedMs = timers.now();
   const { promise: ended, resolve: end } = Promise.withResolvers<void>();
   let sent = 0;

@@ -4,7 +4,7 @@ import type { GenericSchema } from "valibot";
 import { type OutputOf, policyName, type Schema } from "tidegate-schema";
 import { readQuery } from "../../net/http/read-json.ts";
 import { plainRequest } from "../../calls/requests.ts";
-import { type ChangeEntry, type ChangeList, change, changeList, type Explanation, explanation, type PolicyList, policyList, type Status, serviceStatus } from "../../node/resources.ts";
+import { type ChangeEntry, type ChangeList, change, changeList, type Explanation, explanation, type PolicyList, policyList, type ServiceStatus, serviceStatus } from "../../node/resources.ts";
 import { changeRequest, explainQuery, keyRequest, overrideRequest, policiesQuery, policyRequest, readBody, readOverride } from "./read-edits.ts";
 import { countedKey, requestError, show, unknownName } from "tidegate/validation";
 import { Document, isScalar, visit } from "yaml";
@@ -33,7 +33,7 @@ export interface AdminCall {
   readonly query: string;
   readonly body: unknown;
   /** Collects the status of all nodes. */
-  readonly status: () => Promise<Omit<Status, "caller">>;
+  readonly status: () => Promise<Omit<ServiceStatus, "caller">>;
 }
 
 export interface AdminRoute {
@@ -110,7 +110,7 @@ function edit<S extends Schema<ChangeFields>>(
   };
 }
 
-async function getStatus({ caller, status }: AdminCall): Promise<Status> {
+async function getStatus({ caller, status }: AdminCall): Promise<ServiceStatus> {
   const all = { ...(await status()), caller: caller.name };
   if (caller.may("admin")) return all;
   const hidden = "the configuration has a problem; an admin of all policies can read it";

@@ -19,7 +19,7 @@ interface Content {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-type Page = (accept: string) => Promise<Content>;
+type AdminPage = (accept: string) => Promise<Content>;
 
 const compress = promisify(gzip);
 /** Each content is compressed once, however many requests share it: a gzip stream takes 250 KiB. */
@@ -89,7 +89,7 @@ function loadApi(options: DoorContext): RequestListener {
 }
 
 async function answer(
-  page: Page,
+  page: AdminPage,
   { accept = "", "accept-encoding": encodings = "" }: IncomingHttpHeaders,
   response: ServerResponse,
 ): Promise<void> {
@@ -110,7 +110,7 @@ async function answer(
   send(response, status, type, compressed);
 }
 
-function createPages({ readiness, metrics, timers }: DoorContext): Map<string, Page> {
+function createPages({ readiness, metrics, timers }: DoorContext): Map<string, AdminPage> {
   let readProcess: (() => Promise<Metric[]>) | undefined;
   metrics.add(async function* () {
     // Loaded by the first scrape, so that the service starts sooner.
@@ -123,7 +123,7 @@ function createPages({ readiness, metrics, timers }: DoorContext): Map<string, P
   };
   /** Texts that are being written. Requests at the same time share one, so many of them cost no more. */
   const pending = new Map<string, Promise<Content>>();
-  return new Map<string, Page>([
+  return new Map<string, AdminPage>([
     [
       "/metrics",
       async (accept) => {
@@ -147,7 +147,7 @@ function createPages({ readiness, metrics, timers }: DoorContext): Map<string, P
 }
 
 /** The first visit loads the dashboard, so that the service starts faster. */
-function dashboardPage(path: string): Page | undefined {
+function dashboardPage(path: string): AdminPage | undefined {
   if (path !== "/" && !path.startsWith("/dashboard/")) return undefined;
   return async () => (await import("./dashboard/dashboard-files.ts")).readDashboardFile(path);
 }

@@ -4,7 +4,7 @@ import type { CheckRequest, Decision, Limiter } from "tidegate";
 import { countedKey } from "tidegate/validation";
 
 /** One descriptor that has a policy, and later its answer. */
-export interface Question {
+export interface DescriptorCall {
   readonly kind: "check" | "peek" | "refund";
   request: CheckRequest & { readonly policy: string; readonly cost: number };
   /** Undefined after a failed refund, and possibly if another descriptor was denied. */
@@ -32,19 +32,19 @@ export interface AskOptions {
  * @throws the limiter's error for a check or a peek.
  */
 export async function askLimiter(
-  questions: readonly Question[],
+  questions: readonly DescriptorCall[],
   { limiter, chargeDenied, refundFailed }: AskOptions,
 ): Promise<void> {
-  const askEach = (some: readonly Question[], ask: (request: CheckRequest) => Promise<Decision>) =>
+  const askEach = (some: readonly DescriptorCall[], ask: (request: CheckRequest) => Promise<Decision>) =>
     Promise.all(some.map(async (question) => answer(question, await ask(question.request))));
-  const ofKind = (kind: Question["kind"]) =>
+  const ofKind = (kind: DescriptorCall["kind"]) =>
     questions.filter((one) => one.kind === kind && !one.isDenied);
   const alternatives = questions.filter(
     ({ kind, alternative }) => alternative && kind !== "refund",
   );
   if (alternatives.length > 1) await findExhausted(limiter, alternatives);
-  const isOpen = ({ alternative }: Question) => alternative !== "exhausted";
-  const isCharged = ({ request }: Question) => chargeDenied && request.cost > 1;
+  const isOpen = ({ alternative }: DescriptorCall) => alternative !== "exhausted";
+  const isCharged = ({ request }: DescriptorCall) => chargeDenied && request.cost > 1;
   const refunds = ofKind("refund");
   if (refunds.length > 0) await askEach(refunds, limiter.refund).catch(refundFailed);
   const peeks = ofKind("peek").filter(isOpen);
@@ -71,7 +71,7 @@ export async function askLimiter(
   if (!whole.allowed) each(whole);
 }
 
-async function findExhausted(limiter: Limiter, alternatives: readonly Question[]): Promise<void> {
+async function findExhausted(limiter: Limiter, alternatives: readonly DescriptorCall[]): Promise<void> {
   const decisions = await Promise.all(alternatives.map(({ request }) => limiter.peek(request)));
   if (!decisions.some(({ allowed }) => allowed)) return;
   for (const [index, question] of alternatives.entries()) {
@@ -81,7 +81,7 @@ async function findExhausted(limiter: Limiter, alternatives: readonly Question[]
   }
 }
 
-function answer(question: Question, decision: Decision): void {
+function answer(question: DescriptorCall, decision: Decision): void {
   question.decision = decision;
   question.isDenied =
     !decision.allowed && question.kind !== "refund" && question.alternative !== "exhausted";

@@ -3,7 +3,7 @@
 import { fixedWindow, type Limiter } from "tidegate";
 import { messageOf, requestError } from "tidegate/validation";
 import { enforcesOwnLimits, ownLimitsOf } from "../own-limits.ts";
-import type { Question } from "./ask-limiter.ts";
+import type { DescriptorCall } from "./ask-limiter.ts";
 import { keyOf } from "./descriptor-key.ts";
 import type { Domain } from "./envoy-configuration.ts";
 import type { Descriptor, RateLimitRequest } from "./read-request.ts";
@@ -26,7 +26,7 @@ export function questionsOf(
   domain: IndexedDomain,
   misses: Misses,
   limiter: Limiter,
-): (Question | undefined)[] {
+): (DescriptorCall | undefined)[] {
   const replaced: string[] = [];
   const questions = request.descriptors.map((descriptor) => {
     descriptor.cost ??= request.cost;
@@ -45,13 +45,13 @@ export function questionsOf(
     return question;
   });
   useLowestOverrides(
-    questions.filter((one): one is Question => one?.request.ownLimits !== undefined),
+    questions.filter((one): one is DescriptorCall => one?.request.ownLimits !== undefined),
   );
   return questions.map((one) => (one && replaced.includes(one.request.policy) ? undefined : one));
 }
 
 /** Overrides with the same key share a count, so they need the same limit. */
-function useLowestOverrides(overrides: readonly Question[]): void {
+function useLowestOverrides(overrides: readonly DescriptorCall[]): void {
   if (overrides.length < 2) return;
   for (const same of Map.groupBy(overrides, ({ request }) => request.key).values()) {
     const lists = same.map(({ request }) => request.ownLimits!);
@@ -60,7 +60,7 @@ function useLowestOverrides(overrides: readonly Question[]): void {
   }
 }
 
-function questionOf({ cost, isRefund }: Descriptor, policy: string, key: string): Question {
+function questionOf({ cost, isRefund }: Descriptor, policy: string, key: string): DescriptorCall {
   const kind = isRefund ? "refund" : cost === 0 ? "peek" : "check";
   // A peek asks whether a unit is left.
   const request = { policy, key, cost: kind === "peek" ? 1 : cost! };
@@ -72,7 +72,7 @@ function overrideOf(
   descriptor: Descriptor,
   { overridePolicy }: Domain,
   limiter: Limiter,
-): Question {
+): DescriptorCall {
   const { requests, unit: code, multiplier } = descriptor.limit!;
   const unit = UNITS.find((one) => one.code === code);
   if (overridePolicy === undefined)

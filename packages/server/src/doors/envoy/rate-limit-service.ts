@@ -11,18 +11,18 @@ import { STATUS } from "../../net/http2/status.ts";
 import { by } from "../../telemetry/exposition.ts";
 import { seldom } from "../../telemetry/fault-log.ts";
 import type { DoorContext, GrpcService } from "../door.ts";
-import { askLimiter, type Question } from "./ask-limiter.ts";
+import { askLimiter, type DescriptorCall } from "./ask-limiter.ts";
 import { toBytes } from "./descriptor-key.ts";
 import type { EnvoyConfiguration } from "./envoy-configuration.ts";
 import { type IndexedDomain, questionsOf } from "./questions.ts";
 import { readRequest } from "./read-request.ts";
 import { createRuleTree } from "./rule-tree.ts";
-import { type Status, writeResponse } from "./write-response.ts";
+import { type DescriptorStatus, writeResponse } from "./write-response.ts";
 
 const SERVICE = "envoy.service.ratelimit.v3.RateLimitService";
 const METHOD = "ShouldRateLimit";
-const ADMITTED: Status = { isDenied: false };
-const DENIED: Status = { isDenied: true };
+const ADMITTED: DescriptorStatus = { isDenied: false };
+const DENIED: DescriptorStatus = { isDenied: true };
 
 export class RateLimitService implements GrpcService {
   readonly name = SERVICE;
@@ -81,7 +81,7 @@ export class RateLimitService implements GrpcService {
     }
     const questions = questionsOf(request, domain, this.#misses, limiter);
     const asked = questions.filter(
-      (one): one is Question => one !== undefined && this.#mayAsk(caller, one),
+      (one): one is DescriptorCall => one !== undefined && this.#mayAsk(caller, one),
     );
     if (asked.length > MAX_EVERY)
       throw requestError("descriptors", `at most ${MAX_EVERY} with a limit`, asked.length);
@@ -98,7 +98,7 @@ export class RateLimitService implements GrpcService {
    * A refund without the right is left out, so that the checks beside it are still decided.
    * @throws ProblemError if the caller may not check.
    */
-  #mayAsk(caller: Caller, { kind, request }: Question): boolean {
+  #mayAsk(caller: Caller, { kind, request }: DescriptorCall): boolean {
     try {
       this.#options.access.require(caller, CALLS[kind].right, request.policy);
       return true;
@@ -111,7 +111,7 @@ export class RateLimitService implements GrpcService {
 
   readonly #refundFailed = (error: unknown) => this.#misses.refund(messageOf(error));
 
-  readonly #statusOf = (question: Question | undefined): Status => {
+  readonly #statusOf = (question: DescriptorCall | undefined): DescriptorStatus => {
     if (question === undefined) return ADMITTED;
     const { limiter, node } = this.#options;
     const { isDenied, decision, request, hasNoUnits = false } = question;

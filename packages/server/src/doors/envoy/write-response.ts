@@ -13,7 +13,7 @@ import { WireWriter } from "../../net/protobuf/wire-writer.ts";
 import { MAX_UINT32, UNITS } from "./units.ts";
 
 /** The answer for one descriptor. */
-export interface Status {
+export interface DescriptorStatus {
   readonly isDenied: boolean;
   /** Both are set if the limiter has decided the descriptor. */
   readonly decision?: Decision;
@@ -32,7 +32,7 @@ const NO_RETRY: RateLimitHeaders = { "X-Should-Retry": "false" };
 const writer = new WireWriter();
 
 /** @param hasHeaders whether to send `RateLimit` and `RateLimit-Policy`. The advice to retry does not depend on it. */
-export function writeResponse(statuses: readonly Status[], hasHeaders: boolean): Buffer {
+export function writeResponse(statuses: readonly DescriptorStatus[], hasHeaders: boolean): Buffer {
   const denied = statuses.filter(({ isDenied }) => isDenied);
   writer.begin();
   writer.reserve(ITEM_BYTES * statuses.length);
@@ -53,16 +53,16 @@ export function writeResponse(statuses: readonly Status[], hasHeaders: boolean):
 }
 
 /** Returns the status with the longest wait, or else with the fewest remaining units. Shadow policies do not count. */
-function strictest(statuses: readonly Status[]): Required<Status> | undefined {
+function strictest(statuses: readonly DescriptorStatus[]): Required<DescriptorStatus> | undefined {
   const waitOf = ({ retryAfterMs }: Decision) => retryAfterMs ?? Number.MAX_VALUE;
   return statuses
-    .filter((status): status is Required<Status> => status.description?.shadow === false)
+    .filter((status): status is Required<DescriptorStatus> => status.description?.shadow === false)
     .sort(
       ({ decision: a }, { decision: b }) => waitOf(b) - waitOf(a) || a.remaining - b.remaining,
     )[0];
 }
 
-function writeStatus({ isDenied, decision, description, hasNoUnits }: Status): void {
+function writeStatus({ isDenied, decision, description, hasNoUnits }: DescriptorStatus): void {
   const status = writer.startMessage(bytesTag(2));
   writer.int64(varintTag(1), isDenied ? OVER_LIMIT : OK);
   const limit = description?.limits.find(({ name }) => name === decision?.limitName);

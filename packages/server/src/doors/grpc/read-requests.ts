@@ -19,7 +19,7 @@ const ELEMENT = tag(1, WIRE.bytes);
 const EVERY_ID = tag(2, WIRE.bytes);
 
 /** All fields of all requests. An absent field is undefined, except `policy` and `key`, which are empty. */
-interface Fields {
+interface RequestFields {
   policy: string;
   key: string;
   cost: number | undefined;
@@ -104,8 +104,8 @@ function readElements(
  * @param path of the message, for errors.
  * @param likelyPolicy saves the creation of a string if the policy has this name.
  */
-function readFields(reader: WireReader, path = "", end = reader.end, likelyPolicy = ""): Fields {
-  const fields: Fields = {
+function readFields(reader: WireReader, path = "", end = reader.end, likelyPolicy = ""): RequestFields {
+  const fields: RequestFields = {
     policy: "",
     key: "",
     cost: undefined,
@@ -125,7 +125,7 @@ function readFields(reader: WireReader, path = "", end = reader.end, likelyPolic
 }
 
 /** Creates the request for the limiter. An empty policy counts as absent. */
-function checkOf({ policy, key, cost, id }: Fields): CheckRequest {
+function checkOf({ policy, key, cost, id }: RequestFields): CheckRequest {
   if (policy !== "" && id === undefined) {
     return cost === undefined ? { policy, key } : { policy, key, cost };
   }
@@ -138,6 +138,6 @@ function checkOf({ policy, key, cost, id }: Fields): CheckRequest {
 }
 
 /** Creates the reference to a reservation or permit. An absent id becomes empty, which the limiter rejects. */
-function heldOf({ policy, key, id = "" }: Fields): Held {
+function heldOf({ policy, key, id = "" }: RequestFields): Held {
   return policy === "" ? { key, id } : { policy, key, id };
 }

@@ -1,10 +1,10 @@
 // The interface between a command of the Redis protocol and the connection that runs it.
 
 import type { Caller } from "../../access/caller.ts";
-import type { Reply } from "./replies.ts";
+import type { RespReply } from "./replies.ts";
 
 /** The state of one connection. */
-export interface Client {
+export interface RespClient {
   protocol: 2 | 3;
   /** Uses the token from now on. Returns false, and changes nothing, if the service rejects it. */
   authenticate(token: string): boolean;
@@ -16,4 +16,4 @@ export interface Client {
  * Runs a command. The connection turns its errors into replies.
  * @param parts the name of the command, then its arguments.
  */
-export type Command = (parts: readonly string[], client: Client) => Reply;
+export type RespCommand = (parts: readonly string[], client: RespClient) => RespReply;

@@ -1,7 +1,7 @@
 // The commands that Redis clients send when they connect, and to test a connection.
 
 import { readVersion } from "../../base/version.ts";
-import type { Command } from "./command.ts";
+import type { RespCommand } from "./command.ts";
 import { bulk, failure, integer, OK } from "./replies.ts";
 
 /** Clients choose features by this version. It is the first with RESP3. */
@@ -10,11 +10,11 @@ const WRONG_TOKEN = failure(
   "WRONGPASS The token is unknown, or the connection lacks a required client certificate.",
 );
 const INFO = [
-  ...["# Server", `redis_version:${REDIS_VERSION}`, "redis_mode:standalone"],
-  ...["server_name:tidegate", `tidegate_version:${readVersion()}`, "loading:0", "role:master", ""],
+  "# Server", `redis_version:${REDIS_VERSION}`, "redis_mode:standalone",
+  "server_name:tidegate", `tidegate_version:${readVersion()}`, "loading:0", "role:master", "",
 ].join("\r\n");
 
-const hello: Command = ([, version, ...options], client) => {
+const hello: RespCommand = ([, version, ...options], client) => {
   if (version !== undefined && version !== "2" && version !== "3")
     return failure("NOPROTO The version must be 2 or 3.");
   while (options.length > 0) {
@@ -39,7 +39,7 @@ const hello: Command = ([, version, ...options], client) => {
   return `${head}\r\n${fields.map(([name, value]) => bulk(name) + value).join("")}`;
 };
 
-export const CONNECTION_COMMANDS: Readonly<Record<string, Command>> = {
+export const CONNECTION_COMMANDS: Readonly<Record<string, RespCommand>> = {
   HELLO: hello,
   AUTH(parts, client) {
     if (parts.length < 2 || parts.length > 3) return failure("ERR usage: AUTH [user] token");

@@ -5,12 +5,12 @@ import type { CheckRequest, Decision } from "tidegate";
 import { requestError } from "tidegate/validation";
 import {
   CALLS, CHECK_NOW,
-  type CallContext,
+  type CallParts,
   type CallInput,
   runCall,
   type ServiceCall,
 } from "../../calls/calls.ts";
-import type { Command } from "./command.ts";
+import type { RespCommand } from "./command.ts";
 import { failure } from "./replies.ts";
 
 /** The arguments of a command. `read` returns undefined if they do not match the usage. */
@@ -20,13 +20,13 @@ interface Syntax<Input> {
 }
 
 /** Creates the commands, by name. */
-export function createLimiterCommands(context: CallContext): Record<string, Command> {
+export function createLimiterCommands(context: CallParts): Record<string, RespCommand> {
   function command<Input extends CallInput>(
     { usage, read }: Syntax<Input>,
     call: ServiceCall<Input, Promise<Decision>>,
     /** Tried first: it needs no promise. */
     now?: ServiceCall<Input, Decision | undefined>,
-  ): Command {
+  ): RespCommand {
     return (parts, client) => {
       const input = read(parts);
       if (input === undefined) return failure(`ERR usage: ${parts[0]} ${usage}`);

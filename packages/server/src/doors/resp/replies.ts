@@ -4,7 +4,7 @@ import { TokenNeeded } from "../../access/access.ts";
 import { problemOf } from "../../base/problem.ts";
 
 /** An encoded reply; a promise if the command must wait. */
-export type Reply = string | Promise<string>;
+export type RespReply = string | Promise<string>;
 
 export const OK = "+OK\r\n";
 

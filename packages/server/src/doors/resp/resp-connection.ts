@@ -8,15 +8,15 @@ import type { Caller } from "../../access/caller.ts";
 import type { Timers } from "../../base/timers.ts";
 import { type Account, ARRIVAL_MS, CALL_WORK, type Tenant } from "../../net/account.ts";
 import type { TcpConnection } from "../../net/tcp-server.ts";
-import type { Client, Command } from "./command.ts";
+import type { RespClient, RespCommand } from "./command.ts";
 import { bytesOf, CommandReader, type ProtocolError } from "./command-reader.ts";
-import { failure, failureOf, type Reply, withBinary } from "./replies.ts";
+import { failure, failureOf, type RespReply, withBinary } from "./replies.ts";
 import { Transaction } from "./transaction.ts";
 
 /** Shared by all connections of the port. */
 export interface RespContext {
   /** By name in upper case. */
-  readonly commands: ReadonlyMap<string, Command>;
+  readonly commands: ReadonlyMap<string, RespCommand>;
   readonly access: Access;
   readonly timers: Timers;
   readonly unexpected: (error: unknown) => void;
@@ -34,7 +34,7 @@ const KEEP_ALIVE_MS = 60_000;
 /** Time for a client to read its last replies and close its side. */
 const LINGER_MS = 200;
 
-export class RespConnection implements Client, TcpConnection, Tenant {
+export class RespConnection implements RespClient, TcpConnection, Tenant {
   protocol: 2 | 3 = 2;
   readonly #account: Account;
   readonly #socket: Socket;
@@ -102,7 +102,7 @@ export class RespConnection implements Client, TcpConnection, Tenant {
 
   #runBatch(): void {
     if (!this.#socket.writable) return;
-    const replies: Reply[] = [];
+    const replies: RespReply[] = [];
     /** The name of the commands in flight. Another command waits for them, so that it sees their effect. */
     let pending: string | undefined;
     this.#batchBytes = 0;
@@ -130,7 +130,7 @@ export class RespConnection implements Client, TcpConnection, Tenant {
   }
 
   /** Returns the next command. Adds a last reply if the input is not valid. */
-  #next(replies: Reply[]): string[] | undefined {
+  #next(replies: RespReply[]): string[] | undefined {
     const deferred = this.#deferred;
     this.#deferred = undefined;
     try {
@@ -143,7 +143,7 @@ export class RespConnection implements Client, TcpConnection, Tenant {
   }
 
   /** Neither throws nor rejects. */
-  #run(parts: string[]): Reply {
+  #run(parts: string[]): RespReply {
     const context = this.#context;
     const name = parts[0]!.toUpperCase();
     const command = context.commands.get(name);

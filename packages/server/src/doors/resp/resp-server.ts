@@ -3,7 +3,7 @@
 import type { PortSettings } from "../../net/listen-error.ts";
 import { startTcpServer } from "../../net/tcp-server.ts";
 import type { DoorContext, OpenDoor } from "../door.ts";
-import type { Command } from "./command.ts";
+import type { RespCommand } from "./command.ts";
 import { CONNECTION_COMMANDS } from "./connection-commands.ts";
 import { createLimiterCommands } from "./limiter-commands.ts";
 import { RespConnection } from "./resp-connection.ts";
@@ -27,7 +27,7 @@ export function startRespServer(
   return startTcpServer(options, port, (account) => new RespConnection(account, context));
 }
 
-function withDuration(name: string, command: Command, { metrics, timers }: DoorContext): Command {
+function withDuration(name: string, command: RespCommand, { metrics, timers }: DoorContext): RespCommand {
   const observe = metrics.timer("resp", name);
   return (parts, client) => {
     const startedMs = timers.now();

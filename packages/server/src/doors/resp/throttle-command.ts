@@ -3,9 +3,9 @@
 import { type Decision, type Limit, tokenBucket } from "tidegate";
 import { MAX_UNITS, messageOf } from "tidegate/validation";
 import { ProblemError } from "../../base/problem.ts";
-import { CALLS, CHECK_NOW, type CallContext } from "../../calls/calls.ts";
+import { CALLS, CHECK_NOW, type CallParts } from "../../calls/calls.ts";
 import { enforcesOwnLimits, ownLimitsOf } from "../own-limits.ts";
-import type { Command } from "./command.ts";
+import type { RespCommand } from "./command.ts";
 import { failure } from "./replies.ts";
 
 const USAGE = "Usage: cl.throttle <key> <max_burst> <count per period> <period> [<quantity>]";
@@ -14,9 +14,9 @@ const EMPTY_KEY = "\udc00";
 
 /** @param policy the policy that all calls count under. Without it, the command is off. */
 export function createThrottleCommand(
-  { limiter, access }: CallContext,
+  { limiter, access }: CallParts,
   policy: string | undefined,
-): Command {
+): RespCommand {
   if (policy === undefined)
     return () =>
       failure("ERR CL.THROTTLE is off; set resp.throttlePolicy in the configuration of Tidegate.");

@@ -50,7 +50,7 @@ export function watchHttp(server: Server, budget: ConnectionBudget, rules: PortR
   };
 }
 
-interface Exchange {
+interface PendingResponse {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
   /** Memory of the request, with all pieces of its body so far. */
@@ -61,7 +61,7 @@ class HttpConnection implements Tenant {
   readonly #account: Account;
   readonly #update = () => this.#account.update();
   /** Oldest first. Finished ones leave with the next measurement. */
-  readonly #exchanges: Exchange[] = [];
+  readonly #exchanges: PendingResponse[] = [];
   /** Memory of the input that may belong to an unfinished header, and the last slice's part of it. */
   #headerBytes = 0;
   #sliceBytes = 0;
@@ -110,7 +110,7 @@ class HttpConnection implements Tenant {
   }
 
   /** A slice may have many pieces of a body. All pass here, whether the request buffers them or a handler does. */
-  #countPieces(exchange: Exchange): void {
+  #countPieces(exchange: PendingResponse): void {
     const { request } = exchange;
     const push = request.push;
     request.push = (piece: Buffer | null) => {
@@ -167,6 +167,6 @@ function isPipelined(chunk: Buffer): boolean {
   return chunk.indexOf("\r\n\r\n") !== chunk.lastIndexOf("\r\n\r\n");
 }
 
-function isOpen({ request, response }: Exchange): boolean {
+function isOpen({ request, response }: PendingResponse): boolean {
   return !(request.complete && response.writableFinished);
 }

@@ -4,7 +4,7 @@ import type { Socket } from "node:net";
 import { gunzipSync } from "node:zlib";
 import { type Account, CALL_WORK } from "../account.ts";
 import { ERROR, readUint32 } from "./frames.ts";
-import type { Field } from "./hpack.ts";
+import type { HeaderField } from "./hpack.ts";
 import { literal } from "./hpack.ts";
 import { PREFIX_BYTES, prefixed } from "./message-prefix.ts";
 import type { ServerCall, StreamHandler } from "./method.ts";
@@ -28,7 +28,7 @@ export interface CallOwner {
   /** Sends a PING. `answered` runs when the client has answered it. */
   ping(answered: () => void): void;
   /** Removes the call. */
-  over(call: Call): void;
+  over(call: Http2Stream): void;
 }
 
 /** The largest message, compressed or not. */
@@ -48,7 +48,7 @@ const NOT_GRPC_HEADERS = Buffer.concat([
 ]);
 const NOT_GRPC_TRAILERS = encodeTrailers({ code: STATUS.unimplemented, details: "not gRPC" });
 
-export class Call implements ServerCall, Outgoing {
+export class Http2Stream implements ServerCall, Outgoing {
   readonly id: number;
   readonly head: RequestHead;
   window: number;
@@ -82,7 +82,7 @@ export class Call implements ServerCall, Outgoing {
     this.startedMs = startedMs;
   }
 
-  get metadata(): readonly Field[] {
+  get metadata(): readonly HeaderField[] {
     return this.head.fields;
   }
 

@@ -3,13 +3,13 @@
 import type { Socket } from "node:net";
 import type { Timers } from "../../base/timers.ts";
 import { type Account, ARRIVAL_MS, CALL_WORK, PIECE_BYTES, type Tenant } from "../account.ts";
-import { Call, type CallOwner } from "./call.ts";
+import { Http2Stream, type CallOwner } from "./call.ts";
 import { dependsOn, FrameReader } from "./frame-reader.ts";
 import { ERROR, FLAG, FRAME, Http2Error, MAX_WINDOW, readUint32 } from "./frames.ts";
 import { HeadCache } from "./head-cache.ts";
 import { HeaderDecoder } from "./hpack.ts";
 import type { Methods } from "./method.ts";
-import { Output } from "./output.ts";
+import { FrameOutput } from "./output.ts";
 import { areTrailers } from "./request-head.ts";
 import { Sender } from "./sender.ts";
 import {
@@ -54,10 +54,10 @@ export class Connection implements CallOwner, Tenant {
   readonly account: Account;
   readonly authenticate: CallOwner["authenticate"];
   readonly #unexpected: (error: unknown) => void;
-  readonly #output: Output;
+  readonly #output: FrameOutput;
   readonly #reader: FrameReader;
   readonly #heads: HeadCache;
-  readonly #calls = new Map<number, Call>();
+  readonly #calls = new Map<number, Http2Stream>();
   readonly #reset = new Set<number>();
   /** What follows the answers to pings, in the order of the pings. */
   readonly #pings: (() => void)[] = [];
@@ -87,7 +87,7 @@ export class Connection implements CallOwner, Tenant {
     this.#activeMs = this.#nowMs;
     // The client's port spreads the ends of connections that began together.
     this.#maxAgeMs = MAX_AGE_MS * (1 + ((socket.remotePort ?? 0) % 100) / 500);
-    this.#output = new Output(account, timers);
+    this.#output = new FrameOutput(account, timers);
     this.sender = new Sender(this.#output, (bytes) => this.hold(bytes));
     this.#heads = new HeadCache(new HeaderDecoder(), methods);
     this.#reader = new FrameReader(this.#receive);
@@ -133,7 +133,7 @@ export class Connection implements CallOwner, Tenant {
     this.#output.bytes(PING);
   }
 
-  over(call: Call): void {
+  over(call: Http2Stream): void {
     this.#calls.delete(call.id);
     this.#callBytes -= call.head.heldBytes;
     if (this.#state === "leaving" && this.#calls.size === 0) this.#end();
@@ -171,7 +171,7 @@ export class Connection implements CallOwner, Tenant {
     if (isOld || nowMs - this.#activeMs > MAX_IDLE_MS || this.account.mustLeave) this.shutDown();
   }
 
-  #checkTime(call: Call, ageMs: number): void {
+  #checkTime(call: Http2Stream, ageMs: number): void {
     if (ageMs > call.head.timeoutMs)
       call.abort({ code: STATUS.deadlineExceeded, details: "the deadline of the call has passed" });
     else if (call.isTransferring && ageMs > (this.#state === "leaving" ? LEAVE_MS : ARRIVAL_MS)) {
@@ -239,7 +239,7 @@ export class Connection implements CallOwner, Tenant {
   }
 
   /** Passes bytes to a call. An error in its handler ends only this call. */
-  #deliver(call: Call, buffer: Buffer, from: number, end: number): void {
+  #deliver(call: Http2Stream, buffer: Buffer, from: number, end: number): void {
     try {
       call.receive(buffer, from, end);
     } catch (error) {
@@ -249,7 +249,7 @@ export class Connection implements CallOwner, Tenant {
   }
 
   /** A frame for a stream that accepts no more. */
-  #late(id: number, call: Call | undefined): void {
+  #late(id: number, call: Http2Stream | undefined): void {
     if (id === 0 || id > this.#lastId) throw wrong(`stream ${id} is not open`);
     this.#countControl();
     if (this.#reset.has(id)) return;
@@ -272,7 +272,7 @@ export class Connection implements CallOwner, Tenant {
     if (this.#calls.size + this.abandoned >= MAX_STREAMS) this.reset(id, ERROR.refusedStream);
     else if (head === undefined) this.reset(id, ERROR.protocol);
     else {
-      const call = new Call(this, id, head, this.#nowMs);
+      const call = new Http2Stream(this, id, head, this.#nowMs);
       this.#calls.set(id, call);
       this.#callBytes += head.heldBytes;
       call.isReceived = isLast;
@@ -307,12 +307,12 @@ export class Connection implements CallOwner, Tenant {
       const wasEmpty = target.window <= 0;
       target.window += bytes;
       // A client may send many small updates, so each looks only at the streams that it can help.
-      if (target instanceof Call) this.sender.resume(target);
+      if (target instanceof Http2Stream) this.sender.resume(target);
       else if (wasEmpty) this.sender.continue();
       return;
     }
     const code = bytes === 0 ? ERROR.protocol : ERROR.flowControl;
-    if (!(target instanceof Call)) throw new Http2Error(code, `a window cannot grow by ${bytes}`);
+    if (!(target instanceof Http2Stream)) throw new Http2Error(code, `a window cannot grow by ${bytes}`);
     this.reset(id, code);
     target.cancel();
   }

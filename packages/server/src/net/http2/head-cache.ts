@@ -1,11 +1,11 @@
 // Decodes the headers of requests. Most clients repeat them byte for byte, and then the last result is returned.
 
-import type { Field, HeaderDecoder } from "./hpack.ts";
+import type { HeaderField, HeaderDecoder } from "./hpack.ts";
 import type { Methods } from "./method.ts";
 import { type RequestHead, readHead } from "./request-head.ts";
 import { STATUS } from "./status.ts";
 
-interface Entry {
+interface CachedHead {
   readonly block: Uint8Array;
   /** The state of the decoder's table in which the block has this meaning. */
   readonly version: number;
@@ -34,7 +34,7 @@ const TOO_LARGE: RequestHead = {
 export class HeadCache {
   readonly #decoder: HeaderDecoder;
   readonly #methods: Methods;
-  readonly #entries: Entry[] = [];
+  readonly #entries: CachedHead[] = [];
   #next = 0;
 
   constructor(decoder: HeaderDecoder, methods: Methods) {
@@ -70,7 +70,7 @@ export class HeadCache {
   }
 
   /** Decodes fields that are not the head of a request. */
-  readFields(buffer: Buffer, from: number, end: number): readonly Field[] | undefined {
+  readFields(buffer: Buffer, from: number, end: number): readonly HeaderField[] | undefined {
     return this.#decoder.decode(buffer, from, end, MAX_HEADER_BYTES);
   }
 }

@@ -4,9 +4,9 @@ import { ERROR, Http2Error } from "./frames.ts";
 import { decodeHuffman } from "./huffman.ts";
 
 /** A name and a value, with a character for each byte. */
-export type Field = readonly [name: string, value: string];
+export type HeaderField = readonly [name: string, value: string];
 
-const STATIC: readonly Field[] = [
+const STATIC: readonly HeaderField[] = [
   ...[":authority", ":method GET", ":method POST", ":path /", ":path /index.html", ":scheme http"],
   ...[":scheme https", ":status 200", ":status 204", ":status 206", ":status 304", ":status 400"],
   ...[":status 404", ":status 500", "accept-charset", "accept-encoding gzip, deflate"],
@@ -30,7 +30,7 @@ const FIELD_BYTES = 32;
 
 const NOTHING = Buffer.alloc(0);
 
-const sizeOf = ([name, value]: Field) => name.length + value.length + FIELD_BYTES;
+const sizeOf = ([name, value]: HeaderField) => name.length + value.length + FIELD_BYTES;
 
 const invalid = (reason: string) => new Http2Error(ERROR.compression, `header block: ${reason}`);
 
@@ -54,7 +54,7 @@ export class HeaderDecoder {
   /** Changes whenever the dynamic table does: until then, equal blocks have equal fields. */
   version = 0;
   /** Newest last. */
-  #table: Field[] = [];
+  #table: HeaderField[] = [];
   #tableBytes = 0;
   #maxBytes = TABLE_BYTES;
   #block: Buffer = NOTHING;
@@ -71,11 +71,11 @@ export class HeaderDecoder {
    * tables stay right, so the connection can continue.
    * @throws Http2Error if the block is invalid. The connection must end then.
    */
-  decode(block: Buffer, from: number, end: number, maxBytes: number): Field[] | undefined {
+  decode(block: Buffer, from: number, end: number, maxBytes: number): HeaderField[] | undefined {
     this.#block = block;
     this.#at = from;
     this.#end = end;
-    const fields: Field[] = [];
+    const fields: HeaderField[] = [];
     let bytes = 0;
     while (this.#at < end) {
       const first = block[this.#at]!;
@@ -93,16 +93,16 @@ export class HeaderDecoder {
     return bytes <= maxBytes ? fields : undefined;
   }
 
-  #literal(first: number): Field {
+  #literal(first: number): HeaderField {
     const isStored = first >= 0x40;
     const index = this.#integer(isStored ? 0x3f : 0x0f);
     const name = index === 0 ? this.#string() : this.#lookUp(index)[0];
-    const field: Field = [name, this.#string()];
+    const field: HeaderField = [name, this.#string()];
     if (isStored) this.#store(field);
     return field;
   }
 
-  #lookUp(index: number): Field {
+  #lookUp(index: number): HeaderField {
     const table = this.#table;
     const field =
       index <= STATIC.length ? STATIC[index - 1] : table[table.length - (index - STATIC.length)];
@@ -110,7 +110,7 @@ export class HeaderDecoder {
     return field;
   }
 
-  #store(field: Field): void {
+  #store(field: HeaderField): void {
     this.version += 1;
     this.#table.push(field);
     this.#tableBytes += sizeOf(field);

@@ -1,13 +1,13 @@
 // The interface between the server and its services.
 
 import type { Socket } from "node:net";
-import type { Field } from "./hpack.ts";
+import type { HeaderField } from "./hpack.ts";
 import type { CallStatus } from "./status.ts";
 
 /** One call, as its handler sees it. After the end of the call, all methods do nothing. */
 export interface ServerCall {
   /** The headers of the request, in order. Values are Latin-1. */
-  readonly metadata: readonly Field[];
+  readonly metadata: readonly HeaderField[];
   /** Single headers, found once for all requests with equal headers. */
   readonly head: { readonly authorization: string | undefined };
   /** The connection, to identify the client. Do not read or write it. */

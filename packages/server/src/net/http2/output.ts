@@ -11,7 +11,7 @@ const BUFFER_BYTES = 16_384;
 const FULL_BYTES = 262_144;
 const NOTHING = Buffer.alloc(0);
 
-export class Output {
+export class FrameOutput {
   readonly #account: Account;
   readonly #socket: Socket;
   readonly #timers: Pick<Timers, "afterTurn">;

@@ -1,12 +1,12 @@
 // The headers of a request: checks them, and finds the method that they name.
 
-import type { Field } from "./hpack.ts";
+import type { HeaderField } from "./hpack.ts";
 import type { Method } from "./method.ts";
 import { type CallStatus, STATUS } from "./status.ts";
 
 /** The checked headers of a request. Requests with equal headers share one, so it never changes. */
 export interface RequestHead {
-  readonly fields: readonly Field[];
+  readonly fields: readonly HeaderField[];
   /** Memory of a call with this head. */
   readonly heldBytes: number;
   readonly method: Method | undefined;
@@ -39,7 +39,7 @@ const UNIT_MS: Readonly<Record<string, number>> = {
 
 /** Returns undefined if the headers break a rule of HTTP/2 (RFC 9113, section 8). */
 export function readHead(
-  fields: readonly Field[],
+  fields: readonly HeaderField[],
   methods: ReadonlyMap<string, Method>,
 ): RequestHead | undefined {
   const values = valuesOf(fields);
@@ -76,12 +76,12 @@ export function readHead(
 }
 
 /** Returns whether these fields may follow a body. */
-export function areTrailers(fields: readonly Field[]): boolean {
+export function areTrailers(fields: readonly HeaderField[]): boolean {
   return fields.every(([name]) => isName(name) && !name.startsWith(":"));
 }
 
 /** Returns the last value of each name, or undefined if a name or its place is wrong. */
-function valuesOf(fields: readonly Field[]): ReadonlyMap<string, string> | undefined {
+function valuesOf(fields: readonly HeaderField[]): ReadonlyMap<string, string> | undefined {
   const values = new Map<string, string>();
   let isPseudoOver = false;
   for (const [name, value] of fields) {

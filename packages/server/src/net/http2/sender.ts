@@ -3,7 +3,7 @@
 import { PIECE_BYTES } from "../account.ts";
 import { DEFAULT_WINDOW, FLAG, FRAME, MAX_FRAME } from "./frames.ts";
 import { PREFIX_BYTES, prefixed } from "./message-prefix.ts";
-import type { Output } from "./output.ts";
+import type { FrameOutput } from "./output.ts";
 import { OK, RESPONSE_HEADERS } from "./status.ts";
 
 /** The sending half of a stream. */
@@ -24,12 +24,12 @@ export class Sender {
   window = DEFAULT_WINDOW;
   /** The window of new streams. */
   initialWindow = DEFAULT_WINDOW;
-  readonly #output: Output;
+  readonly #output: FrameOutput;
   readonly #waiting = new Set<Outgoing>();
   readonly #hold: (bytes: number) => void;
 
   /** @param hold receives the number of bytes that begin to wait, or a negative one if they no longer do. */
-  constructor(output: Output, hold: (bytes: number) => void) {
+  constructor(output: FrameOutput, hold: (bytes: number) => void) {
     this.#output = output;
     this.#hold = hold;
   }

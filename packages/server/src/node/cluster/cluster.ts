@@ -10,7 +10,7 @@ export interface Version {
 }
 
 /** A copy of the log of changes. */
-export interface Replica {
+export interface LogReplica {
   /** Returns the digest of the copy, "" for none, and also its text if the digest is not `known`. */
   read(known: string): Promise<{ readonly digest: string; readonly text?: string | undefined }>;
   /** Compare and swap: stores `next` if the copy still has the digest `expected`. */
@@ -20,7 +20,7 @@ export interface Replica {
 /** This node, as the others use it. */
 export interface OwnNode {
   readonly name: string;
-  readonly replica: Replica;
+  readonly replica: LogReplica;
   /** The log of claims in its memory. */
   readonly claims: ClaimLog;
   /** Returns the report of this node, as JSON. */
@@ -29,9 +29,9 @@ export interface OwnNode {
 
 export interface Cluster {
   /** Returns the copy that all nodes write to. Only the two sides of a partition have different ones. */
-  primary(): Replica;
+  primary(): LogReplica;
   /** Returns another copy in each call, for anti-entropy; undefined if there is only the primary. */
-  next(): Replica | undefined;
+  next(): LogReplica | undefined;
   /** Returns the reports of the other nodes by name; undefined for a node that does not answer. */
   reports(): Promise<ReadonlyMap<string, string | undefined>>;
   /** The log of claims that all nodes write to. */

@@ -8,7 +8,7 @@ import { messageOf } from "tidegate/validation";
 import type { ClaimLog, ClaimPage } from "tidegate-quota";
 import { drawBytes } from "../../base/random.ts";
 import type { Timers } from "../../base/timers.ts";
-import type { Cluster, OwnNode, Replica, Version } from "./cluster.ts";
+import type { Cluster, OwnNode, LogReplica, Version } from "./cluster.ts";
 
 export interface ThroughPeersOptions {
   readonly transport: Pick<HttpTransport, "address" | "request" | "serve">;
@@ -57,7 +57,7 @@ export function throughPeers(node: OwnNode, options: ThroughPeersOptions): Clust
       throw new Error(`peer ${address}: ${messageOf(cause)}`, { cause });
     }
   }
-  const replicaOf = (address: string): Replica => ({
+  const replicaOf = (address: string): LogReplica => ({
     read: (known) => ask(address, { kind: "read", known }),
     swap: (expected, next) => ask(address, { kind: "swap", expected, next }),
   });

@@ -5,7 +5,7 @@ import type { RedisCommands } from "tidegate/redis";
 import { messageOf } from "tidegate/validation";
 import { type ClaimPage, PAGE_ENTRIES, RETENTION_MS } from "tidegate-quota";
 import { type Timers, within } from "../../base/timers.ts";
-import { type Cluster, type OwnNode, POLL_MS, type Replica } from "./cluster.ts";
+import { type Cluster, type OwnNode, POLL_MS, type LogReplica } from "./cluster.ts";
 
 /** The longest wait for a connection. */
 const WAIT_MS = 1_000;
@@ -56,7 +56,7 @@ return page`;
 
 type Texts = (string | null)[];
 
-export class ThroughRedis implements Cluster, Replica {
+export class ThroughRedis implements Cluster, LogReplica {
   readonly #redis: RedisCommands;
   readonly #prefix: string;
   readonly #node: OwnNode;
@@ -71,13 +71,13 @@ export class ThroughRedis implements Cluster, Replica {
     this.#timers = timers;
   }
 
-  primary(): Replica {
+  primary(): LogReplica {
     return this;
   }
 
   next(): undefined {}
 
-  async read(known: string): ReturnType<Replica["read"]> {
+  async read(known: string): ReturnType<LogReplica["read"]> {
     const keys = [this.#key("digest"), this.#key("changes")];
     const [[current, watched], exists] = await Promise.all([
       this.#get("digest", "watched"),
@@ -90,7 +90,7 @@ export class ThroughRedis implements Cluster, Replica {
     return { digest: (text && digest) ?? "", text: text ?? undefined };
   }
 
-  async swap(...[expected, { digest, text }]: Parameters<Replica["swap"]>): Promise<boolean> {
+  async swap(...[expected, { digest, text }]: Parameters<LogReplica["swap"]>): Promise<boolean> {
     const keys = [this.#key("digest"), this.#key("changes")];
     return (await this.#send("EVAL", SWAP, 2, ...keys, expected, digest, text)) === 1;
   }

@@ -26,13 +26,13 @@ export interface ChangeLog {
 }
 
 /** The policy, override or key that a change is about. */
-export type Target = Pick<Change, "kind" | "policy" | "key">;
+export type ChangeTarget = Pick<Change, "kind" | "policy" | "key">;
 
 /** Bounds of the history. Older changes stay while they are in force. */
 export const MAX_HISTORY = 1_000;
 const MAX_HISTORY_LENGTH = 1_048_576;
 
-export function nameOfTarget({ kind, policy, key = "" }: Target): string {
+export function nameOfTarget({ kind, policy, key = "" }: ChangeTarget): string {
   return `${kind} ${policy} ${canonicalKey(key)}`;
 }
 

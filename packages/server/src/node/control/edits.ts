@@ -13,7 +13,7 @@ import {
   latestChanges,
   nameOfTarget,
   revisionOf,
-  type Target,
+  type ChangeTarget,
 } from "./change-log.ts";
 import {
   summarizeOverride,
@@ -23,7 +23,7 @@ import {
 } from "./definitions.ts";
 import { digestOf, type LivePolicies } from "./live-policies.ts";
 
-export interface Edit extends Target {
+export interface Edit extends ChangeTarget {
   /** The new definition; null returns to the file's. */
   readonly value: Change["after"];
   /** See ChangeRequest. */
@@ -69,9 +69,9 @@ export function applyEdit(
     throw new ProblemError("not-found", `${subjectOf(edit)} ${reason}.`);
   }
   const draft = {
-    ...{ id, ...fields, summary: summarize(edit, written) + but, fileDigest: digestOf(written) },
-    ...{ before: wasSet ? last.after : written, after: value ?? written },
-    ...{ wasSet, isSet: value !== null, replaces: last?.id },
+    id, ...fields, summary: summarize(edit, written) + but, fileDigest: digestOf(written),
+    before: wasSet ? last.after : written, after: value ?? written,
+    wasSet, isSet: value !== null, replaces: last?.id,
   };
   const next = appendChange(log, draft, nowMs);
   const others =
@@ -156,7 +156,7 @@ function refuseTooMany(log: ChangeLog, nowMs: number): void {
   throw new ProblemError("conflict", detail);
 }
 
-function subjectOf({ policy, key }: Target): string {
+function subjectOf({ policy, key }: ChangeTarget): string {
   return key === undefined ? `The policy ${policy}` : `The override for ${show(key)} in ${policy}`;
 }
 

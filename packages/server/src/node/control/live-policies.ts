@@ -16,7 +16,7 @@ import {
   endOf,
   latestChanges,
   revisionOf,
-  type Target,
+  type ChangeTarget,
 } from "./change-log.ts";
 import {
   defineOverride,
@@ -175,7 +175,7 @@ export class LivePolicies {
   }
 
   /** Returns the reason why a new change does less than its author may expect. */
-  findCaveat({ kind, policy, key = "" }: Target, value: Change["after"]): string | undefined {
+  findCaveat({ kind, policy, key = "" }: ChangeTarget, value: Change["after"]): string | undefined {
     if (kind === "policy") {
       const options = value && toPolicyOptions(value as PolicyDefinition);
       return options ? sayUnusedOptions(options, this.coordinationOf(options)) : undefined;

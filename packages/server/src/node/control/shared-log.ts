@@ -7,7 +7,7 @@ import { ProblemError } from "../../base/problem.ts";
 import { drawBytes } from "../../base/random.ts";
 import type { Timers } from "../../base/timers.ts";
 import { withoutOverlap } from "../../base/without-overlap.ts";
-import { type Cluster, POLL_MS, type Replica, type Version } from "../cluster/cluster.ts";
+import { type Cluster, POLL_MS, type LogReplica, type Version } from "../cluster/cluster.ts";
 import { writeChangeFile } from "./change-file.ts";
 import { type ChangeLog, mergeLogs, parseLog } from "./change-log.ts";
 import type { Problems } from "./problems.ts";
@@ -26,7 +26,7 @@ const PATIENCE_MS = 5_000;
 /** An attempt fails only if that of another node succeeds. */
 const MAX_ATTEMPTS = 50;
 
-export class SharedLog implements Replica {
+export class SharedLog implements LogReplica {
   log: ChangeLog;
   #version: Version;
   #savedDigest: string;
@@ -98,7 +98,7 @@ export class SharedLog implements Replica {
     });
   }
 
-  async read(known: string): ReturnType<Replica["read"]> {
+  async read(known: string): ReturnType<LogReplica["read"]> {
     return known === this.#version.digest ? { digest: known } : this.#version;
   }
 
@@ -133,19 +133,19 @@ export class SharedLog implements Replica {
     await this.#saveOrReport();
   }
 
-  async #sync(replica: Replica): Promise<void> {
+  async #sync(replica: LogReplica): Promise<void> {
     const digest = await this.#pull(replica);
     if (digest !== this.#version.digest) await replica.swap(digest, this.#version);
   }
 
-  async #readPrimary(): Promise<{ primary: Replica; digest: string }> {
+  async #readPrimary(): Promise<{ primary: LogReplica; digest: string }> {
     if (this.#cluster === undefined) throw new Error("the service is starting");
     const primary = this.#cluster.primary();
     return { primary, digest: await this.#pull(primary) };
   }
 
   /** Adds the changes of a copy to this one, and returns the digest of that copy. */
-  async #pull(replica: Replica): Promise<string> {
+  async #pull(replica: LogReplica): Promise<string> {
     const { digest, text } = await replica.read(this.#version.digest);
     if (digest === "" && this.log.changes.length > 0)
       this.#options.problems.recur("lost", "", LOST);

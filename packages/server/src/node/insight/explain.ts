@@ -38,7 +38,7 @@ export async function explain(
     ...(override && { override }),
     ...(candidate &&
       isCounted(candidate) && { candidate: outlookOf(candidate, options.candidate!) }),
-    ...{ revision, fileHash, node: node.name, source },
+    revision, fileHash, node: node.name, source,
     freshness: isFixed
       ? "The override decides; no count is needed."
       : freshnessOf(node, decision, policies.coordinationOf(options)),

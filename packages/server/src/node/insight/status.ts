@@ -1,11 +1,11 @@
 // The status of all nodes: each reports its own, and the node that is asked adds them up.
 
 import { messageOf } from "tidegate/validation";
-import type { NodeStatus, Status } from "../resources.ts";
+import type { NodeStatus, ServiceStatus } from "../resources.ts";
 import type { NodeReport, ServiceNode } from "../service-node.ts";
 import { addTraffic } from "../traffic/traffic.ts";
 
-export async function collectStatus(node: ServiceNode): Promise<Omit<Status, "caller">> {
+export async function collectStatus(node: ServiceNode): Promise<Omit<ServiceStatus, "caller">> {
   const degraded: string[] = [];
   const reports: NodeReport[] = [];
   try {

@@ -8,7 +8,7 @@ import { MAX_NODES, type NodeChange } from "./store-circuits.ts";
 const LINES_AT_ONCE = 6;
 const SPAN_MS = 60_000;
 
-interface Span {
+interface FlapPeriod {
   startedMs: number;
   lines: number;
   leftOut: number;
@@ -31,8 +31,8 @@ export function createCircuitLog(
   timers: Pick<Timers, "now" | "after">,
   name: string,
 ): CircuitLog {
-  const nodes = new Map<string, Span>();
-  const write = (span: Span) => {
+  const nodes = new Map<string, FlapPeriod>();
+  const write = (span: FlapPeriod) => {
     const { node, state, since, reason } = span.last;
     const { leftOut } = span;
     span.leftOut = 0;
@@ -41,7 +41,7 @@ export function createCircuitLog(
       logger.warn({ ...fields, reason, since }, "circuit opened: onStoreFailure answers");
     else logger.info(fields, "circuit closed: the store decides again");
   };
-  const spanOf = (change: NodeChange): Span => {
+  const spanOf = (change: NodeChange): FlapPeriod => {
     const nowMs = timers.now();
     let span = nodes.get(change.node);
     if (span === undefined) {

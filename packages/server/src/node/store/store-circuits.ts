@@ -22,7 +22,7 @@ export interface NodeChange extends NodeCircuit {
   readonly reason: string | undefined;
 }
 
-interface Node {
+interface StoreNode {
   readonly circuit: NodeCircuit;
   readonly states: Map<number, CircuitState>;
   /** Why the circuit is not closed; undefined if it is. */
@@ -31,7 +31,7 @@ interface Node {
 
 export class StoreCircuits {
   /** By node, in the order of their last change. */
-  readonly #nodes = new Map<string, Node>();
+  readonly #nodes = new Map<string, StoreNode>();
   readonly #timers: Pick<Timers, "timestamp">;
   readonly #changed: (change: NodeChange) => void;
 

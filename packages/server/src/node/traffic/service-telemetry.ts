@@ -94,7 +94,7 @@ export function isStored({ source }: PolicyFacts): boolean {
 }
 
 /** The parts of the node that receive some of the events. */
-export interface Listeners {
+export interface NodeListeners {
   readonly circuits?: StoreCircuits;
   /** Undefined if no policy gossips. */
   readonly gossip?: Pick<ServiceGossip, "counts" | "changed"> | undefined;
@@ -132,7 +132,7 @@ export class ServiceTelemetry implements Telemetry {
   /** Calls to the store, by operation. */
   readonly storeCalls = new Map<string, { ok: number; error: number }>();
   readonly circuits: StoreCircuits;
-  readonly #listeners: Listeners;
+  readonly #listeners: NodeListeners;
   /** Counts events of policies that are not configured. Never exported, because labels come from the configuration. */
   readonly #others = createPolicyCounts(factsOf({ limits: [] }, "local"));
   /** Adds up the units of all leases, by policy. Yields the sums so far; the last ones are the total. */
@@ -141,7 +141,7 @@ export class ServiceTelemetry implements Telemetry {
   #lastCounts = this.#others;
 
   /** @param policies all configured policies; their counters start at 0 before the first request. */
-  constructor(policies: Readonly<Record<string, PolicyFacts>>, listeners: Listeners = {}) {
+  constructor(policies: Readonly<Record<string, PolicyFacts>>, listeners: NodeListeners = {}) {
     this.circuits = listeners.circuits ?? new StoreCircuits();
     this.#listeners = listeners;
     const stored = Object.values(policies).filter(isStored);

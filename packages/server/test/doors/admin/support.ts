@@ -12,7 +12,7 @@ import type {
   ChangeList,
   Explanation,
   PolicyList,
-  Status,
+  ServiceStatus,
 } from "../../../src/node/resources.ts";
 import { createHttpClient, startTestService } from "../../service-support.ts";
 
@@ -55,7 +55,7 @@ export function adminOf(port: number, token?: string) {
   }
   return {
     call,
-    status: () => call<Status>("GET", "/status"),
+    status: () => call<ServiceStatus>("GET", "/status"),
     policies: async () => (await call<PolicyList>("GET", "/policies")).policies,
     changes: async () => (await call<ChangeList>("GET", "/changes")).changes,
     explain: (query: Record<string, string>) =>

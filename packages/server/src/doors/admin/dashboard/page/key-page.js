@@ -18,7 +18,7 @@ import { html } from "./html.js";
 import { overrideForm, removeOverrideForm, resetForm } from "./key-forms.js";
 import { useService, useTraffic } from "./service.js";
 
-/** @import { Denial, Explanation, Verdict } from "../../../../node/resources.ts" */
+/** @import { Denial, Explanation, Outlook } from "../../../../node/resources.ts" */
 
 /** @param {{ query: URLSearchParams }} props */
 export function KeyPage({ query }) {
@@ -42,9 +42,9 @@ export function KeyPage({ query }) {
     <div class="split">
       <div class="stack">
         ${denial && html`<${PastDenial} denial=${denial} />`}
-        <${Card} title="Limits"><${Usage} verdict=${data} /><//>
+        <${Card} title="Limits"><${Usage} outlook=${data} /><//>
         <${Override} explanation=${data} />
-        ${candidate && html`<${Card} title="Candidate" aside=${candidateBadge}><${Usage} verdict=${candidate} /><//>`}
+        ${candidate && html`<${Card} title="Candidate" aside=${candidateBadge}><${Usage} outlook=${candidate} /><//>`}
       </div>
       <${Source} explanation=${data} />
     </div>`;
@@ -54,7 +54,7 @@ export function KeyPage({ query }) {
 function Answer({ explanation: { policy, key, allowed, summary, admittedAt } }) {
   // A busy key alternates between admitted and denied, so a single decision can mislead.
   const denials = useTraffic(policy)?.mostDenied.find((entry) => entry.key === key)?.count;
-  return html`<section class="notice verdict ${allowed ? "good" : "bad"}">
+  return html`<section class="notice outlook ${allowed ? "good" : "bad"}">
     <h2>${summary}</h2>
     <p>
       ${!allowed && admittedAt && `The wait ends on ${localTime(admittedAt)}. `}
@@ -63,8 +63,8 @@ function Answer({ explanation: { policy, key, allowed, summary, admittedAt } }) 
   </section>`;
 }
 
-/** @param {{ verdict: Verdict }} props */
-function Usage({ verdict: { limits, allowed, limitName } }) {
+/** @param {{ outlook: Outlook }} props */
+function Usage({ outlook: { limits, allowed, limitName } }) {
   if (limits.length === 0) return html`<p class="empty">No counts are available for this key.</p>`;
   const rows = limits.map(({ name, summary, limit, remaining, resetAfterMs }) => {
     const denies = !allowed && name === limitName;

@@ -16,7 +16,7 @@ import { SearchForm, SearchPage } from "./search-page.js";
 import { Service } from "./service.js";
 import { SignInPage } from "./sign-in-page.js";
 
-/** @import { ChangeEntry, PolicyList, Status } from "../../../../node/resources.ts" */
+/** @import { ChangeEntry, PolicyList, ServiceStatus } from "../../../../node/resources.ts" */
 /** @import { Problem } from "./api.js" */
 /** @import { Form } from "./service.js" */
 
@@ -38,7 +38,7 @@ function Dashboard() {
   const [form, open] = useState(/** @type {Form | undefined} */ (undefined));
   const [saved, setSaved] = useState(/** @type {ChangeEntry | undefined} */ (undefined));
   useLayoutEffect(() => setSaved(undefined), [hash]);
-  /** @type {ReturnType<typeof useResource<Status>>} */
+  /** @type {ReturnType<typeof useResource<ServiceStatus>>} */
   const status = useResource("status", undefined);
   const revisions = new Set(status.data?.nodes.map((node) => `${node.revision} ${node.fileHash}`));
   const version = [saved?.id, ...revisions].sort().join();
@@ -94,7 +94,7 @@ function Header({ path, caller, isLive }) {
   </header>`;
 }
 
-/** @param {{ status: Status, problem: Problem | undefined }} props */
+/** @param {{ status: ServiceStatus, problem: Problem | undefined }} props */
 function Warnings({ status, problem }) {
   const problems = new Set(status.nodes.flatMap((node) => node.problems));
   const withNodes = [...problems].map((sentence) => {

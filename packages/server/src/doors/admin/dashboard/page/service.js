@@ -3,7 +3,7 @@
 import { createContext } from "preact";
 import { useContext } from "preact/hooks";
 
-/** @import { PolicyList, Status } from "../../../../node/resources.ts" */
+/** @import { PolicyList, ServiceStatus } from "../../../../node/resources.ts" */
 
 /**
  * @typedef {object} Form A change that waits for its reason. Live updates do not affect it.
