@@ -1,5 +1,5 @@
-// `npm run races -- --calls N --seconds S`: runs the tests in test/behaviour/races. Each repeats rounds of N calls for S seconds,
-// every round with another seed. `--seed X` starts with the seed of a failed round.
+// `npm run races -- --calls N --seconds S`: runs the tests in test/behaviour/races. Each repeats rounds of N calls for
+// S seconds, every round with another seed. `--seed X` starts with the seed of a failed round.
 
 import { parseArgs } from "node:util";
 

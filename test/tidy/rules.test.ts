@@ -118,11 +118,11 @@ describe("calls", () => {
   ];
   for (const text of banned) {
     test(text, () => {
-      assert.notEqual(callProblems(library("stores/memory.ts"), text).length, 0);
+      assert.notEqual(callProblems(library("stores/memory/memory-store.ts"), text).length, 0);
       assert.notEqual(callProblems(server("http/routes.ts"), text).length, 0);
       assert.deepEqual(callProblems(library("runtime/system-clock.ts"), text), []);
       assert.deepEqual(callProblems(server("runtime/timers.ts"), text), []);
-      assert.deepEqual(callProblems(library("stores/memory.ts"), `// ${text}`), []);
+      assert.deepEqual(callProblems(library("stores/memory/memory-store.ts"), `// ${text}`), []);
     });
   }
   const ofCommands = [
@@ -202,17 +202,17 @@ describe("directions", () => {
     ["policy → limiter", from(library("policy/a.ts"), "../limiter.ts"), 1],
     ["ports → decision", from(library("ports/a.ts"), "../decision.ts"), 0],
     ["ports → runtime", from(library("ports/a.ts"), "../runtime/system-clock.ts"), 1],
-    ["runtime → stores", from(library("runtime/a.ts"), "../stores/memory.ts"), 1],
+    ["runtime → stores", from(library("runtime/a.ts"), "../stores/memory/memory-store.ts"), 1],
     ["stores → runtime", from(library("stores/a.ts"), "../runtime/system-clock.ts"), 0],
     ["stores → coordination", from(library("stores/a.ts"), "../coordination/local.ts"), 1],
-    ["memory → redis", from(library("stores/memory.ts"), "./redis/redis-store.ts"), 1],
+    ["memory → redis", from(library("stores/memory/memory-store.ts"), "./redis/redis-store.ts"), 1],
     ["redis → memory", from(library("stores/redis/a.ts"), "../memory.ts"), 1],
     ["redis → ioredis", from(library("stores/redis/a.ts"), "ioredis"), 0],
-    ["memory → ioredis", from(library("stores/memory.ts"), "ioredis"), 1],
-    ["coordination → stores", from(library("coordination/a.ts"), "../stores/memory.ts"), 1],
+    ["memory → ioredis", from(library("stores/memory/memory-store.ts"), "ioredis"), 1],
+    ["coordination → stores", from(library("coordination/a.ts"), "../stores/memory/memory-store.ts"), 1],
     ["coordination → runtime", from(library("coordination/a.ts"), "../runtime/system-clock.ts"), 1],
     ["resilience → coordination", from(library("resilience/a.ts"), "../coordination/local.ts"), 1],
-    ["createLimiter → stores", from(library("create-limiter.ts"), "./stores/memory.ts"), 0],
+    ["createLimiter → stores", from(library("create-limiter.ts"), "./stores/memory/memory-store.ts"), 0],
     [
       "createLimiter → middleware",
       from(library("create-limiter.ts"), "./middleware/express.ts"),

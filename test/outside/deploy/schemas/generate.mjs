@@ -1,5 +1,6 @@
 // Writes kubernetes.json: one JSON schema for all kinds of objects of the Helm chart, for `kubeconform -strict`.
-// Its sources are two Go modules. To use newer ones, change MODULES and run `node test/outside/deploy/schemas/generate.mjs`.
+// Its sources are two Go modules. To use newer ones, change MODULES and run
+// `node test/outside/deploy/schemas/generate.mjs`.
 
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";

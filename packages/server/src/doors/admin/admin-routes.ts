@@ -37,6 +37,8 @@ export interface AdminCall {
 }
 
 export interface AdminRoute {
+  /** Its id in the OpenAPI document. */
+  readonly name: string;
   readonly summary: string;
   readonly query?: GenericSchema;
   readonly body?: Schema;
@@ -49,14 +51,14 @@ export interface AdminRoute {
 export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, AdminRoute>>>> = {
   "/status": {
     GET: {
-      summary: "Nodes, traffic and the keys that are limited now",
+      name: "getStatus", summary: "Nodes, traffic and the keys that are limited now",
       response: serviceStatus,
       answer: getStatus,
     },
   },
   "/explain": {
     GET: {
-      summary: "Why a key is denied or admitted; takes nothing",
+      name: "explain", summary: "Why a key is denied or admitted; takes nothing",
       query: explainQuery,
       response: explanation,
       answer: getExplanation,
@@ -64,7 +66,7 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
   },
   "/policies": {
     GET: {
-      summary: "The policies and overrides in force",
+      name: "listPolicies", summary: "The policies and overrides in force",
       query: policiesQuery,
       response: policyList,
       answer: listPolicies,
@@ -81,7 +83,7 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
   "/policies/{policy}/reset": {
     POST: edit("Clear the counts of a key; cannot be undone", keyRequest, reset),
   },
-  "/changes": { GET: { summary: "The recorded changes", response: changeList, answer: getChanges } },
+  "/changes": { GET: { name: "listChanges", summary: "The recorded changes", response: changeList, answer: getChanges } },
   "/changes/{id}/undo": { POST: edit("Undo a change", changeRequest, undo) },
 };
 
@@ -99,6 +101,7 @@ function edit<S extends Schema<ChangeFields>>(
   apply: (call: EditCall, fields: FieldsOf<S>) => Promise<ChangeEntry>,
 ): AdminRoute {
   return {
+    name: apply.name,
     summary,
     body,
     response: change,

@@ -95,7 +95,7 @@ export function undoOf(log: ChangeLog, change: Change): Edit {
   return {
     kind,
     policy,
-    ...(key !== undefined && { key }),
+    key,
     value,
     revision: revisionOf(log),
     undoes: id,

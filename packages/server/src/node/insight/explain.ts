@@ -35,9 +35,8 @@ export async function explain(
     ...outlookOf(decision, isFixed ? [] : limits),
     admittedAt: retryAfterMs === null ? null : toIso(toMs(node.timers.timestamp()) + retryAfterMs),
     definitions: limits.map(definitionOfLimit),
-    ...(override && { override }),
-    ...(candidate &&
-      isCounted(candidate) && { candidate: outlookOf(candidate, options.candidate!) }),
+    override,
+    candidate: candidate && isCounted(candidate) ? outlookOf(candidate, options.candidate!) : undefined,
     revision, fileHash, node: node.name, source,
     freshness: isFixed
       ? "The override decides; no count is needed."

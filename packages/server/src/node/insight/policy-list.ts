@@ -22,9 +22,9 @@ export function showPolicy(policies: LivePolicies, name: string, nowMs: number):
     coordination: policies.coordinationOf(options),
     definition: definePolicy(options),
     summary: summarizeLimits(limits),
-    ...(candidate && { candidateSummary: summarizeLimits(candidate) }),
-    ...(Number.isFinite(rate) && { rate }),
-    ...(Number.isFinite(candidateRate) && { candidateRate }),
+    candidateSummary: candidate && summarizeLimits(candidate),
+    rate: Number.isFinite(rate) ? rate : undefined,
+    candidateRate: Number.isFinite(candidateRate) ? candidateRate : undefined,
     ...originOf(byKey.get(undefined)),
     overrides: overrides
       .filter(({ until }) => until === undefined || toMs(until) > nowMs)
