@@ -4,7 +4,6 @@ import * as v from "valibot";
 import { about, resource, text } from "../../base/json-schemas.ts";
 import { hash } from "node:crypto";
 import type { PolicyOptions } from "tidegate";
-import { definitionOfLimit } from "tidegate/validation";
 import { type Caller, RIGHTS } from "../../access/caller.ts";
 import type { PolicySet } from "../../node/control/live-policies.ts";
 
@@ -45,7 +44,6 @@ function createCatalog({ policies, defaultPolicy, region }: PolicySet, caller: C
 }
 
 function define(policy: PolicyOptions) {
-  const { shadow, nearLimit, blockFor, idTtl, onStoreFailure, regions } = policy;
-  const limits = policy.limits.map(definitionOfLimit);
+  const { limits, shadow, nearLimit, blockFor, idTtl, onStoreFailure, regions } = policy;
   return { limits, shadow, nearLimit, blockFor, idTtl, onStoreFailure, regions };
 }
