@@ -209,10 +209,18 @@ describe("directions", () => {
     ["redis → memory", from(library("stores/redis/a.ts"), "../memory.ts"), 1],
     ["redis → ioredis", from(library("stores/redis/a.ts"), "ioredis"), 0],
     ["memory → ioredis", from(library("stores/memory/memory-store.ts"), "ioredis"), 1],
-    ["coordination → stores", from(library("coordination/a.ts"), "../stores/memory/memory-store.ts"), 1],
+    [
+      "coordination → stores",
+      from(library("coordination/a.ts"), "../stores/memory/memory-store.ts"),
+      1,
+    ],
     ["coordination → runtime", from(library("coordination/a.ts"), "../runtime/system-clock.ts"), 1],
     ["resilience → coordination", from(library("resilience/a.ts"), "../coordination/local.ts"), 1],
-    ["createLimiter → stores", from(library("create-limiter.ts"), "./stores/memory/memory-store.ts"), 0],
+    [
+      "createLimiter → stores",
+      from(library("create-limiter.ts"), "./stores/memory/memory-store.ts"),
+      0,
+    ],
     [
       "createLimiter → middleware",
       from(library("create-limiter.ts"), "./middleware/express.ts"),

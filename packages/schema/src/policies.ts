@@ -107,7 +107,7 @@ export const policyEntries = {
   }),
   nearLimit: optional(checked(option("nearLimit"), { ...FRACTION, type: ["number", "string"] }), {
     description:
-      'usage of a limit from which decisions have [`nearLimit`](#limits-that-warn): `80%` or `0.8`; above 0, up to 1',
+      "usage of a limit from which decisions have [`nearLimit`](#limits-that-warn): `80%` or `0.8`; above 0, up to 1",
     otherwise: "`80%`",
   }),
   shadow: optional(flag, {

@@ -4,7 +4,10 @@ import { consumed, remainingOf, resetAfterUs, waitFor } from "./algorithms/dispa
 import { freshState } from "./algorithms/key-state.ts";
 import { delayLeakyBucket } from "./algorithms/leaky-bucket/arithmetic.ts";
 import { mapLimits, type State, stateOfLimit } from "./algorithms/state.ts";
-import { consumedTokenBucket, resetAfterTokenBucket } from "./algorithms/token-bucket/arithmetic.ts";
+import {
+  consumedTokenBucket,
+  resetAfterTokenBucket,
+} from "./algorithms/token-bucket/arithmetic.ts";
 import { MAX_UNITS } from "./options/options.ts";
 import { BLOCKED, isNever, type Policy } from "./policy/policy.ts";
 

@@ -1,7 +1,23 @@
 // The public API of "tidegate".
 
+export type { AlgorithmName, Limit } from "./algorithms/algorithms.ts";
+export { type BurstOptions, burst } from "./algorithms/burst/definition.ts";
 export type { CalendarPeriod, CalendarStart } from "./algorithms/calendar-window/calendar.ts";
+export {
+  type CalendarWindowOptions,
+  calendarWindow,
+} from "./algorithms/calendar-window/definition.ts";
+export { type ConcurrencyOptions, concurrency } from "./algorithms/concurrency/definition.ts";
+export { type FixedWindowOptions, fixedWindow } from "./algorithms/fixed-window/definition.ts";
 export type { Receipt } from "./algorithms/key-state.ts";
+export { type LeakyBucketOptions, leakyBucket } from "./algorithms/leaky-bucket/definition.ts";
+export type { WindowOptions } from "./algorithms/number-options.ts";
+export { type SlidingLogOptions, slidingLog } from "./algorithms/sliding-log/definition.ts";
+export {
+  type SlidingWindowOptions,
+  slidingWindow,
+} from "./algorithms/sliding-window/definition.ts";
+export { type TokenBucketOptions, tokenBucket } from "./algorithms/token-bucket/definition.ts";
 export { createLimiter, type LimiterOptions } from "./create-limiter.ts";
 export { type Decision, isCounted, type LimitStatus, type Source } from "./decision.ts";
 export { type ErrorCode, type FieldPath, type FieldProblem, TidegateError } from "./errors.ts";
@@ -31,16 +47,6 @@ export {
   type RateLimitHeaders,
   rateLimitHeaders,
 } from "./middleware/core/rate-limit-headers.ts";
-export type { AlgorithmName, Limit } from "./algorithms/algorithms.ts";
-export type { WindowOptions } from "./algorithms/number-options.ts";
-export { type BurstOptions, burst } from "./algorithms/burst/definition.ts";
-export { type CalendarWindowOptions, calendarWindow } from "./algorithms/calendar-window/definition.ts";
-export { type ConcurrencyOptions, concurrency } from "./algorithms/concurrency/definition.ts";
-export { type FixedWindowOptions, fixedWindow } from "./algorithms/fixed-window/definition.ts";
-export { type LeakyBucketOptions, leakyBucket } from "./algorithms/leaky-bucket/definition.ts";
-export { type SlidingLogOptions, slidingLog } from "./algorithms/sliding-log/definition.ts";
-export { type SlidingWindowOptions, slidingWindow } from "./algorithms/sliding-window/definition.ts";
-export { type TokenBucketOptions, tokenBucket } from "./algorithms/token-bucket/definition.ts";
 export type {
   CoordinationName,
   OnStoreFailure,

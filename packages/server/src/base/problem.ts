@@ -1,8 +1,8 @@
 // The errors that callers receive, the same at every door. Over HTTP they are problem details (RFC 9457).
 
+import { TidegateError } from "tidegate";
 import * as v from "valibot";
 import { count, resource, text } from "./json-schemas.ts";
-import { TidegateError } from "tidegate";
 
 export const PROBLEM_TYPE = "application/problem+json";
 

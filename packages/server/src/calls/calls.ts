@@ -39,7 +39,9 @@ export const CALLS = {
   ),
   peek: call("check", checkRequest, (limiter, request) => limiter.peek(request)),
   reserve: call("hold", reserveRequest, (limiter, request) => limiter.reserve(request)),
-  settle: call("hold", settleRequest, (limiter, { actual, ...held }) => limiter.settle(held, actual)),
+  settle: call("hold", settleRequest, (limiter, { actual, ...held }) =>
+    limiter.settle(held, actual),
+  ),
   refund: call("hold", checkRequest, (limiter, request) => limiter.refund(request)),
   acquire: call("hold", acquireRequest, (limiter, request) => limiter.acquire(request)),
   release: call("hold", heldRequest, (limiter, permit) => limiter.release(permit)),

@@ -45,7 +45,12 @@ const ttl = about(
 
 export const plainRequest = resource("PlainRequest", { policy, key, cost });
 
-export const checkRequest = resource("CheckRequest", { policy, key, cost, id: v.exactOptional(id) });
+export const checkRequest = resource("CheckRequest", {
+  policy,
+  key,
+  cost,
+  id: v.exactOptional(id),
+});
 
 export const checkAllRequest = resource("CheckAllRequest", {
   requests: boundedList(checkRequest, MAX_BATCH, "requests"),

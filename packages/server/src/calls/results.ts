@@ -1,9 +1,9 @@
 // The results of the calls, as JSON.
 
-import { problemDetails } from "../base/problem.ts";
 import type { Decision, LimitStatus, Source } from "tidegate";
 import * as v from "valibot";
 import { about, count, flag, listOf, resource, text } from "../base/json-schemas.ts";
+import { problemDetails } from "../base/problem.ts";
 
 type EntriesOf<T> = { readonly [Name in keyof T]-?: v.GenericSchema<unknown, T[Name]> };
 

@@ -16,8 +16,16 @@ const CIPHER = "aes-256-gcm";
 const NONCE_BYTES = 12;
 const TAG = { authTagLength: 12 };
 const FIELDS = [
-  "policy", "key", "cost", "limitName", "limit", "remaining",
-  "retryAfterMs", "source", "node", "revision",
+  "policy",
+  "key",
+  "cost",
+  "limitName",
+  "limit",
+  "remaining",
+  "retryAfterMs",
+  "source",
+  "node",
+  "revision",
 ] as (keyof DeniedRequest)[];
 
 /** Returns the id as a URI, for the member `instance` of problem details. */

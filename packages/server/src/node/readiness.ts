@@ -1,8 +1,8 @@
 // The readiness of this node, the same for HTTP, gRPC and the log. A store that fails does not change it, because the
 // policies then decide by `onStoreFailure`. A readiness check never waits for the store.
 
-import type { ReadinessAnswer } from "./resources.ts";
 import type { ServiceGossip } from "./peers/service-gossip.ts";
+import type { ReadinessAnswer } from "./resources.ts";
 import type { StoreCircuits } from "./store/store-circuits.ts";
 import type { StoreWatch } from "./store/store-watch.ts";
 

@@ -16,7 +16,7 @@ const circuit = v.strictObject({
 const peer = v.strictObject({
   address: text(),
   region: text(),
-  state: v.picklist(["reachable", "away"]),
+  state: v.picklist(["reachable", "away", "left"]),
   since: time("The last change of state"),
   lagMs: v.nullable(count("Age of the data from this peer; null if there is none")),
   reason: v.optional(text("If the peer is away: why the last message to it failed, if known")),
@@ -75,7 +75,12 @@ export const change = resource("Change", {
   policy: text(),
   key: v.optional(text("Key or pattern; absent for a policy")),
   before: about(
-    v.nullable(v.union([definition, listOf(v.looseObject(limitStatus.entries) as unknown as typeof limitStatus)])),
+    v.nullable(
+      v.union([
+        definition,
+        listOf(v.looseObject(limitStatus.entries) as unknown as typeof limitStatus),
+      ]),
+    ),
     "The definition in force before; null for none. For a reset: the numbers of the key",
   ),
   after: v.nullable(definition),
@@ -211,7 +216,10 @@ export const explanation = resource("Explanation", {
   summary: text("The answer in one sentence"),
   ...outlook.entries,
   admittedAt: v.nullable(time("When the request is admitted; null if no wait helps")),
-  definitions: listOf(limit as unknown as v.GenericSchema<unknown, Limit>, "The limits of this key, as a start for an override"),
+  definitions: listOf(
+    limit as unknown as v.GenericSchema<unknown, Limit>,
+    "The limits of this key, as a start for an override",
+  ),
   override: v.optional(overrideEntry),
   candidate: v.optional(outlook),
   revision: count(),

@@ -77,10 +77,7 @@ async function start(context: TestContext, door: string, overrides: Partial<Conf
 }
 
 test("the table has every route and every method", () => {
-  assert.deepEqual(
-    Object.keys(CALLS),
-    LIMITER_ROUTES.map(({ name }) => name),
-  );
+  assert.deepEqual(Object.keys(CALLS), Object.keys(LIMITER_ROUTES));
   const { methods } = protobuf.loadSync(PROTO_FILE).lookupService("RateLimiter");
   assert.deepEqual(
     Object.values(CALLS)

@@ -1,8 +1,14 @@
 // Decides several limits as one, all or nothing. The caller owns the states. Most decisions in memory take this path:
 // it works on numbers only, without a clock, I/O or promises. Lua twin: check() in lua/plain-checks.lua.
 
-import { hasEntries } from "./dispatch.ts";
-import { advance, type CompiledLimit, resetAfterUs, take, waitFor } from "./dispatch.ts";
+import {
+  advance,
+  type CompiledLimit,
+  hasEntries,
+  resetAfterUs,
+  take,
+  waitFor,
+} from "./dispatch.ts";
 import { decideFixedWindow } from "./fixed-window/arithmetic.ts";
 import { type State, stateOfLimit } from "./state.ts";
 import { decideWholeTokenBucket } from "./token-bucket/arithmetic.ts";

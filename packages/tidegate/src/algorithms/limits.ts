@@ -30,7 +30,10 @@ export function validateLimit(value: unknown): Limit[] {
  * Checks the limits of a policy, and returns their numbers. A burst becomes two token buckets.
  * @throws TidegateError INVALID_OPTION with a path that starts with `field`.
  */
-export function compileLimits(limits: readonly Limit[], field: FieldName = "limits"): CountingLimit[] {
+export function compileLimits(
+  limits: readonly Limit[],
+  field: FieldName = "limits",
+): CountingLimit[] {
   const expected = `a list of 1 to ${MAX_LIMITS} limits`;
   if (!Array.isArray(limits) || limits.length < 1 || limits.length > MAX_LIMITS) {
     throw optionError(field, expected, limits);

@@ -1,7 +1,12 @@
 // The kinds of options that several algorithms have: units, durations and rates.
 
 import { parseDuration } from "../options/duration.ts";
-import { BLOCKED_OR_UNLIMITED, MAX_UNITS, optionError, positiveInteger } from "../options/options.ts";
+import {
+  BLOCKED_OR_UNLIMITED,
+  MAX_UNITS,
+  optionError,
+  positiveInteger,
+} from "../options/options.ts";
 import { parseRate, type Rate } from "../options/rate.ts";
 import { type AlgorithmOption, NAME, SOFT, type SoftOptions } from "./algorithm.ts";
 
@@ -33,7 +38,8 @@ export function unitsOption(
 
 /** A required duration. Its value is in microseconds. */
 export function durationOption(description: string, example: string): AlgorithmOption<number> {
-  const read: AlgorithmOption<number>["read"] = (field, value) => 1_000 * parseDuration(field, value);
+  const read: AlgorithmOption<number>["read"] = (field, value) =>
+    1_000 * parseDuration(field, value);
   return { kind: "duration", required: true, description, example, read };
 }
 

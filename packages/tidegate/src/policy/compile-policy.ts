@@ -1,8 +1,7 @@
 // Checks a policy against the rules of its coordination. Limiters, configuration files and scenarios all use it.
 
 import { ALGORITHMS, hasTrait } from "../algorithms/algorithms.ts";
-import { joinWords } from "../options/options.ts";
-import { optionError, validateWord } from "../options/options.ts";
+import { joinWords, optionError, validateWord } from "../options/options.ts";
 import { type FieldName, invalid, pathOf } from "../options/problem.ts";
 import { createOverrides } from "./overrides.ts";
 import {
@@ -93,7 +92,9 @@ function requireLeasable(policy: Policy, coordination: CoordinationName, field: 
   const { limits, leasable } = policy;
   if (leasable) return;
   const other = limits.find((limit) => limit.soft || !hasTrait([limit], "leasable"));
-  const names = Object.keys(ALGORITHMS).filter((algorithm) => hasTrait([{ algorithm }], "leasable"));
+  const names = Object.keys(ALGORITHMS).filter((algorithm) =>
+    hasTrait([{ algorithm }], "leasable"),
+  );
   const kind = other?.soft === true ? "a soft limit" : `a ${other?.algorithm} limit`;
   throw invalid({
     path: pathOf(field),

@@ -1,6 +1,6 @@
 // Divides limits, for nodes or regions that decide without a common store.
 
-import { type CountingLimit } from "../algorithms/limits.ts";
+import type { CountingLimit } from "../algorithms/limits.ts";
 import { type BucketLimit, bucketOf, MAX_FILL_US } from "../algorithms/token-bucket/arithmetic.ts";
 
 /**

@@ -7,8 +7,8 @@ import type {
   Denial,
   Explanation,
   Origin,
-  PolicyList,
   Outlook,
+  PolicyList,
 } from "../../node/resources.ts";
 import { writeTable } from "../summary.ts";
 

@@ -25,9 +25,9 @@ import {
   BURST,
   CHECKS_PER_SECOND,
   DEADLINE_MS,
+  DemoTally,
   policiesFor,
   startTraffic,
-  DemoTally,
 } from "./traffic.ts";
 
 export interface DemoOptions {

@@ -67,7 +67,10 @@ interface RedisProcess {
 }
 
 /** Starts TIDEGATE_REDIS_SERVER if it is set, or else the first of redis-server and valkey-server that is installed. */
-async function startServer(environment: Context["environment"], port: number): Promise<RedisProcess> {
+async function startServer(
+  environment: Context["environment"],
+  port: number,
+): Promise<RedisProcess> {
   const { TIDEGATE_REDIS_SERVER: given } = environment;
   for (const program of given ? [given] : ["redis-server", "valkey-server"]) {
     try {

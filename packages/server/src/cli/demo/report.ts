@@ -3,7 +3,7 @@
 import type { CircuitState } from "tidegate";
 import { sayDuration, sayNumber } from "../../base/words.ts";
 import type { Paint } from "../paint.ts";
-import { DEADLINE_MS, MODES, type DemoTally, TOLERANCE_MS } from "./traffic.ts";
+import { DEADLINE_MS, type DemoTally, MODES, TOLERANCE_MS } from "./traffic.ts";
 
 /** The state of a Redis that works. */
 export const UP = "up";

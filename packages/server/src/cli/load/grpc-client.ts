@@ -1,12 +1,12 @@
 // Sends checks over gRPC, on node:http2: one connection, opened again if it ends.
 
-import type { Credentials } from "../credentials.ts";
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from "node:http2";
 import type { CheckRequest } from "tidegate";
 import type { Timers } from "../../base/timers.ts";
 import { PREFIX_BYTES, prefixed } from "../../net/http2/message-prefix.ts";
 import { tag, WIRE, WireReader } from "../../net/protobuf/wire-reader.ts";
 import { WireWriter } from "../../net/protobuf/wire-writer.ts";
+import type { Credentials } from "../credentials.ts";
 import { type LoadClient, limitTime } from "./load-client.ts";
 
 const HEADERS = {

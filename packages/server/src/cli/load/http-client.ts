@@ -1,10 +1,10 @@
 // Sends checks over HTTP/1.1, on connections that are kept open. Each carries one request at a time.
 
-import type { Credentials } from "../credentials.ts";
 import http from "node:http";
 import https from "node:https";
 import { text } from "node:stream/consumers";
 import type { Timers } from "../../base/timers.ts";
+import type { Credentials } from "../credentials.ts";
 import { type LoadClient, limitTime } from "./load-client.ts";
 
 /** Creates a client of the service at `base`, such as "http://127.0.0.1:8080". */

@@ -1,9 +1,9 @@
 // `tidegate load`: sends checks to running services at a steady rate, and shows their answers and latencies.
 
-import type { Credentials } from "../credentials.ts";
 import type { CheckRequest } from "tidegate";
 import { systemTimers } from "../../base/timers.ts";
 import { CommandError, type Context, EXIT, type Output } from "../context.ts";
+import type { Credentials } from "../credentials.ts";
 import { describeDistrust, readCredentials } from "../credentials.ts";
 import { createPaint, type Paint } from "../paint.ts";
 import { createProgressBar } from "../progress-bar.ts";
@@ -85,7 +85,12 @@ function describeFailure(url: string, { code = "", message }: NodeJS.ErrnoExcept
 }
 
 /** Writes a line each second. Returns the function that writes the last one. */
-function showEachSecond(running: LoadTest, requests: number, output: Output, paint: Paint): () => void {
+function showEachSecond(
+  running: LoadTest,
+  requests: number,
+  output: Output,
+  paint: Paint,
+): () => void {
   const bar = createProgressBar(output);
   const startedMs = systemTimers.now();
   let shownMs = startedMs;

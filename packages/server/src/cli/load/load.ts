@@ -4,7 +4,7 @@ import type { CheckRequest } from "tidegate";
 import type { Timers } from "../../base/timers.ts";
 import type { LoadClient } from "./load-client.ts";
 import { type CheckOutcome, Tally } from "./tally.ts";
-import { startTraffic, type LoadTraffic, type TrafficPlan } from "./traffic.ts";
+import { type LoadTraffic, startTraffic, type TrafficPlan } from "./traffic.ts";
 
 /** A load test that is running. */
 export interface LoadTest {

@@ -1,7 +1,7 @@
 // `tidegate ready`: asks whether the service on this machine is ready. It is the health check of the container.
 
 import { loadHttpAddress } from "../../config/load-configuration.ts";
-import type { ReadinessAnswer } from "../../node/readiness.ts";
+import type { ReadinessAnswer } from "../../node/resources.ts";
 import { askService, describeRefusal } from "../ask-service.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import { authority } from "../serve/banner.ts";

@@ -41,7 +41,14 @@ export function createAdminApi({ node, access, unexpected }: DoorContext) {
       );
     }
     const body = request.method === "GET" ? undefined : await receiveJson(request);
-    return handler.answer({ node, caller, query, body, status, name: route.pattern.exec(path)![1] ?? "" });
+    return handler.answer({
+      node,
+      caller,
+      query,
+      body,
+      status,
+      name: route.pattern.exec(path)![1] ?? "",
+    });
   }
   return async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     try {

@@ -1,18 +1,20 @@
 // The routes under /admin/v1. A caller sees and changes only the policies that its right `admin` is for.
 
+import { countedKey, requestError, show, unknownName, validateName } from "tidegate/validation";
+import type { OutputOf, Schema } from "tidegate-schema";
 import type { GenericSchema } from "valibot";
-import { type OutputOf, policyName, type Schema } from "tidegate-schema";
-import { readQuery } from "../../net/http/read-json.ts";
-import { plainRequest } from "../../calls/requests.ts";
-import { type ChangeEntry, type ChangeList, change, changeList, type Explanation, explanation, type PolicyList, policyList, type ServiceStatus, serviceStatus } from "../../node/resources.ts";
-import { changeRequest, explainQuery, keyRequest, overrideRequest, policiesQuery, policyRequest, readBody, readOverride } from "./read-edits.ts";
-import { countedKey, requestError, show, unknownName } from "tidegate/validation";
 import { Document, isScalar, visit } from "yaml";
 import type { Caller } from "../../access/caller.ts";
 import { toMs } from "../../base/dates.ts";
 import { ProblemError } from "../../base/problem.ts";
+import { plainRequest } from "../../calls/requests.ts";
+import { readQuery } from "../../net/http/read-json.ts";
 import type { ChangeLog } from "../../node/control/change-log.ts";
-import { defineOverride, definePolicy, defineWithOverrides } from "../../node/control/definitions.ts";
+import {
+  defineOverride,
+  definePolicy,
+  defineWithOverrides,
+} from "../../node/control/definitions.ts";
 import {
   type Authorship,
   applyEdit,
@@ -23,7 +25,29 @@ import {
 import { readDenialId } from "../../node/denial-ids.ts";
 import { explain } from "../../node/insight/explain.ts";
 import { showPolicy } from "../../node/insight/policy-list.ts";
+import {
+  type ChangeEntry,
+  type ChangeList,
+  change,
+  changeList,
+  type Explanation,
+  explanation,
+  type PolicyList,
+  policyList,
+  type ServiceStatus,
+  serviceStatus,
+} from "../../node/resources.ts";
 import type { ServiceNode } from "../../node/service-node.ts";
+import {
+  changeRequest,
+  explainQuery,
+  keyRequest,
+  overrideRequest,
+  policiesQuery,
+  policyRequest,
+  readBody,
+  readOverride,
+} from "./read-edits.ts";
 
 export interface AdminCall {
   readonly node: ServiceNode;
@@ -51,14 +75,16 @@ export interface AdminRoute {
 export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, AdminRoute>>>> = {
   "/status": {
     GET: {
-      name: "getStatus", summary: "Nodes, traffic and the keys that are limited now",
+      name: "getStatus",
+      summary: "Nodes, traffic and the keys that are limited now",
       response: serviceStatus,
       answer: getStatus,
     },
   },
   "/explain": {
     GET: {
-      name: "explain", summary: "Why a key is denied or admitted; takes nothing",
+      name: "explain",
+      summary: "Why a key is denied or admitted; takes nothing",
       query: explainQuery,
       response: explanation,
       answer: getExplanation,
@@ -66,7 +92,8 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
   },
   "/policies": {
     GET: {
-      name: "listPolicies", summary: "The policies and overrides in force",
+      name: "listPolicies",
+      summary: "The policies and overrides in force",
       query: policiesQuery,
       response: policyList,
       answer: listPolicies,
@@ -77,13 +104,24 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
     DELETE: edit("Return to the policy in the file, or remove it", changeRequest, revertPolicy),
   },
   "/policies/{policy}/overrides": {
-    PUT: edit("Give a key either other limits, or no limit, or a block", overrideRequest, setOverride),
+    PUT: edit(
+      "Give a key either other limits, or no limit, or a block",
+      overrideRequest,
+      setOverride,
+    ),
     DELETE: edit("Remove an override that was set at run time", keyRequest, removeOverride),
   },
   "/policies/{policy}/reset": {
     POST: edit("Clear the counts of a key; cannot be undone", keyRequest, reset),
   },
-  "/changes": { GET: { name: "listChanges", summary: "The recorded changes", response: changeList, answer: getChanges } },
+  "/changes": {
+    GET: {
+      name: "listChanges",
+      summary: "The recorded changes",
+      response: changeList,
+      answer: getChanges,
+    },
+  },
   "/changes/{id}/undo": { POST: edit("Undo a change", changeRequest, undo) },
 };
 
@@ -136,7 +174,11 @@ async function getExplanation(call: AdminCall): Promise<Explanation> {
   const parameters = new URLSearchParams(query);
   const id = parameters.get("id");
   if (id === null) {
-    const { policy = node.configuration.defaultPolicy, key, cost = 1 } = readQuery(plainRequest, query);
+    const {
+      policy = node.configuration.defaultPolicy,
+      key,
+      cost = 1,
+    } = readQuery(plainRequest, query);
     if (policy === undefined) throw requestError("policy", "the name of a policy", policy);
     findPolicy(call, policy);
     return explain(node, { policy, key, cost });
@@ -183,8 +225,13 @@ function getChanges({ node: { control }, caller }: AdminCall): ChangeList {
 }
 
 function setPolicy(call: EditCall, { definition }: FieldsOf<typeof policyRequest>) {
-  const policy = readBody(policyName, requireRight(call, call.name));
-  return record(call, () => ({ kind: "policy", policy, value: definePolicy(definition), ...call.by }));
+  const policy = validateName("policy", requireRight(call, call.name));
+  return record(call, () => ({
+    kind: "policy",
+    policy,
+    value: definePolicy(definition),
+    ...call.by,
+  }));
 }
 
 function revertPolicy(call: EditCall) {

@@ -28,7 +28,10 @@ const MAX_PROBLEMS = 10;
 
 function line(maxLength: number): Schema<string> {
   const pattern = RegExp(`^(?=.*\\S)[^\\x00-\\x1f\\x7f-\\x9f]{1,${maxLength}}$`);
-  return about(text(`one line of 1 to ${maxLength} characters`, pattern), { minLength: 1, maxLength });
+  return about(text(`one line of 1 to ${maxLength} characters`, pattern), {
+    minLength: 1,
+    maxLength,
+  });
 }
 
 /** The body of a request that changes something. */
@@ -74,9 +77,14 @@ export const policiesQuery = v.strictObject({
 export function readBody<S extends Schema>(schema: S, body: unknown, skipped = 0): OutputOf<S> {
   const { value, problems } = parse(schema, body);
   if (problems.length === 0) return value;
-  const shown = problems.slice(0, MAX_PROBLEMS).map((one) => ({ ...one, path: one.path.slice(skipped) }));
+  const shown = problems
+    .slice(0, MAX_PROBLEMS)
+    .map((one) => ({ ...one, path: one.path.slice(skipped) }));
   const field = formatPath(shown[0]!.path).slice(0, 200) || undefined;
-  throw new ProblemError("invalid-request", shown.map(describeProblem).join("\n"), field);
+  const lines = shown.map((one) =>
+    describeProblem(one.path.length > 0 ? one : { ...one, path: ["The body"] }),
+  );
+  throw new ProblemError("invalid-request", lines.join("\n"), field);
 }
 
 /** Checks an override together with its policy. */
@@ -86,10 +94,12 @@ export function readOverride(
   nowMs: number,
 ): OverrideOptions {
   if (durationMs !== undefined) {
-    if (override.until !== undefined) throw requestError("until", "left out if there is for", override.until);
+    if (override.until !== undefined)
+      throw requestError("until", "left out if there is for", override.until);
     override.until = toIso(nowMs + durationMs);
   }
   readBody(policy, { limits, overrides: [override] }, 2);
-  if (toMs(override.until ?? nowMs + 1) <= nowMs) throw requestError("until", "in the future", override.until);
+  if (toMs(override.until ?? nowMs + 1) <= nowMs)
+    throw requestError("until", "in the future", override.until);
   return override;
 }

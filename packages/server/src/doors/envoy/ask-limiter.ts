@@ -35,8 +35,10 @@ export async function askLimiter(
   questions: readonly DescriptorCall[],
   { limiter, chargeDenied, refundFailed }: AskOptions,
 ): Promise<void> {
-  const askEach = (some: readonly DescriptorCall[], ask: (request: CheckRequest) => Promise<Decision>) =>
-    Promise.all(some.map(async (question) => answer(question, await ask(question.request))));
+  const askEach = (
+    some: readonly DescriptorCall[],
+    ask: (request: CheckRequest) => Promise<Decision>,
+  ) => Promise.all(some.map(async (question) => answer(question, await ask(question.request))));
   const ofKind = (kind: DescriptorCall["kind"]) =>
     questions.filter((one) => one.kind === kind && !one.isDenied);
   const alternatives = questions.filter(
@@ -71,7 +73,10 @@ export async function askLimiter(
   if (!whole.allowed) each(whole);
 }
 
-async function findExhausted(limiter: Limiter, alternatives: readonly DescriptorCall[]): Promise<void> {
+async function findExhausted(
+  limiter: Limiter,
+  alternatives: readonly DescriptorCall[],
+): Promise<void> {
   const decisions = await Promise.all(alternatives.map(({ request }) => limiter.peek(request)));
   if (!decisions.some(({ allowed }) => allowed)) return;
   for (const [index, question] of alternatives.entries()) {

@@ -104,7 +104,12 @@ function readElements(
  * @param path of the message, for errors.
  * @param likelyPolicy saves the creation of a string if the policy has this name.
  */
-function readFields(reader: WireReader, path = "", end = reader.end, likelyPolicy = ""): RequestFields {
+function readFields(
+  reader: WireReader,
+  path = "",
+  end = reader.end,
+  likelyPolicy = "",
+): RequestFields {
   const fields: RequestFields = {
     policy: "",
     key: "",

@@ -25,7 +25,8 @@ const batchItem = v.strictObject({
     v.custom<{ requests?: unknown } | null>((body) => typeof body === "object", "an object"),
     {
       type: "object",
-      description: "The body of the method's own route. For peek, explain and reset: that of /v1/check.",
+      description:
+        "The body of the method's own route. For peek, explain and reset: that of /v1/check.",
     },
   ),
 });
@@ -39,7 +40,12 @@ const batchAnswer = v.strictObject({
   result: v.optional(about(v.unknown(), "The return value of the library's method")),
   overrides: v.optional(
     listOf(
-      v.nullable(about(v.custom<object>(() => true), { type: "object" })),
+      v.nullable(
+        about(
+          v.custom<object>(() => true),
+          { type: "object" },
+        ),
+      ),
       "For each request: the limits of its key's override, as describe() of the library returns them, or null. " +
         "Absent if all are null.",
     ),
@@ -55,13 +61,17 @@ export const BATCH_ROUTE: LimiterRoute = {
     "requests in total.",
   body,
   maxBytes: MAX_BYTES,
-  response: resource("BatchResponse", { answers: listOf(batchAnswer), catalog: v.optional(catalog) }),
+  response: resource("BatchResponse", {
+    answers: listOf(batchAnswer),
+    catalog: v.optional(catalog),
+  }),
   async answer(input, caller, context) {
     const { calls, catalogVersion } = readJson(body, input);
     let total = 0;
     for (const requests of calls.map((call) => call.body?.requests))
       total += Array.isArray(requests) ? Math.max(requests.length, 1) : 1;
-    if (total > MAX_BATCH) throw requestError("calls", `at most ${MAX_BATCH} requests in total`, total);
+    if (total > MAX_BATCH)
+      throw requestError("calls", `at most ${MAX_BATCH} requests in total`, total);
     const answers = await Promise.all(calls.map((call) => run(context, caller, call)));
     const current = catalogOf(context.node.control.policies.inForce, caller);
     const isKnown = current.version === catalogVersion;

@@ -1,17 +1,20 @@
 // The policies as a client receives them. The catalog has no overrides, because their keys may be secret or personal.
 
-import * as v from "valibot";
-import { about, resource, text } from "../../base/json-schemas.ts";
 import { hash } from "node:crypto";
 import type { PolicyOptions } from "tidegate";
+import * as v from "valibot";
 import { type Caller, RIGHTS } from "../../access/caller.ts";
+import { about, resource, text } from "../../base/json-schemas.ts";
 import type { PolicySet } from "../../node/control/live-policies.ts";
 
 export const catalog = resource(
   "Catalog",
   {
     version: text(),
-    policies: about(v.record(text(), v.unknown()), "By name, in the form of the configuration file"),
+    policies: about(
+      v.record(text(), v.unknown()),
+      "By name, in the form of the configuration file",
+    ),
     defaultPolicy: v.optional(text()),
     region: v.optional(text()),
   },

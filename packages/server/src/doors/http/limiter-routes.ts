@@ -1,7 +1,7 @@
 // The routes under /v1: for each call its codec, and its entry in the OpenAPI document.
 
-import { countedKey } from "tidegate/validation";
 import { type CheckRequest, type Decision, type Limiter, rateLimitHeaders } from "tidegate";
+import { countedKey } from "tidegate/validation";
 import type { GenericSchema } from "valibot";
 import type { Caller, Right } from "../../access/caller.ts";
 import { CALLS, type CallInput, requestsOf, runCall, type ServiceCall } from "../../calls/calls.ts";
@@ -119,7 +119,11 @@ function route<Input extends CallInput, Result>(
       const { key, cost = 1 } = requestOf(result, input);
       const headers = headersOf(context.limiter, result, key);
       if (result.allowed || !takes) return { json, headers, result };
-      return { json: withProblem(json, result, context.node.denialId(result, cost)), headers, result };
+      return {
+        json: withProblem(json, result, context.node.denialId(result, cost)),
+        headers,
+        result,
+      };
     },
   };
 }

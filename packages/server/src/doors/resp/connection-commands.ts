@@ -10,8 +10,14 @@ const WRONG_TOKEN = failure(
   "WRONGPASS The token is unknown, or the connection lacks a required client certificate.",
 );
 const INFO = [
-  "# Server", `redis_version:${REDIS_VERSION}`, "redis_mode:standalone",
-  "server_name:tidegate", `tidegate_version:${readVersion()}`, "loading:0", "role:master", "",
+  "# Server",
+  `redis_version:${REDIS_VERSION}`,
+  "redis_mode:standalone",
+  "server_name:tidegate",
+  `tidegate_version:${readVersion()}`,
+  "loading:0",
+  "role:master",
+  "",
 ].join("\r\n");
 
 const hello: RespCommand = ([, version, ...options], client) => {

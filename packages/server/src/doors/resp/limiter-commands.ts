@@ -1,15 +1,16 @@
 // TIDEGATE.CHECK and its siblings. Each one reads its arguments, calls the limiter and encodes the result.
 
-import type { ListRequest } from "../../calls/requests.ts";
 import type { CheckRequest, Decision } from "tidegate";
 import { requestError } from "tidegate/validation";
 import {
-  CALLS, CHECK_NOW,
-  type CallParts,
+  CALLS,
   type CallInput,
+  type CallParts,
+  CHECK_NOW,
   runCall,
   type ServiceCall,
 } from "../../calls/calls.ts";
+import type { ListRequest } from "../../calls/requests.ts";
 import type { RespCommand } from "./command.ts";
 import { failure } from "./replies.ts";
 

@@ -27,7 +27,11 @@ export function startRespServer(
   return startTcpServer(options, port, (account) => new RespConnection(account, context));
 }
 
-function withDuration(name: string, command: RespCommand, { metrics, timers }: DoorContext): RespCommand {
+function withDuration(
+  name: string,
+  command: RespCommand,
+  { metrics, timers }: DoorContext,
+): RespCommand {
   const observe = metrics.timer("resp", name);
   return (parts, client) => {
     const startedMs = timers.now();

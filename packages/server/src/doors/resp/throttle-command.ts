@@ -3,7 +3,7 @@
 import { type Decision, type Limit, tokenBucket } from "tidegate";
 import { MAX_UNITS, messageOf } from "tidegate/validation";
 import { ProblemError } from "../../base/problem.ts";
-import { CALLS, CHECK_NOW, type CallParts } from "../../calls/calls.ts";
+import { CALLS, type CallParts, CHECK_NOW } from "../../calls/calls.ts";
 import { enforcesOwnLimits, ownLimitsOf } from "../own-limits.ts";
 import type { RespCommand } from "./command.ts";
 import { failure } from "./replies.ts";

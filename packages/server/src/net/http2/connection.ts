@@ -3,7 +3,7 @@
 import type { Socket } from "node:net";
 import type { Timers } from "../../base/timers.ts";
 import { type Account, ARRIVAL_MS, CALL_WORK, PIECE_BYTES, type Tenant } from "../account.ts";
-import { Http2Stream, type CallOwner } from "./call.ts";
+import { type CallOwner, Http2Stream } from "./call.ts";
 import { dependsOn, FrameReader } from "./frame-reader.ts";
 import { ERROR, FLAG, FRAME, Http2Error, MAX_WINDOW, readUint32 } from "./frames.ts";
 import { HeadCache } from "./head-cache.ts";
@@ -312,7 +312,8 @@ export class Connection implements CallOwner, Tenant {
       return;
     }
     const code = bytes === 0 ? ERROR.protocol : ERROR.flowControl;
-    if (!(target instanceof Http2Stream)) throw new Http2Error(code, `a window cannot grow by ${bytes}`);
+    if (!(target instanceof Http2Stream))
+      throw new Http2Error(code, `a window cannot grow by ${bytes}`);
     this.reset(id, code);
     target.cancel();
   }

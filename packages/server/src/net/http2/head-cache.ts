@@ -1,6 +1,6 @@
 // Decodes the headers of requests. Most clients repeat them byte for byte, and then the last result is returned.
 
-import type { HeaderField, HeaderDecoder } from "./hpack.ts";
+import type { HeaderDecoder, HeaderField } from "./hpack.ts";
 import type { Methods } from "./method.ts";
 import { type RequestHead, readHead } from "./request-head.ts";
 import { STATUS } from "./status.ts";

@@ -15,10 +15,13 @@ const STATIC: readonly HeaderField[] = `
   content-location; content-range; content-type; cookie; date; etag; expect; expires; from; host; if-match;
   if-modified-since; if-none-match; if-range; if-unmodified-since; last-modified; link; location; max-forwards;
   proxy-authenticate; proxy-authorization; range; referer; refresh; retry-after; server; set-cookie;
-  strict-transport-security; transfer-encoding; user-agent; vary; via; www-authenticate`.split(";").map((line) => line.trim()).map((line) => {
-  const space = line.indexOf(" ");
-  return space === -1 ? [line, ""] : [line.slice(0, space), line.slice(space + 1)];
-});
+  strict-transport-security; transfer-encoding; user-agent; vary; via; www-authenticate`
+  .split(";")
+  .map((line) => line.trim())
+  .map((line) => {
+    const space = line.indexOf(" ");
+    return space === -1 ? [line, ""] : [line.slice(0, space), line.slice(space + 1)];
+  });
 
 /** The size of the dynamic table that a client may use. It is the default of HTTP/2. */
 const TABLE_BYTES = 4_096;

@@ -8,7 +8,7 @@ import { messageOf } from "tidegate/validation";
 import type { ClaimLog, ClaimPage } from "tidegate-quota";
 import { drawBytes } from "../../base/random.ts";
 import type { Timers } from "../../base/timers.ts";
-import type { Cluster, OwnNode, LogReplica, Version } from "./cluster.ts";
+import type { Cluster, LogReplica, OwnNode, Version } from "./cluster.ts";
 
 export interface ThroughPeersOptions {
   readonly transport: Pick<HttpTransport, "address" | "request" | "serve">;

@@ -5,7 +5,7 @@ import type { RedisCommands } from "tidegate/redis";
 import { messageOf } from "tidegate/validation";
 import { type ClaimPage, PAGE_ENTRIES, RETENTION_MS } from "tidegate-quota";
 import { type Timers, within } from "../../base/timers.ts";
-import { type Cluster, type OwnNode, POLL_MS, type LogReplica } from "./cluster.ts";
+import { type Cluster, type LogReplica, type OwnNode, POLL_MS } from "./cluster.ts";
 
 /** The longest wait for a connection. */
 const WAIT_MS = 1_000;

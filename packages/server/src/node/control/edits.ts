@@ -9,11 +9,11 @@ import {
   appendChange,
   type Change,
   type ChangeLog,
+  type ChangeTarget,
   endOf,
   latestChanges,
   nameOfTarget,
   revisionOf,
-  type ChangeTarget,
 } from "./change-log.ts";
 import { summarizeOverride, summarizePolicy } from "./definitions.ts";
 import { digestOf, type LivePolicies } from "./live-policies.ts";
@@ -64,9 +64,15 @@ export function applyEdit(
     throw new ProblemError("not-found", `${subjectOf(edit)} ${reason}.`);
   }
   const draft = {
-    id, ...fields, summary: summarize(edit, written) + but, fileDigest: digestOf(written),
-    before: wasSet ? last.after : written, after: value ?? written,
-    wasSet, isSet: value !== null, replaces: last?.id,
+    id,
+    ...fields,
+    summary: summarize(edit, written) + but,
+    fileDigest: digestOf(written),
+    before: wasSet ? last.after : written,
+    after: value ?? written,
+    wasSet,
+    isSet: value !== null,
+    replaces: last?.id,
   };
   const next = appendChange(log, draft, nowMs);
   const others =

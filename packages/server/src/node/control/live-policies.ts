@@ -13,10 +13,10 @@ import { factsOf, type ServiceTelemetry } from "../traffic/service-telemetry.ts"
 import {
   type Change,
   type ChangeLog,
+  type ChangeTarget,
   endOf,
   latestChanges,
   revisionOf,
-  type ChangeTarget,
 } from "./change-log.ts";
 import { defineOverride, definePolicy, defineWithOverrides } from "./definitions.ts";
 import { findMisfit, type PolicyRules } from "./policy-rules.ts";

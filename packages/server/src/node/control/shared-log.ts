@@ -7,7 +7,7 @@ import { ProblemError } from "../../base/problem.ts";
 import { drawBytes } from "../../base/random.ts";
 import type { Timers } from "../../base/timers.ts";
 import { withoutOverlap } from "../../base/without-overlap.ts";
-import { type Cluster, POLL_MS, type LogReplica, type Version } from "../cluster/cluster.ts";
+import { type Cluster, type LogReplica, POLL_MS, type Version } from "../cluster/cluster.ts";
 import { writeChangeFile } from "./change-file.ts";
 import { type ChangeLog, mergeLogs, parseLog } from "./change-log.ts";
 import type { Problems } from "./problems.ts";

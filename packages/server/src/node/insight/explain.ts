@@ -4,7 +4,7 @@ import { type CoordinationName, type Decision, isCounted, type Limit } from "tid
 import { describeLimit, validateLimit } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
 import { sayDuration, sayNumber } from "../../base/words.ts";
-import type { Explanation, OverrideEntry, Outlook } from "../resources.ts";
+import type { Explanation, Outlook, OverrideEntry } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { showOverride } from "./policy-list.ts";
 
@@ -36,8 +36,12 @@ export async function explain(
     admittedAt: retryAfterMs === null ? null : toIso(toMs(node.timers.timestamp()) + retryAfterMs),
     definitions: limits,
     override,
-    candidate: candidate && isCounted(candidate) ? outlookOf(candidate, options.candidate!) : undefined,
-    revision, fileHash, node: node.name, source,
+    candidate:
+      candidate && isCounted(candidate) ? outlookOf(candidate, options.candidate!) : undefined,
+    revision,
+    fileHash,
+    node: node.name,
+    source,
     freshness: isFixed
       ? "The override decides; no count is needed."
       : freshnessOf(node, decision, policies.coordinationOf(options)),

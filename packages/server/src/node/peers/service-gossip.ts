@@ -1,6 +1,5 @@
 // The gossip of a service: its transport, its counters and log lines, and its state for /readyz.
 
-import type { GossipReadiness, PeerReadiness } from "../resources.ts";
 import type { GossipStatus, Peer, PeerChange, TidegateError } from "tidegate";
 import { type Gossip, gossip, type HttpTransport, httpTransport } from "tidegate/gossip";
 import { formatPeerAddress } from "tidegate/validation";
@@ -12,6 +11,7 @@ import { watchHttp } from "../../net/http/http-connection.ts";
 import { type Address, ListenError } from "../../net/listen-error.ts";
 import type { Logger } from "../../telemetry/logger.ts";
 import type { MetricRegistry } from "../../telemetry/metric-registry.ts";
+import type { GossipReadiness, PeerReadiness } from "../resources.ts";
 import { GossipCounts } from "./gossip-counts.ts";
 import { gossipMetrics } from "./gossip-metrics.ts";
 import { createPeersLog, type PeersLog } from "./peers-log.ts";

@@ -1,9 +1,9 @@
 // The circuit state of each store node, for metrics, readiness and the log. The number of nodes is bounded, even if
 // nodes are replaced under new addresses again and again.
 
-import type { NodeCircuit } from "../resources.ts";
 import type { CircuitChange, CircuitState } from "tidegate";
 import { systemTimers, type Timers } from "../../base/timers.ts";
+import type { NodeCircuit } from "../resources.ts";
 
 /** Maximum number of nodes. Redis Cluster is designed for no more. */
 export const MAX_NODES = 1_000;

@@ -1,7 +1,7 @@
 // The metrics of the limiter, read from its counters when they are scraped.
 
-import { SOURCES } from "../../calls/results.ts";
 import { lastOf, type Timers } from "../../base/timers.ts";
+import { SOURCES } from "../../calls/results.ts";
 import { histogramSamples, type Metric, type Sample } from "../../telemetry/exposition.ts";
 import { CIRCUIT_LEVELS } from "../store/store-circuits.ts";
 import {

@@ -1,7 +1,6 @@
 // The counters of the service. They are plain numbers, which costs some tens of nanoseconds per decision, and become
 // metrics only in a scrape. Labels come from the configuration, so their number is bounded. Keys are never labels.
 
-import { SOURCE_INDEX, SOURCES } from "../../calls/results.ts";
 import type {
   CircuitChange,
   CoordinationName,
@@ -18,6 +17,7 @@ import type {
 } from "tidegate";
 import { isCounted } from "tidegate";
 import type { Overload } from "../../calls/overload.ts";
+import { SOURCE_INDEX, SOURCES } from "../../calls/results.ts";
 import type { Logger } from "../../telemetry/logger.ts";
 import { PlainHistogram } from "../../telemetry/plain-histogram.ts";
 import type { ServiceGossip } from "../peers/service-gossip.ts";

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { Ajv2020, type ValidateFunction } from "ajv/dist/2020.js";
 import { concurrency } from "tidegate";
 import { MAX_EVERY } from "tidegate/validation";
-import { MAX_BATCH } from "../../../src/calls/calls.ts";
+import { MAX_BATCH } from "../../../src/calls/requests.ts";
 import type { DoorContext } from "../../../src/doors/door.ts";
 import { createRoutes } from "../../../src/doors/http/routes.ts";
 import { MetricRegistry } from "../../../src/telemetry/metric-registry.ts";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { freePort } from "../../../../../test/support/free-port.ts";
-import type { GossipReadiness, PeerReadiness } from "../../../src/node/peers/service-gossip.ts";
+import type { GossipReadiness, PeerReadiness } from "../../../src/node/resources.ts";
 import { type Running, start } from "../../cli/support.ts";
 import { inDirectory } from "../../config/support.ts";
 import { createHttpClient, type HttpAnswer, type HttpClient } from "../../service-support.ts";

@@ -11,7 +11,7 @@ import { freePort } from "../../../../../test/support/free-port.ts";
 import { NODE_TLS, STRANGER_TLS, startNode } from "../../../../../test/support/gossip-node.ts";
 import { onlyLong } from "../../../../../test/support/size.ts";
 import { createPeersLog } from "../../../src/node/peers/peers-log.ts";
-import type { GossipReadiness } from "../../../src/node/peers/service-gossip.ts";
+import type { GossipReadiness } from "../../../src/node/resources.ts";
 import {
   createLogLines,
   createManualStore,

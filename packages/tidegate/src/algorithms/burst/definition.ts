@@ -33,7 +33,9 @@ export const BURST = {
  * holds one second of it, here 150 units.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function burst(options: BurstOptions): ({ readonly algorithm: "token-bucket" } & TokenBucketOptions)[] {
+export function burst(
+  options: BurstOptions,
+): ({ readonly algorithm: "token-bucket" } & TokenBucketOptions)[] {
   const { rate, upTo, for: forUs, name } = readOptions("burst", BURST.options, options);
   const ratePerUs = rate.units / rate.periodUs;
   const upToPerUs = upTo.units / upTo.periodUs;

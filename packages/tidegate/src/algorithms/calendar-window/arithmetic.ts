@@ -3,9 +3,9 @@
 // side of midnight. If the clock is stepped back, no units become free, and no key is locked out beyond the end of the
 // next window. This node computes the boundaries, also for the Lua twin, arithmetic.lua.
 
-import type { Calendar, CalendarPeriod, CalendarStart } from "./calendar.ts";
 import type { LimitBase } from "../limit-base.ts";
 import type { State } from "../state.ts";
+import type { Calendar, CalendarPeriod, CalendarStart } from "./calendar.ts";
 
 /** At most `limit` units per `period` of the calendar. */
 export interface CalendarWindowLimit extends LimitBase {

@@ -5,7 +5,15 @@ import { compileWith, defineAlgorithm, NAME, SOFT, type SoftOptions } from "../a
 import { WINDOW_OPTIONS } from "../number-options.ts";
 import { sayNumber } from "../words.ts";
 import type { CalendarWindowLimit } from "./arithmetic.ts";
-import { CALENDAR_PERIODS, type CalendarPeriod, type CalendarStart, createCalendar, isTimeZone, USUAL_STARTS, WEEKDAYS } from "./calendar.ts";
+import {
+  CALENDAR_PERIODS,
+  type CalendarPeriod,
+  type CalendarStart,
+  createCalendar,
+  isTimeZone,
+  USUAL_STARTS,
+  WEEKDAYS,
+} from "./calendar.ts";
 
 /** At most `limit` units per day, week, month or year. */
 export interface CalendarWindowOptions extends SoftOptions {
@@ -87,7 +95,9 @@ export const CALENDAR_WINDOW = defineAlgorithm({
  * Bursts on both sides of a boundary can admit 2 × limit within one window's length.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function calendarWindow(options: CalendarWindowOptions): { readonly algorithm: "calendar-window" } & CalendarWindowOptions {
+export function calendarWindow(
+  options: CalendarWindowOptions,
+): { readonly algorithm: "calendar-window" } & CalendarWindowOptions {
   compileWith(CALENDAR_WINDOW, "calendarWindow", options);
   return { algorithm: "calendar-window", ...options };
 }

@@ -35,7 +35,9 @@ export const CONCURRENCY = defineAlgorithm({
  * permit that is neither released nor extended expires after its `ttl`.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function concurrency(options: ConcurrencyOptions): { readonly algorithm: "concurrency" } & ConcurrencyOptions {
+export function concurrency(
+  options: ConcurrencyOptions,
+): { readonly algorithm: "concurrency" } & ConcurrencyOptions {
   compileWith(CONCURRENCY, "concurrency", options);
   return { algorithm: "concurrency", ...options };
 }

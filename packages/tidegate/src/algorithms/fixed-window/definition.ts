@@ -31,12 +31,16 @@ export const FIXED_WINDOW = defineAlgorithm({
  * window's length.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function fixedWindow(options: FixedWindowOptions): { readonly algorithm: "fixed-window" } & FixedWindowOptions {
+export function fixedWindow(
+  options: FixedWindowOptions,
+): { readonly algorithm: "fixed-window" } & FixedWindowOptions {
   compileWith(FIXED_WINDOW, "fixedWindow", options);
   return { algorithm: "fixed-window", ...options };
 }
 
 /** Like fixedWindow(), but a key's first request starts its window. Only for the drop-in stores. */
-export function windowFromFirstRequest(options: FixedWindowOptions): ReturnType<typeof fixedWindow> {
+export function windowFromFirstRequest(
+  options: FixedWindowOptions,
+): ReturnType<typeof fixedWindow> {
   return Object.assign(fixedWindow(options), { [FROM_FIRST_REQUEST]: true });
 }

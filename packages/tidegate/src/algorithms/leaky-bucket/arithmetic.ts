@@ -10,7 +10,7 @@
 // Source: ITU-T I.371 annex A; Turner, "New directions in communications" (1986), as a queue.
 
 import type { State } from "../state.ts";
-import { type BucketLimit } from "../token-bucket/arithmetic.ts";
+import type { BucketLimit } from "../token-bucket/arithmetic.ts";
 
 /** Lets one unit pass every periodUs / units microseconds, while up to `limit` - 1 units wait. */
 export interface LeakyBucketLimit extends BucketLimit {

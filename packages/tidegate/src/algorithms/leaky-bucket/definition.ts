@@ -49,7 +49,9 @@ export const LEAKY_BUCKET = defineAlgorithm({
  * the time to wait in `decision.delayMs`; if `queue` units are waiting already, it is denied.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function leakyBucket(options: LeakyBucketOptions): { readonly algorithm: "leaky-bucket" } & LeakyBucketOptions {
+export function leakyBucket(
+  options: LeakyBucketOptions,
+): { readonly algorithm: "leaky-bucket" } & LeakyBucketOptions {
   compileWith(LEAKY_BUCKET, "leakyBucket", options);
   return { algorithm: "leaky-bucket", ...options };
 }

@@ -28,7 +28,9 @@ export const SLIDING_LOG = defineAlgorithm({
  * for each instant at which units were taken, so a key needs memory for up to `limit` entries.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function slidingLog(options: SlidingLogOptions): { readonly algorithm: "sliding-log" } & SlidingLogOptions {
+export function slidingLog(
+  options: SlidingLogOptions,
+): { readonly algorithm: "sliding-log" } & SlidingLogOptions {
   compileWith(SLIDING_LOG, "slidingLog", options);
   return { algorithm: "sliding-log", ...options };
 }

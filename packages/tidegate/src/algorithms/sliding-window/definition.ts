@@ -24,7 +24,9 @@ export const SLIDING_WINDOW = defineAlgorithm({
  * than 2 × limit.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function slidingWindow(options: SlidingWindowOptions): { readonly algorithm: "sliding-window" } & SlidingWindowOptions {
+export function slidingWindow(
+  options: SlidingWindowOptions,
+): { readonly algorithm: "sliding-window" } & SlidingWindowOptions {
   compileWith(SLIDING_WINDOW, "slidingWindow", options);
   return { algorithm: "sliding-window", ...options };
 }

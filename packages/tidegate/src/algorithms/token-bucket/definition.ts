@@ -36,13 +36,20 @@ export const TOKEN_BUCKET = defineAlgorithm({
  * length t it admits at most capacity + rate × t.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
-export function tokenBucket(options: TokenBucketOptions): { readonly algorithm: "token-bucket" } & TokenBucketOptions {
+export function tokenBucket(
+  options: TokenBucketOptions,
+): { readonly algorithm: "token-bucket" } & TokenBucketOptions {
   compileWith(TOKEN_BUCKET, "tokenBucket", options);
   return { algorithm: "token-bucket", ...options };
 }
 
 /** Rejects rates that the bucket cannot compute exactly, and buckets that take more than 100 years to fill. */
-export function validateBucket(limit: BucketLimit, field: string, rate: unknown, size: string): void {
+export function validateBucket(
+  limit: BucketLimit,
+  field: string,
+  rate: unknown,
+  size: string,
+): void {
   if (limit.windowUs > MAX_FILL_US) {
     throw invalid({ path: [field], wrong: `must fill ${size} within 36500d`, got: show(rate) });
   }

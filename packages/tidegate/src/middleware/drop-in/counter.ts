@@ -1,5 +1,6 @@
 // The limiter behind a drop-in store. The other library passes its numbers with each call, so they are `ownLimits`.
 
+import type { Limit } from "../../algorithms/algorithms.ts";
 import { windowFromFirstRequest } from "../../algorithms/fixed-window/definition.ts";
 import { slidingLog } from "../../algorithms/sliding-log/definition.ts";
 import { slidingWindow } from "../../algorithms/sliding-window/definition.ts";
@@ -9,7 +10,6 @@ import { TidegateError } from "../../errors.ts";
 import type { CheckRequest, Limiter } from "../../limiter.ts";
 import { MAX_DURATION_MS } from "../../options/duration.ts";
 import { MAX_UNITS, optionError, validateOptions, validateWord } from "../../options/options.ts";
-import type { Limit } from "../../algorithms/algorithms.ts";
 import type { PolicyOptions } from "../../policy/policy.ts";
 import type { Store } from "../../ports/store.ts";
 

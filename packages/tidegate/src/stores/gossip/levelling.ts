@@ -6,10 +6,10 @@
 // Only buckets that are used up are levelled. Published levels also differ by the units admitted between two
 // publications, and a step towards their mean would make correct counts wrong until the bucket is full.
 
-import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import { type CompiledLimit, consumed } from "../../algorithms/dispatch.ts";
+import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import { stateOfLimit } from "../../algorithms/state.ts";
-import { type Policy } from "../../policy/policy.ts";
+import type { Policy } from "../../policy/policy.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { CountedKey, Register } from "./register.ts";
 import { createRemoteUnits, isWindow } from "./remote-units.ts";

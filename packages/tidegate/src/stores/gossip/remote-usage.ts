@@ -1,8 +1,8 @@
 // Counts the units that other nodes admitted: the difference between the new and the old total of a register.
 
-import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
-import { type Policy } from "../../policy/policy.ts";
+import { MAX_LIMITS } from "../../algorithms/limits.ts";
+import type { Policy } from "../../policy/policy.ts";
 import type { NodeContext } from "./node-context.ts";
 import type { CountedKey, Register, WindowCount } from "./register.ts";
 import { createRemoteUnits, isWindow, windowStart } from "./remote-units.ts";

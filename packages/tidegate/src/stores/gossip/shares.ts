@@ -14,7 +14,7 @@
 //   total, not none.
 
 import { MAX_LIMITS } from "../../algorithms/limits.ts";
-import { type Policy } from "../../policy/policy.ts";
+import type { Policy } from "../../policy/policy.ts";
 import { decodeDemand } from "./demand.ts";
 import { Levelling } from "./levelling.ts";
 import type { ClusterView, GroupView, NodeContext } from "./node-context.ts";

@@ -1,7 +1,6 @@
 // Runs all commands besides plain checks, in memory. Twin of redis/lua/commands.lua: a differential test keeps the two
 // equal, so change both sides.
 
-import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import { peek } from "../../algorithms/decide.ts";
 import {
   chargeTo,
@@ -15,6 +14,7 @@ import {
   takeFrom,
 } from "../../algorithms/key-state.ts";
 import { DEMAND_US, grantOf, leftOf, noteDemand, windowLeft } from "../../algorithms/lease.ts";
+import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import type { Refunds } from "../../algorithms/refunds.ts";
 import type { State } from "../../algorithms/state.ts";
 import {

@@ -2,8 +2,8 @@
 // takes of several keys. lua/main.lua documents the call and its reply. Plain checks, the most frequent commands, are
 // written and read here.
 
-import { hasEntries } from "../../algorithms/dispatch.ts";
 import { longestWait } from "../../algorithms/decide.ts";
+import { hasEntries } from "../../algorithms/dispatch.ts";
 import { createDecision, type Decision, withLimits } from "../../decision.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import { type Outcome, SPLIT_AGAIN, type TakeCommand } from "../../ports/store.ts";

@@ -31,7 +31,11 @@ export function localTime(iso) {
   const date = new Date(iso);
   return date.toLocaleString("en-GB", {
     ...(date.getFullYear() !== new Date().getFullYear() && { year: "numeric" }),
-    month: "short", day: "numeric", hour: "2-digit", minute: "2-digit", second: "2-digit",
+    month: "short",
+    day: "numeric",
+    hour: "2-digit",
+    minute: "2-digit",
+    second: "2-digit",
     timeZoneName: "short",
   });
 }
