@@ -6,7 +6,8 @@ import type { Timers } from "../../base/timers.ts";
 import { PREFIX_BYTES, prefixed } from "../../net/http2/message-prefix.ts";
 import { tag, WIRE, WireReader } from "../../net/protobuf/wire-reader.ts";
 import { WireWriter } from "../../net/protobuf/wire-writer.ts";
-import { type Credentials, type LoadClient, limitTime } from "./load-client.ts";
+import type { Credentials } from "../credentials.ts";
+import { type LoadClient, limitTime } from "./load-client.ts";
 
 const HEADERS = {
   ":method": "POST",

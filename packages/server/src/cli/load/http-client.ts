@@ -4,7 +4,8 @@ import http from "node:http";
 import https from "node:https";
 import { text } from "node:stream/consumers";
 import type { Timers } from "../../base/timers.ts";
-import { type Credentials, type LoadClient, limitTime } from "./load-client.ts";
+import type { Credentials } from "../credentials.ts";
+import { type LoadClient, limitTime } from "./load-client.ts";
 
 /** Creates a client of the service at `base`, such as "http://127.0.0.1:8080". */
 export function createHttpClient(

@@ -3,19 +3,20 @@
 import type { CheckRequest } from "tidegate";
 import { systemTimers } from "../../base/timers.ts";
 import { CommandError, type Context, EXIT, type Output } from "../context.ts";
+import type { Credentials } from "../credentials.ts";
 import { describeDistrust, readCredentials } from "../credentials.ts";
 import { createPaint, type Paint } from "../paint.ts";
 import { createProgressBar } from "../progress-bar.ts";
 import { stopSignal } from "../stop-signal.ts";
 import { createGrpcClient } from "./grpc-client.ts";
 import { createHttpClient } from "./http-client.ts";
-import { type Load, startLoad } from "./load.ts";
-import type { Credentials, LoadClient } from "./load-client.ts";
-import { createRequests, goalsOf, type LoadOptions, planOf, urlsOf } from "./load-options.ts";
+import { type LoadTest, startLoad } from "./load.ts";
+import type { LoadClient } from "./load-client.ts";
+import { createRequests, goalsOf, type LoadArguments, planOf, urlsOf } from "./load-options.ts";
 import { reportOf, sayHeader, sayIntroduction, saySecond, saySummary } from "./load-report.ts";
 
 /** Runs the test. Returns 0, or 1 if a goal was missed. */
-export async function load(options: LoadOptions, context: Context): Promise<number> {
+export async function load(options: LoadArguments, context: Context): Promise<number> {
   const { stdout, stderr, environment } = context;
   const plan = planOf(options);
   const goals = goalsOf(options);
@@ -84,7 +85,12 @@ function describeFailure(url: string, { code = "", message }: NodeJS.ErrnoExcept
 }
 
 /** Writes a line each second. Returns the function that writes the last one. */
-function showEachSecond(running: Load, requests: number, output: Output, paint: Paint): () => void {
+function showEachSecond(
+  running: LoadTest,
+  requests: number,
+  output: Output,
+  paint: Paint,
+): () => void {
   const bar = createProgressBar(output);
   const startedMs = systemTimers.now();
   let shownMs = startedMs;

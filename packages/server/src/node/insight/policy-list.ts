@@ -22,7 +22,7 @@ export function showPolicy(policies: LivePolicies, name: string, nowMs: number):
     coordination: policies.coordinationOf(options),
     definition: definePolicy(options),
     summary: summarizeLimits(limits),
-    ...(candidate && { candidateSummary: summarizeLimits(candidate) }),
+    candidateSummary: candidate && summarizeLimits(candidate),
     rate: rateOf(limits),
     candidateRate: candidate && rateOf(candidate),
     ...originOf(byKey.get(undefined)),

@@ -3,6 +3,7 @@
 
 import type { CircuitChange, CircuitState } from "tidegate";
 import { systemTimers, type Timers } from "../../base/timers.ts";
+import type { NodeCircuit } from "../resources.ts";
 
 /** Maximum number of nodes. Redis Cluster is designed for no more. */
 export const MAX_NODES = 1_000;
@@ -14,15 +15,6 @@ export const CIRCUIT_LEVELS: Readonly<Record<CircuitState, number>> = {
   open: 2,
 };
 
-/** The circuit to one node. The limiter has one for each deadline; this is the worst state among them. */
-export interface NodeCircuit {
-  /** Address of the node; "" if the store has a single node. */
-  readonly node: string;
-  readonly state: CircuitState;
-  /** When the circuit last changed between closed and not closed, in ISO 8601. Probes do not change it. */
-  readonly since: string;
-}
-
 /** A change of a node's circuit. */
 export interface NodeChange extends NodeCircuit {
   readonly before: CircuitState;
@@ -30,7 +22,7 @@ export interface NodeChange extends NodeCircuit {
   readonly reason: string | undefined;
 }
 
-interface Node {
+interface StoreNode {
   readonly circuit: NodeCircuit;
   readonly states: Map<number, CircuitState>;
   /** Why the circuit is not closed; undefined if it is. */
@@ -39,7 +31,7 @@ interface Node {
 
 export class StoreCircuits {
   /** By node, in the order of their last change. */
-  readonly #nodes = new Map<string, Node>();
+  readonly #nodes = new Map<string, StoreNode>();
   readonly #timers: Pick<Timers, "timestamp">;
   readonly #changed: (change: NodeChange) => void;
 

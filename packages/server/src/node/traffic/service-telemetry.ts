@@ -17,25 +17,13 @@ import type {
 } from "tidegate";
 import { isCounted } from "tidegate";
 import type { Overload } from "../../calls/overload.ts";
+import { SOURCE_INDEX, SOURCES } from "../../calls/results.ts";
 import type { Logger } from "../../telemetry/logger.ts";
 import { PlainHistogram } from "../../telemetry/plain-histogram.ts";
 import type { ServiceGossip } from "../peers/service-gossip.ts";
 import { StoreCircuits } from "../store/store-circuits.ts";
 import { DistinctKeys, hashOf } from "./distinct-keys.ts";
 import { Traffic } from "./traffic.ts";
-
-const SOURCE_INDEX: Readonly<Record<Source, number>> = {
-  local: 0,
-  store: 1,
-  cache: 2,
-  "fail-open": 3,
-  "fail-closed": 4,
-  fallback: 5,
-  lease: 6,
-  overload: 7,
-};
-/** All sources of decisions, in the order of the counters. */
-export const SOURCES = Object.keys(SOURCE_INDEX) as readonly Source[];
 
 /** The sources of degraded decisions (an index in SOURCES), each with the `onStoreFailure` that leads to it. */
 export const DEGRADED_MODES: readonly (readonly [source: number, mode: OnStoreFailure])[] = [
@@ -106,7 +94,7 @@ export function isStored({ source }: PolicyFacts): boolean {
 }
 
 /** The parts of the node that receive some of the events. */
-export interface Listeners {
+export interface NodeListeners {
   readonly circuits?: StoreCircuits;
   /** Undefined if no policy gossips. */
   readonly gossip?: Pick<ServiceGossip, "counts" | "changed"> | undefined;
@@ -144,7 +132,7 @@ export class ServiceTelemetry implements Telemetry {
   /** Calls to the store, by operation. */
   readonly storeCalls = new Map<string, { ok: number; error: number }>();
   readonly circuits: StoreCircuits;
-  readonly #listeners: Listeners;
+  readonly #listeners: NodeListeners;
   /** Counts events of policies that are not configured. Never exported, because labels come from the configuration. */
   readonly #others = createPolicyCounts(factsOf({ limits: [] }, "local"));
   /** Adds up the units of all leases, by policy. Yields the sums so far; the last ones are the total. */
@@ -153,7 +141,7 @@ export class ServiceTelemetry implements Telemetry {
   #lastCounts = this.#others;
 
   /** @param policies all configured policies; their counters start at 0 before the first request. */
-  constructor(policies: Readonly<Record<string, PolicyFacts>>, listeners: Listeners = {}) {
+  constructor(policies: Readonly<Record<string, PolicyFacts>>, listeners: NodeListeners = {}) {
     this.circuits = listeners.circuits ?? new StoreCircuits();
     this.#listeners = listeners;
     const stored = Object.values(policies).filter(isStored);
