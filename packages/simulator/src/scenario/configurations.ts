@@ -108,7 +108,7 @@ export function completeConfiguration(
   };
 }
 
-/** Compiles the policy as a limiter does. The library throws for the first problem, so it repeats without that option. */
+/** Compiles the policy as a limiter does. That throws for the first problem, so it repeats without that option. */
 function compile(
   options: PolicyOptions & { readonly coordination: CoordinationName },
   region: string,

@@ -101,7 +101,8 @@ export function completeStream(options: TrafficOptions, index: number, frame: Sc
   const path = ["traffic", index];
   checkCombination(options, path, frame);
   if (fromUs >= untilUs || untilUs > frame.durationUs) {
-    const expected = `after the start of the stream and at most the scenario's duration, ${frame.durationUs / 1_000} ms`;
+    const endMs = frame.durationUs / 1_000;
+    const expected = `after the start of the stream and at most the scenario's duration, ${endMs} ms`;
     frame.report({ path: [...path, "until"], expected, got: show(options.until) });
   }
   return {
