@@ -19,7 +19,7 @@ import { useContext } from "preact/hooks";
 
 /**
  * @typedef {object} Shared
- * @property {Status} status
+ * @property {ServiceStatus} status
  * @property {string} version differs after each change of the configuration
  * @property {(form: Form) => void} open
  */
