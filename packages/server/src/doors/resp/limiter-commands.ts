@@ -4,13 +4,14 @@ import type { CheckRequest, Decision } from "tidegate";
 import { requestError } from "tidegate/validation";
 import {
   CALLS,
-  type CallContext,
   type CallInput,
-  type ListRequest,
+  type CallParts,
+  CHECK_NOW,
   runCall,
   type ServiceCall,
 } from "../../calls/calls.ts";
-import type { Command } from "./command.ts";
+import type { ListRequest } from "../../calls/requests.ts";
+import type { RespCommand } from "./command.ts";
 import { failure } from "./replies.ts";
 
 /** The arguments of a command. `read` returns undefined if they do not match the usage. */
@@ -20,13 +21,13 @@ interface Syntax<Input> {
 }
 
 /** Creates the commands, by name. */
-export function createLimiterCommands(context: CallContext): Record<string, Command> {
+export function createLimiterCommands(context: CallParts): Record<string, RespCommand> {
   function command<Input extends CallInput>(
     { usage, read }: Syntax<Input>,
     call: ServiceCall<Input, Promise<Decision>>,
     /** Tried first: it needs no promise. */
     now?: ServiceCall<Input, Decision | undefined>,
-  ): Command {
+  ): RespCommand {
     return (parts, client) => {
       const input = read(parts);
       if (input === undefined) return failure(`ERR usage: ${parts[0]} ${usage}`);
@@ -36,7 +37,7 @@ export function createLimiterCommands(context: CallContext): Record<string, Comm
     };
   }
   return {
-    "TIDEGATE.CHECK": command(WITH_ID, CALLS.check, CALLS.checkNow),
+    "TIDEGATE.CHECK": command(WITH_ID, CALLS.check, CHECK_NOW),
     "TIDEGATE.CHECKEVERY": command(EVERY, CALLS.checkEvery),
     "TIDEGATE.PEEK": command(PLAIN, CALLS.peek),
     "TIDEGATE.REFUND": command(WITH_ID, CALLS.refund),

@@ -3,9 +3,9 @@
 import { type Decision, type Limit, tokenBucket } from "tidegate";
 import { MAX_UNITS, messageOf } from "tidegate/validation";
 import { ProblemError } from "../../base/problem.ts";
-import { CALLS, type CallContext } from "../../calls/calls.ts";
+import { CALLS, type CallParts, CHECK_NOW } from "../../calls/calls.ts";
 import { enforcesOwnLimits, ownLimitsOf } from "../own-limits.ts";
-import type { Command } from "./command.ts";
+import type { RespCommand } from "./command.ts";
 import { failure } from "./replies.ts";
 
 const USAGE = "Usage: cl.throttle <key> <max_burst> <count per period> <period> [<quantity>]";
@@ -14,9 +14,9 @@ const EMPTY_KEY = "\udc00";
 
 /** @param policy the policy that all calls count under. Without it, the command is off. */
 export function createThrottleCommand(
-  { limiter, access }: CallContext,
+  { limiter, access }: CallParts,
   policy: string | undefined,
-): Command {
+): RespCommand {
   if (policy === undefined)
     return () =>
       failure("ERR CL.THROTTLE is off; set resp.throttlePolicy in the configuration of Tidegate.");
@@ -42,7 +42,7 @@ export function createThrottleCommand(
     if (capacity === 0 && enforcesOwnLimits(limiter, request))
       return `*5\r\n:${quantity > 0 ? 1 : 0}\r\n:0\r\n:0\r\n:-1\r\n:0\r\n`;
     const reply = (decision: Decision) => throttleReply(decision, count / seconds);
-    const decision = call === CALLS.check && CALLS.checkNow.run(limiter, request);
+    const decision = call === CALLS.check && CHECK_NOW.run(limiter, request);
     return decision ? reply(decision) : call.run(limiter, request).then(reply);
   };
 }

@@ -9,16 +9,16 @@ import {
   appendChange,
   type Change,
   type ChangeLog,
+  type ChangeTarget,
   endOf,
   latestChanges,
   nameOfTarget,
   revisionOf,
-  type Target,
 } from "./change-log.ts";
 import { summarizeOverride, summarizePolicy } from "./definitions.ts";
 import { digestOf, type LivePolicies } from "./live-policies.ts";
 
-export interface Edit extends Target {
+export interface Edit extends ChangeTarget {
   /** The new definition; null returns to the file's. */
   readonly value: Change["after"];
   /** See ChangeRequest. */
@@ -64,9 +64,15 @@ export function applyEdit(
     throw new ProblemError("not-found", `${subjectOf(edit)} ${reason}.`);
   }
   const draft = {
-    ...{ id, ...fields, summary: summarize(edit, written) + but, fileDigest: digestOf(written) },
-    ...{ before: wasSet ? last.after : written, after: value ?? written },
-    ...{ wasSet, isSet: value !== null, replaces: last?.id },
+    id,
+    ...fields,
+    summary: summarize(edit, written) + but,
+    fileDigest: digestOf(written),
+    before: wasSet ? last.after : written,
+    after: value ?? written,
+    wasSet,
+    isSet: value !== null,
+    replaces: last?.id,
   };
   const next = appendChange(log, draft, nowMs);
   const others =
@@ -90,7 +96,7 @@ export function undoOf(log: ChangeLog, change: Change): Edit {
   return {
     kind,
     policy,
-    ...(key !== undefined && { key }),
+    key,
     value,
     revision: revisionOf(log),
     undoes: id,
@@ -151,7 +157,7 @@ function refuseTooMany(log: ChangeLog, nowMs: number): void {
   throw new ProblemError("conflict", detail);
 }
 
-function subjectOf({ policy, key }: Target): string {
+function subjectOf({ policy, key }: ChangeTarget): string {
   return key === undefined ? `The policy ${policy}` : `The override for ${show(key)} in ${policy}`;
 }
 

@@ -13,10 +13,10 @@ import { factsOf, type ServiceTelemetry } from "../traffic/service-telemetry.ts"
 import {
   type Change,
   type ChangeLog,
+  type ChangeTarget,
   endOf,
   latestChanges,
   revisionOf,
-  type Target,
 } from "./change-log.ts";
 import { defineOverride, definePolicy, defineWithOverrides } from "./definitions.ts";
 import { findMisfit, type PolicyRules } from "./policy-rules.ts";
@@ -169,7 +169,7 @@ export class LivePolicies {
   }
 
   /** Returns the reason why a new change does less than its author may expect. */
-  findCaveat({ kind, policy, key = "" }: Target, value: Change["after"]): string | undefined {
+  findCaveat({ kind, policy, key = "" }: ChangeTarget, value: Change["after"]): string | undefined {
     if (kind === "policy") {
       const options = value as PolicyDefinition | null;
       return options ? sayUnusedOptions(options, this.coordinationOf(options)) : undefined;

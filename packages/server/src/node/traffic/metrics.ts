@@ -1,6 +1,7 @@
 // The metrics of the limiter, read from its counters when they are scraped.
 
 import { lastOf, type Timers } from "../../base/timers.ts";
+import { SOURCES } from "../../calls/results.ts";
 import { histogramSamples, type Metric, type Sample } from "../../telemetry/exposition.ts";
 import { CIRCUIT_LEVELS } from "../store/store-circuits.ts";
 import {
@@ -9,7 +10,6 @@ import {
   LEASE_EVENTS,
   type PolicyCounts,
   type ServiceTelemetry,
-  SOURCES,
 } from "./service-telemetry.ts";
 
 export async function* trafficMetrics(
