@@ -6,17 +6,17 @@ import { Deadline, PendingCall, type Timing } from "tidegate/internal";
 import { messageOf, requestError } from "tidegate/validation";
 import { CONNECT_MS, type Endpoint, RefusedError } from "./endpoint.ts";
 import type { Mirror } from "./mirror.ts";
-import { type Answer, MAX_BYTES, MAX_CALLS, type Reply } from "./protocol.ts";
+import { type BatchAnswer, type BatchReply, MAX_BYTES, MAX_CALLS } from "./protocol.ts";
 import { IS_PROCESS } from "./runtime/platform.ts";
 
-interface Batch {
+interface OpenBatch {
   /** In JSON. */
   readonly calls: string[];
   requests: number;
   bytes: number;
-  readonly reply: Promise<Reply>;
+  readonly reply: Promise<BatchReply>;
   /** Receive a reply that arrives after the deadline. */
-  readonly late: ((reply: Reply) => void)[];
+  readonly late: ((reply: BatchReply) => void)[];
 }
 
 /** No address has answered a batch. */
@@ -29,7 +29,7 @@ export class UnavailableError extends TidegateError {
   }
 
   /** Sends a peek to the addresses that the batch has not tried. Returns undefined if none answers in time. */
-  async peek({ policy, key, cost }: CheckRequest): Promise<Answer | undefined> {
+  async peek({ policy, key, cost }: CheckRequest): Promise<BatchAnswer | undefined> {
     return this.#rest
       ?.send({ method: "peek", body: { policy, key, cost } }, 1)
       .catch(() => undefined);
@@ -41,9 +41,9 @@ export class Batches {
   readonly #mirror: Mirror;
   readonly #timing: Timing;
   readonly #deadlineMs: number;
-  readonly #inFlight = new Set<Promise<Reply>>();
+  readonly #inFlight = new Set<Promise<BatchReply>>();
   /** The batch that accepts further calls. */
-  #open: Batch | undefined;
+  #open: OpenBatch | undefined;
 
   constructor(endpoints: readonly Endpoint[], mirror: Mirror, timing: Timing, deadlineMs: number) {
     this.#endpoints = endpoints;
@@ -57,7 +57,11 @@ export class Batches {
    * @param late receives the answer if it arrives after the deadline.
    * @throws TidegateError STORE_UNAVAILABLE without an answer in time; INVALID_REQUEST if the call is too large.
    */
-  async send(call: object, requests: number, late?: (answer: Answer) => void): Promise<Answer> {
+  async send(
+    call: object,
+    requests: number,
+    late?: (answer: BatchAnswer) => void,
+  ): Promise<BatchAnswer> {
     const json = JSON.stringify(call);
     // A code unit has at most three bytes.
     const bytes = json.length < 1_000 ? 3 * json.length : new TextEncoder().encode(json).length;
@@ -95,21 +99,21 @@ export class Batches {
     for (const endpoint of this.#endpoints) endpoint.close();
   }
 
-  #begin(): Batch {
-    const reply = new Promise<Reply>((resolve) => {
+  #begin(): OpenBatch {
+    const reply = new Promise<BatchReply>((resolve) => {
       this.#timing.scheduler.afterTurn(() => {
         if (this.#open === batch) this.#open = undefined;
         resolve(this.#exchange(batch).finally(() => this.#inFlight.delete(reply)));
       });
     });
-    const batch: Batch = { calls: [], requests: 0, bytes: 0, reply, late: [] };
+    const batch: OpenBatch = { calls: [], requests: 0, bytes: 0, reply, late: [] };
     // A batch that an edge runtime cancels would stay in the set.
     if (IS_PROCESS) this.#inFlight.add(reply);
     this.#open = batch;
     return batch;
   }
 
-  async #exchange(batch: Batch): Promise<Reply> {
+  async #exchange(batch: OpenBatch): Promise<BatchReply> {
     const { clock } = this.#timing;
     const reasons: string[] = [];
     let spentMs = 0;
@@ -142,7 +146,7 @@ export class Batches {
     throw new UnavailableError(reasons);
   }
 
-  #post(endpoint: Endpoint, batch: Batch, deadlineMs: number): Promise<Reply> {
+  #post(endpoint: Endpoint, batch: OpenBatch, deadlineMs: number): Promise<BatchReply> {
     const deadline = new Deadline(deadlineMs, { ...this.#timing, store: {} });
     return new PendingCall(deadline, BATCHES, batch).wait(
       endpoint.post(batch.calls, this.#mirror.version),
@@ -151,10 +155,10 @@ export class Batches {
 }
 
 const BATCHES = {
-  fallback(_batch: Batch, error: Error): Reply {
+  fallback(_batch: OpenBatch, error: Error): BatchReply {
     throw error;
   },
-  late(batch: Batch, reply: Reply) {
+  late(batch: OpenBatch, reply: BatchReply) {
     for (const receive of batch.late) receive(reply);
   },
 };

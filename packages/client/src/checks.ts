@@ -6,9 +6,12 @@ import { requestError } from "tidegate/validation";
 import type { Remote, RequestDenials } from "./remote.ts";
 import { checkBodies, checkBody } from "./request-bodies.ts";
 
-type Checks = Pick<Limiter, "check" | "checkNow" | "checkAll" | "checkEvery" | "peek" | "schedule">;
+type RemoteChecks = Pick<
+  Limiter,
+  "check" | "checkNow" | "checkAll" | "checkEvery" | "peek" | "schedule"
+>;
 
-export function createChecks(remote: Remote, timer: Timer): Checks {
+export function createChecks(remote: Remote, timer: Timer): RemoteChecks {
   const { mirror, telemetry } = remote;
   const turns = new Turns(timer);
   const checkAlone = async (request: CheckRequest) =>

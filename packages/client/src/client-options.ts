@@ -31,7 +31,7 @@ export interface ClientOptions {
 }
 
 /** Checked options. */
-export interface Settings extends ClientOptions {
+export interface ClientSettings extends ClientOptions {
   readonly urls: readonly string[];
   readonly deadlineMs: number;
 }
@@ -51,7 +51,7 @@ const DEADLINE = { range: "from 1ms to 1m", mostMs: 60_000 };
 const MAX_URLS = 16;
 
 /** @throws TidegateError INVALID_OPTION */
-export function readSettings(options: ClientOptions): Settings {
+export function readSettings(options: ClientOptions): ClientSettings {
   validateOptions("createClient", options, OPTIONS);
   const { token, deadline = "250ms", onServiceFailure, expectedClients = 1, fetch } = options;
   const urls = [options.url].flat();

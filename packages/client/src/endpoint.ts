@@ -3,10 +3,10 @@
 import type { CircuitChange, Telemetry } from "tidegate";
 import { Circuit, systemRandom, type Timing } from "tidegate/internal";
 import { messageOf } from "tidegate/validation";
-import type { Settings } from "./client-options.ts";
-import { isRefusal, type Problem, type Reply } from "./protocol.ts";
+import type { ClientSettings } from "./client-options.ts";
+import { type BatchReply, isRefusal, type ServiceProblem } from "./protocol.ts";
 import { IS_PROCESS } from "./runtime/platform.ts";
-import { createTransport, isUnsent, type Transport } from "./transport.ts";
+import { type BatchTransport, createTransport, isUnsent } from "./transport.ts";
 
 /** Time to open a connection. A request goes on this long after its deadline, to keep its connection for the next. */
 export const CONNECT_MS = 1_000;
@@ -24,12 +24,12 @@ export class Endpoint {
   readonly #deadlineMs: number;
   readonly #timing: Timing;
   readonly #telemetry: Telemetry;
-  readonly #transport: Transport;
+  readonly #transport: BatchTransport;
   readonly #inFlight = new Set<AbortController>();
   /** In an edge runtime, while the circuit is open: when a call may try the address again. */
   #retryAtUs = Number.POSITIVE_INFINITY;
 
-  constructor(url: string, settings: Settings, timing: Timing, telemetry: Telemetry) {
+  constructor(url: string, settings: ClientSettings, timing: Timing, telemetry: Telemetry) {
     this.url = url;
     this.#deadlineMs = settings.deadlineMs;
     this.#timing = timing;
@@ -74,11 +74,11 @@ export class Endpoint {
    * Sends calls, each in JSON.
    * @throws RefusedError, or another Error if the service may have carried them out.
    */
-  async post(calls: readonly string[], catalogVersion = ""): Promise<Reply> {
+  async post(calls: readonly string[], catalogVersion = ""): Promise<BatchReply> {
     const body = `{"calls":[${calls.join()}],"catalogVersion":${JSON.stringify(catalogVersion)}}`;
     const { status, text } = await this.#request(body);
     const reply = parse(text);
-    if (status === 200 && reply?.answers?.length === calls.length) return reply as Reply;
+    if (status === 200 && reply?.answers?.length === calls.length) return reply as BatchReply;
     const message = `HTTP ${status}: ${reply?.detail ?? "the response is not from Tidegate"}`;
     throw status === 401 || isRefusal(reply) ? new RefusedError(message) : new Error(message);
   }
@@ -91,7 +91,7 @@ export class Endpoint {
     this.#transport.close();
   }
 
-  async #request(body: string): ReturnType<Transport["post"]> {
+  async #request(body: string): ReturnType<BatchTransport["post"]> {
     const request = new AbortController();
     const timeoutMs = this.#deadlineMs + CONNECT_MS;
     const cancel = this.#timing.timer.after(timeoutMs, () => request.abort());
@@ -133,7 +133,7 @@ export class Endpoint {
   }
 }
 
-function parse(text: string): Partial<Reply & Problem> | undefined {
+function parse(text: string): Partial<BatchReply & ServiceProblem> | undefined {
   try {
     return JSON.parse(text) ?? undefined;
   } catch {

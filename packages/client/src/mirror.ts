@@ -13,9 +13,9 @@ import {
   TidegateError,
 } from "tidegate";
 import { countedKey, messageOf } from "tidegate/validation";
-import type { Settings } from "./client-options.ts";
+import type { ClientSettings } from "./client-options.ts";
 import { createFallbackStore, createSheddingStore } from "./fallback-store.ts";
-import type { Answer, Catalog } from "./protocol.ts";
+import type { BatchAnswer, PolicyCatalog } from "./protocol.ts";
 
 /** Keys whose override is remembered. A forgotten one returns with the next answer for its key. */
 const MAX_OVERRIDES = 10_000;
@@ -25,13 +25,13 @@ export class Mirror {
   version: string | undefined;
   #shedding: Limiter | undefined;
   #limiter: Limiter | undefined;
-  readonly #settings: Settings;
+  readonly #settings: ClientSettings;
   readonly #telemetry: Telemetry;
   /** Keeps the counts of the fallback when the policies change. */
   readonly #store: Store;
   readonly #overrides = new Map<string, PolicyDescription>();
 
-  constructor(settings: Settings, telemetry: Telemetry) {
+  constructor(settings: ClientSettings, telemetry: Telemetry) {
     this.#settings = settings;
     this.#telemetry = telemetry;
     this.#store = createFallbackStore(settings.expectedClients ?? 1);
@@ -59,7 +59,7 @@ export class Mirror {
     );
   }
 
-  update(catalog: Catalog): void {
+  update(catalog: PolicyCatalog): void {
     if (catalog.version === this.version) return;
     this.version = catalog.version;
     try {
@@ -79,7 +79,7 @@ export class Mirror {
   }
 
   /** Stores the overrides of an answer, and deletes those that have ended. */
-  remember(requests: readonly CheckRequest[], { overrides }: Answer): void {
+  remember(requests: readonly CheckRequest[], { overrides }: BatchAnswer): void {
     const known = this.#overrides;
     if (overrides === undefined && known.size === 0) return;
     for (const [index, request] of requests.entries()) {
@@ -93,7 +93,7 @@ export class Mirror {
 
   #open(
     policies: readonly [string, PolicyOptions][],
-    { defaultPolicy, region = "" }: Partial<Catalog>,
+    { defaultPolicy, region = "" }: Partial<PolicyCatalog>,
   ): void {
     if (policies.length === 0) return;
     const { onServiceFailure: onStoreFailure } = this.#settings;

@@ -7,22 +7,22 @@ export const MAX_CALLS = 100;
 export const MAX_REQUESTS = 1_000;
 export const MAX_BYTES = 500_000;
 
-export interface Reply {
-  readonly answers: readonly Answer[];
+export interface BatchReply {
+  readonly answers: readonly BatchAnswer[];
   /** Absent if the client has the current version. */
-  readonly catalog?: Catalog;
+  readonly catalog?: PolicyCatalog;
 }
 
 /** The result of one call, or its problem. */
-export interface Answer {
+export interface BatchAnswer {
   readonly result?: unknown;
   /** For each request of the call: the limits of its key's override, or null. Absent if all are null. */
   readonly overrides?: readonly (PolicyDescription | null)[];
-  readonly problem?: Problem;
+  readonly problem?: ServiceProblem;
 }
 
 /** Problem details (RFC 9457). */
-export interface Problem {
+export interface ServiceProblem {
   readonly type: string;
   readonly status: number;
   readonly detail: string;
@@ -30,7 +30,7 @@ export interface Problem {
 }
 
 /** The policies for which the client has a right, without their overrides. */
-export interface Catalog {
+export interface PolicyCatalog {
   readonly version: string;
   readonly policies: Readonly<Record<string, PolicyOptions>>;
   readonly defaultPolicy?: string;
@@ -38,6 +38,6 @@ export interface Catalog {
 }
 
 /** Whether the service refused the work before it took any units. */
-export function isRefusal(problem: Partial<Problem> | undefined): boolean {
+export function isRefusal(problem: Partial<ServiceProblem> | undefined): boolean {
   return /^urn:problem-type:tidegate:(overloaded|stopping)$/.test(problem?.type ?? "");
 }

@@ -10,7 +10,7 @@ import {
 } from "tidegate/internal";
 import type { Batches } from "./batches.ts";
 import { CONNECT_MS } from "./endpoint.ts";
-import type { Answer } from "./protocol.ts";
+import type { BatchAnswer } from "./protocol.ts";
 import { IS_PROCESS } from "./runtime/platform.ts";
 
 /** The client's default deadline is five times that of a policy, and the service must not get more at once for that. */
@@ -22,7 +22,7 @@ export interface QueuedCall {
   /** Whether it changes units that were taken earlier. It then does not wait behind the checks of its key. */
   readonly isChange: boolean;
   /** Receives an answer that arrives after the deadline. */
-  readonly late: ((answer: Answer) => void) | undefined;
+  readonly late: ((answer: BatchAnswer) => void) | undefined;
 }
 
 export class QueuedCalls {
@@ -45,7 +45,7 @@ export class QueuedCalls {
   }
 
   /** @throws like Batches.send(); OVERLOADED if the call is shed. */
-  async send(call: QueuedCall): Promise<Answer> {
+  async send(call: QueuedCall): Promise<BatchAnswer> {
     // In an edge runtime, no request may wait for the calls of another.
     if (!IS_PROCESS) return this.#kind.send(call);
     const deadline = this.#queue.isFull ? this.#deadline : this.#backstop;
@@ -57,7 +57,7 @@ export class QueuedCalls {
     return this.#batches.close();
   }
 
-  readonly #kind: QueuedKind<QueuedCall, Answer> = {
+  readonly #kind: QueuedKind<QueuedCall, BatchAnswer> = {
     send: ({ call, requests, late }) => this.#batches.send(call, requests.length, late),
     namesOf: ({ requests, isChange }) =>
       requests.map(({ policy, key }) => `${isChange} ${policy}:${key}`),

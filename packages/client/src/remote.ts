@@ -18,10 +18,10 @@ import {
 } from "tidegate/internal";
 import { countedKey } from "tidegate/validation";
 import { Batches, UnavailableError } from "./batches.ts";
-import type { Settings } from "./client-options.ts";
+import type { ClientSettings } from "./client-options.ts";
 import { Endpoint } from "./endpoint.ts";
 import { Mirror } from "./mirror.ts";
-import { type Answer, isRefusal, type Problem } from "./protocol.ts";
+import { type BatchAnswer, isRefusal, type ServiceProblem } from "./protocol.ts";
 import { QueuedCalls } from "./queued-calls.ts";
 import { createTiming } from "./runtime/platform.ts";
 
@@ -57,14 +57,14 @@ export class Remote {
   readonly telemetry: Telemetry;
   /** Whether the fallback has decided a call, and so may hold units. */
   hasFallenBack = false;
-  readonly #settings: Settings;
+  readonly #settings: ClientSettings;
   readonly #batches: Batches;
   readonly #calls: QueuedCalls;
   readonly #clock = createSystemClock();
   #refreshAtUs = 0;
   #closing: Promise<void> | undefined;
 
-  constructor(settings: Settings) {
+  constructor(settings: ClientSettings) {
     const timing = createTiming();
     // One for each address: after its first warning, it is silent until the outage ends.
     const createTelemetry = () =>
@@ -90,8 +90,8 @@ export class Remote {
   ): Promise<Result> {
     this.requireOpen();
     const requests = "requests" in call.body ? call.body.requests : [call.body];
-    const receiveLate = late && (({ result }: Answer) => result && late(result as Result));
-    let answer: Answer;
+    const receiveLate = late && (({ result }: BatchAnswer) => result && late(result as Result));
+    let answer: BatchAnswer;
     try {
       answer = await this.#calls.send({ call, requests, isChange: !fallback, late: receiveLate });
       if (isRefusal(answer.problem)) throw errorOf(answer.problem!);
@@ -147,7 +147,7 @@ export class Remote {
   }
 }
 
-function errorOf({ status, detail, field }: Problem): TidegateError {
+function errorOf({ status, detail, field }: ServiceProblem): TidegateError {
   const code =
     status >= 500 ? "STORE_UNAVAILABLE" : status === 404 ? "UNKNOWN_POLICY" : "INVALID_REQUEST";
   return new TidegateError(code, detail, { field });

@@ -1,9 +1,9 @@
 // Posts a batch to one address: with node:http in Node and for Unix sockets, otherwise with fetch.
 
 import { IS_NODE } from "tidegate/internal";
-import type { Settings } from "./client-options.ts";
+import type { ClientSettings } from "./client-options.ts";
 
-export interface Transport {
+export interface BatchTransport {
   /** Sends JSON once. Rejects if no complete response arrives. */
   post(
     body: string,
@@ -15,7 +15,7 @@ export interface Transport {
 /** Idle connections end after 30 s, before the service closes them while a request is on its way. */
 const AGENT = { keepAlive: true, maxSockets: 64, timeout: 30_000 };
 
-export function createTransport(address: string, settings: Settings): Transport {
+export function createTransport(address: string, settings: ClientSettings): BatchTransport {
   const { token } = settings;
   const headers = {
     "content-type": "application/json",
@@ -45,7 +45,7 @@ export function createTransport(address: string, settings: Settings): Transport 
   };
 }
 
-function nodeTransport(url: string, options: import("node:http").RequestOptions): Transport {
+function nodeTransport(url: string, options: import("node:http").RequestOptions): BatchTransport {
   // Not imported, so that bundles for other runtimes need no module of Node.
   const name = url.startsWith("https:") ? "https" : "http";
   const http = globalThis.process.getBuiltinModule(name);

@@ -91,7 +91,7 @@ export interface LimitStatus {
 }
 
 /** How the limits of a key decided a request. */
-export interface Verdict {
+export interface KeyWaits {
   readonly cost: number;
   /** Microseconds until the hard limits admit: 0 if admitted, Infinity for never. */
   readonly wait: number;
@@ -107,7 +107,7 @@ export function createDecision(
   policy: Policy,
   key: string,
   state: State,
-  verdict: Verdict,
+  verdict: KeyWaits,
 ): Decision {
   if (!policy.leasable || policy.limits.length > 1 || policy.shadow)
     return createWhole(policy, key, state, verdict);
@@ -137,7 +137,7 @@ export function createDecision(
   };
 }
 
-function createWhole(policy: Policy, key: string, state: State, verdict: Verdict): Decision {
+function createWhole(policy: Policy, key: string, state: State, verdict: KeyWaits): Decision {
   const { limits, nearRemaining } = policy;
   const { cost, wait, taken, waits, source } = verdict;
   let bound = 0;
@@ -286,7 +286,7 @@ export function denialTtlUs(retryAfterMs: number | null): number {
 }
 
 /** Returns the index of the hard limit with the longest wait; the first one if several are equal. */
-function boundIndex({ limits }: Policy, key: State, { cost, wait, waits }: Verdict): number {
+function boundIndex({ limits }: Policy, key: State, { cost, wait, waits }: KeyWaits): number {
   const own = waits ?? mapLimits(limits, key, (limit, state) => waitFor(limit, state, cost));
   const bound = limits.findIndex(({ soft }, index) => !soft && own[index] === wait);
   return Math.max(bound, 0);

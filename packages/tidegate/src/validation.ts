@@ -1,13 +1,23 @@
 // The entry point "tidegate/validation": the checks of the library, for programs that read options from elsewhere, such
 // as a file. Errors name the path of the option, its value and the remedy.
 
-export type { AlgorithmOption, AlgorithmTraits } from "./algorithms/algorithm.ts";
-export { ALGORITHMS, hasTrait } from "./algorithms/algorithms.ts";
+export type { AlgorithmTraits } from "./algorithms/algorithm.ts";
+export { hasTrait } from "./algorithms/algorithms.ts";
 export { compileLimits, MAX_LIMITS, validateLimit } from "./algorithms/limits.ts";
-export { describeLimit } from "./algorithms/words.ts";
+export {
+  ALGORITHMS,
+  type AlgorithmDescription,
+  type AlgorithmOption,
+  describeLimit,
+} from "./algorithms/words.ts";
 export { type FieldPath, type FieldProblem, formatPath, messageOf } from "./errors.ts";
 export { canonicalKey } from "./options/address-ranges.ts";
-export { addressKey, DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "./options/client-address.ts";
+export {
+  addressKey,
+  DEFAULT_IPV6_PREFIX,
+  forwardedAddress,
+  validateIpv6Prefix,
+} from "./options/client-address.ts";
 export {
   type DurationBounds,
   MAX_WAIT_MS,

@@ -4,14 +4,11 @@ import { validateFlag, validateName, validateOptions } from "../options/options.
 import type { FieldName } from "../options/problem.ts";
 import type { LimitBase } from "./limit-base.ts";
 
-/** An option of an algorithm. */
-export interface AlgorithmOption<Value = unknown> {
+/** The valid values of an option. */
+export interface OptionRule<Value = unknown> {
   /** Its type. A duration is a text such as "1m"; in code it may also be a number of milliseconds. */
   readonly kind: "integer" | "duration" | "rate" | "text" | "flag" | "integer-or-text";
   readonly required: boolean;
-  /** A few words, for editors and forms. */
-  readonly description: string;
-  readonly example: string | number | boolean;
   /** The valid texts, if there are only a few. */
   readonly choices?: readonly string[];
   /** Bounds of an integer, inclusive. */
@@ -25,10 +22,10 @@ export interface AlgorithmOption<Value = unknown> {
 }
 
 /** The options of an algorithm, by name. */
-export type AlgorithmOptions = Readonly<Record<string, AlgorithmOption>>;
+export type OptionRules = Readonly<Record<string, OptionRule>>;
 
 /** The results of `read`, by option. */
-export type OptionValues<Options extends AlgorithmOptions> = {
+export type OptionValues<Options extends OptionRules> = {
   readonly [Name in keyof Options]: ReturnType<Options[Name]["read"]>;
 };
 
@@ -44,7 +41,7 @@ export interface AlgorithmTraits {
 
 /** An algorithm with these options. `Compiled` has the numbers that its arithmetic needs. */
 export interface Algorithm<
-  Options extends AlgorithmOptions = AlgorithmOptions,
+  Options extends OptionRules = OptionRules,
   Compiled extends LimitBase = LimitBase,
 > extends AlgorithmTraits {
   readonly options: Options;
@@ -53,15 +50,29 @@ export interface Algorithm<
    * @param written the options as the user wrote them, for messages.
    */
   compile(values: OptionValues<Options>, written: Readonly<Record<string, unknown>>): Compiled;
-  /**
-   * Describes a limit in words, such as "100 at once, refilled at 10/s".
-   * @param texts the options, formatted for people by their kind.
-   */
-  describe(texts: Readonly<Record<keyof Options, string>>, limit: Compiled): string;
 }
 
+/**
+ * The words of an algorithm, for editors, forms and summaries. They stand apart, so that the bundle of a limiter has
+ * none of them.
+ */
+export interface AlgorithmWords<Of extends Algorithm = Algorithm> {
+  /** By option, except for `name` and `soft`. */
+  readonly options: Readonly<Record<Exclude<keyof Of["options"], "name" | "soft">, OptionWords>>;
+  /**
+   * Describes a limit, such as "100 at once, refilled at 10/s".
+   * @param texts the options, formatted for people by their kind.
+   */
+  describe(
+    texts: Readonly<Record<keyof Of["options"], string>>,
+    limit: ReturnType<Of["compile"]>,
+  ): string;
+}
+
+export type OptionWords = readonly [description: string, example: string | number | boolean];
+
 /** Returns `algorithm`, with the types of its options. */
-export function defineAlgorithm<Options extends AlgorithmOptions, Compiled extends LimitBase>(
+export function defineAlgorithm<Options extends OptionRules, Compiled extends LimitBase>(
   algorithm: Algorithm<Options, Compiled>,
 ): Algorithm<Options, Compiled> {
   return algorithm;
@@ -71,7 +82,7 @@ export function defineAlgorithm<Options extends AlgorithmOptions, Compiled exten
  * Checks each option by itself, and returns their values.
  * @param owner the factory or algorithm, for the message about an unknown option.
  */
-export function readOptions<Options extends AlgorithmOptions>(
+export function readOptions<Options extends OptionRules>(
   owner: string,
   options: Options,
   written: object,
@@ -84,7 +95,7 @@ export function readOptions<Options extends AlgorithmOptions>(
 }
 
 /** Checks the options of a limit, and computes its numbers. */
-export function compileWith<Options extends AlgorithmOptions, Compiled extends LimitBase>(
+export function compileWith<Options extends OptionRules, Compiled extends LimitBase>(
   algorithm: Algorithm<Options, Compiled>,
   owner: string,
   written: object,
@@ -99,11 +110,9 @@ export interface NamedOptions {
   readonly name?: string | undefined;
 }
 
-export const NAME: AlgorithmOption<string | undefined> = {
+export const NAME: OptionRule<string | undefined> = {
   kind: "text",
   required: false,
-  description: "Name in decisions and headers",
-  example: "hourly",
   read: (field, value) => (value === undefined ? undefined : validateName(field, value)),
 };
 
@@ -113,10 +122,8 @@ export interface SoftOptions extends NamedOptions {
   readonly soft?: boolean | undefined;
 }
 
-export const SOFT: AlgorithmOption<boolean> = {
+export const SOFT: OptionRule<boolean> = {
   kind: "flag",
   required: false,
-  description: "Flag, but admit",
-  example: true,
   read: validateFlag,
 };

@@ -1,14 +1,42 @@
 // The list of all algorithms. The library, the service, the client and the dashboard have no other.
 
-import type { AlgorithmOptions, AlgorithmTraits } from "./algorithm.ts";
-import { BURST, type BurstOptions } from "./burst/definition.ts";
-import { CALENDAR_WINDOW, type CalendarWindowOptions } from "./calendar-window/definition.ts";
-import { CONCURRENCY, type ConcurrencyOptions } from "./concurrency/definition.ts";
-import { FIXED_WINDOW, type FixedWindowOptions } from "./fixed-window/definition.ts";
-import { LEAKY_BUCKET, type LeakyBucketOptions } from "./leaky-bucket/definition.ts";
-import { SLIDING_LOG, type SlidingLogOptions } from "./sliding-log/definition.ts";
-import { SLIDING_WINDOW, type SlidingWindowOptions } from "./sliding-window/definition.ts";
-import { TOKEN_BUCKET, type TokenBucketOptions } from "./token-bucket/definition.ts";
+import type { AlgorithmTraits } from "./algorithm.ts";
+import { BURST, BURST_WORDS, type BurstOptions } from "./burst/definition.ts";
+import {
+  CALENDAR_WINDOW,
+  CALENDAR_WINDOW_WORDS,
+  type CalendarWindowOptions,
+} from "./calendar-window/definition.ts";
+import {
+  CONCURRENCY,
+  CONCURRENCY_WORDS,
+  type ConcurrencyOptions,
+} from "./concurrency/definition.ts";
+import {
+  FIXED_WINDOW,
+  FIXED_WINDOW_WORDS,
+  type FixedWindowOptions,
+} from "./fixed-window/definition.ts";
+import {
+  LEAKY_BUCKET,
+  LEAKY_BUCKET_WORDS,
+  type LeakyBucketOptions,
+} from "./leaky-bucket/definition.ts";
+import {
+  SLIDING_LOG,
+  SLIDING_LOG_WORDS,
+  type SlidingLogOptions,
+} from "./sliding-log/definition.ts";
+import {
+  SLIDING_WINDOW,
+  SLIDING_WINDOW_WORDS,
+  type SlidingWindowOptions,
+} from "./sliding-window/definition.ts";
+import {
+  TOKEN_BUCKET,
+  TOKEN_BUCKET_WORDS,
+  type TokenBucketOptions,
+} from "./token-bucket/definition.ts";
 
 /**
  * A limit is plain data: `{ algorithm: "token-bucket", capacity: 100, refill: "10/s" }`. It is the same in code, in
@@ -36,17 +64,24 @@ export const DEFINITIONS = {
   "calendar-window": CALENDAR_WINDOW,
   concurrency: CONCURRENCY,
   burst: BURST,
-};
+} satisfies Record<Limit["algorithm"], unknown>;
 
-/** The options and traits of each algorithm, by its name. */
-export const ALGORITHMS: Readonly<
-  Record<Limit["algorithm"], AlgorithmTraits & { readonly options: AlgorithmOptions }>
-> = DEFINITIONS;
+export const WORDS = {
+  "token-bucket": TOKEN_BUCKET_WORDS,
+  "fixed-window": FIXED_WINDOW_WORDS,
+  "sliding-window": SLIDING_WINDOW_WORDS,
+  "sliding-log": SLIDING_LOG_WORDS,
+  "leaky-bucket": LEAKY_BUCKET_WORDS,
+  "calendar-window": CALENDAR_WINDOW_WORDS,
+  concurrency: CONCURRENCY_WORDS,
+  burst: BURST_WORDS,
+} satisfies Record<Limit["algorithm"], unknown>;
 
 /** Whether one of the limits has an algorithm with this trait. */
 export function hasTrait(
   limits: readonly { readonly algorithm: string }[],
   trait: keyof AlgorithmTraits,
 ): boolean {
-  return limits.some(({ algorithm }) => ALGORITHMS[algorithm as AlgorithmName]?.[trait] === true);
+  const traits: Record<string, AlgorithmTraits & { options: object }> = DEFINITIONS;
+  return limits.some(({ algorithm }) => traits[algorithm]?.[trait]);
 }

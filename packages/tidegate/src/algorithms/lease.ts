@@ -14,7 +14,7 @@ export const DEMAND_US = 1_000_000;
 const MAX_DEMANDS = 128;
 
 /** Units that a node requested for a key, and when. */
-export interface Demand {
+export interface NodeDemand {
   readonly node: string;
   readonly units: number;
   readonly at: number;
@@ -22,11 +22,11 @@ export interface Demand {
 
 /** Records the demand of a node. Returns the total demand for the key, and the demands to store. */
 export function noteDemand(
-  known: readonly Demand[],
+  known: readonly NodeDemand[],
   node: string,
   units: number,
   now: number,
-): { readonly demand: number; readonly demands: readonly Demand[] } {
+): { readonly demand: number; readonly demands: readonly NodeDemand[] } {
   const demands = known.filter((one) => {
     const age = now - one.at;
     return one.node !== node && age >= 0 && age < DEMAND_US;

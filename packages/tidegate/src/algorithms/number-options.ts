@@ -8,7 +8,7 @@ import {
   positiveInteger,
 } from "../options/options.ts";
 import { parseRate, type Rate } from "../options/rate.ts";
-import { type AlgorithmOption, NAME, SOFT, type SoftOptions } from "./algorithm.ts";
+import { NAME, type OptionRule, SOFT, type SoftOptions } from "./algorithm.ts";
 
 /** The most units of an algorithm that stores an entry for each, of 16 bytes or more. */
 export const MAX_ENTRIES = 1_000_000;
@@ -18,15 +18,11 @@ const NO_LIMIT: readonly unknown[] = [0, -1, Number.POSITIVE_INFINITY, "unlimite
 
 /** A required number of units. `reason` explains the maximum in the error message. */
 export function unitsOption(
-  description: string,
-  example: number,
   { most, reason } = { most: MAX_UNITS, reason: "larger counts would not be exact" },
-): AlgorithmOption<number> {
+): OptionRule<number> {
   return {
     kind: "integer",
     required: true,
-    description,
-    example,
     least: 1,
     most,
     read(field, value) {
@@ -37,16 +33,14 @@ export function unitsOption(
 }
 
 /** A required duration. Its value is in microseconds. */
-export function durationOption(description: string, example: string): AlgorithmOption<number> {
-  const read: AlgorithmOption<number>["read"] = (field, value) =>
-    1_000 * parseDuration(field, value);
-  return { kind: "duration", required: true, description, example, read };
-}
+export const DURATION: OptionRule<number> = {
+  kind: "duration",
+  required: true,
+  read: (field, value) => 1_000 * parseDuration(field, value),
+};
 
 /** A required rate. */
-export function rateOption(description: string, example = "10/s"): AlgorithmOption<Rate> {
-  return { kind: "rate", required: true, description, example, read: parseRate };
-}
+export const RATE: OptionRule<Rate> = { kind: "rate", required: true, read: parseRate };
 
 /** At most `limit` units per `window`, e.g. "1m" or a number of milliseconds. */
 export interface WindowOptions extends SoftOptions {
@@ -57,8 +51,13 @@ export interface WindowOptions extends SoftOptions {
 }
 
 export const WINDOW_OPTIONS = {
-  limit: unitsOption("Units per window", 1_000),
-  window: durationOption("Length of a window", "1m"),
+  limit: unitsOption(),
+  window: DURATION,
   name: NAME,
   soft: SOFT,
 };
+
+export const WINDOW_WORDS = {
+  limit: ["Units per window", 1_000],
+  window: ["Length of a window", "1m"],
+} as const;

@@ -6,23 +6,23 @@ export interface PermitHeld {
   readonly expiresAt: number;
 }
 
-interface Held {
+interface LinkedPermit {
   readonly id: string;
   readonly units: number;
   expiresAt: number;
-  before: Held | undefined;
-  after: Held | undefined;
+  before: LinkedPermit | undefined;
+  after: LinkedPermit | undefined;
 }
 
 export class Permits {
-  readonly #held = new Map<string, Held>();
-  #first: Held | undefined;
-  #last: Held | undefined;
+  readonly #held = new Map<string, LinkedPermit>();
+  #first: LinkedPermit | undefined;
+  #last: LinkedPermit | undefined;
   /**
    * The permit inserted last, or its neighbour if that is gone. The next one usually belongs beside it: at the end of
    * the list or, after ttls have become shorter, before all permits with longer ones.
    */
-  #recent: Held | undefined;
+  #recent: LinkedPermit | undefined;
 
   find(id: string): PermitHeld | undefined {
     return this.#held.get(id);
@@ -30,7 +30,7 @@ export class Permits {
 
   /** Adds a permit, which must not be held yet. */
   add(id: string, units: number, expiresAt: number): void {
-    const held: Held = { id, units, expiresAt, before: undefined, after: undefined };
+    const held: LinkedPermit = { id, units, expiresAt, before: undefined, after: undefined };
     this.#held.set(id, held);
     this.#link(held);
   }
@@ -105,7 +105,7 @@ export class Permits {
   }
 
   /** Inserts a permit into the list, behind those that expire no later. */
-  #link(held: Held): void {
+  #link(held: LinkedPermit): void {
     let before = this.#recent;
     while (before !== undefined && before.expiresAt > held.expiresAt) before = before.before;
     let after = before === undefined ? this.#first : before.after;
@@ -126,7 +126,7 @@ export class Permits {
    * Removes a permit from the list and clears its links. Otherwise, a removed permit in the garbage collector's old
    * generation would keep the next one alive until that is old as well, and so on.
    */
-  #unlink(held: Held): void {
+  #unlink(held: LinkedPermit): void {
     const { before, after } = held;
     if (before === undefined) this.#first = after;
     else before.after = after;

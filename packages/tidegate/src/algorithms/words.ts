@@ -1,9 +1,45 @@
-// Describes limits in words. Each algorithm has its sentence, and this file formats the numbers in it.
+// Describes algorithms and limits in words. Each algorithm has its sentences, and this file formats their numbers.
 
 import type { Rate } from "../options/rate.ts";
-import { type Algorithm, type AlgorithmOption, readOptions } from "./algorithm.ts";
-import { type AlgorithmName, DEFINITIONS, type Limit } from "./algorithms.ts";
+import {
+  type Algorithm,
+  type AlgorithmTraits,
+  type AlgorithmWords,
+  type OptionRule,
+  type OptionWords,
+  readOptions,
+} from "./algorithm.ts";
+import { type AlgorithmName, DEFINITIONS, type Limit, WORDS } from "./algorithms.ts";
 import { validateLimit } from "./limits.ts";
+
+/** An option of an algorithm. */
+export interface AlgorithmOption extends OptionRule {
+  /** For editors, forms and tables. */
+  readonly description: string;
+  readonly example: OptionWords[1];
+}
+
+/** The options and traits of an algorithm. */
+export interface AlgorithmDescription extends AlgorithmTraits {
+  readonly options: Readonly<Record<string, AlgorithmOption>>;
+}
+
+const COMMON: Readonly<Record<string, OptionWords>> = {
+  name: ["Name in decisions and headers", "hourly"],
+  soft: ["Flag, but admit", true],
+};
+
+/** All algorithms by name, for schemas and forms. */
+export const ALGORITHMS = Object.fromEntries(
+  Object.entries(DEFINITIONS).map(([name, definition]) => {
+    const words: typeof COMMON = { ...COMMON, ...WORDS[name as AlgorithmName].options };
+    const options = Object.entries(definition.options).map(([option, rule]) => {
+      const [description, example] = words[option]!;
+      return [option, { ...rule, description, example }];
+    });
+    return [name, { ...definition, options: Object.fromEntries(options) }];
+  }),
+) as Readonly<Record<Limit["algorithm"], AlgorithmDescription>>;
 
 /** Describes a limit: "100 at once, refilled at 10/s", "1,000 per month in Europe/Berlin", "5 in any 2s (soft)". */
 export function describeLimit(limit: Limit): string {
@@ -17,10 +53,11 @@ function describeOne({ algorithm: name, ...written }: Limit): string {
     return [option, sayValue(kind, values[option])];
   });
   const compiled = algorithm.compile(values, written);
-  return algorithm.describe(Object.fromEntries(texts), compiled) + (compiled.soft ? " (soft)" : "");
+  const words: AlgorithmWords = WORDS[name as AlgorithmName];
+  return words.describe(Object.fromEntries(texts), compiled) + (compiled.soft ? " (soft)" : "");
 }
 
-function sayValue(kind: AlgorithmOption["kind"], value: unknown): string {
+function sayValue(kind: OptionRule["kind"], value: unknown): string {
   if (kind === "rate") return sayRate(value as Rate);
   if (kind === "duration") return sayLength(value as number);
   return kind === "integer" ? sayNumber(value as number) : String(value);

@@ -13,9 +13,9 @@ import {
 import type { Telemetry } from "../ports/telemetry.ts";
 import type { Timer } from "../ports/timer.ts";
 import {
-  type Entry,
   entryFor,
   type LimitedTarget,
+  type LimiterPolicy,
   type PolicyEntries,
   type Target,
 } from "./policy-entries.ts";
@@ -27,7 +27,7 @@ export interface CallContext {
    * Returns a policy's entry.
    * @throws TidegateError LIMITER_CLOSED, UNKNOWN_POLICY, INVALID_REQUEST
    */
-  readonly entryOf: (policy: string | undefined) => Entry;
+  readonly entryOf: (policy: string | undefined) => LimiterPolicy;
   /** Reports a decision to the telemetry, except for `peek`. Undefined if there is no telemetry. */
   readonly decided: Telemetry["decided"] | undefined;
   readonly alsoCharged?: Telemetry["alsoCharged"] | undefined;
@@ -44,7 +44,7 @@ export interface CallContext {
  * Validates a request, and returns the entry of its policy.
  * @throws TidegateError as `entryOf`
  */
-export function validateCheck(context: CallContext, request: CheckRequest): Entry {
+export function validateCheck(context: CallContext, request: CheckRequest): LimiterPolicy {
   validateRequest(request);
   const entry = context.entryOf(request.policy);
   validateKey(request.key);
@@ -60,7 +60,7 @@ export function validateCheck(context: CallContext, request: CheckRequest): Entr
 export function validateHeld(
   context: CallContext,
   held: Held,
-): { readonly entry: Entry; readonly target: Target } {
+): { readonly entry: LimiterPolicy; readonly target: Target } {
   validateRequest(held);
   const entry = context.entryOf(held.policy);
   validateKey(held.key);
@@ -83,7 +83,7 @@ export function orLater({ laterMs }: Pick<LimitedTarget, "laterMs">, decision: D
 }
 
 /** @throws TidegateError INVALID_REQUEST if the policy has a concurrency limit, so that permits must be acquired. */
-export function refusePermits({ policy }: Entry): void {
+export function refusePermits({ policy }: LimiterPolicy): void {
   if (!policy.hasPermits) return;
   const wrong = "must have no concurrency limit";
   const remedy = "acquire a permit instead, and release it afterwards";

@@ -29,7 +29,7 @@ import {
   reported,
   validateCheck,
 } from "./call-context.ts";
-import { type Entry, entryFor } from "./policy-entries.ts";
+import { entryFor, type LimiterPolicy } from "./policy-entries.ts";
 
 /** How long receipts are kept: longer than all groups take to answer. */
 const RECEIPT_US = 60_000_000;
@@ -102,7 +102,7 @@ function targetsOf(
   { entries, entryOf }: CallContext,
   requests: readonly CheckRequest[],
 ): { parts: StorePart[]; fixedDecisions: Decision[]; named: NamedRequest[] } {
-  const sums = new Map<string, { entry: Entry; key: string; cost: number }>();
+  const sums = new Map<string, { entry: LimiterPolicy; key: string; cost: number }>();
   for (const { policy: name, key, cost = 1, ownLimits } of requests) {
     const entry = entryFor(entryOf(name), ownLimits);
     // Unique, because a policy's name has no colon.
@@ -149,7 +149,7 @@ function inOrder(a: Part, b: Part): number {
   return a.key < b.key ? -1 : 1;
 }
 
-interface Group {
+interface PartGroup {
   readonly store: Store;
   readonly parts: readonly Part[];
 }
@@ -217,7 +217,7 @@ function isRefused(result: PromiseSettledResult<Outcome>): result is PromiseReje
 
 /** Gives back the units of the groups that admitted. If this fails, the units stay taken, so no limit is exceeded. */
 async function giveBack(
-  groups: readonly Group[],
+  groups: readonly PartGroup[],
   outcomes: readonly (Outcome | undefined)[],
   record: RecordOptions | undefined,
 ): Promise<void> {
@@ -247,7 +247,7 @@ function undoing(record: RecordOptions, first: Part, takenAt: number, deniedUs: 
   return { record: { ...record, id }, undoes: { first, id: record.id, deniedUs } };
 }
 
-function groupsOf(parts: readonly StorePart[]): Group[] {
+function groupsOf(parts: readonly StorePart[]): PartGroup[] {
   return [...Map.groupBy(parts, ({ store }) => store)].flatMap(([store, own]) => {
     return store.split(own).map((group) => ({ store, parts: group }));
   });

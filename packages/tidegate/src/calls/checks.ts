@@ -20,7 +20,7 @@ import {
   reported,
   validateCheck,
 } from "./call-context.ts";
-import { type Entry, entryFor, type LimitedTarget } from "./policy-entries.ts";
+import { entryFor, type LimitedTarget, type LimiterPolicy } from "./policy-entries.ts";
 import { untilAborted } from "./until-aborted.ts";
 
 export type Checks = Pick<Limiter, "check" | "checkNow" | "checkAll" | "peek">;
@@ -93,9 +93,12 @@ export function createChecks(context: CallContext): Checks {
 }
 
 /** Creates a function that finds policies. It compares the last name first, which is cheaper than hashing it. */
-function createFind({ entries, entryOf }: CallContext): (name: string | undefined) => Entry {
+function createFind({
+  entries,
+  entryOf,
+}: CallContext): (name: string | undefined) => LimiterPolicy {
   let lastName: string | undefined;
-  let lastEntry: Entry | undefined;
+  let lastEntry: LimiterPolicy | undefined;
   let lastGeneration = -1;
   return function find(name) {
     if (name === lastName && lastGeneration === entries.generation) return lastEntry!;
@@ -136,7 +139,7 @@ function charge(context: CallContext, request: CheckRequest): Decision | Promise
 /** Decides requests that involve overrides, permits or an id. */
 export function decideWhole(
   context: CallContext,
-  entry: Entry,
+  entry: LimiterPolicy,
   request: CheckRequest,
   consume: boolean,
 ): Decision | Thenable<Decision> {

@@ -15,7 +15,7 @@ import {
   validateCheck,
   validateHeld,
 } from "./call-context.ts";
-import type { Entry } from "./policy-entries.ts";
+import type { LimiterPolicy } from "./policy-entries.ts";
 import { type PermitTtl, withPermit } from "./with-permit.ts";
 
 type PermitCalls = Pick<Limiter, "acquire" | "release" | "extend" | "withPermit">;
@@ -100,7 +100,7 @@ function ttlMsOf({ limits }: Policy): number {
   return Math.min(...held.map(({ windowUs }) => windowUs)) / 1_000;
 }
 
-function requirePermits({ policy }: Entry): void {
+function requirePermits({ policy }: LimiterPolicy): void {
   if (policy.hasPermits) return;
   const wrong = "must have a concurrency limit";
   const remedy = "use a check instead";

@@ -22,7 +22,7 @@ import type { Clock } from "../ports/clock.ts";
 import type { Store } from "../ports/store.ts";
 
 /** A policy with its overrides and its store. It is also the target of keys without an override. */
-export interface Entry {
+export interface LimiterPolicy {
   readonly fixed: undefined;
   readonly policy: Policy;
   readonly overrides: Overrides | undefined;
@@ -31,7 +31,7 @@ export interface Entry {
    * Returns the entry for a request with `ownLimits`. Absent if the policy does not support them.
    * @throws TidegateError INVALID_OPTION
    */
-  readonly withOwnLimits?: (limits: PolicyOptions["limits"]) => Entry;
+  readonly withOwnLimits?: (limits: PolicyOptions["limits"]) => LimiterPolicy;
 }
 
 /** How a key is decided: by limits, or by a fixed decision if it is blocked or unlimited. */
@@ -58,9 +58,9 @@ export interface PolicyEntriesOptions {
 }
 
 export class PolicyEntries {
-  readonly #entries = new Map<string, Entry>();
+  readonly #entries = new Map<string, LimiterPolicy>();
   /** By the name under which they are counted. */
-  readonly #candidates = new Map<string, Entry>();
+  readonly #candidates = new Map<string, LimiterPolicy>();
   readonly #options: PolicyEntriesOptions;
   readonly #describe = memoize(describe);
   /** Increases whenever the result of `find` may have changed. */
@@ -82,7 +82,7 @@ export class PolicyEntries {
     const { policy, overrides, candidate } = compilePolicy(name, options, { coordination, region });
     const store = storeOf(coordination);
     store.use?.(policy);
-    const entry: Entry = { fixed: undefined, policy, overrides, store };
+    const entry: LimiterPolicy = { fixed: undefined, policy, overrides, store };
     // Peers receive only counts, and permits are released without their limits.
     const isFixed = coordination === "gossip" || policy.hasPermits;
     this.#entries.set(name, isFixed ? entry : acceptOwnLimits(entry, options, region));
@@ -101,14 +101,14 @@ export class PolicyEntries {
     this.#changed(name, undefined);
   }
 
-  #changed(name: string, candidate: Entry | undefined): void {
+  #changed(name: string, candidate: LimiterPolicy | undefined): void {
     if (candidate === undefined) this.#candidates.delete(name + CANDIDATE);
     else this.#candidates.set(name + CANDIDATE, candidate);
     this.hasCandidates = this.#candidates.size > 0;
     this.generation += 1;
   }
 
-  candidateOf({ policy }: Entry): Entry | undefined {
+  candidateOf({ policy }: LimiterPolicy): LimiterPolicy | undefined {
     return this.#candidates.get(policy.name + CANDIDATE);
   }
 
@@ -120,7 +120,7 @@ export class PolicyEntries {
   }
 
   /** Returns the key or pattern of the override that applies to a key now. */
-  overrideOf(entry: Entry, key: string): string | undefined {
+  overrideOf(entry: LimiterPolicy, key: string): string | undefined {
     return entry.overrides?.find(key, this.#options.clock.now())?.key;
   }
 
@@ -147,7 +147,7 @@ export class PolicyEntries {
   }
 
   /** Returns the policy with exactly this name, never the default. */
-  findEntry(name: string): Entry | undefined {
+  findEntry(name: string): LimiterPolicy | undefined {
     return this.#entries.get(name);
   }
 
@@ -155,7 +155,7 @@ export class PolicyEntries {
    * Returns the policy with this name, or the default.
    * @throws TidegateError UNKNOWN_POLICY, or INVALID_REQUEST if `name` is not a string.
    */
-  find(name: string | undefined): Entry {
+  find(name: string | undefined): LimiterPolicy {
     const entry = this.#entries.get(name as string) ?? this.#entries.get(this.#default as string);
     if (entry === undefined) throw this.#unknown(name);
     if (name !== undefined && typeof name !== "string") throw policyNameError(name);
@@ -171,7 +171,7 @@ export class PolicyEntries {
   }
 
   /** Returns how a key is decided. For a blocked key, the decision is for this cost. */
-  target(entry: Entry, key: string, cost = 0): Target {
+  target(entry: LimiterPolicy, key: string, cost = 0): Target {
     if (entry.overrides === undefined) return entry;
     const nowUs = this.#options.clock.now();
     const { overrides, store } = entry;
@@ -219,7 +219,11 @@ export class PolicyEntries {
   }
 }
 
-function acceptOwnLimits(entry: Entry, options: PolicyOptions, region: string): Entry {
+function acceptOwnLimits(
+  entry: LimiterPolicy,
+  options: PolicyOptions,
+  region: string,
+): LimiterPolicy {
   // Leases and cached denials compare policies by reference.
   const withOwnLimits = memoize((limits: PolicyOptions["limits"]) => {
     return { ...entry, policy: withLimits(entry.policy, "ownLimits", limits, options, region) };
@@ -231,7 +235,10 @@ function acceptOwnLimits(entry: Entry, options: PolicyOptions, region: string): 
  * Returns the entry with the `ownLimits` of a request, if it has any.
  * @throws TidegateError INVALID_REQUEST if the policy does not support them; INVALID_OPTION if they are no limits.
  */
-export function entryFor(entry: Entry, ownLimits: CheckRequest["ownLimits"]): Entry {
+export function entryFor(
+  entry: LimiterPolicy,
+  ownLimits: CheckRequest["ownLimits"],
+): LimiterPolicy {
   if (ownLimits === undefined) return entry;
   if (entry.withOwnLimits !== undefined) return entry.withOwnLimits(ownLimits);
   const expected = 'one without permits or coordination "gossip" if the request has ownLimits';

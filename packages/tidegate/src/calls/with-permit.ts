@@ -8,7 +8,7 @@ import type { Timer } from "../ports/timer.ts";
 /** Extensions per ttl, so that one failed call does not lose the permit. */
 const EXTENSIONS_PER_TTL = 3;
 
-type PermitCalls = Pick<Limiter, "release" | "extend">;
+type PermitChanges = Pick<Limiter, "release" | "extend">;
 
 /** A permit, and the length of a full ttl. The permit's own `ttlMs` is shorter if it was held already. */
 export interface PermitTtl {
@@ -21,7 +21,7 @@ export interface PermitTtl {
  * @param acquire acquires the permit, or rejects if `aborted` has aborted.
  */
 export async function withPermit<Value>(
-  limiter: PermitCalls,
+  limiter: PermitChanges,
   acquire: () => Promise<PermitTtl>,
   timer: Timer,
   work: (permit: Permit, signal: AbortSignal) => Promise<Value>,
@@ -48,7 +48,7 @@ export async function withPermit<Value>(
  * Extends a permit until the returned function is called. Aborts `lost` if the permit is lost or its ttl has ended.
  */
 function keep(
-  limiter: PermitCalls,
+  limiter: PermitChanges,
   timer: Timer,
   { permit, ttlMs }: PermitTtl,
   lost: AbortController,

@@ -7,11 +7,11 @@ import { validateWord } from "../options/options.ts";
 import { follow, Guard } from "./core/guard.ts";
 import type { CommonOptions, HeaderOptions } from "./core/options.ts";
 import { denialProblem, PROBLEM_HEADERS } from "./core/problem-details.ts";
-import { createRoutes, type Defaults, type Override } from "./core/routes.ts";
+import { createRoutes, type Defaults, type RouteOverride } from "./core/routes.ts";
 import { FASTIFY } from "./fastify-framework.ts";
 
 export type { KeyFunction } from "./core/options.ts";
-export type { Defaults, Override } from "./core/routes.ts";
+export type { Defaults, RouteOverride } from "./core/routes.ts";
 
 declare module "fastify" {
   interface FastifyRequest {
@@ -20,7 +20,7 @@ declare module "fastify" {
   }
   interface FastifyContextConfig {
     /** Options that replace those of the `rateLimit` plugin for this route. False exempts the route. */
-    tidegate?: Override<RateLimitOptions>;
+    tidegate?: RouteOverride<RateLimitOptions>;
   }
 }
 

@@ -12,17 +12,17 @@ import { optionError } from "../options/options.ts";
 import { dateAfter } from "../runtime/system-clock.ts";
 import { type AdmissionOptions, createAdmission, type Refusal } from "./core/admission.ts";
 import { forwardedKey } from "./core/client.ts";
-import { ManualExchange, type Outcome } from "./core/exchange.ts";
+import { ManualExchange, type RequestOutcome } from "./core/exchange.ts";
 import { headersOf } from "./core/guard.ts";
 import { HEADER_OPTIONS, type HeaderOptions } from "./core/options.ts";
-import { createNamedRoutes, type Defaults, type Override } from "./core/routes.ts";
+import { createNamedRoutes, type Defaults, type RouteOverride } from "./core/routes.ts";
 import { lastDecision } from "./core/visit.ts";
 
 export type { KeyFunction } from "./core/options.ts";
-export type { Defaults, Override } from "./core/routes.ts";
+export type { Defaults, RouteOverride } from "./core/routes.ts";
 
 /** A call, before its first message. */
-export interface Call {
+export interface GrpcCall {
   /** Its method, such as "/shop.Orders/Create". */
   readonly path: string;
   readonly metadata: Metadata;
@@ -37,27 +37,27 @@ export interface CallAnswer {
 }
 
 /** How a call ended. */
-export interface CallOutcome extends Outcome {
+export interface CallOutcome extends RequestOutcome {
   /** The status from the handler; CANCELLED if the call ended without one. */
   readonly code: status;
 }
 
 /** Options for one method. The headers are sent as trailers. */
 export interface MethodOptions<Name extends string = string>
-  extends AdmissionOptions<Call, CallAnswer, CallOutcome, Name>,
+  extends AdmissionOptions<GrpcCall, CallAnswer, CallOutcome, Name>,
     HeaderOptions {}
 
 /** Options of `rateLimit()`. Without `policy`, only methods that name one in `methods` are limited. */
 export interface RateLimitOptions<Name extends string = string>
   extends Defaults<MethodOptions<Name>> {
   /** Options that replace the others for a method, by its path; false exempts it. */
-  readonly methods?: Readonly<Record<string, Override<MethodOptions<NoInfer<Name>>>>>;
+  readonly methods?: Readonly<Record<string, RouteOverride<MethodOptions<NoInfer<Name>>>>>;
 }
 
 const CODES = { 429: status.RESOURCE_EXHAUSTED, 500: status.INTERNAL, 503: status.UNAVAILABLE };
 
 /** The metadata is the only object that all interceptors and the handler share. */
-const calls = new WeakMap<Metadata, Call>();
+const calls = new WeakMap<Metadata, GrpcCall>();
 
 /**
  * Creates an interceptor that limits calls: `new Server({ interceptors: [rateLimit(options)] })`. A stream counts once,
@@ -81,7 +81,7 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
     const admit = admissionOf(path);
     if (admit === undefined) return new ServerInterceptingCall(transport);
     const exchange = new ManualExchange<CallOutcome>();
-    let call: Call | undefined;
+    let call: GrpcCall | undefined;
     const onReceiveMetadata = async (metadata: Metadata, next: (metadata: Metadata) => void) => {
       call = calls.get(metadata) ?? { path, metadata, peer: transport.getPeer() };
       calls.set(metadata, call);
@@ -126,7 +126,7 @@ function pushbackMs({ retryAfterMs }: Refusal, deadline: Deadline): number {
  * anonymous callers. It follows the option `trustProxy`.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
  */
-export function clientAddress(call: Call): string {
+export function clientAddress(call: GrpcCall): string {
   // grpc-js appends the port to an IPv6 address without brackets.
   return forwardedKey(
     call,

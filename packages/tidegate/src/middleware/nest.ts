@@ -19,12 +19,12 @@ import { type Framework, Guard, PROCEED } from "./core/guard.ts";
 import { reportOnce } from "./core/misuse.ts";
 import { type CommonOptions, HEADER_OPTIONS, type HeaderOptions } from "./core/options.ts";
 import { denialProblem } from "./core/problem-details.ts";
-import { createRoutes, type Defaults, type Override } from "./core/routes.ts";
+import { createRoutes, type Defaults, type RouteOverride } from "./core/routes.ts";
 import { EXPRESS } from "./express-framework.ts";
 import { FASTIFY } from "./fastify-framework.ts";
 
 export type { KeyFunction } from "./core/options.ts";
-export type { Defaults, Override } from "./core/routes.ts";
+export type { Defaults, RouteOverride } from "./core/routes.ts";
 
 /** A request or response of Express or Fastify. Annotate the parameter with the type of your platform. */
 // biome-ignore lint/suspicious/noExplicitAny: Nest's own getRequest() has this type too.
@@ -57,7 +57,7 @@ const LIMITS = "tidegate:limits";
  * of its controller's. The options are checked when the application starts.
  */
 export function RateLimit<Name extends string = string>(
-  options: Override<RateLimitOptions<Name>>,
+  options: RouteOverride<RateLimitOptions<Name>>,
 ): CustomDecorator {
   return SetMetadata(ROUTE, options);
 }

@@ -4,18 +4,18 @@ import type { Event, Socket } from "socket.io";
 import type { Decision } from "../decision.ts";
 import { type AdmissionOptions, createAdmission, requireJson } from "./core/admission.ts";
 import { forwardedKey } from "./core/client.ts";
-import { ManualExchange, type Outcome } from "./core/exchange.ts";
+import { ManualExchange, type RequestOutcome } from "./core/exchange.ts";
 import { Inbox } from "./core/inbox.ts";
-import { createNamedRoutes, type Defaults, type Override } from "./core/routes.ts";
+import { createNamedRoutes, type Defaults, type RouteOverride } from "./core/routes.ts";
 import { lastDecision } from "./core/visit.ts";
 
 export type { AdmissionOptions, Refusal } from "./core/admission.ts";
-export type { Outcome } from "./core/exchange.ts";
+export type { RequestOutcome } from "./core/exchange.ts";
 export type { KeyFunction } from "./core/options.ts";
-export type { Defaults, Override } from "./core/routes.ts";
+export type { Defaults, RouteOverride } from "./core/routes.ts";
 
 /** An event from a client. */
-export interface Message {
+export interface SocketIoMessage {
   readonly socket: Socket;
   readonly event: string;
   /** Its arguments, without the acknowledgement. The client chooses them: check them before you use them. */
@@ -23,7 +23,7 @@ export interface Message {
 }
 
 /** How a message ended. `sent` is true if its handler called the acknowledgement. */
-export interface MessageOutcome extends Outcome {
+export interface SocketIoOutcome extends RequestOutcome {
   /** The first argument of the acknowledgement. */
   readonly answer?: unknown;
 }
@@ -32,22 +32,22 @@ export interface MessageOutcome extends Outcome {
 export type ConnectionOptions<Name extends string = string> = AdmissionOptions<
   Socket,
   object | string,
-  Outcome,
+  RequestOutcome,
   Name
 >;
 
 /** Options for one event. The answer of `onDenied` replaces `{ error, event }`. */
 export type EventOptions<Name extends string = string> = AdmissionOptions<
-  Message,
+  SocketIoMessage,
   object | string,
-  MessageOutcome,
+  SocketIoOutcome,
   Name
 >;
 
 /** Options of `limitMessages()`. Without `policy`, only events that name one in `events` are limited. */
 export interface MessageOptions<Name extends string = string> extends Defaults<EventOptions<Name>> {
   /** Options that replace the others for an event; false exempts it. */
-  readonly events?: Readonly<Record<string, Override<EventOptions<NoInfer<Name>>>>>;
+  readonly events?: Readonly<Record<string, RouteOverride<EventOptions<NoInfer<Name>>>>>;
 }
 
 /** A client with so many unsent packets does not read, and gets no more refusals. */
@@ -61,7 +61,11 @@ const MAX_UNSENT = 10_000;
 export function limitConnections<Name extends string>(
   options: ConnectionOptions<Name>,
 ): (socket: Socket, next: (error?: Error) => void) => void {
-  const admit = createAdmission<Socket, object | string, Outcome>(options, clientAddress, isAnswer);
+  const admit = createAdmission<Socket, object | string, RequestOutcome>(
+    options,
+    clientAddress,
+    isAnswer,
+  );
   return async (socket, next) => {
     const exchange = new ManualExchange();
     const end = (sent: boolean) => {
@@ -99,7 +103,7 @@ export function limitMessages<Name extends string>(
   return (socket, misplaced?: (error: Error) => void) => {
     // Socket.IO skips io.use() for a recovered connection.
     misplaced?.(new Error('limitMessages() belongs in io.on("connection"), not in io.use()'));
-    const inbox = new Inbox<MessageOutcome>({ sent: false });
+    const inbox = new Inbox<SocketIoOutcome>({ sent: false });
     socket.once("disconnect", () => inbox.close());
     socket.use((packet, next) => {
       if (!inbox.accepts() || socket.disconnected) return void socket.disconnect(true);
@@ -132,7 +136,7 @@ function isAnswer(result: unknown): boolean {
 /** Acknowledgements that do not reach the client, because it asked for none. */
 const unrequested = new WeakSet<object>();
 
-function endOnAcknowledgement(packet: Event, exchange: ManualExchange<MessageOutcome>): void {
+function endOnAcknowledgement(packet: Event, exchange: ManualExchange<SocketIoOutcome>): void {
   const original = typeof packet.at(-1) === "function" ? packet.pop() : undefined;
   const acknowledge = (...answers: unknown[]) => {
     exchange.end({ sent: true, answer: answers[0] });
@@ -147,7 +151,7 @@ function endOnAcknowledgement(packet: Event, exchange: ManualExchange<MessageOut
  * anonymous callers. Pass it the function's argument. It follows the option `trustProxy`.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
  */
-export function clientAddress(source: Socket | Message): string {
+export function clientAddress(source: Socket | SocketIoMessage): string {
   const { address, headers } = ("handshake" in source ? source : source.socket).handshake;
   return forwardedKey(source, address, headers["x-forwarded-for"]);
 }

@@ -10,7 +10,7 @@ import {
   requireJson,
 } from "./core/admission.ts";
 import { forwardedKey } from "./core/client.ts";
-import { ManualExchange, type Outcome } from "./core/exchange.ts";
+import { ManualExchange, type RequestOutcome } from "./core/exchange.ts";
 import { headersOf } from "./core/guard.ts";
 import { Inbox } from "./core/inbox.ts";
 import { HEADER_OPTIONS, type HeaderOptions, requireFunction } from "./core/options.ts";
@@ -18,11 +18,11 @@ import { PROBLEM_HEADERS } from "./core/problem-details.ts";
 import { lastDecision } from "./core/visit.ts";
 
 export type { AdmissionOptions, Refusal } from "./core/admission.ts";
-export type { Outcome } from "./core/exchange.ts";
+export type { RequestOutcome } from "./core/exchange.ts";
 export type { KeyFunction } from "./core/options.ts";
 
 /** A message from a client. */
-export interface Message {
+export interface WsMessage {
   readonly socket: WebSocket;
   /** The HTTP request that opened the socket. */
   readonly request: IncomingMessage;
@@ -31,7 +31,7 @@ export interface Message {
 }
 
 /** How a message ended. `sent` is true if its handler finished before the socket closed. */
-export interface MessageOutcome extends Outcome {
+export interface WsOutcome extends RequestOutcome {
   /** Whether the handler threw or rejected. */
   readonly failed: boolean;
 }
@@ -45,14 +45,14 @@ export interface UpgradeAnswer {
 
 /** Options of `limitConnections()`. Only refusals have the headers. */
 export interface ConnectionOptions<Name extends string = string>
-  extends AdmissionOptions<IncomingMessage, UpgradeAnswer, Outcome, Name>,
+  extends AdmissionOptions<IncomingMessage, UpgradeAnswer, RequestOutcome, Name>,
     HeaderOptions {}
 
 /** Options of `limitMessages()`. The answer of `onDenied` is sent as a message. */
 export type MessageOptions<Name extends string = string> = AdmissionOptions<
-  Message,
+  WsMessage,
   string | Uint8Array,
-  MessageOutcome,
+  WsOutcome,
   Name
 >;
 
@@ -67,7 +67,7 @@ const MAX_UNSENT_BYTES = 1 << 20;
 export function limitConnections<Name extends string>(
   options: ConnectionOptions<Name>,
 ): VerifyClientCallbackAsync {
-  const admit = createAdmission<IncomingMessage, UpgradeAnswer, Outcome>(
+  const admit = createAdmission<IncomingMessage, UpgradeAnswer, RequestOutcome>(
     options,
     clientAddress,
     (result) => Number.isInteger(Object(result).status) && requireJson(Object(result).body),
@@ -101,16 +101,16 @@ export function limitConnections<Name extends string>(
  * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
  */
 export function limitMessages<Name extends string>(
-  handler: (message: Message) => unknown,
+  handler: (message: WsMessage) => unknown,
   options: MessageOptions<Name>,
 ): (socket: WebSocket, request: IncomingMessage) => void {
   requireFunction("handler", handler);
-  const admit = createAdmission<Message, string | Uint8Array, MessageOutcome>(
+  const admit = createAdmission<WsMessage, string | Uint8Array, WsOutcome>(
     options,
     clientAddress,
     (result) => typeof result === "string" || ArrayBuffer.isView(result),
   );
-  async function deliver(message: Message, exchange: ManualExchange<MessageOutcome>) {
+  async function deliver(message: WsMessage, exchange: ManualExchange<WsOutcome>) {
     try {
       await handler(message);
       exchange.end({ sent: true, failed: false });
@@ -120,7 +120,7 @@ export function limitMessages<Name extends string>(
     }
   }
   return (socket, request) => {
-    const inbox = new Inbox<MessageOutcome>({ sent: false, failed: false });
+    const inbox = new Inbox<WsOutcome>({ sent: false, failed: false });
     socket.once("close", () => inbox.close());
     socket.on("message", (data, isBinary) => {
       if (!inbox.accepts()) return socket.close(1013, "Too many messages in progress");
@@ -141,12 +141,12 @@ export function limitMessages<Name extends string>(
  * anonymous callers. Pass it the function's argument. It follows the option `trustProxy`.
  * @throws TidegateError INVALID_REQUEST, field "key", if there is no usable address.
  */
-export function clientAddress(source: IncomingMessage | Message): string {
+export function clientAddress(source: IncomingMessage | WsMessage): string {
   const { socket, headers } = "headers" in source ? source : source.request;
   return forwardedKey(source, socket.remoteAddress, headers["x-forwarded-for"]);
 }
 
 /** Returns the decision for the request of a connection, or for a message. Undefined if it was skipped. */
-export function decisionOf(source: IncomingMessage | Message): Decision | undefined {
+export function decisionOf(source: IncomingMessage | WsMessage): Decision | undefined {
   return lastDecision(source);
 }

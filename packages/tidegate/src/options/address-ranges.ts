@@ -1,12 +1,18 @@
 // Finds the entry of the smallest address range that contains a key, such as "10.0.0.0/8" for "10.1.2.3".
 
-import { type Address, formatAddress, keepPrefix, parseAddress, unwrapIpv4 } from "./ip-address.ts";
+import {
+  formatAddress,
+  type IpAddress,
+  keepPrefix,
+  parseAddress,
+  unwrapIpv4,
+} from "./ip-address.ts";
 import { optionError } from "./options.ts";
 import type { FieldName } from "./problem.ts";
 
 /** The addresses that share the first `length` bits. A single address has all its bits. */
 interface Range {
-  readonly address: Address;
+  readonly address: IpAddress;
   readonly length: number;
 }
 
@@ -57,7 +63,7 @@ export class AddressRanges<Entry> {
   }
 }
 
-function isSet(address: Address, bit: number): boolean {
+function isSet(address: IpAddress, bit: number): boolean {
   return (address[bit >> 4]! & (0x8000 >> (bit & 15))) !== 0;
 }
 

@@ -16,6 +16,15 @@ export function validateIpv6Prefix(field: FieldName, value: unknown): number {
   return validateNumber(field, value, { least: 32, most: 128, whole: true });
 }
 
+/**
+ * Returns the client's address from X-Forwarded-For, behind this number of proxies. Each proxy appends its peer, so
+ * only the last entries can be trusted: the client may have written the others.
+ */
+export function forwardedAddress(forwardedFor: string, proxies: number): string {
+  const hops = forwardedFor.split(",");
+  return hops.at(-proxies) ?? hops[0]!;
+}
+
 /** An IPv4 address that is its own key. It needs no parsing and formatting. */
 const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)\.){3}(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)$/;
 

@@ -1,7 +1,7 @@
 // Parses and formats IP addresses without node:net, which some JavaScript runtimes lack.
 
 /** Groups of 16 bits: two for IPv4, eight for IPv6. */
-export type Address = readonly number[];
+export type IpAddress = readonly number[];
 
 const DOT = 46;
 const COLON = 58;
@@ -11,7 +11,7 @@ const COLON = 58;
  * runs in each check of a policy with address ranges, so it reads characters: regular expressions took several times as
  * long.
  */
-export function parseAddress(text: string): Address | undefined {
+export function parseAddress(text: string): IpAddress | undefined {
   const groups = [0, 0, 0, 0, 0, 0, 0, 0];
   let count = 0;
   let gap = -1;
@@ -58,7 +58,7 @@ function hexDigit(text: string, at: number): number {
 }
 
 /** Parses the text from `start` on. Numbers have no leading zeros, because some programs read those as octal. */
-function parseIpv4(text: string, start: number): Address | undefined {
+function parseIpv4(text: string, start: number): IpAddress | undefined {
   const octets = [0, 0, 0, 0];
   let index = 0;
   let digits = 0;
@@ -79,7 +79,7 @@ function parseIpv4(text: string, start: number): Address | undefined {
 }
 
 /** Formats an address; IPv6 as in RFC 5952, which is also the text of a host in a URL. */
-export function formatAddress(address: Address): string {
+export function formatAddress(address: IpAddress): string {
   if (address.length === 2) {
     return address.map((group) => `${group >> 8}.${group & 255}`).join(".");
   }
@@ -88,7 +88,7 @@ export function formatAddress(address: Address): string {
 }
 
 /** Keeps the first `length` bits, and sets the others to 0, or to 1 if `rest` is 0xffff. */
-export function keepPrefix(address: Address, length: number, rest: 0 | 0xffff = 0): Address {
+export function keepPrefix(address: IpAddress, length: number, rest: 0 | 0xffff = 0): IpAddress {
   return address.map((group, index) => {
     const others = 0xffff >> Math.min(16, Math.max(0, length - index * 16));
     return (group & ~others) | (rest & others);
@@ -98,7 +98,7 @@ export function keepPrefix(address: Address, length: number, rest: 0 | 0xffff = 
 type Ipv6 = readonly [number, number, number, number, number, number, number, number];
 
 /** Returns the IPv4 address of the client if an IPv6 address contains it; or else the address itself. */
-export function unwrapIpv4(address: Address): Address {
+export function unwrapIpv4(address: IpAddress): IpAddress {
   if (address.length === 2) return address;
   const [a, b, c, d, e, f, g, h] = address as Ipv6;
   // 6to4, 2002:c000:201::/48: a site with one IPv4 address has 65,536 networks of 64 bits.
@@ -119,7 +119,7 @@ export function unwrapIpv4(address: Address): Address {
  * 64:ff9b:1::/48 (RFC 8215) is for translators with a prefix of their own: 48, 56, 64 or 96 bits, and then the IPv4
  * address around an empty byte (RFC 6052). The zeros after it show the length.
  */
-function unwrapLocalNat64([, , , d, e, f, g, h]: Ipv6): Address {
+function unwrapLocalNat64([, , , d, e, f, g, h]: Ipv6): IpAddress {
   if (((f & 255) | g | h) === 0) return [d, ((e & 255) << 8) | (f >> 8)];
   if ((g | h) === 0) return [((d & 255) << 8) | (e & 255), f];
   if (((g & 255) | h) === 0) return [((e & 255) << 8) | (f >> 8), ((f & 255) << 8) | (g >> 8)];

@@ -1,6 +1,6 @@
 // Checks a policy against the rules of its coordination. Limiters, configuration files and scenarios all use it.
 
-import { ALGORITHMS, hasTrait } from "../algorithms/algorithms.ts";
+import { DEFINITIONS, hasTrait } from "../algorithms/algorithms.ts";
 import { joinWords, optionError, validateWord } from "../options/options.ts";
 import { type FieldName, invalid, pathOf } from "../options/problem.ts";
 import { createOverrides } from "./overrides.ts";
@@ -92,7 +92,7 @@ function requireLeasable(policy: Policy, coordination: CoordinationName, field: 
   const { limits, leasable } = policy;
   if (leasable) return;
   const other = limits.find((limit) => limit.soft || !hasTrait([limit], "leasable"));
-  const names = Object.keys(ALGORITHMS).filter((algorithm) =>
+  const names = Object.keys(DEFINITIONS).filter((algorithm) =>
     hasTrait([{ algorithm }], "leasable"),
   );
   const kind = other?.soft === true ? "a soft limit" : `a ${other?.algorithm} limit`;

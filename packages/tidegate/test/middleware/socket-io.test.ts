@@ -11,8 +11,8 @@ import {
   type EventOptions,
   limitConnections,
   limitMessages,
-  type Message,
   type Refusal,
+  type SocketIoMessage,
 } from "tidegate/socket.io";
 import { listen, seenInNode, translator } from "./adapter.ts";
 import { CALLBACKS, type Reply, testCalls } from "./call-contract.ts";
@@ -109,8 +109,8 @@ describe("Socket.IO", () => {
   });
 
   for (const [result, onDenied] of [
-    ["true, from emit()", ({ socket }: Message) => socket.emit("slow down")],
-    ["the socket", ({ socket }: Message) => socket.compress(false)],
+    ["true, from emit()", ({ socket }: SocketIoMessage) => socket.emit("slow down")],
+    ["the socket", ({ socket }: SocketIoMessage) => socket.compress(false)],
   ] as const) {
     it(`sends the default refusal if onDenied returns ${result}`, async (t) => {
       const { io, open } = await start(t);

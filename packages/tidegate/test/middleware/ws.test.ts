@@ -10,8 +10,8 @@ import {
   decisionOf,
   limitConnections,
   limitMessages,
-  type Message,
   type MessageOptions,
+  type WsMessage,
 } from "tidegate/ws";
 import WebSocket, { type ServerOptions, WebSocketServer } from "ws";
 import { listen, seenInNode, translator } from "./adapter.ts";
@@ -89,10 +89,10 @@ describe("ws", () => {
   it("delivers messages in order, even if a later one is decided first", async (t) => {
     const { sockets, open } = await start(t);
     const slow = Promise.withResolvers<string>();
-    const key = ({ data }: Message) => (String(data) === "a" ? slow.promise : "k");
-    const echo = (message: Message) =>
+    const key = ({ data }: WsMessage) => (String(data) === "a" ? slow.promise : "k");
+    const echo = (message: WsMessage) =>
       message.socket.send(`${message.data}${decisionOf(message)?.policy}`);
-    const cost = ({ data }: Message) => String(data).length;
+    const cost = ({ data }: WsMessage) => String(data).length;
     sockets.on(
       "connection",
       limitMessages(echo, { limiter: createSetup().limiter, policy: "api", key, cost }),
@@ -133,7 +133,7 @@ describe("ws", () => {
     const socket = Object.assign(new EventEmitter(), { close: t.mock.fn() });
     const sizes: number[] = [];
     const { limiter } = createSetup();
-    const handler = ({ data }: Message) => sizes.push((data as Buffer).length);
+    const handler = ({ data }: WsMessage) => sizes.push((data as Buffer).length);
     limitMessages(handler, { limiter, policy: "api", skip: () => true })(
       socket as never,
       {} as never,

@@ -3,7 +3,13 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { posix } from "node:path";
 import { unescape as percentDecode } from "node:querystring";
-import { addressKey, countedKey, DEFAULT_IPV6_PREFIX, MAX_KEY_LENGTH } from "tidegate/validation";
+import {
+  addressKey,
+  countedKey,
+  DEFAULT_IPV6_PREFIX,
+  forwardedAddress,
+  MAX_KEY_LENGTH,
+} from "tidegate/validation";
 import { ProblemError } from "../../base/problem.ts";
 import type { Gate } from "./gate.ts";
 
@@ -26,10 +32,9 @@ export function gateKey({ key, trustedHops }: Gate, headers: IncomingHttpHeaders
   return whole.length > MAX_KEY_LENGTH ? countedKey(whole) : whole;
 }
 
-/** Counts from the end of the list, because the client may have written its start. */
+/** `trustedHops` counts the proxies in front of the one that asks the gate. */
 function clientAddress(headers: IncomingHttpHeaders, trustedHops: number): string {
-  const addresses = required(headers, "X-Forwarded-For").split(",");
-  const address = addresses.at(-1 - trustedHops) ?? addresses[0]!;
+  const address = forwardedAddress(required(headers, "X-Forwarded-For"), trustedHops + 1);
   return addressKey(address, DEFAULT_IPV6_PREFIX) ?? "unknown";
 }
 

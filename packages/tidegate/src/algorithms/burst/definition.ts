@@ -2,7 +2,7 @@
 
 import { optionError } from "../../options/options.ts";
 import { NAME, readOptions } from "../algorithm.ts";
-import { durationOption, rateOption } from "../number-options.ts";
+import { DURATION, RATE } from "../number-options.ts";
 import { type TokenBucketOptions, tokenBucket } from "../token-bucket/definition.ts";
 
 /** `rate` in the long run, and bursts at `upTo` for the time `for`: `{ rate: "100/s", upTo: "150/s", for: "5s" }`. */
@@ -20,12 +20,20 @@ export interface BurstOptions {
 export const BURST = {
   leasable: true,
   options: {
-    rate: rateOption("Rate in the long run"),
-    upTo: rateOption("Rate during a burst", "150/s"),
-    for: durationOption("Length of a burst", "5s"),
+    rate: RATE,
+    upTo: RATE,
+    for: DURATION,
     name: NAME,
   },
 };
+
+export const BURST_WORDS = {
+  options: {
+    rate: ["Rate in the long run", "10/s"],
+    upTo: ["Rate during a burst", "150/s"],
+    for: ["Length of a burst", "5s"],
+  },
+} as const;
 
 /**
  * Creates two token buckets for a policy: `limits: burst({ rate: "100/s", upTo: "150/s", for: "5s" })`. One is refilled

@@ -1,7 +1,14 @@
 // The options and words of the calendar window, and its factory.
 
 import { optionError, validateNumber, validateWord } from "../../options/options.ts";
-import { compileWith, defineAlgorithm, NAME, SOFT, type SoftOptions } from "../algorithm.ts";
+import {
+  type AlgorithmWords,
+  compileWith,
+  defineAlgorithm,
+  NAME,
+  SOFT,
+  type SoftOptions,
+} from "../algorithm.ts";
 import { WINDOW_OPTIONS } from "../number-options.ts";
 import type { CalendarWindowLimit } from "./arithmetic.ts";
 import {
@@ -39,24 +46,18 @@ export const CALENDAR_WINDOW = defineAlgorithm({
     per: {
       kind: "text",
       required: true,
-      description: "Length of a window",
-      example: "month",
       choices: CALENDAR_PERIODS,
       read: (field, value) => validateWord(field, value, CALENDAR_PERIODS),
     },
     startsOn: {
       kind: "integer-or-text",
       required: false,
-      description: "First day of each window",
-      example: 15,
       // The valid values depend on `per`.
       read: (_field, value) => value,
     },
     timeZone: {
       kind: "text",
       required: false,
-      description: "IANA time zone or fixed offset",
-      example: "Europe/Berlin",
       read(field, value = "UTC") {
         if (isTimeZone(value)) return value;
         const expected = 'a time zone such as "Europe/Berlin", "UTC" or "UTC+05:30"';
@@ -83,11 +84,27 @@ export const CALENDAR_WINDOW = defineAlgorithm({
       width: 3,
     };
   },
+});
+
+export const CALENDAR_WINDOW_WORDS: AlgorithmWords<typeof CALENDAR_WINDOW> = {
+  options: {
+    limit: ["Units per window", 1_000],
+    per: ["Length of a window", "month"],
+    startsOn: [
+      "First day of each window. Of a week: monday (the default) to sunday. Of a month: 1 to 31, or its last day if " +
+        "it is shorter. Of a year: month and day, as in 04-01",
+      15,
+    ],
+    timeZone: [
+      "Time zone of the days: a name, or an offset as in UTC+05:30; UTC by default",
+      "Europe/Berlin",
+    ],
+  },
   describe({ limit, per, timeZone }, { startsOn }) {
     const day = typeof startsOn === "number" ? `day ${startsOn}` : startsOn;
     return `${limit} per ${per}${day ? ` from ${day}` : ""} in ${timeZone}`;
   },
-});
+};
 
 /**
  * Creates a calendar window: at most `limit` units per day, week, month or year, in the local time of a time zone.

@@ -1,7 +1,13 @@
 // The options and words of the concurrency limit, and its factory.
 
-import { compileWith, defineAlgorithm, NAME, type NamedOptions } from "../algorithm.ts";
-import { durationOption, MAX_ENTRIES, unitsOption } from "../number-options.ts";
+import {
+  type AlgorithmWords,
+  compileWith,
+  defineAlgorithm,
+  NAME,
+  type NamedOptions,
+} from "../algorithm.ts";
+import { DURATION, MAX_ENTRIES, unitsOption } from "../number-options.ts";
 import type { ConcurrencyLimit } from "./arithmetic.ts";
 
 /** At most `limit` units held at once. A permit expires after `ttl`, e.g. "30s", unless it is extended. */
@@ -15,18 +21,25 @@ export interface ConcurrencyOptions extends NamedOptions {
 export const CONCURRENCY = defineAlgorithm({
   holdsPermits: true,
   options: {
-    limit: unitsOption("Units that may be held at once", 10, {
+    limit: unitsOption({
       most: MAX_ENTRIES,
       reason: "each permit needs memory",
     }),
-    ttl: durationOption("Time until a permit expires", "30s"),
+    ttl: DURATION,
     name: NAME,
   },
   compile({ limit, ttl: windowUs, name }): ConcurrencyLimit {
     return { algorithm: "concurrency", limit, windowUs, soft: false, name, rule: "cc", width: 4 };
   },
-  describe: ({ limit, ttl }) => `${limit} at once, each held ${ttl} at most`,
 });
+
+export const CONCURRENCY_WORDS: AlgorithmWords<typeof CONCURRENCY> = {
+  options: {
+    limit: ["Units that may be held at once", 10],
+    ttl: ["Time until a permit expires, unless it is extended", "30s"],
+  },
+  describe: ({ limit, ttl }) => `${limit} at once, each held ${ttl} at most`,
+};
 
 /**
  * Creates a concurrency limit: at most `limit` units held at once, by permits that callers acquire and release. A

@@ -1,7 +1,7 @@
 // The options and words of the fixed window, and its factory.
 
-import { compileWith, defineAlgorithm } from "../algorithm.ts";
-import { WINDOW_OPTIONS, type WindowOptions } from "../number-options.ts";
+import { type AlgorithmWords, compileWith, defineAlgorithm } from "../algorithm.ts";
+import { WINDOW_OPTIONS, WINDOW_WORDS, type WindowOptions } from "../number-options.ts";
 import type { FixedWindowLimit } from "./arithmetic.ts";
 
 /** At most `limit` units in each `window`, counted from 1970 in UTC: "1w" starts on Thursdays. */
@@ -21,8 +21,12 @@ export const FIXED_WINDOW = defineAlgorithm({
     const rule = `fw,${windowUs}${suffix}`;
     return { algorithm: "fixed-window", limit, windowUs, soft, name, rule, width: 2, gridUs };
   },
-  describe: ({ limit, window }) => `${limit} per ${window}`,
 });
+
+export const FIXED_WINDOW_WORDS: AlgorithmWords<typeof FIXED_WINDOW> = {
+  options: WINDOW_WORDS,
+  describe: ({ limit, window }) => `${limit} per ${window}`,
+};
 
 /**
  * Creates a fixed window: at most `limit` units per window. Windows are aligned to the epoch, so "1w" starts on

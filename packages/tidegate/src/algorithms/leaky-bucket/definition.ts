@@ -1,8 +1,14 @@
 // The options and words of the leaky bucket, and its factory.
 
 import { MAX_UNITS, validateNumber } from "../../options/options.ts";
-import { compileWith, defineAlgorithm, NAME, type NamedOptions } from "../algorithm.ts";
-import { rateOption } from "../number-options.ts";
+import {
+  type AlgorithmWords,
+  compileWith,
+  defineAlgorithm,
+  NAME,
+  type NamedOptions,
+} from "../algorithm.ts";
+import { RATE } from "../number-options.ts";
 import { bucketOf } from "../token-bucket/arithmetic.ts";
 import { validateBucket } from "../token-bucket/definition.ts";
 import type { LeakyBucketLimit } from "./arithmetic.ts";
@@ -21,12 +27,10 @@ const QUEUE = { least: 0, most: MAX_UNITS - 1 };
 export const LEAKY_BUCKET = defineAlgorithm({
   delays: true,
   options: {
-    rate: rateOption("Steady rate at which units pass"),
+    rate: RATE,
     queue: {
       kind: "integer",
       required: true,
-      description: "Units that may wait for their turn",
-      example: 50,
       ...QUEUE,
       read: (field, value) => validateNumber(field, value, { ...QUEUE, whole: true }),
     },
@@ -37,8 +41,15 @@ export const LEAKY_BUCKET = defineAlgorithm({
     validateBucket(bucket, "rate", written.rate, `a queue of ${queue}`);
     return { algorithm: "leaky-bucket", ...bucket, rule: bucket.rule.replace("tb", "lb") };
   },
-  describe: ({ rate, queue }) => `${rate}, ${queue === "0" ? "none" : `up to ${queue}`} waiting`,
 });
+
+export const LEAKY_BUCKET_WORDS: AlgorithmWords<typeof LEAKY_BUCKET> = {
+  options: {
+    rate: ["Steady rate at which units pass", "10/s"],
+    queue: ["Units that may wait for their turn", 50],
+  },
+  describe: ({ rate, queue }) => `${rate}, ${queue === "0" ? "none" : `up to ${queue}`} waiting`,
+};
 
 /**
  * Creates a leaky bucket that works as a queue: units pass evenly spaced at `rate`. An early request is admitted with

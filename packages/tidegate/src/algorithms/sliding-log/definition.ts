@@ -1,7 +1,13 @@
 // The options and words of the sliding window log, and its factory.
 
-import { compileWith, defineAlgorithm } from "../algorithm.ts";
-import { MAX_ENTRIES, unitsOption, WINDOW_OPTIONS, type WindowOptions } from "../number-options.ts";
+import { type AlgorithmWords, compileWith, defineAlgorithm } from "../algorithm.ts";
+import {
+  MAX_ENTRIES,
+  unitsOption,
+  WINDOW_OPTIONS,
+  WINDOW_WORDS,
+  type WindowOptions,
+} from "../number-options.ts";
 import type { SlidingLogLimit } from "./arithmetic.ts";
 
 /** At most `limit` units in any `window`, exactly. */
@@ -10,7 +16,7 @@ export type SlidingLogOptions = WindowOptions;
 export const SLIDING_LOG = defineAlgorithm({
   options: {
     ...WINDOW_OPTIONS,
-    limit: unitsOption("Units in any window", 1_000, {
+    limit: unitsOption({
       most: MAX_ENTRIES,
       reason: "each unit can need its own memory; a sliding-window allows more",
     }),
@@ -19,8 +25,12 @@ export const SLIDING_LOG = defineAlgorithm({
     const rule = `sl,${windowUs}`;
     return { algorithm: "sliding-log", limit, windowUs, soft, name, rule, width: 3 };
   },
-  describe: ({ limit, window }) => `${limit} in any ${window}`,
 });
+
+export const SLIDING_LOG_WORDS: AlgorithmWords<typeof SLIDING_LOG> = {
+  options: WINDOW_WORDS,
+  describe: ({ limit, window }) => `${limit} in any ${window}`,
+};
 
 /**
  * Creates a sliding window log: at most `limit` units in any span of one window's length, exactly. It stores one entry

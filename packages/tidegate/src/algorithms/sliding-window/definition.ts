@@ -1,7 +1,7 @@
 // The options and words of the sliding window counter, and its factory.
 
-import { compileWith, defineAlgorithm } from "../algorithm.ts";
-import { WINDOW_OPTIONS, type WindowOptions } from "../number-options.ts";
+import { type AlgorithmWords, compileWith, defineAlgorithm } from "../algorithm.ts";
+import { WINDOW_OPTIONS, WINDOW_WORDS, type WindowOptions } from "../number-options.ts";
 import type { SlidingWindowLimit } from "./arithmetic.ts";
 
 /** At most `limit` units in the last `window`, estimated from two counters. */
@@ -14,8 +14,12 @@ export const SLIDING_WINDOW = defineAlgorithm({
     const rule = `sw,${windowUs}`;
     return { algorithm: "sliding-window", limit, windowUs, soft, name, rule, width: 3 };
   },
-  describe: ({ limit, window }) => `about ${limit} in any ${window}`,
 });
+
+export const SLIDING_WINDOW_WORDS: AlgorithmWords<typeof SLIDING_WINDOW> = {
+  options: WINDOW_WORDS,
+  describe: ({ limit, window }) => `about ${limit} in any ${window}`,
+};
 
 /**
  * Creates a sliding window counter: at most `limit` units in the last window. The previous clock-aligned window counts

@@ -2,8 +2,15 @@
 
 import { optionError } from "../../options/options.ts";
 import { invalid, show } from "../../options/problem.ts";
-import { compileWith, defineAlgorithm, NAME, SOFT, type SoftOptions } from "../algorithm.ts";
-import { rateOption, unitsOption } from "../number-options.ts";
+import {
+  type AlgorithmWords,
+  compileWith,
+  defineAlgorithm,
+  NAME,
+  SOFT,
+  type SoftOptions,
+} from "../algorithm.ts";
+import { RATE, unitsOption } from "../number-options.ts";
 import { type BucketLimit, bucketOf, MAX_FILL_US, type TokenBucketLimit } from "./arithmetic.ts";
 
 /** A bucket of `capacity` units, refilled at the rate `refill`, e.g. "10/s". */
@@ -17,8 +24,8 @@ export interface TokenBucketOptions extends SoftOptions {
 export const TOKEN_BUCKET = defineAlgorithm({
   leasable: true,
   options: {
-    capacity: unitsOption("The largest burst, in units", 100),
-    refill: rateOption("Rate at which units come back"),
+    capacity: unitsOption(),
+    refill: RATE,
     name: NAME,
     soft: SOFT,
   },
@@ -27,8 +34,15 @@ export const TOKEN_BUCKET = defineAlgorithm({
     validateBucket(bucket, "refill", written.refill, `a capacity of ${capacity}`);
     return { algorithm: "token-bucket", ...bucket };
   },
-  describe: ({ capacity, refill }) => `${capacity} at once, refilled at ${refill}`,
 });
+
+export const TOKEN_BUCKET_WORDS: AlgorithmWords<typeof TOKEN_BUCKET> = {
+  options: {
+    capacity: ["The largest burst, in units", 100],
+    refill: ["Rate at which units come back", "10/s"],
+  },
+  describe: ({ capacity, refill }) => `${capacity} at once, refilled at ${refill}`,
+};
 
 /**
  * Creates a token bucket: bursts of up to `capacity` units, and the rate `refill` in the long run. In any span of

@@ -4,7 +4,7 @@
 import type { Decision } from "../../decision.ts";
 import { MAX_WAIT_MS } from "../../options/duration.ts";
 import { logError } from "../../runtime/warnings.ts";
-import type { ManualExchange, Outcome } from "./exchange.ts";
+import type { ManualExchange, RequestOutcome } from "./exchange.ts";
 import { Guard, PROCEED } from "./guard.ts";
 import type { CommonOptions, ProxyOptions } from "./options.ts";
 import { denialProblem } from "./problem-details.ts";
@@ -71,7 +71,7 @@ export async function reportError<Request>(
  * as the socket from `socket.disconnect()`.
  * @param own names of further options.
  */
-export function createAdmission<Request extends object, Answer, Result extends Outcome>(
+export function createAdmission<Request extends object, Answer, Result extends RequestOutcome>(
   options: AdmissionOptions<Request, Answer, Result>,
   clientAddress: (request: Request) => string,
   isAnswer: (result: unknown) => boolean,

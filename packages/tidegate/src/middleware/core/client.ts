@@ -1,6 +1,6 @@
 // The client's address as a key. Proxy settings that make addresses useless as keys are reported.
 
-import { addressKey, DEFAULT_IPV6_PREFIX } from "../../options/client-address.ts";
+import { addressKey, DEFAULT_IPV6_PREFIX, forwardedAddress } from "../../options/client-address.ts";
 import { invalid, show } from "../../options/problem.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
 import { reportOnce } from "./misuse.ts";
@@ -47,17 +47,13 @@ export function clientKey(request: object, client: Client): string {
   throw invalid({ path: ["key"], wrong, got: show(address), remedy }, "INVALID_REQUEST");
 }
 
-/**
- * Like `clientKey`, by the option `trustProxy`. Each proxy appends its peer to X-Forwarded-For, so only the last
- * entries can be trusted.
- */
+/** Like `clientKey`, by the option `trustProxy`. */
 export function forwardedKey(request: object, peer: unknown, forwardedFor: unknown): string {
   const proxies = visitOf(request)?.settings.trustProxy ?? 0;
-  const hops = forwardedFor ? String(forwardedFor).split(",") : [];
   return clientKey(request, {
-    address: proxies === 0 ? peer : (hops.at(-proxies) ?? hops[0] ?? peer),
+    address: proxies > 0 && forwardedFor ? forwardedAddress(String(forwardedFor), proxies) : peer,
     trustsAll: false,
-    ignoresProxy: proxies === 0 && hops.length > 0,
+    ignoresProxy: proxies === 0 && Boolean(forwardedFor),
     example: "trustProxy: 1",
   });
 }

@@ -5,7 +5,7 @@ import type { PolicyDescription } from "../../limiter.ts";
 import type { RateLimitHeaders } from "./rate-limit-headers.ts";
 
 /** A decision and its header fields. */
-export interface Answer {
+export interface DecisionHeaders {
   readonly decision: Decision;
   readonly headers: RateLimitHeaders;
 }
@@ -29,10 +29,10 @@ export function combineDescriptions(
  * Merges the fields of several middlewares. Those of draft 11 are lists, so each policy adds its items. For items of
  * one name, and for all other fields, a denial wins, or else the decision with the fewest remaining units.
  */
-export function combineHeaders(answers: readonly Answer[]): RateLimitHeaders {
+export function combineHeaders(answers: readonly DecisionHeaders[]): RateLimitHeaders {
   if (answers.length === 1) return answers[0]!.headers;
-  const room = ({ decision }: Answer) => (decision.allowed ? decision.remaining : -1);
-  const tightest = (some: readonly Answer[]): RateLimitHeaders =>
+  const room = ({ decision }: DecisionHeaders) => (decision.allowed ? decision.remaining : -1);
+  const tightest = (some: readonly DecisionHeaders[]): RateLimitHeaders =>
     Object.assign({}, ...some.toSorted((a, b) => room(b) - room(a)).map(({ headers }) => headers));
   const lists = answers.filter(({ headers }) => headers.RateLimit?.startsWith('"'));
   if (lists.length === 0) return tightest(answers);

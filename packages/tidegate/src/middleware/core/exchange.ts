@@ -11,13 +11,13 @@ export interface Exchange {
 }
 
 /** How a request ended. */
-export interface Outcome {
+export interface RequestOutcome {
   /** Whether the answer was complete. False if the client disconnected first. */
   readonly sent: boolean;
 }
 
 /** An exchange that the middleware ends itself, for frameworks without a response object of Node. */
-export class ManualExchange<Result extends Outcome = Outcome> implements Exchange {
+export class ManualExchange<Result extends RequestOutcome = RequestOutcome> implements Exchange {
   /** Undefined until the exchange is over. */
   outcome: Result | undefined;
   #listeners: Set<() => void> | undefined;

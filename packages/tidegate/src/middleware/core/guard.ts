@@ -14,14 +14,14 @@ import { reportCountedTwice, reportOnce, watchCreation } from "./misuse.ts";
 import {
   type AnyOptions,
   type KeyFunction,
+  type MiddlewareSettings,
   policyList,
-  type Settings,
   validatePolicy,
   validateSettings,
 } from "./options.ts";
 import { type RateLimitHeaders, rateLimitHeaders, retryHeaders } from "./rate-limit-headers.ts";
 import { refundIf } from "./refund-when.ts";
-import { type Check, setVisit, type Visit, visitOf } from "./visit.ts";
+import { type MiddlewareCheck, setVisit, type Visit, visitOf } from "./visit.ts";
 
 /** Translates the objects of one framework. */
 export interface Framework<Request, Response> {
@@ -44,15 +44,15 @@ export interface Framework<Request, Response> {
 }
 
 /** The request may proceed; or its client is gone, so it must neither proceed nor be answered; or it is denied. */
-export type Verdict = "proceed" | "gone" | Decision;
+export type GuardResult = "proceed" | "gone" | Decision;
 
 /** The result of `next()` in an `onDenied` of Nest, sockets or gRPC. Not `true`, which `socket.emit()` returns too. */
 export const PROCEED = Symbol("proceed");
 
 type Later<Value> = Value | Promise<Value>;
-type Decide<Request, Response> = (request: Request, response: Response) => Later<Verdict>;
+type Decide<Request, Response> = (request: Request, response: Response) => Later<GuardResult>;
 
-const NO_CHECKS: readonly Check[] = [];
+const NO_CHECKS: readonly MiddlewareCheck[] = [];
 
 /** Decides the requests of one middleware. */
 export class Guard<Request extends object, Response> {
@@ -60,7 +60,7 @@ export class Guard<Request extends object, Response> {
   readonly decide: Decide<Request, Response>;
   readonly #framework: Framework<Request, Response>;
   readonly #options: AnyOptions<Request>;
-  readonly #settings: Settings;
+  readonly #settings: MiddlewareSettings;
   readonly #watch: (request: Request) => void;
 
   /** @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY. */
@@ -118,11 +118,15 @@ export class Guard<Request extends object, Response> {
     return visit;
   }
 
-  #orFail(request: Request, response: Response, verdict: Promise<Verdict>): Promise<Verdict> {
+  #orFail(
+    request: Request,
+    response: Response,
+    verdict: Promise<GuardResult>,
+  ): Promise<GuardResult> {
     return verdict.catch((error) => this.#fail(request, response, error));
   }
 
-  async #decideAny(request: Request, response: Response): Promise<Verdict> {
+  async #decideAny(request: Request, response: Response): Promise<GuardResult> {
     this.#begin(request);
     const { clientAddress } = this.#framework;
     const { limiter, skip, policy, key = clientAddress } = this.#options;
@@ -143,7 +147,7 @@ export class Guard<Request extends object, Response> {
     response: Response,
     policies: readonly string[],
     keys: readonly unknown[],
-  ): Promise<Verdict> {
+  ): Promise<GuardResult> {
     const found = (await Promise.all(keys)).map(validateKey);
     const cost = this.#costOf(request);
     const questions = policies.map((policy, index) =>
@@ -186,7 +190,7 @@ export class Guard<Request extends object, Response> {
     request: Request,
     response: Response,
     asked: readonly Question[],
-  ): Promise<Verdict> {
+  ): Promise<GuardResult> {
     const decision = await this.#ask(request, response, asked);
     if (decision === undefined) return "gone";
     if (this.#options.limiter.connecting === undefined)
@@ -209,7 +213,7 @@ export class Guard<Request extends object, Response> {
     response: Response,
     questions: readonly Question[],
     decision: Decision,
-  ): Verdict {
+  ): GuardResult {
     const descriptions = questions.map(({ description }) => description);
     const headers = formatHeaders(
       this.#settings,
@@ -227,7 +231,7 @@ export class Guard<Request extends object, Response> {
     return decision.allowed ? "proceed" : decision;
   }
 
-  async #fail(request: Request, response: Response, error: unknown): Promise<Verdict> {
+  async #fail(request: Request, response: Response, error: unknown): Promise<GuardResult> {
     // A closed connection has no address any more. That is no fault of the application.
     const isAboutKey = error instanceof TidegateError && error.field === "key";
     if (isAboutKey && this.#framework.exchange(request, response).abandoned()) return "gone";
@@ -237,7 +241,7 @@ export class Guard<Request extends object, Response> {
 
 /** Continues a middleware that takes a callback: proceeds, calls `deny`, or passes an error to `next`. */
 export function follow(
-  verdict: Later<Verdict>,
+  verdict: Later<GuardResult>,
   next: (error?: Error) => void,
   deny: (decision: Decision) => unknown,
 ): void {
@@ -255,7 +259,7 @@ export function headersOf(request: object): Record<string, string> {
 }
 
 function formatHeaders(
-  { version, legacyHeaders }: Settings,
+  { version, legacyHeaders }: MiddlewareSettings,
   description: PolicyDescription,
   decision: Decision,
 ): RateLimitHeaders {
@@ -274,9 +278,9 @@ function formatHeaders(
 }
 
 /** Returns a policy that both checks have charged under the same key. */
-function countedByBoth(first: Check, second: Check): string | undefined {
+function countedByBoth(first: MiddlewareCheck, second: MiddlewareCheck): string | undefined {
   if (first.limiter !== second.limiter) return undefined;
-  const charged = ({ questions }: Check) =>
+  const charged = ({ questions }: MiddlewareCheck) =>
     questions.map(({ request }) => request).filter(({ cost }) => cost > 0);
   return charged(first).find((a) =>
     charged(second).some((b) => a.policy === b.policy && a.key === b.key),

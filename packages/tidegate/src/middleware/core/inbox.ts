@@ -1,7 +1,7 @@
 // The messages of one socket. They are decided concurrently, and delivered in the order of their arrival.
 
 import type { Admission, Refused } from "./admission.ts";
-import { ManualExchange, type Outcome } from "./exchange.ts";
+import { ManualExchange, type RequestOutcome } from "./exchange.ts";
 
 /** Maximum number of messages of one socket that wait for a decision, their turn or the end of their handler. */
 const MAX_OPEN = 10_000;
@@ -9,23 +9,23 @@ const MAX_OPEN = 10_000;
 const MAX_WAITING_BYTES = 32 * 2 ** 20;
 
 /** A message that waits. `deliver` is set once it is admitted. */
-interface Place {
+interface WaitingMessage {
   readonly bytes: number;
   deliver?: () => void;
 }
 
 /** The steps for one message. */
-interface Steps<Answer, Result extends Outcome> {
+interface Steps<Answer, Result extends RequestOutcome> {
   admit(exchange: ManualExchange<Result>): Promise<Admission<Answer>> | "proceed";
   /** Calls the handler, and ends the exchange if it is watched. */
   deliver(exchange: ManualExchange<Result>): void;
   refuse(refused: Refused<Answer>): void;
 }
 
-export class Inbox<Result extends Outcome> {
+export class Inbox<Result extends RequestOutcome> {
   readonly #open = new Set<ManualExchange<Result>>();
   /** Messages in the order of their arrival. */
-  readonly #waiting = new Set<Place>();
+  readonly #waiting = new Set<WaitingMessage>();
   #waitingBytes = 0;
   #hasOverflowed = false;
   readonly #unanswered: Result;
@@ -46,7 +46,7 @@ export class Inbox<Result extends Outcome> {
     { admit, deliver, refuse }: Steps<Answer, Result>,
   ): Promise<void> {
     const exchange = new ManualExchange<Result>();
-    const place: Place = { bytes: this.#waiting.size === 0 ? 0 : sizeOf(data) };
+    const place: WaitingMessage = { bytes: this.#waiting.size === 0 ? 0 : sizeOf(data) };
     this.#waitingBytes += place.bytes;
     this.#open.add(exchange);
     this.#waiting.add(place);

@@ -68,7 +68,7 @@ export interface AnyOptions<Request> extends CommonOptions<Request>, HeaderOptio
 }
 
 /** The checked options that have defaults. */
-export interface Settings {
+export interface MiddlewareSettings {
   readonly version: HeaderVersion | undefined;
   readonly legacyHeaders: boolean | "unix-time";
   readonly ipv6Prefix: number;
@@ -87,7 +87,7 @@ const COMMON = ["limiter", "policy", "key", "cost", "ipv6Prefix", ...CALLBACKS];
 export function validateSettings(
   options: Omit<AnyOptions<never>, "policy">,
   own: readonly string[],
-): Settings {
+): MiddlewareSettings {
   validateOptions("rateLimit", options, [...COMMON, ...own]);
   const { limiter, key, cost = 1, headers = own.includes("headers"), trustProxy = 0 } = options;
   const given: Partial<Limiter> | null | undefined = limiter;

@@ -4,7 +4,7 @@ import { optionError } from "../../options/options.ts";
 import { memoize } from "../../policy/memoize.ts";
 
 /** Options that replace the defaults for one route. False exempts the route. */
-export type Override<Options> = Partial<Options> | false;
+export type RouteOverride<Options> = Partial<Options> | false;
 
 /** Defaults for all routes. Without `policy`, only routes that name one are limited. */
 export type Defaults<Options extends { readonly policy: unknown }> = Omit<Options, "policy"> &
@@ -17,7 +17,7 @@ export type Defaults<Options extends { readonly policy: unknown }> = Omit<Option
 export function createRoutes<Options extends { readonly policy: unknown }, Middleware>(
   defaults: Defaults<Options>,
   create: (options: Options) => Middleware,
-): (override: Override<Options> | undefined) => Middleware | undefined {
+): (override: RouteOverride<Options> | undefined) => Middleware | undefined {
   const middlewareOf = (override: object) =>
     create({ ...defaults, ...override } as unknown as Options);
   // Also without a policy, so that the other defaults are checked at start.
@@ -40,7 +40,7 @@ export function createRoutes<Options extends { readonly policy: unknown }, Middl
 /** Like `createRoutes`, for overrides by name. Checks all of them at once. */
 export function createNamedRoutes<Options extends { readonly policy: unknown }, Middleware>(
   defaults: Defaults<Options>,
-  overrides: Readonly<Record<string, Override<Options>>> | undefined,
+  overrides: Readonly<Record<string, RouteOverride<Options>>> | undefined,
   create: (options: Options) => Middleware,
 ): (name: string) => Middleware | undefined {
   if (defaults.policy === undefined && overrides === undefined)

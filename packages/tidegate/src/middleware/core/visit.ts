@@ -3,19 +3,19 @@
 import type { Decision } from "../../decision.ts";
 import type { Limiter } from "../../limiter.ts";
 import type { Question } from "./ask-limiter.ts";
-import type { Answer } from "./combined-headers.ts";
-import type { Settings } from "./options.ts";
+import type { DecisionHeaders } from "./combined-headers.ts";
+import type { MiddlewareSettings } from "./options.ts";
 
 /** The answer of one middleware, and its charges. */
-export interface Check extends Answer {
+export interface MiddlewareCheck extends DecisionHeaders {
   readonly limiter: Limiter;
   readonly questions: readonly Question[];
 }
 
 export interface Visit {
   /** Settings of the latest middleware, for `clientAddress()`. */
-  settings: Settings;
-  checks: readonly Check[];
+  settings: MiddlewareSettings;
+  checks: readonly MiddlewareCheck[];
 }
 
 // A property of the request, because a WeakMap with an entry for each request burdens the garbage collector.

@@ -3,13 +3,13 @@
 import type { Decision } from "../../decision.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import { forwardedKey } from "./client.ts";
-import { ManualExchange, type Outcome } from "./exchange.ts";
+import { ManualExchange, type RequestOutcome } from "./exchange.ts";
 import { HEADER_OPTIONS } from "./options.ts";
 import { denialProblem, PROBLEM_HEADERS } from "./problem-details.ts";
 import { visitOf } from "./visit.ts";
 
 /** How a request ended. */
-export interface WebOutcome extends Outcome {
+export interface WebOutcome extends RequestOutcome {
   /** Status of the response; 500 if the handler threw, 499 if the client disconnected before there was one. */
   readonly status: number;
 }

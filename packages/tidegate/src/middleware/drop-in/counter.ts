@@ -26,7 +26,7 @@ export interface DropInOptions {
 }
 
 /** The numbers of one call. */
-export interface Rule {
+export interface HitRule {
   readonly windowMs: number;
   /** Most hits in a window. By default, all hits are counted, and none is denied. */
   readonly limit?: number;
@@ -85,7 +85,7 @@ export class Counter {
   async call(
     method: "check" | "peek" | "refund",
     key: readonly unknown[],
-    rule: Rule,
+    rule: HitRule,
   ): Promise<Decision & { readonly hits: number }> {
     const decision = await this.#limiter[method](this.#requestOf(key, rule));
     if (decision.source === "fail-open" && this.#options.onStoreFailure === "error") {
@@ -111,7 +111,7 @@ export class Counter {
     return JSON.stringify([this.#options.prefix, ...parts.map(String)]);
   }
 
-  #requestOf(key: readonly unknown[], rule: Rule): CheckRequest {
+  #requestOf(key: readonly unknown[], rule: HitRule): CheckRequest {
     const { windowMs, limit, slides, cost = 1, blockMs = 0 } = rule;
     if (this.#limits.size + this.#blockingPolicies.size >= MAX_RULES) {
       // The counts stay in the store.
@@ -130,7 +130,7 @@ export class Counter {
   }
 }
 
-function limitOf({ limit = MAX_UNITS, windowMs, slides }: Rule): Limit {
+function limitOf({ limit = MAX_UNITS, windowMs, slides }: HitRule): Limit {
   const options = { limit: Math.min(Math.floor(limit), MAX_UNITS), window: durationOf(windowMs) };
   if (!slides || limit >= MAX_UNITS) return windowFromFirstRequest(options);
   return limit <= MAX_LOGGED ? slidingLog(options) : slidingWindow(options);

@@ -3,16 +3,16 @@
 import { optionError } from "../../options/options.ts";
 import { Counter, type DropInOptions } from "./counter.ts";
 
-type Call = (
+type CountFunction = (
   key: string,
   callback: (error: Error | null, count?: { current: number; ttl: number }) => void,
   timeWindow: number,
 ) => void;
 
 interface Counts {
-  readonly incr: Call;
-  readonly read: Call;
-  readonly decr: Call;
+  readonly incr: CountFunction;
+  readonly read: CountFunction;
+  readonly decr: CountFunction;
   child(settings: object): Counts;
 }
 
@@ -24,7 +24,7 @@ export interface FastifyRateLimitStore {
 }
 
 /** The plugin's options, merged with those of a route. */
-interface Settings {
+interface PluginSettings {
   readonly max?: unknown;
   readonly timeWindow?: unknown;
   readonly groupId?: string;
@@ -47,7 +47,7 @@ export function fastifyRateLimitStore(options: DropInOptions): FastifyRateLimitS
     readonly read = this.#callOf("peek");
     readonly decr = this.#callOf("refund");
 
-    constructor(settings: Settings) {
+    constructor(settings: PluginSettings) {
       for (const field of ["continueExceeding", "exponentialBackoff"] as const) {
         const remedy = 'to prolong a denial, use blockFor with "tidegate/fastify"';
         if (settings[field]) throw optionError(field, "left out with this store", true, remedy);
@@ -56,11 +56,11 @@ export function fastifyRateLimitStore(options: DropInOptions): FastifyRateLimitS
       this.#scope = scopeOf(settings);
     }
 
-    child(settings: Settings): Counts {
+    child(settings: PluginSettings): Counts {
       return new TidegateStore(settings);
     }
 
-    #callOf(method: "check" | "peek" | "refund"): Call {
+    #callOf(method: "check" | "peek" | "refund"): CountFunction {
       return (key, callback, windowMs) => {
         counter
           .call(method, [this.#scope, key], { windowMs })
@@ -74,7 +74,7 @@ export function fastifyRateLimitStore(options: DropInOptions): FastifyRateLimitS
 }
 
 /** Names the counts of a route, a group or the whole plugin, alike on all nodes. */
-function scopeOf({ routeInfo, groupId, max, timeWindow }: Settings): string {
+function scopeOf({ routeInfo, groupId, max, timeWindow }: PluginSettings): string {
   const [limit, window] = [max, timeWindow].map((value) =>
     typeof value === "number" ? value : "",
   );

@@ -2,7 +2,7 @@
 
 import { isCounted } from "../../decision.ts";
 import { MAX_UNITS } from "../../options/options.ts";
-import { Counter, type DropInOptions, type Rule } from "./counter.ts";
+import { Counter, type DropInOptions, type HitRule } from "./counter.ts";
 
 /** Times are in milliseconds. */
 type Hit = [key: string, ttl: number, limit: number, blockDuration: number, throttlerName: string];
@@ -29,7 +29,7 @@ export function nestThrottlerStorage(options: DropInOptions): NestThrottlerStora
   const counter = new Counter("nest-throttler", options);
   let applications = 0;
 
-  async function count(key: readonly string[], rule: Required<Omit<Rule, "cost">>) {
+  async function count(key: readonly string[], rule: Required<Omit<HitRule, "cost">>) {
     const { limit, windowMs, blockMs } = rule;
     // A limit of 0 denies everything.
     if (limit < 1) return { allowed: false, hits: 0, waitMs: blockMs > 0 ? blockMs : windowMs };

@@ -60,7 +60,7 @@ export interface DeadlineOptions extends Timing {
 export const STEPS = 5;
 
 /** Calls that began in the same turn. */
-interface Turn {
+interface TurnCalls {
   readonly startedAt: number;
   readonly generation: number;
   readonly calls: { giveUp(error: Error): void }[];
@@ -79,7 +79,7 @@ export class Deadline {
   readonly counter: ResultCounter | undefined;
   readonly #ms: number;
   readonly #timing: DeadlineOptions;
-  #turn: Turn | undefined;
+  #turn: TurnCalls | undefined;
 
   constructor(ms: number, timing: DeadlineOptions, counter?: ResultCounter) {
     this.#ms = ms;
@@ -88,7 +88,7 @@ export class Deadline {
   }
 
   /** Adds a call to the present turn, and returns the turn. */
-  add(call: { giveUp(error: Error): void }): Turn {
+  add(call: { giveUp(error: Error): void }): TurnCalls {
     const turn = this.#turn ?? this.#begin();
     turn.calls.push(call);
     turn.pending += 1;
@@ -96,9 +96,9 @@ export class Deadline {
     return turn;
   }
 
-  #begin(): Turn {
+  #begin(): TurnCalls {
     const { clock, scheduler, store } = this.#timing;
-    const turn: Turn = {
+    const turn: TurnCalls = {
       startedAt: clock.now(),
       generation: this.counter === undefined ? 0 : this.counter.generation,
       calls: [],
@@ -125,7 +125,7 @@ export class Deadline {
     return turn;
   }
 
-  #startTimer(turn: Turn, passed = 1): void {
+  #startTimer(turn: TurnCalls, passed = 1): void {
     const { timer, scheduler } = this.#timing;
     // No timer is shorter than a millisecond.
     const steps = Math.min(STEPS, Math.ceil(this.#ms));
@@ -168,7 +168,7 @@ export class PendingCall<Request, Answer> {
   weight = 0;
   readonly #kind: CallKind<Request, Answer>;
   readonly #deadline: Deadline;
-  readonly #turn: Turn;
+  readonly #turn: TurnCalls;
   readonly #load: Load | undefined;
   /** `busyAnswers` of the load when the call began. */
   readonly #busyAnswers: number | undefined;

@@ -14,7 +14,7 @@ const FRESH_US = 900_000;
 /** Longer than any call to the store can take. */
 const FLIGHT_US = 2_000_000;
 
-interface Denial {
+interface CachedDenial {
   readonly policy: Policy;
   readonly cost: number;
   /** Undefined after a change of the key. Denials from calls that began before the change are then not cached. */
@@ -26,7 +26,7 @@ interface Denial {
 }
 
 /** Denials by policy name and key. */
-type Denials = Map<string, Map<string, Denial>>;
+type Denials = Map<string, Map<string, CachedDenial>>;
 
 export class DenialCache {
   /** Whether the cache is empty, so that `find` can be skipped. */
@@ -112,11 +112,11 @@ export class DenialCache {
     this.isEmpty = true;
   }
 
-  #get(policyName: string, key: string): Denial | undefined {
+  #get(policyName: string, key: string): CachedDenial | undefined {
     return this.#young.get(policyName)?.get(key) ?? this.#old.get(policyName)?.get(key);
   }
 
-  #set(key: string, denial: Denial): void {
+  #set(key: string, denial: CachedDenial): void {
     const { name } = denial.policy;
     let keys = this.#young.get(name);
     if (keys === undefined) {

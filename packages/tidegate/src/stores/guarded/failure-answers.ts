@@ -21,7 +21,7 @@ import type {
 const RETRY_MS = 1_000;
 
 /** A command that changes a key, or units and permits that were taken earlier. */
-export type Change = Exclude<Command, TakeCommand | LeaseCommand>;
+export type ChangeCommand = Exclude<Command, TakeCommand | LeaseCommand>;
 
 export class FailureAnswers {
   readonly #memory: Store;
@@ -74,7 +74,7 @@ export class FailureAnswers {
   }
 
   /** Changes units or permits that were taken in memory. Undefined if they were not. */
-  change(command: Change): Outcome | undefined {
+  change(command: ChangeCommand): Outcome | undefined {
     if (command.kind === "reset" || command.part.policy.onStoreFailure !== "local")
       return undefined;
     if (command.kind === "give") {

@@ -22,7 +22,7 @@ import { type Circuit, Circuits } from "./circuit.ts";
 import { DeadlineError, type TimedCall, withinDeadline } from "./deadline.ts";
 import { DenialCache } from "./denial-cache.ts";
 import {
-  type Change,
+  type ChangeCommand,
   FailureAnswers,
   shedCheck,
   shedTake,
@@ -45,7 +45,7 @@ export interface GuardOptions extends StoreContext {
 }
 
 /** A check or a peek. */
-interface Check extends Part {
+interface GuardedCheck extends Part {
   readonly consume: boolean;
   readonly circuit: Circuit;
 }
@@ -113,7 +113,7 @@ export class GuardedStore implements Store {
   }
 
   /** Decides without the store: by a recent denial, or by the policy's `onStoreFailure` while the store is away. */
-  #decideKnown({ policy, key, cost, consume, circuit }: Check, away: boolean) {
+  #decideKnown({ policy, key, cost, consume, circuit }: GuardedCheck, away: boolean) {
     // While the store is away, a peek must return the same as a check, so it uses the cache too.
     if ((consume || away) && !this.#denials.isEmpty) {
       const denial = this.#denials.find(policy, key, cost, this.#clock.now(), away);
@@ -123,7 +123,7 @@ export class GuardedStore implements Store {
     return this.#answers.decide(policy, key, cost, consume, circuit.untilProbeMs);
   }
 
-  readonly #checks: QueuedKind<Check, Decision> = {
+  readonly #checks: QueuedKind<GuardedCheck, Decision> = {
     send: ({ policy, key, cost, consume }) => this.#store.decide(policy, key, cost, consume),
     namesOf: (check) => [nameOf(check)],
     known: (check) => this.#decideKnown(check, check.circuit.state !== "closed"),
@@ -296,7 +296,7 @@ export class GuardedStore implements Store {
     }
   }
 
-  readonly #changes: QueuedKind<Routed<Change | LeaseCommand>, Outcome> = {
+  readonly #changes: QueuedKind<Routed<ChangeCommand | LeaseCommand>, Outcome> = {
     send: ({ command, circuit }) => {
       if (circuit.state !== "closed") throw circuit.awayError();
       return this.#store.run(command);
@@ -331,7 +331,7 @@ export class GuardedStore implements Store {
   }
 
   /** Changes a key in the store. If the store gives no answer in time, rejects with STORE_UNAVAILABLE. */
-  async #change(command: Change): Promise<Outcome> {
+  async #change(command: ChangeCommand): Promise<Outcome> {
     const { policy, key } = command.part;
     const circuit = this.#circuits.of(policy, key);
     if (circuit.state !== "closed") throw circuit.awayError();

@@ -1,7 +1,7 @@
 // The history of each key in memory: data besides its state. It has the last reset, the demands of nodes, by which
 // leases are shared out, and the refunds: units given back to a token bucket. Lua twin: history.lua.
 
-import type { Demand } from "../../algorithms/lease.ts";
+import type { NodeDemand } from "../../algorithms/lease.ts";
 import { createRefunds, mergedRefunds, type Refunds } from "../../algorithms/refunds.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { Records, type Remembered, recordName } from "./records.ts";
@@ -13,7 +13,7 @@ export interface KeyHistory extends Remembered {
   readonly rules: string;
   readonly refunds: readonly Refunds[];
   /** Demands of nodes, the latest last. */
-  readonly demands: readonly Demand[];
+  readonly demands: readonly NodeDemand[];
 }
 
 /** Sizes in memory, in bytes, as measured: of a history without its name, and of each refund or demand. */

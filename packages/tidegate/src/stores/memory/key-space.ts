@@ -32,27 +32,27 @@ const SHARED_COUNTS = 65_536;
 const MAX_EVICTIONS = 16;
 
 /** Position of a key's state. */
-export interface Place {
+export interface KeyPlace {
   readonly table: KeyTable;
   readonly slot: number;
 }
 
-export function stateAt({ table, slot }: Place, now: number): State {
+export function stateAt({ table, slot }: KeyPlace, now: number): State {
   return table.stateOf(slot, now);
 }
 
 /** Whether keys that found no room share this place. */
-export function isShared({ table, slot }: Place): boolean {
+export function isShared({ table, slot }: KeyPlace): boolean {
   return table.isShared(slot);
 }
 
 /** Returns the name of a permit at a place. If keys share the place, the name includes the key. */
-export function permitName(place: Place, key: string, permit: string): string {
+export function permitName(place: KeyPlace, key: string, permit: string): string {
   return isShared(place) ? recordName("", key, permit) : permit;
 }
 
 /** Protects a place from eviction. */
-export function keep(kept: Map<KeyTable, Set<number>>, { table, slot }: Place): void {
+export function keep(kept: Map<KeyTable, Set<number>>, { table, slot }: KeyPlace): void {
   const slots = kept.get(table) ?? new Set();
   kept.set(table, slots.add(slot));
 }
@@ -126,13 +126,13 @@ export class KeySpace {
   }
 
   /** Finds a key, and converts its state to the policy's limits, even if that moves it from another table. */
-  find(policy: Policy, key: string, now: number, kept?: KeptSlots): Place | undefined {
+  find(policy: Policy, key: string, now: number, kept?: KeptSlots): KeyPlace | undefined {
     const place = this.#findInTable(policy, key, now);
     const carried = place === undefined ? this.takeCarried(policy, key, now, kept) : undefined;
     return carried === undefined ? place : this.add(policy, key, carried, kept);
   }
 
-  #findInTable(policy: Policy, key: CountName, now: number): Place | undefined {
+  #findInTable(policy: Policy, key: CountName, now: number): KeyPlace | undefined {
     const table = this.tableOf(policy);
     const slot = table.find(key);
     if (slot === undefined) return undefined;
@@ -176,7 +176,7 @@ export class KeySpace {
   }
 
   /** Evicts other keys than the `located` ones, if their logs, permits or limits have outgrown the store. */
-  trim(policy: Policy, located: readonly { readonly place: Place }[], now: number): void {
+  trim(policy: Policy, located: readonly { readonly place: KeyPlace }[], now: number): void {
     if (this.#usage.bytes <= this.#maxBytes) return;
     const kept = new Map<KeyTable, Set<number>>();
     for (const { place } of located) keep(kept, place);
@@ -200,7 +200,7 @@ export class KeySpace {
   }
 
   /** Chooses a key to evict, of the largest table or else of the policy's own. */
-  #victim(policy: Policy, now: number, kept?: KeptSlots): (NamedTable & Place) | undefined {
+  #victim(policy: Policy, now: number, kept?: KeptSlots): (NamedTable & KeyPlace) | undefined {
     const own = { name: policy.name, table: this.tableOf(policy) };
     // A flood of keys fills the largest table, so it evicts itself.
     let largest = own;
@@ -213,25 +213,25 @@ export class KeySpace {
   }
 
   /** Adds a key with a copy of its state. If there is no room, returns a shared place instead. */
-  add(policy: Policy, key: string, state: State, kept?: KeptSlots): Place {
+  add(policy: Policy, key: string, state: State, kept?: KeptSlots): KeyPlace {
     if (!this.makeRoom(policy, state.now, kept)) return this.share(policy, key, state.now);
     return this.insert(policy, key, state);
   }
 
   /** Adds a count. Call makeRoom() before. */
-  insert(policy: Policy, key: CountName, state: State): Place {
+  insert(policy: Policy, key: CountName, state: State): KeyPlace {
     const table = this.tableOf(policy);
     return { table, slot: table.insert(key, policy.limits, state) };
   }
 
   /** Returns the place that a key without room shares with others. */
-  share(policy: Policy, key: string, now: number): Place {
+  share(policy: Policy, key: string, now: number): KeyPlace {
     const known = this.findShared(policy, key, now);
     return known ?? this.insert(policy, this.#sharedName(key), freshState(policy.limits, now));
   }
 
   /** Like share(), but returns undefined if the place is unused. */
-  findShared(policy: Policy, key: string, now: number): Place | undefined {
+  findShared(policy: Policy, key: string, now: number): KeyPlace | undefined {
     return this.#findInTable(policy, this.#sharedName(key), now);
   }
 

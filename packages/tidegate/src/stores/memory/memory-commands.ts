@@ -21,7 +21,7 @@ import {
   combineDecisions,
   createDecision,
   type Decision,
-  type Verdict,
+  type KeyWaits,
   withLimits,
 } from "../../decision.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
@@ -29,7 +29,7 @@ import { MAX_RECORD_MS, type Policy } from "../../policy/policy.ts";
 import type { Command, LeaseCommand, Outcome, Part, TakeCommand } from "../../ports/store.ts";
 import { askedOf, isEstimate, limitsOf, reusedId } from "../request-identity.ts";
 import { KeyHistories } from "./key-histories.ts";
-import { isShared, type KeySpace, keep, type Place, permitName, stateAt } from "./key-space.ts";
+import { isShared, type KeyPlace, type KeySpace, keep, permitName, stateAt } from "./key-space.ts";
 import type { KeyTable } from "./key-table.ts";
 import { type Recorded, RecordedAnswers } from "./recorded-answers.ts";
 
@@ -38,7 +38,7 @@ interface Located {
   readonly part: Part;
   readonly state: State;
   readonly waits: Float64Array;
-  readonly place: Place;
+  readonly place: KeyPlace;
   /** Whether the key is new in the store. */
   readonly inserted: boolean;
 }
@@ -297,7 +297,7 @@ export class MemoryCommands {
   }
 
   /** Returns the places that may have a key's permits: its own, and the one that it shared if it found no room. */
-  #holders({ policy, key }: Part, now: number): Place[] {
+  #holders({ policy, key }: Part, now: number): KeyPlace[] {
     const own = this.#keys.find(policy, key, now);
     const places = [own, this.#keys.findShared(policy, key, now)];
     return places.filter((place) => place !== undefined);
@@ -332,7 +332,7 @@ export function hasBucket({ limits }: Policy): boolean {
 export function decisionOf(
   { policy, key, cost }: Part,
   state: State,
-  { wait, taken = false, waits }: Omit<Verdict, "cost" | "source">,
+  { wait, taken = false, waits }: Omit<KeyWaits, "cost" | "source">,
 ): Decision {
   return createDecision(policy, key, state, { cost, wait, taken, waits, source: "local" });
 }

@@ -8,7 +8,7 @@ import { combineDecisions, createDecision, type Decision, withLimits } from "../
 import type { Command, Outcome, Part } from "../../ports/store.ts";
 
 /** The script's reply, and the position of the next number. */
-export interface Reply {
+export interface ScriptReply {
   readonly numbers: readonly number[];
   position: number;
 }
@@ -45,7 +45,7 @@ export function readReply(reply: unknown): readonly number[] {
 export function readAnswer(
   kind: AnswerKind,
   parts: readonly Part[],
-  reply: Reply,
+  reply: ScriptReply,
 ): Outcome | undefined {
   if (kind === "lease") return readGrant(parts[0]!, reply);
   const status = next(reply);
@@ -78,7 +78,7 @@ export function readAnswer(
 function readPart(
   { policy, key, cost }: Part,
   status: number,
-  reply: Reply,
+  reply: ScriptReply,
   at: number,
   isPeek: boolean,
 ): PartAnswer {
@@ -113,7 +113,7 @@ function readPart(
 }
 
 /** Reads the answer to a lease request. Its decision shows the wait for the smallest useful grant. */
-function readGrant({ policy, key, cost }: Part, reply: Reply): Outcome {
+function readGrant({ policy, key, cost }: Part, reply: ScriptReply): Outcome {
   const { limits } = policy;
   const now = reply.numbers[0]!;
   const head = next(reply);
@@ -143,7 +143,7 @@ function readGrant({ policy, key, cost }: Part, reply: Reply): Outcome {
   };
 }
 
-function next(reply: Reply): number {
+function next(reply: ScriptReply): number {
   const number = reply.numbers[reply.position]!;
   reply.position += 1;
   return number;

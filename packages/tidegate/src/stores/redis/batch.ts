@@ -8,7 +8,7 @@ import { createDecision, type Decision, withLimits } from "../../decision.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import { type Outcome, SPLIT_AGAIN, type TakeCommand } from "../../ports/store.ts";
 import { reusedId } from "../request-identity.ts";
-import { type Reply, readAnswer } from "./answer.ts";
+import { readAnswer, type ScriptReply } from "./answer.ts";
 import {
   idOf,
   isShortLease,
@@ -39,20 +39,20 @@ interface KeyCommands {
 const NONE: Pending[] = [];
 
 /** The keys with the same limits. V8 has cached the hash of the caller's string; a Redis name is a new string. */
-interface Group {
+interface PolicyGroup {
   readonly policy: Policy;
   readonly keys: Map<string, KeyCommands>;
 }
 
-export class Batch {
+export class ScriptBatch {
   /** Number of commands. A take counts each of its keys. */
   size = 0;
   /** Longest deadline of its policies, in milliseconds. The call is not sent later than that. */
   deadlineMs = 0;
   readonly #nameOf: KeyNames;
-  readonly #groups: Group[] = [];
+  readonly #groups: PolicyGroup[] = [];
   /** By policy name. Overrides give its keys different limits. */
-  readonly #byName = new Map<string, Group[]>();
+  readonly #byName = new Map<string, PolicyGroup[]>();
   /** All commands, in the order in which they were made. */
   readonly #all: Pending[] = [];
   readonly #takes: PendingCommand<TakeCommand>[] = [];
@@ -99,7 +99,7 @@ export class Batch {
 
   /** Returns the commands of a key; undefined if the call has some for this key under other limits. */
   #find(policy: Policy, key: string): KeyCommands | undefined {
-    let own: Group | undefined;
+    let own: PolicyGroup | undefined;
     const named = this.#byName.get(policy.name) ?? [];
     for (const group of named) {
       if (group.policy === policy || group.policy.identity === policy.identity) own = group;
@@ -171,7 +171,7 @@ export class Batch {
    * @throws if the reply is malformed; then no command is answered.
    */
   resolve(numbers: readonly number[]): void {
-    const reply: Reply = { numbers, position: 1 };
+    const reply: ScriptReply = { numbers, position: 1 };
     for (const { policy, keys } of this.#groups) {
       for (const [key, { list, isPlain }] of keys) {
         for (const pending of list) {
@@ -240,7 +240,7 @@ function pushEntries({ limits }: Policy, name: string, keys: string[]): void {
 /** Receives the numbers of each checked key. */
 const scratch = new Float64Array(MAX_WIDTH);
 
-function readCheck(policy: Policy, key: string, check: PendingCheck, reply: Reply): Decision {
+function readCheck(policy: Policy, key: string, check: PendingCheck, reply: ScriptReply): Decision {
   const { numbers } = reply;
   const now = numbers[0]!;
   const taken = numbers[reply.position]! % 2 !== 0;
@@ -274,7 +274,7 @@ function readOther(
   policy: Policy,
   key: string,
   pending: Pending,
-  reply: Reply,
+  reply: ScriptReply,
 ): Decision | Outcome | undefined {
   const { command } = pending;
   if (command !== undefined) return readAnswer(command.kind, partsOf(command), reply);

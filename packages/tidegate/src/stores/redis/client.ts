@@ -5,14 +5,14 @@ import { invalid } from "../../options/problem.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 
 /** State of a client's connection: `status` in ioredis, `isReady` in redis. Both emit the same events. */
-interface Connecting {
+interface ConnectionState {
   readonly status?: string;
   readonly isReady?: boolean;
   on?(event: "ready" | "reconnecting", listener: () => void): unknown;
 }
 
 /** A client of ioredis 5 or later: `Redis`, or `Cluster`, which has `isCluster`. */
-export interface IoredisLike extends Connecting {
+export interface IoredisLike extends ConnectionState {
   call(command: string, ...args: string[]): Promise<unknown>;
   evalsha(sha: string, keyCount: number, ...args: string[]): Promise<unknown>;
   readonly isCluster?: boolean;
@@ -21,13 +21,13 @@ export interface IoredisLike extends Connecting {
 }
 
 /** A client of redis 4 or later made by createClient or createClientPool. */
-export interface NodeRedisLike extends Connecting {
+export interface NodeRedisLike extends ConnectionState {
   sendCommand(args: string[]): Promise<unknown>;
   evalSha(...args: never[]): Promise<unknown>;
 }
 
 /** A client of redis 4 or later made by createCluster. */
-export interface NodeRedisClusterLike extends Connecting {
+export interface NodeRedisClusterLike extends ConnectionState {
   sendCommand(
     firstKey: string | undefined,
     isReadonly: boolean | undefined,
@@ -38,7 +38,7 @@ export interface NodeRedisClusterLike extends Connecting {
 }
 
 /** A client of redis 5 or later made by createSentinel. */
-export interface NodeRedisSentinelLike extends Connecting {
+export interface NodeRedisSentinelLike extends ConnectionState {
   sendCommand(isReadonly: boolean | undefined, args: string[]): Promise<unknown>;
   evalSha(...args: never[]): Promise<unknown>;
   getMasterNode(): unknown;

@@ -21,7 +21,7 @@ import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import type { PauseWatch } from "../../runtime/pauses.ts";
 import { ANNOUNCE } from "./announce.ts";
 import { readReply } from "./answer.ts";
-import { Batch } from "./batch.ts";
+import { ScriptBatch } from "./batch.ts";
 import type { RedisCommands } from "./client.ts";
 import { type Pending, type PendingCheck, partsOf } from "./command.ts";
 import { Connecting } from "./connecting.ts";
@@ -64,7 +64,7 @@ export interface InRedisOptions {
   readonly watchPauses?: (paused: () => void) => PauseWatch;
 }
 
-interface Call {
+interface ScriptCall {
   /** Its name in the telemetry. */
   readonly operation: string;
   /** In microseconds. The call is not sent later than `deadlineMs` after it. */
@@ -80,7 +80,7 @@ export class InRedis implements Store {
   readonly #options: InRedisOptions;
   readonly #listeners = new Listeners();
   /** Unsent batches by group of keys. Each flush starts a new map. */
-  #batches = new Map<string | number, Batch>();
+  #batches = new Map<string | number, ScriptBatch>();
   /** Calls in flight. A set of them would keep answered ones alive, like the old tables in #flush(). */
   #waitingCalls = 0;
   /** Callbacks for the end of all calls in flight. */
@@ -163,7 +163,7 @@ export class InRedis implements Store {
     const before = last?.size ?? 0;
     let batch = last;
     if (batch === undefined || !batch.add(policy, key, pending)) {
-      batch = new Batch(nameOf, groupOf !== undefined);
+      batch = new ScriptBatch(nameOf, groupOf !== undefined);
       batch.add(policy, key, pending);
       if (last !== undefined) this.#send(last);
       if (this.#batches.size === 0) scheduler.afterTurn(this.#flush);
@@ -186,7 +186,7 @@ export class InRedis implements Store {
   };
 
   /** Calls the script, and repeats the call only if Redis has done nothing. */
-  async #send(batch: Batch): Promise<void> {
+  async #send(batch: ScriptBatch): Promise<void> {
     this.#waitingCalls += 1;
     try {
       const connecting = this.connecting();
@@ -207,12 +207,12 @@ export class InRedis implements Store {
   }
 
   /** Sends the commands of a batch anew, which were collected before the shards were found. */
-  #regroup(batch: Batch): void {
+  #regroup(batch: ScriptBatch): void {
     batch.dissolve((policy, key, pending) => this.#add(policy, key, pending));
     this.#flush();
   }
 
-  async #callScript(call: Call, batch: Batch): Promise<readonly number[]> {
+  async #callScript(call: ScriptCall, batch: ScriptBatch): Promise<readonly number[]> {
     let reply: readonly number[] = [];
     // A reply with the time alone: it is outside of the calendar windows, and the script has done nothing.
     for (let tries = 0; reply.length <= 1 && tries < CALENDAR_TRIES; tries += 1) {
@@ -226,7 +226,7 @@ export class InRedis implements Store {
   }
 
   /** Sends an EVAL or EVALSHA, whose first key is its fourth argument. */
-  async #call(call: Call, args: string[]): Promise<unknown> {
+  async #call(call: ScriptCall, args: string[]): Promise<unknown> {
     const { operation, deadlineMs } = call;
     try {
       const reply = await this.#commands.send(args[3]!, args, deadlineMs);
@@ -247,7 +247,7 @@ export class InRedis implements Store {
    * Repeats a call after Redis has restarted, or lost its scripts; it has done nothing then. Only one call sends the
    * long text: the calls behind it on the same connection find the script loaded.
    */
-  async #loadScript(call: Call, args: string[]): Promise<unknown> {
+  async #loadScript(call: ScriptCall, args: string[]): Promise<unknown> {
     // A late ping does no harm, and the process may have been frozen while it connected.
     if (call.operation !== "ping") this.#requireTime(call);
     const server = this.#serverOf(args[3]!);
@@ -271,7 +271,7 @@ export class InRedis implements Store {
   }
 
   /** Throws if the deadline has passed: the caller has given up, so the call must not run now. */
-  #requireTime({ askedAt, deadlineMs }: Call): void {
+  #requireTime({ askedAt, deadlineMs }: ScriptCall): void {
     const takenUs = this.#options.clock.now() - askedAt;
     if (takenUs >= 0 && takenUs < deadlineMs * 1_000) return;
     throw new Error(`the deadline of ${deadlineMs} ms passed before the call could be sent again`);

@@ -5,7 +5,7 @@ import { concurrency } from "../../algorithms/concurrency/definition.ts";
 import { fixedWindow } from "../../algorithms/fixed-window/definition.ts";
 import { slidingLog } from "../../algorithms/sliding-log/definition.ts";
 import { createPolicy, type Policy } from "../../policy/policy.ts";
-import { Batch } from "./batch.ts";
+import { ScriptBatch } from "./batch.ts";
 import type { PendingCheck } from "./command.ts";
 
 const PLAIN = fixedWindow({ limit: 1_000_000_000, window: "1s" });
@@ -28,7 +28,7 @@ export class Probe {
 
   /** Returns the call for a check of the Redis key `name`. */
   write(sha: string, name: string): string[] {
-    const batch = new Batch(() => name);
+    const batch = new ScriptBatch(() => name);
     // Its answer is never read.
     batch.add(this.#policy, "", { cost: 1, consume: true } as PendingCheck);
     return batch.write(sha, 0);
