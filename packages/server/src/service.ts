@@ -87,7 +87,7 @@ export async function startService(
       tracing,
       access: createAccess(configuration, limiter, around),
       unexpected: createFaultLog(logger, timers),
-      httpRoutes: new Map(),
+      httpRoutes: {},
       grpcServices: [],
     };
     for (const [name, door] of Object.entries<Door>(DOORS)) {

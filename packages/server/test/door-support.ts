@@ -143,7 +143,7 @@ export async function startDoors(
     limiter,
     access: createAccess({ host: "127.0.0.1" }, limiter, around),
     node: node as unknown as ServiceNode,
-    httpRoutes: new Map(),
+    httpRoutes: {},
     grpcServices: [],
     timers: systemTimers,
     readiness: {

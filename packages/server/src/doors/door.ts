@@ -1,11 +1,11 @@
 // A door: one way in which requests reach the service. It parses a request, asks the table of calls, and writes the
 // answer. It never decides anything.
 
-import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Access } from "../access/access.ts";
 import type { Timers } from "../base/timers.ts";
 import type { CallParts } from "../calls/calls.ts";
 import type { Configuration } from "../configuration.ts";
+import type { HttpRoutes } from "../net/http/router.ts";
 import type { Method } from "../net/http2/method.ts";
 import type { Address } from "../net/listen-error.ts";
 import type { Listening } from "../net/tcp-server.ts";
@@ -59,14 +59,11 @@ export interface DoorContext extends CallParts, Listening {
   readonly tracing?: Tracing | undefined;
   /** Receives errors that no request caused. */
   readonly unexpected: (error: unknown) => void;
-  /** A door without a port adds its handler of GET requests here, by the start of their path. */
-  readonly httpRoutes: Map<string, HttpHandler>;
+  /** A door without a port adds its routes for the HTTP port here. */
+  readonly httpRoutes: HttpRoutes;
   /** Likewise, its services for the gRPC port. */
   readonly grpcServices: GrpcService[];
 }
-
-/** If it rejects, the caller gets the error as a problem. */
-export type HttpHandler = (request: IncomingMessage, response: ServerResponse) => Promise<void>;
 
 export interface GrpcService {
   /** The full name, such as "tidegate.v1.RateLimiter". */

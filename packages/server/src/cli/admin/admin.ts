@@ -47,8 +47,7 @@ export async function runAdmin(
     context.stdout.write(await new AdminActions(options, context)[action](args[0]!, args[1]!));
     return EXIT.ok;
   } catch (error) {
-    const remedy = /the request with revision(?= \d+\.$)/;
-    throw new CommandError(messageOf(error).replace(remedy, "the command with --revision"));
+    throw new CommandError(messageOf(error));
   }
 }
 

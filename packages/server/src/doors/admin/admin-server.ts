@@ -1,16 +1,23 @@
 // The paths of the admin port.
 
-import type { IncomingHttpHeaders, RequestListener, ServerResponse } from "node:http";
+import type { IncomingMessage } from "node:http";
 import { promisify } from "node:util";
 import { gzip } from "node:zlib";
-import { problemOf } from "../../base/problem.ts";
 import { readVersion } from "../../base/version.ts";
-import { sendProblem } from "../../net/http/answer.ts";
+import { NO_STORE, sendBody } from "../../net/http/answer.ts";
+import {
+  createRouter,
+  get,
+  type HttpHandler,
+  type HttpRoutes,
+  pathOf,
+} from "../../net/http/router.ts";
 import { createWebServer } from "../../net/http/web-server.ts";
 import type { PortSettings } from "../../net/listen-error.ts";
 import { listen } from "../../net/tcp-server.ts";
-import { type Format, MEDIA_TYPES, type Metric } from "../../telemetry/exposition.ts";
+import { MEDIA_TYPES, type Metric } from "../../telemetry/exposition.ts";
 import type { DoorContext, OpenDoor } from "../door.ts";
+import { createProbes } from "../probes.ts";
 
 interface Content {
   readonly status: number;
@@ -19,47 +26,35 @@ interface Content {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-type AdminPage = (accept: string) => Promise<Content>;
-
 const compress = promisify(gzip);
 /** Each content is compressed once, however many requests share it: a gzip stream takes 250 KiB. */
 const COMPRESSED = new WeakMap<Content, Promise<Buffer>>();
 /** Smaller bodies fit into one packet anyway. */
 const MIN_COMPRESSED = 1_024;
 
-const JSON_TYPE = "application/json; charset=utf-8";
-const TEXT_TYPE = "text/plain; charset=utf-8";
-
 /** @throws ListenError if the port is not available. */
 export async function startAdminServer(
   options: DoorContext,
   port: PortSettings,
 ): Promise<OpenDoor> {
-  const { unexpected } = options;
-  const pages = createPages(options);
-  const api = loadApi(options);
-  const server = createWebServer(options, (request, response) => {
-    if (request.url!.startsWith("/admin/")) return api(request, response);
-    request.resume();
-    const path = (request.url ?? "/").split("?", 1)[0]!;
-    const page = pages.get(path) ?? dashboardPage(path);
-    if (page === undefined) {
-      send(
-        response,
-        404,
-        TEXT_TYPE,
-        `Unknown path. This port has ${[...pages.keys()].join(", ")}.\n`,
-      );
-    } else if (request.method !== "GET" && request.method !== "HEAD") {
-      response.setHeader("Allow", "GET, HEAD");
-      send(response, 405, TEXT_TYPE, "Use GET or HEAD.\n");
-    } else {
-      answer(page, request.headers, response).catch((error: unknown) => {
-        unexpected(error);
-        send(response, 500, TEXT_TYPE, "Internal error; the log of the service has the cause.\n");
-      });
-    }
+  // The API and the dashboard are loaded by their first request, so that the service starts sooner.
+  let api: HttpHandler | undefined;
+  const dashboard = page(options, async (request) => {
+    return (await import("./dashboard/dashboard-files.ts")).readDashboardFile(pathOf(request));
   });
+  const routes: HttpRoutes = {
+    ...createProbes(options),
+    "/metrics": page(options, createMetricsPage(options)),
+    "/": dashboard,
+    "/dashboard/*": dashboard,
+    "/admin/*": async (request, response) => {
+      const { createAdminApi } = await import("./admin-api.ts");
+      api ??= createAdminApi(options);
+      await api(request, response);
+    },
+  };
+  const hint = "this port has /metrics, /healthz, /readyz, /admin/v1, and the dashboard at /";
+  const server = createWebServer(options, createRouter(routes, hint, options));
   return {
     address: await listen(server, port),
     drain(graceMs) {
@@ -73,44 +68,31 @@ export async function startAdminServer(
   };
 }
 
-/** Loads the admin API with its first request, so that the service starts faster. */
-function loadApi(options: DoorContext): RequestListener {
-  let api: RequestListener | undefined;
-  return (request, response) => {
-    import("./admin-api.ts").then(
-      ({ createAdminApi }) => {
-        api ??= createAdminApi(options);
-        api(request, response);
-      },
-      (error: unknown) =>
-        sendProblem(response, options.readiness, problemOf(error, options.unexpected)),
-    );
-  };
+/** Sends a content, compressed if the client accepts that. */
+function page(
+  { readiness }: DoorContext,
+  read: (request: IncomingMessage) => Promise<Content>,
+): HttpHandler {
+  return get(async (request, response) => {
+    request.resume();
+    const content = await read(request);
+    const { status, type, body } = content;
+    const headers = {
+      ...content.headers,
+      ...NO_STORE,
+      "Content-Type": type,
+      Vary: "Accept, Accept-Encoding",
+    };
+    const accepted = String(request.headers["accept-encoding"]);
+    if (body.length < MIN_COMPRESSED || !/\bgzip\b(?!\s*;\s*q=0(\.0*)?(?![.\d]))/i.test(accepted))
+      return sendBody(response, readiness, status, body, headers);
+    if (!COMPRESSED.has(content)) COMPRESSED.set(content, compress(body));
+    const compressed = await COMPRESSED.get(content)!;
+    sendBody(response, readiness, status, compressed, { ...headers, "Content-Encoding": "gzip" });
+  });
 }
 
-async function answer(
-  page: AdminPage,
-  { accept = "", "accept-encoding": encodings = "" }: IncomingHttpHeaders,
-  response: ServerResponse,
-): Promise<void> {
-  const content = await page(accept);
-  const { status, type, body, headers = {} } = content;
-  response.setHeaders(new Map(Object.entries(headers)));
-  response.setHeader("Vary", "Accept, Accept-Encoding");
-  if (
-    body.length < MIN_COMPRESSED ||
-    !/\bgzip\b(?!\s*;\s*q=0(\.0*)?(?![.\d]))/i.test(String(encodings))
-  ) {
-    send(response, status, type, body);
-    return;
-  }
-  if (!COMPRESSED.has(content)) COMPRESSED.set(content, compress(body));
-  const compressed = await COMPRESSED.get(content)!;
-  response.setHeader("Content-Encoding", "gzip");
-  send(response, status, type, compressed);
-}
-
-function createPages({ readiness, metrics, timers }: DoorContext): Map<string, AdminPage> {
+function createMetricsPage({ metrics, timers }: DoorContext) {
   let readProcess: (() => Promise<Metric[]>) | undefined;
   metrics.add(async function* () {
     // Loaded by the first scrape, so that the service starts sooner.
@@ -118,45 +100,17 @@ function createPages({ readiness, metrics, timers }: DoorContext): Map<string, A
     readProcess ??= watchProcess(readVersion());
     yield* await readProcess();
   });
-  const write = async (format: Format) => {
-    return { status: 200, type: MEDIA_TYPES[format], body: await metrics.write(format, timers) };
-  };
   /** Texts that are being written. Requests at the same time share one, so many of them cost no more. */
   const pending = new Map<string, Promise<Content>>();
-  return new Map<string, AdminPage>([
-    [
-      "/metrics",
-      async (accept) => {
-        const format = accept.includes("application/openmetrics-text")
-          ? "openmetrics"
-          : "prometheus";
-        const text = pending.get(format) ?? write(format).finally(() => pending.delete(format));
-        pending.set(format, text);
-        return text;
-      },
-    ],
-    ["/healthz", async () => ({ status: 200, type: JSON_TYPE, body: '{"alive":true}' })],
-    [
-      "/readyz",
-      async () => {
-        const answer = readiness.check();
-        return { status: answer.ready ? 200 : 503, type: JSON_TYPE, body: JSON.stringify(answer) };
-      },
-    ],
-  ]);
-}
-
-/** The first visit loads the dashboard, so that the service starts faster. */
-function dashboardPage(path: string): AdminPage | undefined {
-  if (path !== "/" && !path.startsWith("/dashboard/")) return undefined;
-  return async () => (await import("./dashboard/dashboard-files.ts")).readDashboardFile(path);
-}
-
-function send(response: ServerResponse, status: number, type: string, body: string | Buffer): void {
-  response.writeHead(status, {
-    "Content-Type": type,
-    "Content-Length": Buffer.byteLength(body),
-    "Cache-Control": "no-store",
-  });
-  response.end(body);
+  return ({ headers: { accept } }: IncomingMessage) => {
+    const format = accept?.includes("application/openmetrics-text") ? "openmetrics" : "prometheus";
+    const content =
+      pending.get(format) ??
+      metrics
+        .write(format, timers)
+        .then((body) => ({ status: 200, type: MEDIA_TYPES[format], body }))
+        .finally(() => pending.delete(format));
+    pending.set(format, content);
+    return content;
+  };
 }

@@ -17,7 +17,7 @@ export const gateDoor: Door = {
     const { createGateHandler } = await import("./gate-route.ts");
     let current = gates;
     const handler = createGateHandler(context, (name) => current?.get(name));
-    context.httpRoutes.set(GATE_PREFIX, handler);
+    context.httpRoutes[`${GATE_PREFIX}*`] = handler;
     return {
       reload(configuration) {
         current = configuration.gates;

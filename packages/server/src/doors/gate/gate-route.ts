@@ -6,8 +6,9 @@ import { show } from "tidegate/validation";
 import { TokenNeeded } from "../../access/access.ts";
 import { PROBLEM_TYPE, ProblemError } from "../../base/problem.ts";
 import { CALLS } from "../../calls/calls.ts";
-import { sendJson } from "../../net/http/answer.ts";
-import type { DoorContext, HttpHandler } from "../door.ts";
+import { sendBody } from "../../net/http/answer.ts";
+import { get, type HttpHandler, pathOf } from "../../net/http/router.ts";
+import type { DoorContext } from "../door.ts";
 import { GATE_PREFIX, type Gate } from "./gate.ts";
 import { gateKey } from "./gate-key.ts";
 
@@ -17,7 +18,7 @@ type GateLookup = (name: string) => Gate | undefined;
 export function createGateHandler(options: DoorContext, gateOf: GateLookup): HttpHandler {
   const { metrics, timers, tracing } = options;
   const observe = metrics.timer("http", "gate");
-  return async (request, response) => {
+  return get(async (request, response) => {
     const startedMs = timers.now();
     const { headers } = request;
     response.setHeader("Cache-Control", "no-store");
@@ -30,19 +31,20 @@ export function createGateHandler(options: DoorContext, gateOf: GateLookup): Htt
     const decision = await answer(options, gate, key, response);
     endSpan?.(response.statusCode, decision);
     observe(timers.now() - startedMs);
-  };
+  });
 }
 
 function authorizedGate(
   { access }: DoorContext,
   gateOf: GateLookup,
-  { url, socket, headers }: IncomingMessage,
+  request: IncomingMessage,
 ): Gate {
+  const { socket, headers } = request;
   // Not Authorization: proxies pass on that header of their client.
   const token = headers["tidegate-token"];
   try {
     const caller = access.identify(socket, { authorization: token && `Bearer ${token}` });
-    const name = url!.split("?", 1)[0]!.slice(GATE_PREFIX.length);
+    const name = pathOf(request).slice(GATE_PREFIX.length);
     const gate = gateOf(name);
     if (gate === undefined)
       throw new ProblemError(
@@ -66,11 +68,11 @@ async function answer(
   const decision = await CALLS.check.run(limiter, { policy, key, cost });
   const headers = rateLimitHeaders(decision, limiter.describe(decision.policy, key));
   // Without a body, because nginx does not reuse a connection after a body that it has not read.
-  if (decision.allowed) sendJson(response, readiness, 200, "", { ...headers });
+  if (decision.allowed) sendBody(response, readiness, 200, "", { ...headers });
   else {
     const problem = { ...denialProblem(decision), instance: node.denialId(decision, cost) };
     const status = problem.status === 429 ? deniedStatus : problem.status;
-    sendJson(response, readiness, status, JSON.stringify({ ...problem, status }), {
+    sendBody(response, readiness, status, JSON.stringify({ ...problem, status }), {
       ...headers,
       "Content-Type": PROBLEM_TYPE,
     });

@@ -137,7 +137,10 @@ function refuseConflict(
   if (last === undefined) return;
   const isUnseen = revision === undefined ? isInForce && value !== null : last.revision > revision;
   if (isUnseen)
-    throw conflict(last, `To replace it, repeat the request with revision ${last.revision}.`);
+    throw conflict(
+      last,
+      `To replace it, repeat the request with revision ${last.revision} (--revision on the command line).`,
+    );
 }
 
 function conflict(last: Change, remedy: string): ProblemError {

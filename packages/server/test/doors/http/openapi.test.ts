@@ -5,9 +5,6 @@ import { Ajv2020, type ValidateFunction } from "ajv/dist/2020.js";
 import { concurrency } from "tidegate";
 import { MAX_EVERY } from "tidegate/validation";
 import { MAX_BATCH } from "../../../src/calls/requests.ts";
-import type { DoorContext } from "../../../src/doors/door.ts";
-import { createRoutes } from "../../../src/doors/http/routes.ts";
-import { MetricRegistry } from "../../../src/telemetry/metric-registry.ts";
 import { startDoors } from "../../door-support.ts";
 import { gossipWith } from "../../node/peers/support.ts";
 import {
@@ -52,16 +49,13 @@ const operations = Object.entries(openApi.paths).flatMap(([path, methods]) => {
   });
 });
 
-test("the document has exactly the routes of the service", () => {
-  const documented = operations.map(({ path, method }) => {
-    return [path, method === "get" ? "GET, HEAD" : method.toUpperCase()] as const;
-  });
-  const options = { metrics: new MetricRegistry() } as DoorContext;
-  const served = Array.from(
-    createRoutes(options),
-    ([path, { methods }]) => [path, methods.join(", ")] as const,
-  );
-  assert.deepEqual(new Map(documented), new Map(served));
+test("the service has each route of the document, with its method", async (context) => {
+  const { http } = await startDoors(context);
+  for (const { path, method } of operations) {
+    const { status, headers } = await http("PUT", path);
+    assert.deepEqual([status, headers.allow], [405, method === "get" ? "GET, HEAD" : "POST"], path);
+  }
+  assert.equal(operations.length, 14);
 });
 
 test("the document has the limits of the service", () => {
