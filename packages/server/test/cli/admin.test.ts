@@ -22,7 +22,7 @@ test("each admin command does its work, or exits with 2 and the remedy", async (
       /500 at once.* until 2/,
     ],
     ["explain api a", /^Admitted: .* 500 of 500 left.*by ada \(as local\)/s],
-    ["block api a --reason r", /repeat the command with --revision 2/, 2],
+    ["block api a --reason r", /with revision 2 \(--revision/, 2],
     ["block api a --reason r --revision 2", /^Revision 3: override of "a" in api: blocked/],
     ["override list api", /"a": blocked/],
     ["override remove api a --reason r", /removed/],

@@ -51,7 +51,7 @@ test("a change never replaces one that its author has not seen", async (context)
   for (const seen of [{}, { revision: 0 }]) {
     await assert.rejects(
       node.override({ key: "a", unlimited: true, ...seen }),
-      /409 .* by ada .* revision 1\./,
+      /409 .* by ada .* revision 1 /,
     );
   }
   await assert.rejects(
@@ -109,7 +109,7 @@ test("a wrong change names its field, and is not recorded", async (context) => {
     [{ blocked: true, for: "soon" }, /400 for must be/],
     [{ blocked: true, until: "2020-01-01T00:00:00Z" }, /400 until must be in the future/],
     [{ blocked: true, reason: " " }, /400 reason must be/],
-    [{ blockd: true }, /400 unknown field .*blocked/],
+    [{ blockd: true }, /400 unknown key .*blocked/],
   ];
   for (const [fields, error] of overrides)
     await assert.rejects(node.override({ key: "a", ...fields }), error);
