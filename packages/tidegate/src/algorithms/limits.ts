@@ -47,15 +47,6 @@ export function compileLimits(
   throw invalid({ path: pathOf(field), expected, got });
 }
 
-/** Describes a limit: "100 at once, refilled at 10/s", "1,000 per month in Europe/Berlin", "5 in any 2s (soft)". */
-export function describeLimit(limit: Limit): string {
-  const texts = compileLimit(limit).map((one) => {
-    const algorithm: Algorithm = DEFINITIONS[one.algorithm];
-    return `${algorithm.describe(one)}${one.soft ? " (soft)" : ""}`;
-  });
-  return texts.join("; ");
-}
-
 function compileLimit(limit: Limit): CountingLimit[] {
   if (typeof limit !== "object" || limit === null || Array.isArray(limit)) {
     const expected = 'a limit such as { algorithm: "token-bucket", capacity: 100, refill: "10/s" }';

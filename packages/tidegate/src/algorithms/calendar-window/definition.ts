@@ -3,7 +3,6 @@
 import { optionError, validateNumber, validateWord } from "../../options/options.ts";
 import { compileWith, defineAlgorithm, NAME, SOFT, type SoftOptions } from "../algorithm.ts";
 import { WINDOW_OPTIONS } from "../number-options.ts";
-import { sayNumber } from "../words.ts";
 import type { CalendarWindowLimit } from "./arithmetic.ts";
 import {
   CALENDAR_PERIODS,
@@ -84,9 +83,9 @@ export const CALENDAR_WINDOW = defineAlgorithm({
       width: 3,
     };
   },
-  describe({ limit, period, startsOn, timeZone }) {
+  describe({ limit, per, timeZone }, { startsOn }) {
     const day = typeof startsOn === "number" ? `day ${startsOn}` : startsOn;
-    return `${sayNumber(limit)} per ${period}${day ? ` from ${day}` : ""} in ${timeZone}`;
+    return `${limit} per ${per}${day ? ` from ${day}` : ""} in ${timeZone}`;
   },
 });
 
