@@ -13,6 +13,8 @@ import {
   nameProblems,
   openingProblems,
   sleepProblems,
+  spreadProblems,
+  typeNameProblems,
   wordProblems,
 } from "./file-rules.ts";
 import {
@@ -76,6 +78,13 @@ holds(
   files.filter(isText),
   (_path, text) => wordProblems(text),
 );
+holds("no literal is spread", files.filter(isCode), (_path, text) => spreadProblems(text));
+
+test("each name of a type has one meaning", () => {
+  const sources = new Map(files.filter(isSource).map((path) => [path, read(path)]));
+  assert.deepEqual(typeNameProblems(sources), []);
+});
+
 holds("imports point down", files.filter(isCode), directionProblems);
 
 test("imports name existing files and form no cycles", () => {

@@ -133,7 +133,12 @@ export async function startDoors(
   const unexpected: unknown[] = [];
   const budget = new ConnectionBudget(systemTimers);
   context.after(budget.stop);
-  const around = { budget, logger: createLogLines(), metrics: new MetricRegistry() };
+  const around = {
+    budget,
+    timers: systemTimers,
+    logger: createLogLines(),
+    metrics: new MetricRegistry(),
+  };
   const node = {
     control: { policies: { inForce } },
     denialId: () => "urn:tidegate:denial:tgd_1",
@@ -145,7 +150,6 @@ export async function startDoors(
     node: node as unknown as ServiceNode,
     httpRoutes: {},
     grpcServices: [],
-    timers: systemTimers,
     readiness: {
       draining: false,
       check: () => ({

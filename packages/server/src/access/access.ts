@@ -10,7 +10,7 @@ import { RANK } from "../net/account.ts";
 import type { ConnectionBudget } from "../net/connection-budget.ts";
 import { by } from "../telemetry/exposition.ts";
 import type { Logger } from "../telemetry/logger.ts";
-import type { MetricRegistry } from "../telemetry/metric-registry.ts";
+import type { Surroundings } from "../telemetry/surroundings.ts";
 import { ANONYMOUS, type Caller, createCaller, LOCAL, RIGHTS, type Right } from "./caller.ts";
 import { certificateNames } from "./certificate-names.ts";
 import { isCrossOrigin, isLoopback, whyNotLocal } from "./request-origin.ts";
@@ -53,12 +53,6 @@ export class TokenNeeded extends ProblemError {
   sentAs(prefix: string): TokenNeeded {
     return new TokenNeeded(this.#reason, prefix);
   }
-}
-
-interface Surroundings {
-  readonly logger: Logger;
-  readonly metrics: MetricRegistry;
-  readonly budget: Pick<ConnectionBudget, "trust">;
 }
 
 export function createAccess(

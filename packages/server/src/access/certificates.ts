@@ -5,23 +5,15 @@ import { readFileSync } from "node:fs";
 import { createSecureContext, type Server, type TlsOptions } from "node:tls";
 import type { HttpTransport } from "tidegate/gossip";
 import { asTrustAnchors, messageOf } from "tidegate/validation";
-import type { Timers } from "../base/timers.ts";
 import { watchFiles } from "../config/watch-files.ts";
 import type { Configuration, TlsFiles } from "../configuration.ts";
 import type { Secure } from "../net/tcp-server.ts";
-import type { Logger } from "../telemetry/logger.ts";
-import type { MetricRegistry } from "../telemetry/metric-registry.ts";
+import type { Surroundings } from "../telemetry/surroundings.ts";
 
 export interface Certificates {
   /** Undefined if HTTP, gRPC and the admin port use clear text. */
   readonly secure: Secure | undefined;
   stop(): void;
-}
-
-interface Surroundings {
-  readonly metrics: MetricRegistry;
-  readonly timers: Timers;
-  readonly logger: Logger;
 }
 
 export function watchCertificates(

@@ -2,7 +2,6 @@
 // answer. It never decides anything.
 
 import type { Access } from "../access/access.ts";
-import type { Timers } from "../base/timers.ts";
 import type { CallParts } from "../calls/calls.ts";
 import type { Configuration } from "../configuration.ts";
 import type { HttpRoutes } from "../net/http/router.ts";
@@ -12,8 +11,7 @@ import type { Listening } from "../net/tcp-server.ts";
 import type { KeyForm, ProposedPolicy } from "../node/control/policy-rules.ts";
 import type { Readiness } from "../node/readiness.ts";
 import type { ServiceNode } from "../node/service-node.ts";
-import type { Logger } from "../telemetry/logger.ts";
-import type { MetricRegistry } from "../telemetry/metric-registry.ts";
+import type { Surroundings } from "../telemetry/surroundings.ts";
 import type { Tracing } from "../telemetry/tracing.ts";
 
 /** The file of a door is loaded with every configuration. So `open` imports the rest of the door. */
@@ -49,13 +47,10 @@ export interface OpenDoor {
 }
 
 /** The parts of the service that doors use. */
-export interface DoorContext extends CallParts, Listening {
+export interface DoorContext extends CallParts, Listening, Surroundings {
   readonly access: Access;
   readonly node: ServiceNode;
   readonly readiness: Pick<Readiness, "check" | "draining" | "watch">;
-  readonly timers: Timers;
-  readonly logger: Logger;
-  readonly metrics: MetricRegistry;
   readonly tracing?: Tracing | undefined;
   /** Receives errors that no request caused. */
   readonly unexpected: (error: unknown) => void;

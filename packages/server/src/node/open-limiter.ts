@@ -1,12 +1,10 @@
 // Opens the limiter of a node, with its store, its peers, and everything that watches them.
 
 import { createLimiter, type Limiter, type Store } from "tidegate";
-import { type Timers, within } from "../base/timers.ts";
+import { within } from "../base/timers.ts";
 import { Overload } from "../calls/overload.ts";
 import type { Configuration } from "../configuration.ts";
-import type { ConnectionBudget } from "../net/connection-budget.ts";
-import type { Logger } from "../telemetry/logger.ts";
-import type { MetricRegistry } from "../telemetry/metric-registry.ts";
+import type { Surroundings } from "../telemetry/surroundings.ts";
 import type { ServiceGossip } from "./peers/service-gossip.ts";
 import { Readiness } from "./readiness.ts";
 import { createCircuitLog } from "./store/circuit-log.ts";
@@ -17,12 +15,7 @@ import { ROTATE_EVERY_MS } from "./traffic/distinct-keys.ts";
 import { createMemoryLog } from "./traffic/memory-log.ts";
 import { factsOf, ServiceTelemetry } from "./traffic/service-telemetry.ts";
 
-/** The parts of the service that stand below its node. */
-export interface Surroundings {
-  readonly logger: Logger;
-  readonly timers: Timers;
-  readonly metrics: MetricRegistry;
-  readonly budget: ConnectionBudget;
+export interface NodeSurroundings extends Surroundings {
   /** Replaces the store of the configuration. */
   readonly store?: Store | undefined;
 }
@@ -47,7 +40,7 @@ const CLOSE_TIMEOUT_MS = 1_000;
 /** Does not wait for the store. */
 export async function openLimiter(
   configuration: Configuration,
-  around: Surroundings,
+  around: NodeSurroundings,
 ): Promise<WatchedLimiter> {
   const { logger, timers, metrics, budget } = around;
   const { store, name: storeName } = around.store
@@ -113,7 +106,7 @@ export async function openLimiter(
 /** Closes the port of the peers if the options are wrong. */
 async function createOrClose(
   configuration: Configuration,
-  parts: Pick<WatchedLimiter, "telemetry" | "gossip"> & Pick<Surroundings, "store">,
+  parts: Pick<WatchedLimiter, "telemetry" | "gossip"> & Pick<NodeSurroundings, "store">,
 ): Promise<Limiter> {
   const { policies, coordination, defaultPolicy, expectedNodes, region } = configuration;
   try {

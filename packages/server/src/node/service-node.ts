@@ -12,7 +12,7 @@ import { type Cluster, type OwnNode, singleNode } from "./cluster/cluster.ts";
 import { type Control, openControl } from "./control/control.ts";
 import type { PolicyRules } from "./control/policy-rules.ts";
 import { writeDenialId } from "./denial-ids.ts";
-import { openLimiter, type Surroundings, type WatchedLimiter } from "./open-limiter.ts";
+import { type NodeSurroundings, openLimiter, type WatchedLimiter } from "./open-limiter.ts";
 import type { NodeStatus } from "./resources.ts";
 import type { TrafficReport } from "./traffic/traffic.ts";
 
@@ -48,7 +48,7 @@ type NodeParts = WatchedLimiter & Pick<ServiceNode, "configuration" | "control" 
 export async function openNode(
   configuration: Configuration,
   rules: PolicyRules,
-  around: Surroundings,
+  around: NodeSurroundings,
 ): Promise<ServiceNode> {
   const watched = await openLimiter(configuration, around);
   try {

@@ -53,7 +53,8 @@ const ADMINS = [
   ],
 ] as const;
 
-const around = (logger: Logger) => ({ logger, budget: BUDGET, metrics: new MetricRegistry() });
+const around = (logger: Logger) =>
+  ({ logger, budget: BUDGET, metrics: new MetricRegistry() }) as never;
 
 for (const [settings, remoteAddress, headers, expected] of ADMINS) {
   const kind = settings === OPEN ? "without" : "with";

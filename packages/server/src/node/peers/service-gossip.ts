@@ -10,7 +10,7 @@ import type { ConnectionBudget } from "../../net/connection-budget.ts";
 import { watchHttp } from "../../net/http/http-connection.ts";
 import { type Address, ListenError } from "../../net/listen-error.ts";
 import type { Logger } from "../../telemetry/logger.ts";
-import type { MetricRegistry } from "../../telemetry/metric-registry.ts";
+import type { Surroundings } from "../../telemetry/surroundings.ts";
 import type { GossipReadiness, PeerReadiness } from "../resources.ts";
 import { GossipCounts } from "./gossip-counts.ts";
 import { gossipMetrics } from "./gossip-metrics.ts";
@@ -38,13 +38,6 @@ export interface ServiceGossip {
   readiness(): GossipReadiness;
   /** Ends the wait of `whenJoined`. */
   stop(): void;
-}
-
-interface Surroundings {
-  readonly budget: ConnectionBudget;
-  readonly timers: Timers;
-  readonly logger: Logger;
-  readonly metrics: MetricRegistry;
 }
 
 /** @throws ListenError if the port is not available. */

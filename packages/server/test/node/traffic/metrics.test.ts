@@ -41,7 +41,7 @@ test("a name with quotes, backslashes and line breaks stays one label", async ()
 test("the expiry of a certificate is a metric", async () => {
   const tls = { cert: readFileSync(CERTIFICATE, "utf8"), key: "" };
   const around = { metrics: new MetricRegistry(), timers: systemTimers, logger: createLogLines() };
-  watchCertificates({ gossip: { peers: { tls } } } as never, undefined, around);
+  watchCertificates({ gossip: { peers: { tls } } } as never, undefined, around as never);
   const series = readSeries(await around.metrics.write("prometheus", systemTimers));
   const end = series.get('rate_limiter_certificate_expiry_timestamp_seconds{port="peers"}')!;
   assert.equal(new Date(1_000 * end).toISOString(), "2126-10-28T04:44:52.000Z");

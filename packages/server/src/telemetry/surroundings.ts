@@ -1,0 +1,13 @@
+// The parts that the service creates first, and passes to every feature.
+
+import type { Timers } from "../base/timers.ts";
+import type { ConnectionBudget } from "../net/connection-budget.ts";
+import type { Logger } from "./logger.ts";
+import type { MetricRegistry } from "./metric-registry.ts";
+
+export interface Surroundings {
+  readonly logger: Logger;
+  readonly timers: Timers;
+  readonly metrics: MetricRegistry;
+  readonly budget: ConnectionBudget;
+}
