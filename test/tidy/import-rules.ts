@@ -17,17 +17,10 @@ interface Layer {
   readonly packages: readonly string[];
 }
 
-const DOWN = ["options/", "algorithms/", "policy/", "ports/", "decision.ts", "errors.ts"];
-
-const BELOW_MIDDLEWARE = [
-  "limiter.ts",
-  "decision.ts",
-  "errors.ts",
-  "options/",
-  "algorithms/",
-  "policy/",
-  "runtime/",
-];
+/** The layers below the ports. */
+const CORE = ["errors.ts", "platform/", "options/", "algorithms/", "policy/", "decision.ts"];
+const DOWN = [...CORE, "ports/"];
+const BELOW_MIDDLEWARE = [...CORE, "limiter.ts", "runtime/"];
 
 /** Only the files of a framework may import its packages. */
 function framework(name: string, packages: readonly string[]): Layer {
@@ -37,17 +30,20 @@ function framework(name: string, packages: readonly string[]): Layer {
 /** Imports point down. If a layer needs anything else, the caller passes it. */
 export const LAYERS: readonly Layer[] = [
   { files: ["errors.ts"], may: [], packages: [] },
+  { files: ["platform/"], may: [], packages: ["node:"] },
   { files: ["options/"], may: ["errors.ts"], packages: [] },
   { files: ["algorithms/"], may: ["errors.ts", "options/"], packages: [] },
-  { files: ["decision.ts"], may: ["options/", "algorithms/", "policy/policy.ts"], packages: [] },
-  { files: ["limiter.ts"], may: ["algorithms/", "decision.ts", "policy/policy.ts"], packages: [] },
+  { files: ["policy/"], may: ["errors.ts", "platform/", "options/", "algorithms/"], packages: [] },
+  { files: ["decision.ts"], may: ["options/", "algorithms/", "policy/"], packages: [] },
+  { files: ["limiter.ts"], may: CORE, packages: [] },
+  { files: ["ports/"], may: CORE, packages: [] },
+  { files: ["runtime/"], may: ["platform/", "options/", "ports/"], packages: ["node:"] },
+  { files: ["stores/request-identity.ts"], may: DOWN, packages: [] },
   {
-    files: ["policy/"],
-    may: ["options/", "algorithms/", "errors.ts", "runtime/sha256.ts"],
+    files: ["stores/memory/"],
+    may: [...DOWN, "runtime/", "stores/request-identity.ts"],
     packages: [],
   },
-  { files: ["ports/"], may: ["algorithms/", "policy/", "decision.ts"], packages: [] },
-  { files: ["runtime/"], may: ["ports/", "options/"], packages: ["node:"] },
   {
     files: ["stores/redis/"],
     may: [...DOWN, "runtime/", "stores/share-store.ts", "stores/request-identity.ts"],
@@ -88,7 +84,6 @@ export const LAYERS: readonly Layer[] = [
     may: [...DOWN, "stores/gossip/counting-store.ts", "stores/gossip/signed-transport.ts"],
     packages: [],
   },
-  { files: ["stores/"], may: [...DOWN, "runtime/"], packages: [] },
   { files: ["validation.ts"], may: DOWN, packages: [] },
   { files: ["calls/"], may: [...DOWN, "limiter.ts", "runtime/"], packages: [] },
   {

@@ -197,7 +197,7 @@ describe("directions", () => {
   cases([
     ["algorithms → algorithms", from(library("algorithms/a.ts"), "./b.ts"), 0],
     ["algorithms → policy", from(library("algorithms/a.ts"), "../policy/policy.ts"), 1],
-    ["algorithms → errors", from(library("algorithms/a.ts"), "../errors.ts"), 1],
+    ["options → algorithms", from(library("options/a.ts"), "../algorithms/b.ts"), 1],
     ["algorithms → Node", from(library("algorithms/a.ts"), "node:fs"), 1],
     ["policy → algorithms", from(library("policy/a.ts"), "../algorithms/b.ts"), 0],
     ["policy → ports", from(library("policy/a.ts"), "../ports/clock.ts"), 1],

@@ -113,11 +113,11 @@ test("a call that is too large is rejected, and not admitted by the fallback", a
 test("the client describes every algorithm as the service does", async (t) => {
   const window = { limit: 5, window: "1m" };
   const limits = [
-    ...[fixedWindow({ ...window, soft: true }), slidingWindow(window), slidingLog(window)],
-    ...[
-      calendarWindow({ limit: 9, per: "month", timeZone: "Europe/Paris" }),
-      leakyBucket({ rate: "1/s", queue: 2 }),
-    ],
+    fixedWindow({ ...window, soft: true }),
+    slidingWindow(window),
+    slidingLog(window),
+    calendarWindow({ limit: 9, per: "month", timeZone: "Europe/Paris" }),
+    leakyBucket({ rate: "1/s", queue: 2 }),
     ...burst({ rate: "1/s", upTo: "5/s", for: "10s" }),
   ];
   const options = { policies: { all: { limits, shadow: true } }, defaultPolicy: "all" as const };
@@ -176,13 +176,13 @@ test("trap 11: the client rejects wrong options and calls that it cannot make", 
     ...[undefined, [], "localhost:8080", "unix:a", "http://a:secret@b"].map((one) => ({
       url: one,
     })),
-    ...[
-      { token: "secret\n" },
-      { deadline: "2m" },
-      { onServiceFailure: "open" },
-      { expectedClients: 0 },
-    ],
-    ...[{ fetch, url: "unix:/a" }, { initialPolicies: null }, { timeout: 1 }],
+    { token: "secret\n" },
+    { deadline: "2m" },
+    { onServiceFailure: "open" },
+    { expectedClients: 0 },
+    { fetch, url: "unix:/a" },
+    { initialPolicies: null },
+    { timeout: 1 },
   ];
   for (const options of wrong) {
     const expected = {

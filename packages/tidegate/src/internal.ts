@@ -9,6 +9,7 @@ export { withPermit } from "./calls/with-permit.ts";
 export { createUnlimited, withDegraded } from "./decision.ts";
 export { isUnavailable, OVERLOADED } from "./errors.ts";
 export { positiveInteger, validateOptions, validatePort } from "./options/options.ts";
+export { IS_NODE } from "./platform/node-module.ts";
 export {
   validateCost,
   validateId,
@@ -16,7 +17,6 @@ export {
   validateRequest,
   validateRequests,
 } from "./policy/request.ts";
-export { IS_NODE } from "./runtime/node-module.ts";
 export { createSystemId, systemRandom, systemScheduler, systemTimer } from "./runtime/system.ts";
 export { createSystemClock } from "./runtime/system-clock.ts";
 export { createWarningTelemetry, emitWarning } from "./runtime/warnings.ts";

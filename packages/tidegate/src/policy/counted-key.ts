@@ -1,7 +1,7 @@
 // Long keys are counted by their hash, so that a caller with a long token is limited like any other, and no key takes
 // much room in memory, in Redis or in a message.
 
-import { sha256 } from "../runtime/sha256.ts";
+import { sha256 } from "../platform/sha256.ts";
 
 /** Start of all hashes. */
 const HASH = "sha256:";

@@ -120,6 +120,6 @@ const MAX_INSTANT_MS = 253_402_300_799_999;
 /** Parses an RFC 3339 time, in milliseconds since the epoch; NaN if it is invalid. */
 function parseInstant(text: string): number {
   const date = INSTANT.exec(text)?.[1];
-  // Date.parse() turns the 30th of February into a day of March.
-  return date && new Date(date).toJSON()?.startsWith(date) ? Date.parse(text) : Number.NaN;
+  // A Date turns the 30th of February into a day of March.
+  return date && new Date(date).toJSON()?.startsWith(date) ? new Date(text).getTime() : Number.NaN;
 }

@@ -1,8 +1,8 @@
 // The clock of this machine. It tells time that passes from changes of the date, so that a changed date neither fills
 // nor empties a bucket.
 
+import { nodeModule } from "../platform/node-module.ts";
 import type { SteadyClock } from "../ports/clock.ts";
-import { nodeModule } from "./node-module.ts";
 
 const REANCHOR_AFTER_MS = 1_000;
 /** Smaller differences between two clocks are drift. */

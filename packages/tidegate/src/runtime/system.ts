@@ -1,10 +1,10 @@
 // The platform: its timer, event loop, random numbers, heap and ids. Nothing else reads them, so that tests and the
 // simulator can replace them.
 
+import { nodeModule } from "../platform/node-module.ts";
 import type { Random } from "../ports/random.ts";
 import type { Scheduler } from "../ports/scheduler.ts";
 import type { Timer } from "../ports/timer.ts";
-import { nodeModule } from "./node-module.ts";
 
 /** The longest delay of setTimeout. It runs longer ones at once. */
 const LONGEST_MS = 2 ** 31 - 1;

@@ -1,9 +1,9 @@
 // Process warnings of Node. They go to standard error, and can be handled by the application, traced (--trace-warnings)
 // and silenced (--disable-warning=CODE). They report misuse that still works, and an unavailable store.
 
+import { IS_NODE } from "../platform/node-module.ts";
 import type { SteadyClock } from "../ports/clock.ts";
 import type { Telemetry, Warning } from "../ports/telemetry.ts";
-import { IS_NODE } from "./node-module.ts";
 
 export type { Warning };
 

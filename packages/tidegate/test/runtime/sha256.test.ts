@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { test } from "node:test";
 import fc from "fast-check";
-import { portableSha256 } from "../../src/runtime/sha256.ts";
+import { portableSha256 } from "../../src/platform/sha256.ts";
 
 function assertSameHash(text: string): void {
   const expected = createHash("sha256").update(text, "utf16le").digest("base64url");

@@ -14,7 +14,11 @@ import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer } from "../../support/manual-timer.ts";
 
 const transport = (members: readonly string[] = []) => ({
-  ...{ address: "a:1", open() {}, send() {}, members: () => members, close() {} },
+  address: "a:1",
+  open() {},
+  send() {},
+  members: () => members,
+  close() {},
 });
 
 /** Creates a node with room for three keys, in a cluster of five. */
@@ -27,7 +31,11 @@ function createNode() {
   const store = new GossipingStore({
     gossip: validateGossip({ transport: transport(["b:1", "c:1", "d:1", "e:1"]) }),
     store: countingStore({ clock, random }),
-    ...{ clock: withSteady(clock), timer, random, instance: "00000000000000aa", region: "" },
+    clock: withSteady(clock),
+    timer,
+    random,
+    instance: "00000000000000aa",
+    region: "",
     maxKeys: 3,
     telemetry: {
       gossipWatched: (given) => {

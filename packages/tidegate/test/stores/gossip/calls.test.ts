@@ -323,7 +323,9 @@ test("the state of a policy that one node alone has is forwarded by the others",
 test("a cost above the limit is always denied, and never counted", async () => {
   const cluster = await createCluster({ api: { limits: day(10) } });
   const { allowed, retryAfterMs } = await cluster.nodes[0]!.limiter.check({
-    ...{ policy: "api", key: "k", cost: 11 },
+    policy: "api",
+    key: "k",
+    cost: 11,
   });
   assert.deepEqual([allowed, retryAfterMs], [false, null]);
   assert.deepEqual(await remaining(cluster, "api"), [10, 10, 10]);

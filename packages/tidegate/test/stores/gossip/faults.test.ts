@@ -267,7 +267,9 @@ test("an admission reaches a hundred nodes in slightly more rounds than their lo
   skip: onlyLong,
 }, async () => {
   const cluster = new Cluster({
-    ...{ policies: { api: bucket, day }, nodes: 100, random: createSeededRandom(3) },
+    policies: { api: bucket, day },
+    nodes: 100,
+    random: createSeededRandom(3),
     startUs: NOON_US,
   });
   await cluster.pass(2_000);

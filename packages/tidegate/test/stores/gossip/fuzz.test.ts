@@ -29,7 +29,10 @@ const SECRET = "a secret of the cluster";
 async function createTarget(seed: number, secret?: string, interval = "100ms") {
   const random = createSeededRandom(seed);
   const cluster = new Cluster({
-    ...{ policies, nodes: 3, random, interval },
+    policies,
+    nodes: 3,
+    random,
+    interval,
     ...(secret === undefined ? {} : { secret: () => secret }),
   });
   const messages: Uint8Array[] = [];

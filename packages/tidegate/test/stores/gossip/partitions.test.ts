@@ -29,7 +29,9 @@ async function createCluster(partition: Partition, seed: number): Promise<Cluste
       api: { limits: [tokenBucket({ capacity: CAPACITY, refill: `${RATE}/s` })], partition },
       day: { limits: [fixedWindow({ limit: 300, window: "1d" })], partition },
     },
-    ...{ nodes: 5, random: createSeededRandom(seed), startUs: NOON_US },
+    nodes: 5,
+    random: createSeededRandom(seed),
+    startUs: NOON_US,
   });
   await cluster.pass(1_000);
   return cluster;

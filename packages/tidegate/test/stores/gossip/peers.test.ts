@@ -25,7 +25,10 @@ function createPeers(members: string[]) {
   const reports: PeerChange[] = [];
   const peers = new Peers(
     {
-      ...{ replica, cluster, awayAfterUs: SECOND, farAwayAfterUs: 8 * SECOND },
+      replica,
+      cluster,
+      awayAfterUs: SECOND,
+      farAwayAfterUs: 8 * SECOND,
       members: () => members,
       changed: (change) => {
         reports.push(change);
@@ -36,7 +39,12 @@ function createPeers(members: string[]) {
   );
   let runs = 0;
   return {
-    ...{ replica, cluster, peers, changes, reports, members },
+    replica,
+    cluster,
+    peers,
+    changes,
+    reports,
+    members,
     /** Records a message from one run of a node. */
     receiveFrom(address: string, now: number, run?: NodeState, region = "eu"): NodeState {
       runs += 1;

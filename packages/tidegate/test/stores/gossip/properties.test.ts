@@ -88,7 +88,9 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   {
     weight: 5,
     arbitrary: fc.record({
-      ...{ kind: fc.constant("admit" as const), node, key: fc.nat(2) },
+      kind: fc.constant("admit" as const),
+      node,
+      key: fc.nat(2),
       units: fc.integer({ min: -3, max: 9 }),
       isAnew: fc.nat(9).map((value) => value === 0),
     }),
@@ -96,13 +98,18 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   {
     weight: 5,
     arbitrary: fc.record({
-      ...{ kind: fc.constant("send" as const), from: node, to: node, isStale: fc.boolean() },
+      kind: fc.constant("send" as const),
+      from: node,
+      to: node,
+      isStale: fc.boolean(),
     }),
   },
   {
     weight: 8,
     arbitrary: fc.record({
-      ...{ kind: fc.constant("arrive" as const), message: fc.nat(50), isKept: fc.boolean() },
+      kind: fc.constant("arrive" as const),
+      message: fc.nat(50),
+      isKept: fc.boolean(),
     }),
   },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant("restart" as const), node }) },

@@ -18,8 +18,12 @@ const NOON_US = 1_767_225_600_000_000 + 43_200_000_000;
 async function createCluster(api: PolicyOptions): Promise<Cluster> {
   const day = { limits: [fixedWindow({ limit: 100, window: "1d" })] };
   const cluster = new Cluster({
-    ...{ policies: { api, day }, nodes: 8, random: createSeededRandom(9), startUs: NOON_US },
-    ...{ region: regionOf, regionInterval: "1s" },
+    policies: { api, day },
+    nodes: 8,
+    random: createSeededRandom(9),
+    startUs: NOON_US,
+    region: regionOf,
+    regionInterval: "1s",
   });
   await cluster.pass(4_000);
   return cluster;
@@ -67,8 +71,11 @@ test("regions exchange messages through two nodes each, once per interval", {
 test("every region queries every other, for any number of regions and any latency", async () => {
   const regionOf = (node: number) => `region-${Math.floor(node / 2)}`;
   const cluster = new Cluster({
-    ...{ policies: { api: { limits: [bucket] } }, nodes: 12, random: createSeededRandom(9) },
-    ...{ region: regionOf, regionInterval: "1s" },
+    policies: { api: { limits: [bucket] } },
+    nodes: 12,
+    random: createSeededRandom(9),
+    region: regionOf,
+    regionInterval: "1s",
   });
   await cluster.pass(4_000);
   Object.assign(cluster.weather, { latencyUs: 80_000 });

@@ -144,7 +144,8 @@ test("admissions that were assumed for a silent node are not counted again, whic
 
 test("if limits are split by weights, a region counts only its own admissions", () => {
   const { add, other, remaining } = createUsage([bucket], {
-    ...{ coordination: "gossip", regions: { "": 1 } },
+    coordination: "gossip",
+    regions: { "": 1 },
   });
   const register = other(1, { units: 30 });
   register.node.region = "us";

@@ -23,7 +23,8 @@ function createRequests() {
   let due: { readonly at: number; readonly run: () => void }[] = [];
   const requests: RequestQueue = new RequestQueue({
     steady: () => 1_000 * now,
-    ...{ timeoutMs: TIMEOUT_MS, maxTimeoutMs: MAX_TIMEOUT_MS },
+    timeoutMs: TIMEOUT_MS,
+    maxTimeoutMs: MAX_TIMEOUT_MS,
     timer: {
       after(ms, run) {
         const entry = { at: now + ms, run };
@@ -183,7 +184,11 @@ test("a node queries the second peer of a round as soon as the first has answere
 async function createAnswering() {
   const region = (node: number) => (node === 3 ? "us" : "eu");
   const cluster = new Cluster({
-    ...{ policies: { day }, nodes: 4, random: createSeededRandom(3), region, interval: "1s" },
+    policies: { day },
+    nodes: 4,
+    random: createSeededRandom(3),
+    region,
+    interval: "1s",
   });
   await cluster.pass(10_000);
   // More than fits into one message.

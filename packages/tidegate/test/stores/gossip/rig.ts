@@ -26,14 +26,28 @@ export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions,
   cluster.hasJoined = true;
   const steady = () => clock.now() - began + STEADY_AT_START;
   const context: NodeContext = {
-    ...{ store, random, cluster, steady, region: "", wall: () => clock.now() },
+    store,
+    random,
+    cluster,
+    steady,
+    region: "",
+    wall: () => clock.now(),
     policyOf: (counted) => counted.policy,
     basePolicyOf: (counted) => counted.policy,
-    ...{ intervalUs: 100_000, horizonUs: 500_000, retentionUs: 30_000_000 },
+    intervalUs: 100_000,
+    horizonUs: 500_000,
+    retentionUs: 30_000_000,
   };
   let others = 0;
   return {
-    ...{ clock, random, store, policy, key, cluster, steady, context },
+    clock,
+    random,
+    store,
+    policy,
+    key,
+    cluster,
+    steady,
+    context,
     /** Adds another node's register for the key. */
     other(demand: number, fields: RegisterFields = {}): Register {
       others += 1;

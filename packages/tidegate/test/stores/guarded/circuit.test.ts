@@ -26,7 +26,10 @@ function createTestBreaker(random = 0) {
     },
   });
   const breaker = new Circuit("", DEADLINE_MS, {
-    ...{ store, clock, timer, random: { next: () => random } },
+    store,
+    clock,
+    timer,
+    random: { next: () => random },
     scheduler: { afterTurn: setImmediate },
     telemetry: { circuitChanged: ({ state, reason }) => void changes.push([state, reason]) },
   });
