@@ -13,7 +13,8 @@ import { root } from "../scripts/setup/packages.mjs";
 const OPAQUE = {
   tidegate: [
     "CompiledLimit",
-    "BlockLimit",
+    "CountingLimit",
+    "AlgorithmOptions",
     "Overrides",
     "PolicySettings",
     "Options",
@@ -86,6 +87,10 @@ export async function writeReference(directory) {
     ...OPTIONS,
     outputs: [{ name: "markdown", path: join(directory, "reference") }],
   });
+  // In a type that valibot infers, each member has its one declaration twice.
+  const warn = app.logger.warn.bind(app.logger);
+  app.logger.warn = (text, ...place) =>
+    /multiple declarations with a comment/.test(text) || warn(text, ...place);
   const files = new Map();
   app.converter.on(Converter.EVENT_CREATE_DECLARATION, (context, reflection) => {
     const file = context.getSymbolFromReflection(reflection)?.declarations?.[0].getSourceFile();

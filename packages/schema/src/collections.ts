@@ -83,11 +83,11 @@ function readEntry(entry: Schema, key: string, input: unknown, report: Report): 
     return standard === undefined ? undefined : parse(entry, standard).value;
   }
   if (input !== undefined) return undefined;
-  const { expected = "a value" } = (parse(entry, undefined).problems[0] ?? {}) as {
-    expected?: string;
-  };
+  const missing = parse(entry, undefined);
+  const expected = missing.problems[0]?.expected ?? "a value";
   report({ path: [key], wrong: `is missing: write ${expected}`, atKey: true });
-  return undefined;
+  // Undefined, unless the schema has a stand-in for invalid values.
+  return missing.value;
 }
 
 /** One of several sections, chosen by the value of `key`. Each section must have that key itself. */

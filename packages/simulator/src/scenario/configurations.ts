@@ -61,7 +61,8 @@ export const configuration: Schema<ConfigurationOptions> = section(
 );
 
 /** A configuration with its defaults. */
-export type CheckedConfiguration = NonNullable<ReturnType<typeof completeConfiguration>>;
+export interface CheckedConfiguration
+  extends NonNullable<ReturnType<typeof completeConfiguration>> {}
 
 /** Checks a configuration against the rest of the scenario. Returns undefined if its policy is invalid. */
 export function completeConfiguration(

@@ -63,11 +63,11 @@ export const scenarioEntries = {
   nodes: orElse(nodes, {}),
   /** Latency and loss between the nodes and the store. */
   network: optional(network),
-  /** 1 to 16 streams of requests. Every configuration receives the same requests. */
+  /** 1 to 16 {@link TrafficOptions | streams of requests}. Every configuration receives the same requests. */
   traffic: trafficOf(section(streamEntries, STREAM_EXAMPLE)),
   /** 1 to 8 configurations to compare, by name. */
   configurations: orElse(named(nameOf(60), configuration, "{ central: { limits: […] } }"), {}),
-  /** Faults to inject. Default: none. */
+  /** {@link FaultOptions | Faults} to inject. Default: none. */
   faults: optional(
     list(
       orElse<FaultOptions>(fault, { fault: "reload", at: 0 }),

@@ -91,7 +91,7 @@ export const streamEntries = {
 export type TrafficOptions = SectionOf<typeof streamEntries>;
 
 /** A stream with its defaults. With `replay`, it has no `rate`, `burst`, `keys` and `cost` of its own. */
-export type CheckedTraffic = Readonly<ReturnType<typeof completeStream>>;
+export interface CheckedTraffic extends Readonly<ReturnType<typeof completeStream>> {}
 
 /** Checks the stream with this index against the rest of the scenario, and fills in its defaults. */
 export function completeStream(options: TrafficOptions, index: number, frame: ScenarioFrame) {

@@ -297,7 +297,7 @@ test("all problems are reported together", () => {
 test("an invalid part does not hide the problems between other parts", () => {
   const result = validateScenario({
     ...right,
-    name: "",
+    name: undefined as never,
     traffic: [5, { rate: 1, keys: ["a"], until: "11s" }],
     configurations: { a: { limits, syncInterval: "1s", leaseFraction: 0.5 } },
     faults: [{ fault: "crash" }, { fault: "reload", at: "11s" }],
