@@ -166,7 +166,7 @@ for (const [resolution, module] of [
     await check("use-types.ts");
     await assert.rejects(check("misuse-types.ts"), (error: Error & { stdout: string }) => {
       const codes = error.stdout.match(/(?<=^misuse-types\.ts\(\d+,\d+\): error )TS\d+/gm);
-      assert.deepEqual(codes, ["TS2322", "TS2741"], error.stdout);
+      assert.deepEqual(codes, ["TS2322", "TS2741", "TS2322"], error.stdout);
       return true;
     });
   });
