@@ -88,7 +88,7 @@ const CLOCKS_AND_CHANCE: readonly (readonly [RegExp, string])[] = [
 const TIMER_MODULES = /^(node:)?(timers(\/promises)?|perf_hooks)$/;
 
 /** The files with the real clock, timers and random numbers. */
-const RUNTIME = /\/src\/(runtime\/|base\/(dates|random|timers)\.ts)/;
+const RUNTIME = /\/src\/(runtime\/|platform\/node-module\.ts|base\/(dates|random|timers)\.ts)/;
 
 /** Bans calls for time, chance, the environment and the terminal, except in the files that are meant for them. */
 export function callProblems(path: string, text: string): string[] {
