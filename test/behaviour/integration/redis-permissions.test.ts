@@ -20,7 +20,7 @@ import { startRedis, startRedisCluster, withoutRedis } from "../../support/redis
 import { onlyLong } from "../../support/size.ts";
 
 const SECURITY = new URL("../../../SECURITY.md", import.meta.url);
-const SCRIPTS = new URL("../../../packages/tidegate/src/stores/redis/", import.meta.url);
+const SCRIPTS = new URL("../../../packages/tidegate/src/", import.meta.url);
 
 /** Returns the ACL rules of SECURITY.md that follow the password. */
 function documentedRules(): string[] {

@@ -54,8 +54,9 @@ export function burst(
   const sustained = Math.max(1, ratePerUs * second) + (upToPerUs - ratePerUs) * forUs;
   const capacity = Math.round(sustained);
   const peak = Math.max(1, Math.round(upToPerUs * second));
+  const named = (suffix: string) => (name === undefined ? {} : { name: `${name}-${suffix}` });
   return [
-    tokenBucket({ capacity, refill: options.rate, name: name && `${name}-rate` }),
-    tokenBucket({ capacity: peak, refill: options.upTo, name: name && `${name}-peak` }),
+    tokenBucket({ capacity, refill: options.rate, ...named("rate") }),
+    tokenBucket({ capacity: peak, refill: options.upTo, ...named("peak") }),
   ];
 }

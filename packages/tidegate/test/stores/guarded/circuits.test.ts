@@ -137,6 +137,7 @@ test("the error names the unavailable node and the time of the next probe", () =
       code: "STORE_UNAVAILABLE",
       transient: true,
       field: undefined,
+      problem: undefined,
     },
   );
   assert.equal(
