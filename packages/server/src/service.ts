@@ -2,7 +2,7 @@
 // flight finish before it stops.
 
 import type { Store } from "tidegate";
-import { createAccess } from "./access/access.ts";
+import { Access } from "./access/access.ts";
 import { watchCertificates } from "./access/certificates.ts";
 import { systemTimers, type Timers, within } from "./base/timers.ts";
 import type { Configuration } from "./configuration.ts";
@@ -85,7 +85,7 @@ export async function startService(
       readiness,
       secure,
       tracing,
-      access: createAccess(configuration, limiter, around),
+      access: new Access(configuration, limiter, around),
       unexpected: createFaultLog(logger, timers),
       httpRoutes: {},
       grpcServices: [],

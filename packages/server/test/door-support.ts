@@ -2,7 +2,7 @@
 
 import type { TestContext } from "node:test";
 import type { Decision, Limiter, PolicyDescription } from "tidegate";
-import { type Access, createAccess } from "../src/access/access.ts";
+import { Access } from "../src/access/access.ts";
 import { systemTimers } from "../src/base/timers.ts";
 import type { DoorContext } from "../src/doors/door.ts";
 import { startGrpcServer } from "../src/doors/grpc/grpc-server.ts";
@@ -146,7 +146,7 @@ export async function startDoors(
   const options: DoorContext = {
     ...around,
     limiter,
-    access: createAccess({ host: "127.0.0.1" }, limiter, around),
+    access: new Access({ host: "127.0.0.1" }, limiter, around),
     node: node as unknown as ServiceNode,
     httpRoutes: {},
     grpcServices: [],

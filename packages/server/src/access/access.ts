@@ -19,22 +19,6 @@ import { hashToken, isSameSecret } from "./token.ts";
 type Headers = { readonly authorization?: string | undefined };
 type AccessSettings = Pick<Configuration, "host" | "access" | "tls">;
 
-/** The methods throw a ProblemError, "unauthenticated" or "forbidden", to reject a call. */
-export interface Access {
-  /** Returns the caller of a request with these headers, which must not change afterwards. */
-  identify(socket: Socket, headers: Headers): Caller;
-  /** Returns whether the calls of a connection are accepted without a token. */
-  admits(socket: Socket): boolean;
-  /** Requires the right for the policy that would decide a request, which may be the default policy. */
-  require(caller: Caller, right: Right, policy: string | undefined): void;
-  /** Returns the caller if it has the right `admin` for at least one policy. */
-  admin(request: IncomingMessage): Caller;
-  /** Replaces all callers. It applies to the next call, also on open connections. */
-  update(configuration: AccessSettings): void;
-  /** Numbers of rejected calls. */
-  readonly rejected: Readonly<Record<Rejection, number>>;
-}
-
 type Rejection = "unauthenticated" | "forbidden";
 
 const OPEN: AccessConfiguration = { anonymous: { rights: ["check", "hold"] }, callers: {} };
@@ -55,24 +39,9 @@ export class TokenNeeded extends ProblemError {
   }
 }
 
-export function createAccess(
-  configuration: AccessSettings,
-  limiter: Pick<Limiter, "describe">,
-  around: Surroundings,
-): Access {
-  const access = new ServiceAccess(configuration, limiter, around);
-  around.metrics.add(() => [
-    {
-      name: "rate_limiter_access_rejected_total",
-      help: "Calls without valid credentials, or without the right. They took nothing from any limit.",
-      type: "counter",
-      samples: by("reason", access.rejected),
-    },
-  ]);
-  return access;
-}
-
-class ServiceAccess implements Access {
+/** The methods throw a ProblemError, "unauthenticated" or "forbidden", to reject a call. */
+export class Access {
+  /** Numbers of rejected calls. */
   readonly rejected = { unauthenticated: 0, forbidden: 0 };
   readonly #limiter: Pick<Limiter, "describe">;
   readonly #logger: Logger;
@@ -84,7 +53,7 @@ class ServiceAccess implements Access {
   constructor(
     settings: AccessSettings,
     limiter: Pick<Limiter, "describe">,
-    { logger, budget }: Surroundings,
+    { logger, budget, metrics }: Surroundings,
   ) {
     this.#limiter = limiter;
     this.#budget = budget;
@@ -94,14 +63,24 @@ class ServiceAccess implements Access {
     this.#needsCertificate = ca !== undefined && clientCertificate !== "optional";
     this.#callers = indexCallers(settings.access);
     this.#warnIfOpen();
+    metrics.add(() => [
+      {
+        name: "rate_limiter_access_rejected_total",
+        help: "Calls without valid credentials, or without the right. They took nothing from any limit.",
+        type: "counter",
+        samples: by("reason", this.rejected),
+      },
+    ]);
   }
 
+  /** Replaces all callers. It applies to the next call, also on open connections. */
   update({ access }: AccessSettings): void {
     const wasOpen = this.#callers.isOpen;
     this.#callers = indexCallers(access);
     if (!wasOpen) this.#warnIfOpen();
   }
 
+  /** Returns the caller of a request with these headers, which must not change afterwards. */
   identify(socket: Socket, headers: Headers): Caller {
     const { isOpen, anonymous, lastOf } = this.#callers;
     if (isOpen && !this.#needsCertificate) {
@@ -125,6 +104,7 @@ class ServiceAccess implements Access {
     return caller;
   }
 
+  /** Returns whether the calls of a connection are accepted without a token. */
   admits(socket: Socket): boolean {
     const { allowsAnonymous, certificates } = this.#callers;
     const names = certificateNames(socket);
@@ -132,6 +112,7 @@ class ServiceAccess implements Access {
     return allowsAnonymous || certificates.some(({ name }) => names.includes(name));
   }
 
+  /** Requires the right for the policy that would decide a request, which may be the default policy. */
   require(caller: Caller, right: Right, named: string | undefined): void {
     if (caller.may(right)) return;
     const deciding = this.#resolve(named);
@@ -148,6 +129,7 @@ class ServiceAccess implements Access {
     }
   }
 
+  /** Returns the caller if it has the right `admin` for at least one policy. */
   admin(request: IncomingMessage): Caller {
     const { isOpen, admins } = this.#callers;
     const { authorization = "" } = request.headers;

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import type { IncomingMessage } from "node:http";
 import { test } from "node:test";
-import { createAccess } from "../../src/access/access.ts";
+import { Access } from "../../src/access/access.ts";
 import { hashToken } from "../../src/access/token.ts";
 import type { ProblemError } from "../../src/base/problem.ts";
 import type { AccessConfiguration } from "../../src/configuration.ts";
@@ -59,7 +59,7 @@ const around = (logger: Logger) =>
 for (const [settings, remoteAddress, headers, expected] of ADMINS) {
   const kind = settings === OPEN ? "without" : "with";
   test(`admin ${kind} access, from ${remoteAddress} with ${JSON.stringify(headers)}: ${expected}`, () => {
-    const access = createAccess(settings, createFakeLimiter(), around(createLogLines()));
+    const access = new Access(settings, createFakeLimiter(), around(createLogLines()));
     const request = { socket: { remoteAddress }, headers: { host: "localhost:8082", ...headers } };
     const admin = () => access.admin(request as IncomingMessage);
     if (typeof expected === "number")
@@ -70,8 +70,8 @@ for (const [settings, remoteAddress, headers, expected] of ADMINS) {
 
 test("the log warns once whenever other machines get open access", () => {
   const log = createLogLines();
-  createAccess({ host: "127.0.0.1" }, createFakeLimiter(), around(log));
-  const access = createAccess(OPEN, createFakeLimiter(), around(log));
+  new Access({ host: "127.0.0.1" }, createFakeLimiter(), around(log));
+  const access = new Access(OPEN, createFakeLimiter(), around(log));
   const counts = [OPEN, CLOSED, OPEN].map((settings) => {
     access.update(settings);
     return log.lines.length;

@@ -19,9 +19,8 @@ import {
   encodeDecision,
   encodeDecisions,
   encodeDone,
+  encodeHold,
   encodeOnlyDecision,
-  encodePermit,
-  encodeReservation,
   encodeSettlement,
   encodeStatus,
 } from "./write-responses.ts";
@@ -33,10 +32,10 @@ const METHODS = {
   GetStatus: method(decodeStatusRequest, CALLS.peek, encodeStatus),
   CheckLimits: method(decodeBatchRequest, CALLS.checkAll, encodeDecisions),
   CheckEvery: method(decodeEveryRequest, CALLS.checkEvery, encodeOnlyDecision),
-  Reserve: method(decodeReserveRequest, CALLS.reserve, encodeReservation),
+  Reserve: method(decodeReserveRequest, CALLS.reserve, encodeHold),
   Settle: method(decodeSettleRequest, CALLS.settle, encodeSettlement),
   Refund: method(decodeCheckRequest, CALLS.refund, encodeOnlyDecision),
-  Acquire: method(decodeCheckRequest, CALLS.acquire, encodePermit),
+  Acquire: method(decodeCheckRequest, CALLS.acquire, encodeHold),
   Release: method(decodeHeldRequest, CALLS.release, encodeDone),
   Extend: method(decodeHeldRequest, CALLS.extend, encodeDone),
 };

@@ -31,7 +31,7 @@ const DECISION = tag(1, WIRE.bytes);
 // ReserveResponse and AcquireResponse
 const ID = tag(2, WIRE.bytes);
 const COST = tag(3, WIRE.varint);
-const HELD_MS = tag(4, WIRE.varint);
+const TTL_MS = tag(4, WIRE.varint);
 // SettleResponse
 const SETTLED = tag(2, WIRE.varint);
 // ReleaseResponse and ExtendResponse
@@ -84,16 +84,6 @@ export function encodeOnlyDecision(decision: Decision): Buffer {
   return writer.finish();
 }
 
-/** Writes a ReserveResponse. */
-export function encodeReservation(reservation: Reservation): Buffer {
-  return encodeHeld(reservation, reservation.ttlMs);
-}
-
-/** Writes an AcquireResponse. */
-export function encodePermit(permit: Permit): Buffer {
-  return encodeHeld(permit, permit.ttlMs);
-}
-
 /** Writes a SettleResponse. */
 export function encodeSettlement(settlement: Settlement): Buffer {
   writer.begin();
@@ -109,14 +99,14 @@ export function encodeDone(done: boolean): Buffer {
   return writer.finish();
 }
 
-/** Adds the id, the cost and the time limit. A denied request has none of them, because nothing is held. */
-function encodeHeld(held: Permit | Reservation, heldMs: number): Buffer {
+/** Writes a ReserveResponse or AcquireResponse. A denied one has only its decision, because nothing is held. */
+export function encodeHold(held: Permit | Reservation): Buffer {
   writer.begin();
   writeDecisionField(held, held.id.length);
   if (held.allowed) {
     writer.string(ID, held.id);
     writer.int64(COST, held.cost);
-    writer.int64(HELD_MS, heldMs);
+    writer.int64(TTL_MS, held.ttlMs);
   }
   return writer.finish();
 }

@@ -7,9 +7,8 @@ import {
   encodeDecision,
   encodeDecisions,
   encodeDone,
+  encodeHold,
   encodeOnlyDecision,
-  encodePermit,
-  encodeReservation,
   encodeSettlement,
   encodeStatus,
 } from "../../../src/doors/grpc/write-responses.ts";
@@ -119,9 +118,9 @@ test("protobufjs reads written reservations and permits; denied ones have no id"
       const named = given.allowed ? { id, cost } : { id: "", cost: 0 };
       const heldMs = given.allowed ? ms : 0;
       const expected = { decision: onTheWire(given), ...named };
-      const reservation = encodeReservation({ ...given, id, cost, ttlMs: ms });
+      const reservation = encodeHold({ ...given, id, cost, ttlMs: ms });
       assert.deepEqual(read("ReserveResponse", reservation), { ...expected, ttl_ms: heldMs });
-      const permit = encodePermit({ ...given, id, cost, ttlMs: ms });
+      const permit = encodeHold({ ...given, id, cost, ttlMs: ms });
       assert.deepEqual(read("AcquireResponse", permit), { ...expected, ttl_ms: heldMs });
     }),
     { numRuns: sized(500) },
@@ -162,7 +161,7 @@ test("the buffer has room for the longest decision after any message", () => {
   const id = "\u{ffff}".repeat(128);
   const expected = { decision: onTheWire(LARGEST), id, cost: 999_999_999_999_999, ttl_ms: MOST };
   for (let times = 0; times < 20; times += 1) {
-    const bytes = encodeReservation({ ...LARGEST, id, cost: 999_999_999_999_999, ttlMs: MOST });
+    const bytes = encodeHold({ ...LARGEST, id, cost: 999_999_999_999_999, ttlMs: MOST });
     assert.deepEqual(read("ReserveResponse", bytes), expected);
   }
 });
