@@ -1,128 +1,158 @@
-// The configuration of a service, after validation. The configuration file, environment variables and command line all
-// end up in this type.
+// The configuration of a service: the sections of all features, and their load from the file and the environment.
 
-import type { CoordinationName, PolicyOptions } from "tidegate";
-import type { PeerTls } from "tidegate/gossip";
-import type { RedisTls } from "tidegate/redis";
-import type { Grant } from "./access/caller.ts";
-import type { EnvoyConfiguration } from "./doors/envoy/envoy-configuration.ts";
-import type { Gate } from "./doors/gate/gate.ts";
+import { concurrency, fixedWindow, TidegateError, tokenBucket } from "tidegate";
+import {
+  duration,
+  type FileProblem,
+  LIMIT_EXAMPLE,
+  notesOf,
+  type OutputOf,
+  optional,
+  section,
+  sortProblems,
+} from "tidegate-schema";
+import { ADMIN_TOKEN_VARIABLE, accessFeature } from "./access/access-settings.ts";
+import { tlsFeature } from "./access/tls-settings.ts";
+import { CONFIG_VARIABLE, findSlips, settingsOf, valueAt } from "./config/environment.ts";
+import type { Feature } from "./config/feature.ts";
+import { findFile, type LoadOptions } from "./config/find-file.ts";
+import { Load } from "./config/load.ts";
+import { DOOR_FEATURES, doorSchema } from "./doors/doors.ts";
+import { listenSchema } from "./net/listen-settings.ts";
+import { changesSchema } from "./node/control/changes-settings.ts";
+import { peersFeature } from "./node/peers/peers-settings.ts";
+import { policyFeature } from "./node/policy-settings.ts";
+import { storeFeature } from "./node/store/store-settings.ts";
+import { telemetrySchema } from "./telemetry/telemetry-settings.ts";
 
-/** The least severe level to log; "silent" logs nothing. */
-export type LogLevel = "debug" | "info" | "warn" | "error" | "silent";
+const timeout = optional(duration({ range: "from 1ms to 1h", mostMs: 3_600_000 }), {
+  default: "10s",
+  variable: "TIDEGATE_DRAIN_TIMEOUT",
+  description: "how long the service waits for calls in flight when it stops, `1ms` to `1h`",
+});
 
-/** A certificate with its chain, its key, and the authority that signs the certificates of clients. */
-export interface TlsFiles {
-  readonly cert: string;
-  readonly key: string;
-  readonly ca?: string;
+/** The schema of tidegate.yaml. `npm run generate` writes its JSON Schema and its tables. */
+export const configurationSchema = section(
+  {
+    ...policyFeature.schema,
+    ...storeFeature.schema,
+    ...listenSchema,
+    ...peersFeature.schema,
+    ...doorSchema,
+    ...accessFeature.schema,
+    ...tlsFeature.schema,
+    ...telemetrySchema,
+    drain: optional(section({ timeout }, "{ timeout: 10s }"), { default: {} }),
+    ...changesSchema,
+  },
+  `{ policies: { api: { limits: [${LIMIT_EXAMPLE}] } } }`,
+);
+
+/**
+ * The configuration of a service. It has the keys of tidegate.yaml, with their defaults filled in. Outside `policies`,
+ * durations are in milliseconds and sizes in bytes.
+ */
+export type Configuration = OutputOf<typeof configurationSchema>;
+
+/** The single settings, each with its variable. */
+export const SETTINGS = settingsOf(configurationSchema);
+
+/** All environment variables. */
+export const VARIABLES = [CONFIG_VARIABLE, ADMIN_TOKEN_VARIABLE, ...SETTINGS.map((one) => one.variable)];
+
+const portsDiffer: Feature<Configuration> = {
+  check(configuration, loading) {
+    const names = new Map<unknown, string>();
+    for (const { name, schema } of SETTINGS) {
+      const port = valueAt(configuration, name);
+      if (!notesOf(schema).isPort || !port || loading.isWrong(name)) continue;
+      const other = names.get(port);
+      const problem = { wrong: `must differ from ${other}`, got: `${port} for both` };
+      if (other === undefined) names.set(port, name);
+      else loading.report(name, problem, loading.isSet(name) ? name : other);
+    }
+  },
+};
+
+/** The doors are first, because Envoy's files add policies. */
+const FEATURES: readonly Feature<Configuration>[] = [
+  ...DOOR_FEATURES,
+  storeFeature,
+  policyFeature,
+  peersFeature,
+  accessFeature,
+  tlsFeature,
+  portsDiffer,
+];
+
+/** The policies of a service without a file. tidegate.example.yaml explains them; a test compares the two. */
+export const EXAMPLE_POLICIES: Configuration["policies"] = {
+  api: {
+    limits: [
+      tokenBucket({ capacity: 100, refill: "10/s", name: "burst" }),
+      fixedWindow({ limit: 1_000, window: "1m", name: "minute" }),
+    ],
+  },
+  login: { limits: [tokenBucket({ capacity: 5, refill: "5/1m" })] },
+  jobs: { limits: [concurrency({ limit: 3, ttl: "30s" })] },
+};
+
+/** A valid configuration, or all its problems. */
+export type LoadedConfiguration = {
+  /** Sentences about settings that are valid but look like mistakes. */
+  readonly warnings: readonly string[];
+  /** Full paths of the other files and folders with limits, which the file names. */
+  readonly paths: readonly string[];
+} & (
+  | {
+      readonly configuration: Configuration;
+      /** The name of the file as the user gave it; undefined if there is no file. */
+      readonly file: string | undefined;
+      /** Names of the environment variables that set something. */
+      readonly variables: readonly string[];
+    }
+  | { readonly problems: readonly FileProblem[] }
+);
+
+/** Reads the file and the variables, without the checks across settings. `load.settings` has their valid part. */
+export async function readSettings(options: LoadOptions) {
+  const found = findFile(options);
+  // Without the YAML parser, the service starts 10 % faster.
+  const file =
+    found.bytes &&
+    new (await import("tidegate-schema/yaml")).YamlFile(found.name, found.bytes, {
+      least: "`policies`, as in docs/configuration.md",
+      maxValues: 2_000_000,
+      isLenient: ([first, second]) => first === "envoy" && second === "domains",
+    });
+  const data = file || found.problem ? file?.data : { policies: EXAMPLE_POLICIES };
+  return { found, load: new Load(configurationSchema, { ...options, data, file }) };
 }
 
-/** TLS of the HTTP, gRPC and admin ports, as texts in PEM. */
-export interface TlsConfiguration extends TlsFiles {
-  /** The files of the texts. If they are set, the service follows their changes. */
-  readonly paths?: TlsFiles;
-  /** With `ca`: whether each call needs a client certificate. Default: "required". */
-  readonly clientCertificate?: "required" | "optional";
+/** Loads and checks a configuration. All problems are returned together; none is thrown. */
+export async function loadConfiguration(options: LoadOptions): Promise<LoadedConfiguration> {
+  const { found, load } = await readSettings(options);
+  await load.run(FEATURES);
+  const warnings = [...findSlips(options.environment, VARIABLES), ...(found.warnings ?? [])];
+  const problems = sortProblems([found.problem ?? [], load.problems].flat());
+  if (problems.length > 0) return { problems, warnings, paths: load.watched };
+  return {
+    configuration: load.settings,
+    file: found.bytes && found.name,
+    variables: [...load.variables.values()],
+    warnings: [...warnings, ...load.warnings],
+    paths: load.watched,
+  };
 }
 
-/** How the nodes of a service with gossip find and reach each other. */
-export interface PeersConfiguration {
-  /** The address to listen on. */
-  readonly host: string;
-  /** 0 takes any free port. */
-  readonly port: number;
-  /** The address at which other nodes reach this one, with or without a port. Default: derived from `host`. */
-  readonly advertise?: string;
-  /** All nodes, as a list of addresses or as a DNS name with a port. Exactly one of the two is set. */
-  readonly members?: readonly string[];
-  readonly dns?: string;
-  /** Shared by all nodes, at least 16 characters. Optional only with `tls`. */
-  readonly secret?: string;
-  /** Mutual TLS between nodes. */
-  readonly tls?: PeerTls & Pick<TlsConfiguration, "paths">;
-}
-
-/** Settings of gossip, with every default filled in. */
-export interface GossipConfiguration {
-  /** Time between exchanges of counts within a region, 10 to 60,000. */
-  readonly intervalMs: number;
-  /** Number of peers in each exchange, 1 to 16. */
-  readonly fanout: number;
-  /** Time between exchanges with other regions, `intervalMs` to 60,000. */
-  readonly regionIntervalMs: number;
-  /** Size of the largest message, 1,024 to 4,000,000. */
-  readonly maxMessageBytes: number;
-  readonly peers: PeersConfiguration;
-}
-
-/** The credentials of a caller, and its rights. Each credential alone identifies it. */
-export interface CallerConfiguration extends Grant {
-  /** "sha256:" and the hash of a token in lower-case hexadecimal digits. */
-  readonly tokenHashes?: readonly string[];
-  /** Names in client certificates. */
-  readonly certificateNames?: readonly string[];
-}
-
-/** The callers of a service. */
-export interface AccessConfiguration {
-  /** The rights of every caller, with or without credentials. Default: none. */
-  readonly anonymous?: Grant;
-  readonly callers: Readonly<Record<string, CallerConfiguration>>;
-}
-
-/** The configuration of a service, with every default filled in. */
-export interface Configuration {
-  /** Address that the HTTP, gRPC and admin ports listen on. Default: "127.0.0.1". */
-  readonly host: string;
-  /** Ports; 0 takes any free port. */
-  readonly httpPort: number;
-  readonly grpcPort: number;
-  readonly adminPort: number;
-  /** The port of the Redis protocol. Default: off. */
-  readonly respPort?: number;
-  /** The policy that CL.THROTTLE counts under. Default: the command is off. */
-  readonly throttlePolicy?: string;
-  /** Default: every caller may check and hold, and callers on the loopback are admins. */
-  readonly access?: AccessConfiguration;
-  /** The gates under /gate/, by name. */
-  readonly gates?: ReadonlyMap<string, Gate>;
-  /** Default: clear text. */
-  readonly tls?: TlsConfiguration;
-  /** "memory", or the URL of a Redis, such as redis://host:6379. */
-  readonly store: string;
-  /** Prefix of all keys in Redis. Services with the same prefix and policies share counts. Default: "tidegate". */
-  readonly redisPrefix?: string;
-  /** Number of replicas that must confirm each write, 1 to 16. Default: none. */
-  readonly redisReplicas?: number;
-  /** Certificates for a `rediss://` store. */
-  readonly redisTls?: RedisTls;
-  /** For policies that set none. Default: "local" with memory, "central" with Redis. */
-  readonly coordination?: CoordinationName;
-  /** Policies by name. Create their limits with the factories of the library, such as tokenBucket(). */
-  readonly policies: Readonly<Record<string, PolicyOptions>>;
-  /** The policy for requests that name none. Default: such requests are rejected. */
-  readonly defaultPolicy?: string;
-  /**
-   * Number of nodes that share the store, 1 to 10,000. Used until the store reports the real number: if the store fails
-   * before that, policies with `onStoreFailure: "local"` divide their limits by it. Default: 1.
-   */
-  readonly expectedNodes?: number;
-  /** The region of this node. A policy with `regions` uses it to select this node's part of the limits. Default: "". */
-  readonly region?: string;
-  /** Set if, and only if, a policy has coordination "gossip". */
-  readonly gossip?: GossipConfiguration;
-  /** Default: the gRPC port does not serve the protocols of Envoy. */
-  readonly envoy?: EnvoyConfiguration;
-  /** Maximum size of the counts in memory, 1 MiB to 512 MiB. Default: 128 MiB. */
-  readonly maxMemoryBytes?: number;
-  /** The file in which this node keeps the changes made at run time. Without it, only Redis or the peers keep them. */
-  readonly changesFile?: string;
-  /** Absolute path of a Unix socket that serves the routes of the HTTP port, without TLS. */
-  readonly socket?: string;
-  /** The full URL to which spans are sent by OTLP/HTTP. Default: no tracing. */
-  readonly tracingUrl?: string;
-  readonly logLevel: LogLevel;
-  /** How long a drain waits for calls in flight. Default: 10,000. */
-  readonly drainTimeoutMs: number;
+/**
+ * Creates a configuration for `startService` from an object with the keys of tidegate.yaml. It reads no environment
+ * variables. File names are relative to the working directory.
+ * @throws TidegateError INVALID_OPTION with a line for each problem.
+ */
+export async function createConfiguration(settings: object): Promise<Configuration> {
+  const load = new Load(configurationSchema, { data: settings, environment: {}, directory: "." });
+  await load.run(FEATURES);
+  if (load.problems.length === 0) return load.settings;
+  throw new TidegateError("INVALID_OPTION", load.problems.map((one) => one.message).join("\n"));
 }

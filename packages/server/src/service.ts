@@ -6,11 +6,11 @@ import { createAccess } from "./access/access.ts";
 import { watchCertificates } from "./access/certificates.ts";
 import { systemTimers, type Timers, within } from "./base/timers.ts";
 import type { Configuration } from "./configuration.ts";
-import type { Door, DoorContext, OpenDoor } from "./doors/door.ts";
+import type { DoorContext, OpenDoor } from "./doors/door.ts";
 import { DOORS, policyRulesOf } from "./doors/doors.ts";
 import { ConnectionBudget } from "./net/connection-budget.ts";
 import type { Address } from "./net/listen-error.ts";
-import type { Reloaded } from "./node/control/control.ts";
+import { createReload, type Reloaded } from "./configuration-reload.ts";
 import { openNode } from "./node/service-node.ts";
 import { createFaultLog } from "./telemetry/fault-log.ts";
 import { createLogger, type Logger } from "./telemetry/logger.ts";
@@ -37,7 +37,7 @@ export interface Service {
   reload(loaded: Reloaded): void;
   /**
    * Stops the service: readiness becomes false, the ports accept no new connections, and calls in flight have
-   * `drainTimeoutMs` to finish. Then everything is closed. Repeated calls return the same promise.
+   * `drain.timeout` to finish. Then everything is closed. Repeated calls return the same promise.
    */
   drain(): Promise<void>;
 }
@@ -58,10 +58,10 @@ export async function startService(
   configuration: Configuration,
   ports: ServicePorts = {},
 ): Promise<Service> {
-  const { logger = createLogger(configuration.logLevel), timers = systemTimers, store } = ports;
+  const { logger = createLogger(configuration.log.level), timers = systemTimers, store } = ports;
   const budget = new ConnectionBudget(timers);
   const around = { logger, timers, budget, metrics: new MetricRegistry() };
-  const doors = new Map<string, OpenDoor>();
+  const doors = new Map<string, OpenDoor<Configuration>>();
   /** Closed in reverse order. */
   const closers: (() => unknown)[] = [() => budget.stop()];
   const drainDoors = (graceMs: number) =>
@@ -90,7 +90,7 @@ export async function startService(
       httpRoutes: new Map(),
       grpcServices: [],
     };
-    for (const [name, door] of Object.entries<Door>(DOORS)) {
+    for (const [name, door] of DOORS) {
       const opened = await door.open(context, configuration);
       if (opened !== undefined) doors.set(name, opened);
     }
@@ -111,23 +111,26 @@ export async function startService(
     await close();
     logger.info({ clean }, "stopped");
   }
+  const closed = DOORS.flatMap(([name, { schema }]) => (doors.has(name) ? [] : Object.keys(schema)));
+  const reload = createReload(configuration, closed, node.control, logger);
   let drained: Promise<void> | undefined;
   return {
     addresses,
     ready: node.ready,
     storeAnswers: () => node.storeWatch.check(),
     reload(loaded) {
-      const next = node.control.reload(loaded, (one) => policyRulesOf(one, configuration));
+      const next = drained ? undefined : reload(loaded);
       if (next === undefined) return;
       access.update(next);
       for (const door of doors.values()) door.reload?.(next);
     },
-    drain: () => (drained ??= drain(configuration.drainTimeoutMs)),
+    drain: () => (drained ??= drain(configuration.drain.timeout)),
   };
 }
 
 /** Loads OpenTelemetry only if it is used. */
-async function openTracing({ tracingUrl: url }: Configuration, timers: Timers, logger: Logger) {
+async function openTracing({ tracing }: Configuration, timers: Timers, logger: Logger) {
+  const url = tracing?.url;
   if (url === undefined) return undefined;
   return (await import("./telemetry/tracing.ts")).openTracing(url, timers, logger);
 }

@@ -5,7 +5,9 @@ import type { Socket } from "node:net";
 import type { Limiter } from "tidegate";
 import { show } from "tidegate/validation";
 import { ProblemError } from "../base/problem.ts";
-import type { AccessConfiguration, Configuration } from "../configuration.ts";
+import type { ListenSettings } from "../net/listen-settings.ts";
+import { type AccessSettings, OPEN_GRANT } from "./access-settings.ts";
+import type { TlsSettings } from "./tls-settings.ts";
 import { RANK } from "../net/account.ts";
 import type { ConnectionBudget } from "../net/connection-budget.ts";
 import { by } from "../telemetry/exposition.ts";
@@ -17,7 +19,7 @@ import { isCrossOrigin, isLoopback, whyNotLocal } from "./request-origin.ts";
 import { hashToken, isSameSecret } from "./token.ts";
 
 type Headers = { readonly authorization?: string | undefined };
-type AccessSettings = Pick<Configuration, "host" | "access" | "tls">;
+type StartSettings = AccessSettings & TlsSettings & Pick<ListenSettings, "host">;
 
 /** The methods throw a ProblemError, "unauthenticated" or "forbidden", to reject a call. */
 export interface Access {
@@ -37,7 +39,7 @@ export interface Access {
 
 type Rejection = "unauthenticated" | "forbidden";
 
-const OPEN: AccessConfiguration = { anonymous: { rights: ["check", "hold"] }, callers: {} };
+const OPEN: NonNullable<AccessSettings["access"]> = { anonymous: OPEN_GRANT, callers: {} };
 const LOCAL_ADMIN = createCaller(LOCAL, [{ rights: RIGHTS }]);
 
 /** Rejects a call that lacks a token. */
@@ -62,7 +64,7 @@ interface Surroundings {
 }
 
 export function createAccess(
-  configuration: AccessSettings,
+  configuration: StartSettings,
   limiter: Pick<Limiter, "describe">,
   around: Surroundings,
 ): Access {
@@ -88,7 +90,7 @@ class ServiceAccess implements Access {
   #callers: ReturnType<typeof indexCallers>;
 
   constructor(
-    settings: AccessSettings,
+    settings: StartSettings,
     limiter: Pick<Limiter, "describe">,
     { logger, budget }: Surroundings,
   ) {
@@ -96,8 +98,8 @@ class ServiceAccess implements Access {
     this.#budget = budget;
     this.#logger = logger;
     this.#host = settings.host;
-    const { ca, clientCertificate } = settings.tls ?? {};
-    this.#needsCertificate = ca !== undefined && clientCertificate !== "optional";
+    const { clientCa, clientCertificate } = settings.tls;
+    this.#needsCertificate = clientCa !== undefined && clientCertificate !== "optional";
     this.#callers = indexCallers(settings.access);
     this.#warnIfOpen();
   }
@@ -239,10 +241,10 @@ function indexCallers(access = OPEN) {
     allowsAnonymous: common.length > 0,
     anonymous: createCaller(ANONYMOUS, common),
     admins: new Set(all.flatMap(({ rights, caller }) => (rights.includes("admin") ? caller : []))),
-    tokens: all.flatMap(({ tokenHashes = [], caller }) => {
-      return tokenHashes.map((hash) => ({ hash, caller }));
+    tokens: all.flatMap(({ tokenHash = [], caller }) => {
+      return tokenHash.map((hash) => ({ hash, caller }));
     }),
-    certificates: all.flatMap(({ certificateNames: names = [], caller }) => {
+    certificates: all.flatMap(({ certificate: names = [], caller }) => {
       return names.map((name) => ({ name, caller }));
     }),
     /** The last caller of each connection. It saves a hash for each call. */

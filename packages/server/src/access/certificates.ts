@@ -1,16 +1,25 @@
 // The certificates of the ports, renewed when their files change. Open connections stay. Wrong files change nothing.
 
 import { constants, createPrivateKey, X509Certificate } from "node:crypto";
-import { readFileSync } from "node:fs";
 import { createSecureContext, type Server, type TlsOptions } from "node:tls";
-import type { HttpTransport } from "tidegate/gossip";
+import type { HttpTransport, PeerTls } from "tidegate/gossip";
 import { asTrustAnchors, messageOf } from "tidegate/validation";
 import type { Timers } from "../base/timers.ts";
 import { watchFiles } from "../config/watch-files.ts";
-import type { Configuration, TlsFiles } from "../configuration.ts";
+import { readPemFiles } from "../config/pem-files.ts";
+import type { TlsSettings } from "./tls-settings.ts";
 import type { Secure } from "../net/tcp-server.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import type { MetricRegistry } from "../telemetry/metric-registry.ts";
+
+/** A certificate with its chain, its key, and the authority of the clients: paths, or texts in PEM. */
+interface TlsFiles {
+  readonly cert?: string | undefined;
+  readonly key?: string | undefined;
+  readonly ca?: string | undefined;
+}
+
+type TlsTexts = TlsFiles & { readonly cert: string; readonly key: string };
 
 export interface Certificates {
   /** Undefined if HTTP, gRPC and the admin port use clear text. */
@@ -25,7 +34,7 @@ interface Surroundings {
 }
 
 export function watchCertificates(
-  { tls, gossip }: Configuration,
+  { tls, peers: peerSettings }: TlsSettings & { readonly peers?: { readonly tls: TlsFiles } },
   peers: Pick<HttpTransport, "setTls"> | undefined,
   around: Surroundings,
 ): Certificates {
@@ -33,7 +42,7 @@ export function watchCertificates(
   const byPort: Record<string, string> = {};
   const servers: Server[] = [];
   let options: TlsOptions;
-  const stopOwn = follow("tls", tls, around, ({ cert, key, ca }) => {
+  const stopOwn = follow("tls", { ...tls, ca: tls.clientCa }, around, ({ cert, key, ca }) => {
     options = {
       cert,
       key,
@@ -47,8 +56,8 @@ export function watchCertificates(
     for (const server of servers) server.setSecureContext(options);
     Object.assign(byPort, { http: cert, grpc: cert, admin: cert });
   });
-  const stopPeers = follow("peers.tls", gossip?.peers.tls, around, (renewed) => {
-    peers?.setTls(renewed);
+  const stopPeers = follow("peers.tls", peerSettings?.tls ?? {}, around, (renewed) => {
+    peers?.setTls(renewed as PeerTls);
     byPort.peers = renewed.cert;
   });
   around.metrics.add(() => [
@@ -67,7 +76,7 @@ export function watchCertificates(
     return server;
   };
   return {
-    secure: tls && secure,
+    secure: stopOwn && secure,
     stop() {
       stopOwn?.();
       stopPeers?.();
@@ -76,21 +85,19 @@ export function watchCertificates(
 }
 
 /** Calls `use` now, and after each valid change of the files. Returns a function that ends this. */
-function follow<Tls extends TlsFiles & { readonly paths?: TlsFiles }>(
+function follow(
   setting: string,
-  tls: Tls | undefined,
+  files: TlsFiles,
   { timers, logger }: Surroundings,
-  use: (tls: Tls) => void,
+  use: (tls: TlsTexts) => void,
 ): (() => void) | undefined {
-  if (tls === undefined) return undefined;
-  use(tls);
-  const { paths } = tls;
-  if (paths === undefined) return undefined;
-  let used = tls;
-  return watchFiles(Object.values(paths), timers, () => {
+  if (files.cert === undefined) return undefined;
+  let used = readPemFiles(files) as TlsTexts;
+  use(used);
+  const paths = [files.cert, files.key, files.ca].filter((path) => path !== undefined);
+  return watchFiles(paths, timers, () => {
     try {
-      const texts = Object.entries(paths).map(([name, path]) => [name, readFileSync(path, "utf8")]);
-      const read: Tls = { ...tls, ...Object.fromEntries(texts) };
+      const read = readPemFiles(files) as TlsTexts;
       if (read.cert === used.cert && read.key === used.key && read.ca === used.ca) return;
       const validTo = validate(read).validToDate.toISOString();
       use(read);
@@ -103,7 +110,7 @@ function follow<Tls extends TlsFiles & { readonly paths?: TlsFiles }>(
   });
 }
 
-function validate({ cert, key, ca }: TlsFiles): X509Certificate {
+function validate({ cert, key, ca }: TlsTexts): X509Certificate {
   const certificate = new X509Certificate(cert);
   if (!certificate.checkPrivateKey(createPrivateKey(key))) {
     throw new Error("the key does not belong to the certificate");

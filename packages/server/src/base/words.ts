@@ -34,3 +34,9 @@ export function sayNumber(number: number): string {
 export function sayPercent(share: number): string {
   return `${Number((100 * share).toPrecision(3))} %`;
 }
+
+/** Lists the first five names: "a, b, c, d, e and 2 more". */
+export function sayFirst(names: readonly string[]): string {
+  const shown = names.slice(0, 5).join(", ");
+  return names.length > 5 ? `${shown} and ${names.length - 5} more` : shown;
+}

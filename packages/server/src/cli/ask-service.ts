@@ -3,7 +3,7 @@
 import { type IncomingMessage, request as requestPlainly } from "node:http";
 import { request as requestSecurely } from "node:https";
 import { text as readText } from "node:stream/consumers";
-import { redactText } from "../base/redact.ts";
+import { redactText } from "tidegate-schema";
 import { sayDuration } from "../base/words.ts";
 import { CommandError, type Context } from "./context.ts";
 import { describeDistrust, readCredentials } from "./credentials.ts";

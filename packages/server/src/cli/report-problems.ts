@@ -1,11 +1,11 @@
 // Prints the problems and warnings of a configuration.
 
-import { formatProblem, type Problem } from "../config/problem.ts";
+import { formatProblem, type FileProblem } from "tidegate-schema";
 import type { Context } from "./context.ts";
 
 /** Prints each problem on a line, as compilers do, then the warnings and the number of problems. */
 export function reportProblems(
-  { problems, warnings = [] }: { problems: readonly Problem[]; warnings?: readonly string[] },
+  { problems, warnings = [] }: { problems: readonly FileProblem[]; warnings?: readonly string[] },
   { stderr }: Context,
   hint = "docs/configuration.md explains every key and variable.",
 ): void {

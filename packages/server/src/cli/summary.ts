@@ -7,35 +7,35 @@ import {
   parseDuration,
   redactRedisUrl,
 } from "tidegate/validation";
-import { sayDuration, sayNumber, sayPercent } from "../base/words.ts";
+import { sayDuration, sayFirst, sayNumber, sayPercent } from "../base/words.ts";
 import type { Configuration } from "../configuration.ts";
-import { sayQuotas } from "../doors/envoy/quota/quota-rules.ts";
+import { DOORS } from "../doors/doors.ts";
 
 const MAX_POLICIES = 12;
-const MAX_MEMBERS = 5;
+const MAX_CALLERS = 5;
 
 /** Describes the store, without its password. */
-export function sayStore({ store, gossip }: Configuration): string {
+export function sayStore({ store, peers }: Configuration): string {
   if (store !== "memory") return redactRedisUrl(store);
-  return gossip === undefined
+  return peers === undefined
     ? "memory of this process (lost when it stops)"
     : "memory of each node (the nodes exchange their counts)";
 }
 
 /** Returns table rows about gossip (the address of this node, its security and its peers) and the region. */
 export function sayPeers(
-  { gossip, region }: Configuration,
+  { peers, region, host: ownHost }: Configuration,
   port?: number,
 ): (readonly [string, readonly string[]])[] {
   const stands = region === undefined ? [] : [["Region", [region]] as const];
-  if (gossip === undefined) return stands;
-  const { host, members, dns, secret, tls } = gossip.peers;
+  if (peers === undefined) return stands;
+  const { host = ownHost, members, dns, secret, tls } = peers;
   const trust = [
-    ...(tls === undefined ? [] : ["mutual TLS"]),
+    ...(tls.cert === undefined ? [] : ["mutual TLS"]),
     ...(secret === undefined ? [] : ["signed"]),
   ];
-  const others = members === undefined ? `all addresses of ${dns} (DNS)` : sayMembers(members);
-  const own = formatPeerAddress({ host, port: port ?? gossip.peers.port });
+  const others = members === undefined ? `all addresses of ${dns} (DNS)` : sayFirst(members);
+  const own = formatPeerAddress({ host, port: port ?? peers.port });
   return [["Peers", [`${own}, ${trust.join(" and ")}`, others]], ...stands];
 }
 
@@ -44,61 +44,38 @@ export function sayAccess({
   access,
   tls,
 }: Configuration): (readonly [string, readonly string[]])[] {
-  const clients = tls?.ca && `, client certificates are ${tls.clientCertificate ?? "required"}`;
+  const clients = tls.clientCa && `, client certificates are ${tls.clientCertificate}`;
   const callers = Object.entries({
     ...(access?.anonymous && { anonymous: access.anonymous }),
     ...access?.callers,
   });
-  const lines = callers.slice(0, MAX_MEMBERS).map(([name, { rights, policies }]) => {
-    return `${name}: ${rights.join(", ")} for ${policies ? sayMembers(policies) : "all policies"}`;
+  const lines = callers.map(([name, { rights, policies }]) => {
+    return `${name}: ${rights.join(", ")} for ${policies ? sayFirst(policies) : "all policies"}`;
   });
-  if (callers.length > lines.length) lines.push(`and ${callers.length - lines.length} more`);
   if (access !== undefined && callers.length === 0) lines.push("none: every call is rejected");
   return [
-    ["TLS", tls ? [`on${clients ?? ""}`] : []],
-    ["Callers", lines],
+    ["TLS", tls.cert ? [`on${clients ?? ""}`] : []],
+    ["Callers", firstOf(lines, MAX_CALLERS)],
   ];
 }
 
-/** Returns the rows about the policies, and about the rules that apply them for proxies. */
-export function sayRules(configuration: Configuration): (readonly [string, readonly string[]])[] {
-  return [
-    ["Envoy", sayDomains(configuration)],
-    ["Quotas", sayQuotas(configuration)],
-    ["Policies", sayPolicies(configuration)],
-    ["Gates", sayGates(configuration)],
-  ];
-}
-
-/** Returns a line for each gate: "/gate/web: api by address and path". */
-export function sayGates({ gates }: Configuration): string[] {
-  const lines = [...(gates ?? [])].map(
-    ([name, { policy, key }]) => `/gate/${name}: ${policy} by ${key.join(" and ")}`,
+/** Returns the rows about the policies, and those of the doors. `addressOf` finds a door's address by its name. */
+export function sayRules(
+  configuration: Configuration,
+  addressOf?: (door: string) => string | undefined,
+): (readonly [string, readonly string[]])[] {
+  const rows = DOORS.flatMap(([name, door]) =>
+    Object.entries(door.describe?.(configuration, addressOf?.(name)) ?? {}),
   );
-  const more = lines.length - MAX_POLICIES;
-  return more > 0 ? [...lines.slice(0, MAX_POLICIES), `and ${more} more`] : lines;
+  return [
+    ["Policies", sayPolicies(configuration)],
+    ...rows.map(([label, lines]) => [label, firstOf(lines, MAX_POLICIES)] as const),
+  ];
 }
 
-/** Returns a line with the domains of Envoy's rate limit service, if there are any. */
-function sayDomains({ envoy }: Configuration): string[] {
-  const names = Object.keys(envoy?.domains ?? {});
-  return names.length === 0
-    ? []
-    : [`rate limit service on the gRPC port, for ${sayMembers(names)}`];
-}
-
-/** Returns a line about the Redis protocol; none if it is off. */
-export function sayResp(
-  { respPort, throttlePolicy }: Configuration,
-  address = `port ${respPort}`,
-): string[] {
-  const throttle = throttlePolicy === undefined ? "is off" : `counts under ${throttlePolicy}`;
-  return respPort === undefined ? [] : [`${address} (for Redis clients; CL.THROTTLE ${throttle})`];
-}
-
-function sayMembers(members: readonly string[]): string {
-  const shown = members.slice(0, MAX_MEMBERS).join(", ");
-  return members.length > MAX_MEMBERS ? `${shown} and ${members.length - MAX_MEMBERS} more` : shown;
+function firstOf(lines: readonly string[], most: number): string[] {
+  const more = lines.length > most ? [`and ${lines.length - most} more`] : [];
+  return [...lines.slice(0, most), ...more];
 }
 
 /** Returns a line for each policy: "api    100 at once, refilled at 10/s; 1,000 per 1m (default, 2 overrides)". */

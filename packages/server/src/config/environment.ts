@@ -1,53 +1,69 @@
-// Reads settings from environment variables, which override the file. The environment is a parameter: only the command
-// line reads `process.env`.
+// Environment variables, which override the file. The environment is a parameter: only the command line reads
+// `process.env`.
 
-import { nearest } from "tidegate/validation";
-import type { Problem } from "./problem.ts";
-import { type ReadSettings, SETTING_NAMES, SETTINGS, type SettingName } from "./settings.ts";
-import { attempt } from "./validators.ts";
-
-/** Environment variables by name, as in `process.env`. */
-export type Environment = Readonly<Record<string, string | undefined>>;
+import { describeProblem, nearest } from "tidegate/validation";
+import { type Entries, notesOf, type Path, parse, type Schema } from "tidegate-schema";
+import type { Environment, SettingPath } from "./feature.ts";
 
 const PREFIX = "TIDEGATE_";
 
 /** The variable that names the configuration file. */
 export const CONFIG_VARIABLE = "TIDEGATE_CONFIG";
 
-/** The variable with a token that has all rights. */
-export const ADMIN_TOKEN_VARIABLE = "TIDEGATE_ADMIN_TOKEN";
+/** A single setting, which has a variable. */
+export interface Setting {
+  /** Such as "peers.tls.cert". */
+  readonly name: string;
+  readonly variable: string;
+  readonly schema: Schema;
+}
 
-/** All variables. */
-export const VARIABLES: readonly string[] = [
-  CONFIG_VARIABLE,
-  ADMIN_TOKEN_VARIABLE,
-  ...SETTING_NAMES.map((name) => SETTINGS[name].variable),
-];
+/** Returns the entries of a section; none for the schema of any other value. */
+export function entriesOf(schema: Schema): Entries {
+  const { wrapped, entries } = schema as { wrapped?: Schema; entries?: Entries };
+  return wrapped ? entriesOf(wrapped) : (entries ?? {});
+}
 
-/** Reads the settings. An empty variable counts as not set, because compose files create such variables. */
-export function readEnvironment(environment: Environment): ReadSettings {
-  const problems: Problem[] = [];
-  const wrong = new Set<SettingName>();
-  const settings = SETTING_NAMES.flatMap((name) => {
-    const { variable, check, fromText } = SETTINGS[name];
-    const text = environment[variable]?.trim() ?? "";
-    if (text === "") return [];
-    const refuse = (message: string) => {
-      problems.push({ message: message + kubernetesHint(variable, text) });
-      wrong.add(name);
-    };
-    const value = attempt<unknown>(() => check(variable, fromText(text)), refuse);
-    return value === undefined ? [] : [[name, { value, variable }] as const];
+export function keysOf(path: SettingPath): Path {
+  return typeof path === "string" ? path.split(".") : path;
+}
+
+/** Returns the value at a path; undefined if there is none. */
+export function valueAt(data: unknown, path: SettingPath): unknown {
+  return keysOf(path).reduce((inner, key) => (inner as Record<string | number, unknown>)?.[key], data);
+}
+
+/** Returns the single settings of a section, in their order. */
+export function settingsOf(section: Schema, prefix = ""): Setting[] {
+  return Object.entries(entriesOf(section)).flatMap(([key, schema]) => {
+    const { variable } = notesOf(schema);
+    const name = prefix + key;
+    return variable === undefined ? settingsOf(schema, `${name}.`) : [{ name, variable, schema }];
   });
-  return { settings: Object.fromEntries(settings), wrong, problems };
+}
+
+/** Returns the value of a variable, or the messages of its problems. */
+export function readVariable({ variable, schema }: Setting, text: string) {
+  const { value, problems } = parse(schema, dataOf(text, notesOf(schema).type));
+  const remedy = kubernetesRemedy(variable, text);
+  const messages = problems.map((problem) =>
+    describeProblem({ ...problem, path: [variable, ...problem.path], ...(remedy && { remedy }) }),
+  );
+  return { value, messages };
+}
+
+/** Converts a text to the type that a file has. Other text stays, so that the error message can show it. */
+function dataOf(text: string, type: unknown): unknown {
+  if (type === "integer" && /^\d{1,15}$/.test(text)) return Number(text);
+  return type === "array" ? text.split(/\s*,\s*/).filter((item) => item !== "") : text;
 }
 
 /** Kubernetes sets TIDEGATE_HTTP_PORT and the like for a Service with such a name. */
-function kubernetesHint(variable: string, text: string): string {
-  if (!variable.endsWith("_PORT") || !/^(tcp|udp|sctp):\/\//.test(text)) return "";
+function kubernetesRemedy(variable: string, text: string): string | undefined {
+  if (!variable.endsWith("_PORT") || !/^(tcp|udp|sctp):\/\//.test(text)) return undefined;
   const service = variable.slice(0, -"_PORT".length).toLowerCase().replaceAll("_", "-");
   return (
-    `; Kubernetes sets this value for a Service named "${service}": ` +
+    `Kubernetes sets this value for a Service named "${service}": ` +
     `set ${variable} in the container yourself, set enableServiceLinks: false in the pod, or rename the Service`
   );
 }
@@ -57,16 +73,14 @@ const OF_KUBERNETES = /^\w+(_SERVICE_(HOST|PORT)|_PORT_\d|_PORT=(tcp|udp|sctp):)
 /** The variables of clients and commands, and those that `tokenVariable` may name. */
 const OF_CLIENTS = /TOKEN|^TIDEGATE_(URL|ADMIN_URL|CA|CERT|KEY)$/;
 
-/** Returns warnings about unknown variables with the prefix TIDEGATE_. */
-export function findSlips(environment: Environment): string[] {
-  const known = VARIABLES.map((variable) => variable.slice(PREFIX.length));
+/** Returns warnings about variables with the prefix TIDEGATE_ that are not among `variables`. */
+export function findSlips(environment: Environment, variables: readonly string[]): string[] {
+  const known = variables.map((variable) => variable.slice(PREFIX.length));
   return Object.entries(environment).flatMap(([name, text]) => {
-    const isForeign = !name.toUpperCase().startsWith(PREFIX) || VARIABLES.includes(name);
-    if (isForeign || text === undefined || text === "") return [];
+    if (!text || !name.toUpperCase().startsWith(PREFIX) || variables.includes(name)) return [];
     const rest = name.slice(PREFIX.length);
     const meant = nearest(rest, known, Math.min(2, Math.floor(rest.length / 3)));
-    if (meant === undefined && (OF_KUBERNETES.test(`${name}=${text}`) || OF_CLIENTS.test(name)))
-      return [];
+    if (!meant && (OF_KUBERNETES.test(`${name}=${text}`) || OF_CLIENTS.test(name))) return [];
     const remedy = meant
       ? `did you mean ${PREFIX}${meant}?`
       : "docs/configuration.md lists them all";

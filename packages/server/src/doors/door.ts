@@ -5,7 +5,10 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Access } from "../access/access.ts";
 import type { Timers } from "../base/timers.ts";
 import type { CallParts } from "../calls/calls.ts";
-import type { Configuration } from "../configuration.ts";
+import type { Entries, SectionOf } from "tidegate-schema";
+import type { Feature } from "../config/feature.ts";
+import type { ListenSettings } from "../net/listen-settings.ts";
+import type { PolicySettings } from "../node/policy-settings.ts";
 import type { Method } from "../net/http2/method.ts";
 import type { Address } from "../net/listen-error.ts";
 import type { Listening } from "../net/tcp-server.ts";
@@ -16,31 +19,35 @@ import type { Logger } from "../telemetry/logger.ts";
 import type { MetricRegistry } from "../telemetry/metric-registry.ts";
 import type { Tracing } from "../telemetry/tracing.ts";
 
+/** The settings that every door gets, besides its own. */
+export type CommonSettings = ListenSettings & PolicySettings;
+
 /** The file of a door is loaded with every configuration. So `open` imports the rest of the door. */
-export interface Door {
+export interface Door<Schema extends Entries = Record<never, never>, Settings = SectionOf<Schema> & CommonSettings>
+  extends Feature<Settings> {
+  readonly schema: Schema;
   /**
-   * @param running the configuration that the service has started with, for settings that need a restart.
-   * @throws TidegateError INVALID_OPTION if the door uses the policy, and cannot enforce it.
+   * Checks a policy of the file, or of a change at run time.
+   * @param running the settings that the service has started with, for those that need a restart.
+   * @throws TidegateError INVALID_OPTION with the path of the setting that uses a policy which the door cannot enforce.
    */
-  validatePolicy?(
-    policy: ProposedPolicy,
-    configuration: Configuration,
-    running: Configuration,
-  ): void;
+  validatePolicy?(policy: ProposedPolicy, settings: Settings, running: Settings): void;
   /** Returns the forms of the keys, if the door builds them itself. */
-  keyForms?(configuration: Configuration): KeyForm[];
+  keyForms?(settings: Settings): KeyForm[];
+  /** Returns lines by their label, for the banner and `tidegate config check`. Only the banner has the `address`. */
+  describe?(settings: Settings, address?: string): Readonly<Record<string, readonly string[]>>;
   /**
-   * Resolves to undefined if the configuration leaves the door closed.
+   * Resolves to undefined if the settings leave the door closed.
    * @throws TidegateError INVALID_OPTION if its address is not available.
    */
-  open(context: DoorContext, configuration: Configuration): Promise<OpenDoor | undefined>;
+  open(context: DoorContext, settings: Settings): Promise<OpenDoor<Settings> | undefined>;
 }
 
-export interface OpenDoor {
+export interface OpenDoor<Settings = unknown> {
   /** Set if the door has a port of its own. */
   readonly address?: Address;
   /** Applies a reloaded configuration. Its policies are already in force. */
-  reload?(configuration: Configuration): void;
+  reload?(settings: Settings): void;
   /**
    * Accepts no new calls, and resolves when those in flight have ended. The last call has a `graceMs` of 0, and closes
    * everything at once.

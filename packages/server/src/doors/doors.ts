@@ -1,9 +1,11 @@
 // The list of doors.
 
-import type { Configuration } from "../configuration.ts";
-import type { PolicyRules } from "../node/control/policy-rules.ts";
+import { attempt, type SectionOf } from "tidegate-schema";
+import type { Feature } from "../config/feature.ts";
+import { findMisfit, type PolicyRules } from "../node/control/policy-rules.ts";
+import { coordinationOf } from "../node/store/store-settings.ts";
 import { adminDoor } from "./admin/admin-door.ts";
-import type { Door } from "./door.ts";
+import type { CommonSettings, Door } from "./door.ts";
 import { envoyDoor } from "./envoy/envoy-door.ts";
 import { gateDoor } from "./gate/gate-door.ts";
 import { grpcDoor } from "./grpc/grpc-door.ts";
@@ -11,7 +13,7 @@ import { httpDoor } from "./http/http-door.ts";
 import { respDoor } from "./resp/resp-door.ts";
 
 /** They open in this order: a door without a port stands before the door whose port it uses. */
-export const DOORS = {
+const BY_NAME = {
   envoy: envoyDoor,
   grpc: grpcDoor,
   gate: gateDoor,
@@ -20,14 +22,51 @@ export const DOORS = {
   resp: respDoor,
 };
 
+/** The intersection of the doors' schemas. */
+type DoorSchema = {
+  [Name in keyof typeof BY_NAME]: (schema: (typeof BY_NAME)[Name]["schema"]) => void;
+}[keyof typeof BY_NAME] extends (schema: infer All) => void
+  ? { [Key in keyof All]: All[Key] }
+  : never;
+
+type DoorSettings = SectionOf<DoorSchema> & CommonSettings;
+
+export const DOORS = Object.entries(BY_NAME as object) as [string, Door<DoorSchema>][];
+const doors = DOORS.map(([, door]) => door);
+
+/** The keys of all doors in the file. */
+export const doorSchema: DoorSchema = Object.assign({}, ...doors.map(({ schema }) => schema));
+
 /** Returns the demands of all doors on policies and keys. */
-export function policyRulesOf(configuration: Configuration, running = configuration): PolicyRules {
-  const doors: Door[] = Object.values(DOORS);
-  const forms = doors.flatMap((door) => door.keyForms?.(configuration) ?? []);
+export function policyRulesOf(settings: DoorSettings, running = settings): PolicyRules {
+  const forms = doors.flatMap((door) => door.keyForms?.(settings) ?? []);
   return {
     validate(policy) {
-      for (const door of doors) door.validatePolicy?.(policy, configuration, running);
+      for (const door of doors) door.validatePolicy?.(policy, settings, running);
     },
     keyForms: Map.groupBy(forms, ({ policy }) => policy),
   };
 }
+
+/** Applies those demands to the policies of the file. */
+const policiesFitDoors: Feature<DoorSettings> = {
+  check(settings, loading) {
+    const { keyForms } = policyRulesOf(settings);
+    for (const [name, options] of Object.entries(settings.policies)) {
+      const policy = { name, options, coordination: coordinationOf(settings, options) };
+      for (const door of doors) {
+        attempt(
+          () => door.validatePolicy?.(policy, settings, settings),
+          // A rule of `envoy.files` has no place in this file.
+          ({ path, ...problem }) => loading.report(loading.isSet(path) ? path : ["policies", name], problem),
+        );
+      }
+      for (const [index, { key }] of (options.overrides ?? []).entries()) {
+        const misfit = findMisfit(keyForms.get(name), key, true);
+        if (misfit) loading.warnUnused(`policies.${name}.overrides[${index}] has no effect on ${misfit}`);
+      }
+    }
+  },
+};
+
+export const DOOR_FEATURES: readonly Feature<DoorSettings>[] = [...doors, policiesFitDoors];

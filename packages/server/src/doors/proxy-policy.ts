@@ -1,7 +1,7 @@
 // The policies that a proxy can enforce, through a gate or through Envoy's rate limit filter.
 
 import type { PolicyOptions } from "tidegate";
-import { hasTrait, optionError } from "tidegate/validation";
+import { type FieldName, hasTrait, optionError } from "tidegate/validation";
 
 export function suitsProxy(options: PolicyOptions | undefined): boolean {
   const { limits = [], overrides = [] } = options ?? {};
@@ -11,7 +11,7 @@ export function suitsProxy(options: PolicyOptions | undefined): boolean {
 
 /** @throws TidegateError INVALID_OPTION if a proxy cannot enforce the policy or one of its overrides. */
 export function validateForProxy(
-  field: string,
+  field: FieldName,
   name: string,
   options: PolicyOptions | undefined,
 ): void {

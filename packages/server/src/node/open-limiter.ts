@@ -3,7 +3,7 @@
 import { createLimiter, type Limiter, type Store } from "tidegate";
 import { type Timers, within } from "../base/timers.ts";
 import { Overload } from "../calls/overload.ts";
-import type { Configuration } from "../configuration.ts";
+import type { NodeSettings } from "./control/live-policies.ts";
 import type { ConnectionBudget } from "../net/connection-budget.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import type { MetricRegistry } from "../telemetry/metric-registry.ts";
@@ -46,7 +46,7 @@ const CLOSE_TIMEOUT_MS = 1_000;
 
 /** Does not wait for the store. */
 export async function openLimiter(
-  configuration: Configuration,
+  configuration: NodeSettings,
   around: Surroundings,
 ): Promise<WatchedLimiter> {
   const { logger, timers, metrics, budget } = around;
@@ -56,8 +56,8 @@ export async function openLimiter(
   const isShared = store?.open !== undefined;
   // Loaded on demand, so that a service without gossip starts sooner.
   const gossip =
-    configuration.gossip &&
-    (await (await import("./peers/service-gossip.ts")).openGossip(configuration.gossip, around));
+    configuration.peers &&
+    (await (await import("./peers/service-gossip.ts")).openGossip(configuration, around));
   const circuitLog = createCircuitLog(logger, timers, storeName);
   const circuits = new StoreCircuits(timers, (change) => {
     circuitLog.changed(change);
@@ -112,7 +112,7 @@ export async function openLimiter(
 
 /** Closes the port of the peers if the options are wrong. */
 async function createOrClose(
-  configuration: Configuration,
+  configuration: NodeSettings,
   parts: Pick<WatchedLimiter, "telemetry" | "gossip"> & Pick<Surroundings, "store">,
 ): Promise<Limiter> {
   const { policies, coordination, defaultPolicy, expectedNodes, region } = configuration;
@@ -123,7 +123,7 @@ async function createOrClose(
       defaultPolicy,
       expectedNodes,
       region,
-      maxBytes: configuration.maxMemoryBytes,
+      maxBytes: configuration.maxMemory,
       ...parts,
       gossip: parts.gossip?.gossip,
     });

@@ -7,7 +7,8 @@ import { type ClaimLog, memoryClaimLog } from "tidegate-quota";
 import { lastOf, nextTurn, type Timers } from "../base/timers.ts";
 import { readVersion } from "../base/version.ts";
 import { withoutOverlap } from "../base/without-overlap.ts";
-import type { Configuration } from "../configuration.ts";
+import type { NodeSettings } from "./control/live-policies.ts";
+import { readPemFiles } from "../config/pem-files.ts";
 import { type Cluster, type OwnNode, singleNode } from "./cluster/cluster.ts";
 import { type Control, openControl } from "./control/control.ts";
 import type { PolicyRules } from "./control/policy-rules.ts";
@@ -26,7 +27,7 @@ export interface NodeReport {
 
 export interface ServiceNode extends WatchedLimiter {
   /** The configuration that the node has started with. */
-  readonly configuration: Configuration;
+  readonly configuration: NodeSettings;
   readonly control: Control;
   readonly timers: Timers;
   readonly name: string;
@@ -46,7 +47,7 @@ type NodeParts = WatchedLimiter & Pick<ServiceNode, "configuration" | "control" 
 
 /** @throws TidegateError INVALID_OPTION if the configuration is wrong, or the file of changes cannot be read. */
 export async function openNode(
-  configuration: Configuration,
+  configuration: NodeSettings,
   rules: PolicyRules,
   around: Surroundings,
 ): Promise<ServiceNode> {
@@ -121,11 +122,12 @@ async function openCluster(
   { configuration, gossip, timers }: NodeParts,
   node: OwnNode,
 ): Promise<Cluster> {
-  const { store, redisTls, redisPrefix = "tidegate" } = configuration;
+  const { store, redis } = configuration;
   if (store !== "memory") {
     const { connectRedis } = await import("tidegate/redis");
     const { ThroughRedis } = await import("./cluster/through-redis.ts");
-    return new ThroughRedis(connectRedis(store, redisTls), redisPrefix, node, timers);
+    const connection = connectRedis(store, redis.tls && readPemFiles(redis.tls));
+    return new ThroughRedis(connection, redis.prefix ?? "tidegate", node, timers);
   }
   if (gossip === undefined) return singleNode(node);
   const { throughPeers } = await import("./cluster/through-peers.ts");
@@ -133,7 +135,7 @@ async function openCluster(
   return throughPeers(node, {
     transport: gossip.transport,
     peers,
-    secret: configuration.gossip!.peers.secret,
+    secret: configuration.peers!.secret,
     timers,
   });
 }

@@ -3,7 +3,7 @@
 
 import { writeSync } from "node:fs";
 import { pino, stdTimeFunctions } from "pino";
-import type { LogLevel } from "../configuration.ts";
+import type { LogLevel } from "./telemetry-settings.ts";
 
 /** The log methods that the service uses. A pino logger has them. */
 export interface Logger {

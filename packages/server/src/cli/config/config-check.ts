@@ -1,9 +1,9 @@
 // `tidegate config check FILE`: prints all problems of a file, or a summary of the service it configures.
 
-import { loadConfiguration } from "../../config/load-configuration.ts";
+import { loadConfiguration } from "../../configuration.ts";
 import { type Context, EXIT } from "../context.ts";
 import { reportProblems, reportWarnings } from "../report-problems.ts";
-import { sayAccess, sayPeers, sayResp, sayRules, sayStore, writeTable } from "../summary.ts";
+import { sayAccess, sayPeers, sayRules, sayStore, writeTable } from "../summary.ts";
 
 /** Checks the file together with the environment variables, as `serve` does. Returns 0, or 2 if there are problems. */
 export async function checkConfig(file: string, context: Context): Promise<number> {
@@ -15,16 +15,15 @@ export async function checkConfig(file: string, context: Context): Promise<numbe
   }
   reportWarnings(loaded.warnings, context.stderr);
   const { configuration, variables } = loaded;
-  const { host, httpPort, grpcPort, adminPort } = configuration;
+  const { host, ports } = configuration;
   stdout.write(`${file} is valid. \`tidegate serve --config ${file}\` would serve:\n\n`);
   stdout.write(
     writeTable([
       [
         "Listens",
-        [`${host}, ports ${httpPort} (HTTP), ${grpcPort} (gRPC), ${adminPort} (metrics)`],
+        [`${host}, ports ${ports.http} (HTTP), ${ports.grpc} (gRPC), ${ports.admin} (metrics)`],
       ],
       ...(configuration.socket ? [["Socket", [configuration.socket]] as const] : []),
-      ["RESP", sayResp(configuration)],
       ["Store", [sayStore(configuration)]],
       ...sayAccess(configuration),
       ...sayPeers(configuration),

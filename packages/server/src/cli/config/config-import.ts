@@ -1,7 +1,7 @@
 // `tidegate config import PATH…`: prints files of envoyproxy/ratelimit as a tidegate.yaml with the same meaning.
 
 import { Document, isScalar, visit } from "yaml";
-import { readRatelimitFiles } from "../../config/ratelimit-files.ts";
+import { readRatelimitFiles } from "../../doors/envoy/ratelimit/ratelimit-files.ts";
 import { defineWithOverrides } from "../../node/control/definitions.ts";
 import { type Context, EXIT } from "../context.ts";
 import { reportProblems, reportWarnings } from "../report-problems.ts";

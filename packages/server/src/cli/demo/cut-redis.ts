@@ -2,8 +2,7 @@
 // Other clients of the Redis are not affected.
 
 import { createServer, connect as openSocket, type Server, type Socket } from "node:net";
-import { optionError, parseRedisUrl, redactRedisUrl } from "tidegate/validation";
-import { validateRedisUrl } from "../../config/validators.ts";
+import { optionError, parseRedisUrl, redactRedisUrl, withPath } from "tidegate/validation";
 import { CommandError } from "../context.ts";
 import type { FailingRedis } from "./failing-redis.ts";
 
@@ -79,8 +78,7 @@ function listen(accept: (socket: Socket) => void, port: number): Promise<Server>
 
 function readUrl(url: string) {
   if (url === "memory") throw optionError("--redis", "the address of a Redis, or left out", url);
-  validateRedisUrl("--redis", url);
-  const { kind, tls, nodes, username = "", password, database } = parseRedisUrl(url);
+  const { kind, tls, nodes, username = "", password, database } = parseUrl(url);
   if (kind !== "single" || tls) {
     throw new CommandError(
       `--redis must be one server without TLS, such as redis://127.0.0.1:6379, got "` +
@@ -90,4 +88,12 @@ function readUrl(url: string) {
   const secret = password === undefined ? "" : `:${encodeURIComponent(password)}`;
   const login = username + secret === "" ? "" : `${encodeURIComponent(username)}${secret}@`;
   return { ...nodes[0]!, login, database };
+}
+
+function parseUrl(url: string) {
+  try {
+    return parseRedisUrl(url);
+  } catch (error) {
+    throw withPath(error, ["--redis"]);
+  }
 }

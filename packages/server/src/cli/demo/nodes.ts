@@ -5,7 +5,7 @@ import "ioredis";
 import { createLimiter, type Limiter, type PolicyOptions, type Telemetry } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { redactRedisUrl } from "tidegate/validation";
-import { redactText } from "../../base/redact.ts";
+import { redactText } from "tidegate-schema";
 import { type Timers, within } from "../../base/timers.ts";
 import { sayDuration } from "../../base/words.ts";
 import { CommandError } from "../context.ts";

@@ -1,9 +1,8 @@
 // The options of `tidegate load`, checked and read.
 
 import type { CheckRequest } from "tidegate";
-import { parseDuration } from "tidegate/validation";
-import { redactText } from "../../base/redact.ts";
-import { attempt } from "../../config/validators.ts";
+import { describeProblem, parseDuration } from "tidegate/validation";
+import { attempt, redactText } from "tidegate-schema";
 import { readUrl } from "../ask-service.ts";
 import { UsageError } from "../context.ts";
 import { GOAL_FORM, type Goal, parseGoal } from "./goals.ts";
@@ -38,7 +37,7 @@ export function planOf(options: LoadArguments): TrafficPlan {
   if (duration === undefined) {
     return { rate, concurrency, requests, durationMs: Number.POSITIVE_INFINITY };
   }
-  const durationMs = attempt(() => parseDuration("--duration", duration), misused)!;
+  const durationMs = attempt(() => parseDuration("--duration", duration), (problem) => misused(describeProblem(problem)))!;
   const due = Math.max(Math.round((rate * durationMs) / 1_000), 1);
   return { rate, concurrency, requests: Math.min(requests, due), durationMs };
 }

@@ -1,6 +1,6 @@
 // `tidegate ready`: asks whether the service on this machine is ready. It is the health check of the container.
 
-import { loadHttpAddress } from "../../config/load-configuration.ts";
+import { readSettings } from "../../configuration.ts";
 import type { ReadinessAnswer } from "../../node/resources.ts";
 import { askService, describeRefusal } from "../ask-service.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
@@ -28,10 +28,11 @@ export async function ready(url: string | undefined, context: Context): Promise<
 }
 
 async function findUrl({ environment, directory }: Context): Promise<string> {
-  const address = await loadHttpAddress({ environment, directory });
+  // Other settings may be wrong: the file may have changed since the service started.
+  const { host, ports, tls } = (await readSettings({ environment, directory })).load.settings;
   // "::" includes IPv4. A container may have neither the address ::1 nor the name localhost.
-  const host = address.host === "::" ? "127.0.0.1" : address.host;
-  return `${address.hasTls ? "https" : "http"}://${authority({ ...address, host })}`;
+  const address = { host: host === "::" ? "127.0.0.1" : host, port: ports.http };
+  return `${tls.cert ? "https" : "http"}://${authority(address)}`;
 }
 
 function reasonIn({ draining, gossip }: ReadinessAnswer): string {

@@ -5,7 +5,7 @@ import { ANONYMOUS, createCaller, type Right } from "../../access/caller.ts";
 import type { Configuration } from "../../configuration.ts";
 import type { Service } from "../../service.ts";
 import type { Paint } from "../paint.ts";
-import { sayAccess, sayPeers, sayResp, sayRules, sayStore, writeTable } from "../summary.ts";
+import { sayAccess, sayPeers, sayRules, sayStore, writeTable } from "../summary.ts";
 
 /** The contents of a banner. */
 export interface BannerFacts {
@@ -31,7 +31,7 @@ export function writeBanner(facts: BannerFacts): string {
   const { http, grpc, admin } = addresses;
   const { policy, path, method } = whatToAsk(configuration);
   const body = `{"policy":"${policy}","key":"user:42"}`;
-  const scheme = configuration.tls === undefined ? "http" : "https";
+  const scheme = configuration.tls.cert === undefined ? "http" : "https";
   const flags = flagsOf(configuration, method === "Acquire" ? "hold" : "check", policy);
   const url = `${scheme}://${authority(http)}`;
   const away = facts.storeAnswers
@@ -43,16 +43,15 @@ export function writeBanner(facts: BannerFacts): string {
       [paint("cyan", url), ...(configuration.socket ? [`unix:${configuration.socket}`] : [])],
     ],
     ["gRPC", [authority(grpc)]],
-    ["RESP", sayResp(configuration, addresses.resp && authority(addresses.resp))],
     ["Admin", [`${scheme}://${authority(admin)} (dashboard)`]],
     ["Metrics", [`${scheme}://${authority(admin)}/metrics`]],
     ["Store", [`${sayStore(configuration)}${away}`]],
     ...sayAccess(configuration),
     ...sayPeers(configuration, addresses.peers?.port),
-    ...sayRules(configuration),
+    ...sayRules(configuration, (door) => addresses[door] && authority(addresses[door])),
     ["From", [file ?? "no file: example policies"]],
   ]);
-  const plain = configuration.tls ? "" : " -plaintext";
+  const plain = configuration.tls.cert ? "" : " -plaintext";
   const ask = [
     `curl -sw '\\n'${flags} ${quoteHost(url)}${path} -H 'content-type: application/json' -d '${body}'`,
     `grpcurl${plain}${flags} -d '${body}' ${quoteHost(authority(grpc))} tidegate.v1.RateLimiter/${method}`,
@@ -72,10 +71,10 @@ export function writeBanner(facts: BannerFacts): string {
 /** Returns the options of curl and grpcurl for credentials, with the variables that the commands of Tidegate read. */
 function flagsOf({ access, tls }: Configuration, right: Right, policy: string): string {
   const anonymous = createCaller(ANONYMOUS, access?.anonymous ? [access.anonymous] : []);
-  const hasTokens = Object.values(access?.callers ?? {}).some((one) => one.tokenHashes?.length);
-  const needsCertificate = tls?.ca && (tls.clientCertificate !== "optional" || !hasTokens);
+  const hasTokens = Object.values(access?.callers ?? {}).some((one) => one.tokenHash?.length);
+  const needsCertificate = tls.clientCa && (tls.clientCertificate !== "optional" || !hasTokens);
   return [
-    tls ? ' --cacert "$TIDEGATE_CA"' : "",
+    tls.cert ? ' --cacert "$TIDEGATE_CA"' : "",
     needsCertificate ? ' --cert "$TIDEGATE_CERT" --key "$TIDEGATE_KEY"' : "",
     hasTokens && !anonymous.may(right, policy) ? ' -H "authorization: Bearer $TIDEGATE_TOKEN"' : "",
   ].join("");

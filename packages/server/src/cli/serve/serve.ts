@@ -3,11 +3,10 @@
 import { TidegateError } from "tidegate";
 import { systemTimers } from "../../base/timers.ts";
 import { readVersion } from "../../base/version.ts";
-import { followFile, withChangesFile } from "../../config/follow-file.ts";
-import { type LoadedConfiguration, loadConfiguration } from "../../config/load-configuration.ts";
-import { formatProblem } from "../../config/problem.ts";
-import { SETTINGS } from "../../config/settings.ts";
-import type { Configuration } from "../../configuration.ts";
+import { followFile } from "./follow-file.ts";
+import { withChangesFile } from "../../node/control/changes-settings.ts";
+import { formatProblem } from "tidegate-schema";
+import { type Configuration, type LoadedConfiguration, loadConfiguration, SETTINGS } from "../../configuration.ts";
 import { ListenError } from "../../net/listen-error.ts";
 import type { Service } from "../../service.ts";
 import { createLogger, type Logger } from "../../telemetry/logger.ts";
@@ -35,7 +34,7 @@ export async function serve(
     loadConfiguration({ file, environment, directory }),
     import("../../service.ts"),
   ]);
-  for (const warning of loaded.warnings ?? []) log?.warn({ warning }, "check the configuration");
+  for (const warning of loaded.warnings) log?.warn({ warning }, "check the configuration");
   if ("problems" in loaded) {
     if (log === undefined) reportProblems(loaded, context);
     for (const problem of loaded.problems)
@@ -96,7 +95,7 @@ function describeStartError(error: unknown): string {
   if (!(error instanceof TidegateError)) throw error;
   if (!(error instanceof ListenError)) return error.message;
   return error.describe((setting) => {
-    const { variable } = Object.values(SETTINGS).find(({ path }) => path === setting)!;
+    const { variable } = SETTINGS.find(({ name }) => name === setting)!;
     return `${variable} or ${setting}`;
   });
 }

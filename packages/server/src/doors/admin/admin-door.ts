@@ -4,7 +4,8 @@
 import type { Door } from "../door.ts";
 
 export const adminDoor: Door = {
-  async open(context, { host, adminPort: port }) {
+  schema: {},
+  async open(context, { host, ports: { admin: port } }) {
     const { startAdminServer } = await import("./admin-server.ts");
     return startAdminServer(context, { name: "metrics", setting: "ports.admin", host, port });
   },

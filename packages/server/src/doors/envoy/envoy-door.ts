@@ -4,18 +4,27 @@ import type { KeyForm } from "../../node/control/policy-rules.ts";
 import type { Door } from "../door.ts";
 import { joinedForm, type KeyPart, singleForm } from "../key-forms.ts";
 import { suitsProxy, validateForProxy } from "../proxy-policy.ts";
-import type { DescriptorRule } from "./envoy-configuration.ts";
+import { sayFirst } from "../../base/words.ts";
+import { checkEnvoy, importFiles, policyUsesOf } from "./check-envoy.ts";
+import { type DescriptorRule, envoySchema } from "./envoy-settings.ts";
+import { sayQuotas } from "./quota/quota-rules.ts";
 
-export const envoyDoor: Door = {
+export const envoyDoor: Door<typeof envoySchema> = {
+  schema: envoySchema,
+  complete: importFiles,
+  check: checkEnvoy,
   validatePolicy({ name, options }, { envoy }) {
     // First the cheap test: there may be thousands of rules.
     if (suitsProxy(options)) return;
-    const isUsed = Object.values(envoy?.domains ?? {}).some(({ descriptors, overridePolicy }) => {
-      return (
-        overridePolicy === name || flattenRules(descriptors).some((one) => one.policy === name)
-      );
-    });
-    if (isUsed) validateForProxy("the policy of an Envoy rule", name, options);
+    for (const domain of Object.entries(envoy?.domains ?? {})) {
+      const use = policyUsesOf(...domain).find((one) => one.policy === name && !one.isReplaced);
+      if (use !== undefined) validateForProxy(use.path, name, options);
+    }
+  },
+  describe(settings) {
+    const names = Object.keys(settings.envoy?.domains ?? {});
+    const Envoy = names.length > 0 ? [`rate limit service on the gRPC port, for ${sayFirst(names)}`] : [];
+    return { Envoy, Quotas: sayQuotas(settings) };
   },
   keyForms({ envoy }) {
     const domains = Object.entries(envoy?.domains ?? {}).flatMap(([name, domain]) => {
@@ -37,26 +46,21 @@ export const envoyDoor: Door = {
     const services = [new RateLimitService(context, envoy), quotas];
     context.grpcServices.push(...services);
     return {
-      reload(configuration) {
-        for (const service of services) service.reload(configuration.envoy);
+      reload(settings) {
+        for (const service of services) service.reload(settings.envoy);
       },
       drain: () => quotas.close(),
     };
   },
 };
 
-/** Returns the rules, and all rules below them. */
-export function flattenRules(rules: readonly DescriptorRule[]): DescriptorRule[] {
-  return rules.flatMap((rule) => [rule, ...flattenRules(rule.descriptors ?? [])]);
-}
-
 function formsOfRules(
   source: string,
   rules: readonly DescriptorRule[],
   above: readonly KeyPart[],
 ): KeyForm[] {
-  return rules.flatMap(({ key, value = "*", shared, policy, descriptors = [] }) => {
-    const parts = value.includes("*") && !shared ? [...above, `header:${key}` as const] : above;
+  return rules.flatMap(({ key, value, shared, policy, descriptors = [] }) => {
+    const parts = (value || "*").includes("*") && !shared ? [...above, `header:${key}` as const] : above;
     const below = formsOfRules(source, descriptors, parts);
     if (policy === undefined) return below;
     return [

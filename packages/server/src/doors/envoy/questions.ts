@@ -5,7 +5,7 @@ import { messageOf, requestError } from "tidegate/validation";
 import { enforcesOwnLimits, ownLimitsOf } from "../own-limits.ts";
 import type { DescriptorCall } from "./ask-limiter.ts";
 import { keyOf } from "./descriptor-key.ts";
-import type { Domain } from "./envoy-configuration.ts";
+import type { Domain } from "./envoy-settings.ts";
 import type { Descriptor, RateLimitRequest } from "./read-request.ts";
 import { findRule, type RuleTree } from "./rule-tree.ts";
 import { UNITS, windowOf } from "./units.ts";

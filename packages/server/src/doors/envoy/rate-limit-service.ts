@@ -13,7 +13,7 @@ import { seldom } from "../../telemetry/fault-log.ts";
 import type { DoorContext, GrpcService } from "../door.ts";
 import { askLimiter, type DescriptorCall } from "./ask-limiter.ts";
 import { toBytes } from "./descriptor-key.ts";
-import type { EnvoyConfiguration } from "./envoy-configuration.ts";
+import type { EnvoySection } from "./envoy-settings.ts";
 import { type IndexedDomain, questionsOf } from "./questions.ts";
 import { readRequest } from "./read-request.ts";
 import { createRuleTree } from "./rule-tree.ts";
@@ -33,7 +33,7 @@ export class RateLimitService implements GrpcService {
   readonly #misses: ReturnType<typeof createMisses>;
   readonly #observe: (durationMs: number) => void;
 
-  constructor(options: DoorContext, envoy: EnvoyConfiguration) {
+  constructor(options: DoorContext, envoy: EnvoySection) {
     const { handle, rejected, refuse } = this;
     this.methods = { [METHOD]: { kind: "unary", handle, rejected, refuse } };
     this.#domains = indexDomains(envoy);
@@ -42,7 +42,7 @@ export class RateLimitService implements GrpcService {
     this.#observe = options.metrics.timer("grpc", METHOD);
   }
 
-  reload(envoy: EnvoyConfiguration | undefined): void {
+  reload(envoy: EnvoySection | undefined): void {
     this.#domains = indexDomains(envoy);
   }
 
@@ -126,7 +126,7 @@ export class RateLimitService implements GrpcService {
   };
 }
 
-function indexDomains(envoy: EnvoyConfiguration | undefined): Map<string, IndexedDomain> {
+function indexDomains(envoy: EnvoySection | undefined): Map<string, IndexedDomain> {
   return new Map(
     Object.entries(envoy?.domains ?? {}).map(([name, domain]) => [
       toBytes(name),

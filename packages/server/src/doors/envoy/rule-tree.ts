@@ -3,7 +3,7 @@
 
 import { addressKey } from "tidegate/validation";
 import { keyOf, toBytes } from "./descriptor-key.ts";
-import type { DescriptorRule } from "./envoy-configuration.ts";
+import type { DescriptorRule } from "./envoy-settings.ts";
 import type { DescriptorEntry } from "./read-request.ts";
 
 /** The rules for one entry, by its key. */
@@ -26,10 +26,10 @@ export function createRuleTree(rules: readonly DescriptorRule[]): RuleTree {
   const tree = new Map<string, Branches>();
   for (const [key, own] of Map.groupBy(rules, (rule) => toBytes(rule.key))) {
     const branches = own
-      .sort((a, b) => Number(a.value === undefined) - Number(b.value === undefined))
+      .sort((a, b) => Number(!a.value) - Number(!b.value))
       .map((rule) => ({
         rule,
-        parts: toBytes(rule.value ?? "*").split("*"),
+        parts: toBytes(rule.value || "*").split("*"),
         next: createRuleTree(rule.descriptors ?? []),
       }));
     const exact = branches.filter(({ parts }) => parts.length === 1);

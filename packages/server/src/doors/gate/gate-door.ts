@@ -1,26 +1,39 @@
 // The door of the gates: URLs on the HTTP port that a proxy asks before it passes a request on.
 
+import { requirePolicy } from "../../node/policy-settings.ts";
 import type { Door } from "../door.ts";
 import { joinedForm } from "../key-forms.ts";
 import { validateForProxy } from "../proxy-policy.ts";
-import { GATE_PREFIX } from "./gate.ts";
+import { GATE_PREFIX, gateSchema } from "./gate-settings.ts";
 
-export const gateDoor: Door = {
+export const gateDoor: Door<typeof gateSchema> = {
+  schema: gateSchema,
+  check(settings, loading) {
+    for (const [name, { policy, key, trustedHops }] of Object.entries(settings.gates)) {
+      requirePolicy(settings, ["gates", name, "policy"], policy, loading);
+      if (trustedHops > 0 && key.every((part) => part === "path" || part === "method"))
+        loading.warnUnused(`gates.${name}.trustedHops has no effect, because the key has no address`);
+    }
+  },
   validatePolicy({ name, options }, { gates }) {
-    if ([...(gates?.values() ?? [])].some(({ policy }) => policy === name))
-      validateForProxy("the policy of a gate", name, options);
+    const gate = Object.keys(gates).find((one) => gates[one]!.policy === name);
+    if (gate !== undefined) validateForProxy(["gates", gate, "policy"], name, options);
   },
-  keyForms({ gates = new Map() }) {
-    return Array.from(gates, ([name, { policy, key }]) => joinedForm(`gates.${name}`, policy, key));
-  },
+  keyForms: ({ gates }) =>
+    Object.entries(gates).map(([name, { policy, key }]) => joinedForm(`gates.${name}`, policy, key)),
+  describe: ({ gates }) => ({
+    Gates: Object.entries(gates).map(
+      ([name, { policy, key }]) => `${GATE_PREFIX}${name}: ${policy} by ${key.join(" and ")}`,
+    ),
+  }),
   async open(context, { gates }) {
     const { createGateHandler } = await import("./gate-route.ts");
-    let current = gates;
-    const handler = createGateHandler(context, (name) => current?.get(name));
+    let current = new Map(Object.entries(gates));
+    const handler = createGateHandler(context, (name) => current.get(name));
     context.httpRoutes.set(GATE_PREFIX, handler);
     return {
-      reload(configuration) {
-        current = configuration.gates;
+      reload(settings) {
+        current = new Map(Object.entries(settings.gates));
       },
     };
   },

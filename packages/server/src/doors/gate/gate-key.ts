@@ -5,7 +5,7 @@ import { posix } from "node:path";
 import { unescape as percentDecode } from "node:querystring";
 import { addressKey, countedKey, DEFAULT_IPV6_PREFIX, MAX_KEY_LENGTH } from "tidegate/validation";
 import { ProblemError } from "../../base/problem.ts";
-import type { Gate } from "./gate.ts";
+import type { Gate } from "./gate-settings.ts";
 
 /**
  * Returns the parts of the key joined by "|", such as "192.0.2.1|/login".

@@ -3,7 +3,8 @@
 import type { Door } from "../door.ts";
 
 export const grpcDoor: Door = {
-  async open(context, { host, grpcPort: port }) {
+  schema: {},
+  async open(context, { host, ports: { grpc: port } }) {
     const { startGrpcServer } = await import("./grpc-server.ts");
     return startGrpcServer(context, { name: "gRPC", setting: "ports.grpc", host, port });
   },

@@ -1,9 +1,28 @@
 // The HTTP door: the calls as JSON under /v1.
 
+import { optionError } from "tidegate/validation";
+import { checked, optional } from "tidegate-schema";
 import type { Door } from "../door.ts";
 
-export const httpDoor: Door = {
-  async open(context, { host, httpPort: port, socket }) {
+/** macOS allows 103 bytes, Linux a few more. */
+function validateSocket(field: string, path: unknown): string {
+  if (typeof path === "string" && /^\/[^\0]+$/.test(path) && Buffer.byteLength(path) <= 103) return path;
+  const expected = "an absolute path of at most 103 bytes, such as /run/tidegate/http.sock";
+  throw optionError(field, expected, path);
+}
+
+const schema = {
+  socket: optional(checked(validateSocket, { type: "string", pattern: "^/" }), {
+    variable: "TIDEGATE_SOCKET",
+    description:
+      "absolute path of a [Unix socket](client.md#one-limit-for-the-processes-of-a-machine) that serves the routes " +
+      "of the HTTP port, without TLS",
+  }),
+};
+
+export const httpDoor: Door<typeof schema> = {
+  schema,
+  async open(context, { host, ports: { http: port }, socket }) {
     const { startHttpServer } = await import("./http-server.ts");
     return startHttpServer(context, { name: "HTTP", setting: "ports.http", host, port }, socket);
   },

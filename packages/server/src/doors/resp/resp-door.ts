@@ -1,28 +1,46 @@
 // The door of the Redis protocol (RESP).
 
-import type { PolicyOptions } from "tidegate";
 import { hasTrait, optionError } from "tidegate/validation";
+import { optional, section } from "tidegate-schema";
+import { port } from "../../net/listen-settings.ts";
+import { policyReference, requirePolicy } from "../../node/policy-settings.ts";
 import type { Door } from "../door.ts";
 
-export const THROTTLE_POLICY = "a policy without gossip and without a concurrency limit";
+const entries = {
+  port: optional(port, {
+    variable: "TIDEGATE_RESP_PORT",
+    description: "the port of the [Redis protocol](redis-protocol.md), usually `8084`",
+    otherwise: "off",
+  }),
+  throttlePolicy: optional(policyReference, {
+    variable: "TIDEGATE_RESP_THROTTLE_POLICY",
+    description: "the policy that [`CL.THROTTLE`](redis-protocol.md#replace-redis-cell) counts under",
+    otherwise: "off",
+  }),
+};
 
-/** Whether CL.THROTTLE can replace the limits of a policy. */
-export function suitsThrottle(
-  { limits }: PolicyOptions,
-  coordination: string | undefined,
-): boolean {
-  return coordination !== "gossip" && !hasTrait(limits, "holdsPermits");
-}
+const schema = { resp: optional(section(entries, "{ port: 8084 }"), { default: {} }) };
+const THROTTLE = ["resp", "throttlePolicy"];
 
-export const respDoor: Door = {
-  validatePolicy({ name, options, coordination }, _, { throttlePolicy }) {
-    if (name !== throttlePolicy) return;
-    if (options === undefined)
-      throw optionError("resp.throttlePolicy", "kept in the policies until a restart", name);
-    if (!suitsThrottle(options, coordination))
-      throw optionError("resp.throttlePolicy", THROTTLE_POLICY, name);
+export const respDoor: Door<typeof schema> = {
+  schema,
+  check(settings, loading) {
+    const policy = requirePolicy(settings, THROTTLE, settings.resp.throttlePolicy, loading);
+    if (policy && !loading.isSet("resp.port"))
+      loading.report(THROTTLE, { wrong: "needs resp.port, such as 8084" });
   },
-  async open(context, { host, respPort: port, throttlePolicy }) {
+  validatePolicy({ name, options, coordination }, _, { resp }) {
+    if (name !== resp.throttlePolicy) return;
+    if (!options) throw optionError(THROTTLE, "kept in the policies until a restart", name);
+    // CL.THROTTLE replaces the limits of the policy.
+    if (coordination === "gossip" || hasTrait(options.limits, "holdsPermits"))
+      throw optionError(THROTTLE, "a policy without gossip and without a concurrency limit", name);
+  },
+  describe({ resp: { port, throttlePolicy } }, address = `port ${port}`) {
+    const throttle = throttlePolicy === undefined ? "is off" : `counts under ${throttlePolicy}`;
+    return port === undefined ? {} : { RESP: [`${address} (for Redis clients; CL.THROTTLE ${throttle})`] };
+  },
+  async open(context, { host, resp: { port, throttlePolicy } }) {
     if (port === undefined) return undefined;
     const { startRespServer } = await import("./resp-server.ts");
     const settings = { name: "the Redis protocol", setting: "resp.port", host, port };

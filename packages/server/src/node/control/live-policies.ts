@@ -6,8 +6,10 @@ import type { CoordinationName, Limiter, OverrideOptions, PolicyOptions } from "
 import { canonicalKey, compilePolicy, messageOf, optionError } from "tidegate/validation";
 import { toMs } from "../../base/dates.ts";
 import type { Timers } from "../../base/timers.ts";
-import { sayUnusedOptions } from "../../config/without-effect.ts";
-import type { Configuration } from "../../configuration.ts";
+import { sayUnusedOptions } from "../store/store-settings.ts";
+import type { PeersSettings } from "../peers/peers-settings.ts";
+import type { PolicySettings } from "../policy-settings.ts";
+import type { ChangesSettings } from "./changes-settings.ts";
 import type { OverrideDefinition, PolicyDefinition } from "../resources.ts";
 import { factsOf, type ServiceTelemetry } from "../traffic/service-telemetry.ts";
 import {
@@ -22,9 +24,12 @@ import { defineOverride, definePolicy, defineWithOverrides } from "./definitions
 import { findMisfit, type PolicyRules } from "./policy-rules.ts";
 import type { Problems } from "./problems.ts";
 
+/** The settings that a node uses. */
+export type NodeSettings = PolicySettings & PeersSettings & ChangesSettings;
+
 export interface LivePoliciesOptions {
   /** The configuration that the service has started with. */
-  readonly configuration: Configuration;
+  readonly configuration: NodeSettings;
   readonly isShared: boolean;
   readonly limiter: Limiter;
   readonly telemetry: ServiceTelemetry;
@@ -106,7 +111,7 @@ export class LivePolicies {
    * Replaces the policies of the file, and returns the names of those that differ.
    * @throws TidegateError INVALID_OPTION if one does not fit the running service. Nothing is changed then.
    */
-  setFile(configuration: Configuration, rules: PolicyRules): string[] {
+  setFile(configuration: PolicySettings, rules: PolicyRules): string[] {
     const file = new Map(Object.entries(configuration.policies));
     const { defaultPolicy } = this.#options.configuration;
     if (defaultPolicy !== undefined && !file.has(defaultPolicy)) {
@@ -204,7 +209,7 @@ export class LivePolicies {
   #validateOptions(name: string, options: PolicyOptions): void {
     const { configuration, isShared } = this.#options;
     const coordination = this.coordinationOf(options);
-    const isPossible = coordination === "gossip" ? configuration.gossip !== undefined : isShared;
+    const isPossible = coordination === "gossip" ? configuration.peers !== undefined : isShared;
     if (coordination !== "local" && !isPossible) {
       const remedy = `restart it with ${coordination === "gossip" ? "peers" : "a Redis as its store"}`;
       throw optionError(

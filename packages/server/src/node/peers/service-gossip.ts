@@ -1,10 +1,11 @@
 // The gossip of a service: its transport, its counters and log lines, and its state for /readyz.
 
 import type { GossipStatus, Peer, PeerChange, TidegateError } from "tidegate";
-import { type Gossip, gossip, type HttpTransport, httpTransport } from "tidegate/gossip";
+import { type Gossip, gossip, type HttpTransport, type PeerTls, httpTransport } from "tidegate/gossip";
 import { formatPeerAddress } from "tidegate/validation";
 import type { Timers } from "../../base/timers.ts";
-import type { GossipConfiguration, PeersConfiguration } from "../../configuration.ts";
+import { readPemFiles } from "../../config/pem-files.ts";
+import type { PeersSettings } from "./peers-settings.ts";
 import { RANK } from "../../net/account.ts";
 import type { ConnectionBudget } from "../../net/connection-budget.ts";
 import { watchHttp } from "../../net/http/http-connection.ts";
@@ -49,17 +50,17 @@ interface Surroundings {
 
 /** @throws ListenError if the port is not available. */
 export async function openGossip(
-  configuration: GossipConfiguration,
+  settings: PeersSettings,
   { budget, timers, logger, metrics }: Surroundings,
 ): Promise<ServiceGossip> {
+  const peers = { host: settings.host, ...settings.peers! };
   let transport: HttpTransport | undefined;
   const whyAway = (address: string) => transport?.whyAway(address);
   const log = createPeersLog(logger, timers, whyAway);
   const counts = new GossipCounts(log.refused);
-  transport = await openTransport(configuration.peers, { budget, timer: timers, counts, log });
+  transport = await openTransport(peers, { budget, timer: timers, counts, log });
   metrics.add(() => gossipMetrics(counts, timers));
-  const { intervalMs, fanout, regionIntervalMs, maxMessageBytes } = configuration;
-  const { secret } = configuration.peers;
+  const { maxMessageSize: maxMessageBytes, ...rounds } = settings.gossip;
   // The library reports the age of a peer's state. A time computed from it differs in each call, so the first is kept.
   const times = new Map<string, string>();
   const sinceOf = ({ address, sinceMs }: Peer) => {
@@ -69,16 +70,9 @@ export async function openGossip(
   let endWait = (): void => undefined;
   let hasJoined = false;
   return {
-    gossip: gossip({
-      transport,
-      fanout,
-      maxMessageBytes,
-      secret,
-      interval: intervalMs,
-      regionInterval: regionIntervalMs,
-    }),
+    gossip: gossip({ ...rounds, maxMessageBytes, transport, secret: peers.secret }),
     transport,
-    address: { host: configuration.peers.host, port: transport.port },
+    address: { host: peers.host, port: transport.port },
     counts,
     changed(change) {
       times.delete(change.peer.address);
@@ -115,7 +109,7 @@ export async function openGossip(
 }
 
 async function openTransport(
-  { host, port, members, dns, advertise, tls }: PeersConfiguration,
+  { host, port, members, dns, advertise, tls: files }: NonNullable<PeersSettings["peers"]> & { host: string },
   {
     budget,
     timer,
@@ -123,6 +117,7 @@ async function openTransport(
     log,
   }: { budget: ConnectionBudget; timer: Timers; counts: GossipCounts; log: PeersLog },
 ): Promise<HttpTransport> {
+  const tls = files.cert === undefined ? undefined : (readPemFiles(files) as PeerTls);
   try {
     return await httpTransport({
       listen: formatPeerAddress({ host, port }),

@@ -2,7 +2,8 @@
 
 import type { Store } from "tidegate";
 import { messageOf, redactRedisUrl } from "tidegate/validation";
-import type { Configuration } from "../../configuration.ts";
+import { readPemFiles } from "../../config/pem-files.ts";
+import type { StoreSettings } from "./store-settings.ts";
 import type { Logger } from "../../telemetry/logger.ts";
 import type { StoreState } from "./store-watch.ts";
 
@@ -13,15 +14,11 @@ export interface NamedStore {
   readonly name: string;
 }
 
-export async function openStore({
-  store: url,
-  redisPrefix: prefix,
-  redisReplicas: replicas,
-  redisTls: tls,
-}: Configuration): Promise<NamedStore> {
+export async function openStore({ store: url, redis }: StoreSettings): Promise<NamedStore> {
   if (url === "memory") return { store: undefined, name: url };
   const { redisStore } = await import("tidegate/redis");
-  return { store: redisStore({ url, prefix, replicas, tls }), name: redactRedisUrl(url) };
+  const tls = redis.tls && readPemFiles(redis.tls);
+  return { store: redisStore({ ...redis, url, tls }), name: redactRedisUrl(url) };
 }
 
 export function logStoreState(logger: Logger, state: StoreState, cause: unknown): void {

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { systemTimers } from "../../../src/base/timers.ts";
 import { importConfig } from "../../../src/cli/config/config-import.ts";
-import { followFile } from "../../../src/config/follow-file.ts";
+import { followFile } from "../../../src/cli/serve/follow-file.ts";
 import { loadConfiguration } from "../../../src/config/load-configuration.ts";
 import { formatProblem } from "../../../src/config/problem.ts";
 import { requestOf, serveFiles, writeFiles } from "./support.ts";

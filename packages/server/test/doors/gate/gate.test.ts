@@ -5,7 +5,7 @@ import { type TestContext, test } from "node:test";
 import { hashToken } from "../../../src/access/token.ts";
 import { sayGates } from "../../../src/cli/summary.ts";
 import type { Configuration } from "../../../src/configuration.ts";
-import type { Gate } from "../../../src/doors/gate/gate.ts";
+import type { Gate } from "../../../src/doors/gate/gate-settings.ts";
 import { gateKey } from "../../../src/doors/gate/gate-key.ts";
 import type { ServicePorts } from "../../../src/service.ts";
 import { accepted, POLICIES as FILE, load, problemsOf } from "../../config/support.ts";

@@ -3,8 +3,8 @@
 import type { PolicyOptions } from "tidegate";
 import { createPolicy } from "tidegate/validation";
 import { sayNumber } from "../../../base/words.ts";
-import type { Configuration } from "../../../configuration.ts";
-import type { QuotaRule } from "../envoy-configuration.ts";
+import type { PolicySettings } from "../../../node/policy-settings.ts";
+import type { EnvoySettings, QuotaRule } from "../envoy-settings.ts";
 
 /** Returns the policy and the key by the first rule that matches. */
 export function matchQuota(
@@ -26,18 +26,18 @@ const LEAST_PER_SECOND = 2;
 const HINT = `below ${LEAST_PER_SECOND}/s per Envoy, a call per request fits better`;
 const ONLY_FOR_CHECKS = ["blockFor", "candidate", "onStoreFailure", "partition"] as const;
 
-type Quotas = Pick<Configuration, "envoy" | "policies" | "region">;
+type Quotas = EnvoySettings & PolicySettings;
 
 /** Returns a line for each policy with quotas. */
-export function sayQuotas(configuration: Quotas): string[] {
-  return policiesOf(configuration).map(({ name, envoys }) => {
+export function sayQuotas(settings: Quotas): string[] {
+  return policiesOf(settings).map(({ name, envoys }) => {
     return `${name}: ${envoys < 2 ? "too low to share" : `for up to ${sayNumber(envoys)} Envoys`}; ${HINT}`;
   });
 }
 
 /** Warns of limits that are too low for two Envoys, and of options that quotas cannot follow. */
-export function findQuotaWarnings(configuration: Quotas): string[] {
-  return policiesOf(configuration).flatMap(({ name, options, envoys }) => {
+export function findQuotaWarnings(settings: Quotas): string[] {
+  return policiesOf(settings).flatMap(({ name, options, envoys }) => {
     const unused = ONLY_FOR_CHECKS.filter((option) => options[option] !== undefined);
     return [
       ...(envoys < 2

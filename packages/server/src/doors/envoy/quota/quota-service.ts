@@ -9,7 +9,7 @@ import { statusOf } from "../../../net/http2/error-status.ts";
 import type { ServerCall, StreamHandler } from "../../../net/http2/method.ts";
 import { STATUS } from "../../../net/http2/status.ts";
 import type { DoorContext, GrpcService } from "../../door.ts";
-import type { EnvoyConfiguration, QuotaRule } from "../envoy-configuration.ts";
+import type { EnvoySection, QuotaRule } from "../envoy-settings.ts";
 import { createQuotaKeys } from "./quota-keys.ts";
 import { type BucketReport, nameOf, readReports, writeActions } from "./quota-messages.ts";
 import { matchQuota } from "./quota-rules.ts";
@@ -31,14 +31,14 @@ export class QuotaService implements GrpcService {
   /** Starts with the first stream, so that a service without one does not poll the log. */
   #node: QuotaNode | undefined;
 
-  constructor(options: DoorContext, envoy: EnvoyConfiguration) {
+  constructor(options: DoorContext, envoy: EnvoySection) {
     this.#options = options;
     this.#keyOf = createQuotaKeys(options, this.#name);
     this.#telemetry = new QuotaTelemetry(options, () => this.#node);
     this.reload(envoy);
   }
 
-  reload(envoy: EnvoyConfiguration | undefined): void {
+  reload(envoy: EnvoySection | undefined): void {
     this.#rules = envoy?.quotas ?? [];
     this.#telemetry.setPolicies(this.#rules.map(({ policy }) => policy));
   }

@@ -2,11 +2,12 @@
 
 import { resolve } from "node:path";
 import { messageOf } from "tidegate/validation";
-import type { Timers } from "../base/timers.ts";
-import type { Configuration } from "../configuration.ts";
-import type { Reloaded } from "../node/control/control.ts";
-import { DEFAULT_FILE, type LoadOptions, loadConfiguration } from "./load-configuration.ts";
-import { watchFiles } from "./watch-files.ts";
+import type { Timers } from "../../base/timers.ts";
+import { loadConfiguration } from "../../configuration.ts";
+import { withChangesFile } from "../../node/control/changes-settings.ts";
+import type { Reloaded } from "../../configuration-reload.ts";
+import { DEFAULT_FILE, type LoadOptions } from "../../config/find-file.ts";
+import { watchFiles } from "../../config/watch-files.ts";
 
 /**
  * Starts to watch. `reload` also loads a file that has not changed, and takes it as complete.
@@ -22,7 +23,7 @@ export function followFile(
   let last: Promise<Reloaded> = Promise.resolve({ problems: [] });
   async function load(isFresh: boolean): Promise<Reloaded> {
     const loaded = await loadConfiguration({ ...options, file });
-    watched.splice(1, watched.length, ...(loaded.paths ?? []));
+    watched.splice(1, watched.length, ...loaded.paths);
     if ("problems" in loaded) return loaded;
     // The first file replaces the example policies at once.
     const mayBeCut = isFresh && file !== undefined;
@@ -40,17 +41,4 @@ export function followFile(
     reload: () => reload(false),
     stop: watchFiles(watched, timers, () => reload(true), settled),
   };
-}
-
-/** Sets the full path of the file of changes. Without Redis, its default is beside the configuration file. */
-export function withChangesFile(
-  configuration: Configuration,
-  { file = DEFAULT_FILE, directory }: LoadOptions,
-): Configuration {
-  const beside =
-    configuration.store === "memory" ? `${file.replace(/\.ya?ml$/, "")}.changes.json` : undefined;
-  const path = configuration.changesFile ?? beside;
-  return path === undefined
-    ? configuration
-    : { ...configuration, changesFile: resolve(directory, path) };
 }

@@ -4,15 +4,14 @@ import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import type { PolicyOptions } from "tidegate";
 import { messageOf, show } from "tidegate/validation";
-import type { Domain } from "../doors/envoy/envoy-configuration.ts";
-import type { Problem } from "./problem.ts";
+import type { Domain } from "../envoy-settings.ts";
+import type { FileProblem } from "tidegate-schema";
 import { RatelimitImport } from "./ratelimit-import.ts";
-import { YamlFile } from "./yaml-file.ts";
 
 export interface RatelimitFiles {
   readonly policies: ReadonlyMap<string, PolicyOptions>;
   readonly domains: ReadonlyMap<string, Domain>;
-  readonly problems: readonly Problem[];
+  readonly problems: readonly FileProblem[];
   readonly warnings: readonly string[];
   /** Full paths of the files and their folders, to watch them. */
   readonly paths: readonly string[];
@@ -21,7 +20,7 @@ export interface RatelimitFiles {
 /** Reads files, and all files below folders that are not hidden. `names` are relative to `directory`. */
 export function readRatelimitFiles(names: readonly string[], directory: string): RatelimitFiles {
   const imported = new RatelimitImport();
-  const problems: Problem[] = [];
+  const problems: FileProblem[] = [];
   const paths: string[] = [];
   const skipped: string[] = [];
   const list = (name: string, isNamed: boolean): string[] => {
@@ -45,9 +44,8 @@ export function readRatelimitFiles(names: readonly string[], directory: string):
       if (found.length === 0)
         problems.push({ message: `the folder ${show(name)} has no file with a domain` });
       for (const one of found) {
-        const file = new YamlFile(one, readFileSync(resolve(directory, one)), "`domain`");
-        imported.add(file);
-        problems.push(...file.problems);
+        const bytes = readFileSync(resolve(directory, one));
+        for (const problem of imported.add(one, bytes)) problems.push(problem);
       }
     } catch (error) {
       problems.push({ message: `${show(name)} cannot be read: ${messageOf(error)}` });

@@ -1,0 +1,171 @@
+// The section `access`, and the tokens in environment variables. The settings keep only hashes of tokens, and no
+// problem shows a value that could be a token.
+
+import { describeProblem, didYouMean, formatPath, show } from "tidegate/validation";
+import {
+  convert,
+  described,
+  named,
+  oneOrMany,
+  optional,
+  refine,
+  type SectionOf,
+  secret,
+  section,
+  text,
+  word,
+} from "tidegate-schema";
+import type { Feature, Loading } from "../config/feature.ts";
+import { ANONYMOUS, createCaller, type Grant, LOCAL, RIGHTS, type Right } from "./caller.ts";
+import { hashToken } from "./token.ts";
+
+/** The variable with a token that has all rights. */
+export const ADMIN_TOKEN_VARIABLE = "TIDEGATE_ADMIN_TOKEN";
+
+/** The rights of anonymous callers if the file has no `access`. */
+export const OPEN_GRANT: Grant = { rights: ["check", "hold"] };
+
+const MIN_TOKEN = 16;
+const CALLER = "{ tokenVariable: SHOP_TOKEN, rights: [check] }";
+
+const grant = (rights: readonly Right[]) => ({
+  rights: described(oneOrMany(word(rights)), `some of ${rights.join(", ")}`),
+  policies: optional(
+    oneOrMany(text('the name of a policy, or a prefix such as "shop-*"', /^(?!$)[\w.-]*\*?$/)),
+    { description: "names of policies, or prefixes that end with `*`", otherwise: "all" },
+  ),
+});
+
+const hash = text(
+  '"sha256:" and 64 hexadecimal digits, as `tidegate token new` prints it, not the token itself',
+  /^[Ss][Hh][Aa]256:[\dA-Fa-f]{64}$/,
+);
+const variable = text(
+  "the name of an environment variable in capitals, such as SHOP_TOKEN, not the token itself",
+  /^[A-Z_][A-Z\d_]*$/,
+);
+
+const credentials = {
+  tokenHash: optional(oneOrMany(convert(secret(hash), (value) => value.toLowerCase())), {
+    description: "hashes of tokens, as `tidegate token new` prints them",
+  }),
+  tokenVariable: optional(oneOrMany(secret(variable)), {
+    description: "names of environment variables that hold tokens",
+  }),
+  certificate: optional(
+    oneOrMany(text("one whole name in a certificate, such as shop.example.org", /^[^,="*]+$/)),
+    { description: "names in client certificates" },
+  ),
+};
+
+const caller = refine(section({ ...credentials, ...grant(RIGHTS) }, CALLER), (value, report) => {
+  const keys = Object.keys(credentials);
+  if (!keys.some((key) => key in value))
+    report({ path: [], wrong: `must have one of ${keys.join(", ")}`, atKey: true });
+});
+
+const callerName = text(
+  `1 to 64 letters, digits or "_.@-", and neither "${ANONYMOUS}" nor "${LOCAL}"`,
+  new RegExp(`^(?!(${ANONYMOUS}|${LOCAL})$)[\\w.@-]{1,64}$`),
+);
+
+const entries = {
+  anonymous: optional(section(grant(OPEN_GRANT.rights), "{ rights: [check, hold] }"), {
+    description: "the rights of every caller, with or without credentials",
+  }),
+  callers: optional(named(callerName, caller, `{ shop: ${CALLER} }`), {
+    default: {},
+    description: "the callers by name. Each credential alone identifies its caller",
+  }),
+};
+
+const schema = {
+  access: optional(section(entries, `{ callers: { shop: ${CALLER} } }`), {
+    reloads: true,
+    description: "[callers, their tokens and their rights](access.md)",
+    otherwise: "checks are open",
+  }),
+};
+
+/** After the load, `tokenHash` also has the hashes of the tokens of `tokenVariable`. */
+export type AccessSettings = SectionOf<typeof schema>;
+type Callers = SectionOf<typeof entries>["callers"];
+
+/** Whether the file has the section `access`. TIDEGATE_ADMIN_TOKEN alone does not count. */
+export function hasOwnAccess({ access }: AccessSettings): boolean {
+  return access !== undefined && access.anonymous !== OPEN_GRANT;
+}
+
+export const accessFeature = {
+  schema,
+  complete({ access }, loading) {
+    const callers = readTokens(access?.callers ?? {}, loading);
+    const admin = readAdminToken(callers, loading);
+    if (access === undefined && admin === undefined) return {};
+    return { access: { ...(access ?? { anonymous: OPEN_GRANT }), callers: { ...callers, ...admin } } };
+  },
+  check({ access, policies }, loading) {
+    for (const [name, { certificate }] of Object.entries(access?.callers ?? {})) {
+      if (certificate === undefined || loading.isSet("tls.clientCa")) continue;
+      const wrong =
+        "needs tls.clientCa: set it to the file of the authority that signs client certificates";
+      loading.report(["access", "callers", name, "certificate"], { wrong });
+    }
+    const names = Object.keys(policies);
+    for (const [name, own] of Object.entries({ ...access?.callers, anonymous: access?.anonymous })) {
+      for (const pattern of own?.policies ?? []) {
+        const { may } = createCaller(name, [{ rights: ["check"], policies: [pattern] }]);
+        if (names.some((policy) => may("check", policy))) continue;
+        const sentence = `access: ${show(pattern)} in the policies of ${name} matches no policy of the file`;
+        loading.warnUnused(describeProblem({ path: [], sentence, remedy: didYouMean(pattern, names) }));
+      }
+    }
+  },
+} satisfies Feature<AccessSettings & { readonly policies: object }>;
+
+/** Adds the hashes of the tokens in variables. Reports a credential that two callers have. */
+function readTokens(callers: Callers, loading: Loading): Callers {
+  const owners = new Map<string, string>();
+  const read = Object.entries(callers).map(([name, one]) => {
+    const path = ["access", "callers", name];
+    const hashes = (one.tokenVariable ?? []).flatMap((variable) => {
+      const { hash, wrong } = readToken(loading.environment[variable]);
+      if (wrong) loading.report([...path, "tokenVariable"], { wrong: `names ${variable}, which ${wrong}` });
+      return hash ?? [];
+    });
+    const { tokenHash = [], certificate = [] } = one;
+    for (const [key, all] of Object.entries({ tokenHash, tokenVariable: hashes, certificate })) {
+      for (const credential of all) {
+        const owner = owners.get(credential) ?? formatPath(path);
+        if (owner === formatPath(path)) owners.set(credential, owner);
+        else loading.report([...path, key], { wrong: `must identify one caller, but ${owner} has the same` });
+      }
+    }
+    return [name, { ...one, tokenHash: [...tokenHash, ...hashes] }];
+  });
+  return Object.fromEntries(read);
+}
+
+/** Returns the caller "admin" if TIDEGATE_ADMIN_TOKEN is set. */
+function readAdminToken(callers: Callers, loading: Loading): Callers | undefined {
+  const token = loading.environment[ADMIN_TOKEN_VARIABLE]?.trim();
+  if (!token) return undefined;
+  const { hash = "", wrong } = readToken(token);
+  if (wrong) loading.report(ADMIN_TOKEN_VARIABLE, { wrong });
+  for (const [name, { tokenHash }] of Object.entries(callers)) {
+    if (name !== "admin" && !tokenHash?.includes(hash)) continue;
+    const wrong = `adds the caller "admin", but access.callers.${name} has the same name or token: remove one of them`;
+    loading.report(ADMIN_TOKEN_VARIABLE, { wrong }, ["access", "callers", name]);
+  }
+  return { admin: { tokenHash: [hash], rights: RIGHTS } };
+}
+
+function readToken(value = ""): { readonly hash?: string; readonly wrong?: string } {
+  const token = value.trim();
+  const isPrintable = /^[!-~]*$/.test(token);
+  if (isPrintable && token.length >= MIN_TOKEN) return { hash: hashToken(token) };
+  const got =
+    token === "" ? "nothing" : isPrintable ? `${token.length} of them` : "other characters";
+  const expected = `a token of at least ${MIN_TOKEN} ASCII characters without spaces`;
+  return { wrong: `must hold ${expected}, got ${got}; \`tidegate token new\` makes one` };
+}

@@ -1,0 +1,37 @@
+// The section `tls`: the certificates of the ports.
+
+import { optional, type SectionOf, section, word } from "tidegate-schema";
+import type { Feature } from "../config/feature.ts";
+import { checkPemFiles, pemFile, requireWith } from "../config/pem-files.ts";
+
+const entries = {
+  cert: pemFile("TIDEGATE_TLS_CERT", "the PEM file of the certificate for [TLS](access.md#tls) on all these ports"),
+  key: pemFile("TIDEGATE_TLS_KEY", "the PEM file of its key"),
+  clientCa: pemFile(
+    "TIDEGATE_TLS_CLIENT_CA",
+    "the PEM file of the authority of [client certificates](access.md#client-certificates)",
+  ),
+  clientCertificate: optional(word(["required", "optional"]), {
+    default: "required",
+    variable: "TIDEGATE_TLS_CLIENT_CERTIFICATE",
+    description: "with `tls.clientCa`: `required` or `optional`",
+  }),
+};
+
+const schema = {
+  tls: optional(section(entries, "{ cert: server.pem, key: server-key.pem }"), { default: {} }),
+};
+
+/** TLS is on if `tls.cert` is set. */
+export type TlsSettings = SectionOf<typeof schema>;
+
+export const tlsFeature = {
+  schema,
+  complete: ({ tls }, loading) => ({ tls: checkPemFiles("tls", tls, loading) }),
+  check(_, loading) {
+    requireWith("tls.cert", ["tls.key"], loading);
+    requireWith("tls.key", ["tls.cert"], loading);
+    requireWith("tls.clientCa", ["tls.cert"], loading);
+    requireWith("tls.clientCertificate", ["tls.clientCa"], loading);
+  },
+} satisfies Feature<TlsSettings>;

@@ -1,0 +1,49 @@
+// Finds and reads the configuration file.
+
+import { readFileSync, statSync } from "node:fs";
+import { resolve } from "node:path";
+import { show } from "tidegate/validation";
+import { type FileProblem, whyUnreadable } from "tidegate-schema";
+import { CONFIG_VARIABLE } from "./environment.ts";
+import type { Environment } from "./feature.ts";
+
+/** The file to read if none is named. */
+export const DEFAULT_FILE = "tidegate.yaml";
+
+/** The sources of a configuration. */
+export interface LoadOptions {
+  /** The file named on the command line. It overrides TIDEGATE_CONFIG, which overrides tidegate.yaml. */
+  readonly file?: string | undefined;
+  readonly environment: Environment;
+  /** The directory for relative file names. */
+  readonly directory: string;
+}
+
+/** Has neither `bytes` nor `problem` if no file is named, and there is none. */
+interface FoundFile {
+  readonly name: string;
+  readonly bytes?: Uint8Array;
+  readonly problem?: FileProblem;
+  readonly warnings?: readonly string[];
+}
+
+export function findFile({ file, environment, directory }: LoadOptions): FoundFile {
+  const named = file ?? (environment[CONFIG_VARIABLE]?.trim() || undefined);
+  const name = named ?? DEFAULT_FILE;
+  try {
+    return { name, bytes: readFileSync(resolve(directory, name)) };
+  } catch (error) {
+    if (named === undefined && (error as NodeJS.ErrnoException).code === "ENOENT")
+      return { name, warnings: findOtherNames(directory) };
+    const by = named === file ? "" : ` (from ${CONFIG_VARIABLE})`;
+    const message = `the file ${show(name)}${by} cannot be read: ${whyUnreadable(error)}`;
+    return { name, problem: { message } };
+  }
+}
+
+/** Warns about files such as tidegate.yml, which look like the configuration but are not read. */
+function findOtherNames(directory: string): string[] {
+  return ["tidegate.yml", "tidegate.json"]
+    .filter((name) => statSync(resolve(directory, name), { throwIfNoEntry: false })?.isFile())
+    .map((name) => `${name} is not read; name it ${DEFAULT_FILE}, or pass --config ${name}`);
+}

@@ -1,0 +1,72 @@
+// The settings that name files of TLS, and the check of these files before the service listens.
+
+import { createPrivateKey, X509Certificate } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { resolve } from "node:path";
+import { optional, text, whyUnreadable } from "tidegate-schema";
+import type { Loading } from "./feature.ts";
+
+/** Declares a setting that names a file in PEM. */
+export function pemFile(variable: string, description: string) {
+  const name = text("the name of a file in PEM", /\S/, { asWritten: false });
+  return optional(name, { variable, description });
+}
+
+const parseCertificate = (pem: string) => new X509Certificate(pem);
+const AUTHORITY = ["a file with the certificate of an authority", parseCertificate] as const;
+
+/** The content of each file, by its key in a section. */
+const CONTENTS = {
+  cert: ["a file with a certificate", parseCertificate],
+  key: ["a file with an unencrypted private key", createPrivateKey],
+  ca: AUTHORITY,
+  clientCa: AUTHORITY,
+} as const;
+
+type PemFiles = { readonly [Key in keyof typeof CONTENTS]?: string | undefined };
+
+const filesIn = (section: PemFiles) =>
+  Object.entries(section).filter(([key, name]) => key in CONTENTS && name) as [keyof PemFiles, string][];
+
+/** Reports each file of a section that is invalid. Returns the section with full paths. */
+export function checkPemFiles<Section extends PemFiles>(
+  name: string,
+  section: Section,
+  loading: Loading,
+): Section {
+  const paths: Record<string, string> = {};
+  const parsed: Record<string, unknown> = {};
+  for (const [key, file] of filesIn(section)) {
+    const path = resolve(loading.directory, file.trim());
+    let expected = "a file that can be read";
+    paths[key] = path;
+    try {
+      const pem = readFileSync(path, "utf8");
+      expected = `${CONTENTS[key][0]} in PEM`;
+      parsed[key] = CONTENTS[key][1](pem);
+    } catch (error) {
+      // The message must not contain the text of the file, which may be the private key.
+      const got = `${JSON.stringify(path)}: ${whyUnreadable(error)}`;
+      loading.report(`${name}.${key}`, { expected, got });
+    }
+  }
+  const { cert, key } = parsed as { cert?: X509Certificate; key?: never };
+  if (cert && key && !cert.checkPrivateKey(key)) {
+    const expected = `the key of the certificate of ${name}.cert`;
+    loading.report(`${name}.key`, { expected, got: "another one" });
+  }
+  return { ...section, ...paths };
+}
+
+/** Returns the section with the texts of its files in place of their paths. */
+export function readPemFiles<Section extends PemFiles>(section: Section): Section {
+  const texts = filesIn(section).map(([key, path]) => [key, readFileSync(path, "utf8")]);
+  return { ...section, ...Object.fromEntries(texts) };
+}
+
+/** Reports the settings of `needed` that are missing, if `name` is set. */
+export function requireWith(name: string, needed: readonly string[], loading: Loading): void {
+  const missing = needed.filter((other) => !loading.isSet(other));
+  if (missing.length === 0 || !loading.isSet(name)) return;
+  loading.report([missing.join(" and ")], { wrong: `must be set together with ${name}` }, name);
+}

@@ -1,0 +1,83 @@
+// Adds the policies and domains of `envoy.files`, and checks the policies that the section `envoy` names.
+
+import { show } from "tidegate/validation";
+import type { Path } from "tidegate-schema";
+import type { Loading } from "../../config/feature.ts";
+import { type PolicySettings, requirePolicy } from "../../node/policy-settings.ts";
+import type { DescriptorRule, Domain, EnvoySettings } from "./envoy-settings.ts";
+import { findQuotaWarnings, isTokenBucket } from "./quota/quota-rules.ts";
+
+/** A setting of a domain that names a policy. */
+interface PolicyUse {
+  readonly path: Path;
+  readonly policy: string;
+  /** Whether it is in `replaces`, so that the policy decides nothing there. */
+  readonly isReplaced?: boolean;
+}
+
+/** Returns all settings of a domain that name a policy. */
+export function policyUsesOf(name: string, domain: Domain): PolicyUse[] {
+  const path = ["envoy", "domains", name];
+  const policy = domain.overridePolicy;
+  const own = policy === undefined ? [] : [{ path: [...path, "overridePolicy"], policy }];
+  return [...own, ...usesOfRules(domain.descriptors, path)];
+}
+
+function* usesOfRules(rules: readonly DescriptorRule[], start: Path): Generator<PolicyUse> {
+  for (const [index, { policy, replaces = [], descriptors = [] }] of rules.entries()) {
+    const path = [...start, "descriptors", index];
+    if (policy !== undefined) yield { path: [...path, "policy"], policy };
+    for (const policy of replaces) yield { path: [...path, "replaces"], policy, isReplaced: true };
+    yield* usesOfRules(descriptors, path);
+  }
+}
+
+/** A policy of the file replaces an imported one of the same name. */
+export async function importFiles({ envoy, policies }: EnvoySettings & PolicySettings, loading: Loading) {
+  if (envoy?.files === undefined) return {};
+  const { readRatelimitFiles } = await import("./ratelimit/ratelimit-files.ts");
+  const imported = readRatelimitFiles(envoy.files, loading.directory);
+  for (const problem of imported.problems) loading.reportFile("envoy.files", problem);
+  for (const warning of imported.warnings) loading.warn(warning);
+  loading.watch(imported.paths);
+  for (const name of Object.keys(envoy.domains).filter((one) => imported.domains.has(one))) {
+    const message = `the domain ${show(name)} is in envoy.domains and in envoy.files: keep one of them`;
+    loading.reportFile("envoy.domains", { message });
+  }
+  const added = [...imported.policies]
+    .filter(([name]) => !Object.hasOwn(policies, name))
+    .map(([name, options]) => [name, { ...envoy.fileDefaults, ...options }]);
+  return {
+    policies: { ...policies, ...Object.fromEntries(added) },
+    envoy: { ...envoy, domains: { ...envoy.domains, ...Object.fromEntries(imported.domains) } },
+  };
+}
+
+export function checkEnvoy(settings: EnvoySettings & PolicySettings, loading: Loading): void {
+  const { domains = {}, quotas = [] } = settings.envoy ?? {};
+  if (loading.isSet("envoy.fileDefaults") && !loading.isSet("envoy.files"))
+    loading.report("envoy.fileDefaults", { wrong: "needs envoy.files", atKey: true });
+  for (const [name, domain] of Object.entries(domains)) {
+    const uses = policyUsesOf(name, domain);
+    for (const { path, policy } of uses) requirePolicy(settings, path, policy, loading);
+    const deciding = new Set(uses.filter((use) => !use.isReplaced).map((use) => use.policy));
+    for (const policy of new Set(uses.map((use) => use.policy))) {
+      if (deciding.has(policy)) continue;
+      loading.warnUnused(
+        `replaces has no effect: the domain ${show(name)} has no rule with the policy ${show(policy)}`,
+      );
+    }
+  }
+  for (const [index, { policy }] of quotas.entries()) {
+    const path = ["envoy", "quotas", index, "policy"];
+    const options = requirePolicy(settings, path, policy, loading);
+    if (options === undefined || isTokenBucket(options)) continue;
+    loading.report(path, {
+      expected: "a policy with one token bucket that is not soft, also in each override",
+      got: show(policy),
+      remark: "for other limits, use a call per request (docs/envoy.md)",
+    });
+  }
+  if (loading.problems.length === 0)
+    for (const warning of findQuotaWarnings(settings)) loading.warn(warning);
+}

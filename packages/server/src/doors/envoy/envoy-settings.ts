@@ -1,0 +1,124 @@
+// The section `envoy`: the rules that map Envoy's descriptors and quota buckets to policies and keys.
+
+import { validateIpv6Prefix } from "tidegate/validation";
+import {
+  checked,
+  described,
+  list,
+  named,
+  type OutputOf,
+  oneOrMany,
+  optional,
+  policyEntries,
+  recursive,
+  refine,
+  type Schema,
+  type SectionOf,
+  section,
+  text,
+} from "tidegate-schema";
+import { policyReference } from "../../node/policy-settings.ts";
+import { looseFlag, matchEntries, RULE_EXAMPLE, ruleList } from "./rule-schema.ts";
+
+const DOMAIN = "{ descriptors: [{ key: user, policy: api }] }";
+const QUOTA = "{ domain: edge, bucket: { name: api }, policy: api, key: user }";
+
+const ruleEntries = {
+  ...matchEntries,
+  policy: optional(policyReference, { description: "the policy", otherwise: "no limit" }),
+  shared: optional(looseFlag, { description: "`true`: all matching values have one count" }),
+  ipv6Prefix: optional(checked(validateIpv6Prefix, { type: "integer", minimum: 32, maximum: 128 }), {
+    description: "the value is an address, and IPv6 addresses are counted by their first bits",
+  }),
+  replaces: optional(oneOrMany(policyReference), {
+    description: "policies that do not apply to a request that matches this rule",
+  }),
+  alternative: optional(looseFlag, {
+    description: "`true`: of all descriptors of a request that match such rules, only one must be admitted",
+  }),
+};
+
+/** Matches one entry of a descriptor. The rule of the last entry names the policy. */
+export type DescriptorRule = SectionOf<typeof ruleEntries> & {
+  readonly descriptors?: readonly DescriptorRule[];
+};
+
+const descriptors = optional(
+  recursive(() => rules),
+  { description: "rules for the next entry" },
+);
+
+const rules: Schema<readonly DescriptorRule[]> = ruleList(
+  refine(section({ ...ruleEntries, descriptors }, RULE_EXAMPLE), (rule, report, isWrong) => {
+    const { value, policy, shared, ipv6Prefix, replaces } = rule;
+    if (replaces?.includes(policy!))
+      report({ path: ["replaces"], wrong: "must not have the policy of its own rule" });
+    const isExact = Boolean(value) && !value!.includes("*");
+    const wrong = "has no effect on a rule with a single count: leave it out";
+    if (isExact && shared !== undefined) report({ path: ["shared"], wrong });
+    else if (ipv6Prefix && (isExact || shared !== undefined)) report({ path: ["ipv6Prefix"], wrong });
+    if (rule.alternative && policy === undefined && !isWrong(["policy"]))
+      report({ path: ["alternative"], wrong: "has no effect on a rule without a policy: leave it out" });
+  }),
+);
+
+const domain = section(
+  {
+    descriptors: optional(rules, { default: [], description: "rules for the first entry" }),
+    overridePolicy: optional(policyReference, {
+      description: "counts the descriptors that carry their own limit. Without it, the rules decide them",
+    }),
+    headers: optional(looseFlag, {
+      description: "`false`: responses have neither `RateLimit` nor `RateLimit-Policy`",
+    }),
+    chargeDenied: optional(looseFlag, {
+      description: "`true`: a denied request still takes its costs above 1, in full",
+    }),
+  },
+  DOMAIN,
+);
+
+const quota = section(
+  {
+    domain: described(text(), "the `domain` of Envoy's quota filter"),
+    bucket: optional(named(text(), text(), "{ name: api }"), {
+      description: "entries that the id of the bucket must have",
+    }),
+    policy: described(policyReference, "a policy with one token bucket"),
+    key: optional(text(), {
+      description: "the entry whose value is the key. The id must have it",
+      otherwise: 'all buckets have the key "all"',
+    }),
+  },
+  QUOTA,
+);
+
+const { deadline, onStoreFailure, shadow, nearLimit } = policyEntries;
+
+const entries = {
+  domains: optional(named(text(), domain, `{ edge: ${DOMAIN} }`), {
+    default: {},
+    description: "[rules that map Envoy's descriptors](envoy.md#rules) to policies and keys",
+  }),
+  files: optional(oneOrMany(text()), {
+    description: "[files of envoyproxy/ratelimit](coming-from/envoy-ratelimit.md), or their folders",
+  }),
+  fileDefaults: optional(
+    section({ deadline, onStoreFailure, shadow, nearLimit }, "{ onStoreFailure: local }"),
+    { description: "`deadline`, `onStoreFailure`, `shadow` and `nearLimit` for their policies" },
+  ),
+  quotas: optional(list(quota, `a list of rules such as [${QUOTA}]`), {
+    description:
+      "[rules for Envoy's quota filter](envoy-quota.md#rules): a shared limit without a call per request",
+  }),
+};
+
+export const envoySchema = {
+  envoy: optional(section(entries, "{ files: ratelimit/config }"), { reloads: true }),
+};
+
+export type Domain = OutputOf<typeof domain>;
+export type QuotaRule = OutputOf<typeof quota>;
+/** After the load, `domains` also has those of `files`. */
+export type EnvoySection = SectionOf<typeof entries>;
+export type EnvoySettings = SectionOf<typeof envoySchema>;

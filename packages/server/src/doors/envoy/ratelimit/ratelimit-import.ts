@@ -1,0 +1,136 @@
+// Converts files of envoyproxy/ratelimit. Each `rate_limit` becomes a policy with one fixed window, and each descriptor
+// a rule. docs/coming-from/envoy-ratelimit.md lists the differences.
+
+import { hash } from "node:crypto";
+import { fixedWindow, type PolicyOptions } from "tidegate";
+import { show } from "tidegate/validation";
+import { below, type FileProblem, formatProblem, type Path, parse, policyName } from "tidegate-schema";
+import { YamlFile } from "tidegate-schema/yaml";
+import type { DescriptorRule, Domain } from "../envoy-settings.ts";
+import { reportRepeats } from "../rule-schema.ts";
+import { windowOf } from "../units.ts";
+import { CENTURY_SECONDS, type RatelimitRule, ratelimitFile } from "./ratelimit-schema.ts";
+
+const BY_POLICY = "metrics are by policy, and the dashboard shows the top keys";
+/** Keys that change no decision, and the reason why they have no effect here. */
+const WITHOUT_EFFECT = [
+  ["detailed_metric", BY_POLICY],
+  ["value_to_metric", BY_POLICY],
+  ["metadata", "Tidegate sends no dynamic metadata"],
+] as const;
+
+/** A domain while its files are read. */
+interface Draft {
+  readonly rules: DescriptorRule[];
+  readonly seen: Set<string>;
+  /** Policies by the `name` of their limits. Until all files are read, `replaces` of a rule has such names. */
+  readonly named: Map<string, string[]>;
+}
+
+export class RatelimitImport {
+  readonly #drafts = new Map<string, Draft>();
+  readonly #policies = new Map<string, PolicyOptions>();
+  /** One warning for each key without effect. */
+  readonly #warnings = new Map<string, string>();
+
+  /** Adds a file, and returns its problems. Files with the same domain are merged. */
+  add(name: string, bytes: Uint8Array): FileProblem[] {
+    const options = { least: "`domain`", maxValues: 500_000, isLenient: () => true };
+    const file = new YamlFile(name, bytes, options);
+    if (file.data === undefined) return file.problems;
+    const { value, problems } = parse(ratelimitFile, file.data);
+    const found = [...file.problems, ...problems.map((problem) => file.locate(problem))];
+    if (value === undefined) return found;
+    const { domain, descriptors } = value;
+    const draft: Draft = this.#drafts.get(domain) ?? { rules: [], seen: new Set(), named: new Map() };
+    this.#drafts.set(domain, draft);
+    if (found.length === 0)
+      reportRepeats(descriptors, (one) => found.push(file.locate(below(["descriptors"], one))), draft.seen);
+    const convert = (rules: readonly RatelimitRule[], above: string, start: Path): DescriptorRule[] =>
+      rules.map((rule, index) => {
+        const { key, value, share_threshold: shared } = rule;
+        const path = [...start, "descriptors", index];
+        const text = `${above}.${value ? `${key}_${value}` : key}`;
+        this.#warnAbout(rule, path, file);
+        const limit = this.#convertLimit(rule, text, draft);
+        const descriptors = convert(rule.descriptors, text, path);
+        return { key, ...(value && { value }), ...limit, ...(shared && { shared }), descriptors };
+      });
+    for (const rule of convert(descriptors, domain, [])) draft.rules.push(rule);
+    return found;
+  }
+
+  finish() {
+    const domains = new Map<string, Domain>();
+    for (const [name, { rules, named }] of this.#drafts) {
+      // Each override brings its own limit, so this one decides no request of Envoy.
+      const limits = [fixedWindow({ limit: 1, window: "1s" })];
+      domains.set(name, {
+        overridePolicy: this.#addPolicy(`${name}-overrides`, { limits }),
+        headers: false,
+        chargeDenied: true,
+        descriptors: resolveNames(rules, (limit) => {
+          const warning = `replaces has no effect: the domain ${show(name)} has no limit with the name ${show(limit)}`;
+          if (!named.has(limit)) this.#warnings.set(warning, warning);
+          return named.get(limit) ?? [];
+        }),
+      });
+    }
+    return { domains, policies: this.#policies, warnings: [...this.#warnings.values()] };
+  }
+
+  #warnAbout(rule: RatelimitRule, path: Path, file: YamlFile): void {
+    for (const [key, reason] of WITHOUT_EFFECT) {
+      if ((rule[key] ?? false) === false || this.#warnings.has(key)) continue;
+      const place = file.placeOf([...path, key], true);
+      this.#warnings.set(key, formatProblem({ message: `${key} has no effect: ${reason}`, place }));
+    }
+  }
+
+  /** @param text the domain, and the keys and values of the rules down to this one. */
+  #convertLimit(rule: RatelimitRule, text: string, { named }: Draft): Omit<DescriptorRule, "key"> {
+    if (rule.rate_limit === undefined) return {};
+    const { unit, requests_per_unit: limit, unit_multiplier: times, name } = rule.rate_limit;
+    const replaces = rule.rate_limit.replaces.map((other) => other.name);
+    if (!unit || times * unit.seconds > CENTURY_SECONDS) return { replaces };
+    const window = windowOf(unit, times);
+    const policy = this.#addPolicy(text, {
+      limits: [fixedWindow({ limit: limit || 1, window, ...(name && { name: validName(name) }) })],
+      ...(rule.shadow_mode && { shadow: true }),
+      // A limit cannot be 0.
+      ...(limit === 0 && { overrides: [{ key: "*", blocked: true }] }),
+    });
+    if (name !== "") named.set(name, [...(named.get(name) ?? []), policy]);
+    return { policy, replaces, ...(rule.quota_mode && { alternative: true }) };
+  }
+
+  /** Returns the name of the new policy. Counts are stored under it, so it does not depend on the line. */
+  #addPolicy(text: string, options: PolicyOptions): string {
+    let name = validName(text);
+    for (let count = 2; this.#policies.has(name); count += 1) name = validName(`${text} ${count}`);
+    this.#policies.set(name, options);
+    return name;
+  }
+}
+
+/** Turns the names of limits in `replaces` into those of their policies. */
+function resolveNames(
+  rules: readonly DescriptorRule[],
+  policiesOf: (name: string) => string[],
+): DescriptorRule[] {
+  return rules.map(({ replaces: names = [], descriptors = [], ...rule }) => {
+    const replaces = names.flatMap(policiesOf);
+    return {
+      ...rule,
+      ...(replaces.length > 0 && { replaces }),
+      ...(descriptors.length > 0 && { descriptors: resolveNames(descriptors, policiesOf) }),
+    };
+  });
+}
+
+/** Returns the text if it is a valid name; otherwise its valid characters and a hash. */
+function validName(text: string): string {
+  if (parse(policyName, text).value !== undefined) return text;
+  const start = text.replace(/[^\w.-]+/g, "").slice(0, 55);
+  return `${start}-${hash("sha256", text).slice(0, 8)}`.replace(/^[_.-]+/, "");
+}

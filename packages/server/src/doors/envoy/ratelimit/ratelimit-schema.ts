@@ -1,0 +1,85 @@
+// The schema of a file of envoyproxy/ratelimit.
+
+import { show, validateNumber, validateWord } from "tidegate/validation";
+import {
+  attempt,
+  checked,
+  checkedText,
+  list,
+  optional,
+  recursive,
+  refine,
+  type Schema,
+  type SectionOf,
+  section,
+  text,
+  whole,
+} from "tidegate-schema";
+import { looseFlag, matchEntries, RULE_EXAMPLE, ruleList } from "../rule-schema.ts";
+import { MAX_UINT32, UNITS } from "../units.ts";
+
+const UNIT_NAMES = UNITS.map(({ name }) => name).reverse();
+export const CENTURY_SECONDS = 100 * UNITS[0].seconds;
+
+/** An empty unit counts as left out. */
+const unit = checkedText((field, value) => {
+  const word = typeof value === "string" ? value.toLowerCase() : value;
+  const name = word === "" ? word : validateWord(field, word, UNIT_NAMES);
+  return UNITS.find((one) => one.name === name) ?? null;
+});
+
+const replaced = section({ name: text("the name of another limit", /./) }, "{ name: basic }");
+
+const limitEntries = {
+  unit: optional(unit),
+  requests_per_unit: optional(whole(0, MAX_UINT32), { default: 0 }),
+  unit_multiplier: optional(whole(1, CENTURY_SECONDS), { default: 1 }),
+  unlimited: optional(looseFlag, { default: false }),
+  name: optional(text(), { default: "" }),
+  replaces: optional(list(replaced, "a list such as [{ name: basic }]"), { default: [] }),
+};
+
+const rateLimit = refine(
+  section(limitEntries, "{ unit: minute, requests_per_unit: 10 }"),
+  ({ unit, unit_multiplier: times, unlimited, name, replaces }, report) => {
+    if (unlimited === Boolean(unit))
+      report({ path: [], wrong: "must have either a unit, such as unit: minute, or unlimited: true" });
+    const most = Math.floor(CENTURY_SECONDS / (unit?.seconds ?? 1));
+    attempt(() => validateNumber("unit_multiplier", times, { least: 1, most, whole: true }), report);
+    const own = replaces.findIndex((other) => other.name === name);
+    if (own !== -1)
+      report({ path: ["replaces", own, "name"], expected: "the name of another limit", got: show(name) });
+  },
+);
+
+const ignored = optional(checked((_, value) => value, {}));
+
+const ruleEntries = {
+  ...matchEntries,
+  rate_limit: optional(rateLimit),
+  shadow_mode: optional(looseFlag),
+  share_threshold: optional(looseFlag),
+  quota_mode: optional(looseFlag),
+  detailed_metric: ignored,
+  value_to_metric: ignored,
+  metadata: ignored,
+};
+
+export type RatelimitRule = SectionOf<typeof ruleEntries> & {
+  readonly descriptors: readonly RatelimitRule[];
+};
+
+const descriptors = optional(recursive(() => rules), { default: [] });
+
+const rules: Schema<readonly RatelimitRule[]> = ruleList(
+  refine(section({ ...ruleEntries, descriptors }, RULE_EXAMPLE), (rule, report) => {
+    const { value = "" } = rule;
+    if (rule.share_threshold && !value.includes("*"))
+      report({ path: ["share_threshold"], wrong: 'needs a value with "*"', got: show(value) });
+  }),
+);
+
+export const ratelimitFile = section(
+  { domain: text("the domain of Envoy's rate limit filter", /./), descriptors },
+  "{ domain: edge, descriptors: [] }",
+);

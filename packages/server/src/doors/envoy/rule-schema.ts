@@ -1,0 +1,47 @@
+// Trees of descriptor rules: the parts that tidegate.yaml and the files of envoyproxy/ratelimit have in common.
+
+import { optionError } from "tidegate/validation";
+import { checked, described, list, optional, type Report, refine, type Schema, text } from "tidegate-schema";
+
+export const RULE_EXAMPLE = "{ key: user }";
+
+/** The entries that match an entry of a descriptor. */
+export const matchEntries = {
+  key: described(text('a name without "*", such as user', /^[^*]+$/), "the key of the entry"),
+  value: optional(text(), {
+    description: "a value, or a pattern with `*` for any run of characters",
+    otherwise: "every value",
+  }),
+};
+
+interface Match {
+  readonly key: string;
+  /** "" counts as left out. */
+  readonly value?: string;
+}
+
+/** Accepts the words of YAML 1.1 too, such as yes and off. */
+export const looseFlag = checked(
+  (field, value) => {
+    const word = typeof value === "object" ? "" : String(value);
+    if (/^(true|yes|y|on|false|no|n|off)$/i.test(word)) return /^(t|y|on)/i.test(word);
+    throw optionError(field, "true or false", value);
+  },
+  { type: ["boolean", "string"] },
+);
+
+/** Reports each rule whose key and value are in `seen`, and adds those of the others. */
+export function reportRepeats(rules: readonly Match[], report: Report, seen = new Set<string>()) {
+  for (const [index, { key, value = "" }] of rules.entries()) {
+    const id = JSON.stringify([key, value]);
+    if (seen.has(id))
+      report({ path: [index], wrong: "has the key and value of an earlier rule: join the two" });
+    seen.add(id);
+  }
+}
+
+/** A list of rules that differ in their key or value. */
+export function ruleList<Rule extends Match>(rule: Schema<Rule>): Schema<readonly Rule[]> {
+  const rules = list(rule, `a list such as [${RULE_EXAMPLE}]`);
+  return refine(rules, (all, report) => reportRepeats(all, report));
+}

@@ -1,0 +1,62 @@
+// The section `gates`. A gate is a URL that a proxy asks before it passes a request on.
+
+import { MAX_UNITS } from "tidegate/validation";
+import {
+  convert,
+  described,
+  named,
+  type OutputOf,
+  oneOrMany,
+  optional,
+  type SectionOf,
+  section,
+  text,
+  whole,
+} from "tidegate-schema";
+import { policyReference } from "../../node/policy-settings.ts";
+import type { KeyPart } from "../key-forms.ts";
+
+/** The start of the path of every gate. */
+export const GATE_PREFIX = "/gate/";
+
+const EXAMPLE = "{ policy: api, key: address }";
+
+const keyPart = text(
+  "address, path, method, or a header such as header:X-Api-Key (without a space)",
+  /^(address|path|method|header:[\w-]+)$/,
+);
+
+/** A repeated header could make the key too long. */
+const key = convert(oneOrMany(keyPart), (parts): readonly KeyPart[] => [
+  ...new Set(parts.map((part) => part.toLowerCase() as KeyPart)),
+]);
+
+const gate = section(
+  {
+    policy: described(policyReference, "the policy that decides"),
+    key: described(key, "the parts of the key: `address`, `path`, `method` or `header:NAME`"),
+    cost: optional(whole(1, MAX_UNITS), { default: 1, description: "units that a request takes" }),
+    deniedStatus: optional(whole(400, 599), {
+      description: "status of a denial instead of 429, for a proxy that passes on only some",
+    }),
+    trustedHops: optional(whole(0, 16), {
+      default: 0,
+      description: "number of addresses at the end of X-Forwarded-For that belong to load balancers",
+    }),
+  },
+  EXAMPLE,
+);
+
+const name = text('a name of 1 to 64 letters, digits, "_" or "-"', /^[\w-]{1,64}$/);
+
+export const gateSchema = {
+  gates: optional(named(name, gate, `{ web: ${EXAMPLE} }`), {
+    default: {},
+    reloads: true,
+    description:
+      "[URLs that nginx, HAProxy, Caddy or Traefik ask](gates.md#choose-the-key), each with a policy and a key",
+  }),
+};
+
+export type Gate = OutputOf<typeof gate>;
+export type GateSettings = SectionOf<typeof gateSchema>;

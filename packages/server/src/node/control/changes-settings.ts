@@ -1,0 +1,26 @@
+// The section `changes`: the file in which a node keeps the changes made at run time.
+
+import { resolve } from "node:path";
+import { optional, type SectionOf, section, text } from "tidegate-schema";
+import { DEFAULT_FILE, type LoadOptions } from "../../config/find-file.ts";
+
+const file = optional(text("the name of a file", /\S/, { asWritten: false }), {
+  variable: "TIDEGATE_CHANGES_FILE",
+  description:
+    "the file in which this node keeps [changes made at run time](admin.md#where-changes-are-kept)",
+  otherwise: "without Redis: `tidegate.changes.json` beside `tidegate.yaml`",
+});
+
+export const changesSchema = { changes: optional(section({ file }, "{ file: changes.json }")) };
+
+export type ChangesSettings = SectionOf<typeof changesSchema>;
+
+/** Sets the full path of the file of changes. Without Redis, its default is beside the configuration file. */
+export function withChangesFile<Settings extends ChangesSettings & { readonly store: string }>(
+  settings: Settings,
+  { file = DEFAULT_FILE, directory }: LoadOptions,
+): Settings {
+  const beside = settings.store === "memory" && `${file.replace(/\.ya?ml$/, "")}.changes.json`;
+  const name = settings.changes?.file?.trim() ?? beside;
+  return name ? { ...settings, changes: { file: resolve(directory, name) } } : settings;
+}

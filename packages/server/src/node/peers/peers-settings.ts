@@ -1,0 +1,200 @@
+// The sections `peers` and `gossip`: how nodes with gossip find, reach and trust each other.
+
+import { formatPeerAddress, optionError, parsePeerAddress } from "tidegate/validation";
+import {
+  asWritten,
+  checked,
+  duration,
+  list,
+  optional,
+  type SectionOf,
+  secret,
+  section,
+  size,
+  text,
+  whole,
+} from "tidegate-schema";
+import { isLoopback } from "../../access/request-origin.ts";
+import type { Feature, Loading, SettingPath } from "../../config/feature.ts";
+import { checkPemFiles, pemFile, requireWith } from "../../config/pem-files.ts";
+import { host, type ListenSettings, port } from "../../net/listen-settings.ts";
+import type { PolicySettings } from "../policy-settings.ts";
+import { coordinationOf } from "../store/store-settings.ts";
+
+const MEMBERS = "[tidegate-1:8083, tidegate-2:8083]";
+
+/** Adds the default port. */
+function validateAddress(field: string, value: unknown): string {
+  const address = typeof value === "string" ? parsePeerAddress(value.trim()) : undefined;
+  if (address !== undefined) return formatPeerAddress(address);
+  throw optionError(field, "an address such as 10.0.0.1:8083 or tidegate-1:8083", value);
+}
+
+const address = checked(validateAddress, { type: "string" });
+const interval = duration({ range: "from 10ms to 1m", leastMs: 10, mostMs: 60_000 });
+
+const tls = {
+  cert: pemFile(
+    "TIDEGATE_PEERS_TLS_CERT",
+    "the PEM file of this node's certificate, for mutual TLS between nodes, instead of a secret or in addition. " +
+      "The three files are [reloaded when they change](#renewed-certificates)",
+  ),
+  key: pemFile("TIDEGATE_PEERS_TLS_KEY", "the PEM file of its key"),
+  ca: pemFile("TIDEGATE_PEERS_TLS_CA", "the PEM file of the authority that signed the certificates of all nodes"),
+  name: optional(host, {
+    variable: "TIDEGATE_PEERS_TLS_NAME",
+    description: "the name in the certificates of all nodes, if their addresses change",
+    otherwise: "the host of each address",
+  }),
+};
+
+const peers = {
+  host: optional(host, {
+    variable: "TIDEGATE_PEERS_HOST",
+    description: "the address to listen on for peers",
+    otherwise: "`host`",
+  }),
+  port: optional(port, {
+    default: 8083,
+    variable: "TIDEGATE_PEERS_PORT",
+    description: "the port for peers; `0` is any free one",
+  }),
+  // Its default port is the one that the node listens on.
+  advertise: optional(checked(asWritten<string>(validateAddress), { type: "string" }), {
+    variable: "TIDEGATE_PEERS_ADVERTISE",
+    description: "the address at which the others reach this node, with or without a port",
+    otherwise: "see below",
+  }),
+  members: optional(list(address, `a list of 1 to 1024 addresses such as ${MEMBERS}`, { least: 1, most: 1_024 }), {
+    variable: "TIDEGATE_PEERS_MEMBERS",
+    description: "the nodes, as `host:port`; the default port is 8083",
+  }),
+  dns: optional(address, {
+    variable: "TIDEGATE_PEERS_DNS",
+    description:
+      "instead of `members`: a DNS name that resolves to all nodes, with their port: `tidegate-peers:8083`; " +
+      "resolved every 5 s",
+  }),
+  secret: optional(secret(text("a text of at least 16 characters, the same on all nodes", /^[\s\S]{16}/)), {
+    variable: "TIDEGATE_PEERS_SECRET",
+    description:
+      "at least 16 characters, for example from `openssl rand -hex 24`. It signs the messages; others are rejected. " +
+      "Set it in `TIDEGATE_PEERS_SECRET` rather than in the file. It is never printed",
+  }),
+  tls: optional(section(tls, "{ cert: node.pem, key: node-key.pem, ca: ca.pem }"), { default: {} }),
+};
+
+/** The entries of the section `gossip`. */
+const gossip = {
+  interval: optional(interval, {
+    default: "100ms",
+    variable: "TIDEGATE_GOSSIP_INTERVAL",
+    description:
+      "time between two rounds of messages, `10ms` to `1m`. Shorter is more exact, longer needs less bandwidth",
+  }),
+  fanout: optional(whole(1, 16), {
+    default: 2,
+    variable: "TIDEGATE_GOSSIP_FANOUT",
+    description: "number of nodes that get a message in each round, 1 to 16",
+  }),
+  regionInterval: optional(interval, {
+    default: "1s",
+    variable: "TIDEGATE_GOSSIP_REGION_INTERVAL",
+    description: "time between two rounds between regions, at least `gossip.interval`",
+  }),
+  maxMessageSize: optional(size(1_024, 4_000_000, "from 1KiB to 4000000 bytes, such as 256KiB"), {
+    default: "1MiB",
+    variable: "TIDEGATE_GOSSIP_MAX_MESSAGE_SIZE",
+    description:
+      "`1KiB` to 4,000,000 bytes, the same on all nodes. Counts that do not fit wait for the next message",
+  }),
+};
+
+const schema = {
+  peers: optional(section(peers, `{ members: ${MEMBERS} }`), {
+    description:
+      "how nodes [with gossip](#gossip) find, reach and trust each other; required for `gossip`, and rejected without it",
+  }),
+  gossip: optional(section(gossip, "{ interval: 100ms, fanout: 2 }"), {
+    default: {},
+    description: "how often nodes [with gossip](#gossip) exchange their counts",
+  }),
+};
+
+/** After the load, `peers` is set if, and only if, a policy has coordination "gossip". */
+export type PeersSettings = SectionOf<typeof schema> & Pick<ListenSettings, "host">;
+
+/** Returns the setting that chooses gossip for the first policy; undefined if none has it. */
+function findGossip(settings: PolicySettings): SettingPath | undefined {
+  const all = Object.entries(settings.policies);
+  const [name, policy] = all.find(([, one]) => coordinationOf(settings, one) === "gossip") ?? [];
+  return policy && (policy.coordination ? ["policies", name!, "coordination"] : "coordination");
+}
+
+export const peersFeature = {
+  schema,
+  complete(settings, loading) {
+    const { peers, gossip } = settings;
+    if (findGossip(settings) === undefined) {
+      for (const name of ["peers", "gossip"]) loading.ignoreVariables(name, "no policy uses gossip");
+      return { peers: undefined, gossip: undefined };
+    }
+    if (peers === undefined) return {};
+    const pod = loading.environment.POD_IP?.trim() ?? "";
+    const isEverywhere = /^[0.:]+$/.test(peers.host ?? settings.host);
+    const advertise = peers.advertise?.trim() ?? (isEverywhere && parsePeerAddress(pod) && pod);
+    const tls = checkPemFiles("peers.tls", peers.tls, loading);
+    const isSet = loading.isSet("gossip.regionInterval");
+    const regionInterval = Math.max(gossip.regionInterval, isSet ? 0 : gossip.interval);
+    return { peers: { ...peers, tls, ...(advertise && { advertise }) }, gossip: { ...gossip, regionInterval } };
+  },
+  check(settings, loading) {
+    const chosen = findGossip(settings);
+    const [first] = [...loading.setIn("peers"), ...loading.setIn("gossip")];
+    if (chosen !== undefined) {
+      checkMembers(settings, chosen, loading);
+      checkTrust(chosen, loading);
+    } else if (first && !loading.isWrong("policies") && !loading.isWrong("coordination")) {
+      const remedy = "set coordination: gossip, for all policies or for one";
+      loading.report(first, { expected: "left out if no policy uses gossip", remedy });
+    }
+    const { interval, regionInterval } = settings.gossip;
+    if (regionInterval < interval) {
+      const expected = `at least gossip.interval, which is ${interval}ms`;
+      loading.report("gossip.regionInterval", { expected, got: `${regionInterval}ms` });
+    }
+  },
+} satisfies Feature<PeersSettings & PolicySettings>;
+
+function checkMembers(settings: PeersSettings, chosen: SettingPath, loading: Loading): void {
+  const [byList, byName] = [loading.isSet("peers.members"), loading.isSet("peers.dns")];
+  if (byList && byName)
+    loading.report("peers", { wrong: "must have either members or dns", got: "both" }, "peers.dns");
+  if (!byList && !byName) {
+    const wrong =
+      `must list the nodes that gossip: write peers.members: ${MEMBERS} ` +
+      "or peers.dns: name:8083 (or TIDEGATE_PEERS_MEMBERS or TIDEGATE_PEERS_DNS)";
+    loading.report("peers", { wrong }, chosen);
+  }
+  const { host = settings.host, dns, members = dns ? [dns] : [], advertise } = settings.peers ?? {};
+  const other = members.find((one) => !isLoopback(parsePeerAddress(one)!.host));
+  if (!isLoopback(host) || advertise !== undefined || other === undefined) return;
+  loading.warn(
+    `peers.host is ${host}, so ${other} on another machine cannot reach this node; ` +
+      "set host or peers.host (TIDEGATE_HOST, TIDEGATE_PEERS_HOST) to 0.0.0.0, or to this machine's address",
+  );
+}
+
+/** Requires a secret or TLS: without either, strangers could change the counts of the node. */
+function checkTrust(chosen: SettingPath, loading: Loading): void {
+  const files = ["peers.tls.cert", "peers.tls.key", "peers.tls.ca"];
+  const first = files.find((name) => loading.isSet(name));
+  if (first !== undefined) requireWith(first, files, loading);
+  else if (!loading.isSet("peers.secret")) {
+    const wrong = "is missing: without it, any program could change the counts of this node";
+    const remedy =
+      "set TIDEGATE_PEERS_SECRET on all nodes to the same text of 16 characters or more, such as the output of " +
+      "`openssl rand -hex 24`, or set peers.tls";
+    loading.report("peers.secret", { wrong, remedy }, chosen);
+  }
+}

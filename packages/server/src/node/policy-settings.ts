@@ -1,0 +1,143 @@
+// The policies of the file, and their checks against the other settings.
+
+import type { CoordinationName, PolicyOptions } from "tidegate";
+import { compilePolicy, didYouMean, parseDuration, show } from "tidegate/validation";
+import {
+  attempt,
+  LIMIT_EXAMPLE,
+  named,
+  optional,
+  policy,
+  policyName,
+  type SectionOf,
+  text,
+} from "tidegate-schema";
+import { toMs } from "../base/dates.ts";
+import { systemTimers } from "../base/timers.ts";
+import type { Feature, Loading, SettingPath } from "../config/feature.ts";
+import {
+  coordinationOf,
+  needsStore,
+  type StoreSettings,
+  sayUnusedOptions,
+} from "./store/store-settings.ts";
+
+const EXAMPLE = `{ api: { limits: [${LIMIT_EXAMPLE}] } }`;
+/** Most policies to list in an error message. */
+const MAX_NAMES = 12;
+
+/** A setting that names a policy. `requirePolicy` checks that it exists. */
+export const policyReference = text("a policy's name");
+
+const schema = {
+  policies: optional(named(policyName, policy, EXAMPLE), {
+    default: {},
+    reloads: true,
+    description: "at least one [policy](#policies), by name",
+    otherwise: "required without `envoy.files`",
+  }),
+  defaultPolicy: optional(policyReference, {
+    variable: "TIDEGATE_DEFAULT_POLICY",
+    description:
+      "the policy of requests that name no policy, or an unknown one. Without it, they are rejected",
+  }),
+  region: optional(text("a name of 1 to 64 characters", /^[\s\S]{1,64}$/), {
+    variable: "TIDEGATE_REGION",
+    description:
+      "the region of this node, 1 to 64 characters: for [`regions`](#regions) of policies, and for gossip",
+  }),
+};
+
+export type PolicySettings = SectionOf<typeof schema> & StoreSettings;
+
+/** Returns the policy that a setting names. Reports a name that the file does not have. */
+export function requirePolicy(
+  { policies }: Pick<PolicySettings, "policies">,
+  path: SettingPath,
+  name: string | undefined,
+  loading: Loading,
+): PolicyOptions | undefined {
+  if (name === undefined || loading.isWrong(["policies", name])) return undefined;
+  if (Object.hasOwn(policies, name)) return policies[name];
+  const names = Object.keys(policies);
+  const all = names.length <= MAX_NAMES ? `there are ${names.join(", ")}` : undefined;
+  const remedy = didYouMean(name, names) ?? all;
+  // A file without policies is reported already.
+  if (names.length > 0)
+    loading.report(path, { expected: "the name of a policy", got: show(name), remedy });
+  return undefined;
+}
+
+export const policyFeature = {
+  schema,
+  check(settings, loading) {
+    const all = Object.entries(settings.policies);
+    if (all.length === 0 && !loading.isSet("envoy.files")) {
+      const wrong = loading.isSet("policies")
+        ? `must have at least one policy, such as ${EXAMPLE}`
+        : `is missing: write at least one, such as policies: ${EXAMPLE}`;
+      loading.report("policies", { wrong });
+    }
+    requirePolicy(settings, "defaultPolicy", settings.defaultPolicy, loading);
+    const isKnown = !["store", "coordination", "region"].some((name) => loading.isWrong(name));
+    for (const [name, options] of all) {
+      const coordination = coordinationOf(settings, options);
+      const isPossible = settings.store !== "memory" || !needsStore(coordination);
+      if (isKnown && isPossible && !loading.isWrong(["policies", name]))
+        checkPolicy(name, options, { coordination, region: settings.region ?? "" }, loading);
+      warnAboutPolicy(name, options, coordination, loading);
+    }
+    const hasRegions = all.some(([, one]) => one.regions || coordinationOf(settings, one) === "gossip");
+    if (settings.region !== undefined && !hasRegions)
+      loading.warnUnused("region has no effect, because no policy has regions or uses gossip");
+  },
+} satisfies Feature<PolicySettings>;
+
+/** Checks a policy as a limiter does. That stops at the first wrong option, so this tries again without it. */
+function checkPolicy(
+  name: string,
+  options: PolicyOptions,
+  node: Parameters<typeof compilePolicy>[2],
+  loading: Loading,
+): void {
+  attempt(
+    () => compilePolicy(name, options, node),
+    ({ path, ...problem }) => {
+      loading.report(path, problem);
+      const { [path[2] as "shadow"]: wrong, ...others } = options;
+      if (wrong !== undefined && "limits" in others) checkPolicy(name, others, node, loading);
+    },
+  );
+}
+
+/** Shortest and longest calendar window in days, and its problem as a fixed window, which counts from 1970-01-01. */
+const PERIODS = [
+  [7, 7, "week", "starts on Thursdays"],
+  [28, 31, "month", "does not start with the month"],
+  [365, 366, "year", "does not start with the year"],
+] as const;
+
+function warnAboutPolicy(
+  name: string,
+  options: PolicyOptions,
+  coordination: CoordinationName,
+  loading: Loading,
+): void {
+  const unused = sayUnusedOptions(options, coordination);
+  if (unused !== undefined) loading.warnUnused(`policies.${name}: ${unused}`);
+  const nowMs = toMs(systemTimers.timestamp());
+  for (const [index, { until }] of (options.overrides ?? []).entries()) {
+    if (until !== undefined && toMs(until) <= nowMs)
+      loading.warnUnused(`policies.${name}.overrides[${index}] has no effect, because it ended at ${until}`);
+  }
+  for (const [index, limit] of options.limits.entries()) {
+    if (limit.algorithm !== "fixed-window") continue;
+    const days = parseDuration("window", limit.window) / 86_400_000;
+    const [, , period, problem] = PERIODS.find(([least, most]) => days >= least && days <= most) ?? [];
+    if (period === undefined) continue;
+    loading.warn(
+      `policies.${name}.limits[${index}].window: a fixed window of ${days}d ${problem}; ` +
+        `for calendar ${period}s, write algorithm: calendar-window and per: ${period}`,
+    );
+  }
+}

@@ -1,0 +1,166 @@
+// The settings of the store: memory or a Redis, and how nodes share their counts.
+
+import type { CoordinationName, PolicyOptions } from "tidegate";
+import {
+  COORDINATIONS,
+  didYouMean,
+  invalid,
+  parseRedisUrl,
+  show,
+  validateKeyPrefix,
+} from "tidegate/validation";
+import {
+  checked,
+  checkedText,
+  optional,
+  type SectionOf,
+  section,
+  size,
+  whole,
+  word,
+} from "tidegate-schema";
+import type { Feature, Loading } from "../../config/feature.ts";
+import { checkPemFiles, pemFile, requireWith } from "../../config/pem-files.ts";
+import { host } from "../../net/listen-settings.ts";
+
+const STORES =
+  "memory, redis://host:6379, rediss://user:password@host:6379/0 (TLS), unix:///run/redis.sock, " +
+  "redis+cluster://host:7000,host:7000 or redis+sentinel://host:26379,host:26379/master-name";
+const SHARED_STORE = "such as store: redis://127.0.0.1:6379";
+
+function validateStore(field: string, value: unknown): string {
+  if (value === "memory") return value;
+  if (typeof value !== "string" || !value.includes(":")) {
+    const remedy = didYouMean(value, ["memory"]);
+    throw invalid({ path: [field], expected: STORES, got: show(value), remedy });
+  }
+  parseRedisUrl(value);
+  return value.trim();
+}
+
+const tls = {
+  ca: pemFile("TIDEGATE_REDIS_TLS_CA", "the PEM file of the authority of a `rediss://` store"),
+  cert: pemFile("TIDEGATE_REDIS_TLS_CERT", "the PEM file of this node's certificate for Redis"),
+  key: pemFile("TIDEGATE_REDIS_TLS_KEY", "the PEM file of its key"),
+  name: optional(host, {
+    variable: "TIDEGATE_REDIS_TLS_NAME",
+    description: "the name in the certificates of Redis",
+    otherwise: "the host of each address",
+  }),
+};
+
+const redis = {
+  prefix: optional(checkedText(validateKeyPrefix), {
+    variable: "TIDEGATE_REDIS_PREFIX",
+    description: "[the prefix of all keys in Redis](#stores)",
+    otherwise: "`tidegate`",
+  }),
+  replicas: optional(whole(1, 16), {
+    variable: "TIDEGATE_REDIS_REPLICAS",
+    description: "number of replicas that must confirm each write, 1 to 16",
+  }),
+  tls: optional(section(tls, "{ ca: ca.pem }")),
+};
+
+const schema = {
+  store: optional(checked(validateStore, { type: "string", pattern: "^memory$|:" }), {
+    default: "memory",
+    variable: "TIDEGATE_STORE",
+    description: "the place of the counts: [`memory` or a Redis](#stores)",
+  }),
+  redis: optional(section(redis, "{ prefix: shop }"), { default: {} }),
+  coordination: optional(word(COORDINATIONS), {
+    variable: "TIDEGATE_COORDINATION",
+    description: "how nodes share a count: [`local`, `central`, `hybrid` or `gossip`](#coordination)",
+    otherwise: "by store",
+  }),
+  expectedNodes: optional(whole(1, 10_000), {
+    variable: "TIDEGATE_EXPECTED_NODES",
+    description:
+      "number of nodes that share the store, 1 to 10,000, [until Redis has reported it](#when-the-store-fails); " +
+      "rejected if the store is memory",
+    otherwise: "`1`",
+  }),
+  maxMemory: optional(size(2 ** 20, 2 ** 29, "from 1MiB to 512MiB, such as 256MiB"), {
+    variable: "TIDEGATE_MAX_MEMORY",
+    description: "[maximum size of the counts in memory](#memory), `1MiB` to `512MiB`",
+    otherwise: "`128MiB`, or less in a small heap",
+  }),
+};
+
+export type StoreSettings = SectionOf<typeof schema>;
+type WithPolicies = StoreSettings & { readonly policies: Readonly<Record<string, PolicyOptions>> };
+
+/** Returns the coordination of a policy, or that of policies that set none. */
+export function coordinationOf(settings: StoreSettings, policy?: PolicyOptions): CoordinationName {
+  const standard = settings.coordination ?? (settings.store === "memory" ? "local" : "central");
+  return policy?.coordination ?? standard;
+}
+
+/** Whether a coordination needs a store that nodes share. */
+export function needsStore(coordination: CoordinationName | undefined): boolean {
+  return coordination === "central" || coordination === "hybrid";
+}
+
+export const storeFeature = {
+  schema,
+  complete({ store, redis }, loading) {
+    if (store !== "memory")
+      return redis.tls ? { redis: { ...redis, tls: checkPemFiles("redis.tls", redis.tls, loading) } } : {};
+    loading.ignoreVariables("expectedNodes", "the store is in memory");
+    return loading.isSet("expectedNodes") ? {} : { expectedNodes: undefined };
+  },
+  check(settings, loading) {
+    if (loading.isWrong("store")) return;
+    if (settings.store === "memory") checkMemory(settings, loading);
+    else checkRedis(settings, loading);
+  },
+} satisfies Feature<WithPolicies>;
+
+function checkMemory({ coordination, policies, expectedNodes }: WithPolicies, loading: Loading) {
+  const inMemory = `with the store in memory${loading.from("store")}`;
+  const refuse = (path: string[], name: CoordinationName | undefined) => {
+    if (!needsStore(name)) return;
+    const remedy = `${name} needs a store that nodes share, ${SHARED_STORE}`;
+    loading.report(path, { expected: `local or gossip ${inMemory}`, got: show(name), remedy });
+  };
+  refuse(["coordination"], coordination);
+  for (const [name, policy] of Object.entries(policies))
+    refuse(["policies", name, "coordination"], policy.coordination);
+  if (expectedNodes !== undefined) {
+    const remedy = `nodes share their limits in a store ${SHARED_STORE}`;
+    loading.report("expectedNodes", { expected: `left out ${inMemory}`, got: show(expectedNodes), remedy });
+  }
+  // Only a warning, so that a file can be tried with TIDEGATE_STORE=memory.
+  const [unused] = loading.setIn("redis");
+  if (unused)
+    loading.warn(`${unused} has no effect with the store in memory; set store to the address of a Redis`);
+}
+
+function checkRedis(settings: WithPolicies, loading: Loading): void {
+  const { store, policies } = settings;
+  const all = Object.values(policies);
+  const isKnown = all.length > 0 && !loading.isWrong("policies") && !loading.isWrong("coordination");
+  if (isKnown && !all.some((policy) => needsStore(coordinationOf(settings, policy)))) {
+    loading.report("store", {
+      expected: "memory if every policy has coordination local or gossip",
+      got: show(store),
+      remedy: "no policy would use it: set coordination to central or hybrid, or leave the store out",
+    });
+  }
+  const [first] = loading.setIn("redis.tls");
+  if (first && !parseRedisUrl(store).tls)
+    loading.report(first, { expected: "left out unless store starts with rediss://" });
+  requireWith("redis.tls.cert", ["redis.tls.key"], loading);
+  requireWith("redis.tls.key", ["redis.tls.cert"], loading);
+}
+
+/** Returns a sentence if a policy has options for a store, and its coordination uses none. */
+export function sayUnusedOptions(
+  options: PolicyOptions,
+  coordination: CoordinationName,
+): string | undefined {
+  const unused = (["deadline", "onStoreFailure"] as const).filter((name) => options[name]);
+  if (unused.length === 0 || needsStore(coordination)) return undefined;
+  return `coordination "${coordination}" uses no store, and ignores ${unused.join(" and ")}`;
+}
