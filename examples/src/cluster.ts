@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { tokenBucket } from "tidegate";
 import { createClient } from "tidegate-client";
-import { startService } from "tidegate-server";
+import { createConfiguration, startService } from "tidegate-server";
 
 const WORKERS = 4;
 const REQUESTS = 100;
@@ -18,17 +18,13 @@ const REQUESTS = 100;
 if (cluster.isPrimary) {
   const directory = await mkdtemp(join(tmpdir(), "tidegate-"));
   const socket = join(directory, "http.sock");
-  const service = await startService({
+  const configuration = await createConfiguration({
     policies: { api: { limits: [tokenBucket({ capacity: 150, refill: "1/h" })] } },
     socket,
-    store: "memory",
-    host: "127.0.0.1",
-    httpPort: 0,
-    grpcPort: 0,
-    adminPort: 0,
-    logLevel: "error",
-    drainTimeoutMs: 1_000,
+    ports: { http: 0, grpc: 0, admin: 0 },
+    log: { level: "error" },
   });
+  const service = await startService(configuration);
   const workers = Array.from({ length: WORKERS }, () => cluster.fork({ SOCKET: socket }));
   const reports = await Promise.all(workers.map((worker) => once(worker, "message")));
   const admitted = reports.reduce((sum, [count]) => sum + count, 0);

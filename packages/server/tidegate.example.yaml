@@ -1,10 +1,13 @@
+# yaml-language-server: $schema=tidegate.schema.json
+#
 # The default configuration: Tidegate uses these settings if it finds no file. Copy this to tidegate.yaml and change it:
 #
 #   cp tidegate.example.yaml tidegate.yaml
 #   tidegate config check tidegate.yaml
 #   tidegate serve
 #
-# All keys are explained in docs/configuration.md. Only `policies` is required.
+# All keys are explained in docs/configuration.md. Only `policies` is required. The first line lets an editor complete
+# them. In a copy, its path is usually node_modules/tidegate-server/tidegate.schema.json.
 
 # Where counts are stored: in the memory of this process, or in a Redis that several nodes share:
 #   memory

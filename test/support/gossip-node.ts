@@ -2,6 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import type { TestContext } from "node:test";
+import { fileURLToPath } from "node:url";
 import {
   type HttpTransport,
   type HttpTransportOptions,
@@ -9,9 +10,12 @@ import {
   type PeerTls,
 } from "tidegate/gossip";
 
-const fixture = (name: string) => {
-  return readFileSync(new URL(`../fixtures/tls/${name}`, import.meta.url), "utf8");
-};
+/** Returns the path of a file in test/fixtures/tls. */
+export function tlsFixture(name: string): string {
+  return fileURLToPath(new URL(`../fixtures/tls/${name}`, import.meta.url));
+}
+
+const fixture = (name: string) => readFileSync(tlsFixture(name), "utf8");
 
 /** A certificate for 127.0.0.1 and node.tidegate.test, signed by the authority of the cluster. */
 export const NODE_TLS: PeerTls = {

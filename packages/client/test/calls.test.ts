@@ -23,8 +23,8 @@ import { API, connect, JOB, POLICIES, serve, socketPath, upTo } from "./support.
 
 const access: Configuration["access"] = {
   callers: {
-    root: { rights: ["check", "hold", "admin"], tokenHashes: [hashToken("root")] },
-    shop: { rights: ["check"], policies: ["api"], tokenHashes: [hashToken("shop")] },
+    root: { rights: ["check", "hold", "admin"], tokenHash: [hashToken("root")] },
+    shop: { rights: ["check"], policies: ["api"], tokenHash: [hashToken("shop")] },
   },
 };
 

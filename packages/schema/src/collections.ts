@@ -113,7 +113,9 @@ export function named<T>(
   member: Schema<T>,
   example: string,
 ): Schema<Readonly<Record<string, T>>> {
-  return withRun(v.record(name as v.GenericSchema<string>, member), (input, report) => {
+  // The converter to JSON Schema accepts no other type of key.
+  const shape = v.record({ ...name, type: "string" } as v.GenericSchema<string>, member);
+  return withRun(shape, (input, report) => {
     const given = readMap(input, example, report);
     const members = Object.entries(given ?? {}).flatMap(([key, value]) => {
       const valid = parsePart(name, key, (problem) => report({ ...problem, atKey: true }), [key]);
@@ -144,7 +146,7 @@ export function list<T>(
     ...(least > 0 && { minItems: least }),
     ...(most < Infinity && { maxItems: most }),
   };
-  return withRun(v.pipe(v.array(item), v.metadata(bounds)), (input, report) => {
+  return withRun(v.pipe(v.array(item), v.metadata({ type: "array", ...bounds })), (input, report) => {
     const items = input === null ? [] : input;
     if (!Array.isArray(items) || items.length < least || items.length > most) {
       const got = Array.isArray(items) ? `${items.length} of them` : kindOf(input);

@@ -69,7 +69,7 @@ export function createReload(
 }
 
 /** Returns the reasons not to apply `next`. A reload never opens a service; other removals wait for the writer. */
-function findRefusals(applied: Configuration, next: Configuration, mayBeCut = false): string[] {
+export function findRefusals(applied: Configuration, next: Configuration, mayBeCut = false): string[] {
   const guards = findMissing("", guardsOf(applied), guardsOf(next));
   if (guards.length > 0)
     return guards.map(

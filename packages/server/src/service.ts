@@ -7,7 +7,7 @@ import { watchCertificates } from "./access/certificates.ts";
 import { systemTimers, type Timers, within } from "./base/timers.ts";
 import type { Configuration } from "./configuration.ts";
 import type { DoorContext, OpenDoor } from "./doors/door.ts";
-import { DOORS, policyRulesOf } from "./doors/doors.ts";
+import { type DoorName, NAMED_DOORS, policyRulesOf } from "./doors/doors.ts";
 import { ConnectionBudget } from "./net/connection-budget.ts";
 import type { Address } from "./net/listen-error.ts";
 import { createReload, type Reloaded } from "./configuration-reload.ts";
@@ -21,7 +21,7 @@ export interface Service {
   /** By the name of the door: "resp" only if the Redis protocol is on, and "peers" only with gossip. */
   readonly addresses: Readonly<
     Record<"http" | "grpc" | "admin", Address> &
-      Partial<Record<keyof typeof DOORS | "peers", Address>>
+      Partial<Record<DoorName | "peers", Address>>
   >;
   /**
    * Resolves to whether the service should receive requests. Waits for the first ping of the store, and with gossip for
@@ -90,7 +90,7 @@ export async function startService(
       httpRoutes: new Map(),
       grpcServices: [],
     };
-    for (const [name, door] of DOORS) {
+    for (const [name, door] of NAMED_DOORS) {
       const opened = await door.open(context, configuration);
       if (opened !== undefined) doors.set(name, opened);
     }
@@ -111,7 +111,7 @@ export async function startService(
     await close();
     logger.info({ clean }, "stopped");
   }
-  const closed = DOORS.flatMap(([name, { schema }]) => (doors.has(name) ? [] : Object.keys(schema)));
+  const closed = NAMED_DOORS.flatMap(([name, { schema }]) => (doors.has(name) ? [] : Object.keys(schema)));
   const reload = createReload(configuration, closed, node.control, logger);
   let drained: Promise<void> | undefined;
   return {

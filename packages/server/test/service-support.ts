@@ -9,7 +9,7 @@ import { Client, credentials, Metadata, type ServiceError } from "@grpc/grpc-js"
 import { type Decision, fixedWindow, type Policy, type Store, tokenBucket } from "tidegate";
 import { shareStore } from "tidegate/redis";
 import { systemTimers, type Timers } from "../src/base/timers.ts";
-import type { Configuration } from "../src/configuration.ts";
+import { type Configuration, createConfiguration } from "../src/configuration.ts";
 import { type Service, type ServicePorts, startService } from "../src/service.ts";
 import type { Logger } from "../src/telemetry/logger.ts";
 
@@ -51,6 +51,12 @@ export function createLogLines(): LogLines {
   return { lines, debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") };
 }
 
+/** The defaults, with free ports. */
+export const TEST_CONFIGURATION = await createConfiguration({
+  ports: { http: 0, grpc: 0, admin: 0 },
+  policies: POLICIES,
+});
+
 /** Starts a service on free ports, and drains it after the test. */
 export async function startTestService(
   context: Pick<TestContext, "after">,
@@ -58,17 +64,7 @@ export async function startTestService(
   ports: ServicePorts = {},
 ): Promise<{ service: Service; log: LogLines; http: HttpClient; grpc: GrpcClient }> {
   const log = createLogLines();
-  const configuration: Configuration = {
-    host: "127.0.0.1",
-    httpPort: 0,
-    grpcPort: 0,
-    adminPort: 0,
-    store: "memory",
-    policies: POLICIES,
-    logLevel: "info",
-    drainTimeoutMs: 10_000,
-    ...overrides,
-  };
+  const configuration = { ...TEST_CONFIGURATION, ...overrides };
   const service = await startService(configuration, { logger: log, ...ports });
   const grpc = createGrpcClient(service.addresses.grpc.port);
   context.after(async () => {

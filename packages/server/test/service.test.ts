@@ -11,8 +11,8 @@ import {
   createManualStore,
   createManualTimers,
   PATIENT_POLICIES,
-  POLICIES,
   startTestService,
+  TEST_CONFIGURATION,
   until,
 } from "./service-support.ts";
 
@@ -182,7 +182,7 @@ test("busy connections see no reset when the service stops", async (context) => 
 
 test("a drain cuts off the calls after its timeout", async (context) => {
   const store = createManualStore();
-  const overrides = { drainTimeoutMs: 50, policies: PATIENT_POLICIES };
+  const overrides = { drain: { timeout: 50 }, policies: PATIENT_POLICIES };
   const { service, http, grpc, log } = await startTestService(context, overrides, { store });
   const request = { policy: "api", key: "a" };
   const calls = [http("POST", "/v1/check", request), grpc.call("CheckLimit", request)];
@@ -207,23 +207,14 @@ test("the error names a port in use, and the other ports are closed again", asyn
   await new Promise<void>((resolve) => taken.listen(0, "127.0.0.1", resolve));
   context.after(() => taken.close());
   const { port } = taken.address() as { port: number };
-  for (const field of ["httpPort", "grpcPort", "adminPort"] as const) {
+  for (const field of ["http", "grpc", "admin"] as const) {
     const store = createManualStore();
-    const configuration = {
-      host: "127.0.0.1",
-      httpPort: 0,
-      grpcPort: 0,
-      adminPort: 0,
-      store: "memory",
-      policies: POLICIES,
-      logLevel: "silent" as const,
-      drainTimeoutMs: 1_000,
-      [field]: port,
-    };
+    const ports = { ...TEST_CONFIGURATION.ports, [field]: port };
+    const configuration = { ...TEST_CONFIGURATION, ports };
     await assert.rejects(startService(configuration, { store, logger: createLogLines() }), {
       name: "TidegateError",
       code: "INVALID_OPTION",
-      field: `ports.${field.replace("Port", "")}`,
+      field: `ports.${field}`,
       message: RegExp(`^cannot listen on port ${port} of 127.0.0.1 for \\w+: another program`),
     });
     assert.equal(store.released, 1, field);
@@ -232,15 +223,10 @@ test("the error names a port in use, and the other ports are closed again", asyn
 
 test("the service rejects policies that the limiter rejects", async () => {
   const configuration = {
-    host: "127.0.0.1",
-    httpPort: 0,
-    grpcPort: 0,
-    adminPort: 0,
-    store: "memory",
+    ...TEST_CONFIGURATION,
     coordination: "central" as const,
     policies: { api: { limits: [tokenBucket({ capacity: 1, refill: "1/s" })] } },
-    logLevel: "silent" as const,
-    drainTimeoutMs: 1_000,
+    log: { level: "silent" as const },
   };
   await assert.rejects(startService(configuration), {
     code: "INVALID_OPTION",

@@ -13,7 +13,6 @@ export {
   parseDuration,
   validateDuration,
 } from "./options/duration.ts";
-export { type OptionProblem, OptionReader } from "./options/option-reader.ts";
 export {
   didYouMean,
   joinWords,

@@ -100,9 +100,7 @@ async function startProxy(
 async function startGate(context: TestContext, yaml: string) {
   const read = async (file: string) => ({
     ...accepted(await load(file)),
-    httpPort: 0,
-    grpcPort: 0,
-    adminPort: 0,
+    ports: { http: 0, grpc: 0, admin: 0 },
   });
   const { service, http } = await startTestService(context, await read(yaml));
   const reload = async (file: string) => service.reload({ configuration: await read(file) });

@@ -100,7 +100,7 @@ async function assertShared(context: TestContext, url: string): Promise<void> {
     assert.equal((await redis.claims("claim", 0))[0]![2], "claim");
     await redis.close();
   }
-  const settings = { store: url, redisPrefix: `service${prefixes}` };
+  const settings = { store: url, redis: { prefix: `service${prefixes}` } };
   const [one, other] = [await startNode(context, settings), await startNode(context, settings)];
   await eventually(() => one.override({ key: "a", blocked: true }));
   await eventually(async () => {

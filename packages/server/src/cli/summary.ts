@@ -9,7 +9,7 @@ import {
 } from "tidegate/validation";
 import { sayDuration, sayFirst, sayNumber, sayPercent } from "../base/words.ts";
 import type { Configuration } from "../configuration.ts";
-import { DOORS } from "../doors/doors.ts";
+import { type DoorName, NAMED_DOORS } from "../doors/doors.ts";
 
 const MAX_POLICIES = 12;
 const MAX_CALLERS = 5;
@@ -62,9 +62,9 @@ export function sayAccess({
 /** Returns the rows about the policies, and those of the doors. `addressOf` finds a door's address by its name. */
 export function sayRules(
   configuration: Configuration,
-  addressOf?: (door: string) => string | undefined,
+  addressOf?: (door: DoorName) => string | undefined,
 ): (readonly [string, readonly string[]])[] {
-  const rows = DOORS.flatMap(([name, door]) =>
+  const rows = NAMED_DOORS.flatMap(([name, door]) =>
     Object.entries(door.describe?.(configuration, addressOf?.(name)) ?? {}),
   );
   return [

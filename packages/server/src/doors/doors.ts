@@ -13,7 +13,7 @@ import { httpDoor } from "./http/http-door.ts";
 import { respDoor } from "./resp/resp-door.ts";
 
 /** They open in this order: a door without a port stands before the door whose port it uses. */
-const BY_NAME = {
+export const DOORS = {
   envoy: envoyDoor,
   grpc: grpcDoor,
   gate: gateDoor,
@@ -24,15 +24,17 @@ const BY_NAME = {
 
 /** The intersection of the doors' schemas. */
 type DoorSchema = {
-  [Name in keyof typeof BY_NAME]: (schema: (typeof BY_NAME)[Name]["schema"]) => void;
-}[keyof typeof BY_NAME] extends (schema: infer All) => void
+  [Name in DoorName]: (schema: (typeof DOORS)[Name]["schema"]) => void;
+}[DoorName] extends (schema: infer All) => void
   ? { [Key in keyof All]: All[Key] }
   : never;
 
 type DoorSettings = SectionOf<DoorSchema> & CommonSettings;
 
-export const DOORS = Object.entries(BY_NAME as object) as [string, Door<DoorSchema>][];
-const doors = DOORS.map(([, door]) => door);
+export type DoorName = keyof typeof DOORS;
+
+export const NAMED_DOORS = Object.entries(DOORS as object) as [DoorName, Door<DoorSchema>][];
+const doors = NAMED_DOORS.map(([, door]) => door);
 
 /** The keys of all doors in the file. */
 export const doorSchema: DoorSchema = Object.assign({}, ...doors.map(({ schema }) => schema));

@@ -6,16 +6,16 @@ import { test } from "node:test";
 import { createAccess } from "../../src/access/access.ts";
 import { hashToken } from "../../src/access/token.ts";
 import type { ProblemError } from "../../src/base/problem.ts";
-import type { AccessConfiguration } from "../../src/configuration.ts";
+import type { Configuration } from "../../src/configuration.ts";
 import type { Logger } from "../../src/telemetry/logger.ts";
 import { MetricRegistry } from "../../src/telemetry/metric-registry.ts";
 import { createFakeLimiter, startDoors } from "../door-support.ts";
-import { createHttpClient, createLogLines, startTestService } from "../service-support.ts";
+import { createHttpClient, createLogLines, startTestService, TEST_CONFIGURATION } from "../service-support.ts";
 
-const ACCESS: AccessConfiguration = {
+const ACCESS: NonNullable<Configuration["access"]> = {
   callers: {
-    ops: { tokenHashes: [hashToken("ops")], rights: ["admin"], policies: ["api"] },
-    shop: { tokenHashes: [hashToken("shop")], rights: ["check", "hold"] },
+    ops: { tokenHash: [hashToken("ops")], rights: ["admin"], policies: ["api"] },
+    shop: { tokenHash: [hashToken("shop")], rights: ["check", "hold"] },
   },
 };
 const BUDGET = { trust: () => undefined };
@@ -58,7 +58,7 @@ const around = (logger: Logger) => ({ logger, budget: BUDGET, metrics: new Metri
 for (const [settings, remoteAddress, headers, expected] of ADMINS) {
   const kind = settings === OPEN ? "without" : "with";
   test(`admin ${kind} access, from ${remoteAddress} with ${JSON.stringify(headers)}: ${expected}`, () => {
-    const access = createAccess(settings, createFakeLimiter(), around(createLogLines()));
+    const access = createAccess({ ...TEST_CONFIGURATION, ...settings }, createFakeLimiter(), around(createLogLines()));
     const request = { socket: { remoteAddress }, headers: { host: "localhost:8082", ...headers } };
     const admin = () => access.admin(request as IncomingMessage);
     if (typeof expected === "number")
@@ -69,10 +69,10 @@ for (const [settings, remoteAddress, headers, expected] of ADMINS) {
 
 test("the log warns once whenever other machines get open access", () => {
   const log = createLogLines();
-  createAccess({ host: "127.0.0.1" }, createFakeLimiter(), around(log));
-  const access = createAccess(OPEN, createFakeLimiter(), around(log));
+  createAccess(TEST_CONFIGURATION, createFakeLimiter(), around(log));
+  const access = createAccess({ ...TEST_CONFIGURATION, ...OPEN }, createFakeLimiter(), around(log));
   const counts = [OPEN, CLOSED, OPEN].map((settings) => {
-    access.update(settings);
+    access.update({ ...TEST_CONFIGURATION, ...settings });
     return log.lines.length;
   });
   assert.deepEqual(counts, [1, 1, 2]);

@@ -37,7 +37,7 @@ const GRANTS: Record<string, Grant> = {
 const callers = Object.fromEntries(
   Object.entries(GRANTS).map(([name, grant]) => [
     name,
-    { ...grant, tokenHashes: [hashToken(name)] },
+    { ...grant, tokenHash: [hashToken(name)] },
   ]),
 );
 const permits = { limits: [concurrency({ limit: 100, ttl: "1h" })] };

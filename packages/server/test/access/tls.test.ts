@@ -16,7 +16,7 @@ import { httpTransport } from "tidegate/gossip";
 import { eventually } from "../../../../test/support/eventually.ts";
 import { onlyLong } from "../../../../test/support/size.ts";
 import { hashToken } from "../../src/access/token.ts";
-import { loadConfiguration } from "../../src/config/load-configuration.ts";
+import { loadConfiguration } from "../../src/configuration.ts";
 import { execute, runHere } from "../cli/support.ts";
 import { accepted, POLICIES } from "../config/support.ts";
 import {
@@ -228,7 +228,9 @@ test("a node sends and receives gossip with its renewed certificate", {
 
 test("a stop closes connections without a handshake, and answers calls in flight", async (context) => {
   const store = createManualStore();
-  const settings = { tls: OLD, policies: PATIENT_POLICIES };
+  const [cert, key] = [join(FIXTURES, "nodes/certificate.pem"), join(FIXTURES, "nodes/key.pem")];
+  const tls = { cert, key, clientCertificate: "required" as const };
+  const settings = { tls, policies: PATIENT_POLICIES };
   const { service } = await startTestService(context, settings, { store });
   const { port } = service.addresses.http;
   const silent = connect(port, "127.0.0.1").resume();

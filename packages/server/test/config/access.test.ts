@@ -15,19 +15,19 @@ test("`tidegate token new` prints a new token, and a valid section for it", asyn
   assert.match(stdout, /^tg_[\w-]{32}\n$/);
   assert.notEqual((await runHere(["token", "new"])).stdout, stdout);
   const { access } = accepted(await load(stderr.slice(stderr.indexOf("access:")) + POLICIES));
-  assert.deepEqual(access?.callers["my-team"]?.tokenHashes, [hashToken(stdout.trim())]);
+  assert.deepEqual(access?.callers["my-team"]?.tokenHash, [hashToken(stdout.trim())]);
 });
 
 test("a caller may have several tokens, and the configuration keeps only their hashes", async () => {
   const text = caller(`tokenHash: [${hashToken("old")}], tokenVariable: A, rights: check`);
   const configuration = accepted(await load(text + POLICIES, { A: `${TOKEN}\n` }));
-  assert.deepEqual(configuration.access?.callers.a?.tokenHashes, [hashToken("old"), HASH]);
+  assert.deepEqual(configuration.access?.callers.a?.tokenHash, [hashToken("old"), HASH]);
   assert.doesNotMatch(JSON.stringify(configuration), /hunter2/);
 });
 
 test("TIDEGATE_ADMIN_TOKEN leaves checks open, unless the file has `access`", async () => {
   const environment = { TIDEGATE_ADMIN_TOKEN: TOKEN };
-  const callers = { admin: { tokenHashes: [HASH], rights: ["check", "hold", "admin"] } };
+  const callers = { admin: { tokenHash: [HASH], rights: ["check", "hold", "admin"] } };
   const anonymous = { rights: ["check", "hold"] };
   assert.deepEqual(accepted(await load(undefined, environment)).access, { anonymous, callers });
   assert.deepEqual(accepted(await load(`access:\n${POLICIES}`, environment)).access, { callers });

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { EXAMPLE_POLICIES } from "../../src/config/default-configuration.ts";
-import { VARIABLES } from "../../src/config/environment.ts";
+import { EXAMPLE_POLICIES } from "../../src/configuration.ts";
+import { VARIABLES } from "../../src/configuration.ts";
 import { accepted, load, POLICIES } from "./support.ts";
 
 const documentation = readFileSync(
@@ -56,8 +56,8 @@ test("the commented lease options of tidegate.example.yaml are the defaults", as
 
 test("the commented peers section of tidegate.example.yaml is enough for gossip", async () => {
   const commented = /^# peers:\n(?:# {3}.*\n)+/m.exec(example)![0].replaceAll(/^# /gm, "");
-  const { gossip } = accepted(await load(`coordination: gossip\n${commented}${POLICIES}`));
-  assert.equal(gossip?.peers.members?.length, 3);
+  const { peers } = accepted(await load(`coordination: gossip\n${commented}${POLICIES}`));
+  assert.equal(peers?.members?.length, 3);
 });
 
 test("docs/configuration.md lists exactly the variables that exist", () => {

@@ -5,9 +5,9 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { numbersOf } from "../../../tidegate/test/support/numbers-of.ts";
-import { EXAMPLE_POLICIES } from "../../src/config/default-configuration.ts";
-import type { Environment } from "../../src/config/environment.ts";
-import { loadConfiguration } from "../../src/config/load-configuration.ts";
+import { EXAMPLE_POLICIES } from "../../src/configuration.ts";
+import type { Environment } from "../../src/config/feature.ts";
+import { loadConfiguration } from "../../src/configuration.ts";
 import type { Configuration } from "../../src/configuration.ts";
 import { accepted, inDirectory, load, POLICIES, refused } from "./support.ts";
 
@@ -23,16 +23,23 @@ log: { level: debug }
 drain: { timeout: 1m }
 ${POLICIES}`;
 
+const EMPTY_SECTIONS = {
+  redis: {},
+  resp: {},
+  gates: {},
+  tls: { clientCertificate: "required" },
+  gossip: { interval: 100, fanout: 2, regionInterval: 1_000, maxMessageSize: 1_048_576 },
+};
+
 test("without a file, the configuration has the example policies in memory", async () => {
   const loaded = await load(undefined);
   assert.deepEqual(accepted(loaded), {
     host: "127.0.0.1",
-    httpPort: 8080,
-    grpcPort: 8081,
-    adminPort: 8082,
+    ports: { http: 8080, grpc: 8081, admin: 8082 },
     store: "memory",
-    logLevel: "info",
-    drainTimeoutMs: 10_000,
+    log: { level: "info" },
+    drain: { timeout: 10_000 },
+    ...EMPTY_SECTIONS,
     policies: EXAMPLE_POLICIES,
   });
   assert.ok("file" in loaded && loaded.file === undefined);
@@ -45,13 +52,12 @@ test("a file can set every option", async () => {
     coordination: "central",
     defaultPolicy: "api",
     expectedNodes: 3,
-    maxMemoryBytes: 67_108_864,
+    maxMemory: 67_108_864,
     host: "0.0.0.0",
-    httpPort: 1,
-    grpcPort: 2,
-    adminPort: 3,
-    logLevel: "debug",
-    drainTimeoutMs: 60_000,
+    ports: { http: 1, grpc: 2, admin: 3 },
+    log: { level: "debug" },
+    drain: { timeout: 60_000 },
+    ...EMPTY_SECTIONS,
   });
   assert.deepEqual(Object.keys(policies), ["api"]);
 });
@@ -109,13 +115,13 @@ const overrides: readonly (readonly [string, string, Partial<Configuration>])[] 
   ["TIDEGATE_COORDINATION", "hybrid", { coordination: "hybrid" }],
   ["TIDEGATE_DEFAULT_POLICY", "api", { defaultPolicy: "api" }],
   ["TIDEGATE_EXPECTED_NODES", "20", { expectedNodes: 20 }],
-  ["TIDEGATE_MAX_MEMORY", "512MiB", { maxMemoryBytes: 536_870_912 }],
+  ["TIDEGATE_MAX_MEMORY", "512MiB", { maxMemory: 536_870_912 }],
   ["TIDEGATE_HOST", "::", { host: "::" }],
-  ["TIDEGATE_HTTP_PORT", "9001", { httpPort: 9001 }],
-  ["TIDEGATE_GRPC_PORT", "9002", { grpcPort: 9002 }],
-  ["TIDEGATE_ADMIN_PORT", "0", { adminPort: 0 }],
-  ["TIDEGATE_LOG_LEVEL", "silent", { logLevel: "silent" }],
-  ["TIDEGATE_DRAIN_TIMEOUT", "500ms", { drainTimeoutMs: 500 }],
+  ["TIDEGATE_HTTP_PORT", "9001", { ports: { http: 9001, grpc: 2, admin: 3 } }],
+  ["TIDEGATE_GRPC_PORT", "9002", { ports: { http: 1, grpc: 9002, admin: 3 } }],
+  ["TIDEGATE_ADMIN_PORT", "0", { ports: { http: 1, grpc: 2, admin: 0 } }],
+  ["TIDEGATE_LOG_LEVEL", "silent", { log: { level: "silent" } }],
+  ["TIDEGATE_DRAIN_TIMEOUT", "500ms", { drain: { timeout: 500 } }],
 ];
 
 for (const [variable, text, expected] of overrides) {
@@ -294,8 +300,8 @@ test("a policy can have its own coordination", async () => {
 });
 
 test("ports of 0 may be equal", async () => {
-  const { httpPort, grpcPort } = accepted(await load(`ports: { http: 0, grpc: 0 }\n${POLICIES}`));
-  assert.deepEqual([httpPort, grpcPort], [0, 0]);
+  const { ports } = accepted(await load(`ports: { http: 0, grpc: 0 }\n${POLICIES}`));
+  assert.deepEqual([ports.http, ports.grpc], [0, 0]);
 });
 
 test("--config comes before TIDEGATE_CONFIG, and both before tidegate.yaml", async () => {

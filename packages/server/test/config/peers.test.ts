@@ -4,9 +4,10 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { numbersOf } from "../../../tidegate/test/support/numbers-of.ts";
-import type { Environment } from "../../src/config/environment.ts";
-import { loadConfiguration } from "../../src/config/load-configuration.ts";
-import { formatProblem } from "../../src/config/problem.ts";
+import type { Environment } from "../../src/config/feature.ts";
+import { loadConfiguration } from "../../src/configuration.ts";
+import { formatProblem } from "tidegate-schema";
+import { readPemFiles } from "../../src/config/pem-files.ts";
 import { accepted, inDirectory, load, POLICIES, refused } from "./support.ts";
 
 const SECRET = "a secret that is long enough";
@@ -16,26 +17,17 @@ const withPeers = (text: string) => `${BASE}peers:\n${text.replace(/^(?=.)/gm, "
 const TRUSTED: Environment = { TIDEGATE_PEERS_SECRET: SECRET };
 
 test("gossip needs only members and a secret", async () => {
-  const { gossip, coordination, ...rest } = accepted(
+  const { gossip, peers, coordination } = accepted(
     await load(withPeers("members: [a:8083, b]"), TRUSTED),
   );
   assert.equal(coordination, "gossip");
-  assert.deepEqual(gossip, {
-    intervalMs: 100,
-    fanout: 2,
-    regionIntervalMs: 1_000,
-    maxMessageBytes: 1_048_576,
-    peers: {
-      host: "127.0.0.1",
-      port: 8083,
-      members: ["a:8083", "b:8083"],
-      secret: SECRET,
-    },
-  });
-  assert.ok(
-    !Object.keys(rest).some((key) => /^(peers|gossip)/.test(key)),
-    "nothing is there twice",
-  );
+  assert.deepEqual(gossip, { interval: 100, fanout: 2, regionInterval: 1_000, maxMessageSize: 1_048_576 });
+  assert.deepEqual(peers, { port: 8083, members: ["a:8083", "b:8083"], secret: SECRET, tls: {} });
+});
+
+test("the default of regionInterval is at least interval", async () => {
+  const text = `${withPeers("members: [a]")}gossip: { interval: 5s }\n`;
+  assert.equal(accepted(await load(text, TRUSTED)).gossip.regionInterval, 5_000);
 });
 
 const FULL = `host: 0.0.0.0
@@ -55,11 +47,9 @@ peers:
 
 test("a file can set every option of peers and gossip", async () => {
   const expected = {
-    intervalMs: 50,
-    fanout: 3,
-    regionIntervalMs: 2_000,
-    maxMessageBytes: 65_536,
-    peers: {
+    gossip: { interval: 50, fanout: 3, regionInterval: 2_000, maxMessageSize: 65_536 },
+ peers: {
+ tls: {},
       host: "::",
       port: 9000,
       advertise: "10.0.0.7",
@@ -67,8 +57,8 @@ test("a file can set every option of peers and gossip", async () => {
       secret: SECRET,
     },
   };
-  const { gossip, region } = accepted(await load(FULL));
-  assert.deepEqual([gossip, region], [expected, "eu"]);
+  const { gossip, peers, region } = accepted(await load(FULL));
+  assert.deepEqual([{ gossip, peers }, region], [expected, "eu"]);
   const environment = {
     TIDEGATE_GOSSIP_INTERVAL: "20ms",
     TIDEGATE_GOSSIP_FANOUT: "1",
@@ -82,12 +72,11 @@ test("a file can set every option of peers and gossip", async () => {
     TIDEGATE_PEERS_SECRET: `${SECRET}!`,
   };
   const loaded = await load(FULL, environment);
-  assert.deepEqual(accepted(loaded).gossip, {
-    intervalMs: 20,
-    fanout: 1,
-    regionIntervalMs: 3_000,
-    maxMessageBytes: 4_096,
-    peers: {
+  const changed = accepted(loaded);
+ assert.deepEqual({ gossip: changed.gossip, peers: changed.peers }, {
+    gossip: { interval: 20, fanout: 1, regionInterval: 3_000, maxMessageSize: 4_096 },
+ peers: {
+ tls: {},
       host: "127.0.0.1",
       port: 0,
       advertise: "[fd00::1]:7000",
@@ -106,14 +95,14 @@ test("variables alone can configure the peers", async () => {
     TIDEGATE_COORDINATION: "gossip",
     TIDEGATE_PEERS_MEMBERS: " a:1, [::1]:2 ,c,",
   };
-  const { gossip } = accepted(await load(POLICIES, environment));
-  assert.deepEqual(gossip?.peers.members, ["a:1", "[::1]:2", "c:8083"]);
+  const { peers } = accepted(await load(POLICIES, environment));
+  assert.deepEqual(peers?.members, ["a:1", "[::1]:2", "c:8083"]);
 });
 
 test("if the node listens on all addresses, it advertises POD_IP", async () => {
   const advertised = async (text: string, environment: Environment) => {
     const loaded = await load(text, { ...TRUSTED, POD_IP: "10.1.2.3", ...environment });
-    return accepted(loaded).gossip?.peers.advertise;
+    return accepted(loaded).peers?.advertise;
   };
   const members = withPeers("members: [a]");
   assert.equal(await advertised(`host: 0.0.0.0\n${members}`, {}), "10.1.2.3");
@@ -337,7 +326,7 @@ test("mutual TLS works without a secret", async () => {
   const read = (changed: Readonly<Record<string, string>> = {}) => {
     return inDirectory({ ...files, ...changed }, async (directory) => {
       const loaded = await loadConfiguration({ environment: {}, directory });
-      if (!("problems" in loaded)) return loaded.configuration.gossip?.peers.tls;
+      if (!("problems" in loaded)) return readPemFiles(loaded.configuration.peers!.tls);
       return loaded.problems.map((one) => formatProblem(one).replaceAll(directory, "."));
     });
   };

@@ -18,8 +18,7 @@ import {
 } from "tidegate";
 import { stringify } from "yaml";
 import { onlyLong, sized } from "../../../../test/support/size.ts";
-import { readFileSettings } from "../../src/config/read-file.ts";
-import { accepted, load } from "./support.ts";
+import { accepted, load, problemsOf } from "./support.ts";
 
 const encoder = new TextEncoder();
 const name = fc.stringMatching(/^[A-Za-z0-9][A-Za-z0-9._-]{0,20}$/);
@@ -244,7 +243,7 @@ test("accepted policies create a limiter; rejected ones have a reason", {
   assert.ok(acceptances >= 10, `only ${acceptances} were accepted`);
 });
 
-test("reading never throws, whatever the bytes", () => {
+test("reading never throws, whatever the bytes", async () => {
   const characters = fc.constantFrom(
     ..."ab:{}[],&*!|>'\"%@`#-?<~ \t\n\r0",
     "policies",
@@ -256,10 +255,9 @@ test("reading never throws, whatever the bytes", () => {
   const texts = fc
     .array(characters, { maxLength: 40 })
     .map((parts) => encoder.encode(parts.join("")));
-  fc.assert(
-    fc.property(fc.oneof(texts, fc.uint8Array({ maxLength: 60 })), (bytes) => {
-      const { problems, policies: read } = readFileSettings("f.yaml", bytes);
-      assert.ok(problems.length > 0 || read.size > 0);
+  await fc.assert(
+    fc.asyncProperty(fc.oneof(texts, fc.uint8Array({ maxLength: 60 })), async (bytes) => {
+      assert.ok((await problemsOf(bytes)).length > 0);
     }),
     { numRuns: sized(2_000) },
   );

@@ -1,14 +1,12 @@
 // The section `redis`: a prefix for all keys, replicas that must confirm, and certificates.
 
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import type { Environment } from "../../src/config/environment.ts";
+import type { Environment } from "../../src/config/feature.ts";
 import { accepted, load, POLICIES, refused } from "./support.ts";
 
 const FILES = new URL("../../../../test/fixtures/tls/nodes/", import.meta.url);
 const path = (name: string) => new URL(`${name}.pem`, FILES).pathname;
-const pem = (name: string) => readFileSync(path(name), "utf8");
 const STORE = "store: rediss://h\n";
 
 test("reads the prefix, the replicas and the certificates from the file, and from the environment", async () => {
@@ -16,7 +14,7 @@ test("reads the prefix, the replicas and the certificates from the file, and fro
   const expected = {
     prefix: "shop",
     replicas: 2,
-    tls: { ca: pem("ca"), cert: pem("certificate"), key: pem("key"), name: "redis.test" },
+    tls: { ca: path("ca"), cert: path("certificate"), key: path("key"), name: "redis.test" },
   };
   const sources: [string, Environment][] = [
     [`redis: { prefix: shop, replicas: 2, tls: { ${files}, name: redis.test } }\n`, {}],
@@ -34,17 +32,16 @@ test("reads the prefix, the replicas and the certificates from the file, and fro
   ];
   for (const [section, environment] of sources) {
     const loaded = await load(STORE + section + POLICIES, environment);
-    const { redisPrefix: prefix, redisReplicas: replicas, redisTls: tls } = accepted(loaded);
-    assert.deepEqual({ prefix, replicas, tls }, expected);
+    assert.deepEqual(accepted(loaded).redis, expected);
     assert.deepEqual(loaded.warnings, []);
   }
 });
 
 test("an authority alone is enough", async () => {
-  const { redisTls } = accepted(
+  const { redis } = accepted(
     await load(`${STORE}redis: { tls: { ca: ${path("ca")} } }\n${POLICIES}`),
   );
-  assert.deepEqual(redisTls, { ca: pem("ca") });
+  assert.deepEqual(redis.tls, { ca: path("ca") });
 });
 
 const wrong: readonly (readonly [yaml: string, problem: string])[] = [

@@ -3,19 +3,19 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Environment } from "../../src/config/environment.ts";
+import type { Environment } from "../../src/config/feature.ts";
 import {
   type LoadedConfiguration,
   loadConfiguration,
-} from "../../src/config/load-configuration.ts";
-import { formatProblem } from "../../src/config/problem.ts";
-import { readFileSettings } from "../../src/config/read-file.ts";
+} from "../../src/configuration.ts";
+import { formatProblem } from "tidegate-schema";
 import type { Configuration } from "../../src/configuration.ts";
 
-/** Reads bytes as the file `f.yaml`, and returns its problems, formatted. */
-export function problemsOf(content: string | Uint8Array): string[] {
-  const bytes = typeof content === "string" ? new TextEncoder().encode(content) : content;
-  return readFileSettings("f.yaml", bytes).problems.map(formatProblem);
+/** Loads bytes as the file `f.yaml`, and returns its problems, formatted. */
+export function problemsOf(content: string | Uint8Array): Promise<string[]> {
+  return inDirectory({ "f.yaml": content }, async (directory) =>
+    refused(await loadConfiguration({ file: "f.yaml", environment: {}, directory })),
+  );
 }
 
 /** Runs `work` in a directory with these files. */

@@ -57,7 +57,7 @@ test("every key that a gate builds fits its form", async () => {
   for (const user of ["", "Ann|%*", "x".repeat(9_000)])
     for (const address of ["192.0.2.1:80", "2001:DB8::1", "::1", "nonsense"])
       for (const uri of ["/", "/A//b/?c", "/a%7Cb%25", "/a%3Fb%23", "/%C3%84%20"]) {
-        const built = gateKey(configuration.gates!.get("web")!, {
+        const built = gateKey(configuration.gates.web!, {
           ...{ "x-user": user, "x-forwarded-for": address },
           ...{ "x-forwarded-method": "get", "x-forwarded-uri": uri },
         });

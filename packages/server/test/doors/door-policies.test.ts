@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { loadConfiguration } from "../../src/config/load-configuration.ts";
+import { loadConfiguration } from "../../src/configuration.ts";
 import { createHttpClient } from "../service-support.ts";
 import { descriptor, serveFiles, writeFiles } from "./envoy/support.ts";
 import { startResp } from "./resp/support.ts";
@@ -44,7 +44,7 @@ test("a new gate suspends an earlier change that it cannot enforce", async (cont
   const { put, service, configuration, http, log } = await serve(context, {});
   await put("api", { definition: { limits: PERMITS } });
   const gate = { policy: "api", key: ["address" as const], cost: 2, trustedHops: 0 };
-  service.reload({ configuration: { ...configuration, gates: new Map([["web", gate]]) } });
+  service.reload({ configuration: { ...configuration, gates: { web: gate } } });
   const headers = { "x-forwarded-for": "192.0.2.1" };
   assert.equal((await http("GET", "/gate/web", undefined, { headers })).status, 429);
   assert.match(JSON.stringify(log.lines), /is not in force.*a proxy can neither/);
@@ -87,7 +87,7 @@ for (const shadow of [false, true]) {
     assert.match(await ask(override("vip", 0)), /^OK/);
     assert.match(await ask(override("ann", 0, { isNegativeHits: true })), /^OK/);
     const { policies } = configuration;
-    const send = (await startResp(context, { policies, throttlePolicy: "api" })).open();
+    const send = (await startResp(context, { policies, resp: { throttlePolicy: "api" } })).open();
     assert.match(await send("CL.THROTTLE ann -1 1 60"), shadow ? /^0,/ : /^1,/);
     assert.match(await send("CL.THROTTLE user|vip -1 1 60"), /^0,/);
   });

@@ -32,7 +32,7 @@ async function start(context: TestContext, settings: Partial<Configuration> = {}
   const timers = createManualTimers();
   const started = await startTestService(
     context,
-    { tracingUrl, ...settings },
+    { tracing: { url: tracingUrl }, ...settings },
     { timers, ...ports },
   );
   context.after(() => server.close());
@@ -116,7 +116,7 @@ test("a failing collector is logged once, and checks go on", {
 
 test("an address without a path gets that of OTLP, and a wrong one is rejected", async () => {
   const read = (url: string) => load(undefined, { TIDEGATE_TRACING_URL: url });
-  assert.equal(accepted(await read("http://c:4318")).tracingUrl, "http://c:4318/v1/traces");
-  assert.equal(accepted(await read("https://c/own")).tracingUrl, "https://c/own");
+  assert.equal(accepted(await read("http://c:4318")).tracing?.url, "http://c:4318/v1/traces");
+  assert.equal(accepted(await read("https://c/own")).tracing?.url, "https://c/own");
   assert.match(refused(await read("c:4317"))[0]!, /must be the address of an OTLP\/HTTP collector/);
 });

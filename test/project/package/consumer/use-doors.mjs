@@ -8,7 +8,7 @@ import express from "express";
 import { createLimiter, fixedWindow, TidegateError, tokenBucket } from "tidegate";
 import { rateLimit } from "tidegate/express";
 import { redisStore } from "tidegate/redis";
-import { OptionReader, validateNumber } from "tidegate/validation";
+import { validateNumber } from "tidegate/validation";
 import { startService } from "tidegate-server";
 import { simulate } from "tidegate-simulator";
 
@@ -44,11 +44,10 @@ const { configurations } = await simulate({
 assert.deepEqual(configurations[0].admittedOverIdeal, 1);
 console.log("tidegate-simulator");
 
-const reader = new OptionReader();
-reader.attempt("size", () => validateNumber("size", 9, { least: 1, most: 5 }));
-assert.deepEqual(reader.problems, [
-  { field: "size", message: "size must be a number from 1 to 5, got 9" },
-]);
+assert.throws(() => validateNumber("size", 9, { least: 1, most: 5 }), {
+  field: "size",
+  message: "size must be a number from 1 to 5, got 9",
+});
 console.log("tidegate/validation");
 
 assert.equal(typeof startService, "function");

@@ -18,7 +18,7 @@ export async function readChangeFile(path: string): Promise<ChangeLog | undefine
     const message =
       `changes.file ${path} cannot be read: ${messageOf(cause)}. ` +
       "Restore it, or remove it to start without its changes";
-    throw new TidegateError("INVALID_OPTION", message, { field: "changesFile", cause });
+    throw new TidegateError("INVALID_OPTION", message, { field: "changes.file", cause });
   }
 }
 

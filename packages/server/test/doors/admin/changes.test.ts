@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { hashToken } from "../../../src/access/token.ts";
-import { readFileSettings } from "../../../src/config/read-file.ts";
+import { accepted, load } from "../../config/support.ts";
 import { ADMIN_ROUTES } from "../../../src/doors/admin/admin-routes.ts";
 import { POLICIES } from "../../service-support.ts";
 import { adminOf, bucket, OPENAPI, startNode, temporaryDirectory } from "./support.ts";
@@ -148,9 +148,8 @@ test("the export is a valid file with the same policies", async (context) => {
   for (const key of ["0123", "*: #", "null"])
     await node.override({ key, limits: bucket(2), for: "1d" });
   const text = await node.call<string>("GET", "/policies?format=yaml");
-  const { policies, problems } = readFileSettings("export", Buffer.from(text), {});
-  assert.deepEqual(problems, []);
-  const other = await startNode(context, { policies: Object.fromEntries(policies) });
+  const { policies } = accepted(await load(text));
+  const other = await startNode(context, { policies });
   const plain = (value: object) =>
     JSON.stringify(value, (name, one) => (name === "origin" ? undefined : one));
   assert.equal(plain(await other.policies()), plain(await node.policies()));
@@ -158,17 +157,17 @@ test("the export is a valid file with the same policies", async (context) => {
 
 test("changes survive a restart, and a damaged file stops the start", async (context) => {
   const changesFile = join(temporaryDirectory(context), "changes.json");
-  const first = await startNode(context, { changesFile });
+  const first = await startNode(context, { changes: { file: changesFile } });
   assert.equal(existsSync(changesFile), false);
   await first.override({ key: "a", blocked: true });
-  assert.equal((await (await startNode(context, { changesFile })).check("a")).allowed, false);
+  assert.equal((await (await startNode(context, { changes: { file: changesFile } })).check("a")).allowed, false);
   writeFileSync(changesFile, "{");
-  await assert.rejects(startNode(context, { changesFile }), /changes.file .* damaged.* Restore it/);
+  await assert.rejects(startNode(context, { changes: { file: changesFile } }), /changes.file .* damaged.* Restore it/);
 });
 
 test("a change that cannot be saved is refused", async (context) => {
   const node = await startNode(context, {
-    changesFile: join(temporaryDirectory(context), "missing", "changes.json"),
+    changes: { file: join(temporaryDirectory(context), "missing", "changes.json") },
   });
   await assert.rejects(
     node.override({ key: "a", blocked: true }),
@@ -185,7 +184,7 @@ test("trap 20: each admin call needs the right admin for its policy", async (con
     own: ["admin", "api"],
   } as const;
   const callers = Object.entries(grants).map(([name, [right, policy]]) => {
-    return [name, { rights: [right], policies: [policy], tokenHashes: [hashToken(name)] }];
+    return [name, { rights: [right], policies: [policy], tokenHash: [hashToken(name)] }];
   });
   const node = await startNode(context, {
     access: { anonymous: { rights: ["check"] }, callers: Object.fromEntries(callers) },

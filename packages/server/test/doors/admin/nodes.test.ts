@@ -30,8 +30,8 @@ async function prepare(context: TestContext, kind: string): Promise<() => Promis
     const nodes: Node[] = [];
     for (const index of [0, 1, 2]) {
       const members = nodes.map(({ service }) => `127.0.0.1:${service.addresses.peers?.port}`);
-      const changesFile = join(directory, `${index}.json`);
-      const asPeer = { coordination: "gossip" as const, ...gossipWith({ members }), changesFile };
+      const changes = { file: join(directory, `${index}.json`) };
+      const asPeer = { coordination: "gossip" as const, ...gossipWith({ members }), changes };
       nodes.push(
         await startNode(context, { policies, ...(redis ? { store: redis.url } : asPeer) }),
       );

@@ -6,8 +6,8 @@ import { eventually } from "../../../../../test/support/eventually.ts";
 import { systemTimers } from "../../../src/base/timers.ts";
 import { importConfig } from "../../../src/cli/config/config-import.ts";
 import { followFile } from "../../../src/cli/serve/follow-file.ts";
-import { loadConfiguration } from "../../../src/config/load-configuration.ts";
-import { formatProblem } from "../../../src/config/problem.ts";
+import { loadConfiguration } from "../../../src/configuration.ts";
+import { formatProblem } from "tidegate-schema";
 import { requestOf, serveFiles, writeFiles } from "./support.ts";
 
 const EDGE = `---

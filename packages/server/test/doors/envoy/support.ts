@@ -7,8 +7,8 @@ import { dirname, join } from "node:path";
 import type { TestContext } from "node:test";
 import { fileURLToPath } from "node:url";
 import { type Client, Metadata } from "@grpc/grpc-js";
-import { loadConfiguration } from "../../../src/config/load-configuration.ts";
-import { formatProblem } from "../../../src/config/problem.ts";
+import { loadConfiguration } from "../../../src/configuration.ts";
+import { formatProblem } from "tidegate-schema";
 import { protobuf, startTestService } from "../../service-support.ts";
 
 const PROTO = new URL("../../../proto/envoy/service/ratelimit/v3/rls.proto", import.meta.url);
@@ -42,10 +42,8 @@ export async function serveFiles(context: TestContext, files: Record<string, str
   const loaded = await loadConfiguration(source);
   if ("problems" in loaded) assert.fail(loaded.problems.map(formatProblem).join("\n"));
   const anyPorts = {
-    httpPort: 0,
-    grpcPort: 0,
-    adminPort: 0,
-    ...(loaded.configuration.respPort && { respPort: 0 }),
+    ports: { http: 0, grpc: 0, admin: 0 },
+    resp: { ...loaded.configuration.resp, ...(loaded.configuration.resp.port && { port: 0 }) },
   };
   const started = await startTestService(context, { ...loaded.configuration, ...anyPorts });
   const call = (request: object, token?: string) =>

@@ -3,7 +3,7 @@ import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
 import { hashToken } from "../../../src/access/token.ts";
-import { sayGates } from "../../../src/cli/summary.ts";
+import { gateDoor } from "../../../src/doors/gate/gate-door.ts";
 import type { Configuration } from "../../../src/configuration.ts";
 import type { Gate } from "../../../src/doors/gate/gate-settings.ts";
 import { gateKey } from "../../../src/doors/gate/gate-key.ts";
@@ -19,9 +19,7 @@ async function start(
   settings: Partial<Configuration> = {},
   ports: ServicePorts = {},
 ) {
-  const gates = new Map(
-    Object.entries({ web: GATE, login: { ...GATE, policy: "login", cost: 1 } }),
-  );
+  const gates = { web: GATE, login: { ...GATE, policy: "login", cost: 1 } };
   const started = await startTestService(context, { gates, ...settings }, ports);
   const ask = (name: string, headers = {}) =>
     started.http("GET", `/gate/${name}`, undefined, { headers: { ...FROM, ...headers } });
@@ -45,8 +43,8 @@ test("a gate answers 200, then 429 with headers and problem details", async (con
 test("a gate chooses the status of its denials", async (context) => {
   const file = (status: number) =>
     `${FILE}gates: { web: { policy: api, key: address, deniedStatus: ${status} } }`;
-  const { deniedStatus } = accepted(await load(file(403))).gates!.get("web")!;
-  const { ask } = await start(context, { gates: new Map([["web", { ...GATE, deniedStatus }]]) });
+  const { deniedStatus } = accepted(await load(file(403))).gates.web!;
+  const { ask } = await start(context, { gates: { web: { ...GATE, deniedStatus: deniedStatus! } } });
   const [allowed, denied] = [await ask("web"), await ask("web")];
   assert.deepEqual(
     [allowed.status, denied.status, JSON.parse(denied.text).status],
@@ -102,7 +100,7 @@ test("a gate does not wait for an announced body, and closes that connection", a
 
 test("a gate needs the right for its policy, and reads the token from Tidegate-Token", async (context) => {
   const proxy = {
-    tokenHashes: [hashToken("secret")],
+    tokenHash: [hashToken("secret")],
     rights: ["check"],
     policies: ["api"],
   } as const;
@@ -133,7 +131,7 @@ for (const shadow of [false, true]) {
 }
 
 test("trap 31: a header too long for a key is counted by its hash", async (context) => {
-  const gates = new Map([["web", { ...GATE, key: Array(9).fill("header:x-user") }]]);
+  const gates = { web: { ...GATE, key: Array(9).fill("header:x-user") } };
   const { ask } = await start(context, { gates });
   const headers = { "x-user": "%".repeat(3_000) };
   assert.deepEqual(
@@ -150,24 +148,24 @@ test("a reload replaces the gates", async (context) => {
   service.reload({ configuration });
   assert.deepEqual([(await ask("new")).status, (await ask("web")).status], [200, 404]);
   assert.doesNotMatch(JSON.stringify(log.lines), /gates was changed/);
-  assert.deepEqual(sayGates(configuration), ["/gate/new: api by header:x-user and address"]);
+  assert.deepEqual(gateDoor.describe!(configuration).Gates, ["/gate/new: api by header:x-user and address"]);
 });
 
 for (const [gate, problem] of [
   ["web: { policy: apj, key: path }", /gates.web.policy must be .*api/],
   ["web: { policy: api }", /gates.web.key is missing/],
-  ["web: { policy: api, key: [] }", /at least one entry/],
+  ["web: { policy: api, key: [] }", /a list of at least one/],
   ["web: { policy: api, key: { header: a } }", /header:X-Api-Key/],
   ["web: { policy: api, key: path, cost: 0 }", /gates.web.cost must be/],
   ["a/b: { policy: api, key: path }", /letters, digits/],
   ["web: { policy: jobs, key: path }", /without concurrency/],
 ] as const) {
-  test(`the file may not have the gate ${gate}`, () => {
+  test(`the file may not have the gate ${gate}`, async () => {
     const file = FILE.replace(
       "api:",
       "jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] }, api:",
     );
-    const problems = problemsOf(`${file}gates: { ${gate} }`);
+    const problems = await problemsOf(`${file}gates: { ${gate} }`);
     assert.equal(problems.length, 1, problems.join("\n"));
     assert.match(problems[0]!, problem);
   });

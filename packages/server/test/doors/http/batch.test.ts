@@ -6,7 +6,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { memoryStore, type Store } from "tidegate";
 import { API, connect, serve, socketPath } from "../../../../client/test/support.ts";
-import { validateSocket } from "../../../src/config/validators.ts";
+import { createConfiguration } from "../../../src/configuration.ts";
 import { until } from "../../service-support.ts";
 
 const CHECK = { method: "check", body: API };
@@ -79,5 +79,5 @@ test("the service never replaces another file, and needs a short absolute path",
   await assert.rejects(serve(t, { socket }), { field: "socket" });
   assert.equal(readFileSync(socket, "utf8"), "data");
   for (const path of ["a.sock", 8080, "/".padEnd(104, "a")])
-    assert.throws(() => validateSocket("socket", path), /absolute path/);
+    await assert.rejects(createConfiguration({ socket: path }), /absolute path/);
 });

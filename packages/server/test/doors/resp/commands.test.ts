@@ -10,7 +10,7 @@ import { encode, startResp } from "./support.ts";
 
 test("CL.THROTTLE gives the recorded replies of redis-cell", async (context) => {
   const store = memoryStore({ clock: manualClock() });
-  const call = (await startResp(context, { throttlePolicy: "api" }, { store })).open();
+  const call = (await startResp(context, { resp: { throttlePolicy: "api" } }, { store })).open();
   const recorded = readFileSync(
     new URL("../../../../../test/fixtures/redis-cell.txt", import.meta.url),
     "utf8",
@@ -67,12 +67,12 @@ test("HELLO returns a map in RESP3, and an array in RESP2", async (context) => {
 
 test("commands need the rights of a token, until it is revoked", async (context) => {
   const shop = {
-    tokenHashes: [hashToken("secret")],
+    tokenHash: [hashToken("secret")],
     rights: ["check"],
     policies: ["api"],
   } as const;
   const { open, service } = await startResp(context, {
-    throttlePolicy: "api",
+    resp: { throttlePolicy: "api" },
     access: { callers: { shop } },
   });
   assert.match(await open({ password: "secret" })("TIDEGATE.CHECK api a"), /^1,/);
@@ -95,7 +95,7 @@ test("commands need the rights of a token, until it is revoked", async (context)
 });
 
 test("a reload may not remove the policy of CL.THROTTLE", async (context) => {
-  const { service, log } = await startResp(context, { throttlePolicy: "login" });
+  const { service, log } = await startResp(context, { resp: { throttlePolicy: "login" } });
   service.reload({ configuration: accepted(await load(FILE)) });
   assert.match(JSON.stringify(log.lines), /not applied.*throttlePolicy/);
 });

@@ -22,7 +22,7 @@ export async function startResp(
   settings: Partial<Configuration> = {},
   ports: ServicePorts = {},
 ) {
-  const started = await startTestService(context, { respPort: 0, ...settings }, ports);
+  const started = await startTestService(context, { ...settings, resp: { port: 0, ...settings.resp } }, ports);
   const address = started.service.addresses.resp!;
   return {
     ...started,

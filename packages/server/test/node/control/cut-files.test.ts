@@ -9,7 +9,7 @@ import { hashToken } from "../../../src/access/token.ts";
 import { followFile } from "../../../src/cli/serve/follow-file.ts";
 import { POLL_FILES_MS } from "../../../src/config/watch-files.ts";
 import type { Configuration } from "../../../src/configuration.ts";
-import type { Reloaded } from "../../../src/node/control/control.ts";
+import type { Reloaded } from "../../../src/configuration-reload.ts";
 import { findRefusals } from "../../../src/configuration-reload.ts";
 import { accepted, load, POLICIES } from "../../config/support.ts";
 import { adminOf } from "../../doors/admin/support.ts";
@@ -105,7 +105,7 @@ test("TIDEGATE_ADMIN_TOKEN does not hide that access is missing", async () => {
 
 test("a reload never removes TLS", async () => {
   const plain = accepted(await load(POLICIES));
-  const secure: Configuration = { ...plain, tls: { cert: "a", key: "b" } };
+  const secure: Configuration = { ...plain, tls: { ...plain.tls, cert: "a", key: "b" } };
   assert.match(findRefusals(secure, plain).join(), /^tls is missing/);
 });
 

@@ -4,11 +4,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Client, credentials } from "@grpc/grpc-js";
 import { fixedWindow, type PeerChange, type PolicyOptions, TidegateError } from "tidegate";
-import type { PeerTls } from "tidegate/gossip";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { startFaultProxy } from "../../../../../test/support/fault-proxy.ts";
 import { freePort } from "../../../../../test/support/free-port.ts";
-import { NODE_TLS, STRANGER_TLS, startNode } from "../../../../../test/support/gossip-node.ts";
+import { startNode, tlsFixture } from "../../../../../test/support/gossip-node.ts";
 import { onlyLong } from "../../../../../test/support/size.ts";
 import { createPeersLog } from "../../../src/node/peers/peers-log.ts";
 import type { GossipReadiness } from "../../../src/node/resources.ts";
@@ -55,7 +54,7 @@ test("a service is ready after it has joined or found no peers, over HTTP and gR
   await proxy.turn({ kind: "mute" });
   const settings = { ...GOSSIP, ...gossipWith({ members: [`127.0.0.1:${proxy.port}`] }) };
   // A node waits ten intervals for its peers: long enough for the requests below on a busy machine.
-  const gossip = { ...settings.gossip, intervalMs: 1_000 };
+  const gossip = { ...settings.gossip, interval: 1_000 };
   const { http, service, log } = await startTestService(context, { ...settings, gossip });
   const { grpc, peers } = service.addresses;
   const starting = await ready(http);
@@ -93,10 +92,10 @@ test("a service joins and is ready even if the store of other policies is away",
     throw new TidegateError("STORE_UNAVAILABLE", "refused");
   };
   const node = await startNode(context);
-  const { gossip } = gossipWith({ members: [node.transport.address] });
+  const gossip = gossipWith({ members: [node.transport.address] });
   const login: PolicyOptions = { ...GOSSIP.policies.login, coordination: "gossip" };
   const policies = { login, api: { limits: [fixedWindow({ limit: 2, window: "1m" })] } };
-  const { http, service } = await startTestService(context, { gossip, policies }, { store });
+  const { http, service } = await startTestService(context, { ...gossip, policies }, { store });
   assert.equal(await service.ready(), true);
   const { status, json } = await http("GET", "/readyz");
   const { store: storeState, gossip: shown } = json as { store: string; gossip: GossipReadiness };
@@ -123,14 +122,15 @@ test("the time of a peer's last change stays the same until its next change", as
 test("mutual TLS needs no secret and rejects other certificates", async (context) => {
   const ports = [await freePort(), await freePort(), await freePort()];
   const members = ports.map((port) => `127.0.0.1:${port}`);
-  const start = async (place: number, tls: PeerTls) => {
-    const { gossip } = gossipWith({ members, tls, port: ports[place]! });
-    const { secret: _, ...peers } = gossip.peers;
-    return startTestService(context, { ...GOSSIP, gossip: { ...gossip, peers } });
+  const start = async (place: number, folder: string) => {
+    const tls = { cert: tlsFixture(`${folder}certificate.pem`), key: tlsFixture(`${folder}key.pem`), ca: tlsFixture("nodes/ca.pem") };
+    const settings = gossipWith({ members, tls, port: ports[place]! });
+    const { secret: _, ...peers } = settings.peers;
+    return startTestService(context, { ...GOSSIP, ...settings, peers });
   };
-  const a = await start(0, NODE_TLS);
-  const b = await start(1, NODE_TLS);
-  const stranger = await start(2, STRANGER_TLS);
+  const a = await start(0, "nodes/");
+  const b = await start(1, "nodes/");
+  const stranger = await start(2, "");
   await eventually(async () => {
     const { gossip } = await ready(a.http);
     assert.deepEqual([gossip.reachable, gossip.nodes], [2, 3]);

@@ -1,21 +1,11 @@
 // Configurations of services that gossip, for tests.
 
-import type { GossipConfiguration, PeersConfiguration } from "../../../src/configuration.ts";
+import type { Configuration } from "../../../src/configuration.ts";
 
-/** Returns a configuration of gossip on a free port of the loopback, with these peers. */
-export function gossipWith(peers: Partial<PeersConfiguration>): { gossip: GossipConfiguration } {
+/** Returns the settings of gossip on a free port of the loopback, with these peers. */
+export function gossipWith(peers: Partial<Configuration["peers"]>) {
   return {
-    gossip: {
-      intervalMs: 50,
-      fanout: 2,
-      regionIntervalMs: 1_000,
-      maxMessageBytes: 262_144,
-      peers: {
-        host: "127.0.0.1",
-        port: 0,
-        secret: "the secret of these tests",
-        ...peers,
-      },
-    },
-  };
+    gossip: { interval: 50, fanout: 2, regionInterval: 1_000, maxMessageSize: 262_144 },
+    peers: { port: 0, secret: "the secret of these tests", tls: {}, ...peers },
+  } satisfies Partial<Configuration>;
 }

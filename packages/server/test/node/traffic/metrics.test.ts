@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import { test } from "node:test";
 import { watchCertificates } from "../../../src/access/certificates.ts";
 import { systemTimers } from "../../../src/base/timers.ts";
@@ -39,9 +39,9 @@ test("a name with quotes, backslashes and line breaks stays one label", async ()
 });
 
 test("the expiry of a certificate is a metric", async () => {
-  const tls = { cert: readFileSync(CERTIFICATE, "utf8"), key: "" };
+  const tls = { cert: fileURLToPath(CERTIFICATE) };
   const around = { metrics: new MetricRegistry(), timers: systemTimers, logger: createLogLines() };
-  watchCertificates({ gossip: { peers: { tls } } } as never, undefined, around);
+  watchCertificates({ tls: { clientCertificate: "required" }, peers: { tls } }, undefined, around).stop();
   const series = readSeries(await around.metrics.write("prometheus", systemTimers));
   const end = series.get('rate_limiter_certificate_expiry_timestamp_seconds{port="peers"}')!;
   assert.equal(new Date(1_000 * end).toISOString(), "2126-10-28T04:44:52.000Z");

@@ -21,7 +21,7 @@ import { createHttpClient, protobuf, startTestService } from "../../../service-s
 
 const PROTO = new URL("../../../../proto/envoy/service/quota/v3/rlqs.proto", import.meta.url);
 const PATH = "/envoy.service.rate_limit_quota.v3.RateLimitQuotaService/StreamRateLimitQuotas";
-const PORTS = { httpPort: 0, grpcPort: 0, adminPort: 0 };
+const PORTS = { ports: { http: 0, grpc: 0, admin: 0 }, };
 const root = protobuf.loadSync(fileURLToPath(PROTO));
 const Reports = root.lookupType("RateLimitQuotaUsageReports");
 const Actions = root.lookupType("RateLimitQuotaResponse");
@@ -215,7 +215,7 @@ test("a stream needs the right check for its policies, and ends if its token is 
   const caller = (name: string) => ({
     rights: ["check" as const],
     policies: [name],
-    tokenHashes: [hashToken(name)],
+    tokenHash: [hashToken(name)],
   });
   const access = { callers: { api: caller("api"), other: caller("other") } };
   const { service } = await startTestService(context, await configure(undefined, { access }));
@@ -239,7 +239,7 @@ test("an invalid message ends its stream, and a drain ends all", async (context)
   assert.equal(await envoy.ended, status.UNAVAILABLE);
 });
 
-test("wrong rules are refused with their place", () => {
+test("wrong rules are refused with their place", async () => {
   const window = "limits: [{ algorithm: fixed-window, limit: 1, window: 1s }]";
   for (const [file, problem] of [
     [fileOf(undefined, "policy: api"), /quotas\[0\]\.domain is missing/],
@@ -251,7 +251,7 @@ test("wrong rules are refused with their place", () => {
     [fileOf(window), /must be a policy with one token bucket/],
     [fileOf(`${limits(9)}, overrides: [{ key: a, ${window} }]`), /also in each override/],
   ] as const) {
-    assert.match(problemsOf(file).join(), new RegExp(`^f.yaml:2:.*${problem.source}`));
+    assert.match((await problemsOf(file)).join(), new RegExp(`^f.yaml:2:.*${problem.source}`));
   }
 });
 

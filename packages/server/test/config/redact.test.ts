@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { redactText } from "../../src/base/redact.ts";
-import { attempt, validateStore } from "../../src/config/validators.ts";
+import { redactText } from "tidegate-schema";
+import { load, POLICIES, refused } from "./support.ts";
 
 test("finds addresses inside a message", () => {
   assert.equal(
@@ -13,7 +13,7 @@ test("finds addresses inside a message", () => {
   );
 });
 
-test("the error about an address never contains its password", () => {
+test("the error about an address never contains its password", async () => {
   const password = fc.string({ minLength: 6, maxLength: 20 }).map((text) => `S3CRET${text}`);
   const scheme = fc.constantFrom(
     "redis",
@@ -24,12 +24,10 @@ test("the error about an address never contains its password", () => {
     "http",
   );
   const rest = fc.constantFrom("host:99999", "", "a b", "host/x/y", "host:1,host:2/1", "[::1");
-  fc.assert(
-    fc.property(scheme, password, rest, (name, secret, host) => {
-      attempt(
-        () => validateStore("store", `${name}://user:${secret}@${host}`),
-        (message) => assert.ok(!message.includes("S3CRET"), message),
-      );
+  await fc.assert(
+    fc.asyncProperty(scheme, password, rest, async (name, secret, host) => {
+      const store = JSON.stringify(`${name}://user:${secret}@${host}`);
+      assert.doesNotMatch(refused(await load(`${POLICIES}store: ${store}`)).join(), /S3CRET/);
     }),
   );
 });

@@ -1,0 +1,35 @@
+// The files that follow from the schemas. `npm run generate` writes them, and a test fails if one is stale.
+
+import { readFileSync } from "node:fs";
+import { limit, override, policy } from "tidegate-schema";
+import { configurationSchema } from "../../packages/server/src/configuration.ts";
+import { configurationTables } from "./configuration-tables.ts";
+import { jsonSchemaOf } from "./json-schema.ts";
+
+export const ROOT = new URL("../../", import.meta.url);
+
+const PART = /(<!-- written by npm run generate: (\S+) -->\n).*?(<!-- end of the written part -->)/gs;
+
+const toJson = (value: object) => `${JSON.stringify(value, undefined, 2)}\n`;
+
+/** Returns a page with these texts between its markers. */
+function withParts(path: string, parts: Readonly<Record<string, string>>): string {
+  const page = readFileSync(new URL(path, ROOT), "utf8");
+  const names = Array.from(page.matchAll(PART), (match) => match[2]);
+  if (names.sort().join() !== Object.keys(parts).sort().join())
+    throw new Error(`${path} must have one marker for each of ${Object.keys(parts).join(", ")}`);
+  return page.replace(PART, (_, start, name, end) => `${start}\n${parts[name]}\n${end}`);
+}
+
+/** Returns the content of each file, by its path from the repository. */
+export async function generatedFiles(): Promise<Record<string, string>> {
+  const definitions = { limit, override, policy };
+  return {
+    "packages/server/tidegate.schema.json": toJson({
+      $schema: "http://json-schema.org/draft-07/schema#",
+      title: "tidegate.yaml",
+      ...jsonSchemaOf(configurationSchema, { definitions, isYaml: true }),
+    }),
+    "docs/configuration.md": withParts("docs/configuration.md", configurationTables()),
+  };
+}

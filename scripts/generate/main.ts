@@ -1,0 +1,9 @@
+// `npm run generate`: writes the files that follow from the schemas.
+
+import { writeFileSync } from "node:fs";
+import { generatedFiles, ROOT } from "./generated-files.ts";
+
+for (const [path, content] of Object.entries(await generatedFiles())) {
+  writeFileSync(new URL(path, ROOT), content);
+  console.log(`wrote ${path}`);
+}

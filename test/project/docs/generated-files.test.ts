@@ -1,0 +1,13 @@
+// The files of `npm run generate` are up to date.
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { generatedFiles, ROOT } from "../../../scripts/generate/generated-files.ts";
+
+for (const [path, content] of Object.entries(await generatedFiles())) {
+  test(`${path} matches the schemas`, () => {
+    const isFresh = readFileSync(new URL(path, ROOT), "utf8") === content;
+    assert.ok(isFresh, `${path} is stale: run \`npm run generate\``);
+  });
+}
