@@ -46,10 +46,8 @@ export function burst(
   const sustained = Math.max(1, ratePerUs * second) + (upToPerUs - ratePerUs) * forUs;
   const capacity = Math.round(sustained);
   const peak = Math.max(1, Math.round(upToPerUs * second));
-  const names =
-    name === undefined ? [{}, {}] : [{ name: `${name}-rate` }, { name: `${name}-peak` }];
   return [
-    tokenBucket({ capacity, refill: options.rate, ...names[0] }),
-    tokenBucket({ capacity: peak, refill: options.upTo, ...names[1] }),
+    tokenBucket({ capacity, refill: options.rate, name: name && `${name}-rate` }),
+    tokenBucket({ capacity: peak, refill: options.upTo, name: name && `${name}-peak` }),
   ];
 }

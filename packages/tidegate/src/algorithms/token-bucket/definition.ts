@@ -4,7 +4,6 @@ import { optionError } from "../../options/options.ts";
 import { invalid, show } from "../../options/problem.ts";
 import { compileWith, defineAlgorithm, NAME, SOFT, type SoftOptions } from "../algorithm.ts";
 import { rateOption, unitsOption } from "../number-options.ts";
-import { sayNumber, sayRate } from "../words.ts";
 import { type BucketLimit, bucketOf, MAX_FILL_US, type TokenBucketLimit } from "./arithmetic.ts";
 
 /** A bucket of `capacity` units, refilled at the rate `refill`, e.g. "10/s". */
@@ -28,7 +27,7 @@ export const TOKEN_BUCKET = defineAlgorithm({
     validateBucket(bucket, "refill", written.refill, `a capacity of ${capacity}`);
     return { algorithm: "token-bucket", ...bucket };
   },
-  describe: (limit) => `${sayNumber(limit.limit)} at once, refilled at ${sayRate(limit)}`,
+  describe: ({ capacity, refill }) => `${capacity} at once, refilled at ${refill}`,
 });
 
 /**
