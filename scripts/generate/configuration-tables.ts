@@ -1,7 +1,13 @@
 // The tables of docs/configuration.md, from the declarations of the settings and from the table of algorithms.
 
 import { ALGORITHMS, type AlgorithmOption, joinWords } from "tidegate/validation";
-import { type Entries, notesOf, overrideEntries, policyEntries, type Schema } from "tidegate-schema";
+import {
+  type Entries,
+  notesOf,
+  overrideEntries,
+  policyEntries,
+  type Schema,
+} from "tidegate-schema";
 import { getDefault } from "valibot";
 import { entriesOf } from "../../packages/server/src/config/environment.ts";
 import { configurationSchema, SETTINGS } from "../../packages/server/src/configuration.ts";

@@ -8,7 +8,8 @@ import { jsonSchemaOf } from "./json-schema.ts";
 
 export const ROOT = new URL("../../", import.meta.url);
 
-const PART = /(<!-- written by npm run generate: (\S+) -->\n).*?(<!-- end of the written part -->)/gs;
+const PART =
+  /(<!-- written by npm run generate: (\S+) -->\n).*?(<!-- end of the written part -->)/gs;
 
 const toJson = (value: object) => `${JSON.stringify(value, undefined, 2)}\n`;
 

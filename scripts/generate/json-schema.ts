@@ -61,6 +61,7 @@ function yamlSpellings(schema: JsonSchema, asWritten: boolean): JsonSchema {
   if (asWritten && !schema.enum) return { type: ["string", "number", "boolean"] };
   if (type === "integer") return { type: [type, "string"], pattern: GROUPED.source };
   // A key without a value is an empty map or list.
-  const mayBeEmpty = (type === "object" && !schema.required) || (type === "array" && !schema.minItems);
+  const mayBeEmpty =
+    (type === "object" && !schema.required) || (type === "array" && !schema.minItems);
   return mayBeEmpty ? { type: [type, "null"] } : {};
 }

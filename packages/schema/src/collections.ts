@@ -146,16 +146,19 @@ export function list<T>(
     ...(least > 0 && { minItems: least }),
     ...(most < Infinity && { maxItems: most }),
   };
-  return withRun(v.pipe(v.array(item), v.metadata({ type: "array", ...bounds })), (input, report) => {
-    const items = input === null ? [] : input;
-    if (!Array.isArray(items) || items.length < least || items.length > most) {
-      const got = Array.isArray(items) ? `${items.length} of them` : kindOf(input);
-      report({ path: [], expected, got });
-      return undefined;
-    }
-    const output = Array.from(items, (one, index) => parsePart(item, one, report, [index]));
-    return output.includes(undefined) ? undefined : (output as T[]);
-  });
+  return withRun(
+    v.pipe(v.array(item), v.metadata({ type: "array", ...bounds })),
+    (input, report) => {
+      const items = input === null ? [] : input;
+      if (!Array.isArray(items) || items.length < least || items.length > most) {
+        const got = Array.isArray(items) ? `${items.length} of them` : kindOf(input);
+        report({ path: [], expected, got });
+        return undefined;
+      }
+      const output = Array.from(items, (one, index) => parsePart(item, one, report, [index]));
+      return output.includes(undefined) ? undefined : (output as T[]);
+    },
+  );
 }
 
 /** One value, or a list of at least one. The result is always a list. */

@@ -38,7 +38,10 @@ export function createReload(
   logger: Logger,
 ): (loaded: Reloaded) => Configuration | undefined {
   let applied = running;
-  const fixed = [...SETTINGS.map(({ name }) => name), ...closed.filter((key) => RELOADED.includes(key))];
+  const fixed = [
+    ...SETTINGS.map(({ name }) => name),
+    ...closed.filter((key) => RELOADED.includes(key)),
+  ];
   const refuse = (messages: readonly string[]) => {
     const shown = messages.slice(0, MAX_PROBLEMS).map((one) => `the file is not applied: ${one}`);
     problems.set("file", shown);
@@ -69,7 +72,11 @@ export function createReload(
 }
 
 /** Returns the reasons not to apply `next`. A reload never opens a service; other removals wait for the writer. */
-export function findRefusals(applied: Configuration, next: Configuration, mayBeCut = false): string[] {
+export function findRefusals(
+  applied: Configuration,
+  next: Configuration,
+  mayBeCut = false,
+): string[] {
   const guards = findMissing("", guardsOf(applied), guardsOf(next));
   if (guards.length > 0)
     return guards.map(

@@ -58,7 +58,11 @@ export type Configuration = OutputOf<typeof configurationSchema>;
 export const SETTINGS = settingsOf(configurationSchema);
 
 /** All environment variables. */
-export const VARIABLES = [CONFIG_VARIABLE, ADMIN_TOKEN_VARIABLE, ...SETTINGS.map((one) => one.variable)];
+export const VARIABLES = [
+  CONFIG_VARIABLE,
+  ADMIN_TOKEN_VARIABLE,
+  ...SETTINGS.map((one) => one.variable),
+];
 
 const portsDiffer: Feature<Configuration> = {
   check(configuration, loading) {

@@ -6,11 +6,11 @@ import { createAccess } from "./access/access.ts";
 import { watchCertificates } from "./access/certificates.ts";
 import { systemTimers, type Timers, within } from "./base/timers.ts";
 import type { Configuration } from "./configuration.ts";
+import { createReload, type Reloaded } from "./configuration-reload.ts";
 import type { DoorContext, OpenDoor } from "./doors/door.ts";
 import { type DoorName, NAMED_DOORS, policyRulesOf } from "./doors/doors.ts";
 import { ConnectionBudget } from "./net/connection-budget.ts";
 import type { Address } from "./net/listen-error.ts";
-import { createReload, type Reloaded } from "./configuration-reload.ts";
 import { openNode } from "./node/service-node.ts";
 import { createFaultLog } from "./telemetry/fault-log.ts";
 import { createLogger, type Logger } from "./telemetry/logger.ts";
@@ -20,8 +20,7 @@ import { MetricRegistry } from "./telemetry/metric-registry.ts";
 export interface Service {
   /** By the name of the door: "resp" only if the Redis protocol is on, and "peers" only with gossip. */
   readonly addresses: Readonly<
-    Record<"http" | "grpc" | "admin", Address> &
-      Partial<Record<DoorName | "peers", Address>>
+    Record<"http" | "grpc" | "admin", Address> & Partial<Record<DoorName | "peers", Address>>
   >;
   /**
    * Resolves to whether the service should receive requests. Waits for the first ping of the store, and with gossip for
@@ -111,7 +110,9 @@ export async function startService(
     await close();
     logger.info({ clean }, "stopped");
   }
-  const closed = NAMED_DOORS.flatMap(([name, { schema }]) => (doors.has(name) ? [] : Object.keys(schema)));
+  const closed = NAMED_DOORS.flatMap(([name, { schema }]) =>
+    doors.has(name) ? [] : Object.keys(schema),
+  );
   const reload = createReload(configuration, closed, node.control, logger);
   let drained: Promise<void> | undefined;
   return {

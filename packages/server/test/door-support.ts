@@ -141,7 +141,11 @@ export async function startDoors(
   const options: DoorContext = {
     ...around,
     limiter,
-    access: createAccess({ host: "127.0.0.1", tls: { clientCertificate: "required" } }, limiter, around),
+    access: createAccess(
+      { host: "127.0.0.1", tls: { clientCertificate: "required" } },
+      limiter,
+      around,
+    ),
     node: node as unknown as ServiceNode,
     httpRoutes: new Map(),
     grpcServices: [],

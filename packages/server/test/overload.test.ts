@@ -145,7 +145,7 @@ async function start(context: TestContext, options: Partial<PolicyOptions>, time
       envoy: { domains: { edge: { descriptors } } },
       ...(gossips && {
         peers: { ...peers, tls: {} },
- gossip: { interval: 100, fanout: 2, regionInterval: 100, maxMessageSize: 65_536 },
+        gossip: { interval: 100, fanout: 2, regionInterval: 100, maxMessageSize: 65_536 },
       }),
     },
     { store: paced.store, timers },

@@ -102,7 +102,9 @@ export const accessFeature = {
     const callers = readTokens(access?.callers ?? {}, loading);
     const admin = readAdminToken(callers, loading);
     if (access === undefined && admin === undefined) return {};
-    return { access: { ...(access ?? { anonymous: OPEN_GRANT }), callers: { ...callers, ...admin } } };
+    return {
+      access: { ...(access ?? { anonymous: OPEN_GRANT }), callers: { ...callers, ...admin } },
+    };
   },
   check({ access, policies }, loading) {
     for (const [name, { certificate }] of Object.entries(access?.callers ?? {})) {
@@ -112,12 +114,17 @@ export const accessFeature = {
       loading.report(["access", "callers", name, "certificate"], { wrong });
     }
     const names = Object.keys(policies);
-    for (const [name, own] of Object.entries({ ...access?.callers, anonymous: access?.anonymous })) {
+    for (const [name, own] of Object.entries({
+      ...access?.callers,
+      anonymous: access?.anonymous,
+    })) {
       for (const pattern of own?.policies ?? []) {
         const { may } = createCaller(name, [{ rights: ["check"], policies: [pattern] }]);
         if (names.some((policy) => may("check", policy))) continue;
         const sentence = `access: ${show(pattern)} in the policies of ${name} matches no policy of the file`;
-        loading.warnUnused(describeProblem({ path: [], sentence, remedy: didYouMean(pattern, names) }));
+        loading.warnUnused(
+          describeProblem({ path: [], sentence, remedy: didYouMean(pattern, names) }),
+        );
       }
     }
   },
@@ -130,7 +137,8 @@ function readTokens(callers: Callers, loading: Loading): Callers {
     const path = ["access", "callers", name];
     const hashes = (one.tokenVariable ?? []).flatMap((variable) => {
       const { hash, wrong } = readToken(loading.environment[variable]);
-      if (wrong) loading.report([...path, "tokenVariable"], { wrong: `names ${variable}, which ${wrong}` });
+      if (wrong)
+        loading.report([...path, "tokenVariable"], { wrong: `names ${variable}, which ${wrong}` });
       return hash ?? [];
     });
     const { tokenHash = [], certificate = [] } = one;
@@ -138,7 +146,10 @@ function readTokens(callers: Callers, loading: Loading): Callers {
       for (const credential of all) {
         const owner = owners.get(credential) ?? formatPath(path);
         if (owner === formatPath(path)) owners.set(credential, owner);
-        else loading.report([...path, key], { wrong: `must identify one caller, but ${owner} has the same` });
+        else
+          loading.report([...path, key], {
+            wrong: `must identify one caller, but ${owner} has the same`,
+          });
       }
     }
     return [name, { ...one, tokenHash: [...tokenHash, ...hashes] }];

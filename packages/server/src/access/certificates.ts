@@ -5,12 +5,12 @@ import { createSecureContext, type Server, type TlsOptions } from "node:tls";
 import type { HttpTransport, PeerTls } from "tidegate/gossip";
 import { asTrustAnchors, messageOf } from "tidegate/validation";
 import type { Timers } from "../base/timers.ts";
-import { watchFiles } from "../config/watch-files.ts";
 import { readPemFiles } from "../config/pem-files.ts";
-import type { TlsSettings } from "./tls-settings.ts";
+import { watchFiles } from "../config/watch-files.ts";
 import type { Secure } from "../net/tcp-server.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import type { MetricRegistry } from "../telemetry/metric-registry.ts";
+import type { TlsSettings } from "./tls-settings.ts";
 
 /** A certificate with its chain, its key, and the authority of the clients: paths, or texts in PEM. */
 interface TlsFiles {

@@ -5,7 +5,10 @@ import type { Feature } from "../config/feature.ts";
 import { checkPemFiles, pemFile, requireWith } from "../config/pem-files.ts";
 
 const entries = {
-  cert: pemFile("TIDEGATE_TLS_CERT", "the PEM file of the certificate for [TLS](access.md#tls) on all these ports"),
+  cert: pemFile(
+    "TIDEGATE_TLS_CERT",
+    "the PEM file of the certificate for [TLS](access.md#tls) on all these ports",
+  ),
   key: pemFile("TIDEGATE_TLS_KEY", "the PEM file of its key"),
   clientCa: pemFile(
     "TIDEGATE_TLS_CLIENT_CA",

@@ -1,6 +1,6 @@
 // Prints the problems and warnings of a configuration.
 
-import { formatProblem, type FileProblem } from "tidegate-schema";
+import { type FileProblem, formatProblem } from "tidegate-schema";
 import type { Context } from "./context.ts";
 
 /** Prints each problem on a line, as compilers do, then the warnings and the number of problems. */

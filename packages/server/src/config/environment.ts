@@ -30,7 +30,10 @@ export function keysOf(path: SettingPath): Path {
 
 /** Returns the value at a path; undefined if there is none. */
 export function valueAt(data: unknown, path: SettingPath): unknown {
-  return keysOf(path).reduce((inner, key) => (inner as Record<string | number, unknown>)?.[key], data);
+  return keysOf(path).reduce(
+    (inner, key) => (inner as Record<string | number, unknown>)?.[key],
+    data,
+  );
 }
 
 /** Returns the single settings of a section, in their order. */

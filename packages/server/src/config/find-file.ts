@@ -20,7 +20,7 @@ export interface LoadOptions {
 }
 
 /** Has neither `bytes` nor `problem` if no file is named, and there is none. */
-interface FoundFile {
+export interface FoundFile {
   readonly name: string;
   readonly bytes?: Uint8Array;
   readonly problem?: FileProblem;

@@ -153,6 +153,6 @@ export class Load<Settings extends object> implements Loading {
 /** Sets a value. A section on its way that the file lacks gets its defaults. */
 function put(section: Data, schema: Schema, [key, ...rest]: Path, value: unknown): void {
   const entry = entriesOf(schema)[key!]!;
-  if (rest.length === 0) section[key!] = value;
-  else put((section[key!] ??= parse(entry, {}).value) as Data, entry, rest, value);
+  section[key!] = rest.length === 0 ? value : (section[key!] ?? parse(entry, {}).value);
+  if (rest.length > 0) put(section[key!] as Data, entry, rest, value);
 }

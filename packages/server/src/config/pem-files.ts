@@ -26,7 +26,10 @@ const CONTENTS = {
 type PemFiles = { readonly [Key in keyof typeof CONTENTS]?: string | undefined };
 
 const filesIn = (section: PemFiles) =>
-  Object.entries(section).filter(([key, name]) => key in CONTENTS && name) as [keyof PemFiles, string][];
+  Object.entries(section).filter(([key, name]) => key in CONTENTS && name) as [
+    keyof PemFiles,
+    string,
+  ][];
 
 /** Reports each file of a section that is invalid. Returns the section with full paths. */
 export function checkPemFiles<Section extends PemFiles>(

@@ -2,17 +2,17 @@
 // answer. It never decides anything.
 
 import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Entries, SectionOf } from "tidegate-schema";
 import type { Access } from "../access/access.ts";
 import type { Timers } from "../base/timers.ts";
 import type { CallParts } from "../calls/calls.ts";
-import type { Entries, SectionOf } from "tidegate-schema";
 import type { Feature } from "../config/feature.ts";
-import type { ListenSettings } from "../net/listen-settings.ts";
-import type { PolicySettings } from "../node/policy-settings.ts";
 import type { Method } from "../net/http2/method.ts";
 import type { Address } from "../net/listen-error.ts";
+import type { ListenSettings } from "../net/listen-settings.ts";
 import type { Listening } from "../net/tcp-server.ts";
 import type { KeyForm, ProposedPolicy } from "../node/control/policy-rules.ts";
+import type { PolicySettings } from "../node/policy-settings.ts";
 import type { Readiness } from "../node/readiness.ts";
 import type { ServiceNode } from "../node/service-node.ts";
 import type { Logger } from "../telemetry/logger.ts";
@@ -23,8 +23,10 @@ import type { Tracing } from "../telemetry/tracing.ts";
 export type CommonSettings = ListenSettings & PolicySettings;
 
 /** The file of a door is loaded with every configuration. So `open` imports the rest of the door. */
-export interface Door<Schema extends Entries = Record<never, never>, Settings = SectionOf<Schema> & CommonSettings>
-  extends Feature<Settings> {
+export interface Door<
+  Schema extends Entries = Record<never, never>,
+  Settings = SectionOf<Schema> & CommonSettings,
+> extends Feature<Settings> {
   readonly schema: Schema;
   /**
    * Checks a policy of the file, or of a change at run time.

@@ -60,12 +60,14 @@ const policiesFitDoors: Feature<DoorSettings> = {
         attempt(
           () => door.validatePolicy?.(policy, settings, settings),
           // A rule of `envoy.files` has no place in this file.
-          ({ path, ...problem }) => loading.report(loading.isSet(path) ? path : ["policies", name], problem),
+          ({ path, ...problem }) =>
+            loading.report(loading.isSet(path) ? path : ["policies", name], problem),
         );
       }
       for (const [index, { key }] of (options.overrides ?? []).entries()) {
         const misfit = findMisfit(keyForms.get(name), key, true);
-        if (misfit) loading.warnUnused(`policies.${name}.overrides[${index}] has no effect on ${misfit}`);
+        if (misfit)
+          loading.warnUnused(`policies.${name}.overrides[${index}] has no effect on ${misfit}`);
       }
     }
   },

@@ -4,14 +4,14 @@ import { isIP } from "node:net";
 import { optionError } from "tidegate/validation";
 import { checked, optional, type SectionOf, section } from "tidegate-schema";
 
-const HOST_NAME =
-  /^(?=.{1,253}$)(?![\d.]+$)\w([\w-]{0,61}\w)?(\.\w([\w-]{0,61}\w)?)*\.?$/;
+const HOST_NAME = /^(?=.{1,253}$)(?![\d.]+$)\w([\w-]{0,61}\w)?(\.\w([\w-]{0,61}\w)?)*\.?$/;
 
 /** An IP address or a host name, without a port. */
 export const host = checked(
   (field, value) => {
     if (typeof value === "string" && (isIP(value) !== 0 || HOST_NAME.test(value))) return value;
-    const expected = 'an IP address or host name without a port, such as 127.0.0.1, 0.0.0.0 or "::"';
+    const expected =
+      'an IP address or host name without a port, such as 127.0.0.1, 0.0.0.0 or "::"';
     throw optionError(field, expected, value);
   },
   { type: "string" },

@@ -3,10 +3,10 @@
 import { createLimiter, type Limiter, type Store } from "tidegate";
 import { type Timers, within } from "../base/timers.ts";
 import { Overload } from "../calls/overload.ts";
-import type { NodeSettings } from "./control/live-policies.ts";
 import type { ConnectionBudget } from "../net/connection-budget.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import type { MetricRegistry } from "../telemetry/metric-registry.ts";
+import type { NodeSettings } from "./control/live-policies.ts";
 import type { ServiceGossip } from "./peers/service-gossip.ts";
 import { Readiness } from "./readiness.ts";
 import { createCircuitLog } from "./store/circuit-log.ts";

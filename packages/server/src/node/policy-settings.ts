@@ -87,7 +87,9 @@ export const policyFeature = {
         checkPolicy(name, options, { coordination, region: settings.region ?? "" }, loading);
       warnAboutPolicy(name, options, coordination, loading);
     }
-    const hasRegions = all.some(([, one]) => one.regions || coordinationOf(settings, one) === "gossip");
+    const hasRegions = all.some(
+      ([, one]) => one.regions || coordinationOf(settings, one) === "gossip",
+    );
     if (settings.region !== undefined && !hasRegions)
       loading.warnUnused("region has no effect, because no policy has regions or uses gossip");
   },
@@ -128,12 +130,15 @@ function warnAboutPolicy(
   const nowMs = toMs(systemTimers.timestamp());
   for (const [index, { until }] of (options.overrides ?? []).entries()) {
     if (until !== undefined && toMs(until) <= nowMs)
-      loading.warnUnused(`policies.${name}.overrides[${index}] has no effect, because it ended at ${until}`);
+      loading.warnUnused(
+        `policies.${name}.overrides[${index}] has no effect, because it ended at ${until}`,
+      );
   }
   for (const [index, limit] of options.limits.entries()) {
     if (limit.algorithm !== "fixed-window") continue;
     const days = parseDuration("window", limit.window) / 86_400_000;
-    const [, , period, problem] = PERIODS.find(([least, most]) => days >= least && days <= most) ?? [];
+    const [, , period, problem] =
+      PERIODS.find(([least, most]) => days >= least && days <= most) ?? [];
     if (period === undefined) continue;
     loading.warn(
       `policies.${name}.limits[${index}].window: a fixed window of ${days}d ${problem}; ` +

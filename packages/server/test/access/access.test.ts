@@ -10,7 +10,12 @@ import type { Configuration } from "../../src/configuration.ts";
 import type { Logger } from "../../src/telemetry/logger.ts";
 import { MetricRegistry } from "../../src/telemetry/metric-registry.ts";
 import { createFakeLimiter, startDoors } from "../door-support.ts";
-import { createHttpClient, createLogLines, startTestService, TEST_CONFIGURATION } from "../service-support.ts";
+import {
+  createHttpClient,
+  createLogLines,
+  startTestService,
+  TEST_CONFIGURATION,
+} from "../service-support.ts";
 
 const ACCESS: NonNullable<Configuration["access"]> = {
   callers: {
@@ -58,7 +63,11 @@ const around = (logger: Logger) => ({ logger, budget: BUDGET, metrics: new Metri
 for (const [settings, remoteAddress, headers, expected] of ADMINS) {
   const kind = settings === OPEN ? "without" : "with";
   test(`admin ${kind} access, from ${remoteAddress} with ${JSON.stringify(headers)}: ${expected}`, () => {
-    const access = createAccess({ ...TEST_CONFIGURATION, ...settings }, createFakeLimiter(), around(createLogLines()));
+    const access = createAccess(
+      { ...TEST_CONFIGURATION, ...settings },
+      createFakeLimiter(),
+      around(createLogLines()),
+    );
     const request = { socket: { remoteAddress }, headers: { host: "localhost:8082", ...headers } };
     const admin = () => access.admin(request as IncomingMessage);
     if (typeof expected === "number")

@@ -35,10 +35,7 @@ const GRANTS: Record<string, Grant> = {
   "team-b": { rights: RIGHTS, policies: ["b-api"] },
 };
 const callers = Object.fromEntries(
-  Object.entries(GRANTS).map(([name, grant]) => [
-    name,
-    { ...grant, tokenHash: [hashToken(name)] },
-  ]),
+  Object.entries(GRANTS).map(([name, grant]) => [name, { ...grant, tokenHash: [hashToken(name)] }]),
 );
 const permits = { limits: [concurrency({ limit: 100, ttl: "1h" })] };
 const policies = {

@@ -3,8 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { EXAMPLE_POLICIES } from "../../src/configuration.ts";
-import { VARIABLES } from "../../src/configuration.ts";
+import { EXAMPLE_POLICIES, VARIABLES } from "../../src/configuration.ts";
 import { accepted, load, POLICIES } from "./support.ts";
 
 const documentation = readFileSync(

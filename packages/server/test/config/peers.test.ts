@@ -3,11 +3,11 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { formatProblem } from "tidegate-schema";
 import { numbersOf } from "../../../tidegate/test/support/numbers-of.ts";
 import type { Environment } from "../../src/config/feature.ts";
-import { loadConfiguration } from "../../src/configuration.ts";
-import { formatProblem } from "tidegate-schema";
 import { readPemFiles } from "../../src/config/pem-files.ts";
+import { loadConfiguration } from "../../src/configuration.ts";
 import { accepted, inDirectory, load, POLICIES, refused } from "./support.ts";
 
 const SECRET = "a secret that is long enough";
@@ -21,7 +21,12 @@ test("gossip needs only members and a secret", async () => {
     await load(withPeers("members: [a:8083, b]"), TRUSTED),
   );
   assert.equal(coordination, "gossip");
-  assert.deepEqual(gossip, { interval: 100, fanout: 2, regionInterval: 1_000, maxMessageSize: 1_048_576 });
+  assert.deepEqual(gossip, {
+    interval: 100,
+    fanout: 2,
+    regionInterval: 1_000,
+    maxMessageSize: 1_048_576,
+  });
   assert.deepEqual(peers, { port: 8083, members: ["a:8083", "b:8083"], secret: SECRET, tls: {} });
 });
 
@@ -48,8 +53,8 @@ peers:
 test("a file can set every option of peers and gossip", async () => {
   const expected = {
     gossip: { interval: 50, fanout: 3, regionInterval: 2_000, maxMessageSize: 65_536 },
- peers: {
- tls: {},
+    peers: {
+      tls: {},
       host: "::",
       port: 9000,
       advertise: "10.0.0.7",
@@ -73,17 +78,20 @@ test("a file can set every option of peers and gossip", async () => {
   };
   const loaded = await load(FULL, environment);
   const changed = accepted(loaded);
- assert.deepEqual({ gossip: changed.gossip, peers: changed.peers }, {
-    gossip: { interval: 20, fanout: 1, regionInterval: 3_000, maxMessageSize: 4_096 },
- peers: {
- tls: {},
-      host: "127.0.0.1",
-      port: 0,
-      advertise: "[fd00::1]:7000",
-      dns: "other:1",
-      secret: `${SECRET}!`,
+  assert.deepEqual(
+    { gossip: changed.gossip, peers: changed.peers },
+    {
+      gossip: { interval: 20, fanout: 1, regionInterval: 3_000, maxMessageSize: 4_096 },
+      peers: {
+        tls: {},
+        host: "127.0.0.1",
+        port: 0,
+        advertise: "[fd00::1]:7000",
+        dns: "other:1",
+        secret: `${SECRET}!`,
+      },
     },
-  });
+  );
   assert.equal(accepted(loaded).region, "us");
   const set = "variables" in loaded && [...loaded.variables].sort();
   assert.deepEqual(set, Object.keys(environment).sort());

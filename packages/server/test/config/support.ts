@@ -3,13 +3,10 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Environment } from "../../src/config/feature.ts";
-import {
-  type LoadedConfiguration,
-  loadConfiguration,
-} from "../../src/configuration.ts";
 import { formatProblem } from "tidegate-schema";
+import type { Environment } from "../../src/config/feature.ts";
 import type { Configuration } from "../../src/configuration.ts";
+import { type LoadedConfiguration, loadConfiguration } from "../../src/configuration.ts";
 
 /** Loads bytes as the file `f.yaml`, and returns its problems, formatted. */
 export function problemsOf(content: string | Uint8Array): Promise<string[]> {

@@ -37,7 +37,10 @@ export function planOf(options: LoadArguments): TrafficPlan {
   if (duration === undefined) {
     return { rate, concurrency, requests, durationMs: Number.POSITIVE_INFINITY };
   }
-  const durationMs = attempt(() => parseDuration("--duration", duration), (problem) => misused(describeProblem(problem)))!;
+  const durationMs = attempt(
+    () => parseDuration("--duration", duration),
+    (problem) => misused(describeProblem(problem)),
+  )!;
   const due = Math.max(Math.round((rate * durationMs) / 1_000), 1);
   return { rate, concurrency, requests: Math.min(requests, due), durationMs };
 }

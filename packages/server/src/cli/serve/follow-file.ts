@@ -3,11 +3,11 @@
 import { resolve } from "node:path";
 import { messageOf } from "tidegate/validation";
 import type { Timers } from "../../base/timers.ts";
-import { loadConfiguration } from "../../configuration.ts";
-import { withChangesFile } from "../../node/control/changes-settings.ts";
-import type { Reloaded } from "../../configuration-reload.ts";
 import { DEFAULT_FILE, type LoadOptions } from "../../config/find-file.ts";
 import { watchFiles } from "../../config/watch-files.ts";
+import { loadConfiguration } from "../../configuration.ts";
+import type { Reloaded } from "../../configuration-reload.ts";
+import { withChangesFile } from "../../node/control/changes-settings.ts";
 
 /**
  * Starts to watch. `reload` also loads a file that has not changed, and takes it as complete.

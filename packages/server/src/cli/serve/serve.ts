@@ -1,13 +1,17 @@
 // `tidegate serve`: starts the service, prints the banner, and stops the service on a signal.
 
 import { TidegateError } from "tidegate";
+import { formatProblem } from "tidegate-schema";
 import { systemTimers } from "../../base/timers.ts";
 import { readVersion } from "../../base/version.ts";
-import { followFile } from "./follow-file.ts";
-import { withChangesFile } from "../../node/control/changes-settings.ts";
-import { formatProblem } from "tidegate-schema";
-import { type Configuration, type LoadedConfiguration, loadConfiguration, SETTINGS } from "../../configuration.ts";
+import {
+  type Configuration,
+  type LoadedConfiguration,
+  loadConfiguration,
+  SETTINGS,
+} from "../../configuration.ts";
 import { ListenError } from "../../net/listen-error.ts";
+import { withChangesFile } from "../../node/control/changes-settings.ts";
 import type { Service } from "../../service.ts";
 import { createLogger, type Logger } from "../../telemetry/logger.ts";
 import { type Context, EXIT } from "../context.ts";
@@ -15,6 +19,7 @@ import { createPaint } from "../paint.ts";
 import { reportProblems, reportWarnings } from "../report-problems.ts";
 import { stopSignal } from "../stop-signal.ts";
 import { writeBanner } from "./banner.ts";
+import { followFile } from "./follow-file.ts";
 
 type Accepted = Extract<LoadedConfiguration, { configuration: Configuration }>;
 

@@ -33,7 +33,10 @@ function* usesOfRules(rules: readonly DescriptorRule[], start: Path): Generator<
 }
 
 /** A policy of the file replaces an imported one of the same name. */
-export async function importFiles({ envoy, policies }: EnvoySettings & PolicySettings, loading: Loading) {
+export async function importFiles(
+  { envoy, policies }: EnvoySettings & PolicySettings,
+  loading: Loading,
+) {
   if (envoy?.files === undefined) return {};
   const { readRatelimitFiles } = await import("./ratelimit/ratelimit-files.ts");
   const imported = readRatelimitFiles(envoy.files, loading.directory);

@@ -1,10 +1,10 @@
 // The door of Envoy: its rate limit service and its quota service, on the gRPC port.
 
+import { sayFirst } from "../../base/words.ts";
 import type { KeyForm } from "../../node/control/policy-rules.ts";
 import type { Door } from "../door.ts";
 import { joinedForm, type KeyPart, singleForm } from "../key-forms.ts";
 import { suitsProxy, validateForProxy } from "../proxy-policy.ts";
-import { sayFirst } from "../../base/words.ts";
 import { checkEnvoy, importFiles, policyUsesOf } from "./check-envoy.ts";
 import { type DescriptorRule, envoySchema } from "./envoy-settings.ts";
 import { sayQuotas } from "./quota/quota-rules.ts";
@@ -23,7 +23,8 @@ export const envoyDoor: Door<typeof envoySchema> = {
   },
   describe(settings) {
     const names = Object.keys(settings.envoy?.domains ?? {});
-    const Envoy = names.length > 0 ? [`rate limit service on the gRPC port, for ${sayFirst(names)}`] : [];
+    const Envoy =
+      names.length > 0 ? [`rate limit service on the gRPC port, for ${sayFirst(names)}`] : [];
     return { Envoy, Quotas: sayQuotas(settings) };
   },
   keyForms({ envoy }) {
@@ -60,7 +61,8 @@ function formsOfRules(
   above: readonly KeyPart[],
 ): KeyForm[] {
   return rules.flatMap(({ key, value, shared, policy, descriptors = [] }) => {
-    const parts = (value || "*").includes("*") && !shared ? [...above, `header:${key}` as const] : above;
+    const parts =
+      (value || "*").includes("*") && !shared ? [...above, `header:${key}` as const] : above;
     const below = formsOfRules(source, descriptors, parts);
     if (policy === undefined) return below;
     return [

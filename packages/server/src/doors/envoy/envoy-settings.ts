@@ -27,14 +27,18 @@ const ruleEntries = {
   ...matchEntries,
   policy: optional(policyReference, { description: "the policy", otherwise: "no limit" }),
   shared: optional(looseFlag, { description: "`true`: all matching values have one count" }),
-  ipv6Prefix: optional(checked(validateIpv6Prefix, { type: "integer", minimum: 32, maximum: 128 }), {
-    description: "the value is an address, and IPv6 addresses are counted by their first bits",
-  }),
+  ipv6Prefix: optional(
+    checked(validateIpv6Prefix, { type: "integer", minimum: 32, maximum: 128 }),
+    {
+      description: "the value is an address, and IPv6 addresses are counted by their first bits",
+    },
+  ),
   replaces: optional(oneOrMany(policyReference), {
     description: "policies that do not apply to a request that matches this rule",
   }),
   alternative: optional(looseFlag, {
-    description: "`true`: of all descriptors of a request that match such rules, only one must be admitted",
+    description:
+      "`true`: of all descriptors of a request that match such rules, only one must be admitted",
   }),
 };
 
@@ -56,9 +60,13 @@ const rules: Schema<readonly DescriptorRule[]> = ruleList(
     const isExact = Boolean(value) && !value!.includes("*");
     const wrong = "has no effect on a rule with a single count: leave it out";
     if (isExact && shared !== undefined) report({ path: ["shared"], wrong });
-    else if (ipv6Prefix && (isExact || shared !== undefined)) report({ path: ["ipv6Prefix"], wrong });
+    else if (ipv6Prefix && (isExact || shared !== undefined))
+      report({ path: ["ipv6Prefix"], wrong });
     if (rule.alternative && policy === undefined && !isWrong(["policy"]))
-      report({ path: ["alternative"], wrong: "has no effect on a rule without a policy: leave it out" });
+      report({
+        path: ["alternative"],
+        wrong: "has no effect on a rule without a policy: leave it out",
+      });
   }),
 );
 
@@ -66,7 +74,8 @@ const domain = section(
   {
     descriptors: optional(rules, { default: [], description: "rules for the first entry" }),
     overridePolicy: optional(policyReference, {
-      description: "counts the descriptors that carry their own limit. Without it, the rules decide them",
+      description:
+        "counts the descriptors that carry their own limit. Without it, the rules decide them",
     }),
     headers: optional(looseFlag, {
       description: "`false`: responses have neither `RateLimit` nor `RateLimit-Policy`",
@@ -101,7 +110,8 @@ const entries = {
     description: "[rules that map Envoy's descriptors](envoy.md#rules) to policies and keys",
   }),
   files: optional(oneOrMany(text()), {
-    description: "[files of envoyproxy/ratelimit](coming-from/envoy-ratelimit.md), or their folders",
+    description:
+      "[files of envoyproxy/ratelimit](coming-from/envoy-ratelimit.md), or their folders",
   }),
   fileDefaults: optional(
     section({ deadline, onStoreFailure, shadow, nearLimit }, "{ onStoreFailure: local }"),

@@ -1,7 +1,16 @@
 // Trees of descriptor rules: the parts that tidegate.yaml and the files of envoyproxy/ratelimit have in common.
 
 import { optionError } from "tidegate/validation";
-import { checked, described, list, optional, type Report, refine, type Schema, text } from "tidegate-schema";
+import {
+  checked,
+  described,
+  list,
+  optional,
+  type Report,
+  refine,
+  type Schema,
+  text,
+} from "tidegate-schema";
 
 export const RULE_EXAMPLE = "{ key: user }";
 

@@ -12,7 +12,9 @@ export const gateDoor: Door<typeof gateSchema> = {
     for (const [name, { policy, key, trustedHops }] of Object.entries(settings.gates)) {
       requirePolicy(settings, ["gates", name, "policy"], policy, loading);
       if (trustedHops > 0 && key.every((part) => part === "path" || part === "method"))
-        loading.warnUnused(`gates.${name}.trustedHops has no effect, because the key has no address`);
+        loading.warnUnused(
+          `gates.${name}.trustedHops has no effect, because the key has no address`,
+        );
     }
   },
   validatePolicy({ name, options }, { gates }) {
@@ -20,7 +22,9 @@ export const gateDoor: Door<typeof gateSchema> = {
     if (gate !== undefined) validateForProxy(["gates", gate, "policy"], name, options);
   },
   keyForms: ({ gates }) =>
-    Object.entries(gates).map(([name, { policy, key }]) => joinedForm(`gates.${name}`, policy, key)),
+    Object.entries(gates).map(([name, { policy, key }]) =>
+      joinedForm(`gates.${name}`, policy, key),
+    ),
   describe: ({ gates }) => ({
     Gates: Object.entries(gates).map(
       ([name, { policy, key }]) => `${GATE_PREFIX}${name}: ${policy} by ${key.join(" and ")}`,

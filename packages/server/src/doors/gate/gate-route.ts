@@ -8,8 +8,8 @@ import { PROBLEM_TYPE, ProblemError } from "../../base/problem.ts";
 import { CALLS } from "../../calls/calls.ts";
 import { sendJson } from "../../net/http/answer.ts";
 import type { DoorContext, HttpHandler } from "../door.ts";
-import { GATE_PREFIX, type Gate } from "./gate-settings.ts";
 import { gateKey } from "./gate-key.ts";
+import { GATE_PREFIX, type Gate } from "./gate-settings.ts";
 
 type GateLookup = (name: string) => Gate | undefined;
 

@@ -41,7 +41,8 @@ const gate = section(
     }),
     trustedHops: optional(whole(0, 16), {
       default: 0,
-      description: "number of addresses at the end of X-Forwarded-For that belong to load balancers",
+      description:
+        "number of addresses at the end of X-Forwarded-For that belong to load balancers",
     }),
   },
   EXAMPLE,

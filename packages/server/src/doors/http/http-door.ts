@@ -6,7 +6,8 @@ import type { Door } from "../door.ts";
 
 /** macOS allows 103 bytes, Linux a few more. */
 function validateSocket(field: string, path: unknown): string {
-  if (typeof path === "string" && /^\/[^\0]+$/.test(path) && Buffer.byteLength(path) <= 103) return path;
+  if (typeof path === "string" && /^\/[^\0]+$/.test(path) && Buffer.byteLength(path) <= 103)
+    return path;
   const expected = "an absolute path of at most 103 bytes, such as /run/tidegate/http.sock";
   throw optionError(field, expected, path);
 }

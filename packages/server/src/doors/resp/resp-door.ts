@@ -14,7 +14,8 @@ const entries = {
   }),
   throttlePolicy: optional(policyReference, {
     variable: "TIDEGATE_RESP_THROTTLE_POLICY",
-    description: "the policy that [`CL.THROTTLE`](redis-protocol.md#replace-redis-cell) counts under",
+    description:
+      "the policy that [`CL.THROTTLE`](redis-protocol.md#replace-redis-cell) counts under",
     otherwise: "off",
   }),
 };
@@ -38,7 +39,9 @@ export const respDoor: Door<typeof schema> = {
   },
   describe({ resp: { port, throttlePolicy } }, address = `port ${port}`) {
     const throttle = throttlePolicy === undefined ? "is off" : `counts under ${throttlePolicy}`;
-    return port === undefined ? {} : { RESP: [`${address} (for Redis clients; CL.THROTTLE ${throttle})`] };
+    return port === undefined
+      ? {}
+      : { RESP: [`${address} (for Redis clients; CL.THROTTLE ${throttle})`] };
   },
   async open(context, { host, resp: { port, throttlePolicy } }) {
     if (port === undefined) return undefined;

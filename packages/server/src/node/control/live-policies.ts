@@ -6,11 +6,10 @@ import type { CoordinationName, Limiter, OverrideOptions, PolicyOptions } from "
 import { canonicalKey, compilePolicy, messageOf, optionError } from "tidegate/validation";
 import { toMs } from "../../base/dates.ts";
 import type { Timers } from "../../base/timers.ts";
-import { sayUnusedOptions } from "../store/store-settings.ts";
 import type { PeersSettings } from "../peers/peers-settings.ts";
 import type { PolicySettings } from "../policy-settings.ts";
-import type { ChangesSettings } from "./changes-settings.ts";
 import type { OverrideDefinition, PolicyDefinition } from "../resources.ts";
+import { sayUnusedOptions } from "../store/store-settings.ts";
 import { factsOf, type ServiceTelemetry } from "../traffic/service-telemetry.ts";
 import {
   type Change,
@@ -20,6 +19,7 @@ import {
   latestChanges,
   revisionOf,
 } from "./change-log.ts";
+import type { ChangesSettings } from "./changes-settings.ts";
 import { defineOverride, definePolicy, defineWithOverrides } from "./definitions.ts";
 import { findMisfit, type PolicyRules } from "./policy-rules.ts";
 import type { Problems } from "./problems.ts";

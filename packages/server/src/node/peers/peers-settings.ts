@@ -40,7 +40,10 @@ const tls = {
       "The three files are [reloaded when they change](#renewed-certificates)",
   ),
   key: pemFile("TIDEGATE_PEERS_TLS_KEY", "the PEM file of its key"),
-  ca: pemFile("TIDEGATE_PEERS_TLS_CA", "the PEM file of the authority that signed the certificates of all nodes"),
+  ca: pemFile(
+    "TIDEGATE_PEERS_TLS_CA",
+    "the PEM file of the authority that signed the certificates of all nodes",
+  ),
   name: optional(host, {
     variable: "TIDEGATE_PEERS_TLS_NAME",
     description: "the name in the certificates of all nodes, if their addresses change",
@@ -65,22 +68,28 @@ const peers = {
     description: "the address at which the others reach this node, with or without a port",
     otherwise: "see below",
   }),
-  members: optional(list(address, `a list of 1 to 1024 addresses such as ${MEMBERS}`, { least: 1, most: 1_024 }), {
-    variable: "TIDEGATE_PEERS_MEMBERS",
-    description: "the nodes, as `host:port`; the default port is 8083",
-  }),
+  members: optional(
+    list(address, `a list of 1 to 1024 addresses such as ${MEMBERS}`, { least: 1, most: 1_024 }),
+    {
+      variable: "TIDEGATE_PEERS_MEMBERS",
+      description: "the nodes, as `host:port`; the default port is 8083",
+    },
+  ),
   dns: optional(address, {
     variable: "TIDEGATE_PEERS_DNS",
     description:
       "instead of `members`: a DNS name that resolves to all nodes, with their port: `tidegate-peers:8083`; " +
       "resolved every 5 s",
   }),
-  secret: optional(secret(text("a text of at least 16 characters, the same on all nodes", /^[\s\S]{16}/)), {
-    variable: "TIDEGATE_PEERS_SECRET",
-    description:
-      "at least 16 characters, for example from `openssl rand -hex 24`. It signs the messages; others are rejected. " +
-      "Set it in `TIDEGATE_PEERS_SECRET` rather than in the file. It is never printed",
-  }),
+  secret: optional(
+    secret(text("a text of at least 16 characters, the same on all nodes", /^[\s\S]{16}/)),
+    {
+      variable: "TIDEGATE_PEERS_SECRET",
+      description:
+        "at least 16 characters, for example from `openssl rand -hex 24`. It signs the messages; others are rejected. " +
+        "Set it in `TIDEGATE_PEERS_SECRET` rather than in the file. It is never printed",
+    },
+  ),
   tls: optional(section(tls, "{ cert: node.pem, key: node-key.pem, ca: ca.pem }"), { default: {} }),
 };
 
@@ -136,7 +145,8 @@ export const peersFeature = {
   complete(settings, loading) {
     const { peers, gossip } = settings;
     if (findGossip(settings) === undefined) {
-      for (const name of ["peers", "gossip"]) loading.ignoreVariables(name, "no policy uses gossip");
+      for (const name of ["peers", "gossip"])
+        loading.ignoreVariables(name, "no policy uses gossip");
       return { peers: undefined, gossip: undefined };
     }
     if (peers === undefined) return {};
@@ -146,7 +156,10 @@ export const peersFeature = {
     const tls = checkPemFiles("peers.tls", peers.tls, loading);
     const isSet = loading.isSet("gossip.regionInterval");
     const regionInterval = Math.max(gossip.regionInterval, isSet ? 0 : gossip.interval);
-    return { peers: { ...peers, tls, ...(advertise && { advertise }) }, gossip: { ...gossip, regionInterval } };
+    return {
+      peers: { ...peers, tls, ...(advertise && { advertise }) },
+      gossip: { ...gossip, regionInterval },
+    };
   },
   check(settings, loading) {
     const chosen = findGossip(settings);

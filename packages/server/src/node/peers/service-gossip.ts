@@ -1,11 +1,16 @@
 // The gossip of a service: its transport, its counters and log lines, and its state for /readyz.
 
 import type { GossipStatus, Peer, PeerChange, TidegateError } from "tidegate";
-import { type Gossip, gossip, type HttpTransport, type PeerTls, httpTransport } from "tidegate/gossip";
+import {
+  type Gossip,
+  gossip,
+  type HttpTransport,
+  httpTransport,
+  type PeerTls,
+} from "tidegate/gossip";
 import { formatPeerAddress } from "tidegate/validation";
 import type { Timers } from "../../base/timers.ts";
 import { readPemFiles } from "../../config/pem-files.ts";
-import type { PeersSettings } from "./peers-settings.ts";
 import { RANK } from "../../net/account.ts";
 import type { ConnectionBudget } from "../../net/connection-budget.ts";
 import { watchHttp } from "../../net/http/http-connection.ts";
@@ -16,6 +21,7 @@ import type { GossipReadiness, PeerReadiness } from "../resources.ts";
 import { GossipCounts } from "./gossip-counts.ts";
 import { gossipMetrics } from "./gossip-metrics.ts";
 import { createPeersLog, type PeersLog } from "./peers-log.ts";
+import type { PeersSettings } from "./peers-settings.ts";
 
 /** Interval at which the node checks whether it has joined. `limiter.ping()` is not enough: it also needs the store. */
 const CHECK_EVERY_MS = 1_000;
@@ -109,7 +115,14 @@ export async function openGossip(
 }
 
 async function openTransport(
-  { host, port, members, dns, advertise, tls: files }: NonNullable<PeersSettings["peers"]> & { host: string },
+  {
+    host,
+    port,
+    members,
+    dns,
+    advertise,
+    tls: files,
+  }: NonNullable<PeersSettings["peers"]> & { host: string },
   {
     budget,
     timer,

@@ -3,8 +3,8 @@
 import type { Store } from "tidegate";
 import { messageOf, redactRedisUrl } from "tidegate/validation";
 import { readPemFiles } from "../../config/pem-files.ts";
-import type { StoreSettings } from "./store-settings.ts";
 import type { Logger } from "../../telemetry/logger.ts";
+import type { StoreSettings } from "./store-settings.ts";
 import type { StoreState } from "./store-watch.ts";
 
 export interface NamedStore {

@@ -71,7 +71,8 @@ const schema = {
   redis: optional(section(redis, "{ prefix: shop }"), { default: {} }),
   coordination: optional(word(COORDINATIONS), {
     variable: "TIDEGATE_COORDINATION",
-    description: "how nodes share a count: [`local`, `central`, `hybrid` or `gossip`](#coordination)",
+    description:
+      "how nodes share a count: [`local`, `central`, `hybrid` or `gossip`](#coordination)",
     otherwise: "by store",
   }),
   expectedNodes: optional(whole(1, 10_000), {
@@ -106,7 +107,9 @@ export const storeFeature = {
   schema,
   complete({ store, redis }, loading) {
     if (store !== "memory")
-      return redis.tls ? { redis: { ...redis, tls: checkPemFiles("redis.tls", redis.tls, loading) } } : {};
+      return redis.tls
+        ? { redis: { ...redis, tls: checkPemFiles("redis.tls", redis.tls, loading) } }
+        : {};
     loading.ignoreVariables("expectedNodes", "the store is in memory");
     return loading.isSet("expectedNodes") ? {} : { expectedNodes: undefined };
   },
@@ -129,23 +132,31 @@ function checkMemory({ coordination, policies, expectedNodes }: WithPolicies, lo
     refuse(["policies", name, "coordination"], policy.coordination);
   if (expectedNodes !== undefined) {
     const remedy = `nodes share their limits in a store ${SHARED_STORE}`;
-    loading.report("expectedNodes", { expected: `left out ${inMemory}`, got: show(expectedNodes), remedy });
+    loading.report("expectedNodes", {
+      expected: `left out ${inMemory}`,
+      got: show(expectedNodes),
+      remedy,
+    });
   }
   // Only a warning, so that a file can be tried with TIDEGATE_STORE=memory.
   const [unused] = loading.setIn("redis");
   if (unused)
-    loading.warn(`${unused} has no effect with the store in memory; set store to the address of a Redis`);
+    loading.warn(
+      `${unused} has no effect with the store in memory; set store to the address of a Redis`,
+    );
 }
 
 function checkRedis(settings: WithPolicies, loading: Loading): void {
   const { store, policies } = settings;
   const all = Object.values(policies);
-  const isKnown = all.length > 0 && !loading.isWrong("policies") && !loading.isWrong("coordination");
+  const isKnown =
+    all.length > 0 && !loading.isWrong("policies") && !loading.isWrong("coordination");
   if (isKnown && !all.some((policy) => needsStore(coordinationOf(settings, policy)))) {
     loading.report("store", {
       expected: "memory if every policy has coordination local or gossip",
       got: show(store),
-      remedy: "no policy would use it: set coordination to central or hybrid, or leave the store out",
+      remedy:
+        "no policy would use it: set coordination to central or hybrid, or leave the store out",
     });
   }
   const [first] = loading.setIn("redis.tls");

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { hashToken } from "../../../src/access/token.ts";
-import { accepted, load } from "../../config/support.ts";
 import { ADMIN_ROUTES } from "../../../src/doors/admin/admin-routes.ts";
+import { accepted, load } from "../../config/support.ts";
 import { POLICIES } from "../../service-support.ts";
 import { adminOf, bucket, OPENAPI, startNode, temporaryDirectory } from "./support.ts";
 
@@ -160,9 +160,15 @@ test("changes survive a restart, and a damaged file stops the start", async (con
   const first = await startNode(context, { changes: { file: changesFile } });
   assert.equal(existsSync(changesFile), false);
   await first.override({ key: "a", blocked: true });
-  assert.equal((await (await startNode(context, { changes: { file: changesFile } })).check("a")).allowed, false);
+  assert.equal(
+    (await (await startNode(context, { changes: { file: changesFile } })).check("a")).allowed,
+    false,
+  );
   writeFileSync(changesFile, "{");
-  await assert.rejects(startNode(context, { changes: { file: changesFile } }), /changes.file .* damaged.* Restore it/);
+  await assert.rejects(
+    startNode(context, { changes: { file: changesFile } }),
+    /changes.file .* damaged.* Restore it/,
+  );
 });
 
 test("a change that cannot be saved is refused", async (context) => {

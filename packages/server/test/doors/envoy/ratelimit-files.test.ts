@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { formatProblem } from "tidegate-schema";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { systemTimers } from "../../../src/base/timers.ts";
 import { importConfig } from "../../../src/cli/config/config-import.ts";
 import { followFile } from "../../../src/cli/serve/follow-file.ts";
 import { loadConfiguration } from "../../../src/configuration.ts";
-import { formatProblem } from "tidegate-schema";
 import { requestOf, serveFiles, writeFiles } from "./support.ts";
 
 const EDGE = `---

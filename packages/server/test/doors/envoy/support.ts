@@ -7,8 +7,8 @@ import { dirname, join } from "node:path";
 import type { TestContext } from "node:test";
 import { fileURLToPath } from "node:url";
 import { type Client, Metadata } from "@grpc/grpc-js";
-import { loadConfiguration } from "../../../src/configuration.ts";
 import { formatProblem } from "tidegate-schema";
+import { loadConfiguration } from "../../../src/configuration.ts";
 import { protobuf, startTestService } from "../../service-support.ts";
 
 const PROTO = new URL("../../../proto/envoy/service/ratelimit/v3/rls.proto", import.meta.url);

@@ -3,10 +3,10 @@ import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
 import { hashToken } from "../../../src/access/token.ts";
-import { gateDoor } from "../../../src/doors/gate/gate-door.ts";
 import type { Configuration } from "../../../src/configuration.ts";
-import type { Gate } from "../../../src/doors/gate/gate-settings.ts";
+import { gateDoor } from "../../../src/doors/gate/gate-door.ts";
 import { gateKey } from "../../../src/doors/gate/gate-key.ts";
+import type { Gate } from "../../../src/doors/gate/gate-settings.ts";
 import type { ServicePorts } from "../../../src/service.ts";
 import { accepted, POLICIES as FILE, load, problemsOf } from "../../config/support.ts";
 import { createManualStore, POLICIES, startTestService } from "../../service-support.ts";
@@ -44,7 +44,9 @@ test("a gate chooses the status of its denials", async (context) => {
   const file = (status: number) =>
     `${FILE}gates: { web: { policy: api, key: address, deniedStatus: ${status} } }`;
   const { deniedStatus } = accepted(await load(file(403))).gates.web!;
-  const { ask } = await start(context, { gates: { web: { ...GATE, deniedStatus: deniedStatus! } } });
+  const { ask } = await start(context, {
+    gates: { web: { ...GATE, deniedStatus: deniedStatus! } },
+  });
   const [allowed, denied] = [await ask("web"), await ask("web")];
   assert.deepEqual(
     [allowed.status, denied.status, JSON.parse(denied.text).status],
@@ -148,7 +150,9 @@ test("a reload replaces the gates", async (context) => {
   service.reload({ configuration });
   assert.deepEqual([(await ask("new")).status, (await ask("web")).status], [200, 404]);
   assert.doesNotMatch(JSON.stringify(log.lines), /gates was changed/);
-  assert.deepEqual(gateDoor.describe!(configuration).Gates, ["/gate/new: api by header:x-user and address"]);
+  assert.deepEqual(gateDoor.describe!(configuration).Gates, [
+    "/gate/new: api by header:x-user and address",
+  ]);
 });
 
 for (const [gate, problem] of [

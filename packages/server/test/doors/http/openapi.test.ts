@@ -133,7 +133,11 @@ test("real responses match the schemas", async (context) => {
 test("the readiness of a service with gossip matches its schema", async (context) => {
   const timers = createManualTimers();
   const gossip = gossipWith({ members: ["127.0.0.1:1"] });
-  const { http } = await startTestService(context, { ...gossip, coordination: "gossip" }, { timers });
+  const { http } = await startTestService(
+    context,
+    { ...gossip, coordination: "gossip" },
+    { timers },
+  );
   assertDocumented("GET", "/readyz", await http("GET", "/readyz"));
 });
 

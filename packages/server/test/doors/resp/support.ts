@@ -22,7 +22,11 @@ export async function startResp(
   settings: Partial<Configuration> = {},
   ports: ServicePorts = {},
 ) {
-  const started = await startTestService(context, { ...settings, resp: { port: 0, ...settings.resp } }, ports);
+  const started = await startTestService(
+    context,
+    { ...settings, resp: { port: 0, ...settings.resp } },
+    ports,
+  );
   const address = started.service.addresses.resp!;
   return {
     ...started,

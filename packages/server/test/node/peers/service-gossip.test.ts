@@ -123,7 +123,11 @@ test("mutual TLS needs no secret and rejects other certificates", async (context
   const ports = [await freePort(), await freePort(), await freePort()];
   const members = ports.map((port) => `127.0.0.1:${port}`);
   const start = async (place: number, folder: string) => {
-    const tls = { cert: tlsFixture(`${folder}certificate.pem`), key: tlsFixture(`${folder}key.pem`), ca: tlsFixture("nodes/ca.pem") };
+    const tls = {
+      cert: tlsFixture(`${folder}certificate.pem`),
+      key: tlsFixture(`${folder}key.pem`),
+      ca: tlsFixture("nodes/ca.pem"),
+    };
     const settings = gossipWith({ members, tls, port: ports[place]! });
     const { secret: _, ...peers } = settings.peers;
     return startTestService(context, { ...GOSSIP, ...settings, peers });

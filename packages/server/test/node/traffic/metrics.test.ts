@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { fileURLToPath } from "node:url";
 import { test } from "node:test";
+import { fileURLToPath } from "node:url";
 import { watchCertificates } from "../../../src/access/certificates.ts";
 import { systemTimers } from "../../../src/base/timers.ts";
 import { StoreCircuits } from "../../../src/node/store/store-circuits.ts";
@@ -41,7 +41,11 @@ test("a name with quotes, backslashes and line breaks stays one label", async ()
 test("the expiry of a certificate is a metric", async () => {
   const tls = { cert: fileURLToPath(CERTIFICATE) };
   const around = { metrics: new MetricRegistry(), timers: systemTimers, logger: createLogLines() };
-  watchCertificates({ tls: { clientCertificate: "required" }, peers: { tls } }, undefined, around).stop();
+  watchCertificates(
+    { tls: { clientCertificate: "required" }, peers: { tls } },
+    undefined,
+    around,
+  ).stop();
   const series = readSeries(await around.metrics.write("prometheus", systemTimers));
   const end = series.get('rate_limiter_certificate_expiry_timestamp_seconds{port="peers"}')!;
   assert.equal(new Date(1_000 * end).toISOString(), "2126-10-28T04:44:52.000Z");

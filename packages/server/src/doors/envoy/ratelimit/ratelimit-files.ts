@@ -4,8 +4,8 @@ import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import type { PolicyOptions } from "tidegate";
 import { messageOf, show } from "tidegate/validation";
-import type { Domain } from "../envoy-settings.ts";
 import type { FileProblem } from "tidegate-schema";
+import type { Domain } from "../envoy-settings.ts";
 import { RatelimitImport } from "./ratelimit-import.ts";
 
 export interface RatelimitFiles {

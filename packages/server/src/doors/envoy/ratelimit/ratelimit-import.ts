@@ -4,7 +4,14 @@
 import { hash } from "node:crypto";
 import { fixedWindow, type PolicyOptions } from "tidegate";
 import { show } from "tidegate/validation";
-import { below, type FileProblem, formatProblem, type Path, parse, policyName } from "tidegate-schema";
+import {
+  below,
+  type FileProblem,
+  formatProblem,
+  type Path,
+  parse,
+  policyName,
+} from "tidegate-schema";
 import { YamlFile } from "tidegate-schema/yaml";
 import type { DescriptorRule, Domain } from "../envoy-settings.ts";
 import { reportRepeats } from "../rule-schema.ts";
@@ -42,11 +49,23 @@ export class RatelimitImport {
     const found = [...file.problems, ...problems.map((problem) => file.locate(problem))];
     if (value === undefined) return found;
     const { domain, descriptors } = value;
-    const draft: Draft = this.#drafts.get(domain) ?? { rules: [], seen: new Set(), named: new Map() };
+    const draft: Draft = this.#drafts.get(domain) ?? {
+      rules: [],
+      seen: new Set(),
+      named: new Map(),
+    };
     this.#drafts.set(domain, draft);
     if (found.length === 0)
-      reportRepeats(descriptors, (one) => found.push(file.locate(below(["descriptors"], one))), draft.seen);
-    const convert = (rules: readonly RatelimitRule[], above: string, start: Path): DescriptorRule[] =>
+      reportRepeats(
+        descriptors,
+        (one) => found.push(file.locate(below(["descriptors"], one))),
+        draft.seen,
+      );
+    const convert = (
+      rules: readonly RatelimitRule[],
+      above: string,
+      start: Path,
+    ): DescriptorRule[] =>
       rules.map((rule, index) => {
         const { key, value, share_threshold: shared } = rule;
         const path = [...start, "descriptors", index];

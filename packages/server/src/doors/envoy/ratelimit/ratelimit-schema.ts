@@ -43,12 +43,22 @@ const rateLimit = refine(
   section(limitEntries, "{ unit: minute, requests_per_unit: 10 }"),
   ({ unit, unit_multiplier: times, unlimited, name, replaces }, report) => {
     if (unlimited === Boolean(unit))
-      report({ path: [], wrong: "must have either a unit, such as unit: minute, or unlimited: true" });
+      report({
+        path: [],
+        wrong: "must have either a unit, such as unit: minute, or unlimited: true",
+      });
     const most = Math.floor(CENTURY_SECONDS / (unit?.seconds ?? 1));
-    attempt(() => validateNumber("unit_multiplier", times, { least: 1, most, whole: true }), report);
+    attempt(
+      () => validateNumber("unit_multiplier", times, { least: 1, most, whole: true }),
+      report,
+    );
     const own = replaces.findIndex((other) => other.name === name);
     if (own !== -1)
-      report({ path: ["replaces", own, "name"], expected: "the name of another limit", got: show(name) });
+      report({
+        path: ["replaces", own, "name"],
+        expected: "the name of another limit",
+        got: show(name),
+      });
   },
 );
 
@@ -69,7 +79,10 @@ export type RatelimitRule = SectionOf<typeof ruleEntries> & {
   readonly descriptors: readonly RatelimitRule[];
 };
 
-const descriptors = optional(recursive(() => rules), { default: [] });
+const descriptors = optional(
+  recursive(() => rules),
+  { default: [] },
+);
 
 const rules: Schema<readonly RatelimitRule[]> = ruleList(
   refine(section({ ...ruleEntries, descriptors }, RULE_EXAMPLE), (rule, report) => {

@@ -21,7 +21,7 @@ import { createHttpClient, protobuf, startTestService } from "../../../service-s
 
 const PROTO = new URL("../../../../proto/envoy/service/quota/v3/rlqs.proto", import.meta.url);
 const PATH = "/envoy.service.rate_limit_quota.v3.RateLimitQuotaService/StreamRateLimitQuotas";
-const PORTS = { ports: { http: 0, grpc: 0, admin: 0 }, };
+const PORTS = { ports: { http: 0, grpc: 0, admin: 0 } };
 const root = protobuf.loadSync(fileURLToPath(PROTO));
 const Reports = root.lookupType("RateLimitQuotaUsageReports");
 const Actions = root.lookupType("RateLimitQuotaResponse");
