@@ -118,7 +118,9 @@ export function named<T>(
   return withRun(shape, (input, report) => {
     const given = readMap(input, example, report);
     const members = Object.entries(given ?? {}).flatMap(([key, value]) => {
-      const valid = parsePart(name, key, (problem) => report({ ...problem, atKey: true }), [key]);
+      const valid = parsePart(name, key, ({ expected }) =>
+        report({ path: [key], wrong: `has an invalid name: write ${expected}`, atKey: true }),
+      );
       const output = parsePart(member, value ?? null, report, [key]);
       return valid === undefined || output === undefined ? [] : [[key, output] as const];
     });

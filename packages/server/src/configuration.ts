@@ -126,7 +126,7 @@ export async function readSettings(options: LoadOptions) {
     found.bytes &&
     new (await import("tidegate-schema/yaml")).YamlFile(found.name, found.bytes, {
       least: "`policies`, as in docs/configuration.md",
-      maxValues: 2_000_000,
+      maxValues: 1_000_000,
       isLenient: ([first, second]) => first === "envoy" && second === "domains",
     });
   const data = file || found.problem ? file?.data : { policies: EXAMPLE_POLICIES };

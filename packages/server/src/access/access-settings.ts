@@ -65,7 +65,7 @@ const caller = refine(section({ ...credentials, ...grant(RIGHTS) }, CALLER), (va
 });
 
 const callerName = text(
-  `1 to 64 letters, digits or "_.@-", and neither "${ANONYMOUS}" nor "${LOCAL}"`,
+  `1 to 64 letters, digits or "_.@-", but neither "${ANONYMOUS}" nor "${LOCAL}"`,
   new RegExp(`^(?!(${ANONYMOUS}|${LOCAL})$)[\\w.@-]{1,64}$`),
 );
 

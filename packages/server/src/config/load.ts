@@ -66,8 +66,9 @@ export class Load<Settings extends object> implements Loading {
       if (value === undefined) wrong.push({ path: keysOf(setting.name) });
       else put(this.settings as Data, schema, keysOf(setting.name), value);
     }
-    const ofFile = problems.filter(({ path }) => !this.variables.has(path.join(".")));
-    this.#isWrong = wrongPaths([...ofFile, ...wrong]);
+    for (const { path, unknown } of problems)
+      if (!unknown && !this.variables.has(path.join("."))) wrong.push({ path });
+    this.#isWrong = wrongPaths(wrong);
   }
 
   /** Completes and checks the settings. */

@@ -31,13 +31,17 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     "store: memory\n",
     `1:1: policies is missing: write at least one, such as ${FILE.slice(2, -2)}`,
   ],
-  ["unknown key", `${POLICIES}polices: {}\n`, "2:1: unknown key polices; did you mean policies?"],
+  [
+    "unknown key",
+    `${POLICIES}polices: {}\n`,
+    '2:1: unknown key "polices"; did you mean "policies"?',
+  ],
   [
     "unknown key without a similar one",
     `${POLICIES}metrics: true\n`,
-    "2:1: unknown key metrics; known are policies, store, redis, coordination, defaultPolicy, expectedNodes, " +
-      "region, maxMemory, host, socket, " +
-      "ports, resp, tls, tracing, log, drain, changes, peers, gossip, access, gates, envoy",
+    '2:1: unknown key "metrics"; known are policies, defaultPolicy, region, store, redis, coordination, ' +
+      "expectedNodes, maxMemory, host, ports, peers, gossip, envoy, gates, socket, resp, access, tls, tracing, log, " +
+      "drain, changes",
   ],
   ["key twice", `${POLICIES}host: a\nhost: b\n`, "3:1: host is written twice, first in line 2"],
   [
@@ -82,7 +86,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "CRLF keeps columns",
     `${POLICIES.trimEnd()}\r\nport: 1\r\n`,
-    "2:1: unknown key port; did you mean ports?",
+    '2:1: unknown key "port"; did you mean "ports"?',
   ],
   [
     "byte order mark",
@@ -150,7 +154,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "unknown port",
     `${POLICIES}ports: { metrics: 1 }\n`,
-    "2:10: unknown key ports.metrics; known are http, grpc, admin",
+    '2:10: unknown key "metrics" of ports; known are http, grpc, admin',
   ],
   [
     "log level",
@@ -197,6 +201,11 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     "too many nodes",
     `${POLICIES}expectedNodes: 10001\n`,
     "2:16: expectedNodes must be a whole number from 1 to 10000, got 10001",
+  ],
+  [
+    "a file of changes that is no name",
+    `${POLICIES}changes: { file: 7 }\n`,
+    "2:18: changes.file must be the name of a file, got 7",
   ],
   [
     "drain too long",

@@ -90,14 +90,14 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "token bucket without options",
     limit("{ algorithm: token-bucket }"),
-    `1:29: ${L}.capacity must be a positive integer, got nothing`,
-    `1:29: ${L}.refill must be ${RATE}, got nothing`,
+    `1:29: ${L}.capacity is missing: write a positive integer`,
+    `1:29: ${L}.refill is missing: write ${RATE}`,
   ],
   [
     "window without options",
     limit("{ algorithm: fixed-window }"),
-    `1:29: ${L}.limit must be a positive integer, got nothing`,
-    `1:29: ${L}.window must be ${DURATION}, got nothing`,
+    `1:29: ${L}.limit is missing: write a positive integer`,
+    `1:29: ${L}.window is missing: write ${DURATION}`,
   ],
   [
     "window without unit",
@@ -112,7 +112,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "option of another algorithm",
     limit("{ algorithm: token-bucket, capacity: 1, refill: 1/s, window: 1s }"),
-    `1:82: unknown key ${L}.window; known are algorithm, capacity, refill, soft, name`,
+    `1:82: unknown key "window" of ${L}; known are algorithm, capacity, refill, name, soft`,
   ],
   [
     "limit's name",
@@ -122,15 +122,15 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "several problems together",
     limit("{ algorithm: token-bucket, capacty: 1, refill: 1 }"),
-    `1:29: ${L}.capacity must be a positive integer, got nothing`,
-    `1:56: unknown key ${L}.capacty; did you mean capacity?`,
+    `1:29: ${L}.capacity is missing: write a positive integer`,
+    `1:56: unknown key "capacty" of ${L}; did you mean "capacity"?`,
     `1:76: ${L}.refill must be ${RATE}, got 1`,
   ],
   [
     "unknown key of an unknown algorithm",
     limit("{ algorithm: x, quueu: 1 }"),
     `1:42: ${L}.algorithm must be ${ALGORITHMS}, got "x"`,
-    `1:45: unknown key ${L}.quueu; did you mean queue?`,
+    `1:45: unknown key "quueu" of ${L}; did you mean "queue"?`,
   ],
   [
     "soft a text",
@@ -151,8 +151,8 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "leaky bucket without options",
     limit("{ algorithm: leaky-bucket }"),
-    `1:29: ${L}.rate must be ${RATE}, got nothing`,
-    `1:29: ${L}.queue must be a whole number from 0 to 999999999999998, got nothing`,
+    `1:29: ${L}.rate is missing: write ${RATE}`,
+    `1:29: ${L}.queue is missing: write a whole number from 0 to 999999999999998`,
   ],
   [
     "leaky bucket with two invalid options",
@@ -163,7 +163,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "a soft leaky bucket",
     limit("{ algorithm: leaky-bucket, rate: 10/s, queue: 1, soft: true }"),
-    `1:78: unknown key ${L}.soft; known are algorithm, rate, queue, name`,
+    `1:78: unknown key "soft" of ${L}; known are algorithm, rate, queue, name`,
   ],
   [
     "queue with a too long wait",
@@ -180,8 +180,8 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "calendar window without options",
     limit("{ algorithm: calendar-window }"),
-    `1:29: ${L}.limit must be a positive integer, got nothing`,
-    `1:29: ${L}.per must be day, week, month or year, got nothing`,
+    `1:29: ${L}.limit is missing: write a positive integer`,
+    `1:29: ${L}.per is missing: write day, week, month or year`,
   ],
   [
     "a ttl without unit",
@@ -191,15 +191,15 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "concurrency without options",
     limit("{ algorithm: concurrency }"),
-    `1:29: ${L}.limit must be a positive integer, got nothing`,
-    `1:29: ${L}.ttl must be ${DURATION}, got nothing`,
+    `1:29: ${L}.limit is missing: write a positive integer`,
+    `1:29: ${L}.ttl is missing: write ${DURATION}`,
   ],
   [
     "burst without options",
     limit("{ algorithm: burst }"),
-    `1:29: ${L}.rate must be ${RATE}, got nothing`,
-    `1:29: ${L}.upTo must be ${RATE}, got nothing`,
-    `1:29: ${L}.for must be ${DURATION}, got nothing`,
+    `1:29: ${L}.rate is missing: write ${RATE}`,
+    `1:29: ${L}.upTo is missing: write ${RATE}`,
+    `1:29: ${L}.for is missing: write ${DURATION}`,
   ],
   [
     "a burst below its rate",

@@ -45,7 +45,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "policy's name",
     `policies: { a b: { limits: [${LIMIT}] } }\n`,
-    `1:13: policies["a b"]: the name of a policy must be ${NAME}, got "a b"`,
+    `1:13: policies["a b"] has an invalid name: write ${NAME}`,
   ],
   [
     "policy twice",
@@ -65,14 +65,14 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "unsupported option",
     policy(`{ priority: 1, limits: [${LIMIT}] }`),
-    "1:20: unknown key policies.api.priority; known are limits, coordination, nearLimit, shadow, blockFor, idTtl, " +
+    '1:20: unknown key "priority" of policies.api; known are limits, coordination, nearLimit, shadow, blockFor, idTtl, ' +
       "overrides, deadline, onStoreFailure, syncInterval, leaseFraction, maxOvershoot, partition, regions, candidate",
   ],
   [
     "limits misspelt",
     policy(`{ limit: [${LIMIT}] }`),
     `1:13: policies.api.limits is missing: write a list of 1 to 8 limits such as [${LIMIT}]`,
-    "1:20: unknown key policies.api.limit; did you mean limits?",
+    '1:20: unknown key "limit" of policies.api; did you mean "limits"?',
   ],
   [
     "limits a map",
@@ -168,7 +168,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "a setting misspelt",
     setting("override: []"),
-    "4:5: unknown key policies.api.override; did you mean overrides?",
+    '4:5: unknown key "override" of policies.api; did you mean "overrides"?',
   ],
   // Overrides.
   [
@@ -184,7 +184,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "override without a key",
     overrides("{ blocked: true }"),
-    `5:9: ${O}[0].key must be a key or pattern of 1 to 1024 characters, got nothing`,
+    `5:9: ${O}[0].key is missing: write a key or pattern of 1 to 1024 characters`,
   ],
   [
     "an empty key",
@@ -200,7 +200,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     "override with a misspelt effect",
     overrides("{ key: a, unlimted: true }"),
     `5:9: ${O}[0] must be ${EFFECT}, got {"key":"a"}`,
-    `5:19: unknown key ${O}[0].unlimted; did you mean unlimited?`,
+    `5:19: unknown key "unlimted" of ${O}[0]; did you mean "unlimited"?`,
   ],
   [
     "override with two effects",
@@ -221,7 +221,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "until as a number",
     overrides("{ key: a, blocked: true, until: 1798761600 }"),
-    `5:41: ${O}[0].until must be ${INSTANT}, got "1798761600"`,
+    `5:41: ${O}[0].until must be ${INSTANT}, got 1798761600`,
   ],
   [
     "until with an impossible date",
@@ -251,7 +251,8 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "concurrency limit only in an override",
     overrides("{ key: a, limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] }"),
-    `5:27: ${O}[0].limits must be limits without a concurrency limit, like the policy's`,
+    `5:27: ${O}[0].limits must be limits without a concurrency limit, like the policy's, ` +
+      'got [{"algorithm":"concurrency","limit":1,"ttl":"1s"}]',
   ],
   [
     "two overrides with one key",

@@ -90,8 +90,8 @@ const clashes: readonly (readonly [string, string, Environment, ...string[]])[] 
     `store: redis://:hunter2@h\ncoordination: local\n${POLICIES}`,
     {},
     "tidegate.yaml:1:8: store must be memory if every policy has coordination local or gossip, got " +
-      '"redis://***@h": ' +
-      "no policy would use it; set coordination to central or hybrid, or leave the store out",
+      '"redis://***@h"; ' +
+      "no policy would use it: set coordination to central or hybrid, or leave the store out",
   ],
   [
     "unknown default policy",

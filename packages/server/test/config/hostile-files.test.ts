@@ -36,25 +36,19 @@ test("rejects very deep nesting", async () => {
   }
 });
 
-test("aliases are followed only as deep as the schema, so they cannot grow without bound", async () => {
+test("aliases cannot grow without bound", async () => {
   const levels = Array.from({ length: 30 }, (_, level) => {
     const inner = level === 0 ? "x" : `*a${level - 1}`;
     return `a${level}: &a${level} [${Array(9).fill(inner).join(", ")}]`;
   });
   const problems = await problemsOf(`${levels.join("\n")}\npolicies: { api: { limits: *a29 } }\n`);
-  assert.equal(problems.length, 31, problems.join("\n"));
-  assert.match(
-    problems[30]!,
-    /policies\.api\.limits must be a list of 1 to 8 limits .*, got 9 of them$/,
-  );
+  assert.equal(problems.length, 1);
+  assert.match(problems[0]!, /at most 72 levels and 1000000 keys and values: check its aliases$/);
 });
 
 test("an alias to its own parent is rejected", async () => {
   const problems = await problemsOf("policies: &p\n  api: *p\n");
-  assert.match(
-    problems.join("\n"),
-    /unknown key policies\.api\.api; known are limits, coordination, nearLimit/,
-  );
+  assert.match(problems.join("\n"), /^f.yaml:2:3: the file must have at most 72 levels/);
 });
 
 test("a hundred thousand keys are rejected quickly", { skip: onlyLong }, async () => {

@@ -55,7 +55,7 @@ const wrong: readonly (readonly [yaml: string, problem: string])[] = [
   ],
   [
     `${STORE}redis: { tls: { cert: ${path("certificate")} } }`,
-    "2:23: redis.tls.cert and redis.tls.key must be set together, got only one of them",
+    "2:23: redis.tls.key must be set together with redis.tls.cert",
   ],
   [
     `${STORE}redis: { tls: { ca: /none.pem } }`,

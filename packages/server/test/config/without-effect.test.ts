@@ -101,7 +101,10 @@ test("other changes that do less than they seem to tell so", async (context) => 
   assert.equal(await reset("user:7"), "counts cleared");
   const put = (more: object) =>
     call("PUT", "/policies/new", { definition: { limits: bucket(1), ...more } });
-  await assert.rejects(put({ blockFor: 15 }), /400 blockFor must be a duration with its unit/);
+  await assert.rejects(
+    put({ blockFor: 15 }),
+    /400 definition.blockFor must be a duration with its unit/,
+  );
   assert.match((await put({ onStoreFailure: "deny" })).summary, /ignores onStoreFailure/);
 });
 

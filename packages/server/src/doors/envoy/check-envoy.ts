@@ -37,22 +37,23 @@ export async function importFiles(
   { envoy, policies }: EnvoySettings & PolicySettings,
   loading: Loading,
 ) {
-  if (envoy?.files === undefined) return {};
+  const { files, fileDefaults, domains = {}, ...others } = envoy ?? {};
+  if (files === undefined) return {};
   const { readRatelimitFiles } = await import("./ratelimit/ratelimit-files.ts");
-  const imported = readRatelimitFiles(envoy.files, loading.directory);
+  const imported = readRatelimitFiles(files, loading.directory);
   for (const problem of imported.problems) loading.reportFile("envoy.files", problem);
   for (const warning of imported.warnings) loading.warn(warning);
   loading.watch(imported.paths);
-  for (const name of Object.keys(envoy.domains).filter((one) => imported.domains.has(one))) {
+  for (const name of Object.keys(domains).filter((one) => imported.domains.has(one))) {
     const message = `the domain ${show(name)} is in envoy.domains and in envoy.files: keep one of them`;
     loading.reportFile("envoy.domains", { message });
   }
   const added = [...imported.policies]
     .filter(([name]) => !Object.hasOwn(policies, name))
-    .map(([name, options]) => [name, { ...envoy.fileDefaults, ...options }]);
+    .map(([name, options]) => [name, { ...fileDefaults, ...options }]);
   return {
     policies: { ...policies, ...Object.fromEntries(added) },
-    envoy: { ...envoy, domains: { ...envoy.domains, ...Object.fromEntries(imported.domains) } },
+    envoy: { ...others, domains: { ...domains, ...Object.fromEntries(imported.domains) } },
   };
 }
 

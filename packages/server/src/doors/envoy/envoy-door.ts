@@ -60,9 +60,8 @@ function formsOfRules(
   rules: readonly DescriptorRule[],
   above: readonly KeyPart[],
 ): KeyForm[] {
-  return rules.flatMap(({ key, value, shared, policy, descriptors = [] }) => {
-    const parts =
-      (value || "*").includes("*") && !shared ? [...above, `header:${key}` as const] : above;
+  return rules.flatMap(({ key, value = "*", shared, policy, descriptors = [] }) => {
+    const parts = value.includes("*") && !shared ? [...above, `header:${key}` as const] : above;
     const below = formsOfRules(source, descriptors, parts);
     if (policy === undefined) return below;
     return [

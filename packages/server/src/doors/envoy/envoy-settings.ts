@@ -129,6 +129,6 @@ export const envoySchema = {
 
 export type Domain = OutputOf<typeof domain>;
 export type QuotaRule = OutputOf<typeof quota>;
-/** After the load, `domains` also has those of `files`. */
+/** The load replaces `files` and `fileDefaults` by their policies and domains. */
 export type EnvoySection = SectionOf<typeof entries>;
 export type EnvoySettings = SectionOf<typeof envoySchema>;

@@ -3,11 +3,11 @@
 import { optionError } from "tidegate/validation";
 import {
   checked,
+  convert,
   described,
   list,
   optional,
   type Report,
-  refine,
   type Schema,
   text,
 } from "tidegate-schema";
@@ -25,7 +25,6 @@ export const matchEntries = {
 
 interface Match {
   readonly key: string;
-  /** "" counts as left out. */
   readonly value?: string;
 }
 
@@ -49,8 +48,11 @@ export function reportRepeats(rules: readonly Match[], report: Report, seen = ne
   }
 }
 
-/** A list of rules that differ in their key or value. */
+/** A list of rules that differ in their key or value. An empty value counts as left out. */
 export function ruleList<Rule extends Match>(rule: Schema<Rule>): Schema<readonly Rule[]> {
   const rules = list(rule, `a list such as [${RULE_EXAMPLE}]`);
-  return refine(rules, (all, report) => reportRepeats(all, report));
+  return convert(rules, (all, report) => {
+    reportRepeats(all, report);
+    return all.map(({ value, ...rest }) => (value ? { ...rest, value } : rest) as Rule);
+  });
 }

@@ -26,10 +26,10 @@ export function createRuleTree(rules: readonly DescriptorRule[]): RuleTree {
   const tree = new Map<string, Branches>();
   for (const [key, own] of Map.groupBy(rules, (rule) => toBytes(rule.key))) {
     const branches = own
-      .sort((a, b) => Number(!a.value) - Number(!b.value))
+      .sort((a, b) => Number(a.value === undefined) - Number(b.value === undefined))
       .map((rule) => ({
         rule,
-        parts: toBytes(rule.value || "*").split("*"),
+        parts: toBytes(rule.value ?? "*").split("*"),
         next: createRuleTree(rule.descriptors ?? []),
       }));
     const exact = branches.filter(({ parts }) => parts.length === 1);

@@ -48,7 +48,7 @@ const gate = section(
   EXAMPLE,
 );
 
-const name = text('a name of 1 to 64 letters, digits, "_" or "-"', /^[\w-]{1,64}$/);
+const name = text('1 to 64 letters, digits, "_" or "-"', /^[\w-]{1,64}$/);
 
 export const gateSchema = {
   gates: optional(named(name, gate, `{ web: ${EXAMPLE} }`), {
