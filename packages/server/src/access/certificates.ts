@@ -4,12 +4,10 @@ import { constants, createPrivateKey, X509Certificate } from "node:crypto";
 import { createSecureContext, type Server, type TlsOptions } from "node:tls";
 import type { HttpTransport, PeerTls } from "tidegate/gossip";
 import { asTrustAnchors, messageOf } from "tidegate/validation";
-import type { Timers } from "../base/timers.ts";
 import { readPemFiles } from "../config/pem-files.ts";
 import { watchFiles } from "../config/watch-files.ts";
 import type { Secure } from "../net/tcp-server.ts";
-import type { Logger } from "../telemetry/logger.ts";
-import type { MetricRegistry } from "../telemetry/metric-registry.ts";
+import type { Surroundings } from "../telemetry/surroundings.ts";
 import type { TlsSettings } from "./tls-settings.ts";
 
 /** A certificate with its chain, its key, and the authority of the clients: paths, or texts in PEM. */
@@ -25,12 +23,6 @@ export interface Certificates {
   /** Undefined if HTTP, gRPC and the admin port use clear text. */
   readonly secure: Secure | undefined;
   stop(): void;
-}
-
-interface Surroundings {
-  readonly metrics: MetricRegistry;
-  readonly timers: Timers;
-  readonly logger: Logger;
 }
 
 export function watchCertificates(

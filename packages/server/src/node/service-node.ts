@@ -13,7 +13,7 @@ import { type Control, openControl } from "./control/control.ts";
 import type { NodeSettings } from "./control/live-policies.ts";
 import type { PolicyRules } from "./control/policy-rules.ts";
 import { writeDenialId } from "./denial-ids.ts";
-import { openLimiter, type Surroundings, type WatchedLimiter } from "./open-limiter.ts";
+import { type NodeSurroundings, openLimiter, type WatchedLimiter } from "./open-limiter.ts";
 import type { NodeStatus } from "./resources.ts";
 import type { TrafficReport } from "./traffic/traffic.ts";
 
@@ -49,7 +49,7 @@ type NodeParts = WatchedLimiter & Pick<ServiceNode, "configuration" | "control" 
 export async function openNode(
   configuration: NodeSettings,
   rules: PolicyRules,
-  around: Surroundings,
+  around: NodeSurroundings,
 ): Promise<ServiceNode> {
   const watched = await openLimiter(configuration, around);
   try {

@@ -34,7 +34,7 @@ export const gateDoor: Door<typeof gateSchema> = {
     const { createGateHandler } = await import("./gate-route.ts");
     let current = new Map(Object.entries(gates));
     const handler = createGateHandler(context, (name) => current.get(name));
-    context.httpRoutes.set(GATE_PREFIX, handler);
+    context.httpRoutes[`${GATE_PREFIX}*`] = handler;
     return {
       reload(settings) {
         current = new Map(Object.entries(settings.gates));

@@ -86,8 +86,8 @@ const peers = {
     {
       variable: "TIDEGATE_PEERS_SECRET",
       description:
-        "at least 16 characters, for example from `openssl rand -hex 24`. It signs the messages; others are rejected. " +
-        "Set it in `TIDEGATE_PEERS_SECRET` rather than in the file. It is never printed",
+        "at least 16 characters, for example from `openssl rand -hex 24`. It signs the messages; others are " +
+        "rejected. Set it in `TIDEGATE_PEERS_SECRET` rather than in the file. It is never printed",
     },
   ),
   tls: optional(section(tls, "{ cert: node.pem, key: node-key.pem, ca: ca.pem }"), { default: {} }),
@@ -122,7 +122,7 @@ const gossip = {
 const schema = {
   peers: optional(section(peers, `{ members: ${MEMBERS} }`), {
     description:
-      "how nodes [with gossip](#gossip) find, reach and trust each other; required for `gossip`, and rejected without it",
+      "how nodes [with gossip](#gossip) find, reach and trust each other; required with it, rejected without",
   }),
   gossip: optional(section(gossip, "{ interval: 100ms, fanout: 2 }"), {
     default: {},

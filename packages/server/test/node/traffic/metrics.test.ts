@@ -44,7 +44,7 @@ test("the expiry of a certificate is a metric", async () => {
   watchCertificates(
     { tls: { clientCertificate: "required" }, peers: { tls } },
     undefined,
-    around,
+    around as never,
   ).stop();
   const series = readSeries(await around.metrics.write("prometheus", systemTimers));
   const end = series.get('rate_limiter_certificate_expiry_timestamp_seconds{port="peers"}')!;
