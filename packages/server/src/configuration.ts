@@ -16,7 +16,7 @@ import { tlsFeature } from "./access/tls-settings.ts";
 import { CONFIG_VARIABLE, findSlips, settingsOf, valueAt } from "./config/environment.ts";
 import type { Feature } from "./config/feature.ts";
 import { findFile, type LoadOptions } from "./config/find-file.ts";
-import { Load } from "./config/load.ts";
+import { SettingsLoad } from "./config/settings-load.ts";
 import { DOOR_FEATURES, doorSchema } from "./doors/doors.ts";
 import { listenSchema } from "./net/listen-settings.ts";
 import { changesSchema } from "./node/control/changes-settings.ts";
@@ -130,7 +130,7 @@ export async function readSettings(options: LoadOptions) {
       isLenient: ([first, second]) => first === "envoy" && second === "domains",
     });
   const data = file || found.problem ? file?.data : { policies: EXAMPLE_POLICIES };
-  return { found, load: new Load(configurationSchema, { ...options, data, file }) };
+  return { found, load: new SettingsLoad(configurationSchema, { ...options, data, file }) };
 }
 
 /** Loads and checks a configuration. All problems are returned together; none is thrown. */
@@ -155,7 +155,7 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
  * @throws TidegateError INVALID_OPTION with a line for each problem.
  */
 export async function createConfiguration(settings: object): Promise<Configuration> {
-  const load = new Load(configurationSchema, { data: settings, environment: {}, directory: "." });
+  const load = new SettingsLoad(configurationSchema, { data: settings, environment: {}, directory: "." });
   await load.run(FEATURES);
   if (load.problems.length === 0) return load.settings;
   throw new TidegateError("INVALID_OPTION", load.problems.map((one) => one.message).join("\n"));

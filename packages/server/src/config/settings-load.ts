@@ -26,7 +26,7 @@ export interface Sources {
   readonly directory: string;
 }
 
-export class Load<Settings extends object> implements Loading {
+export class SettingsLoad<Settings extends object> implements Loading {
   readonly directory: string;
   readonly environment: Environment;
   /** The valid part of the settings. */
