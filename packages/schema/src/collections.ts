@@ -3,7 +3,14 @@
 
 import { unknownKey } from "tidegate/validation";
 import * as v from "valibot";
-import { type OutputOf, parse, parsePart, type Report, type Schema, withRun } from "./parse.ts";
+import {
+  type OutputOf,
+  parse,
+  parsePart,
+  type ReportProblem,
+  type Schema,
+  withRun,
+} from "./parse.ts";
 import { kindOf, word } from "./values.ts";
 
 /** The schemas of a section, by key. */
@@ -75,7 +82,7 @@ export function section<E extends Entries>(entries: E, example: string): Section
   });
 }
 
-function readEntry(entry: Schema, key: string, input: unknown, report: Report): unknown {
+function readEntry(entry: Schema, key: string, input: unknown, report: ReportProblem): unknown {
   const value = input === undefined ? undefined : parsePart(entry, input, report, [key]);
   if (value !== undefined) return value;
   if (entry.type === "exact_optional") {
@@ -128,7 +135,7 @@ export function named<T>(
   });
 }
 
-function readMap(input: unknown, example: string, report: Report) {
+function readMap(input: unknown, example: string, report: ReportProblem) {
   if (input === null) return {};
   if (kindOf(input) === "a map") return input as Readonly<Record<string, unknown>>;
   report({ path: [], expected: `a map such as ${example}`, got: kindOf(input) });

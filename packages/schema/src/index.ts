@@ -32,7 +32,7 @@ export {
   type Path,
   parse,
   parsePart,
-  type Report,
+  type ReportProblem,
   refine,
   type Schema,
   type SchemaProblem,

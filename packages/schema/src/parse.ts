@@ -25,7 +25,7 @@ export type SchemaProblem = FieldProblem & {
 };
 
 /** Receives a problem. */
-export type Report = (problem: SchemaProblem) => void;
+export type ReportProblem = (problem: SchemaProblem) => void;
 
 /** The result of `parse`. */
 export interface Parsed<T> {
@@ -67,7 +67,7 @@ export function wrongPaths(problems: readonly SchemaProblem[]): (path: Path) => 
 }
 
 /** Runs a check of the library. If it rejects, reports its problem without passwords, and returns undefined. */
-export function attempt<T>(check: () => T, report: Report): T | undefined {
+export function attempt<T>(check: () => T, report: ReportProblem): T | undefined {
   try {
     return check();
   } catch (error) {
@@ -85,7 +85,7 @@ export function attempt<T>(check: () => T, report: Report): T | undefined {
  */
 export function withRun<S extends Schema>(
   shape: v.GenericSchema,
-  run: (input: unknown, report: Report) => OutputOf<S> | undefined,
+  run: (input: unknown, report: ReportProblem) => OutputOf<S> | undefined,
 ): S {
   const runOn = (dataset: v.UnknownDataset) => {
     const issues: object[] = [];
@@ -99,7 +99,7 @@ export function withRun<S extends Schema>(
 export function parsePart<T>(
   schema: Schema<T>,
   input: unknown,
-  report: Report,
+  report: ReportProblem,
   path: Path = [],
 ): T | undefined {
   const { value, problems } = parse(schema, input);
@@ -114,7 +114,11 @@ export function parsePart<T>(
  */
 export function convert<S extends Schema, T>(
   schema: S,
-  change: (value: OutputOf<S>, report: Report, isWrong: (path: Path) => boolean) => T | undefined,
+  change: (
+    value: OutputOf<S>,
+    report: ReportProblem,
+    isWrong: (path: Path) => boolean,
+  ) => T | undefined,
 ): Schema<T> {
   return withRun(schema, (input, report) => {
     const { value, problems } = parse(schema, input);
@@ -128,7 +132,7 @@ export function convert<S extends Schema, T>(
 /** Adds a check across the parts of a value. It runs as a conversion does. */
 export function refine<S extends Schema>(
   schema: S,
-  check: (value: OutputOf<S>, report: Report, isWrong: (path: Path) => boolean) => void,
+  check: (value: OutputOf<S>, report: ReportProblem, isWrong: (path: Path) => boolean) => void,
 ): S {
   return convert(schema, (value, report, isWrong) => {
     check(value, report, isWrong);

@@ -17,7 +17,7 @@ import {
 } from "tidegate/validation";
 import { described, list, named, optional, section } from "./collections.ts";
 import { asWritten, LIMIT_EXAMPLE, limits } from "./limits.ts";
-import { attempt, type Report, refine, type Schema } from "./parse.ts";
+import { attempt, type ReportProblem, refine, type Schema } from "./parse.ts";
 import { checked, checkedText, flag, text, whole, withUnit, word } from "./values.ts";
 
 const SOME_LIMITS = [fixedWindow({ limit: 1, window: "1s" })];
@@ -37,7 +37,11 @@ function validateOverride(options: object, policy = SOME_POLICY): void {
 }
 
 /** Reports problems of the library without the start of their paths, such as `policies.p`. */
-function without(keys: number, report: Report, start: readonly (string | number)[] = []): Report {
+function without(
+  keys: number,
+  report: ReportProblem,
+  start: readonly (string | number)[] = [],
+): ReportProblem {
   return (problem) => report({ ...problem, path: [...start, ...problem.path.slice(keys)] });
 }
 

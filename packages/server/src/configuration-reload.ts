@@ -8,7 +8,7 @@ import { hasOwnAccess } from "./access/access-settings.ts";
 import { valueAt } from "./config/environment.ts";
 import { SETTLE_MS } from "./config/watch-files.ts";
 import { type Configuration, configurationSchema, SETTINGS } from "./configuration.ts";
-import { policyRulesOf } from "./doors/doors.ts";
+import { NAMED_DOORS, policyRulesOf } from "./doors/doors.ts";
 import type { Control } from "./node/control/control.ts";
 import type { Logger } from "./telemetry/logger.ts";
 
@@ -29,15 +29,18 @@ const RELOADED = Object.entries(configurationSchema.entries).flatMap(([key, sche
 /**
  * Returns a function that applies the policies of a file, and returns its configuration. A file that is wrong or cut
  * off changes nothing.
- * @param closed the keys of the doors that did not open at the start.
+ * @param open the doors that have opened at the start. The others need a restart.
  */
 export function createReload(
   running: Configuration,
-  closed: readonly string[],
+  open: ReadonlyMap<string, unknown>,
   { policies, problems }: Control,
   logger: Logger,
 ): (loaded: Reloaded) => Configuration | undefined {
   let applied = running;
+  const closed = NAMED_DOORS.flatMap(([name, door]) =>
+    open.has(name) ? [] : Object.keys(door.schema),
+  );
   const fixed = [
     ...SETTINGS.map(({ name }) => name),
     ...closed.filter((key) => RELOADED.includes(key)),

@@ -155,7 +155,11 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
  * @throws TidegateError INVALID_OPTION with a line for each problem.
  */
 export async function createConfiguration(settings: object): Promise<Configuration> {
-  const load = new SettingsLoad(configurationSchema, { data: settings, environment: {}, directory: "." });
+  const load = new SettingsLoad(configurationSchema, {
+    data: settings,
+    environment: {},
+    directory: ".",
+  });
   await load.run(FEATURES);
   if (load.problems.length === 0) return load.settings;
   throw new TidegateError("INVALID_OPTION", load.problems.map((one) => one.message).join("\n"));

@@ -110,10 +110,7 @@ export async function startService(
     await close();
     logger.info({ clean }, "stopped");
   }
-  const closed = NAMED_DOORS.flatMap(([name, { schema }]) =>
-    doors.has(name) ? [] : Object.keys(schema),
-  );
-  const reload = createReload(configuration, closed, node.control, logger);
+  const reload = createReload(configuration, doors, node.control, logger);
   let drained: Promise<void> | undefined;
   return {
     addresses,

@@ -11,14 +11,14 @@ import type { Address } from "../net/listen-error.ts";
 import type { ListenSettings } from "../net/listen-settings.ts";
 import type { Listening } from "../net/tcp-server.ts";
 import type { KeyForm, ProposedPolicy } from "../node/control/policy-rules.ts";
-import type { PolicySettings } from "../node/policy-settings.ts";
+import type { LimiterSettings } from "../node/policy-settings.ts";
 import type { Readiness } from "../node/readiness.ts";
 import type { ServiceNode } from "../node/service-node.ts";
 import type { Surroundings } from "../telemetry/surroundings.ts";
 import type { Tracing } from "../telemetry/tracing.ts";
 
 /** The settings that every door gets, besides its own. */
-export type CommonSettings = ListenSettings & PolicySettings;
+export type CommonSettings = ListenSettings & LimiterSettings;
 
 /** The file of a door is loaded with every configuration. So `open` imports the rest of the door. */
 export interface Door<

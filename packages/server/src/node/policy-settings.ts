@@ -48,11 +48,11 @@ const schema = {
   }),
 };
 
-export type PolicySettings = SectionOf<typeof schema> & StoreSettings;
+export type LimiterSettings = SectionOf<typeof schema> & StoreSettings;
 
 /** Returns the policy that a setting names. Reports a name that the file does not have. */
 export function requirePolicy(
-  { policies }: Pick<PolicySettings, "policies">,
+  { policies }: Pick<LimiterSettings, "policies">,
   path: SettingPath,
   name: string | undefined,
   loading: Loading,
@@ -93,7 +93,7 @@ export const policyFeature = {
     if (settings.region !== undefined && !hasRegions)
       loading.warnUnused("region has no effect, because no policy has regions or uses gossip");
   },
-} satisfies Feature<PolicySettings>;
+} satisfies Feature<LimiterSettings>;
 
 /** Checks a policy as a limiter does. That stops at the first wrong option, so this tries again without it. */
 function checkPolicy(

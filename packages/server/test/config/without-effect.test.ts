@@ -58,8 +58,10 @@ test("every key that a gate builds fits its form", async () => {
     for (const address of ["192.0.2.1:80", "2001:DB8::1", "::1", "nonsense"])
       for (const uri of ["/", "/A//b/?c", "/a%7Cb%25", "/a%3Fb%23", "/%C3%84%20"]) {
         const built = gateKey(configuration.gates.web!, {
-          "x-user": user, "x-forwarded-for": address,
-          "x-forwarded-method": "get", "x-forwarded-uri": uri,
+          "x-user": user,
+          "x-forwarded-for": address,
+          "x-forwarded-method": "get",
+          "x-forwarded-uri": uri,
         });
         assert.equal(findMisfit(forms, built, false), undefined, built);
       }

@@ -8,7 +8,7 @@ import {
   list,
   type Path,
   parsePart,
-  type Report,
+  type ReportProblem,
   type Schema,
   text,
   withRun,
@@ -19,7 +19,7 @@ import * as v from "valibot";
 /** Receives the problems between the parts of a scenario. */
 export interface Findings {
   /** Drops a problem whose path has one already. */
-  readonly report: Report;
+  readonly report: ReportProblem;
   /** Whether the value at a path is invalid, and therefore left out or replaced. */
   readonly isWrong: (path: Path) => boolean;
 }

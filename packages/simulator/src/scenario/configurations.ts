@@ -10,7 +10,7 @@ import {
   LIMIT_EXAMPLE,
   optional,
   policyEntries,
-  type Report,
+  type ReportProblem,
   type Schema,
   type SectionOf,
   section,
@@ -72,7 +72,7 @@ export function completeConfiguration(
 ) {
   // The other checks depend on the coordination.
   if (frame.isWrong(["configurations", name, "coordination"])) return undefined;
-  const report: Report = (problem) => frame.report(below(["configurations", name], problem));
+  const report: ReportProblem = (problem) => frame.report(below(["configurations", name], problem));
   const { coordination = "central", gossip, envoys, ...others } = given;
   if (gossip !== undefined && coordination !== "gossip") {
     const expected = "left out unless coordination is gossip";
@@ -113,7 +113,7 @@ export function completeConfiguration(
 function compile(
   options: PolicyOptions & { readonly coordination: CoordinationName },
   region: string,
-  report: Report,
+  report: ReportProblem,
 ): Policy | undefined {
   return attempt(
     () => compilePolicy(POLICY, options, { coordination: options.coordination, region }).policy,
@@ -126,7 +126,7 @@ function compile(
   );
 }
 
-function completeGossip(options: SectionOf<typeof gossipEntries>, report: Report) {
+function completeGossip(options: SectionOf<typeof gossipEntries>, report: ReportProblem) {
   const transport = { address: "simulated", open() {}, send() {}, members: () => [], close() {} };
   const checked = attempt(() => validateGossip({ ...options, transport }), report);
   return checked && { ...checked, options };
@@ -135,7 +135,7 @@ function completeGossip(options: SectionOf<typeof gossipEntries>, report: Report
 function checkEnvoys(
   { envoys, limits, ...others }: ConfigurationOptions,
   { policy, traffic }: { readonly policy: Policy; readonly traffic: readonly CheckedTraffic[] },
-  report: Report,
+  report: ReportProblem,
 ): void {
   for (const name of Object.keys(others))
     report({ path: [name], expected: "left out with envoys" });

@@ -10,7 +10,7 @@ import {
   list,
   type OutputOf,
   optional,
-  type Report,
+  type ReportProblem,
   section,
   variant,
   word,
@@ -134,7 +134,7 @@ export type CheckedFault = {
 export function completeFaults(faults: readonly FaultOptions[], frame: ScenarioFrame) {
   const done: CheckedFault[] = [];
   for (const [index, options] of faults.entries()) {
-    const report: Report = (problem) => frame.report(below(["faults", index], problem));
+    const report: ReportProblem = (problem) => frame.report(below(["faults", index], problem));
     const one = completeFault(options, { ...frame, report });
     const before = done.findIndex((other) => doOverlap(one, other));
     if (before !== -1)

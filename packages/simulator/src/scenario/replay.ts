@@ -9,7 +9,7 @@ import {
   checked,
   checkedText,
   optional,
-  type Report,
+  type ReportProblem,
   type SectionOf,
   section,
 } from "tidegate-schema";
@@ -60,7 +60,7 @@ export interface Replay {
 export function prepareReplay(
   requests: Iterable<ReplayedRequest>,
   { speed, fromUs, untilUs }: Readonly<Record<"speed" | "fromUs" | "untilUs", number>>,
-  report: Report,
+  report: ReportProblem,
 ): Replay {
   const taken: { readonly atUs: number; readonly key: number; readonly cost: number }[] = [];
   const names = new Map<string, number>();

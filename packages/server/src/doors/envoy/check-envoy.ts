@@ -3,7 +3,7 @@
 import { show } from "tidegate/validation";
 import type { Path } from "tidegate-schema";
 import type { Loading } from "../../config/feature.ts";
-import { type PolicySettings, requirePolicy } from "../../node/policy-settings.ts";
+import { type LimiterSettings, requirePolicy } from "../../node/policy-settings.ts";
 import type { DescriptorRule, Domain, EnvoySettings } from "./envoy-settings.ts";
 import { findQuotaWarnings, isTokenBucket } from "./quota/quota-rules.ts";
 
@@ -34,7 +34,7 @@ function* usesOfRules(rules: readonly DescriptorRule[], start: Path): Generator<
 
 /** A policy of the file replaces an imported one of the same name. */
 export async function importFiles(
-  { envoy, policies }: EnvoySettings & PolicySettings,
+  { envoy, policies }: EnvoySettings & LimiterSettings,
   loading: Loading,
 ) {
   const { files, fileDefaults, domains = {}, ...others } = envoy ?? {};
@@ -57,7 +57,7 @@ export async function importFiles(
   };
 }
 
-export function checkEnvoy(settings: EnvoySettings & PolicySettings, loading: Loading): void {
+export function checkEnvoy(settings: EnvoySettings & LimiterSettings, loading: Loading): void {
   const { domains = {}, quotas = [] } = settings.envoy ?? {};
   if (loading.isSet("envoy.fileDefaults") && !loading.isSet("envoy.files"))
     loading.report("envoy.fileDefaults", { wrong: "needs envoy.files", atKey: true });

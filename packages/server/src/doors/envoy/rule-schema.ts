@@ -7,7 +7,7 @@ import {
   described,
   list,
   optional,
-  type Report,
+  type ReportProblem,
   type Schema,
   text,
 } from "tidegate-schema";
@@ -39,7 +39,11 @@ export const looseFlag = checked(
 );
 
 /** Reports each rule whose key and value are in `seen`, and adds those of the others. */
-export function reportRepeats(rules: readonly Match[], report: Report, seen = new Set<string>()) {
+export function reportRepeats(
+  rules: readonly Match[],
+  report: ReportProblem,
+  seen = new Set<string>(),
+) {
   for (const [index, { key, value = "" }] of rules.entries()) {
     const id = JSON.stringify([key, value]);
     if (seen.has(id))

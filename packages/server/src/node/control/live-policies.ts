@@ -7,7 +7,7 @@ import { canonicalKey, compilePolicy, messageOf, optionError } from "tidegate/va
 import { toMs } from "../../base/dates.ts";
 import type { Timers } from "../../base/timers.ts";
 import type { PeersSettings } from "../peers/peers-settings.ts";
-import type { PolicySettings } from "../policy-settings.ts";
+import type { LimiterSettings } from "../policy-settings.ts";
 import type { OverrideDefinition, PolicyDefinition } from "../resources.ts";
 import { sayUnusedOptions } from "../store/store-settings.ts";
 import { factsOf, type ServiceTelemetry } from "../traffic/service-telemetry.ts";
@@ -25,7 +25,7 @@ import { findMisfit, type PolicyRules } from "./policy-rules.ts";
 import type { Problems } from "./problems.ts";
 
 /** The settings that a node uses. */
-export type NodeSettings = PolicySettings & PeersSettings & ChangesSettings;
+export type NodeSettings = LimiterSettings & PeersSettings & ChangesSettings;
 
 export interface LivePoliciesOptions {
   /** The configuration that the service has started with. */
@@ -111,7 +111,7 @@ export class LivePolicies {
    * Replaces the policies of the file, and returns the names of those that differ.
    * @throws TidegateError INVALID_OPTION if one does not fit the running service. Nothing is changed then.
    */
-  setFile(configuration: PolicySettings, rules: PolicyRules): string[] {
+  setFile(configuration: LimiterSettings, rules: PolicyRules): string[] {
     const file = new Map(Object.entries(configuration.policies));
     const { defaultPolicy } = this.#options.configuration;
     if (defaultPolicy !== undefined && !file.has(defaultPolicy)) {

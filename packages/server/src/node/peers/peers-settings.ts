@@ -18,7 +18,7 @@ import { isLoopback } from "../../access/request-origin.ts";
 import type { Feature, Loading, SettingPath } from "../../config/feature.ts";
 import { checkPemFiles, pemFile, requireWith } from "../../config/pem-files.ts";
 import { host, type ListenSettings, port } from "../../net/listen-settings.ts";
-import type { PolicySettings } from "../policy-settings.ts";
+import type { LimiterSettings } from "../policy-settings.ts";
 import { coordinationOf } from "../store/store-settings.ts";
 
 const MEMBERS = "[tidegate-1:8083, tidegate-2:8083]";
@@ -134,7 +134,7 @@ const schema = {
 export type PeersSettings = SectionOf<typeof schema> & Pick<ListenSettings, "host">;
 
 /** Returns the setting that chooses gossip for the first policy; undefined if none has it. */
-function findGossip(settings: PolicySettings): SettingPath | undefined {
+function findGossip(settings: LimiterSettings): SettingPath | undefined {
   const all = Object.entries(settings.policies);
   const [name, policy] = all.find(([, one]) => coordinationOf(settings, one) === "gossip") ?? [];
   return policy && (policy.coordination ? ["policies", name!, "coordination"] : "coordination");
@@ -177,7 +177,7 @@ export const peersFeature = {
       loading.report("gossip.regionInterval", { expected, got: `${regionInterval}ms` });
     }
   },
-} satisfies Feature<PeersSettings & PolicySettings>;
+} satisfies Feature<PeersSettings & LimiterSettings>;
 
 function checkMembers(settings: PeersSettings, chosen: SettingPath, loading: Loading): void {
   const [byList, byName] = [loading.isSet("peers.members"), loading.isSet("peers.dns")];

@@ -3,7 +3,7 @@
 import type { PolicyOptions } from "tidegate";
 import { createPolicy } from "tidegate/validation";
 import { sayNumber } from "../../../base/words.ts";
-import type { PolicySettings } from "../../../node/policy-settings.ts";
+import type { LimiterSettings } from "../../../node/policy-settings.ts";
 import type { EnvoySettings, QuotaRule } from "../envoy-settings.ts";
 
 /** Returns the policy and the key by the first rule that matches. */
@@ -26,7 +26,7 @@ const LEAST_PER_SECOND = 2;
 const HINT = `below ${LEAST_PER_SECOND}/s per Envoy, a call per request fits better`;
 const ONLY_FOR_CHECKS = ["blockFor", "candidate", "onStoreFailure", "partition"] as const;
 
-type Quotas = EnvoySettings & PolicySettings;
+type Quotas = EnvoySettings & LimiterSettings;
 
 /** Returns a line for each policy with quotas. */
 export function sayQuotas(settings: Quotas): string[] {
