@@ -6,11 +6,11 @@ import { Access } from "./access/access.ts";
 import { watchCertificates } from "./access/certificates.ts";
 import { systemTimers, type Timers, within } from "./base/timers.ts";
 import type { Configuration } from "./configuration.ts";
-import type { Door, DoorContext, OpenDoor } from "./doors/door.ts";
-import { DOORS, policyRulesOf } from "./doors/doors.ts";
+import { createReload, type Reloaded } from "./configuration-reload.ts";
+import type { DoorContext, OpenDoor } from "./doors/door.ts";
+import { type DoorName, NAMED_DOORS, policyRulesOf } from "./doors/doors.ts";
 import { ConnectionBudget } from "./net/connection-budget.ts";
 import type { Address } from "./net/listen-error.ts";
-import type { Reloaded } from "./node/control/control.ts";
 import { openNode } from "./node/service-node.ts";
 import { createFaultLog } from "./telemetry/fault-log.ts";
 import { createLogger, type Logger } from "./telemetry/logger.ts";
@@ -20,8 +20,7 @@ import { MetricRegistry } from "./telemetry/metric-registry.ts";
 export interface Service {
   /** By the name of the door: "resp" only if the Redis protocol is on, and "peers" only with gossip. */
   readonly addresses: Readonly<
-    Record<"http" | "grpc" | "admin", Address> &
-      Partial<Record<keyof typeof DOORS | "peers", Address>>
+    Record<"http" | "grpc" | "admin", Address> & Partial<Record<DoorName | "peers", Address>>
   >;
   /**
    * Resolves to whether the service should receive requests. Waits for the first ping of the store, and with gossip for
@@ -37,7 +36,7 @@ export interface Service {
   reload(loaded: Reloaded): void;
   /**
    * Stops the service: readiness becomes false, the ports accept no new connections, and calls in flight have
-   * `drainTimeoutMs` to finish. Then everything is closed. Repeated calls return the same promise.
+   * `drain.timeout` to finish. Then everything is closed. Repeated calls return the same promise.
    */
   drain(): Promise<void>;
 }
@@ -58,10 +57,10 @@ export async function startService(
   configuration: Configuration,
   ports: ServicePorts = {},
 ): Promise<Service> {
-  const { logger = createLogger(configuration.logLevel), timers = systemTimers, store } = ports;
+  const { logger = createLogger(configuration.log.level), timers = systemTimers, store } = ports;
   const budget = new ConnectionBudget(timers);
   const around = { logger, timers, budget, metrics: new MetricRegistry() };
-  const doors = new Map<string, OpenDoor>();
+  const doors = new Map<string, OpenDoor<Configuration>>();
   /** Closed in reverse order. */
   const closers: (() => unknown)[] = [() => budget.stop()];
   const drainDoors = (graceMs: number) =>
@@ -90,7 +89,7 @@ export async function startService(
       httpRoutes: {},
       grpcServices: [],
     };
-    for (const [name, door] of Object.entries<Door>(DOORS)) {
+    for (const [name, door] of NAMED_DOORS) {
       const opened = await door.open(context, configuration);
       if (opened !== undefined) doors.set(name, opened);
     }
@@ -111,23 +110,25 @@ export async function startService(
     await close();
     logger.info({ clean }, "stopped");
   }
+  const reload = createReload(configuration, doors, node.control, logger);
   let drained: Promise<void> | undefined;
   return {
     addresses,
     ready: node.ready,
     storeAnswers: () => node.storeWatch.check(),
     reload(loaded) {
-      const next = node.control.reload(loaded, (one) => policyRulesOf(one, configuration));
+      const next = drained ? undefined : reload(loaded);
       if (next === undefined) return;
       access.update(next);
       for (const door of doors.values()) door.reload?.(next);
     },
-    drain: () => (drained ??= drain(configuration.drainTimeoutMs)),
+    drain: () => (drained ??= drain(configuration.drain.timeout)),
   };
 }
 
 /** Loads OpenTelemetry only if it is used. */
-async function openTracing({ tracingUrl: url }: Configuration, timers: Timers, logger: Logger) {
+async function openTracing({ tracing }: Configuration, timers: Timers, logger: Logger) {
+  const url = tracing?.url;
   if (url === undefined) return undefined;
   return (await import("./telemetry/tracing.ts")).openTracing(url, timers, logger);
 }

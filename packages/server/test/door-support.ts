@@ -146,7 +146,11 @@ export async function startDoors(
   const options: DoorContext = {
     ...around,
     limiter,
-    access: new Access({ host: "127.0.0.1" }, limiter, around),
+    access: new Access(
+      { host: "127.0.0.1", tls: { clientCertificate: "required" } },
+      limiter,
+      around,
+    ),
     node: node as unknown as ServiceNode,
     httpRoutes: {},
     grpcServices: [],

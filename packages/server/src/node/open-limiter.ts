@@ -3,8 +3,8 @@
 import { createLimiter, type Limiter, type Store } from "tidegate";
 import { within } from "../base/timers.ts";
 import { Overload } from "../calls/overload.ts";
-import type { Configuration } from "../configuration.ts";
 import type { Surroundings } from "../telemetry/surroundings.ts";
+import type { NodeSettings } from "./control/live-policies.ts";
 import type { ServiceGossip } from "./peers/service-gossip.ts";
 import { Readiness } from "./readiness.ts";
 import { createCircuitLog } from "./store/circuit-log.ts";
@@ -39,7 +39,7 @@ const CLOSE_TIMEOUT_MS = 1_000;
 
 /** Does not wait for the store. */
 export async function openLimiter(
-  configuration: Configuration,
+  configuration: NodeSettings,
   around: NodeSurroundings,
 ): Promise<WatchedLimiter> {
   const { logger, timers, metrics, budget } = around;
@@ -49,8 +49,8 @@ export async function openLimiter(
   const isShared = store?.open !== undefined;
   // Loaded on demand, so that a service without gossip starts sooner.
   const gossip =
-    configuration.gossip &&
-    (await (await import("./peers/service-gossip.ts")).openGossip(configuration.gossip, around));
+    configuration.peers &&
+    (await (await import("./peers/service-gossip.ts")).openGossip(configuration, around));
   const circuitLog = createCircuitLog(logger, timers, storeName);
   const circuits = new StoreCircuits(timers, (change) => {
     circuitLog.changed(change);
@@ -105,7 +105,7 @@ export async function openLimiter(
 
 /** Closes the port of the peers if the options are wrong. */
 async function createOrClose(
-  configuration: Configuration,
+  configuration: NodeSettings,
   parts: Pick<WatchedLimiter, "telemetry" | "gossip"> & Pick<NodeSurroundings, "store">,
 ): Promise<Limiter> {
   const { policies, coordination, defaultPolicy, expectedNodes, region } = configuration;
@@ -116,7 +116,7 @@ async function createOrClose(
       defaultPolicy,
       expectedNodes,
       region,
-      maxBytes: configuration.maxMemoryBytes,
+      maxBytes: configuration.maxMemory,
       ...parts,
       gossip: parts.gossip?.gossip,
     });

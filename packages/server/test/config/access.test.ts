@@ -15,19 +15,19 @@ test("`tidegate token new` prints a new token, and a valid section for it", asyn
   assert.match(stdout, /^tg_[\w-]{32}\n$/);
   assert.notEqual((await runHere(["token", "new"])).stdout, stdout);
   const { access } = accepted(await load(stderr.slice(stderr.indexOf("access:")) + POLICIES));
-  assert.deepEqual(access?.callers["my-team"]?.tokenHashes, [hashToken(stdout.trim())]);
+  assert.deepEqual(access?.callers["my-team"]?.tokenHash, [hashToken(stdout.trim())]);
 });
 
 test("a caller may have several tokens, and the configuration keeps only their hashes", async () => {
   const text = caller(`tokenHash: [${hashToken("old")}], tokenVariable: A, rights: check`);
   const configuration = accepted(await load(text + POLICIES, { A: `${TOKEN}\n` }));
-  assert.deepEqual(configuration.access?.callers.a?.tokenHashes, [hashToken("old"), HASH]);
+  assert.deepEqual(configuration.access?.callers.a?.tokenHash, [hashToken("old"), HASH]);
   assert.doesNotMatch(JSON.stringify(configuration), /hunter2/);
 });
 
 test("TIDEGATE_ADMIN_TOKEN leaves checks open, unless the file has `access`", async () => {
   const environment = { TIDEGATE_ADMIN_TOKEN: TOKEN };
-  const callers = { admin: { tokenHashes: [HASH], rights: ["check", "hold", "admin"] } };
+  const callers = { admin: { tokenHash: [HASH], rights: ["check", "hold", "admin"] } };
   const anonymous = { rights: ["check", "hold"] };
   assert.deepEqual(accepted(await load(undefined, environment)).access, { anonymous, callers });
   assert.deepEqual(accepted(await load(`access:\n${POLICIES}`, environment)).access, { callers });
@@ -44,15 +44,15 @@ const WRONG: readonly (readonly [string, RegExp, Record<string, string>?])[] = [
     /must be the name of an environment variable/,
   ],
   [caller("tokenVariable: A, rights: [check]"), /names A, which must hold a token .* got nothing/],
-  [caller(`${VALID}, token: ${TOKEN}`), /unknown key access.callers.a.token/],
+  [caller(`${VALID}, token: ${TOKEN}`), /unknown key "token" of access.callers.a/],
   [caller("rights: [check]"), /must have one of tokenHash, tokenVariable, certificate/],
   [caller(`tokenHash: ${HASH}`), /rights is missing/],
-  [caller(`${VALID}, policies: []`), /policies must have at least one entry/],
+  [caller(`${VALID}, policies: []`), /policies must be .* a list of at least one/],
   [caller(`${VALID}, policies: `), /policies must be the name of a policy/],
   [caller(`${VALID}, policies: [a*b]`), /policies\[0\] must be the name of a policy/],
   [caller("certificate: shop, rights: [check]"), /certificate needs tls.clientCa/],
   [`access: { callers: { a: { ${VALID} }, b: { ${VALID} } } }\n`, /access.callers.a has the same/],
-  [`access: { callers: { local: { ${VALID} } } }\n`, /the name of access.callers.local must/],
+  [`access: { callers: { local: { ${VALID} } } }\n`, /access.callers.local has an invalid name/],
   ["access: { anonymous: { rights: [admin] } }\n", /rights\[0\] must be .* got "admin"/],
   ["tls: { clientCertificate: required }\n", /tls.clientCa must be set together with/],
   ["", /TIDEGATE_ADMIN_TOKEN must hold .* got 7 of them/, { TIDEGATE_ADMIN_TOKEN: "hunter2" }],

@@ -57,9 +57,11 @@ test("every key that a gate builds fits its form", async () => {
   for (const user of ["", "Ann|%*", "x".repeat(9_000)])
     for (const address of ["192.0.2.1:80", "2001:DB8::1", "::1", "nonsense"])
       for (const uri of ["/", "/A//b/?c", "/a%7Cb%25", "/a%3Fb%23", "/%C3%84%20"]) {
-        const built = gateKey(configuration.gates!.get("web")!, {
-          ...{ "x-user": user, "x-forwarded-for": address },
-          ...{ "x-forwarded-method": "get", "x-forwarded-uri": uri },
+        const built = gateKey(configuration.gates.web!, {
+          "x-user": user,
+          "x-forwarded-for": address,
+          "x-forwarded-method": "get",
+          "x-forwarded-uri": uri,
         });
         assert.equal(findMisfit(forms, built, false), undefined, built);
       }
@@ -101,7 +103,10 @@ test("other changes that do less than they seem to tell so", async (context) => 
   assert.equal(await reset("user:7"), "counts cleared");
   const put = (more: object) =>
     call("PUT", "/policies/new", { definition: { limits: bucket(1), ...more } });
-  await assert.rejects(put({ blockFor: 15 }), /400 blockFor must be a duration with its unit/);
+  await assert.rejects(
+    put({ blockFor: 15 }),
+    /400 definition.blockFor must be a duration with its unit/,
+  );
   assert.match((await put({ onStoreFailure: "deny" })).summary, /ignores onStoreFailure/);
 });
 

@@ -1,14 +1,17 @@
 // `tidegate serve`: starts the service, prints the banner, and stops the service on a signal.
 
 import { TidegateError } from "tidegate";
+import { formatProblem } from "tidegate-schema";
 import { systemTimers } from "../../base/timers.ts";
 import { readVersion } from "../../base/version.ts";
-import { followFile, withChangesFile } from "../../config/follow-file.ts";
-import { type LoadedConfiguration, loadConfiguration } from "../../config/load-configuration.ts";
-import { formatProblem } from "../../config/problem.ts";
-import { SETTINGS } from "../../config/settings.ts";
-import type { Configuration } from "../../configuration.ts";
+import {
+  type Configuration,
+  type LoadedConfiguration,
+  loadConfiguration,
+  SETTINGS,
+} from "../../configuration.ts";
 import { ListenError } from "../../net/listen-error.ts";
+import { withChangesFile } from "../../node/control/changes-settings.ts";
 import type { Service } from "../../service.ts";
 import { createLogger, type Logger } from "../../telemetry/logger.ts";
 import { type Context, EXIT } from "../context.ts";
@@ -16,6 +19,7 @@ import { createPaint } from "../paint.ts";
 import { reportProblems, reportWarnings } from "../report-problems.ts";
 import { stopSignal } from "../stop-signal.ts";
 import { writeBanner } from "./banner.ts";
+import { followFile } from "./follow-file.ts";
 
 type Accepted = Extract<LoadedConfiguration, { configuration: Configuration }>;
 
@@ -35,7 +39,7 @@ export async function serve(
     loadConfiguration({ file, environment, directory }),
     import("../../service.ts"),
   ]);
-  for (const warning of loaded.warnings ?? []) log?.warn({ warning }, "check the configuration");
+  for (const warning of loaded.warnings) log?.warn({ warning }, "check the configuration");
   if ("problems" in loaded) {
     if (log === undefined) reportProblems(loaded, context);
     for (const problem of loaded.problems)
@@ -96,7 +100,7 @@ function describeStartError(error: unknown): string {
   if (!(error instanceof TidegateError)) throw error;
   if (!(error instanceof ListenError)) return error.message;
   return error.describe((setting) => {
-    const { variable } = Object.values(SETTINGS).find(({ path }) => path === setting)!;
+    const { variable } = SETTINGS.find(({ name }) => name === setting)!;
     return `${variable} or ${setting}`;
   });
 }

@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { formatProblem } from "tidegate-schema";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { systemTimers } from "../../../src/base/timers.ts";
 import { importConfig } from "../../../src/cli/config/config-import.ts";
-import { followFile } from "../../../src/config/follow-file.ts";
-import { loadConfiguration } from "../../../src/config/load-configuration.ts";
-import { formatProblem } from "../../../src/config/problem.ts";
+import { followFile } from "../../../src/cli/serve/follow-file.ts";
+import { loadConfiguration } from "../../../src/configuration.ts";
 import { requestOf, serveFiles, writeFiles } from "./support.ts";
 
 const EDGE = `---
@@ -127,11 +127,11 @@ const inRule = (rule: string) =>
 for (const [files, expected] of [
   [inFile(""), "a.yaml:1:1: the file is empty: write at least `domain`"],
   [inFile("descriptors: []"), "domain is missing"],
-  [inFile(withRule("{ value: a }")), "descriptors[0].key must be a name"],
+  [inFile(withRule("{ value: a }")), "descriptors[0].key is missing: write a name"],
   [inFile(withRule("{ key: a }, { key: a }")), "has the key and value of an earlier rule"],
-  [inFile(withRule("{ key: a, ratelimit: {} }")), "did you mean rate_limit"],
+  [inFile(withRule("{ key: a, ratelimit: {} }")), 'did you mean "rate_limit"'],
   [inFile(withRule("{ key: a, share_threshold: true }")), 'needs a value with "*"'],
-  [inFile(withRule("&a { key: a, descriptors: [*a] }")), "at most 32 levels"],
+  [inFile(withRule("&a { key: a, descriptors: [*a] }")), "at most 72 levels"],
   [inLimit("unit: hours"), "rate_limit.unit must be"],
   [inLimit("unit: day, unlimited: true"), "either a unit"],
   [inLimit("unit: day, requests_per_unit: -1"), "requests_per_unit must be"],
