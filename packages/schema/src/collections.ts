@@ -170,9 +170,9 @@ export function list<T>(
   );
 }
 
-/** One value, or a list of at least one. The result is always a list. */
-export function oneOrMany<T>(item: Schema<T>): Schema<readonly T[]> {
-  const many = list(item, "one value, or a list of at least one", { least: 1 });
+/** One value, or a list. The result is always a list. */
+export function oneOrMany<T>(item: Schema<T>, { mayBeEmpty = false } = {}): Schema<readonly T[]> {
+  const many = list(item, "one value, or a list of at least one", { least: mayBeEmpty ? 0 : 1 });
   return withRun(v.union([item, many]), (input, report) => {
     if (Array.isArray(input)) return parsePart(many, input, report);
     const one = parsePart(item, input, report);

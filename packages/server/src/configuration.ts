@@ -127,7 +127,7 @@ export async function readSettings(options: LoadOptions) {
     new (await import("tidegate-schema/yaml")).YamlFile(found.name, found.bytes, {
       least: "`policies`, as in docs/configuration.md",
       maxValues: 1_000_000,
-      isLenient: ([first, second]) => first === "envoy" && second === "domains",
+      isLenient: (path) => path.length > 2 && path[0] === "envoy" && path[1] === "domains",
     });
   const data = file || found.problem ? file?.data : { policies: EXAMPLE_POLICIES };
   return { found, load: new SettingsLoad(configurationSchema, { ...options, data, file }) };

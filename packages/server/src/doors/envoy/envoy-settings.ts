@@ -33,7 +33,7 @@ const ruleEntries = {
       description: "the value is an address, and IPv6 addresses are counted by their first bits",
     },
   ),
-  replaces: optional(oneOrMany(policyReference), {
+  replaces: optional(oneOrMany(policyReference, { mayBeEmpty: true }), {
     description: "policies that do not apply to a request that matches this rule",
   }),
   alternative: optional(looseFlag, {
