@@ -9,7 +9,7 @@ import {
   type Schema,
 } from "tidegate-schema";
 import { getDefault } from "valibot";
-import { entriesOf } from "../../packages/server/src/config/environment.ts";
+import { entriesOf } from "../../packages/server/src/config/settings.ts";
 import { configurationSchema, SETTINGS } from "../../packages/server/src/configuration.ts";
 
 const code = (text: unknown) => `\`${text}\``;

@@ -2,9 +2,10 @@
 
 import { readFileSync } from "node:fs";
 import { limit, override, policy } from "tidegate-schema";
-import { configurationSchema } from "../../packages/server/src/configuration.ts";
+import { valueAt } from "../../packages/server/src/config/settings.ts";
+import { configurationSchema, SETTINGS } from "../../packages/server/src/configuration.ts";
 import { configurationTables } from "./configuration-tables.ts";
-import { jsonSchemaOf } from "./json-schema.ts";
+import { type JsonSchema, jsonSchemaOf } from "./json-schema.ts";
 
 export const ROOT = new URL("../../", import.meta.url);
 
@@ -22,15 +23,20 @@ function withParts(path: string, parts: Readonly<Record<string, string>>): strin
   return page.replace(PART, (_, start, name, end) => `${start}\n${parts[name]}\n${end}`);
 }
 
+function configurationJsonSchema(): JsonSchema {
+  const definitions = { limit, override, policy };
+  const schema = jsonSchemaOf(configurationSchema, { definitions, isYaml: true });
+  for (const { name, variable } of SETTINGS) {
+    const path = name.split(".").flatMap((key) => ["properties", key]);
+    (valueAt(schema, path) as JsonSchema).description += `. Variable: ${variable}`;
+  }
+  return { $schema: "http://json-schema.org/draft-07/schema#", title: "tidegate.yaml", ...schema };
+}
+
 /** Returns the content of each file, by its path from the repository. */
 export async function generatedFiles(): Promise<Record<string, string>> {
-  const definitions = { limit, override, policy };
   return {
-    "packages/server/tidegate.schema.json": toJson({
-      $schema: "http://json-schema.org/draft-07/schema#",
-      title: "tidegate.yaml",
-      ...jsonSchemaOf(configurationSchema, { definitions, isYaml: true }),
-    }),
+    "packages/server/tidegate.schema.json": toJson(configurationJsonSchema()),
     "docs/configuration.md": withParts("docs/configuration.md", configurationTables()),
   };
 }

@@ -46,12 +46,11 @@ function finish(schema: JsonSchema, isYaml: boolean): JsonSchema {
 }
 
 /** Returns sentences without links, which lead nowhere outside the documentation. */
-function describe({ description = "", otherwise, variable }: Notes): string {
+function describe({ description = "", otherwise }: Notes): string {
   const text = description.replace(/\[(.+?)\]\(\S+?\)/g, "$1");
   const sentences = [
     text.charAt(0).toUpperCase() + text.slice(1),
     otherwise && `Default: ${otherwise}`,
-    variable && `Variable: ${variable}`,
   ];
   return sentences.filter(Boolean).join(". ");
 }

@@ -28,7 +28,7 @@ export interface Notes {
   readonly description?: string;
   /** The default in words, if the schema does not fill it in. */
   readonly otherwise?: string;
-  /** The environment variable that overrides the entry. */
+  /** The environment variable that overrides the entry, if its name does not follow from the path. */
   readonly variable?: string;
   /** Whether a running service applies changes of the entry. Others need a restart. */
   readonly reloads?: boolean;

@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from "node:util";
 import { messageOf } from "tidegate/validation";
 import { type FileProblem, formatProblem, notesOf } from "tidegate-schema";
 import { hasOwnAccess } from "./access/access-settings.ts";
-import { valueAt } from "./config/environment.ts";
+import { valueAt } from "./config/settings.ts";
 import { SETTLE_MS } from "./config/watch-files.ts";
 import { type Configuration, configurationSchema, SETTINGS } from "./configuration.ts";
 import { NAMED_DOORS, policyRulesOf } from "./doors/doors.ts";

@@ -13,10 +13,10 @@ import {
 } from "tidegate-schema";
 import { ADMIN_TOKEN_VARIABLE, accessFeature } from "./access/access-settings.ts";
 import { tlsFeature } from "./access/tls-settings.ts";
-import { CONFIG_VARIABLE, findSlips, settingsOf, valueAt } from "./config/environment.ts";
-import type { Feature } from "./config/feature.ts";
+import { CONFIG_VARIABLE, findSlips } from "./config/environment.ts";
 import { findFile, type LoadOptions } from "./config/find-file.ts";
-import { SettingsLoad } from "./config/settings-load.ts";
+import { type Feature, Loading } from "./config/loading.ts";
+import { settingsOf, valueAt } from "./config/settings.ts";
 import { DOOR_FEATURES, doorSchema } from "./doors/doors.ts";
 import { listenSchema } from "./net/listen-settings.ts";
 import { changesSchema } from "./node/control/changes-settings.ts";
@@ -25,9 +25,11 @@ import { policyFeature } from "./node/policy-settings.ts";
 import { storeFeature } from "./node/store/store-settings.ts";
 import { telemetrySchema } from "./telemetry/telemetry-settings.ts";
 
+/** Most settings without effect to list. */
+const MAX_UNUSED = 20;
+
 const timeout = optional(duration({ range: "from 1ms to 1h", mostMs: 3_600_000 }), {
   default: "10s",
-  variable: "TIDEGATE_DRAIN_TIMEOUT",
   description: "how long the service waits for calls in flight when it stops, `1ms` to `1h`",
 });
 
@@ -130,7 +132,7 @@ export async function readSettings(options: LoadOptions) {
       isLenient: (path) => path.length > 2 && path[0] === "envoy" && path[1] === "domains",
     });
   const data = file || found.problem ? file?.data : { policies: EXAMPLE_POLICIES };
-  return { found, load: new SettingsLoad(configurationSchema, { ...options, data, file }) };
+  return { found, load: new Loading(configurationSchema, { ...options, data, file }) };
 }
 
 /** Loads and checks a configuration. All problems are returned together; none is thrown. */
@@ -140,11 +142,13 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
   const warnings = [...findSlips(options.environment, VARIABLES), ...(found.warnings ?? [])];
   const problems = sortProblems([found.problem ?? [], load.problems].flat());
   if (problems.length > 0) return { problems, warnings, paths: load.watched };
+  const more = load.unused.splice(MAX_UNUSED).length;
+  if (more > 0) load.unused.push(`${more} more settings have no effect`);
   return {
     configuration: load.settings,
     file: found.bytes && found.name,
     variables: [...load.variables.values()],
-    warnings: [...warnings, ...load.warnings],
+    warnings: [...warnings, ...load.warnings, ...load.unused],
     paths: load.watched,
   };
 }
@@ -155,7 +159,7 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
  * @throws TidegateError INVALID_OPTION with a line for each problem.
  */
 export async function createConfiguration(settings: object): Promise<Configuration> {
-  const load = new SettingsLoad(configurationSchema, {
+  const load = new Loading(configurationSchema, {
     data: settings,
     environment: {},
     directory: ".",

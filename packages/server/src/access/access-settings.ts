@@ -15,7 +15,7 @@ import {
   text,
   word,
 } from "tidegate-schema";
-import type { Feature, Loading } from "../config/feature.ts";
+import type { Feature, Loading } from "../config/loading.ts";
 import { ANONYMOUS, createCaller, type Grant, LOCAL, RIGHTS, type Right } from "./caller.ts";
 import { hashToken } from "./token.ts";
 
@@ -122,7 +122,7 @@ export const accessFeature = {
         const { may } = createCaller(name, [{ rights: ["check"], policies: [pattern] }]);
         if (names.some((policy) => may("check", policy))) continue;
         const sentence = `access: ${show(pattern)} in the policies of ${name} matches no policy of the file`;
-        loading.warnUnused(
+        loading.unused.push(
           describeProblem({ path: [], sentence, remedy: didYouMean(pattern, names) }),
         );
       }
@@ -136,7 +136,7 @@ function readTokens(callers: Callers, loading: Loading): Callers {
   const read = Object.entries(callers).map(([name, one]) => {
     const path = ["access", "callers", name];
     const hashes = (one.tokenVariable ?? []).flatMap((variable) => {
-      const { hash, wrong } = readToken(loading.environment[variable]);
+      const { hash, wrong } = readToken(loading.sources.environment[variable]);
       if (wrong)
         loading.report([...path, "tokenVariable"], { wrong: `names ${variable}, which ${wrong}` });
       return hash ?? [];
@@ -159,7 +159,7 @@ function readTokens(callers: Callers, loading: Loading): Callers {
 
 /** Returns the caller "admin" if TIDEGATE_ADMIN_TOKEN is set. */
 function readAdminToken(callers: Callers, loading: Loading): Callers | undefined {
-  const token = loading.environment[ADMIN_TOKEN_VARIABLE]?.trim();
+  const token = loading.sources.environment[ADMIN_TOKEN_VARIABLE]?.trim();
   if (!token) return undefined;
   const { hash = "", wrong } = readToken(token);
   if (wrong) loading.report(ADMIN_TOKEN_VARIABLE, { wrong });

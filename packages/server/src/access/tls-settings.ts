@@ -1,22 +1,17 @@
 // The section `tls`: the certificates of the ports.
 
 import { optional, type SectionOf, section, word } from "tidegate-schema";
-import type { Feature } from "../config/feature.ts";
-import { checkPemFiles, pemFile, requireWith } from "../config/pem-files.ts";
+import type { Feature } from "../config/loading.ts";
+import { checkPemFiles, pemFile } from "../config/pem-files.ts";
 
 const entries = {
-  cert: pemFile(
-    "TIDEGATE_TLS_CERT",
-    "the PEM file of the certificate for [TLS](access.md#tls) on all these ports",
-  ),
-  key: pemFile("TIDEGATE_TLS_KEY", "the PEM file of its key"),
+  cert: pemFile("the PEM file of the certificate for [TLS](access.md#tls) on all these ports"),
+  key: pemFile("the PEM file of its key"),
   clientCa: pemFile(
-    "TIDEGATE_TLS_CLIENT_CA",
     "the PEM file of the authority of [client certificates](access.md#client-certificates)",
   ),
   clientCertificate: optional(word(["required", "optional"]), {
     default: "required",
-    variable: "TIDEGATE_TLS_CLIENT_CERTIFICATE",
     description: "with `tls.clientCa`: `required` or `optional`",
   }),
 };
@@ -32,9 +27,9 @@ export const tlsFeature = {
   schema,
   complete: ({ tls }, loading) => ({ tls: checkPemFiles("tls", tls, loading) }),
   check(_, loading) {
-    requireWith("tls.cert", ["tls.key"], loading);
-    requireWith("tls.key", ["tls.cert"], loading);
-    requireWith("tls.clientCa", ["tls.cert"], loading);
-    requireWith("tls.clientCertificate", ["tls.clientCa"], loading);
+    loading.requireWith("tls.cert", "tls.key");
+    loading.requireWith("tls.key", "tls.cert");
+    loading.requireWith("tls.clientCa", "tls.cert");
+    loading.requireWith("tls.clientCertificate", "tls.clientCa");
   },
 } satisfies Feature<TlsSettings>;

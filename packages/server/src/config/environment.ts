@@ -2,48 +2,16 @@
 // `process.env`.
 
 import { describeProblem, nearest } from "tidegate/validation";
-import { type Entries, notesOf, type Path, parse, type Schema } from "tidegate-schema";
-import type { Environment, SettingPath } from "./feature.ts";
+import { notesOf, parse } from "tidegate-schema";
+import type { Setting } from "./settings.ts";
+
+/** Environment variables by name, as in `process.env`. */
+export type Environment = Readonly<Record<string, string | undefined>>;
 
 const PREFIX = "TIDEGATE_";
 
 /** The variable that names the configuration file. */
 export const CONFIG_VARIABLE = "TIDEGATE_CONFIG";
-
-/** A single setting, which has a variable. */
-export interface Setting {
-  /** Such as "peers.tls.cert". */
-  readonly name: string;
-  readonly variable: string;
-  readonly schema: Schema;
-}
-
-/** Returns the entries of a section; none for the schema of any other value. */
-export function entriesOf(schema: Schema): Entries {
-  const { wrapped, entries } = schema as { wrapped?: Schema; entries?: Entries };
-  return wrapped ? entriesOf(wrapped) : (entries ?? {});
-}
-
-export function keysOf(path: SettingPath): Path {
-  return typeof path === "string" ? path.split(".") : path;
-}
-
-/** Returns the value at a path; undefined if there is none. */
-export function valueAt(data: unknown, path: SettingPath): unknown {
-  return keysOf(path).reduce(
-    (inner, key) => (inner as Record<string | number, unknown>)?.[key],
-    data,
-  );
-}
-
-/** Returns the single settings of a section, in their order. */
-export function settingsOf(section: Schema, prefix = ""): Setting[] {
-  return Object.entries(entriesOf(section)).flatMap(([key, schema]) => {
-    const { variable } = notesOf(schema);
-    const name = prefix + key;
-    return variable === undefined ? settingsOf(schema, `${name}.`) : [{ name, variable, schema }];
-  });
-}
 
 /** Returns the value of a variable, or the messages of its problems. */
 export function readVariable({ variable, schema }: Setting, text: string) {

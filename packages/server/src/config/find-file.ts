@@ -4,8 +4,7 @@ import { readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { show } from "tidegate/validation";
 import { type FileProblem, whyUnreadable } from "tidegate-schema";
-import { CONFIG_VARIABLE } from "./environment.ts";
-import type { Environment } from "./feature.ts";
+import { CONFIG_VARIABLE, type Environment } from "./environment.ts";
 
 /** The file to read if none is named. */
 export const DEFAULT_FILE = "tidegate.yaml";

@@ -4,12 +4,11 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { optional, text, whyUnreadable } from "tidegate-schema";
-import type { Loading } from "./feature.ts";
+import type { Loading } from "./loading.ts";
 
 /** Declares a setting that names a file in PEM. */
-export function pemFile(variable: string, description: string) {
-  const name = text("the name of a file in PEM", /\S/, { asWritten: false });
-  return optional(name, { variable, description });
+export function pemFile(description: string) {
+  return optional(text("the name of a file in PEM", /\S/, { asWritten: false }), { description });
 }
 
 const parseCertificate = (pem: string) => new X509Certificate(pem);
@@ -40,7 +39,7 @@ export function checkPemFiles<Section extends PemFiles>(
   const paths: Record<string, string> = {};
   const parsed: Record<string, unknown> = {};
   for (const [key, file] of filesIn(section)) {
-    const path = resolve(loading.directory, file.trim());
+    const path = resolve(loading.sources.directory, file.trim());
     let expected = "a file that can be read";
     paths[key] = path;
     try {
@@ -65,11 +64,4 @@ export function checkPemFiles<Section extends PemFiles>(
 export function readPemFiles<Section extends PemFiles>(section: Section): Section {
   const texts = filesIn(section).map(([key, path]) => [key, readFileSync(path, "utf8")]);
   return { ...section, ...Object.fromEntries(texts) };
-}
-
-/** Reports the settings of `needed` that are missing, if `name` is set. */
-export function requireWith(name: string, needed: readonly string[], loading: Loading): void {
-  const missing = needed.filter((other) => !loading.isSet(other));
-  if (missing.length === 0 || !loading.isSet(name)) return;
-  loading.report([missing.join(" and ")], { wrong: `must be set together with ${name}` }, name);
 }

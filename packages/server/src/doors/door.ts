@@ -4,7 +4,7 @@
 import type { Entries, SectionOf } from "tidegate-schema";
 import type { Access } from "../access/access.ts";
 import type { CallParts } from "../calls/calls.ts";
-import type { Feature } from "../config/feature.ts";
+import type { Feature } from "../config/loading.ts";
 import type { HttpRoutes } from "../net/http/router.ts";
 import type { Method } from "../net/http2/method.ts";
 import type { Address } from "../net/listen-error.ts";

@@ -1,7 +1,7 @@
 // The list of doors.
 
 import { attempt, type SectionOf } from "tidegate-schema";
-import type { Feature } from "../config/feature.ts";
+import type { Feature } from "../config/loading.ts";
 import { findMisfit, type PolicyRules } from "../node/control/policy-rules.ts";
 import { coordinationOf } from "../node/store/store-settings.ts";
 import { adminDoor } from "./admin/admin-door.ts";
@@ -67,7 +67,7 @@ const policiesFitDoors: Feature<DoorSettings> = {
       for (const [index, { key }] of (options.overrides ?? []).entries()) {
         const misfit = findMisfit(keyForms.get(name), key, true);
         if (misfit)
-          loading.warnUnused(`policies.${name}.overrides[${index}] has no effect on ${misfit}`);
+          loading.unused.push(`policies.${name}.overrides[${index}] has no effect on ${misfit}`);
       }
     }
   },

@@ -40,7 +40,6 @@ const ports = {
 export const listenSchema = {
   host: optional(host, {
     default: "127.0.0.1",
-    variable: "TIDEGATE_HOST",
     description:
       'the address to listen on; `0.0.0.0` is every IPv4 address of the machine, `"::"` every address',
   }),

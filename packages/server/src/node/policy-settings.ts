@@ -14,7 +14,8 @@ import {
 } from "tidegate-schema";
 import { toMs } from "../base/dates.ts";
 import { systemTimers } from "../base/timers.ts";
-import type { Feature, Loading, SettingPath } from "../config/feature.ts";
+import type { Feature, Loading } from "../config/loading.ts";
+import type { SettingPath } from "../config/settings.ts";
 import {
   coordinationOf,
   needsStore,
@@ -37,12 +38,10 @@ const schema = {
     otherwise: "required without `envoy.files`",
   }),
   defaultPolicy: optional(policyReference, {
-    variable: "TIDEGATE_DEFAULT_POLICY",
     description:
       "the policy of requests that name no policy, or an unknown one. Without it, they are rejected",
   }),
   region: optional(text("a name of 1 to 64 characters", /^[\s\S]{1,64}$/), {
-    variable: "TIDEGATE_REGION",
     description:
       "the region of this node, 1 to 64 characters: for [`regions`](#regions) of policies, and for gossip",
   }),
@@ -79,7 +78,7 @@ export const policyFeature = {
       loading.report("policies", { wrong });
     }
     requirePolicy(settings, "defaultPolicy", settings.defaultPolicy, loading);
-    const isKnown = !["store", "coordination", "region"].some((name) => loading.isWrong(name));
+    const isKnown = !loading.isWrong("store", "coordination", "region");
     for (const [name, options] of all) {
       const coordination = coordinationOf(settings, options);
       const isPossible = settings.store !== "memory" || !needsStore(coordination);
@@ -91,7 +90,7 @@ export const policyFeature = {
       ([, one]) => one.regions || coordinationOf(settings, one) === "gossip",
     );
     if (settings.region !== undefined && !hasRegions)
-      loading.warnUnused("region has no effect, because no policy has regions or uses gossip");
+      loading.unused.push("region has no effect, because no policy has regions or uses gossip");
   },
 } satisfies Feature<LimiterSettings>;
 
@@ -126,11 +125,11 @@ function warnAboutPolicy(
   loading: Loading,
 ): void {
   const unused = sayUnusedOptions(options, coordination);
-  if (unused !== undefined) loading.warnUnused(`policies.${name}: ${unused}`);
+  if (unused !== undefined) loading.unused.push(`policies.${name}: ${unused}`);
   const nowMs = toMs(systemTimers.timestamp());
   for (const [index, { until }] of (options.overrides ?? []).entries()) {
     if (until !== undefined && toMs(until) <= nowMs)
-      loading.warnUnused(
+      loading.unused.push(
         `policies.${name}.overrides[${index}] has no effect, because it ended at ${until}`,
       );
   }
@@ -140,7 +139,7 @@ function warnAboutPolicy(
     const [, , period, problem] =
       PERIODS.find(([least, most]) => days >= least && days <= most) ?? [];
     if (period === undefined) continue;
-    loading.warn(
+    loading.warnings.push(
       `policies.${name}.limits[${index}].window: a fixed window of ${days}d ${problem}; ` +
         `for calendar ${period}s, write algorithm: calendar-window and per: ${period}`,
     );

@@ -5,12 +5,10 @@ import { checked, optional, type SectionOf, section, word } from "tidegate-schem
 
 const level = optional(word(["debug", "info", "warn", "error", "silent"]), {
   default: "info",
-  variable: "TIDEGATE_LOG_LEVEL",
   description: "`debug`, `info`, `warn`, `error` or `silent`",
 });
 
 const url = optional(checked(validateCollector, { type: "string" }), {
-  variable: "TIDEGATE_TRACING_URL",
   description:
     "the OTLP/HTTP collector for [traces](api.md#traces), such as `http://collector:4318`",
 });

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Environment } from "../../src/config/feature.ts";
+import type { Environment } from "../../src/config/environment.ts";
 import { load, POLICIES, refused } from "./support.ts";
 
 const HYBRID = "hybrid needs a store that nodes share, such as store: redis://127.0.0.1:6379";

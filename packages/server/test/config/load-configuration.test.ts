@@ -5,7 +5,7 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { numbersOf } from "../../../tidegate/test/support/numbers-of.ts";
-import type { Environment } from "../../src/config/feature.ts";
+import type { Environment } from "../../src/config/environment.ts";
 import type { Configuration } from "../../src/configuration.ts";
 import { EXAMPLE_POLICIES, loadConfiguration } from "../../src/configuration.ts";
 import { accepted, inDirectory, load, POLICIES, refused } from "./support.ts";

@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { formatProblem } from "tidegate-schema";
 import { numbersOf } from "../../../tidegate/test/support/numbers-of.ts";
-import type { Environment } from "../../src/config/feature.ts";
+import type { Environment } from "../../src/config/environment.ts";
 import { readPemFiles } from "../../src/config/pem-files.ts";
 import { loadConfiguration } from "../../src/configuration.ts";
 import { accepted, inDirectory, load, POLICIES, refused } from "./support.ts";

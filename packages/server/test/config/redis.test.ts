@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Environment } from "../../src/config/feature.ts";
+import type { Environment } from "../../src/config/environment.ts";
 import { accepted, load, POLICIES, refused } from "./support.ts";
 
 const FILES = new URL("../../../../test/fixtures/tls/nodes/", import.meta.url);

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { formatProblem } from "tidegate-schema";
-import type { Environment } from "../../src/config/feature.ts";
+import type { Environment } from "../../src/config/environment.ts";
 import type { Configuration } from "../../src/configuration.ts";
 import { type LoadedConfiguration, loadConfiguration } from "../../src/configuration.ts";
 

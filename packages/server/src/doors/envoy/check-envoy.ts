@@ -2,7 +2,7 @@
 
 import { show } from "tidegate/validation";
 import type { Path } from "tidegate-schema";
-import type { Loading } from "../../config/feature.ts";
+import type { Loading } from "../../config/loading.ts";
 import { type LimiterSettings, requirePolicy } from "../../node/policy-settings.ts";
 import type { DescriptorRule, Domain, EnvoySettings } from "./envoy-settings.ts";
 import { findQuotaWarnings, isTokenBucket } from "./quota/quota-rules.ts";
@@ -40,14 +40,15 @@ export async function importFiles(
   const { files, fileDefaults, domains = {}, ...others } = envoy ?? {};
   if (files === undefined) return {};
   const { readRatelimitFiles } = await import("./ratelimit/ratelimit-files.ts");
-  const imported = readRatelimitFiles(files, loading.directory);
-  for (const problem of imported.problems) loading.reportFile("envoy.files", problem);
-  for (const warning of imported.warnings) loading.warn(warning);
-  loading.watch(imported.paths);
-  for (const name of Object.keys(domains).filter((one) => imported.domains.has(one))) {
-    const message = `the domain ${show(name)} is in envoy.domains and in envoy.files: keep one of them`;
-    loading.reportFile("envoy.domains", { message });
-  }
+  const imported = readRatelimitFiles(files, loading.sources.directory);
+  const place = loading.sources.file?.placeOf(["envoy", "files"]);
+  for (const problem of imported.problems) loading.problems.push({ place, ...problem });
+  for (const warning of imported.warnings) loading.warnings.push(warning);
+  loading.watched = imported.paths;
+  for (const name of Object.keys(domains).filter((one) => imported.domains.has(one)))
+    loading.report(["envoy", "domains", name], {
+      wrong: "is also in envoy.files: keep one of them",
+    });
   const added = [...imported.policies]
     .filter(([name]) => !Object.hasOwn(policies, name))
     .map(([name, options]) => [name, { ...fileDefaults, ...options }]);
@@ -67,7 +68,7 @@ export function checkEnvoy(settings: EnvoySettings & LimiterSettings, loading: L
     const deciding = new Set(uses.filter((use) => !use.isReplaced).map((use) => use.policy));
     for (const policy of new Set(uses.map((use) => use.policy))) {
       if (deciding.has(policy)) continue;
-      loading.warnUnused(
+      loading.unused.push(
         `replaces has no effect: the domain ${show(name)} has no rule with the policy ${show(policy)}`,
       );
     }
@@ -82,6 +83,5 @@ export function checkEnvoy(settings: EnvoySettings & LimiterSettings, loading: L
       remark: "for other limits, use a call per request (docs/envoy.md)",
     });
   }
-  if (loading.problems.length === 0)
-    for (const warning of findQuotaWarnings(settings)) loading.warn(warning);
+  if (loading.problems.length === 0) loading.warnings.push(...findQuotaWarnings(settings));
 }

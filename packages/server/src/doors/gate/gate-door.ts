@@ -12,7 +12,7 @@ export const gateDoor: Door<typeof gateSchema> = {
     for (const [name, { policy, key, trustedHops }] of Object.entries(settings.gates)) {
       requirePolicy(settings, ["gates", name, "policy"], policy, loading);
       if (trustedHops > 0 && key.every((part) => part === "path" || part === "method"))
-        loading.warnUnused(
+        loading.unused.push(
           `gates.${name}.trustedHops has no effect, because the key has no address`,
         );
     }

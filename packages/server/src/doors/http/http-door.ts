@@ -14,7 +14,6 @@ function validateSocket(field: string, path: unknown): string {
 
 const schema = {
   socket: optional(checked(validateSocket, { type: "string", pattern: "^/" }), {
-    variable: "TIDEGATE_SOCKET",
     description:
       "absolute path of a [Unix socket](client.md#one-limit-for-the-processes-of-a-machine) that serves the routes " +
       "of the HTTP port, without TLS",

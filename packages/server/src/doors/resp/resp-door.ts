@@ -8,12 +8,10 @@ import type { Door } from "../door.ts";
 
 const entries = {
   port: optional(port, {
-    variable: "TIDEGATE_RESP_PORT",
     description: "the port of the [Redis protocol](redis-protocol.md), usually `8084`",
     otherwise: "off",
   }),
   throttlePolicy: optional(policyReference, {
-    variable: "TIDEGATE_RESP_THROTTLE_POLICY",
     description:
       "the policy that [`CL.THROTTLE`](redis-protocol.md#replace-redis-cell) counts under",
     otherwise: "off",

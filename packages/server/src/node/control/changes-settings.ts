@@ -5,7 +5,6 @@ import { optional, type SectionOf, section, text } from "tidegate-schema";
 import { DEFAULT_FILE, type LoadOptions } from "../../config/find-file.ts";
 
 const file = optional(text("the name of a file", /\S/, { asWritten: false }), {
-  variable: "TIDEGATE_CHANGES_FILE",
   description:
     "the file in which this node keeps [changes made at run time](admin.md#where-changes-are-kept)",
   otherwise: "without Redis: `tidegate.changes.json` beside `tidegate.yaml`",

@@ -15,8 +15,9 @@ import {
   whole,
 } from "tidegate-schema";
 import { isLoopback } from "../../access/request-origin.ts";
-import type { Feature, Loading, SettingPath } from "../../config/feature.ts";
-import { checkPemFiles, pemFile, requireWith } from "../../config/pem-files.ts";
+import type { Feature, Loading } from "../../config/loading.ts";
+import { checkPemFiles, pemFile } from "../../config/pem-files.ts";
+import type { SettingPath } from "../../config/settings.ts";
 import { host, type ListenSettings, port } from "../../net/listen-settings.ts";
 import type { LimiterSettings } from "../policy-settings.ts";
 import { coordinationOf } from "../store/store-settings.ts";
@@ -35,17 +36,12 @@ const interval = duration({ range: "from 10ms to 1m", leastMs: 10, mostMs: 60_00
 
 const tls = {
   cert: pemFile(
-    "TIDEGATE_PEERS_TLS_CERT",
     "the PEM file of this node's certificate, for mutual TLS between nodes, instead of a secret or in addition. " +
       "The three files are [reloaded when they change](#renewed-certificates)",
   ),
-  key: pemFile("TIDEGATE_PEERS_TLS_KEY", "the PEM file of its key"),
-  ca: pemFile(
-    "TIDEGATE_PEERS_TLS_CA",
-    "the PEM file of the authority that signed the certificates of all nodes",
-  ),
+  key: pemFile("the PEM file of its key"),
+  ca: pemFile("the PEM file of the authority that signed the certificates of all nodes"),
   name: optional(host, {
-    variable: "TIDEGATE_PEERS_TLS_NAME",
     description: "the name in the certificates of all nodes, if their addresses change",
     otherwise: "the host of each address",
   }),
@@ -53,30 +49,25 @@ const tls = {
 
 const peers = {
   host: optional(host, {
-    variable: "TIDEGATE_PEERS_HOST",
     description: "the address to listen on for peers",
     otherwise: "`host`",
   }),
   port: optional(port, {
     default: 8083,
-    variable: "TIDEGATE_PEERS_PORT",
     description: "the port for peers; `0` is any free one",
   }),
   // Its default port is the one that the node listens on.
   advertise: optional(checked(asWritten<string>(validateAddress), { type: "string" }), {
-    variable: "TIDEGATE_PEERS_ADVERTISE",
     description: "the address at which the others reach this node, with or without a port",
     otherwise: "see below",
   }),
   members: optional(
     list(address, `a list of 1 to 1024 addresses such as ${MEMBERS}`, { least: 1, most: 1_024 }),
     {
-      variable: "TIDEGATE_PEERS_MEMBERS",
       description: "the nodes, as `host:port`; the default port is 8083",
     },
   ),
   dns: optional(address, {
-    variable: "TIDEGATE_PEERS_DNS",
     description:
       "instead of `members`: a DNS name that resolves to all nodes, with their port: `tidegate-peers:8083`; " +
       "resolved every 5 s",
@@ -84,7 +75,6 @@ const peers = {
   secret: optional(
     secret(text("a text of at least 16 characters, the same on all nodes", /^[\s\S]{16}/)),
     {
-      variable: "TIDEGATE_PEERS_SECRET",
       description:
         "at least 16 characters, for example from `openssl rand -hex 24`. It signs the messages; others are " +
         "rejected. Set it in `TIDEGATE_PEERS_SECRET` rather than in the file. It is never printed",
@@ -97,23 +87,19 @@ const peers = {
 const gossip = {
   interval: optional(interval, {
     default: "100ms",
-    variable: "TIDEGATE_GOSSIP_INTERVAL",
     description:
       "time between two rounds of messages, `10ms` to `1m`. Shorter is more exact, longer needs less bandwidth",
   }),
   fanout: optional(whole(1, 16), {
     default: 2,
-    variable: "TIDEGATE_GOSSIP_FANOUT",
     description: "number of nodes that get a message in each round, 1 to 16",
   }),
   regionInterval: optional(interval, {
     default: "1s",
-    variable: "TIDEGATE_GOSSIP_REGION_INTERVAL",
     description: "time between two rounds between regions, at least `gossip.interval`",
   }),
   maxMessageSize: optional(size(1_024, 4_000_000, "from 1KiB to 4000000 bytes, such as 256KiB"), {
     default: "1MiB",
-    variable: "TIDEGATE_GOSSIP_MAX_MESSAGE_SIZE",
     description:
       "`1KiB` to 4,000,000 bytes, the same on all nodes. Counts that do not fit wait for the next message",
   }),
@@ -150,7 +136,7 @@ export const peersFeature = {
       return { peers: undefined, gossip: undefined };
     }
     if (peers === undefined) return {};
-    const pod = loading.environment.POD_IP?.trim() ?? "";
+    const pod = loading.sources.environment.POD_IP?.trim() ?? "";
     const isEverywhere = /^[0.:]+$/.test(peers.host ?? settings.host);
     const advertise = peers.advertise?.trim() ?? (isEverywhere && parsePeerAddress(pod) && pod);
     const tls = checkPemFiles("peers.tls", peers.tls, loading);
@@ -167,7 +153,7 @@ export const peersFeature = {
     if (chosen !== undefined) {
       checkMembers(settings, chosen, loading);
       checkTrust(chosen, loading);
-    } else if (first && !loading.isWrong("policies") && !loading.isWrong("coordination")) {
+    } else if (first && !loading.isWrong("policies", "coordination")) {
       const remedy = "set coordination: gossip, for all policies or for one";
       loading.report(first, { expected: "left out if no policy uses gossip", remedy });
     }
@@ -192,7 +178,7 @@ function checkMembers(settings: PeersSettings, chosen: SettingPath, loading: Loa
   const { host = settings.host, dns, members = dns ? [dns] : [], advertise } = settings.peers ?? {};
   const other = members.find((one) => !isLoopback(parsePeerAddress(one)!.host));
   if (!isLoopback(host) || advertise !== undefined || other === undefined) return;
-  loading.warn(
+  loading.warnings.push(
     `peers.host is ${host}, so ${other} on another machine cannot reach this node; ` +
       "set host or peers.host (TIDEGATE_HOST, TIDEGATE_PEERS_HOST) to 0.0.0.0, or to this machine's address",
   );
@@ -202,7 +188,7 @@ function checkMembers(settings: PeersSettings, chosen: SettingPath, loading: Loa
 function checkTrust(chosen: SettingPath, loading: Loading): void {
   const files = ["peers.tls.cert", "peers.tls.key", "peers.tls.ca"];
   const first = files.find((name) => loading.isSet(name));
-  if (first !== undefined) requireWith(first, files, loading);
+  if (first !== undefined) loading.requireWith(first, ...files);
   else if (!loading.isSet("peers.secret")) {
     const wrong = "is missing: without it, any program could change the counts of this node";
     const remedy =

@@ -19,8 +19,8 @@ import {
   whole,
   word,
 } from "tidegate-schema";
-import type { Feature, Loading } from "../../config/feature.ts";
-import { checkPemFiles, pemFile, requireWith } from "../../config/pem-files.ts";
+import type { Feature, Loading } from "../../config/loading.ts";
+import { checkPemFiles, pemFile } from "../../config/pem-files.ts";
 import { host } from "../../net/listen-settings.ts";
 
 const STORES =
@@ -39,11 +39,10 @@ function validateStore(field: string, value: unknown): string {
 }
 
 const tls = {
-  ca: pemFile("TIDEGATE_REDIS_TLS_CA", "the PEM file of the authority of a `rediss://` store"),
-  cert: pemFile("TIDEGATE_REDIS_TLS_CERT", "the PEM file of this node's certificate for Redis"),
-  key: pemFile("TIDEGATE_REDIS_TLS_KEY", "the PEM file of its key"),
+  ca: pemFile("the PEM file of the authority of a `rediss://` store"),
+  cert: pemFile("the PEM file of this node's certificate for Redis"),
+  key: pemFile("the PEM file of its key"),
   name: optional(host, {
-    variable: "TIDEGATE_REDIS_TLS_NAME",
     description: "the name in the certificates of Redis",
     otherwise: "the host of each address",
   }),
@@ -51,12 +50,10 @@ const tls = {
 
 const redis = {
   prefix: optional(checkedText(validateKeyPrefix), {
-    variable: "TIDEGATE_REDIS_PREFIX",
     description: "[the prefix of all keys in Redis](#stores)",
     otherwise: "`tidegate`",
   }),
   replicas: optional(whole(1, 16), {
-    variable: "TIDEGATE_REDIS_REPLICAS",
     description: "number of replicas that must confirm each write, 1 to 16",
   }),
   tls: optional(section(tls, "{ ca: ca.pem }")),
@@ -65,25 +62,21 @@ const redis = {
 const schema = {
   store: optional(checked(validateStore, { type: "string", pattern: "^memory$|:" }), {
     default: "memory",
-    variable: "TIDEGATE_STORE",
     description: "the place of the counts: [`memory` or a Redis](#stores)",
   }),
   redis: optional(section(redis, "{ prefix: shop }"), { default: {} }),
   coordination: optional(word(COORDINATIONS), {
-    variable: "TIDEGATE_COORDINATION",
     description:
       "how nodes share a count: [`local`, `central`, `hybrid` or `gossip`](#coordination)",
     otherwise: "by store",
   }),
   expectedNodes: optional(whole(1, 10_000), {
-    variable: "TIDEGATE_EXPECTED_NODES",
     description:
       "number of nodes that share the store, 1 to 10,000, [until Redis has reported it](#when-the-store-fails); " +
       "rejected if the store is memory",
     otherwise: "`1`",
   }),
   maxMemory: optional(size(2 ** 20, 2 ** 29, "from 1MiB to 512MiB, such as 256MiB"), {
-    variable: "TIDEGATE_MAX_MEMORY",
     description: "[maximum size of the counts in memory](#memory), `1MiB` to `512MiB`",
     otherwise: "`128MiB`, or less in a small heap",
   }),
@@ -121,7 +114,8 @@ export const storeFeature = {
 } satisfies Feature<WithPolicies>;
 
 function checkMemory({ coordination, policies, expectedNodes }: WithPolicies, loading: Loading) {
-  const inMemory = `with the store in memory${loading.from("store")}`;
+  const variable = loading.variables.get("store");
+  const inMemory = `with the store in memory${variable ? ` (from ${variable})` : ""}`;
   const refuse = (path: string[], name: CoordinationName | undefined) => {
     if (!needsStore(name)) return;
     const remedy = `${name} needs a store that nodes share, ${SHARED_STORE}`;
@@ -141,7 +135,7 @@ function checkMemory({ coordination, policies, expectedNodes }: WithPolicies, lo
   // Only a warning, so that a file can be tried with TIDEGATE_STORE=memory.
   const [unused] = loading.setIn("redis");
   if (unused)
-    loading.warn(
+    loading.warnings.push(
       `${unused} has no effect with the store in memory; set store to the address of a Redis`,
     );
 }
@@ -149,8 +143,7 @@ function checkMemory({ coordination, policies, expectedNodes }: WithPolicies, lo
 function checkRedis(settings: WithPolicies, loading: Loading): void {
   const { store, policies } = settings;
   const all = Object.values(policies);
-  const isKnown =
-    all.length > 0 && !loading.isWrong("policies") && !loading.isWrong("coordination");
+  const isKnown = all.length > 0 && !loading.isWrong("policies", "coordination");
   if (isKnown && !all.some((policy) => needsStore(coordinationOf(settings, policy)))) {
     loading.report("store", {
       expected: "memory if every policy has coordination local or gossip",
@@ -162,8 +155,8 @@ function checkRedis(settings: WithPolicies, loading: Loading): void {
   const [first] = loading.setIn("redis.tls");
   if (first && !parseRedisUrl(store).tls)
     loading.report(first, { expected: "left out unless store starts with rediss://" });
-  requireWith("redis.tls.cert", ["redis.tls.key"], loading);
-  requireWith("redis.tls.key", ["redis.tls.cert"], loading);
+  loading.requireWith("redis.tls.cert", "redis.tls.key");
+  loading.requireWith("redis.tls.key", "redis.tls.cert");
 }
 
 /** Returns a sentence if a policy has options for a store, and its coordination uses none. */

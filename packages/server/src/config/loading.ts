@@ -1,54 +1,66 @@
-// One load of the settings. Variables override the file, and the file overrides the defaults. It remembers the origin
-// of each value for the messages.
+// One load of the settings. Variables override the file, and the file overrides the defaults. Then each feature
+// completes and checks its part. The load remembers the origin of each value for the messages.
 
 import { describeProblem } from "tidegate/validation";
 import {
+  type Entries,
   type FileProblem,
-  type Path,
   parse,
   type Schema,
   type SchemaProblem,
   wrongPaths,
 } from "tidegate-schema";
 import type { YamlFile } from "tidegate-schema/yaml";
-import { entriesOf, keysOf, readVariable, settingsOf, valueAt } from "./environment.ts";
-import type { Environment, Feature, Loading, SettingPath } from "./feature.ts";
+import { type Environment, readVariable } from "./environment.ts";
+import { entriesOf, keysOf, type SettingPath, settingsOf, valueAt } from "./settings.ts";
 
-const MAX_UNUSED = 20;
+/** The part of the configuration that belongs to one feature. `Settings` also has the keys of others that it reads. */
+export interface Feature<Settings> {
+  /** Its keys at the top of the file. */
+  readonly schema?: Entries;
+  /** Returns the settings that other files, variables or settings change. It runs before every `check`. */
+  complete?(settings: Settings, loading: Loading): Changed<Settings> | Promise<Changed<Settings>>;
+  /** Reports settings that do not fit together, and warns about those without effect. */
+  check?(settings: Settings, loading: Loading): void;
+}
+
+/** Undefined gives a setting its default. */
+type Changed<Settings> = { readonly [Key in keyof Settings]?: Settings[Key] | undefined };
 
 type Data = Record<string | number, unknown>;
 
-/** The input of a load. `data` is the content of `file`, or stands for it. */
+/** The input of a load. */
 export interface Sources {
+  /** The content of `file`, or an object that stands for it. */
   readonly data: unknown;
   readonly file?: YamlFile | undefined;
   readonly environment: Environment;
+  /** The directory for relative file names. */
   readonly directory: string;
 }
 
-export class SettingsLoad<Settings extends object> implements Loading {
-  readonly directory: string;
-  readonly environment: Environment;
-  /** The valid part of the settings. */
+export class Loading<Settings = unknown> {
+  readonly sources: Sources;
+  /** The valid part of the settings. An invalid value has its default, or is missing. */
   readonly settings: Settings;
   readonly problems: FileProblem[];
-  readonly watched: string[] = [];
+  /** Sentences about settings that are valid, but look like mistakes. */
+  readonly warnings: string[] = [];
+  /** Likewise, about settings without effect. Only the first of these are listed. */
+  readonly unused: string[] = [];
+  /** The configuration is loaded again when one of these files or folders changes. */
+  watched: readonly string[] = [];
   /** The variables in use, by the name of their setting. */
   readonly variables = new Map<string, string>();
-  readonly #sources: Sources;
-  readonly #schema: Schema<Settings>;
+  readonly #schema: Schema;
   /** Whether `data` is a map, so that checks across settings make sense. */
   readonly #isReadable: boolean;
-  readonly #warnings: string[] = [];
-  readonly #unused: string[] = [];
-  readonly #isWrong: (path: Path) => boolean;
+  readonly #isWrong: ReturnType<typeof wrongPaths>;
 
   constructor(schema: Schema<Settings>, sources: Sources) {
-    const { data, file, environment, directory } = sources;
-    this.directory = directory;
-    this.environment = environment;
+    const { data, file, environment } = sources;
+    this.sources = sources;
     this.problems = [...(file?.problems ?? [])];
-    this.#sources = sources;
     this.#schema = schema;
     const { value, problems: all = [] } = data === undefined ? {} : parse(schema, data);
     const problems = file ? all : all.filter(({ isValidInCode }) => !isValidInCode);
@@ -64,7 +76,7 @@ export class SettingsLoad<Settings extends object> implements Loading {
       this.variables.set(setting.name, setting.variable);
       this.problems.push(...messages.map((message) => ({ message })));
       if (value === undefined) wrong.push({ path: keysOf(setting.name) });
-      else put(this.settings as Data, schema, keysOf(setting.name), value);
+      else put(this.settings as Data, schema, setting.name, value);
     }
     for (const { path, unknown } of problems)
       if (!unknown && !this.variables.has(path.join("."))) wrong.push({ path });
@@ -86,30 +98,25 @@ export class SettingsLoad<Settings extends object> implements Loading {
     for (const feature of features) feature.check?.(this.settings, this);
   }
 
-  get warnings(): string[] {
-    const more = this.#unused.length - MAX_UNUSED;
-    const rest = more > 0 ? [`${more} more settings have no effect`] : [];
-    return [...this.#warnings, ...this.#unused.slice(0, MAX_UNUSED), ...rest];
-  }
-
+  /** Whether the file or a variable sets a value at this path, be it valid or not. */
   isSet(path: SettingPath): boolean {
-    return valueAt(this.#sources.data, path) !== undefined || this.from(path) !== "";
+    return (
+      valueAt(this.sources.data, path) !== undefined || this.variables.has(keysOf(path).join("."))
+    );
   }
 
-  isWrong(path: SettingPath): boolean {
-    return this.#isWrong(keysOf(path));
+  /** Whether a value at, above or below one of the paths is invalid. */
+  isWrong(...paths: SettingPath[]): boolean {
+    return paths.some((path) => this.#isWrong(keysOf(path)));
   }
 
+  /** Returns the names of the single settings in a section that are set, such as "redis.tls.ca". */
   setIn(section: string): string[] {
     const names = settingsOf(this.#schema).map(({ name }) => name);
     return names.filter((name) => `${name}.`.startsWith(`${section}.`) && this.isSet(name));
   }
 
-  from(path: SettingPath): string {
-    const variable = this.variables.get(keysOf(path).join("."));
-    return variable === undefined ? "" : ` (from ${variable})`;
-  }
-
+  /** Reports a problem of a setting, with the place or the variable of `blamed`. An invalid one is not blamed twice. */
   report(path: SettingPath, problem: Omit<SchemaProblem, "path">, blamed = path): void {
     if (this.isWrong(blamed)) return;
     const variable = this.variables.get(keysOf(blamed).join("."));
@@ -122,38 +129,31 @@ export class SettingsLoad<Settings extends object> implements Loading {
     }
   }
 
-  reportFile(path: SettingPath, { message, place }: FileProblem): void {
-    this.problems.push({ message, place: place ?? this.#sources.file?.placeOf(keysOf(path)) });
+  /** Reports the settings of `needed` that are missing, if `name` is set. */
+  requireWith(name: string, ...needed: string[]): void {
+    const missing = needed.filter((other) => !this.isSet(other));
+    if (missing.length > 0 && this.isSet(name))
+      this.report([missing.join(" and ")], { wrong: `must be set together with ${name}` }, name);
   }
 
-  warn(warning: string): void {
-    this.#warnings.push(warning);
-  }
-
-  warnUnused(warning: string): void {
-    this.#unused.push(warning);
-  }
-
+  /** Warns that the variables of a section have no effect. They are no mistake: services may share an environment. */
   ignoreVariables(section: string, reason: string): void {
     for (const name of this.setIn(section).filter((one) => this.variables.has(one))) {
-      this.warn(`${this.variables.get(name)} has no effect, because ${reason}`);
+      this.warnings.push(`${this.variables.get(name)} has no effect, because ${reason}`);
       this.variables.delete(name);
     }
   }
 
-  watch(paths: readonly string[]): void {
-    for (const path of paths) this.watched.push(path);
-  }
-
   #add(problem: SchemaProblem, at = problem.path): void {
-    const { file } = this.#sources;
+    const { file } = this.sources;
     this.problems.push(file?.locate(problem, at) ?? { message: describeProblem(problem) });
   }
 }
 
 /** Sets a value. A section on its way that the file lacks gets its defaults. */
-function put(section: Data, schema: Schema, [key, ...rest]: Path, value: unknown): void {
-  const entry = entriesOf(schema)[key!]!;
-  section[key!] = rest.length === 0 ? value : (section[key!] ?? parse(entry, {}).value);
-  if (rest.length > 0) put(section[key!] as Data, entry, rest, value);
+function put(section: Data, schema: Schema, path: SettingPath, value: unknown): void {
+  const [key = "", ...rest] = keysOf(path);
+  const entry = entriesOf(schema)[key]!;
+  section[key] = rest.length === 0 ? value : (section[key] ?? parse(entry, {}).value);
+  if (rest.length > 0) put(section[key] as Data, entry, rest, value);
 }
