@@ -42,14 +42,14 @@ describe("ttls of 8 processes", { skip: withoutRedis }, () => {
 
   /** Kills the holders of all permits of a key. Returns the number of denials until the permits have returned. */
   async function denialsUntilReturn(key: string): Promise<number> {
-    const asked = { policy: "leased", key, cost: LIMITS.leased / 4 };
+    const asked = { policy: "expiring", key, cost: LIMITS.expiring / 4 };
     const places = [0, 1, 2, 3];
     const beforeMs = await nowMs(redis.client);
     const permits = await Promise.all(places.map((place) => fleet.call(place, "acquire", asked)));
     const afterMs = await nowMs(redis.client);
     assert.ok(permits.every(({ allowed }) => allowed));
     await Promise.all(places.map((place) => fleet.kill(place)));
-    const all = { ...asked, cost: LIMITS.leased };
+    const all = { ...asked, cost: LIMITS.expiring };
     const denials: { readonly askedMs: number; readonly retryAfterMs: number | null }[] = [];
     const admittedMs = await untilAdmitted(async () => {
       const askedMs = await nowMs(redis.client);

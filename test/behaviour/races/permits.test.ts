@@ -36,12 +36,12 @@ describe("acquire and release, in 8 processes at once", { skip: onlyLong || with
   });
 
   test("trap 10: held permits never exceed the limit, and those of killed processes return", async () => {
-    const limit = LIMITS.leased;
+    const limit = LIMITS.expiring;
     await runRounds([redis], 5_000, async (round) => {
       const holds = new Map(KEYS.map((key) => [key, new Holds(limit, TTL_MS)]));
       let held = 0;
       const unanswered = await race(fleet, round, async (random, place) => {
-        const asked = { policy: "leased", key: random.pick(KEYS), cost: random.between(1, 3) };
+        const asked = { policy: "expiring", key: random.pick(KEYS), cost: random.between(1, 3) };
         const { key, cost } = asked;
         const askedMs = performance.now();
         const permit = await fleet.call(place, "acquire", asked);
@@ -56,7 +56,7 @@ describe("acquire and release, in 8 processes at once", { skip: onlyLong || with
               extendedMs,
             );
           }
-          const name = `tidegate:v2:{leased:${key}}:cc`;
+          const name = `tidegate:v2:{expiring:${key}}:cc`;
           const units = Number(await redis.client.eval(HELD_NOW, 1, name));
           assert.ok(units <= limit, `Redis holds ${units} of ${limit} units of ${key}`);
         }
@@ -69,14 +69,14 @@ describe("acquire and release, in 8 processes at once", { skip: onlyLong || with
         `${held} held, ${unanswered} unanswered`,
       );
       for (const key of KEYS) {
-        const { resetAfterMs } = await fleet.call(0, "peek", { policy: "leased", key });
+        const { resetAfterMs } = await fleet.call(0, "peek", { policy: "expiring", key });
         assert.ok(resetAfterMs <= TTL_MS, `all of ${key} comes back within ${resetAfterMs} ms`);
       }
       await eventually(async () => {
         for (const key of KEYS) {
-          const { remaining } = await fleet.call(0, "peek", { policy: "leased", key });
+          const { remaining } = await fleet.call(0, "peek", { policy: "expiring", key });
           assert.equal(remaining, limit);
-          assert.equal(await unitsInRedis(redis.client, "leased", key), 0);
+          assert.equal(await unitsInRedis(redis.client, "expiring", key), 0);
         }
       }, 2 * TTL_MS);
     });

@@ -14,7 +14,7 @@ import {
 const AGE = "36500d";
 
 /**
- * Lease of the permits of `leased` and `guarded`, if they are not extended. A third of it, after which a holder extends
+ * Ttl of the permits of `expiring` and `guarded`, if they are not extended. A third of it, after which a holder extends
  * its permit, must not be 1 s: see extendDeadlines().
  */
 export const TTL_MS = 3_300;
@@ -33,7 +33,7 @@ export const LIMITS = {
   "estimate-few": 6,
   contest: 100,
   held: 24,
-  leased: 12,
+  expiring: 12,
   guarded: 3,
 } as const;
 
@@ -68,6 +68,6 @@ export const policies: Readonly<Record<PolicyName, PolicyOptions>> = {
   "estimate-few": { limits: [slidingLog({ limit: LIMITS["estimate-few"], window: AGE })] },
   contest: { limits: [fixedWindow({ limit: LIMITS.contest, window: AGE })] },
   held: { limits: [concurrency({ limit: LIMITS.held, ttl: "10m" })] },
-  leased: { limits: [concurrency({ limit: LIMITS.leased, ttl: TTL_MS })] },
+  expiring: { limits: [concurrency({ limit: LIMITS.expiring, ttl: TTL_MS })] },
   guarded: { limits: [concurrency({ limit: LIMITS.guarded, ttl: TTL_MS })] },
 };
