@@ -35,7 +35,7 @@ rediss://user:password@host:6379/0, unix:///run/redis.sock, redis+cluster://host
 redis+sentinel://host1:26379,host2:26379/master-name, got "redis://***@h:x"
 bad.yaml:2:29: policies.api.limits[0] must be a map such as \
 { algorithm: token-bucket, capacity: 100, refill: 10/s }, got 5
-bad.yaml:3:1: unknown key hots; did you mean host?
+bad.yaml:3:1: unknown key "hots"; did you mean "host"?
 
 3 problems. docs/configuration.md explains every key and variable.
 `,
