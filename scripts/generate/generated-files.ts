@@ -6,6 +6,7 @@ import { valueAt } from "../../packages/server/src/config/settings.ts";
 import { configurationSchema, SETTINGS } from "../../packages/server/src/configuration.ts";
 import { configurationTables } from "./configuration-tables.ts";
 import { type JsonSchema, jsonSchemaOf } from "./json-schema.ts";
+import { adminDocument, httpDocument } from "./openapi.ts";
 
 export const ROOT = new URL("../../", import.meta.url);
 
@@ -37,6 +38,8 @@ function configurationJsonSchema(): JsonSchema {
 export async function generatedFiles(): Promise<Record<string, string>> {
   return {
     "packages/server/tidegate.schema.json": toJson(configurationJsonSchema()),
+    "packages/server/openapi.json": toJson(await httpDocument()),
+    "packages/server/admin-openapi.json": toJson(adminDocument()),
     "docs/configuration.md": withParts("docs/configuration.md", configurationTables()),
   };
 }

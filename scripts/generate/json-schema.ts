@@ -21,6 +21,7 @@ export function jsonSchemaOf(schema: GenericSchema, options: Options = {}): Json
     target: isYaml ? "draft-07" : "draft-2020-12",
     // Conversions and checks by functions have no keywords.
     overrideAction: ({ jsonSchema }) => jsonSchema,
+    overrideSchema: ({ valibotSchema }) => (valibotSchema.type === "custom" ? {} : undefined),
   });
   return finish(JSON.parse(JSON.stringify(converted)), isYaml);
 }

@@ -11,11 +11,13 @@ import {
   optional,
   overrideEntries,
   parse,
+  parsePart,
   policy,
   type Schema,
   section,
   text,
   whole,
+  withRun,
 } from "tidegate-schema";
 import * as v from "valibot";
 import { toIso, toMs } from "../../base/dates.ts";
@@ -54,7 +56,14 @@ export const keyRequest = changeBody("KeyRequest", {
   key: about(text("a text that is not empty", /[\s\S]/), { minLength: 1 }),
 });
 
-export const policyRequest = changeBody("PolicyRequest", { definition: policyDefinition });
+const definition = withRun<typeof policyDefinition>(policyDefinition, (input, report) => {
+  if (!Object.hasOwn(Object(input), "overrides")) return parsePart(policyDefinition, input, report);
+  const wrong = "must be left out: a policy keeps its overrides, and each is set on its own";
+  report({ path: ["overrides"], wrong });
+  return undefined;
+});
+
+export const policyRequest = changeBody("PolicyRequest", { definition });
 
 export const overrideRequest = changeBody("OverrideRequest", {
   ...overrideEntries,

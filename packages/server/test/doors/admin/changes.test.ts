@@ -7,7 +7,7 @@ import { hashToken } from "../../../src/access/token.ts";
 import { ADMIN_ROUTES } from "../../../src/doors/admin/admin-routes.ts";
 import { accepted, load } from "../../config/support.ts";
 import { POLICIES } from "../../service-support.ts";
-import { adminOf, bucket, OPENAPI, startNode, temporaryDirectory } from "./support.ts";
+import { adminOf, assertValid, bucket, OPENAPI, startNode, temporaryDirectory } from "./support.ts";
 
 const callsOf = (paths: Record<string, object>) =>
   Object.entries(paths).flatMap(([path, methods]) =>
@@ -241,4 +241,13 @@ test("the overrides of the file are not searched again for each change in force"
     counts.push(reads);
   }
   assert.equal(counts[3], counts[1]);
+});
+
+test("the document refuses an empty author or key, as the service does", async (context) => {
+  const node = await startNode(context);
+  const { requestBody } = OPENAPI.paths["/policies/{policy}/reset"]!.post!;
+  for (const fields of [{ key: "" }, { key: "a", author: "" }]) {
+    assert.throws(() => assertValid(requestBody!, { reason: "a test", ...fields }), /fewer than 1|pattern/);
+    await assert.rejects(node.call("POST", "/policies/api/reset", fields), /400 (key|author) must be/);
+  }
 });

@@ -22,7 +22,7 @@ export const OPENAPI: {
 } = JSON.parse(readFileSync(new URL("../../../admin-openapi.json", import.meta.url), "utf8"));
 const ajv = new Ajv2020({ strict: false, validateFormats: false }).addSchema(OPENAPI, "admin");
 
-function assertValid({ content }: Content, value: unknown): void {
+export function assertValid({ content }: Content, value: unknown): void {
   assert.ok(
     ajv.validate(`admin${content["application/json"]!.schema.$ref}`, value),
     ajv.errorsText(),

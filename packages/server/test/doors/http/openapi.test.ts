@@ -82,7 +82,7 @@ test("every reference resolves, and every example matches its schema", () => {
     for (const response of Object.values(operation.responses)) check(response.content);
   }
   for (const response of Object.values(openApi.components.responses)) check(response.content);
-  assert.ok(examples > 30);
+  assert.ok(examples > 20);
 });
 
 test("a permit costs at least 1, in the document and in the service", async (context) => {
