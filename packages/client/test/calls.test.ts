@@ -19,6 +19,7 @@ import { createClient } from "tidegate-client";
 import { eventually } from "../../../test/support/eventually.ts";
 import { hashToken } from "../../server/src/access/token.ts";
 import type { Configuration } from "../../server/src/configuration.ts";
+import { TEST_CONFIGURATION } from "../../server/test/service-support.ts";
 import { API, connect, JOB, POLICIES, serve, socketPath, upTo } from "./support.ts";
 
 const access: Configuration["access"] = {
@@ -130,7 +131,7 @@ test("the client describes every algorithm as the service does", async (t) => {
 test("the client follows changed, new and ended limits", async (t) => {
   const { url, service } = await serve(t);
   const reload = (policies: Configuration["policies"]) =>
-    service.reload({ configuration: { policies } as Configuration });
+    service.reload({ configuration: { ...TEST_CONFIGURATION, policies } });
   const client = connect(t, { url });
   const limitOf = async (key: string) => {
     await client.check({ ...API, key });

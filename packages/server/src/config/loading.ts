@@ -12,7 +12,7 @@ import {
 } from "tidegate-schema";
 import type { YamlFile } from "tidegate-schema/yaml";
 import { type Environment, readVariable } from "./environment.ts";
-import { entriesOf, keysOf, type SettingPath, settingsOf, valueAt } from "./settings.ts";
+import { entriesOf, keysOf, type Setting, type SettingPath, settingsOf, valueAt } from "./settings.ts";
 
 /** The part of the configuration that belongs to one feature. `Settings` also has the keys of others that it reads. */
 export interface Feature<Settings> {
@@ -53,6 +53,7 @@ export class Loading<Settings = unknown> {
   /** The variables in use, by the name of their setting. */
   readonly variables = new Map<string, string>();
   readonly #schema: Schema;
+  readonly #singles: readonly Setting[];
   /** Whether `data` is a map, so that checks across settings make sense. */
   readonly #isReadable: boolean;
   readonly #isWrong: ReturnType<typeof wrongPaths>;
@@ -62,13 +63,14 @@ export class Loading<Settings = unknown> {
     this.sources = sources;
     this.problems = [...(file?.problems ?? [])];
     this.#schema = schema;
+    this.#singles = settingsOf(schema);
     const { value, problems: all = [] } = data === undefined ? {} : parse(schema, data);
     const problems = file ? all : all.filter(({ isValidInCode }) => !isValidInCode);
     for (const problem of problems) this.#add(problem);
     this.#isReadable = value !== undefined;
     this.settings = value ?? parse(schema, {}).value!;
     const wrong: SchemaProblem[] = [];
-    for (const setting of settingsOf(schema)) {
+    for (const setting of this.#singles) {
       // Compose files create empty variables.
       const text = environment[setting.variable]?.trim();
       if (!text) continue;
@@ -112,7 +114,7 @@ export class Loading<Settings = unknown> {
 
   /** Returns the names of the single settings in a section that are set, such as "redis.tls.ca". */
   setIn(section: string): string[] {
-    const names = settingsOf(this.#schema).map(({ name }) => name);
+    const names = this.#singles.map(({ name }) => name);
     return names.filter((name) => `${name}.`.startsWith(`${section}.`) && this.isSet(name));
   }
 

@@ -243,7 +243,10 @@ test("wrong rules are refused with their place", async () => {
   const window = "limits: [{ algorithm: fixed-window, limit: 1, window: 1s }]";
   for (const [file, problem] of [
     [fileOf(undefined, "policy: api"), /quotas\[0\]\.domain is missing/],
-    [fileOf(undefined, "domain: a, policy: apy"), /unknown policy "apy"/],
+    [
+      fileOf(undefined, "domain: a, policy: apy"),
+      /must be the name of a policy, got "apy"; did you mean api/,
+    ],
     [
       fileOf(undefined, "domain: a, policy: api, bucket: { name: [] }"),
       /bucket\.name must be a text/,
