@@ -1,4 +1,4 @@
-// Must fail to type-check with exactly the two errors that the test names. This proves that the declarations are not
+// Must fail to type-check with exactly the errors that the test names. This proves that the declarations are not
 // `any`.
 
 import { createLimiter, tokenBucket } from "tidegate";
