@@ -197,7 +197,7 @@ describe("directions", () => {
   cases([
     ["algorithms → algorithms", from(library("algorithms/a.ts"), "./b.ts"), 0],
     ["algorithms → policy", from(library("algorithms/a.ts"), "../policy/policy.ts"), 1],
-    ["algorithms → errors", from(library("algorithms/a.ts"), "../errors.ts"), 1],
+    ["options → algorithms", from(library("options/a.ts"), "../algorithms/b.ts"), 1],
     ["algorithms → Node", from(library("algorithms/a.ts"), "node:fs"), 1],
     ["policy → algorithms", from(library("policy/a.ts"), "../algorithms/b.ts"), 0],
     ["policy → ports", from(library("policy/a.ts"), "../ports/clock.ts"), 1],
@@ -205,10 +205,10 @@ describe("directions", () => {
     ["ports → decision", from(library("ports/a.ts"), "../decision.ts"), 0],
     ["ports → runtime", from(library("ports/a.ts"), "../runtime/system-clock.ts"), 1],
     ["runtime → stores", from(library("runtime/a.ts"), "../stores/memory/memory-store.ts"), 1],
-    ["stores → runtime", from(library("stores/a.ts"), "../runtime/system-clock.ts"), 0],
-    ["stores → coordination", from(library("stores/a.ts"), "../coordination/local.ts"), 1],
-    ["memory → redis", from(library("stores/memory/memory-store.ts"), "./redis/redis-store.ts"), 1],
-    ["redis → memory", from(library("stores/redis/a.ts"), "../memory.ts"), 1],
+    ["stores → runtime", from(library("stores/memory/a.ts"), "../../runtime/system.ts"), 0],
+    ["memory → gossip", from(library("stores/memory/a.ts"), "../gossip/a.ts"), 1],
+    ["memory → redis", from(library("stores/memory/a.ts"), "../redis/redis-store.ts"), 1],
+    ["redis → memory", from(library("stores/redis/a.ts"), "../memory/memory-store.ts"), 1],
     ["redis → ioredis", from(library("stores/redis/a.ts"), "ioredis"), 0],
     ["memory → ioredis", from(library("stores/memory/memory-store.ts"), "ioredis"), 1],
     [

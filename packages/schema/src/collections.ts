@@ -3,7 +3,14 @@
 
 import { unknownKey } from "tidegate/validation";
 import * as v from "valibot";
-import { type OutputOf, parse, parsePart, type Report, type Schema, withRun } from "./parse.ts";
+import {
+  type OutputOf,
+  parse,
+  parsePart,
+  type ReportProblem,
+  type Schema,
+  withRun,
+} from "./parse.ts";
 import { kindOf, word } from "./values.ts";
 
 /** The schemas of a section, by key. */
@@ -75,7 +82,7 @@ export function section<E extends Entries>(entries: E, example: string): Section
   });
 }
 
-function readEntry(entry: Schema, key: string, input: unknown, report: Report): unknown {
+function readEntry(entry: Schema, key: string, input: unknown, report: ReportProblem): unknown {
   const value = input === undefined ? undefined : parsePart(entry, input, report, [key]);
   if (value !== undefined) return value;
   if (entry.type === "exact_optional") {
@@ -113,10 +120,14 @@ export function named<T>(
   member: Schema<T>,
   example: string,
 ): Schema<Readonly<Record<string, T>>> {
-  return withRun(v.record(name as v.GenericSchema<string>, member), (input, report) => {
+  // The converter to JSON Schema accepts no other type of key.
+  const shape = v.record({ ...name, type: "string" } as v.GenericSchema<string>, member);
+  return withRun(shape, (input, report) => {
     const given = readMap(input, example, report);
     const members = Object.entries(given ?? {}).flatMap(([key, value]) => {
-      const valid = parsePart(name, key, (problem) => report({ ...problem, atKey: true }), [key]);
+      const valid = parsePart(name, key, ({ expected }) =>
+        report({ path: [key], wrong: `has an invalid name: write ${expected}`, atKey: true }),
+      );
       const output = parsePart(member, value ?? null, report, [key]);
       return valid === undefined || output === undefined ? [] : [[key, output] as const];
     });
@@ -124,7 +135,7 @@ export function named<T>(
   });
 }
 
-function readMap(input: unknown, example: string, report: Report) {
+function readMap(input: unknown, example: string, report: ReportProblem) {
   if (input === null) return {};
   if (kindOf(input) === "a map") return input as Readonly<Record<string, unknown>>;
   report({ path: [], expected: `a map such as ${example}`, got: kindOf(input) });
@@ -144,16 +155,19 @@ export function list<T>(
     ...(least > 0 && { minItems: least }),
     ...(most < Infinity && { maxItems: most }),
   };
-  return withRun(v.pipe(v.array(item), v.metadata(bounds)), (input, report) => {
-    const items = input === null ? [] : input;
-    if (!Array.isArray(items) || items.length < least || items.length > most) {
-      const got = Array.isArray(items) ? `${items.length} of them` : kindOf(input);
-      report({ path: [], expected, got });
-      return undefined;
-    }
-    const output = Array.from(items, (one, index) => parsePart(item, one, report, [index]));
-    return output.includes(undefined) ? undefined : (output as T[]);
-  });
+  return withRun(
+    v.pipe(v.array(item), v.metadata({ type: "array", ...bounds })),
+    (input, report) => {
+      const items = input === null ? [] : input;
+      if (!Array.isArray(items) || items.length < least || items.length > most) {
+        const got = Array.isArray(items) ? `${items.length} of them` : kindOf(input);
+        report({ path: [], expected, got });
+        return undefined;
+      }
+      const output = Array.from(items, (one, index) => parsePart(item, one, report, [index]));
+      return output.includes(undefined) ? undefined : (output as T[]);
+    },
+  );
 }
 
 /** One value, or a list of at least one. The result is always a list. */

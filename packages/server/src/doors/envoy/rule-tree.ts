@@ -3,7 +3,7 @@
 
 import { addressKey } from "tidegate/validation";
 import { keyOf, toBytes } from "./descriptor-key.ts";
-import type { DescriptorRule } from "./envoy-configuration.ts";
+import type { DescriptorRule } from "./envoy-settings.ts";
 import type { DescriptorEntry } from "./read-request.ts";
 
 /** The rules for one entry, by its key. */

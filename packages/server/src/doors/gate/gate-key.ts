@@ -11,7 +11,7 @@ import {
   MAX_KEY_LENGTH,
 } from "tidegate/validation";
 import { ProblemError } from "../../base/problem.ts";
-import type { Gate } from "./gate.ts";
+import type { Gate } from "./gate-settings.ts";
 
 /**
  * Returns the parts of the key joined by "|", such as "192.0.2.1|/login".

@@ -9,8 +9,8 @@ import { CALLS } from "../../calls/calls.ts";
 import { sendBody } from "../../net/http/answer.ts";
 import { get, type HttpHandler, pathOf } from "../../net/http/router.ts";
 import type { DoorContext } from "../door.ts";
-import { GATE_PREFIX, type Gate } from "./gate.ts";
 import { gateKey } from "./gate-key.ts";
+import { GATE_PREFIX, type Gate } from "./gate-settings.ts";
 
 type GateLookup = (name: string) => Gate | undefined;
 

@@ -6,11 +6,11 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { hashToken } from "../../../src/access/token.ts";
-import { followFile } from "../../../src/config/follow-file.ts";
+import { followFile } from "../../../src/cli/serve/follow-file.ts";
 import { POLL_FILES_MS } from "../../../src/config/watch-files.ts";
 import type { Configuration } from "../../../src/configuration.ts";
-import type { Reloaded } from "../../../src/node/control/control.ts";
-import { findRefusals } from "../../../src/node/control/removed-settings.ts";
+import type { Reloaded } from "../../../src/configuration-reload.ts";
+import { findRefusals } from "../../../src/configuration-reload.ts";
 import { accepted, load, POLICIES } from "../../config/support.ts";
 import { adminOf } from "../../doors/admin/support.ts";
 import { serveFiles } from "../../doors/envoy/support.ts";
@@ -105,7 +105,7 @@ test("TIDEGATE_ADMIN_TOKEN does not hide that access is missing", async () => {
 
 test("a reload never removes TLS", async () => {
   const plain = accepted(await load(POLICIES));
-  const secure: Configuration = { ...plain, tls: { cert: "a", key: "b" } };
+  const secure: Configuration = { ...plain, tls: { ...plain.tls, cert: "a", key: "b" } };
   assert.match(findRefusals(secure, plain).join(), /^tls is missing/);
 });
 

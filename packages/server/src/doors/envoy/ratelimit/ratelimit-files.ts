@@ -1,0 +1,56 @@
+// Finds the configuration files of envoyproxy/ratelimit, and converts them to policies and domains.
+
+import { readdirSync, readFileSync, statSync } from "node:fs";
+import { join, resolve } from "node:path";
+import type { PolicyOptions } from "tidegate";
+import { messageOf, show } from "tidegate/validation";
+import type { FileProblem } from "tidegate-schema";
+import type { Domain } from "../envoy-settings.ts";
+import { RatelimitImport } from "./ratelimit-import.ts";
+
+export interface RatelimitFiles {
+  readonly policies: ReadonlyMap<string, PolicyOptions>;
+  readonly domains: ReadonlyMap<string, Domain>;
+  readonly problems: readonly FileProblem[];
+  readonly warnings: readonly string[];
+  /** Full paths of the files and their folders, to watch them. */
+  readonly paths: readonly string[];
+}
+
+/** Reads files, and all files below folders that are not hidden. `names` are relative to `directory`. */
+export function readRatelimitFiles(names: readonly string[], directory: string): RatelimitFiles {
+  const imported = new RatelimitImport();
+  const problems: FileProblem[] = [];
+  const paths: string[] = [];
+  const skipped: string[] = [];
+  const list = (name: string, isNamed: boolean): string[] => {
+    const path = resolve(directory, name);
+    paths.push(path);
+    const stats = statSync(path);
+    if (!stats.isDirectory()) {
+      // envoyproxy/ratelimit reads every file, whatever its name.
+      const hasDomain = () => stats.isFile() && /\bdomain["']? *:/.test(readFileSync(path, "utf8"));
+      if (isNamed || /\.ya?ml$/.test(name) || hasDomain()) return [name];
+      skipped.push(`${show(name)} is not read, because it has no domain`);
+      return [];
+    }
+    // A ConfigMap of Kubernetes has each file again in a hidden folder.
+    const visible = readdirSync(path).filter((entry) => !entry.startsWith("."));
+    return visible.sort().flatMap((entry) => list(join(name, entry), false));
+  };
+  for (const name of names) {
+    try {
+      const found = list(name, true);
+      if (found.length === 0)
+        problems.push({ message: `the folder ${show(name)} has no file with a domain` });
+      for (const one of found) {
+        const bytes = readFileSync(resolve(directory, one));
+        for (const problem of imported.add(one, bytes)) problems.push(problem);
+      }
+    } catch (error) {
+      problems.push({ message: `${show(name)} cannot be read: ${messageOf(error)}` });
+    }
+  }
+  const { warnings, ...read } = imported.finish();
+  return { ...read, warnings: [...warnings, ...skipped], problems, paths };
+}
