@@ -3,6 +3,7 @@
 import { readFileSync } from "node:fs";
 import { limit, override, policy } from "tidegate-schema";
 import { configurationSchema } from "../../packages/server/src/configuration.ts";
+import { scenarioFile } from "../../packages/simulator/src/files/read-scenario.ts";
 import { configurationTables } from "./configuration-tables.ts";
 import { jsonSchemaOf } from "./json-schema.ts";
 
@@ -30,6 +31,14 @@ export async function generatedFiles(): Promise<Record<string, string>> {
       $schema: "http://json-schema.org/draft-07/schema#",
       title: "tidegate.yaml",
       ...jsonSchemaOf(configurationSchema, { definitions, isYaml: true }),
+    }),
+    "packages/simulator/scenario.schema.json": toJson({
+      $schema: "http://json-schema.org/draft-07/schema#",
+      title: "A scenario of tidegate simulate",
+      ...jsonSchemaOf(
+        scenarioFile(readFileSync, () => {}),
+        { definitions: { limit }, isYaml: true },
+      ),
     }),
     "docs/configuration.md": withParts("docs/configuration.md", configurationTables()),
   };

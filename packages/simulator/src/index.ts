@@ -18,7 +18,7 @@ export { writeCsv } from "./reports/report-csv.ts";
 export { writePage } from "./reports/report-page.ts";
 export { type PaintText, sayReport } from "./reports/report-text.ts";
 export type { ConfigurationOptions, EnvoysOptions } from "./scenario/configurations.ts";
-export type { FaultOptions, NetworkPartition } from "./scenario/faults.ts";
+export type { FaultDetails, FaultOptions } from "./scenario/faults.ts";
 export type { LinkOptions, NetworkOptions } from "./scenario/network.ts";
 export type { ScenarioNodesOptions } from "./scenario/nodes.ts";
 export type { ReplayedRequest } from "./scenario/replay.ts";
@@ -32,6 +32,7 @@ export type { KeysOptions, TrafficOptions } from "./scenario/streams.ts";
 export { type Progress, type SimulateOptions, simulate } from "./simulate.ts";
 export {
   type MessageCounts,
+  type NetworkPartition,
   SimulatedNetwork,
   type SimulatedNetworkOptions,
 } from "./world/simulated-network.ts";

@@ -8,7 +8,6 @@ import { EnvoyRun } from "./envoys/envoy-run.ts";
 import { Meter } from "./measure/meter.ts";
 import type { Subject } from "./measure/subject.ts";
 import type { ConfigurationReport, Report } from "./reports/report.ts";
-import { reportFault } from "./reports/report-fault.ts";
 import type { CheckedConfiguration } from "./scenario/configurations.ts";
 import { failoversOf } from "./scenario/faults.ts";
 import type { Scenario } from "./scenario/scenario.ts";
@@ -71,7 +70,13 @@ export async function simulate(scenario: Scenario, options: SimulateOptions = {}
     seed: checked.seed,
     durationMs: checked.durationUs / 1_000,
     nodes: checked.nodes,
-    faults: checked.faults.map((fault) => reportFault(fault, checked.durationUs)),
+    faults: checked.faults.map(({ fault, atUs, untilUs, nodes, ...details }) => ({
+      fault,
+      fromMs: atUs / 1_000,
+      untilMs: Math.min(untilUs, checked.durationUs) / 1_000,
+      nodes: nodes.map((node) => node + 1),
+      ...details,
+    })),
     configurations,
   };
 }

@@ -38,7 +38,7 @@ const EXPECTED = [
   /^opt\/tidegate\/packages\/(?!client)\w+\/(package\.json|LICENSE)$/,
   /^opt\/tidegate\/packages\/(?!client)\w+\/dist\/.*\.(js|lua)$/,
   /^opt\/tidegate\/packages\/server\/(bin|proto)\/.*\.(js|proto)$/,
-  /^opt\/tidegate\/packages\/simulator\/scenarios\/.*\.yaml$/,
+  /^opt\/tidegate\/packages\/simulator\/(scenarios\/.*\.yaml|scenario\.schema\.json)$/,
   /^opt\/tidegate\/(packages\/server\/dist\/.*\/dashboard|node_modules\/uplot)\/.*\.css$/,
   /^opt\/tidegate\/packages\/server\/(tidegate\.example\.yaml|(admin-)?openapi\.json)$/,
   /^opt\/tidegate\/node_modules\/tidegate(-\w+)?$/,

@@ -34,7 +34,7 @@ export class BoundCheck {
     this.#subject = subject;
     this.#failovers = failoversOf(scenario.faults, startUs);
     this.#emptiedUs = scenario.faults
-      .filter((fault) => "forgets" in fault && fault.forgets)
+      .filter(({ forgets }) => forgets)
       .map(({ untilUs }) => startUs + untilUs);
   }
 

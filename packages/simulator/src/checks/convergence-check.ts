@@ -77,7 +77,7 @@ function spansOf({ scenario, configuration }: Subject): RecoverySpan[] {
   if (!isPromised) return [];
   const repaidUs = Math.max(...policy.limits.map(({ windowUs }) => windowUs));
   return faults.flatMap((fault): RecoverySpan[] => {
-    if (!("partition" in fault) || fault.untilUs >= durationUs) return [];
+    if (fault.sides === undefined || fault.untilUs >= durationUs) return [];
     const fromUs = fault.untilUs + ROUNDS * roundUs + repaidUs;
     const untilUs = fromUs + Math.max(MEASURED_ROUNDS * roundUs, 2_000_000);
     const isQuiet = faults.every((other) => {

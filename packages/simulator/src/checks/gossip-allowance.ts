@@ -49,9 +49,7 @@ function shiftedWindows({ scenario }: Subject, { windowUs }: CompiledLimit): num
 function spreadTimeUs({ scenario, configuration }: Subject): number {
   const { intervalMs, regionIntervalMs } = configuration.gossip!;
   const hasRegions = new Set(scenario.regions).size > 1;
-  const networks = scenario.faults.flatMap((fault) => {
-    return fault.fault === "network" ? [completeNetwork(scenario.network, fault.network)] : [];
-  });
+  const networks = scenario.faults.map(({ network }) => completeNetwork(scenario.network, network));
   const travelMs = [scenario.network, ...networks].map((one) => slowestMs(one, hasRegions));
   const roundMs = hasRegions ? intervalMs + regionIntervalMs : intervalMs;
   return 1_000 * (ROUNDS * roundMs + 3 * Math.max(...travelMs));
@@ -71,8 +69,7 @@ function slowestMs(network: CheckedNetwork, hasRegions: boolean): number {
 function soloNodes(fault: CheckedFault, { scenario, configuration }: Subject): number {
   switch (fault.fault) {
     case "partition": {
-      if (!("partition" in fault)) return 0;
-      const sides = new Set(fault.partition.sideOf.filter((side) => side !== undefined)).size;
+      const sides = fault.sides?.length ?? 1;
       return (configuration.policy.partition === "share" ? SHARE_ERROR : 1) * (sides - 1);
     }
     case "crash":

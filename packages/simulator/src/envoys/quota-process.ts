@@ -80,7 +80,7 @@ export class QuotaProcess {
     const log: ClaimLog = (text, after) =>
       new Promise((resolve, reject) => {
         const fail = () => reject(new Error("the store does not answer"));
-        const cancel = loop.after(store.state === "refuses" ? 1 : DEADLINE_MS, fail);
+        const cancel = loop.after(store.state === "store-refuses" ? 1 : DEADLINE_MS, fail);
         const execute = async () => {
           const page = await this.#options.log(text, after);
           this.#travel("answers", () => {
@@ -91,7 +91,7 @@ export class QuotaProcess {
         store.calls += 1;
         this.#travel("questions", () => {
           if (store.state === "answers") void execute();
-          if (store.state === "freezes") store.whenBack(() => void execute());
+          if (store.state === "store-freezes") store.whenBack(() => void execute());
         });
       });
     const timer = { ...loop, now: () => store.time.nowUs / 1_000 };

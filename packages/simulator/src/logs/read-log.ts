@@ -3,7 +3,13 @@
 
 import { isUtf8 } from "node:buffer";
 import { gunzipSync } from "node:zlib";
-import { addressKey, DEFAULT_IPV6_PREFIX, MAX_UNITS, show } from "tidegate/validation";
+import {
+  addressKey,
+  DEFAULT_IPV6_PREFIX,
+  MAX_KEY_LENGTH,
+  MAX_UNITS,
+  show,
+} from "tidegate/validation";
 import type { ReplayedRequest } from "../scenario/replay.ts";
 import { createLineReader, type LineFields } from "./log-lines.ts";
 import { INSTANTS, parseInstant } from "./parse-instant.ts";
@@ -26,12 +32,11 @@ export interface Log {
 }
 
 /** Maximum size of an unpacked log, in bytes. */
-export const MAX_LOG_BYTES = 512 * 1_048_576;
+const MAX_LOG_BYTES = 512 * 1_048_576;
 
 /** Maximum share of unreadable lines. */
 const MAX_UNREADABLE = 0.01;
 const LINE_FEED = 10;
-const MAX_KEY = 65_536;
 
 type LoggedRequest = Required<ReplayedRequest>;
 
@@ -110,9 +115,9 @@ function entryOf(
   // Replayed clients are counted as the middleware counts them.
   const named = isAddress ? (addressKey(value, DEFAULT_IPV6_PREFIX) ?? value) : value;
   const text = typeof named === "number" ? String(named) : named;
-  if (typeof text !== "string" || text === "" || text.length > MAX_KEY) {
+  if (typeof text !== "string" || text === "" || text.length > MAX_KEY_LENGTH) {
     const fields = key === undefined ? '"key" or "address"' : show(key);
-    return `has no key of 1 to ${MAX_KEY} characters in ${fields}, got ${show(named)}`;
+    return `has no key of 1 to ${MAX_KEY_LENGTH} characters in ${fields}, got ${show(named)}`;
   }
   const given = cost === undefined ? 1 : (read(cost) ?? 1);
   const units = typeof given === "string" && given.trim() !== "" ? Number(given) : given;

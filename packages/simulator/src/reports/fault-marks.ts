@@ -85,6 +85,11 @@ export function sayFault(fault: FaultReport): string {
   return [...said, ...sayOwn(fault)].join(", ");
 }
 
+/** Returns the time of a fault: "4 s to 6 s", or "4 s" if it has no duration. */
+export function sayWhen({ fromMs, untilMs }: FaultReport): string {
+  return `${fromMs / 1_000} s${untilMs > fromMs ? ` to ${untilMs / 1_000} s` : ""}`;
+}
+
 function sayOwn({ lost, forgets, losesMs, network = {}, stepMs }: FaultReport): string[] {
   const { betweenRegions = {}, ...everywhere } = network;
   const values = (options: object) =>
@@ -115,6 +120,6 @@ function shorten(words: string, letters: number): string {
   return words.length <= letters ? words : `${words.slice(0, letters - 1)}…`;
 }
 
-function round(number: number): number {
+export function round(number: number): number {
   return Math.round(number * 100) / 100;
 }

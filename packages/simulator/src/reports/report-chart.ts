@@ -1,7 +1,7 @@
 // Draws the chart of one configuration: requested, admitted and ideal units over time, and the faults.
 
 import { escapeHtml } from "./escape-html.ts";
-import { linesOf, markFault, NAMES_HEIGHT, type Plot, placeNames } from "./fault-marks.ts";
+import { linesOf, markFault, NAMES_HEIGHT, type Plot, placeNames, round } from "./fault-marks.ts";
 import type { ConfigurationReport, Report } from "./report.ts";
 
 const WIDTH = 960;
@@ -17,18 +17,9 @@ const ASKED_SHOWN = 1.5;
 
 /** Returns the highest rate to show, in units per second. All charts of a report have this scale. */
 export function highestRate({ configurations, durationMs }: Report): number {
-  const mostOf = (pick: (timeline: ConfigurationReport["timeline"]) => readonly number[]) => {
-    const rates = configurations.flatMap(({ timeline }) => {
-      return ratesOf(pick(timeline), timeline.intervalMs, durationMs);
-    });
-    return rates.reduce((most, rate) => Math.max(most, rate), 0);
-  };
-  const answered = Math.max(
-    mostOf(({ admittedUnits }) => admittedUnits),
-    mostOf(({ idealUnits }) => idealUnits),
-    1,
-  );
-  const asked = mostOf(({ units }) => units);
+  const lines = configurations.map(({ timeline }) => linesOfTime(timeline, durationMs));
+  const answered = Math.max(...lines.flatMap(({ admitted, ideal }) => [...admitted, ...ideal]), 1);
+  const asked = Math.max(...lines.flatMap((one) => one.asked));
   return asked <= answered * ASKED_SHOWN ? Math.max(asked, answered) : answered;
 }
 
@@ -172,8 +163,4 @@ export function createTicks(most: number, count: number): number[] {
 
 function sayRate(rate: number): string {
   return Number(rate.toPrecision(rate >= 1_000 ? 4 : 3)).toLocaleString("en-US");
-}
-
-function round(number: number): number {
-  return Math.round(number * 100) / 100;
 }

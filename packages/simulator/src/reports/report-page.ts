@@ -1,7 +1,7 @@
 // Writes a report as one self-contained HTML page, without scripts or external resources.
 
 import { escapeHtml } from "./escape-html.ts";
-import { sayFault } from "./fault-marks.ts";
+import { sayFault, sayWhen } from "./fault-marks.ts";
 import type { Report } from "./report.ts";
 import { drawChart, highestRate } from "./report-chart.ts";
 import { createRows } from "./report-rows.ts";
@@ -73,11 +73,7 @@ export function writePage(report: Report): string {
   const { scenario, seed, faults, configurations } = report;
   const most = highestRate(report);
   const title = escapeHtml(scenario);
-  const shownFaults = faults.map((fault) => {
-    const { fromMs, untilMs } = fault;
-    const until = untilMs > fromMs ? ` to ${untilMs / 1_000} s` : "";
-    return `${escapeHtml(sayFault(fault))} (${fromMs / 1_000} s${until})`;
-  });
+  const shownFaults = faults.map((fault) => `${escapeHtml(sayFault(fault))} (${sayWhen(fault)})`);
   const key = KEY.filter(([, words]) => words !== "a fault" || faults.length > 0).map(
     ([sample, words]) => {
       return `<li><svg viewBox="0 0 26 12" aria-hidden="true">${sample}</svg>${words}</li>`;

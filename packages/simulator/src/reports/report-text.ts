@@ -1,7 +1,7 @@
 // Formats the report of a simulation for a terminal: a table with a column for each configuration. If the terminal is
 // too narrow, the columns are split into several tables.
 
-import { sayFault } from "./fault-marks.ts";
+import { sayFault, sayWhen } from "./fault-marks.ts";
 import type { Report } from "./report.ts";
 import { createRows, sayFailures } from "./report-rows.ts";
 
@@ -22,11 +22,7 @@ export function sayReport(
   const { scenario, nodes, durationMs, seed, faults } = report;
   const count = `${nodes} node${nodes === 1 ? "" : "s"}`;
   const about = `${count}, ${durationMs / 1_000} s of traffic, seed ${seed}`;
-  const said = faults.map((fault) => {
-    const { fromMs, untilMs } = fault;
-    const when = `${fromMs / 1_000} s${untilMs > fromMs ? ` to ${untilMs / 1_000} s` : ""}`;
-    return `  ${paint("yellow", `${when}: ${sayFault(fault)}`)}`;
-  });
+  const said = faults.map((one) => `  ${paint("yellow", `${sayWhen(one)}: ${sayFault(one)}`)}`);
   return [
     "",
     `  ${paint("bold", scenario)}`,

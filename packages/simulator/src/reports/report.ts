@@ -1,7 +1,7 @@
 // The report of a simulation: plain data that can be written as JSON.
 
 import type { CoordinationName, Source } from "tidegate";
-import type { NetworkOptions } from "../scenario/network.ts";
+import type { FaultDetails } from "../scenario/faults.ts";
 import type { MessageCounts } from "../world/simulated-network.ts";
 
 /** The result of `simulate`. */
@@ -16,30 +16,13 @@ export interface Report {
 }
 
 /** A fault that was injected. Times are counted from the start of the traffic. */
-export interface FaultReport {
+export interface FaultReport extends FaultDetails {
   readonly fault: string;
   readonly fromMs: number;
   /** End of the fault, or of the traffic if that comes first. Equal to `fromMs` if the fault has no duration. */
   readonly untilMs: number;
   /** Affected nodes, counted from 1. Empty for faults of the store or the whole network. */
   readonly nodes: readonly number[];
-  /** Partition between nodes: the nodes on each side, counted from 1. */
-  readonly sides?: readonly (readonly number[])[];
-  /** Partition between nodes: the side of the store, counted from 1. Absent if all nodes reach the store. */
-  readonly storeSide?: number;
-  /**
-   * Partition: the direction in which messages are lost. Between nodes, "forward" is from a side to a later one and
-   * "back" to an earlier one. Between nodes and the store, "questions" go to the store and "answers" come from it.
-   */
-  readonly lost?: "both" | "forward" | "back" | "questions" | "answers";
-  /** Store fault: the store came back empty. */
-  readonly forgets?: true;
-  /** Store fault: a replica took over that lacked the writes of the last `losesMs` before the fault. */
-  readonly losesMs?: number;
-  /** Network fault: the options that changed. */
-  readonly network?: NetworkOptions;
-  /** Clock step: how far the clock jumped; negative is back. */
-  readonly stepMs?: number;
 }
 
 /** The results of one configuration. Units are the sum of the requests' costs. */

@@ -42,7 +42,11 @@ export function toUs(value: unknown): number {
 export const span = withUnit(asWritten<string | number>(parseDuration));
 
 /** A time since the start of the scenario. It can be 0. */
-export const instant = withUnit(asWritten<string | number>((_, value) => toUs(value)));
+export const instant: Schema<string | number> = either(
+  (input) => input === 0,
+  v.literal(0),
+  withUnit(asWritten<string | number>((_, value) => toUs(value))),
+);
 
 export function nameOf(most: number): Schema<string> {
   return text(`a name of 1 to ${most} letters`, new RegExp(`^[\\s\\S]{1,${most}}$`));

@@ -95,40 +95,35 @@ export const fault = either(hasSides, betweenNodes, variant("fault", KINDS, EXAM
  */
 export type FaultOptions = OutputOf<typeof fault>;
 
-/** Direction in which messages between a node and the store are lost: "questions" to it, "answers" from it. */
-export type Cut = "both" | "questions" | "answers";
-
-/** A partition: messages between nodes on different sides are lost. */
-export interface NetworkPartition {
-  /** Side of each node, from 0; undefined if the node reaches all sides. */
-  readonly sideOf: readonly (number | undefined)[];
-  /** Side of the store, from 0; undefined if all nodes reach it. */
-  readonly storeSide: number | undefined;
-  /** Direction of the loss: "forward" is from a side to a later one, "back" to an earlier one. */
-  readonly lost: "both" | "forward" | "back";
+/** The options that only some kinds of faults have. */
+export interface FaultDetails {
+  /** Partition between nodes: the nodes on each side, counted from 1. */
+  readonly sides?: readonly (readonly number[])[];
+  /** Partition between nodes: the side of the store, counted from 1. Absent if all nodes reach the store. */
+  readonly storeSide?: number;
+  /**
+   * Partition: the direction in which messages are lost. Between nodes, "forward" is from a side to a later one and
+   * "back" to an earlier one. Between nodes and the store, "questions" go to the store and "answers" come from it.
+   */
+  readonly lost?: "both" | "forward" | "back" | "questions" | "answers";
+  /** Store fault: the store came back empty. */
+  readonly forgets?: true;
+  /** Store fault: a replica took over that lacked the writes of the last `losesMs` before the fault. */
+  readonly losesMs?: number;
+  /** Network fault: the options that changed. */
+  readonly network?: NetworkOptions;
+  /** Clock step: how far the clock jumped; negative is back. */
+  readonly stepMs?: number;
 }
 
-/** An outage of the store. */
-export interface StoreFault {
-  readonly fault: Extract<keyof typeof KINDS, `store-${string}`>;
-  readonly forgets: boolean;
-  /** A failover loses the writes of this long before its start; 0 without a failover. */
-  readonly losesUs: number;
-}
-
-/** A fault with its defaults. Its nodes count from 0. If it has no duration, `untilUs` equals `atUs`. */
-export type CheckedFault = {
+/** A fault with its defaults. If it has no duration, `untilUs` equals `atUs`. */
+export interface CheckedFault extends FaultDetails {
+  readonly fault: FaultOptions["fault"];
   readonly atUs: number;
   readonly untilUs: number;
+  /** Affected nodes, counted from 0. Empty for faults of the store or the whole network. */
   readonly nodes: readonly number[];
-} & (
-  | StoreFault
-  | { readonly fault: "crash" | "pause" | "restart" | "reload" }
-  | { readonly fault: "partition"; readonly lost: Cut }
-  | { readonly fault: "partition"; readonly partition: NetworkPartition }
-  | { readonly fault: "network"; readonly network: NetworkOptions }
-  | { readonly fault: "clock-step"; readonly stepMs: number }
-);
+}
 
 /** Checks the faults against the rest of the scenario and each other, and fills in their defaults. */
 export function completeFaults(faults: readonly FaultOptions[], frame: ScenarioFrame) {
@@ -145,41 +140,41 @@ export function completeFaults(faults: readonly FaultOptions[], frame: ScenarioF
 }
 
 function completeFault(options: FaultOptions, frame: ScenarioFrame): CheckedFault {
-  const { durationUs, report } = frame;
   const atUs = toUs(options.at);
-  if (atUs >= durationUs) {
-    const expected = `before the end of the scenario at ${durationUs / 1_000} ms`;
-    report({ path: ["at"], expected, got: show(options.at) });
+  if (atUs >= frame.durationUs) {
+    const expected = `before the end of the scenario at ${frame.durationUs / 1_000} ms`;
+    frame.report({ path: ["at"], expected, got: show(options.at) });
   }
-  const time = { atUs, untilUs: atUs + ("for" in options ? toUs(options.for) : 0) };
+  const untilUs = atUs + ("for" in options ? toUs(options.for) : 0);
+  return { fault: options.fault, atUs, untilUs, nodes: [], ...detailsOf(options, frame) };
+}
+
+function detailsOf(options: FaultOptions, frame: ScenarioFrame): Partial<CheckedFault> {
   switch (options.fault) {
     case "store-refuses":
     case "store-hangs":
     case "store-freezes": {
-      const { fault, forgets = false, loses } = options;
+      const { fault, forgets, loses } = options;
+      if (loses === undefined) return forgets ? { forgets } : {};
       const refuse = (why: string) =>
-        loses && report({ path: ["loses"], expected: `left out ${why}`, got: show(loses) });
+        frame.report({ path: ["loses"], expected: `left out ${why}`, got: show(loses) });
       if (forgets) refuse("if forgets is true, because all data is lost");
       else if (fault === "store-freezes")
         refuse("for store-freezes, because a frozen store loses no data");
-      return { ...time, nodes: [], fault, forgets, losesUs: toUs(loses ?? 0) };
+      return { losesMs: toUs(loses) / 1_000 };
     }
     case "network": {
-      const { fault, at: _, for: __, ...network } = options;
-      return { ...time, nodes: [], fault, network };
+      const { fault, at, for: _, ...network } = options;
+      return { network };
     }
-    case "partition":
-      if ("sides" in options) return { ...time, fault: "partition", ...divide(options, frame) };
-      return {
-        ...time,
-        fault: "partition",
-        ...select(options, frame),
-        lost: options.lost ?? "both",
-      };
+    case "partition": {
+      const parts = "sides" in options ? divide(options, frame) : select(options, frame);
+      return { ...parts, lost: options.lost ?? "both" };
+    }
     case "clock-step":
-      return { ...time, fault: "clock-step", ...select(options, frame), stepMs: options.stepMs };
+      return { ...select(options, frame), stepMs: options.stepMs };
     default:
-      return { ...time, fault: options.fault, ...select(options, frame) };
+      return select(options, frame);
   }
 }
 
@@ -199,9 +194,9 @@ function select({ nodes }: { readonly nodes?: readonly number[] }, frame: Scenar
   return { nodes: nodes?.map((node) => node - 1) ?? [...(regions ?? []).keys()] };
 }
 
-/** Returns the partition, and all nodes that are on a side. */
+/** Returns the sides as lists of nodes, and all nodes that are on a side. */
 function divide(options: OutputOf<typeof betweenNodes>, frame: ScenarioFrame) {
-  const { sides, store, lost = "both" } = options;
+  const { sides, store } = options;
   const { regions = [], report } = frame;
   const lists = sides.map((side) =>
     typeof side === "string"
@@ -212,17 +207,17 @@ function divide(options: OutputOf<typeof betweenNodes>, frame: ScenarioFrame) {
   if (lists.length < 2 || hasEmpty || !areNodes(lists.flat(), frame))
     report({ path: ["sides"], expected: SIDES, got: show(sides) });
   const bounds = { least: 1, most: Math.max(lists.length, 1), whole: true };
-  if (store !== undefined) attempt(() => validateNumber("store", store, bounds), report);
-  const sideOf = regions.map((_, node) => {
-    const side = lists.findIndex((nodes) => nodes.includes(node + 1));
-    return side === -1 ? undefined : side;
-  });
-  const partition = { sideOf, storeSide: store === undefined ? undefined : store - 1, lost };
-  return { nodes: lists.flat().map((node) => node - 1), partition };
+  const divided = {
+    nodes: lists.flat().map((node) => node - 1),
+    sides: lists.map((nodes) => nodes.toSorted((one, other) => one - other)),
+  };
+  if (store === undefined) return divided;
+  attempt(() => validateNumber("store", store, bounds), report);
+  return { ...divided, storeSide: store };
 }
 
 function doOverlap(one: CheckedFault, other: CheckedFault): boolean {
-  if ("partition" in one || "partition" in other) return false;
+  if (one.sides || other.sides) return false;
   const kindOf = ({ fault }: CheckedFault) => (fault.startsWith("store-") ? "store" : fault);
   const shareNodes = one.nodes.length === 0 || one.nodes.some((node) => other.nodes.includes(node));
   const shareTime = one.atUs < other.untilUs && other.atUs < one.untilUs;
@@ -232,7 +227,10 @@ function doOverlap(one: CheckedFault, other: CheckedFault): boolean {
 /** Returns the store's failovers in order. Each loses the writes after `keptUs`, up to `atUs`, in virtual time. */
 export function failoversOf(faults: readonly CheckedFault[], startUs: number) {
   return faults
-    .flatMap((one) => ("losesUs" in one && one.losesUs > 0 ? one : []))
-    .map(({ atUs, losesUs }) => ({ atUs: startUs + atUs, keptUs: startUs + atUs - losesUs }))
+    .filter(({ losesMs }) => losesMs !== undefined)
+    .map(({ atUs, losesMs }) => ({
+      atUs: startUs + atUs,
+      keptUs: startUs + atUs - 1_000 * losesMs!,
+    }))
     .sort((one, other) => one.atUs - other.atUs);
 }

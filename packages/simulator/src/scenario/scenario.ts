@@ -25,8 +25,8 @@ import {
   completeConfiguration,
   configuration,
 } from "./configurations.ts";
-import { type CheckedFault, completeFaults, type FaultOptions, fault } from "./faults.ts";
-import { type CheckedNetwork, completeNetwork, DEFAULT_NETWORK, network } from "./network.ts";
+import { completeFaults, type FaultOptions, fault } from "./faults.ts";
+import { completeNetwork, DEFAULT_NETWORK, network } from "./network.ts";
 import { assignRegions, nodes } from "./nodes.ts";
 import {
   type CheckedTraffic,
@@ -81,27 +81,16 @@ export const scenarioEntries = {
 export type Scenario = SectionOf<typeof scenarioEntries>;
 
 /** A valid scenario with all defaults filled in. */
-export interface CheckedScenario {
-  readonly name: string;
-  readonly seed: number;
-  readonly durationUs: number;
-  /** Number of nodes. */
-  readonly nodes: number;
-  /** Region of each node; "" if the scenario has no regions. */
-  readonly regions: readonly string[];
-  readonly clockSkewMs: number;
-  readonly network: CheckedNetwork;
-  readonly traffic: readonly CheckedTraffic[];
-  readonly configurations: readonly CheckedConfiguration[];
-  readonly faults: readonly CheckedFault[];
-}
+export interface CheckedScenario extends Readonly<ReturnType<typeof completeScenario>> {}
 
 /** Checks the parts of a scenario against each other, and fills in their defaults. */
-export function completeScenario(scenario: Scenario, findings: Findings): CheckedScenario {
+export function completeScenario(scenario: Scenario, findings: Findings) {
   const durationUs = toUs(findings.isWrong(["duration"]) ? DURATION.mostMs : scenario.duration);
   const regions = assignRegions(scenario.nodes, findings);
   const frame = { ...findings, durationUs, regions };
-  const traffic = scenario.traffic.map((stream, index) => completeStream(stream, index, frame));
+  const traffic = scenario.traffic.map<CheckedTraffic>((stream, index) =>
+    completeStream(stream, index, frame),
+  );
   const configurations = Object.entries(scenario.configurations);
   if (configurations.length < 1 || configurations.length > MAX_CONFIGURATIONS) {
     const expected = `a map with 1 to ${MAX_CONFIGURATIONS} configurations by name`;
@@ -115,12 +104,14 @@ export function completeScenario(scenario: Scenario, findings: Findings): Checke
     name: scenario.name,
     seed: scenario.seed ?? 1,
     durationUs,
+    /** Number of nodes. */
     nodes: regions?.length ?? 0,
+    /** Region of each node; "" if the scenario has no regions. */
     regions: regions ?? [],
     clockSkewMs: scenario.nodes.clockSkewMs ?? 0,
     network: completeNetwork(DEFAULT_NETWORK, scenario.network),
     traffic,
-    configurations: configurations.flatMap(
+    configurations: configurations.flatMap<CheckedConfiguration>(
       ([name, options]) => completeConfiguration(name, options, { ...frame, traffic }) ?? [],
     ),
     faults: completeFaults(scenario.faults ?? [], frame),

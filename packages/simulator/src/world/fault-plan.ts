@@ -1,8 +1,8 @@
 // Schedules the faults of a scenario in virtual time.
 
-import type { CheckedFault, StoreFault } from "../scenario/faults.ts";
+import type { CheckedFault } from "../scenario/faults.ts";
 import { completeNetwork } from "../scenario/network.ts";
-import type { SimulatedNetwork } from "./simulated-network.ts";
+import type { Cut, NetworkPartition, SimulatedNetwork } from "./simulated-network.ts";
 import type { SimulatedNode } from "./simulated-node.ts";
 import type { Return, SimulatedStore } from "./simulated-store.ts";
 import type { VirtualTime } from "./virtual-time.ts";
@@ -48,7 +48,7 @@ function effectOf(fault: CheckedFault, { network, stores, nodes }: Victims): Eff
     case "store-refuses":
     case "store-hangs":
     case "store-freezes": {
-      const absence = ABSENCES[fault.fault];
+      const absence = fault.fault;
       return {
         begin: () => {
           for (const store of stores) store.leave(absence);
@@ -67,10 +67,10 @@ function effectOf(fault: CheckedFault, { network, stores, nodes }: Victims): Eff
     case "reload":
       return { begin: all((node) => node.reload()) };
     case "clock-step":
-      return { begin: all((node) => node.step(fault.stepMs * 1_000)) };
+      return { begin: all((node) => node.step(fault.stepMs! * 1_000)) };
     case "partition":
-      if ("partition" in fault) {
-        const { partition } = fault;
+      if (fault.sides !== undefined) {
+        const partition = partitionOf(fault);
         return {
           begin: () => void network.partitions.add(partition),
           end: () => void network.partitions.delete(partition),
@@ -78,7 +78,7 @@ function effectOf(fault: CheckedFault, { network, stores, nodes }: Victims): Eff
       }
       return {
         begin: () => {
-          for (const index of fault.nodes) network.cuts.set(index, fault.lost);
+          for (const index of fault.nodes) network.cuts.set(index, fault.lost as Cut);
         },
         end: () => {
           for (const index of fault.nodes) network.cuts.delete(index);
@@ -98,13 +98,13 @@ function effectOf(fault: CheckedFault, { network, stores, nodes }: Victims): Eff
   }
 }
 
-function returnOf({ forgets, losesUs }: StoreFault): Return {
-  if (losesUs > 0) return "replica";
-  return forgets ? "empty" : "whole";
+function partitionOf({ sides, storeSide, lost }: CheckedFault): NetworkPartition {
+  const sideOf: number[] = [];
+  for (const [side, nodes] of sides!.entries()) for (const node of nodes) sideOf[node - 1] = side;
+  return { sideOf, storeSide: storeSide && storeSide - 1, lost: lost as NetworkPartition["lost"] };
 }
 
-const ABSENCES = {
-  "store-refuses": "refuses",
-  "store-hangs": "hangs",
-  "store-freezes": "freezes",
-} as const;
+function returnOf({ forgets, losesMs }: CheckedFault): Return {
+  if (losesMs !== undefined) return "replica";
+  return forgets ? "empty" : "whole";
+}

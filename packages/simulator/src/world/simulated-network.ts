@@ -3,11 +3,23 @@
 // overtake each other.
 
 import type { Random } from "tidegate";
-import type { Cut, NetworkPartition } from "../scenario/faults.ts";
 import type { NetworkOptions } from "../scenario/network.ts";
 import { type CheckedNetwork, completeNetwork, DEFAULT_NETWORK } from "../scenario/network.ts";
 import { createSeededRandom, exponential } from "./seeded-random.ts";
 import type { VirtualTime } from "./virtual-time.ts";
+
+/** Direction in which messages between a node and the store are lost: "questions" to it, "answers" from it. */
+export type Cut = "both" | "questions" | "answers";
+
+/** A partition: messages between nodes on different sides are lost. */
+export interface NetworkPartition {
+  /** Side of each node, from 0; undefined if the node reaches all sides. */
+  readonly sideOf: readonly (number | undefined)[];
+  /** Side of the store, from 0; undefined if all nodes reach it. */
+  readonly storeSide: number | undefined;
+  /** Direction of the loss: "forward" is from a side to a later one, "back" to an earlier one. */
+  readonly lost: "both" | "forward" | "back";
+}
 
 /** Number and size of the messages between nodes. */
 export interface MessageCounts {

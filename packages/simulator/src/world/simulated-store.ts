@@ -10,7 +10,7 @@ import { addTo } from "./sums.ts";
 import type { VirtualTime } from "./virtual-time.ts";
 
 /** How the store treats calls during an outage: rejects them, ignores them, or executes them after its end. */
-export type Absence = "refuses" | "hangs" | "freezes";
+export type Absence = "store-refuses" | "store-hangs" | "store-freezes";
 
 /** Most operations in one call; the default of the Redis store. */
 const MAX_BATCH = 128;
@@ -283,9 +283,9 @@ class SimulatedConnection {
     const { state, hasScripts } = this.#store;
     if (state === "answers" && message.isScripted && !hasScripts) this.#sendText(message);
     else if (state === "answers") this.#execute(message);
-    else if (state === "refuses") this.#answer(message, message.refusals);
+    else if (state === "store-refuses") this.#answer(message, message.refusals);
     else this.#giveUp(message);
-    if (state === "freezes") this.#store.whenBack(() => this.#execute(message));
+    if (state === "store-freezes") this.#store.whenBack(() => this.#execute(message));
   }
 
   #execute(message: StoreBatch): void {

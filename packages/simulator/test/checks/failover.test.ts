@@ -55,7 +55,7 @@ function look({ time, store }: Fixture, atMs: number, key = "a") {
 
 function failOver(fixture: Fixture, atMs: number): void {
   fixture.time.nowUs = START_US + 1_000 * atMs;
-  fixture.store.leave("hangs");
+  fixture.store.leave("store-hangs");
   fixture.store.comeBack("replica");
 }
 
@@ -92,7 +92,7 @@ test("several failovers lose the right writes, even after the store lost all its
   for (const atMs of [100, 900, 1_000]) take(first, atMs);
   assert.deepEqual(look(failing, 2_100), look(first, 2_100));
   take(failing, 2_150);
-  failing.store.leave("refuses");
+  failing.store.leave("store-refuses");
   failing.store.comeBack("empty");
   take(failing, 2_200);
   failOver(failing, 2_300);
@@ -131,7 +131,7 @@ test("the promoted server needs the scripts again, which costs a call and a roun
     return [store.calls - before, (answeredUs - startUs) / 1_000];
   };
   assert.deepEqual(await ask(), [1, 2]);
-  store.leave("hangs");
+  store.leave("store-hangs");
   store.comeBack("replica");
   assert.deepEqual(await ask(), [2, 4]);
   assert.deepEqual(await ask(), [1, 2]);

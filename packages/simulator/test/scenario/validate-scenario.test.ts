@@ -370,6 +370,5 @@ test("a valid scenario is accepted", () => {
   assert.ok("checked" in placed, JSON.stringify(placed));
   assert.deepEqual(placed.checked.regions, ["eu", "eu", "us"]);
   const [first] = placed.checked.faults;
-  assert.ok(first !== undefined && "partition" in first);
-  assert.deepEqual(first.partition, { sideOf: [0, 0, 1], storeSide: 0, lost: "both" });
+  assert.deepEqual([first?.sides, first?.storeSide, first?.lost], [[[1, 2], [3]], 1, "both"]);
 });
