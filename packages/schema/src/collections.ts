@@ -28,7 +28,7 @@ export interface Notes {
   readonly description?: string;
   /** The default in words, if the schema does not fill it in. */
   readonly otherwise?: string;
-  /** The environment variable that overrides the entry. */
+  /** The environment variable that overrides the entry, if its name does not follow from the path. */
   readonly variable?: string;
   /** Whether a running service applies changes of the entry. Others need a restart. */
   readonly reloads?: boolean;
@@ -170,9 +170,9 @@ export function list<T>(
   );
 }
 
-/** One value, or a list of at least one. The result is always a list. */
-export function oneOrMany<T>(item: Schema<T>): Schema<readonly T[]> {
-  const many = list(item, "one value, or a list of at least one", { least: 1 });
+/** One value, or a list. The result is always a list. */
+export function oneOrMany<T>(item: Schema<T>, { mayBeEmpty = false } = {}): Schema<readonly T[]> {
+  const many = list(item, "one value, or a list of at least one", { least: mayBeEmpty ? 0 : 1 });
   return withRun(v.union([item, many]), (input, report) => {
     if (Array.isArray(input)) return parsePart(many, input, report);
     const one = parsePart(item, input, report);
