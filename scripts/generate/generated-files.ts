@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import { limit, override, policy } from "tidegate-schema";
 import { valueAt } from "../../packages/server/src/config/settings.ts";
 import { configurationSchema, SETTINGS } from "../../packages/server/src/configuration.ts";
+import { scenarioFile } from "../../packages/simulator/src/files/read-scenario.ts";
 import { configurationTables } from "./configuration-tables.ts";
 import { type JsonSchema, jsonSchemaOf } from "./json-schema.ts";
 
@@ -37,6 +38,14 @@ function configurationJsonSchema(): JsonSchema {
 export async function generatedFiles(): Promise<Record<string, string>> {
   return {
     "packages/server/tidegate.schema.json": toJson(configurationJsonSchema()),
+    "packages/simulator/scenario.schema.json": toJson({
+      $schema: "http://json-schema.org/draft-07/schema#",
+      title: "A scenario of tidegate simulate",
+      ...jsonSchemaOf(
+        scenarioFile(readFileSync, () => {}),
+        { definitions: { limit }, isYaml: true },
+      ),
+    }),
     "docs/configuration.md": withParts("docs/configuration.md", configurationTables()),
   };
 }
