@@ -12,7 +12,14 @@ import {
 } from "tidegate-schema";
 import type { YamlFile } from "tidegate-schema/yaml";
 import { type Environment, readVariable } from "./environment.ts";
-import { entriesOf, keysOf, type Setting, type SettingPath, settingsOf, valueAt } from "./settings.ts";
+import {
+  entriesOf,
+  keysOf,
+  type Setting,
+  type SettingPath,
+  settingsOf,
+  valueAt,
+} from "./settings.ts";
 
 /** The part of the configuration that belongs to one feature. `Settings` also has the keys of others that it reads. */
 export interface Feature<Settings> {
