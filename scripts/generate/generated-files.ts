@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import { limit, override, policy } from "tidegate-schema";
 import { valueAt } from "../../packages/server/src/config/settings.ts";
 import { configurationSchema, SETTINGS } from "../../packages/server/src/configuration.ts";
+import { scenarioFile } from "../../packages/simulator/src/files/read-scenario.ts";
 import { configurationTables } from "./configuration-tables.ts";
 import { type JsonSchema, jsonSchemaOf } from "./json-schema.ts";
 import { adminDocument, httpDocument } from "./openapi.ts";
@@ -40,6 +41,14 @@ export async function generatedFiles(): Promise<Record<string, string>> {
     "packages/server/tidegate.schema.json": toJson(configurationJsonSchema()),
     "packages/server/openapi.json": toJson(await httpDocument()),
     "packages/server/admin-openapi.json": toJson(adminDocument()),
+    "packages/simulator/scenario.schema.json": toJson({
+      $schema: "http://json-schema.org/draft-07/schema#",
+      title: "A scenario of tidegate simulate",
+      ...jsonSchemaOf(
+        scenarioFile(readFileSync, () => {}),
+        { definitions: { limit }, isYaml: true },
+      ),
+    }),
     "docs/configuration.md": withParts("docs/configuration.md", configurationTables()),
   };
 }

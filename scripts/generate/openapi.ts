@@ -60,7 +60,7 @@ const EXAMPLES: Readonly<Record<string, Json>> = {
   settle: { ...API, id: "call-7", actual: 12 },
   acquire: JOB,
   release: JOB,
-  extend: JOB,
+  extend: { ...JOB, id: "job-6" },
   batch: { calls: [{ method: "check", body: API }] },
 };
 
@@ -124,11 +124,12 @@ function securityOf(right: string | undefined): Json[] {
   return [{ token: roles }, { clientCertificate: roles }, {}];
 }
 
-function createExampleContext(): DoorContext {
+async function createExampleContext(): Promise<DoorContext> {
   const limits = [tokenBucket({ capacity: 100, refill: "10/s" })];
   const jobs = { limits: [concurrency({ limit: 3, ttl: "30s" })] };
   const policies = { api: { limits }, org: { limits }, jobs };
   const limiter = createLimiter({ policies, store: memoryStore({ clock: manualClock() }) });
+  await limiter.acquire({ ...JOB, policy: "jobs", id: "job-6" });
   const node = {
     control: { policies: { inForce: { policies } } },
     denialId: () => "urn:tidegate:denial:tgd_1",
@@ -181,7 +182,7 @@ async function operationOf(
 /** Returns the document of the HTTP port. */
 export async function httpDocument(): Promise<Json> {
   const components = new Components();
-  const context = createExampleContext();
+  const context = await createExampleContext();
   const paths: Json = {};
   for (const [name, route] of Object.entries(V1_ROUTES))
     paths[`/v1/${name}`] = await operationOf(name, route, context, components);

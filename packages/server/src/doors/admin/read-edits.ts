@@ -30,10 +30,9 @@ const MAX_PROBLEMS = 10;
 
 function line(maxLength: number): Schema<string> {
   const pattern = RegExp(`^(?=.*\\S)[^\\x00-\\x1f\\x7f-\\x9f]{1,${maxLength}}$`);
-  return about(text(`one line of 1 to ${maxLength} characters`, pattern), {
-    minLength: 1,
-    maxLength,
-  });
+  // The regular expressions of some generators of clients have no lookahead.
+  const keywords = { minLength: 1, maxLength, pattern: "\\S" };
+  return about(text(`one line of 1 to ${maxLength} characters`, pattern), keywords);
 }
 
 /** The body of a request that changes something. */

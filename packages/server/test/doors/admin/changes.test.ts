@@ -247,7 +247,13 @@ test("the document refuses an empty author or key, as the service does", async (
   const node = await startNode(context);
   const { requestBody } = OPENAPI.paths["/policies/{policy}/reset"]!.post!;
   for (const fields of [{ key: "" }, { key: "a", author: "" }]) {
-    assert.throws(() => assertValid(requestBody!, { reason: "a test", ...fields }), /fewer than 1|pattern/);
-    await assert.rejects(node.call("POST", "/policies/api/reset", fields), /400 (key|author) must be/);
+    assert.throws(
+      () => assertValid(requestBody!, { reason: "a test", ...fields }),
+      /fewer than 1|pattern/,
+    );
+    await assert.rejects(
+      node.call("POST", "/policies/api/reset", fields),
+      /400 (key|author) must be/,
+    );
   }
 });
