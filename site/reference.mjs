@@ -14,10 +14,8 @@ const OPAQUE = {
   tidegate: [
     "CompiledLimit",
     "CountingLimit",
-    "AlgorithmOptions",
     "Overrides",
     "PolicySettings",
-    "Options",
     "Count",
     "Counts",
     "Hit",
