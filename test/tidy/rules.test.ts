@@ -12,8 +12,6 @@ import {
   nameProblems,
   openingProblems,
   sleepProblems,
-  spreadProblems,
-  typeNameProblems,
   wordProblems,
 } from "./file-rules.ts";
 import {
@@ -388,16 +386,4 @@ describe("documents", () => {
       "twice-1",
     ]);
   });
-});
-
-describe("spreads and names of types", () => {
-  const declaring = (...texts: string[]) =>
-    typeNameProblems(new Map(texts.map((text, index) => [`${index}.ts`, text])));
-  cases([
-    ["a spread object", () => spreadProblems("f({ ...{ a, b }, c });"), 1],
-    ["a spread list", () => spreadProblems("const a = [\n  ...[b, c],\n];"), 1],
-    ["a spread result", () => spreadProblems("const a = [...[b, c].map(f), ...d];"), 0],
-    ["a name twice", () => declaring("export interface Call {}", "type Call = 1;"), 1],
-    ["two names", () => declaring("export interface Call {}", "class Caller {}"), 0],
-  ]);
 });

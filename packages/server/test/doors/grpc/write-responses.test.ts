@@ -146,8 +146,14 @@ const LARGEST = decisionWith({
   policy: "p".repeat(64),
   key: "\u{ffff}".repeat(1_024),
   limitName: "l".repeat(64),
-  ...{ limit: MOST, remaining: MOST, retryAfterMs: MOST, resetAfterMs: MOST, delayMs: MOST },
-  ...{ soft: true, nearLimit: true, shadow: true },
+  limit: MOST,
+  remaining: MOST,
+  retryAfterMs: MOST,
+  resetAfterMs: MOST,
+  delayMs: MOST,
+  soft: true,
+  nearLimit: true,
+  shadow: true,
 });
 
 test("a batch of 1,000 decisions with the longest keys is complete", () => {

@@ -45,8 +45,12 @@ test("a burst of batches waits for a slow store, and no call is refused", async 
   const { promise: opened, resolve: open } = Promise.withResolvers<void>();
   let asked = 0;
   const store: Store = {
-    ...{ run: (command) => memory.run(command), split: (parts) => [parts] },
-    ...{ ping() {}, attach() {}, detach() {}, decideNow: () => undefined },
+    run: (command) => memory.run(command),
+    split: (parts) => [parts],
+    ping() {},
+    attach() {},
+    detach() {},
+    decideNow: () => undefined,
     async decide(...request) {
       asked += 1;
       await opened;

@@ -30,7 +30,9 @@ async function serve(context: TestContext, directory: string) {
   const take = async (cost: number, key = "a") =>
     (await http("POST", "/v1/check", { policy: "api", key, cost })).json as Decision;
   return {
-    ...{ ...running, ...admin, take },
+    ...running,
+    ...admin,
+    take,
     hasLeft: (units: number) =>
       eventually(async () => assert.equal((await take(0)).remaining, units)),
     shows: (problems: RegExp) =>

@@ -78,7 +78,9 @@ function connect(context: TestContext, service: Service, token = "") {
     stream.write(Reports.encode({ domain: "edge", bucketQuotaUsages }).finish());
   };
   return {
-    ...{ stream, report, actions },
+    stream,
+    report,
+    actions,
     ended: new Promise((resolve) =>
       stream.on("error", ({ code }: Error & { code: number }) => resolve(code)),
     ),
