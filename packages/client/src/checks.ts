@@ -6,12 +6,7 @@ import { requestError } from "tidegate/validation";
 import type { Remote, RequestDenials } from "./remote.ts";
 import { checkBodies, checkBody } from "./request-bodies.ts";
 
-type RemoteChecks = Pick<
-  Limiter,
-  "check" | "checkNow" | "checkAll" | "checkEvery" | "peek" | "schedule"
->;
-
-export function createChecks(remote: Remote, timer: Timer): RemoteChecks {
+export function createChecks(remote: Remote, timer: Timer) {
   const { mirror, telemetry } = remote;
   const turns = new Turns(timer);
   const checkAlone = async (request: CheckRequest) =>
@@ -69,7 +64,7 @@ export function createChecks(remote: Remote, timer: Timer): RemoteChecks {
       }),
     schedule: async (request, options) =>
       turns.wait(await check(request, options), options?.signal),
-  };
+  } satisfies Partial<Limiter>;
 }
 
 async function checkEveryAlone(

@@ -7,13 +7,11 @@ import type { Remote, RequestDenials } from "./remote.ts";
 import { changeHeld } from "./remote-calls.ts";
 import { checkBody, heldBody } from "./request-bodies.ts";
 
-type HoldCalls = Pick<Limiter, "reserve" | "settle" | "acquire" | "withPermit">;
-
 export function createHolds(
   remote: Remote,
   permits: Pick<Limiter, "release" | "extend">,
   timer: Timer,
-): HoldCalls {
+) {
   /** A reservation and a permit have the same fields. */
   async function hold(
     method: "reserve" | "acquire",
@@ -68,7 +66,7 @@ export function createHolds(
       };
       return withPermit(permits, acquireWithTtl, timer, work, options?.signal);
     },
-  };
+  } satisfies Partial<Limiter>;
 }
 
 function holdNothing(decision: Decision | undefined, request: CheckRequest): Permit | undefined {

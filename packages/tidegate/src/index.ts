@@ -8,15 +8,12 @@ export {
   calendarWindow,
 } from "./algorithms/calendar-window/definition.ts";
 export { type ConcurrencyOptions, concurrency } from "./algorithms/concurrency/definition.ts";
-export { type FixedWindowOptions, fixedWindow } from "./algorithms/fixed-window/definition.ts";
+export { fixedWindow } from "./algorithms/fixed-window/definition.ts";
 export type { Receipt } from "./algorithms/key-state.ts";
 export { type LeakyBucketOptions, leakyBucket } from "./algorithms/leaky-bucket/definition.ts";
 export type { WindowOptions } from "./algorithms/number-options.ts";
-export { type SlidingLogOptions, slidingLog } from "./algorithms/sliding-log/definition.ts";
-export {
-  type SlidingWindowOptions,
-  slidingWindow,
-} from "./algorithms/sliding-window/definition.ts";
+export { slidingLog } from "./algorithms/sliding-log/definition.ts";
+export { slidingWindow } from "./algorithms/sliding-window/definition.ts";
 export { type TokenBucketOptions, tokenBucket } from "./algorithms/token-bucket/definition.ts";
 export { createLimiter, type LimiterOptions } from "./create-limiter.ts";
 export { type Decision, isCounted, type LimitStatus, type Source } from "./decision.ts";

@@ -12,26 +12,15 @@ import {
   CONCURRENCY_WORDS,
   type ConcurrencyOptions,
 } from "./concurrency/definition.ts";
-import {
-  FIXED_WINDOW,
-  FIXED_WINDOW_WORDS,
-  type FixedWindowOptions,
-} from "./fixed-window/definition.ts";
+import { FIXED_WINDOW, FIXED_WINDOW_WORDS } from "./fixed-window/definition.ts";
 import {
   LEAKY_BUCKET,
   LEAKY_BUCKET_WORDS,
   type LeakyBucketOptions,
 } from "./leaky-bucket/definition.ts";
-import {
-  SLIDING_LOG,
-  SLIDING_LOG_WORDS,
-  type SlidingLogOptions,
-} from "./sliding-log/definition.ts";
-import {
-  SLIDING_WINDOW,
-  SLIDING_WINDOW_WORDS,
-  type SlidingWindowOptions,
-} from "./sliding-window/definition.ts";
+import type { WindowOptions } from "./number-options.ts";
+import { SLIDING_LOG, SLIDING_LOG_WORDS } from "./sliding-log/definition.ts";
+import { SLIDING_WINDOW, SLIDING_WINDOW_WORDS } from "./sliding-window/definition.ts";
 import {
   TOKEN_BUCKET,
   TOKEN_BUCKET_WORDS,
@@ -44,9 +33,9 @@ import {
  */
 export type Limit =
   | ({ readonly algorithm: "token-bucket" } & TokenBucketOptions)
-  | ({ readonly algorithm: "fixed-window" } & FixedWindowOptions)
-  | ({ readonly algorithm: "sliding-window" } & SlidingWindowOptions)
-  | ({ readonly algorithm: "sliding-log" } & SlidingLogOptions)
+  | ({ readonly algorithm: "fixed-window" } & WindowOptions)
+  | ({ readonly algorithm: "sliding-window" } & WindowOptions)
+  | ({ readonly algorithm: "sliding-log" } & WindowOptions)
   | ({ readonly algorithm: "leaky-bucket" } & LeakyBucketOptions)
   | ({ readonly algorithm: "calendar-window" } & CalendarWindowOptions)
   | ({ readonly algorithm: "concurrency" } & ConcurrencyOptions)

@@ -4,9 +4,6 @@ import { type AlgorithmWords, compileWith, defineAlgorithm } from "../algorithm.
 import { WINDOW_OPTIONS, WINDOW_WORDS, type WindowOptions } from "../number-options.ts";
 import type { FixedWindowLimit } from "./arithmetic.ts";
 
-/** At most `limit` units in each `window`, counted from 1970 in UTC: "1w" starts on Thursdays. */
-export type FixedWindowOptions = WindowOptions;
-
 /**
  * Marks a window that starts with a key's first request. Only the drop-in stores can set it, because leases and gossip
  * need the same windows on all nodes.
@@ -35,15 +32,13 @@ export const FIXED_WINDOW_WORDS: AlgorithmWords<typeof FIXED_WINDOW> = {
  * @throws TidegateError INVALID_OPTION naming the option.
  */
 export function fixedWindow(
-  options: FixedWindowOptions,
-): { readonly algorithm: "fixed-window" } & FixedWindowOptions {
+  options: WindowOptions,
+): { readonly algorithm: "fixed-window" } & WindowOptions {
   compileWith(FIXED_WINDOW, "fixedWindow", options);
   return { algorithm: "fixed-window", ...options };
 }
 
 /** Like fixedWindow(), but a key's first request starts its window. Only for the drop-in stores. */
-export function windowFromFirstRequest(
-  options: FixedWindowOptions,
-): ReturnType<typeof fixedWindow> {
+export function windowFromFirstRequest(options: WindowOptions): ReturnType<typeof fixedWindow> {
   return Object.assign(fixedWindow(options), { [FROM_FIRST_REQUEST]: true });
 }

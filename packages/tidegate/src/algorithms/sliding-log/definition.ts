@@ -10,9 +10,6 @@ import {
 } from "../number-options.ts";
 import type { SlidingLogLimit } from "./arithmetic.ts";
 
-/** At most `limit` units in any `window`, exactly. */
-export type SlidingLogOptions = WindowOptions;
-
 export const SLIDING_LOG = defineAlgorithm({
   options: {
     ...WINDOW_OPTIONS,
@@ -38,8 +35,8 @@ export const SLIDING_LOG_WORDS: AlgorithmWords<typeof SLIDING_LOG> = {
  * @throws TidegateError INVALID_OPTION naming the option.
  */
 export function slidingLog(
-  options: SlidingLogOptions,
-): { readonly algorithm: "sliding-log" } & SlidingLogOptions {
+  options: WindowOptions,
+): { readonly algorithm: "sliding-log" } & WindowOptions {
   compileWith(SLIDING_LOG, "slidingLog", options);
   return { algorithm: "sliding-log", ...options };
 }

@@ -4,9 +4,6 @@ import { type AlgorithmWords, compileWith, defineAlgorithm } from "../algorithm.
 import { WINDOW_OPTIONS, WINDOW_WORDS, type WindowOptions } from "../number-options.ts";
 import type { SlidingWindowLimit } from "./arithmetic.ts";
 
-/** At most `limit` units in the last `window`, estimated from two counters. */
-export type SlidingWindowOptions = WindowOptions;
-
 export const SLIDING_WINDOW = defineAlgorithm({
   leasable: true,
   options: WINDOW_OPTIONS,
@@ -28,8 +25,8 @@ export const SLIDING_WINDOW_WORDS: AlgorithmWords<typeof SLIDING_WINDOW> = {
  * @throws TidegateError INVALID_OPTION naming the option.
  */
 export function slidingWindow(
-  options: SlidingWindowOptions,
-): { readonly algorithm: "sliding-window" } & SlidingWindowOptions {
+  options: WindowOptions,
+): { readonly algorithm: "sliding-window" } & WindowOptions {
   compileWith(SLIDING_WINDOW, "slidingWindow", options);
   return { algorithm: "sliding-window", ...options };
 }

@@ -19,16 +19,11 @@ export interface Question {
 /** In the order of asking: only a check can be given back completely. */
 const CALLS = ["peek", "check", "schedule", "withPermit"] as const;
 
-/** Whether a policy has a concurrency limit, so that its permits must be acquired. */
-export function holdsPermits({ limits }: PolicyDescription): boolean {
-  return hasTrait(limits, "holdsPermits");
-}
-
 // Descriptions are frozen, and V8 searches frozen arrays slowly.
 const callFor = memoize(
   ({ name, limits }: PolicyDescription, limiter: Limiter): Question["call"] => {
     // A policy with permits needs them even if an override gives the key no limits.
-    if (holdsPermits(limiter.describe(name))) return "withPermit";
+    if (hasTrait(limiter.describe(name).limits, "holdsPermits")) return "withPermit";
     return hasTrait(limits, "delays") ? "schedule" : "check";
   },
 );

@@ -1,12 +1,12 @@
 // The options of all middlewares. They are checked when a middleware is created, so that mistakes show at start.
 
+import { hasTrait } from "../../algorithms/algorithms.ts";
 import type { Limiter } from "../../limiter.ts";
 import { DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "../../options/client-address.ts";
 import { MAX_UNITS, optionError, validateNumber, validateOptions } from "../../options/options.ts";
 import { type FieldName, invalid, show } from "../../options/problem.ts";
 import { MAX_EVERY } from "../../policy/request.ts";
 import { emitWarning, type Warning } from "../../runtime/warnings.ts";
-import { holdsPermits } from "./ask-limiter.ts";
 import { HEADER_VERSIONS, type HeaderVersion } from "./rate-limit-headers.ts";
 
 /** Returns the caller to count. Undefined and "" are errors. */
@@ -131,7 +131,8 @@ export function policyList(policy: string | readonly string[]): readonly string[
  * and units taken from their other limits are not refunded.
  */
 export function validatePolicy({ limiter, refundWhen }: AnyOptions<never>, policy: string): void {
-  if (!holdsPermits(limiter.describe(policy)) || refundWhen === undefined) return;
+  if (!hasTrait(limiter.describe(policy).limits, "holdsPermits") || refundWhen === undefined)
+    return;
   const expected =
     "left out for policies with a concurrency limit, whose permits are released when the response ends";
   throw invalid({ path: ["refundWhen"], expected, got: `it with ${show(policy)}` });
