@@ -8,7 +8,7 @@ import { WORKLOADS } from "../hybrid/workloads.ts";
 import { type Contender, startContender } from "../process/contender.ts";
 import type { Measurement, Section } from "../report/section.ts";
 import { describeCheckout, doorOf, HERE } from "./checkout.ts";
-import { type GrpcSubject, measureGrpc } from "./grpc.ts";
+import { type GrpcSubject, measureGrpc, measureStart } from "./grpc.ts";
 
 const CONTENDER_FILE = new URL("./contender.ts", import.meta.url);
 const CONCURRENCY = 1_024;
@@ -37,6 +37,7 @@ export function createAgainstBenchmark(path: string): Benchmark {
         sections.push(await runPlace({ ...algorithm, path, names, keys: 100_000 }, effort));
       }
       sections.push(await runGrpc(path, names, effort));
+      sections.push(await runServiceStart(path, names, effort));
       const redis = await startRedis();
       try {
         for (const algorithm of ALGORITHMS) {
@@ -129,6 +130,27 @@ async function runGrpc(path: string, names: Names, effort: Effort): Promise<Sect
       against: names.there,
       atLeast: NO_SLOWER,
     })),
+  };
+}
+
+async function runServiceStart(path: string, names: Names, { rounds }: Effort): Promise<Section> {
+  const order = [names.there, names.here, names.again];
+  const values = new Map(order.map((contender) => [contender, [] as number[]]));
+  // The first round fills the compile cache.
+  for (let round = 0; round <= STARTS * rounds; round += 1) {
+    for (const name of round % 2 === 0 ? order : order.toReversed()) {
+      const readyMs = await measureStart(name === names.here ? HERE : path);
+      if (round > 0) values.get(name)!.push(readyMs);
+    }
+  }
+  return {
+    title: "Against another checkout: from start to ready",
+    how: "The service from its sources, with a configuration file and the memory store. The checkouts start in turn.",
+    measurements: order.map((contender): Measurement => {
+      return { contender, unit: "ms", values: values.get(contender)! };
+    }),
+    comparator: names.there,
+    goals: [{ title: TITLE, contender: names.here, against: names.there, atMost: 1 / NO_SLOWER }],
   };
 }
 

@@ -1,4 +1,4 @@
-// Compares unary gRPC of two checkouts, and this one with and without a token.
+// Compares the services of two checkouts: their start, and unary gRPC with and without a token.
 
 import { hash } from "node:crypto";
 import { fileURLToPath } from "node:url";
@@ -70,4 +70,13 @@ async function readTotals({ adminPort }: TidegateProcess) {
     decisions: sum("rate_limiter_request_total"),
     seconds: sum("process_cpu_seconds_total"),
   };
+}
+
+/** Starts the service of a checkout, and returns the milliseconds until it was ready. */
+export async function measureStart(checkout: string): Promise<number> {
+  process.env.BENCH_CHECKOUT = checkout;
+  const service = await startTidegate(POLICIES, 2, COMMAND);
+  // Not stop(): a killed process writes no compile cache.
+  await service.drain();
+  return service.readyMs;
 }

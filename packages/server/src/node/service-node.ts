@@ -3,7 +3,7 @@
 import { hostname } from "node:os";
 import type { Decision } from "tidegate";
 import { countedKey } from "tidegate/validation";
-import { type ClaimLog, memoryClaimLog } from "tidegate-quota";
+import type { ClaimLog } from "tidegate-quota";
 import { lastOf, nextTurn, type Timers } from "../base/timers.ts";
 import { readVersion } from "../base/version.ts";
 import { withoutOverlap } from "../base/without-overlap.ts";
@@ -81,11 +81,10 @@ function createNode(options: NodeParts): ServiceNode {
     async join(httpPort) {
       name = gossip?.transport.address ?? `${name}:${httpPort}`;
       const asText = async () => JSON.stringify(await report());
-      const claims = memoryClaimLog(() => timers.now());
       cluster = await openCluster(options, {
         name,
         replica: control.changes,
-        claims,
+        claims: ownClaims(timers),
         report: asText,
       });
       control.changes.follow(cluster);
@@ -115,6 +114,15 @@ function createNode(options: NodeParts): ServiceNode {
       await Promise.all([control.stop(), cluster?.close()]);
       await options.close();
     },
+  };
+}
+
+/** Returns a log in memory. Its first call loads it, because only Envoy's quotas need it. */
+function ownClaims(timers: Timers): ClaimLog {
+  let log: Promise<ClaimLog> | undefined;
+  return async (text, after) => {
+    log ??= import("tidegate-quota").then((quota) => quota.memoryClaimLog(() => timers.now()));
+    return (await log)(text, after);
   };
 }
 

@@ -15,10 +15,8 @@ import { withChangesFile } from "../../node/control/changes-settings.ts";
 import type { Service } from "../../service.ts";
 import { createLogger, type Logger } from "../../telemetry/logger.ts";
 import { type Context, EXIT } from "../context.ts";
-import { createPaint } from "../paint.ts";
 import { reportProblems, reportWarnings } from "../report-problems.ts";
 import { stopSignal } from "../stop-signal.ts";
-import { writeBanner } from "./banner.ts";
 import { followFile } from "./follow-file.ts";
 
 type Accepted = Extract<LoadedConfiguration, { configuration: Configuration }>;
@@ -83,6 +81,8 @@ function logEverything(): Logger {
 
 async function showBanner(service: Service, loaded: Accepted, context: Context): Promise<void> {
   const { stdout, environment } = context;
+  const { writeBanner } = await import("./banner.ts");
+  const { createPaint } = await import("../paint.ts");
   const banner = writeBanner({
     version: readVersion(),
     addresses: service.addresses,

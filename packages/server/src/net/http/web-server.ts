@@ -1,10 +1,13 @@
 // Creates an HTTP server, with or without TLS, under the budget of connections.
 
-import { createServer, type RequestListener, type Server, type ServerOptions } from "node:http";
+import type { RequestListener, Server, ServerOptions } from "node:http";
 import { createServer as createSecureServer } from "node:https";
 import { ARRIVAL_MS, HIGH_WATER_MARK } from "../account.ts";
 import type { Listening } from "../tcp-server.ts";
 import { watchHttp } from "./http-connection.ts";
+
+// An import would read all exports, and so load the WebSocket client: 6 % of the time to start.
+const { createServer } = process.getBuiltinModule("node:http");
 
 /** A gate gets the cookies of the proxy's client. By default, nginx accepts 32 KiB of headers, and Envoy 60 KiB. */
 export const MAX_HEADER_BYTES = 65_536;
