@@ -16,17 +16,21 @@ async function start() {
   checkVersion(fromSource);
   // Half of the time to start is compiling; what is compiled once is kept in the temporary directory.
   module.enableCompileCache();
-  if (fromSource) {
-    module.registerHooks({
-      // Only for our packages: in Node 22.18, require() fails on conditions that a hook has replaced.
-      resolve: (specifier, context, next) =>
-        specifier.startsWith("tidegate")
-          ? next(specifier, { ...context, conditions: [...context.conditions, "@tidegate/source"] })
-          : next(specifier, context),
-    });
-  }
+  if (fromSource) module.registerHooks({ resolve: resolveSource });
   const { main } = await import(fromSource ? source.href : "../dist/cli/main.js");
   await main();
+}
+
+function resolveSource(specifier, context, next) {
+  // Our files name each other exactly. Node's own search for them takes a fifth of the time to start.
+  if (/^\.\.?\/.*\.ts$/.test(specifier)) {
+    const url = new URL(specifier, context.parentURL).href;
+    return { url, format: "module-typescript", shortCircuit: true };
+  }
+  // Only for our packages: in Node 22.18, require() fails on conditions that a hook has replaced.
+  return specifier.startsWith("tidegate")
+    ? next(specifier, { ...context, conditions: [...context.conditions, "@tidegate/source"] })
+    : next(specifier, context);
 }
 
 function checkVersion(fromSource) {
