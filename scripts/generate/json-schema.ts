@@ -58,7 +58,11 @@ function describe({ description = "", otherwise }: Notes): string {
 
 function yamlSpellings(schema: JsonSchema, asWritten: boolean): JsonSchema {
   const { type } = schema;
-  if (asWritten && !schema.enum) return { type: ["string", "number", "boolean"] };
+  if (asWritten && !schema.enum) {
+    // Editors suggest true and false for every value that may be a boolean.
+    const mayBeBoolean = new RegExp(String(schema.pattern ?? "")).test("true");
+    return { type: mayBeBoolean ? ["string", "number", "boolean"] : ["string", "number"] };
+  }
   if (type === "integer") return { type: [type, "string"], pattern: GROUPED.source };
   // A key without a value is an empty map or list.
   const mayBeEmpty =

@@ -188,7 +188,7 @@ export async function httpDocument(): Promise<Json> {
     paths[`/v1/${name}`] = await operationOf(name, route, context, components);
   const probe = (operationId: string, summary: string, schema: Json, others?: Json) => {
     const responses = { 200: { description: "OK", content: json(schema) }, ...others };
-    return { get: { operationId, tags: ["service"], summary, responses } };
+    return { get: { operationId, tags: ["service"], summary, security: [], responses } };
   };
   const state = components.of(readiness);
   paths["/openapi.json"] = probe("openapi", "This document", { type: "object" });
@@ -212,6 +212,7 @@ export async function httpDocument(): Promise<Json> {
       summary: "Rate-limit decisions over HTTP",
       license: LICENSE,
     },
+    servers: [{ url: "/" }],
     tags: [
       { name: "decisions", description: "Rate-limit decisions" },
       { name: "holding", description: "Reservations, refunds and permits" },

@@ -138,7 +138,7 @@ export function directionProblems(path: string, text: string): string[] {
     return imports
       .map(({ specifier }) => resolve(path, specifier))
       .filter((target) => target?.startsWith("packages/"))
-      .map((target) => `imports ${target}; only public doors are open to it`);
+      .map((target) => `imports ${target}; only entry points are open to it`);
   }
   return [];
 }
@@ -177,7 +177,7 @@ function levelOf(path: string): number {
 function serverProblems(path: string, imports: readonly Import[]): string[] {
   const level = levelOf(path);
   if (level === -1) return ["belongs to no layer of SERVER_LAYERS in test/tidy/import-rules.ts"];
-  const doors = [
+  const entryPoints = [
     "tidegate",
     "tidegate/gossip",
     "tidegate-quota",
@@ -190,8 +190,10 @@ function serverProblems(path: string, imports: readonly Import[]): string[] {
   return imports.flatMap(({ specifier }) => {
     const target = resolve(path, specifier);
     if (target === undefined) {
-      const isForeign = specifier.startsWith("tidegate") && !doors.includes(specifier);
-      return isForeign ? [`imports ${specifier}; the library's doors are ${doors.join(", ")}`] : [];
+      const isForeign = specifier.startsWith("tidegate") && !entryPoints.includes(specifier);
+      return isForeign
+        ? [`imports ${specifier}; the entry points for it are ${entryPoints.join(", ")}`]
+        : [];
     }
     if (!target.startsWith("packages/server/")) return [`imports ${target}, outside the package`];
     if (!target.startsWith(SERVER)) return [];
@@ -249,14 +251,14 @@ function targetsOf(path: string, sources: Sources): string[] {
 }
 
 /** Returns files that cannot be reached from the entry points. */
-export function deadFiles(doors: readonly string[], sources: Sources): string[] {
+export function deadFiles(entryPoints: readonly string[], sources: Sources): string[] {
   const reached = new Set<string>();
   const visit = (path: string) => {
     if (reached.has(path)) return;
     reached.add(path);
     targetsOf(path, sources).forEach(visit);
   };
-  doors.forEach(visit);
+  entryPoints.forEach(visit);
   return [...sources.keys()].filter((path) => !reached.has(path));
 }
 
@@ -311,7 +313,7 @@ export interface Manifest {
 const SOURCE = "@tidegate/source";
 
 /** Returns the source files that a package's exports name. */
-export function doorsOf(manifest: Manifest): string[] {
+export function entryPointsOf(manifest: Manifest): string[] {
   return Object.values(manifest.exports ?? {}).flatMap((target) =>
     typeof target === "string" ? [] : [target[SOURCE] ?? ""],
   );
@@ -320,11 +322,11 @@ export function doorsOf(manifest: Manifest): string[] {
 /**
  * Returns exports without a file, exports whose build does not match their source, and index files without an export.
  */
-export function doorProblems(manifest: Manifest, files: readonly string[]): string[] {
-  const wrong = Object.entries(manifest.exports ?? {}).flatMap(([door, target]) => {
+export function entryPointProblems(manifest: Manifest, files: readonly string[]): string[] {
+  const wrong = Object.entries(manifest.exports ?? {}).flatMap(([subpath, target]) => {
     const source = typeof target === "string" ? target : (target[SOURCE] ?? "");
     if (!files.includes(source))
-      return [`${door} names ${source || "no source"}, which is not there`];
+      return [`${subpath} names ${source || "no source"}, which is not there`];
     if (typeof target === "string") return [];
     const built = source.replace(/^\.\/src\/(.*)\.ts$/, "$1");
     const esm = `./dist/${built}.js`;
@@ -334,15 +336,18 @@ export function doorProblems(manifest: Manifest, files: readonly string[]): stri
         ? { types: `./dist/${built}.d.ts` }
         : { "module-sync": esm, module: esm, require: `./dist/cjs/${built}.js` };
     const expected = JSON.stringify({ [SOURCE]: source, ...others, default: esm });
-    if (JSON.stringify(target) !== expected) return [`${door} must be ${expected}`];
-    if (manifest.main === undefined || door === ".") return [];
+    if (JSON.stringify(target) !== expected) return [`${subpath} must be ${expected}`];
+    if (manifest.main === undefined || subpath === ".") return [];
     const types = `./dist/cjs/${built}.d.ts`;
-    const isListed = manifest.typesVersions?.["*"][door.slice(2)]?.[0] === types;
-    return isListed ? [] : [`typesVersions must map ${door.slice(2)} to ${types}`];
+    const isListed = manifest.typesVersions?.["*"][subpath.slice(2)]?.[0] === types;
+    return isListed ? [] : [`typesVersions must map ${subpath.slice(2)} to ${types}`];
   });
-  const doors = doorsOf(manifest);
+  const entryPoints = entryPointsOf(manifest);
   const indexes = files.filter(
-    (file) => /^\.\/src\/(.*\/)?index\.ts$/.test(file) && !doors.includes(file),
+    (file) => /^\.\/src\/(.*\/)?index\.ts$/.test(file) && !entryPoints.includes(file),
   );
-  return [...wrong, ...indexes.map((file) => `${file} looks like a door, and no export names it`)];
+  return [
+    ...wrong,
+    ...indexes.map((file) => `${file} looks like an entry point, and no export names it`),
+  ];
 }

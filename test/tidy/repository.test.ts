@@ -21,8 +21,8 @@ import {
   cycleProblems,
   deadFiles,
   directionProblems,
-  doorProblems,
-  doorsOf,
+  entryPointProblems,
+  entryPointsOf,
   type Manifest,
   missingFiles,
   undeclaredPackages,
@@ -99,7 +99,7 @@ for (const directory of packages) {
   const relative = own.map((path) => path.replace(directory, "."));
 
   test(`${directory}: the entry points match the exports`, () => {
-    assert.deepEqual(doorProblems(manifest, relative), []);
+    assert.deepEqual(entryPointProblems(manifest, relative), []);
   });
 
   test(`${directory}: every source file is reachable from an entry point or a command`, () => {
@@ -110,9 +110,9 @@ for (const directory of packages) {
     const sources = new Map(
       kept.filter((path) => !path.endsWith(".lua")).map((path) => [path, read(path)]),
     );
-    const entries = [...doorsOf(manifest), ...Object.values(manifest.bin ?? {})];
-    const doors = entries.map((entry) => `${directory}/${entry.replace(/^\.\//, "")}`);
-    assert.deepEqual(deadFiles(doors, sources), []);
+    const entries = [...entryPointsOf(manifest), ...Object.values(manifest.bin ?? {})];
+    const roots = entries.map((entry) => `${directory}/${entry.replace(/^\.\//, "")}`);
+    assert.deepEqual(deadFiles(roots, sources), []);
   });
 
   holds(`${directory}: imported packages are declared`, own.filter(isSource), (_path, text) =>

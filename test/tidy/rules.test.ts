@@ -18,7 +18,7 @@ import {
   cycleProblems,
   deadFiles,
   directionProblems,
-  doorProblems,
+  entryPointProblems,
   LAYERS,
   missingFiles,
   undeclaredPackages,
@@ -236,7 +236,7 @@ describe("directions", () => {
     ["shared middleware → express.ts", from(library("middleware/misuse.ts"), "./express.ts"), 1],
     ["a folder of no layer", from(library("misc/a.ts"), "../errors.ts"), 1],
     ["out of the package", from(library("errors.ts"), "../../server/src/service.ts"), 1],
-    ["server → a door", from(server("service.ts"), "tidegate/redis"), 0],
+    ["server → an entry point", from(server("service.ts"), "tidegate/redis"), 0],
     ["server → another path", from(server("service.ts"), "tidegate/stores/memory"), 1],
     ["server → sources", from(server("service.ts"), "../../tidegate/src/limiter.ts"), 1],
     ["server → command line", from(server("service.ts"), "./cli/main.ts"), 1],
@@ -246,7 +246,7 @@ describe("directions", () => {
     ["a door → the shared files", from(server("doors/gate/a.ts"), "../door.ts"), 0],
     ["a server's folder of no layer", from(server("misc/a.ts"), "tidegate"), 1],
     ["bench → sources", from("bench/src/main.ts", "../../packages/tidegate/src/limiter.ts"), 1],
-    ["bench → a door", from("bench/src/main.ts", "tidegate"), 0],
+    ["bench → an entry point", from("bench/src/main.ts", "tidegate"), 0],
     [
       "a document's tool → sources",
       from("docs/pictures/a.ts", "../../packages/tidegate/src/limiter.ts"),
@@ -266,7 +266,7 @@ describe("directions", () => {
 
 describe("files together", () => {
   const sources = new Map([
-    ["a/door.ts", 'export { b } from "./b.ts";'],
+    ["a/index.ts", 'export { b } from "./b.ts";'],
     ["a/b.ts", 'import type { C } from "./c.ts";\nnew URL("./b.lua", import.meta.url);'],
     ["a/c.ts", 'import { b } from "./b.ts";'],
     ["a/b.lua", "return 1"],
@@ -290,8 +290,8 @@ describe("files together", () => {
       1,
     ],
     ["no cycle", () => cycleProblems(acyclic), 0],
-    ["a dead file", () => deadFiles(["a/door.ts"], sources), 1],
-    ["none dead", () => deadFiles(["a/door.ts", "a/dead.ts"], sources), 0],
+    ["a dead file", () => deadFiles(["a/index.ts"], sources), 1],
+    ["none dead", () => deadFiles(["a/index.ts", "a/dead.ts"], sources), 0],
     ["a missing file", () => missingFiles(new Map([["a/x.ts", 'import "./y.ts";']]), exists), 1],
     ["none missing", () => missingFiles(sources, exists), 0],
     [
@@ -315,23 +315,23 @@ describe("files together", () => {
   ]);
 });
 
-describe("doors", () => {
-  const door = (path: string, built = path) => ({
+describe("entry points", () => {
+  const entryPoint = (path: string, built = path) => ({
     "@tidegate/source": `./src/${path}.ts`,
     types: `./dist/${built}.d.ts`,
     default: `./dist/${built}.js`,
   });
   const files = ["./src/index.ts", "./src/a.ts", "./package.json"];
   const problems = (exports: Record<string, string | Record<string, string>>, present = files) =>
-    doorProblems({ name: "a", exports }, present);
+    entryPointProblems({ name: "a", exports }, present);
   const reordered = (target: Record<string, string>) =>
     Object.fromEntries(Object.entries(target).reverse());
-  const sound = { ".": door("index"), "./package.json": "./package.json" };
+  const sound = { ".": entryPoint("index"), "./package.json": "./package.json" };
   cases([
     ["sound", () => problems(sound), 0],
-    ["a source that is not there", () => problems({ ...sound, "./b": door("b") }), 1],
-    ["a build of something else", () => problems({ ...sound, "./a": door("a", "b") }), 1],
-    ["types that come last", () => problems({ ".": reordered(door("index")) }), 1],
+    ["a source that is not there", () => problems({ ...sound, "./b": entryPoint("b") }), 1],
+    ["a build of something else", () => problems({ ...sound, "./a": entryPoint("a", "b") }), 1],
+    ["types that come last", () => problems({ ".": reordered(entryPoint("index")) }), 1],
     ["a file that is not there", () => problems({ ...sound, "./c.proto": "./c.proto" }), 1],
     ["an index without an export", () => problems(sound, [...files, "./src/stores/index.ts"]), 1],
   ]);

@@ -7,7 +7,7 @@ import { runWorkload } from "../hybrid/run-workload.ts";
 import { WORKLOADS } from "../hybrid/workloads.ts";
 import { type Contender, startContender } from "../process/contender.ts";
 import type { Measurement, Section } from "../report/section.ts";
-import { describeCheckout, doorOf, HERE } from "./checkout.ts";
+import { describeCheckout, entryPointOf, HERE } from "./checkout.ts";
 import { type GrpcSubject, measureGrpc, measureStart } from "./grpc.ts";
 
 const CONTENDER_FILE = new URL("./contender.ts", import.meta.url);
@@ -27,7 +27,7 @@ const ALGORITHMS = [
 
 /** Creates the benchmark "against". @throws if `path` is not a checkout of this repository. */
 export function createAgainstBenchmark(path: string): Benchmark {
-  doorOf(path, ".");
+  entryPointOf(path, ".");
   return {
     name: "against",
     async run(effort) {

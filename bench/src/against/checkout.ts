@@ -20,15 +20,15 @@ interface Manifest {
  * @param folder the package's folder in packages/; by default the library.
  * @throws if the checkout or the entry point does not exist.
  */
-export function doorOf(checkout: string, door: string, folder = "tidegate"): string {
+export function entryPointOf(checkout: string, subpath: string, folder = "tidegate"): string {
   const directory = new URL(`packages/${folder}/`, pathToFileURL(`${checkout}/`));
   const { exports } = JSON.parse(
     readFileSync(new URL("package.json", directory), "utf8"),
   ) as Manifest;
-  const targets = exports[door];
+  const targets = exports[subpath];
   const source = typeof targets === "object" ? targets[SOURCE] : undefined;
   if (source === undefined)
-    throw new Error(`${checkout} has no entry point "${door}" in packages/${folder}`);
+    throw new Error(`${checkout} has no entry point "${subpath}" in packages/${folder}`);
   return new URL(source, directory).href;
 }
 

@@ -5,7 +5,7 @@ import { Redis } from "ioredis";
 import { patient } from "../../../test/support/patient.ts";
 import { answerMeasurements } from "../process/answer.ts";
 import { closedLoop } from "../process/load.ts";
-import { doorOf } from "./checkout.ts";
+import { entryPointOf } from "./checkout.ts";
 
 const CHUNK = 1_024;
 
@@ -14,8 +14,8 @@ const keyCount = Number(keyCountText);
 const keys = Array.from({ length: keyCount }, (_, index) => `user:${1_000_000 + index}`);
 
 type Library = typeof import("tidegate");
-type RedisDoor = typeof import("tidegate/redis");
-const library = (await import(doorOf(checkout!, "."))) as Library;
+type RedisEntryPoint = typeof import("tidegate/redis");
+const library = (await import(entryPointOf(checkout!, "."))) as Library;
 const { createLimiter, fixedWindow, tokenBucket } = library;
 
 const client =
@@ -33,9 +33,9 @@ const limiter = createLimiter({
   policies: patient({ api: { limits: [limit] } }),
 });
 
-async function storeOption(): Promise<{ store?: ReturnType<RedisDoor["redisStore"]> }> {
+async function storeOption(): Promise<{ store?: ReturnType<RedisEntryPoint["redisStore"]> }> {
   if (client === undefined) return {};
-  const { redisStore } = (await import(doorOf(checkout!, "./redis"))) as RedisDoor;
+  const { redisStore } = (await import(entryPointOf(checkout!, "./redis"))) as RedisEntryPoint;
   return { store: redisStore({ client, prefix: `against-${process.pid}` }) };
 }
 

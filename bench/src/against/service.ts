@@ -4,7 +4,7 @@
 import { realpathSync } from "node:fs";
 import { registerHooks } from "node:module";
 import { pathToFileURL } from "node:url";
-import { doorOf, HERE } from "./checkout.ts";
+import { entryPointOf, HERE } from "./checkout.ts";
 
 const checkout = process.env.BENCH_CHECKOUT!;
 const theirs = `${pathToFileURL(realpathSync(`${checkout}/packages`))}/`;
@@ -13,7 +13,7 @@ const ours = pathToFileURL(`${HERE}packages/`).href;
 registerHooks({
   resolve(specifier, context, next) {
     const own = /^tidegate(?:-(\w+))?(\/.*)?$/.exec(specifier);
-    if (own !== null) return next(doorOf(checkout, `.${own[2] ?? ""}`, own[1]), context);
+    if (own !== null) return next(entryPointOf(checkout, `.${own[2] ?? ""}`, own[1]), context);
     const isPackage = /^[@\w][^:]*$/.test(specifier);
     const parentURL = isPackage ? context.parentURL?.replace(theirs, ours) : context.parentURL;
     return next(specifier, { ...context, parentURL });

@@ -3,7 +3,7 @@
 
 import { Redis } from "ioredis";
 import type { Decision } from "tidegate";
-import { doorOf } from "../against/checkout.ts";
+import { entryPointOf } from "../against/checkout.ts";
 import { Histogram } from "../process/histogram.ts";
 import { createSchedule, type Schedule } from "../traffic/schedule.ts";
 import {
@@ -18,10 +18,10 @@ import {
 
 const { contender, redisPort, workload, checkout } = JSON.parse(process.argv[2]!) as NodeOptions;
 const { createLimiter, tokenBucket } = (await import(
-  doorOf(checkout, ".")
+  entryPointOf(checkout, ".")
 )) as typeof import("tidegate");
 const { redisStore } = (await import(
-  doorOf(checkout, "./redis")
+  entryPointOf(checkout, "./redis")
 )) as typeof import("tidegate/redis");
 const { capacity, refillPerSecond } = workload;
 const names = Array.from({ length: workload.keys }, (_, place) => `user:${1_000_000 + place}`);

@@ -2,7 +2,13 @@
 
 import type { OnStoreFailure, PolicyOptions, Telemetry, Timer } from "tidegate";
 import { positiveInteger, validateOptions, validatePort } from "tidegate/internal";
-import { invalid, optionError, validateDuration, validateWord } from "tidegate/validation";
+import {
+  FAILURE_ANSWERS,
+  invalid,
+  optionError,
+  validateDuration,
+  validateWord,
+} from "tidegate/validation";
 import { IS_PROCESS } from "./runtime/platform.ts";
 
 /** Options of createClient(). */
@@ -63,7 +69,7 @@ export function readSettings(options: ClientOptions): ClientSettings {
     throw invalid({ path: ["token"], expected: "printable ASCII without spaces", remedy });
   }
   if (onServiceFailure !== undefined)
-    validateWord("onServiceFailure", onServiceFailure, ["allow", "deny", "local"]);
+    validateWord("onServiceFailure", onServiceFailure, FAILURE_ANSWERS);
   positiveInteger("expectedClients", expectedClients, 10_000);
   if (fetch !== undefined && typeof fetch !== "function")
     throw optionError("fetch", "a function", fetch);

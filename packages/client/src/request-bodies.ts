@@ -22,7 +22,7 @@ export function checkBody(request: CheckRequest): CheckRequest {
   validateId(id);
   if (ownLimits !== undefined)
     throw requestError("ownLimits", "left out: the service sets the limits", ownLimits);
-  return { policy, key, cost, id } as CheckRequest;
+  return { policy, key, cost, id };
 }
 
 export function checkBodies(requests: readonly CheckRequest[]): CheckRequest[] {
@@ -36,5 +36,5 @@ export function checkBodies(requests: readonly CheckRequest[]): CheckRequest[] {
 export function heldBody(held: Held): Held {
   const { policy, key, id } = checkBody(held);
   if (id === undefined) throw requestError("id", "the id of the reservation or permit", id);
-  return { policy, key, id } as Held;
+  return { policy, key, id };
 }

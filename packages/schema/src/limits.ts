@@ -25,7 +25,7 @@ function schemaOf({ kind, read, choices, least, most, example }: AlgorithmOption
     case "integer":
       return checked(check, { type: "integer", minimum: least, maximum: most, examples });
     case "duration":
-      return withUnit(check);
+      return withUnit(check, { examples });
     case "rate":
       return checked(check, { type: "string", pattern: "\\d.*(/|[Pp][Ee][Rr])", examples });
     case "text":

@@ -10,6 +10,7 @@ import {
   FAILURE_ANSWERS,
   hasTrait,
   MAX_KEY_LENGTH,
+  NAME_PATTERN,
   optionError,
   PARTITIONS,
   show,
@@ -183,5 +184,5 @@ export const policy: Schema<PolicyOptions> = refine(
 
 /** The name of a new policy. */
 export const policyName: Schema<string> = checkedText(validateName, {
-  pattern: "^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$",
+  pattern: NAME_PATTERN.source,
 });

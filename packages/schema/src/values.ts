@@ -98,9 +98,9 @@ export function decimal(least: number, most: number): Schema<number> {
 }
 
 /** Makes a schema of the check of a duration. A number is a problem: it could mean seconds or milliseconds. */
-export function withUnit<T>(check: Check<T>): Schema<T> {
+export function withUnit<T>(check: Check<T>, keywords?: Keywords): Schema<T> {
   const expected = 'a duration with its unit, such as "500ms", "10s", "1m", "2h" or "1d"';
-  const schema = checked(check, { type: "string", pattern: "\\d.*[A-Za-z]" });
+  const schema = checked(check, { type: "string", pattern: "\\d.*[A-Za-z]", ...keywords });
   return withRun(schema, (input, report) => {
     const value = parsePart(schema, input, report);
     if (value !== undefined && typeof input !== "string" && kindOf(input) !== "0")

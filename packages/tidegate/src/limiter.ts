@@ -15,7 +15,7 @@ export type PolicyName<Name extends string, Given extends string> =
 /** A request for units of a policy, counted for one key. */
 export interface CheckRequest<Name extends string = string> {
   /** Default: the limiter's `defaultPolicy`, which also decides requests that name an unknown policy. */
-  readonly policy?: Name;
+  readonly policy?: Name | undefined;
   /**
    * The caller that is counted, such as a user, an API key or an address: 1 to 65,536 characters. A key of more than
    * 200 characters is counted by its hash.
@@ -24,19 +24,19 @@ export interface CheckRequest<Name extends string = string> {
   /**
    * Units to take, up to 999,999,999,999,999; default 1. A cost of 0 takes nothing. Only a blocked key is denied it.
    */
-  readonly cost?: number;
+  readonly cost?: number | undefined;
   /**
    * Idempotency key, 1 to 128 characters, for a retry after a timeout. The same id for the same policy and key returns
    * the same decision and is charged once, for as long as the policy's `idTtl`. A denial is remembered until its
    * `retryAfterMs` has passed, and for 10 s at most.
    */
-  readonly id?: string;
+  readonly id?: string | undefined;
   /**
    * Limits that replace the policy's for this request, unless an override applies to the key. If they differ from those
    * of the key's last request, the count carries over. Pass the same list each time, and do not change it: it is
    * checked only once. Rejected for reservations, permits and coordination "gossip".
    */
-  readonly ownLimits?: PolicyOptions["limits"];
+  readonly ownLimits?: PolicyOptions["limits"] | undefined;
 }
 
 /** One limit of a policy, for headers and status pages. */
@@ -94,7 +94,7 @@ export interface ReserveRequest<Name extends string = string> extends CheckReque
    * How long the reservation can be settled, e.g. "30s" or milliseconds, at most a day; default "1m". After that, the
    * estimate stays charged.
    */
-  readonly ttl?: string | number;
+  readonly ttl?: string | number | undefined;
 }
 
 /** Result of `reserve`: a decision that can be passed to `settle`. */
@@ -129,7 +129,7 @@ export interface Permit extends Decision {
 
 /** Identifies a permit or a reservation. Every Permit and every Reservation is a Held. */
 export interface Held {
-  readonly policy?: string;
+  readonly policy?: string | undefined;
   readonly key: string;
   readonly id: string;
 }
@@ -182,7 +182,10 @@ export interface Limiter<Name extends string = string> {
    */
   checkEvery<Given extends string>(
     requests: readonly CheckRequest<PolicyName<Name, Given>>[],
-    options?: CallOptions & { readonly id?: string; readonly each?: (decision: Decision) => void },
+    options?: CallOptions & {
+      readonly id?: string | undefined;
+      readonly each?: (decision: Decision) => void;
+    },
   ): Promise<Decision>;
   /**
    * Returns the decision that `check` would return, and takes nothing. Its `limits` has every limit of the policy; only
@@ -244,7 +247,7 @@ export interface Limiter<Name extends string = string> {
   ): Promise<PermitResult<Value>>;
   /** Clears the counts of a key and releases its permits. */
   reset<Given extends string>(request: {
-    readonly policy?: PolicyName<Name, Given>;
+    readonly policy?: PolicyName<Name, Given> | undefined;
     readonly key: string;
   }): Promise<void>;
   /**

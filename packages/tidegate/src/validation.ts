@@ -9,6 +9,7 @@ export {
   type AlgorithmDescription,
   type AlgorithmOption,
   describeLimit,
+  sayNumber,
 } from "./algorithms/words.ts";
 export { type FieldPath, type FieldProblem, formatPath, messageOf } from "./errors.ts";
 export { canonicalKey } from "./options/address-ranges.ts";
@@ -28,6 +29,7 @@ export {
   didYouMean,
   joinWords,
   MAX_UNITS,
+  NAME_PATTERN,
   type NumberBounds,
   nearest,
   optionError,
@@ -37,7 +39,12 @@ export {
   validateNumber,
   validateWord,
 } from "./options/options.ts";
-export { formatPeerAddress, type PeerAddress, parsePeerAddress } from "./options/peer-address.ts";
+export {
+  formatPeerAddress,
+  isHostName,
+  type PeerAddress,
+  parsePeerAddress,
+} from "./options/peer-address.ts";
 export {
   describeProblem,
   type FieldName,
@@ -47,10 +54,15 @@ export {
   withPath,
 } from "./options/problem.ts";
 export { redactRedisUrl } from "./options/redact-redis-url.ts";
-export { parseRedisUrl, type RedisAddress, validateKeyPrefix } from "./options/redis-url.ts";
+export {
+  DEFAULT_KEY_PREFIX,
+  parseRedisUrl,
+  type RedisAddress,
+  validateKeyPrefix,
+} from "./options/redis-url.ts";
 export { asTrustAnchors } from "./options/trust-anchors.ts";
 export { compilePolicy } from "./policy/compile-policy.ts";
 export { countedKey } from "./policy/counted-key.ts";
 export { createOverrides } from "./policy/overrides.ts";
 export { COORDINATIONS, createPolicy, FAILURE_ANSWERS, PARTITIONS } from "./policy/policy.ts";
-export { MAX_EVERY, MAX_KEY_LENGTH, requestError } from "./policy/request.ts";
+export { MAX_EVERY, MAX_ID_LENGTH, MAX_KEY_LENGTH, requestError } from "./policy/request.ts";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { doorOf } from "../../../bench/src/against/checkout.ts";
+import { entryPointOf } from "../../../bench/src/against/checkout.ts";
 import { sectionToMarkdown } from "../../../bench/src/report/markdown.ts";
 import { replacePart } from "../../../bench/src/report/page.ts";
 import { judge, type Measurement } from "../../../bench/src/report/section.ts";
@@ -105,10 +105,10 @@ test("wraps prose between words, and nothing else", () => {
 });
 
 test("finds the source files of a checkout's entry points by its package.json", async () => {
-  for (const door of [".", "./redis"]) {
-    const url = doorOf(ROOT, door);
-    assert.equal(url, import.meta.resolve(`tidegate${door.slice(1)}`));
+  for (const subpath of [".", "./redis"]) {
+    const url = entryPointOf(ROOT, subpath);
+    assert.equal(url, import.meta.resolve(`tidegate${subpath.slice(1)}`));
   }
-  assert.throws(() => doorOf(ROOT, "./none"), /has no entry point "\.\/none"/);
-  assert.throws(() => doorOf(`${ROOT}/test`, "."), { code: "ENOENT" });
+  assert.throws(() => entryPointOf(ROOT, "./none"), /has no entry point "\.\/none"/);
+  assert.throws(() => entryPointOf(`${ROOT}/test`, "."), { code: "ENOENT" });
 });

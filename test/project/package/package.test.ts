@@ -91,8 +91,8 @@ for (const name of PACKAGE_NAMES) {
     await run(publint, ["run", tarball, "--strict"], { env });
     const isData = /\.proto$/;
     const manifest = JSON.parse(readFileSync(join(root, "packages", name, "package.json"), "utf8"));
-    const doors = Object.keys(manifest.exports).filter((door) => isData.test(door));
-    const excluded = doors.length === 0 ? [] : ["--exclude-entrypoints", ...doors];
+    const files = Object.keys(manifest.exports).filter((subpath) => isData.test(subpath));
+    const excluded = files.length === 0 ? [] : ["--exclude-entrypoints", ...files];
     const profile = manifest.main === undefined ? "esm-only" : "strict";
     await run(attw, [tarball, "--profile", profile, "--no-color", "--no-emoji", ...excluded], {
       env,
@@ -139,7 +139,7 @@ test("every entry point can be imported in plain Node and works", async (t) => {
   const redis = withoutRedis === false ? await startRedis() : undefined;
   t.after(() => redis?.stop());
   const extra = redis === undefined ? {} : { REDIS_URL: redis.url };
-  const { stdout } = await installedRun(process.execPath, ["use-doors.mjs"], extra);
+  const { stdout } = await installedRun(process.execPath, ["use-entry-points.mjs"], extra);
   const used = [
     "tidegate",
     "tidegate/express",

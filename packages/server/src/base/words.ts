@@ -1,5 +1,7 @@
 // Formats durations, shares and numbers for people.
 
+export { sayNumber } from "tidegate/validation";
+
 /**
  * Formats a duration: "812 ms", "12.3 s", "2 m 5 s". Rounds up, so that a caller who waits that long has waited enough.
  */
@@ -22,12 +24,6 @@ export function sayDuration(milliseconds: number): string {
     .filter(([count]) => count > 0)
     .map(([count, unit]) => `${count} ${unit}`)
     .join(" ");
-}
-
-/** Formats a whole number with commas: "1,000". */
-export function sayNumber(number: number): string {
-  // Not toLocaleString(), whose first call delays the start of the service by 40 ms.
-  return String(number).replace(/\B(?=(\d{3})+$)/g, ",");
 }
 
 /** Formats a share, 0 to 1, as a percentage: "5 %". */

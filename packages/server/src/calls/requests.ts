@@ -1,6 +1,6 @@
 // The inputs of the calls. `readJson` checks the names and types of their fields, and the limiter their ranges.
 
-import { MAX_EVERY, MAX_KEY_LENGTH, MAX_UNITS } from "tidegate/validation";
+import { MAX_EVERY, MAX_ID_LENGTH, MAX_KEY_LENGTH, MAX_UNITS } from "tidegate/validation";
 import * as v from "valibot";
 import { about, resource } from "../base/json-schemas.ts";
 
@@ -21,7 +21,7 @@ export function boundedList<Item extends v.GenericSchema>(
   return about(v.array(item, `a list of at most ${maxItems} ${noun}`), { maxItems });
 }
 
-const policy = v.exactOptional(
+const policy = v.optional(
   about(
     v.string("a policy's name"),
     "If missing or unknown, the default policy of the service is used, if it has one",
@@ -32,10 +32,10 @@ const key = about(v.string("a string"), {
   maxLength: MAX_KEY_LENGTH,
   description: "Key to count for, such as user:42",
 });
-const cost = v.exactOptional(units(0, "Units of the request; 1 by default"));
+const cost = v.optional(units(0, "Units of the request; 1 by default"));
 const id = about(v.string("a string"), {
   minLength: 1,
-  maxLength: 128,
+  maxLength: MAX_ID_LENGTH,
   description: "Id of the request, reservation or permit. A retry with the same id is charged once",
 });
 const ttl = about(
@@ -49,7 +49,7 @@ export const checkRequest = resource("CheckRequest", {
   policy,
   key,
   cost,
-  id: v.exactOptional(id),
+  id: v.optional(id),
 });
 
 export const checkAllRequest = resource("CheckAllRequest", {
@@ -58,17 +58,17 @@ export const checkAllRequest = resource("CheckAllRequest", {
 
 export const checkEveryRequest = resource("CheckEveryRequest", {
   requests: about(boundedList(plainRequest, MAX_EVERY, "requests"), { minItems: 1 }),
-  id: v.exactOptional(id),
+  id: v.optional(id),
 });
 
 export const reserveRequest = resource("ReserveRequest", {
   ...checkRequest.entries,
-  ttl: v.exactOptional(ttl as v.GenericSchema<unknown, string | number>),
+  ttl: v.optional(ttl as v.GenericSchema<unknown, string | number>),
 });
 
 export const acquireRequest = resource("AcquireRequest", {
   ...checkRequest.entries,
-  cost: v.exactOptional(units(1, "Number of permits; 1 by default")),
+  cost: v.optional(units(1, "Number of permits; 1 by default")),
 });
 
 export const heldRequest = resource("HeldRequest", { policy, key, id });

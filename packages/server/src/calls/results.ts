@@ -42,7 +42,8 @@ export const decisionEntries = {
   shadow: flag("Whether only the shadow mode of the policy allowed the request. It took nothing"),
   source: about(
     v.picklist(SOURCES),
-    "local: memory of this node. store: the shared store. cache: an earlier denial of the store that still holds. " +
+    "The origin of the decision. " +
+      "local: memory of this node. store: the shared store. cache: an earlier denial of the store that still holds. " +
       "lease: units that the store leased to this node. If the store did not answer in time: fail-open (allowed and " +
       "not counted), fail-closed (denied) or fallback (this node's share of the limits). overload: denied, because " +
       "more calls arrived than the store can answer in time. Later versions may add values",

@@ -6,7 +6,7 @@ import { text as readText } from "node:stream/consumers";
 import { redactText } from "tidegate-schema";
 import { sayDuration } from "../base/words.ts";
 import { CommandError, type Context } from "./context.ts";
-import { describeDistrust, readCredentials } from "./credentials.ts";
+import { distrustError, readCredentials } from "./credentials.ts";
 
 const DEADLINE_MS = 10_000;
 const PROBE = { headers: {}, tls: { rejectUnauthorized: false } };
@@ -57,22 +57,23 @@ export async function askService(
       send(`${base}${path}`, options, resolve).on("error", reject).end(body);
     });
     const [status, text] = [response.statusCode!, await readText(response)];
-    return { url: base, status, ok: status < 300, text, body: parse(text) };
+    return { url: base, status, ok: status < 300, text, body: parseJson(text) };
   } catch (error) {
     if (signal.aborted)
       throw new CommandError(`${base} did not answer within ${sayDuration(DEADLINE_MS)}`);
-    throw new CommandError(
-      describeDistrust(base, error as Error) ?? describeFailure(base, error as Error),
-    );
+    throw distrustError(base, error as Error) ?? connectionError(base, error as Error);
   }
 }
 
-/** Describes a response that is not the expected one. */
-export function describeRefusal({ url, status, body }: ServiceResponse): string {
+/** Creates the error for a response that is not the expected one. */
+export function refusalError({ url, status, body }: ServiceResponse): CommandError {
   const problem = body as { detail?: unknown } | null | undefined;
-  const hint = status === 401 ? "\nSet TIDEGATE_TOKEN, or TIDEGATE_CERT and TIDEGATE_KEY." : "";
-  if (typeof problem?.detail === "string") return problem.detail + hint;
-  return `${url} returned ${status}, but no answer of Tidegate. Is this the address of another service?`;
+  const remedy =
+    status === 401 ? "Set TIDEGATE_TOKEN, or TIDEGATE_CERT and TIDEGATE_KEY." : undefined;
+  if (typeof problem?.detail === "string") return new CommandError(problem.detail, remedy);
+  return new CommandError(
+    `${url} returned ${status}, but no answer of Tidegate. Is this the address of another service?`,
+  );
 }
 
 /** Returns undefined unless the text is a URL with a host and one of the protocols, and without user or password. */
@@ -82,22 +83,23 @@ export function readUrl(text: string, protocols: RegExp): URL | undefined {
   return protocols.test(url.protocol) ? url : undefined;
 }
 
-function describeFailure(base: string, error: NodeJS.ErrnoException): string {
-  const { code = "", message } = error;
+function connectionError(base: string, { code, message }: NodeJS.ErrnoException): CommandError {
   if (code === "ECONNRESET" && base.startsWith("http:")) {
-    return `${base} closed the connection.\nIf the service has TLS, pass its address with https:// in --url.`;
+    const remedy = "If the service has TLS, pass its address with https:// in --url.";
+    return new CommandError(`${base} closed the connection`, remedy);
   }
   if (code === "EPROTO") {
-    return `the TLS handshake with ${base} failed.\nIf the service has no TLS, write http:// in --url.`;
+    const remedy = "If the service has no TLS, write http:// in --url.";
+    return new CommandError(`the TLS handshake with ${base} failed`, remedy);
   }
-  const reason = code === "ECONNREFUSED" ? "" : ` (${message})`;
-  return (
-    `nothing answers at ${base}${reason}.\n` +
-    "Start the service with `tidegate serve`, or pass its address with --url."
+  return new CommandError(
+    `nothing answers at ${base}${code === "ECONNREFUSED" ? "" : ` (${message})`}`,
+    "Start the service with `tidegate serve`, or pass its address with --url.",
   );
 }
 
-function parse(text: string): unknown {
+/** Returns undefined if the text is no JSON. */
+export function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {

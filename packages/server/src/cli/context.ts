@@ -32,7 +32,15 @@ export const EXIT = {
 } as const;
 
 /** Ends a command with its message and exit code 2. */
-export class CommandError extends Error {}
+export class CommandError extends Error {
+  /** The message without its remedy. */
+  readonly reason: string;
+
+  constructor(reason: string, remedy?: string) {
+    super(remedy ? `${reason}${reason.endsWith(".") ? "" : "."}\n${remedy}` : reason);
+    this.reason = reason;
+  }
+}
 
 /** Like CommandError, for wrong options. A hint at `--help` follows the message. */
 export class UsageError extends Error {}

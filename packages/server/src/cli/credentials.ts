@@ -50,14 +50,14 @@ export function readCredentials({ environment, directory }: Context): Credential
   return { headers, tls: "ca" in tls ? { ...tls, allowPartialTrustChain: true } : tls };
 }
 
-/** Describes a failure to verify the certificate of a service; undefined for other errors. */
-export function describeDistrust(
+/** Creates the error for a failure to verify the certificate of a service; undefined for other errors. */
+export function distrustError(
   url: string,
   { code = "", message }: NodeJS.ErrnoException,
-): string | undefined {
+): CommandError | undefined {
   if (!/CERT|UNABLE_TO_VERIFY/.test(code)) return undefined;
-  return (
-    `the certificate of ${url} is not trusted: ${message.split(";", 1)[0]}.\n` +
-    "Set TIDEGATE_CA to the file of its authority, and use a name of the certificate in --url."
+  return new CommandError(
+    `the certificate of ${url} is not trusted: ${message.split(";", 1)[0]}`,
+    "Set TIDEGATE_CA to the file of its authority, and use a name of the certificate in --url.",
   );
 }

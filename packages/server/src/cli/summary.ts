@@ -1,15 +1,14 @@
 // Describes a configuration, for the banner and for `tidegate config check`.
 
 import type { PolicyOptions } from "tidegate";
-import {
-  describeLimit,
-  formatPeerAddress,
-  parseDuration,
-  redactRedisUrl,
-} from "tidegate/validation";
+import { formatPeerAddress, parseDuration, redactRedisUrl } from "tidegate/validation";
 import { sayDuration, sayFirst, sayNumber, sayPercent } from "../base/words.ts";
 import type { Configuration } from "../configuration.ts";
 import { type DoorName, NAMED_DOORS } from "../doors/doors.ts";
+import { summarizeLimits } from "../node/control/definitions.ts";
+
+/** A label with its lines. A row without lines is not shown. */
+type TableRow = readonly [label: string, lines: readonly string[]];
 
 const MAX_POLICIES = 12;
 const MAX_CALLERS = 5;
@@ -26,7 +25,7 @@ export function sayStore({ store, peers }: Configuration): string {
 export function sayPeers(
   { peers, region, host: ownHost }: Configuration,
   port?: number,
-): (readonly [string, readonly string[]])[] {
+): TableRow[] {
   const stands = region === undefined ? [] : [["Region", [region]] as const];
   if (peers === undefined) return stands;
   const { host = ownHost, members, dns, secret, tls } = peers;
@@ -40,10 +39,7 @@ export function sayPeers(
 }
 
 /** Returns table rows about TLS and the callers; none if they are not configured. */
-export function sayAccess({
-  access,
-  tls,
-}: Configuration): (readonly [string, readonly string[]])[] {
+export function sayAccess({ access, tls }: Configuration): TableRow[] {
   const clients = tls.clientCa && `, client certificates are ${tls.clientCertificate}`;
   const callers = Object.entries({
     ...(access?.anonymous && { anonymous: access.anonymous }),
@@ -63,7 +59,7 @@ export function sayAccess({
 export function sayRules(
   configuration: Configuration,
   addressOf?: (door: DoorName) => string | undefined,
-): (readonly [string, readonly string[]])[] {
+): TableRow[] {
   const rows = NAMED_DOORS.flatMap(([name, door]) =>
     Object.entries(door.describe?.(configuration, addressOf?.(name)) ?? {}),
   );
@@ -86,7 +82,7 @@ export function sayPolicies(configuration: Configuration): string[] {
   const width = Math.max(...shown.map(([name]) => name.length));
   const lines = shown.map(([name, policy]) => {
     const own = sayOwn(policy, name === defaultPolicy);
-    return `${name.padEnd(width)}  ${policy.limits.map(describeLimit).join("; ")}${own}`;
+    return `${name.padEnd(width)}  ${summarizeLimits(policy.limits)}${own}`;
   });
   const more = policies.length - shown.length;
   return more === 0 ? lines : [...lines, `and ${more} more`];
@@ -110,7 +106,7 @@ function sayOwn(policy: PolicyOptions, isDefault: boolean): string {
 }
 
 /** Formats labelled lines in two columns. A label with several lines appears once. */
-export function writeTable(rows: readonly (readonly [string, readonly string[]])[]): string {
+export function writeTable(rows: readonly TableRow[]): string {
   const width = Math.max(...rows.map(([label]) => label.length));
   return rows
     .flatMap(([label, lines]) => {

@@ -18,7 +18,11 @@ export function readVariable({ variable, schema }: Setting, text: string) {
   const { value, problems } = parse(schema, dataOf(text, notesOf(schema).type));
   const remedy = kubernetesRemedy(variable, text);
   const messages = problems.map((problem) =>
-    describeProblem({ ...problem, path: [variable, ...problem.path], ...(remedy && { remedy }) }),
+    describeProblem({
+      ...problem,
+      path: [variable, ...problem.path],
+      remedy: remedy ?? problem.remedy,
+    }),
   );
   return { value, messages };
 }

@@ -1,11 +1,22 @@
-// The forms of the keys that gates and Envoy rules build.
+// The keys that gates and Envoy rules join from several parts. Their forms tell whether an override can ever match.
 
 import { posix } from "node:path";
-import { addressKey, DEFAULT_IPV6_PREFIX } from "tidegate/validation";
+import { addressKey, countedKey, DEFAULT_IPV6_PREFIX, MAX_KEY_LENGTH } from "tidegate/validation";
 import type { KeyForm } from "../node/control/policy-rules.ts";
 
 /** A part of a key. The name of a header is in lower case. */
 export type KeyPart = "address" | "path" | "method" | `header:${string}`;
+
+/** Percent-encodes "|" and "%", so that different parts give different keys. */
+export function escapePart(text: string): string {
+  return text.replace(/[%|]/g, encodeURIComponent);
+}
+
+/** Joins escaped parts with "|". A key that the limiter would reject as too long becomes its hash. */
+export function joinParts(parts: readonly string[]): string {
+  const key = parts.join("|");
+  return key.length > MAX_KEY_LENGTH ? countedKey(key) : key;
+}
 
 export function singleForm(source: string, policy: string, only: string): KeyForm {
   return {

@@ -1,6 +1,7 @@
 // Caches the limits that callers choose. The limiter checks a list of `ownLimits` once, and then finds it by reference.
 
 import type { CheckRequest, Limit, Limiter } from "tidegate";
+import { validateLimit } from "tidegate/validation";
 
 /** Beyond this number, the oldest list is dropped. That loses no count: the next request creates the list again. */
 const MAX_LISTS = 1_000;
@@ -8,14 +9,14 @@ const MAX_LISTS = 1_000;
 const lists = new Map<string, readonly Limit[]>();
 
 /**
- * Returns the same limits for the same name.
- * @param name a short text with the protocol and all numbers of the limits, such as "envoy 10 minute".
- * @throws the error of `create`.
+ * Returns the same list for equal limits.
+ * @throws TidegateError INVALID_OPTION if the limit is invalid.
  */
-export function ownLimitsOf(name: string, create: () => readonly Limit[]): readonly Limit[] {
+export function ownLimitsOf(limit: Limit): readonly Limit[] {
+  const name = Object.values(limit).join(" ");
   let limits = lists.get(name);
   if (limits === undefined) {
-    limits = create();
+    limits = validateLimit(limit);
     if (lists.size >= MAX_LISTS) lists.delete(lists.keys().next().value!);
     lists.set(name, limits);
   }

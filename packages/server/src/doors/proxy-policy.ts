@@ -2,10 +2,10 @@
 
 import type { PolicyOptions } from "tidegate";
 import { type FieldName, hasTrait, optionError } from "tidegate/validation";
+import { allLimitsOf } from "../node/policy-settings.ts";
 
 export function suitsProxy(options: PolicyOptions | undefined): boolean {
-  const { limits = [], overrides = [] } = options ?? {};
-  const all = [...limits, ...overrides.flatMap((override) => override.limits ?? [])];
+  const all = options ? allLimitsOf(options) : [];
   return !hasTrait(all, "holdsPermits") && !hasTrait(all, "delays");
 }
 

@@ -1,15 +1,13 @@
 // The settings of the address and the ports that the service listens on.
 
 import { isIP } from "node:net";
-import { optionError } from "tidegate/validation";
+import { isHostName, optionError } from "tidegate/validation";
 import { checked, optional, type SectionOf, section } from "tidegate-schema";
-
-const HOST_NAME = /^(?=.{1,253}$)(?![\d.]+$)\w([\w-]{0,61}\w)?(\.\w([\w-]{0,61}\w)?)*\.?$/;
 
 /** An IP address or a host name, without a port. */
 export const host = checked(
   (field, value) => {
-    if (typeof value === "string" && (isIP(value) !== 0 || HOST_NAME.test(value))) return value;
+    if (typeof value === "string" && (isIP(value) !== 0 || isHostName(value))) return value;
     const expected =
       'an IP address or host name without a port, such as 127.0.0.1, 0.0.0.0 or "::"';
     throw optionError(field, expected, value);

@@ -1,6 +1,6 @@
 // Opens the limiter of a node, with its store, its peers, and everything that watches them.
 
-import { createLimiter, type Limiter, type Store } from "tidegate";
+import { type CoordinationName, createLimiter, type Limiter, type Store } from "tidegate";
 import { within } from "../base/timers.ts";
 import { Overload } from "../calls/overload.ts";
 import type { Surroundings } from "../telemetry/surroundings.ts";
@@ -25,6 +25,8 @@ export interface WatchedLimiter {
   /** The store, without its password. */
   readonly storeName: string;
   readonly isShared: boolean;
+  /** The coordination of policies that set none. */
+  readonly defaultCoordination: CoordinationName;
   readonly storeWatch: StoreWatch;
   readonly gossip: ServiceGossip | undefined;
   /** Resolves when gossip, if it is used, has the counts of the peers. */
@@ -62,9 +64,9 @@ export async function openLimiter(
   if (isShared && store?.nodeOf === undefined) circuits.expect("");
   const overload = new Overload(logger, metrics);
   budget.refused = overload.refused;
-  const standard = configuration.coordination ?? (isShared ? "central" : "local");
+  const defaultCoordination = configuration.coordination ?? (isShared ? "central" : "local");
   const facts = Object.entries(configuration.policies).map(([policy, options]) => {
-    return [policy, factsOf(options, options.coordination ?? standard)] as const;
+    return [policy, factsOf(options, options.coordination ?? defaultCoordination)] as const;
   });
   const listeners = { circuits, gossip, overload, logger };
   const telemetry = new ServiceTelemetry(Object.fromEntries(facts), listeners);
@@ -99,7 +101,15 @@ export async function openLimiter(
     const closed = limiter.close().catch(() => undefined);
     await within(CLOSE_TIMEOUT_MS, timers, closed);
   }
-  const watched = { storeName, isShared, storeWatch, gossip, joined, readiness };
+  const watched = {
+    storeName,
+    isShared,
+    defaultCoordination,
+    storeWatch,
+    gossip,
+    joined,
+    readiness,
+  };
   return { ...watched, limiter, telemetry, overload, close };
 }
 

@@ -1,6 +1,6 @@
 // The policies of the file, and their checks against the other settings.
 
-import type { CoordinationName, PolicyOptions } from "tidegate";
+import type { CoordinationName, Limit, PolicyOptions } from "tidegate";
 import { compilePolicy, didYouMean, parseDuration, show } from "tidegate/validation";
 import {
   attempt,
@@ -65,6 +65,11 @@ export function requirePolicy(
   if (names.length > 0)
     loading.report(path, { expected: "the name of a policy", got: show(name), remedy });
   return undefined;
+}
+
+/** Returns the limits of a policy and of all its overrides. */
+export function allLimitsOf({ limits, overrides = [] }: PolicyOptions): Limit[] {
+  return [...limits, ...overrides.flatMap((override) => override.limits ?? [])];
 }
 
 export const policyFeature = {

@@ -135,7 +135,7 @@ async function openCluster(
     const { connectRedis } = await import("tidegate/redis");
     const { ThroughRedis } = await import("./cluster/through-redis.ts");
     const connection = connectRedis(store, redis.tls && readPemFiles(redis.tls));
-    return new ThroughRedis(connection, redis.prefix ?? "tidegate", node, timers);
+    return new ThroughRedis(connection, redis.prefix, node, timers);
   }
   if (gossip === undefined) return singleNode(node);
   const { throughPeers } = await import("./cluster/through-peers.ts");

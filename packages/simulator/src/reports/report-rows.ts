@@ -1,5 +1,6 @@
 // The rows of a report's table, for the terminal and the HTML page.
 
+import { sayNumber } from "tidegate/validation";
 import type { CheckResult, ConfigurationReport, Report } from "./report.ts";
 
 /** A row of the table, with one value for each configuration. */
@@ -18,7 +19,7 @@ type Figure = readonly [
 
 const FIGURES: readonly Figure[] = [
   ["Coordination", "how the nodes share the limits", ({ coordination }) => coordination],
-  ["Requests", "requests to all nodes", ({ requests }) => sayCount(requests)],
+  ["Requests", "requests to all nodes", ({ requests }) => sayNumber(requests)],
   [
     "Admitted ÷ ideal",
     "admitted units divided by the units that one limiter with every request would admit",
@@ -82,12 +83,12 @@ export function createRows({ configurations, nodes, durationMs }: Report): Repor
     [
       "Messages per node per second",
       "gossip messages during the traffic",
-      (one) => sayNumber(perNode(one.messages.sent)),
+      (one) => sayRounded(perNode(one.messages.sent)),
     ],
     [
       "Bytes per node per second",
       "size of those messages",
-      (one) => sayNumber(perNode(one.messages.sentBytes)),
+      (one) => sayRounded(perNode(one.messages.sentBytes)),
     ],
   ];
   const shownMessages = gossip ? messages.map(row) : [];
@@ -114,12 +115,12 @@ export function createRows({ configurations, nodes, durationMs }: Report): Repor
     [
       "Lost in crashes",
       "requests to a node that crashed, or without a running node",
-      (one) => sayCount(one.lostRequests),
+      (one) => sayNumber(one.lostRequests),
     ],
     [
       "Never answered",
       "requests without an answer five seconds after the end",
-      (one) => sayCount(one.unansweredRequests),
+      (one) => sayNumber(one.unansweredRequests),
     ],
   ];
   const shownRare = rare.map(row).filter(({ values }) => values.some((value) => value !== "0"));
@@ -168,12 +169,8 @@ export function sayFailures({ configurations }: Report): string[] {
   });
 }
 
-function sayNumber(number: number): string {
+function sayRounded(number: number): string {
   return Number(number.toPrecision(3)).toLocaleString("en-US");
-}
-
-function sayCount(count: number): string {
-  return count.toLocaleString("en-US");
 }
 
 function sayShare(part: number, whole: number): string {
@@ -188,7 +185,7 @@ function sayRatio(part: number, whole: number): string {
 }
 
 function sayChange(over: number): string {
-  return `${over > 0 ? "+" : ""}${sayNumber(100 * over)} %`;
+  return `${over > 0 ? "+" : ""}${sayRounded(100 * over)} %`;
 }
 
 function sayMs(milliseconds: number): string {

@@ -1,5 +1,6 @@
 // The sentences that open the HTML page of a report, and each of its charts.
 
+import { sayCount } from "../measure/subject.ts";
 import type { ConfigurationReport, Report } from "./report.ts";
 
 /** Returns one sentence with the setup and the conclusion. A failed check is the conclusion, if there is one. */
@@ -51,5 +52,5 @@ function difference(configuration: ConfigurationReport): string {
 }
 
 function counted(count: number, noun: string): string {
-  return `${count === 0 ? "no" : count.toLocaleString("en-US")} ${noun}${count === 1 ? "" : "s"}`;
+  return count === 0 ? `no ${noun}s` : sayCount(count, noun);
 }

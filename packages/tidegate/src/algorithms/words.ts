@@ -71,7 +71,7 @@ const UNITS_US = [
 ] as const;
 
 /** Formats a whole number with commas: "1,000". */
-function sayNumber(number: number): string {
+export function sayNumber(number: number): string {
   // Not toLocaleString(), whose first call takes 40 ms.
   return String(number).replace(/\B(?=(\d{3})+$)/g, ",");
 }

@@ -9,6 +9,7 @@ import { couldAdmit } from "../policy/overrides.ts";
 import {
   MAX_EVERY,
   MAX_ID_LENGTH,
+  type NamedRequest,
   requestError,
   validateCost,
   validateId,
@@ -38,9 +39,6 @@ interface StorePart extends Part {
   readonly store: Store;
   readonly laterMs: number | undefined;
 }
-
-/** A request with the policy and key that its decision would have. */
-type NamedRequest = Required<Pick<CheckRequest, "policy" | "key" | "cost">>;
 
 type Each = ((decision: Decision) => void) | undefined;
 

@@ -79,19 +79,19 @@ export function validateFlag(field: FieldName, value: unknown): boolean {
   throw optionError(field, "true or false", value);
 }
 
-/** Names of policies and limits appear in Redis keys, metric labels and HTTP headers. */
-const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
+/** Names of policies and limits. They appear in Redis keys, metric labels and HTTP headers. */
+export const NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 const NAME_EXPECTED = '1 to 64 letters, digits, ".", "_" or "-", starting with a letter or digit';
 
 /** Returns `value` if it is a valid name for a policy or limit; otherwise throws INVALID_OPTION. */
 export function validateName(field: FieldName, value: unknown): string {
-  if (typeof value === "string" && NAME.test(value)) return value;
+  if (typeof value === "string" && NAME_PATTERN.test(value)) return value;
   throw optionError(field, NAME_EXPECTED, value);
 }
 
 /** Like validateName(), for the name of a policy. It is the last name of its own path. */
 export function validatePolicyName(name: string): void {
-  if (typeof name === "string" && NAME.test(name)) return;
+  if (typeof name === "string" && NAME_PATTERN.test(name)) return;
   const sentence = `the name of a policy must be ${NAME_EXPECTED}`;
   throw invalid({ path: ["policies", String(name)], sentence, got: show(name) });
 }

@@ -4,8 +4,12 @@ import { parseAddress } from "./ip-address.ts";
 
 const DEFAULT_PORT = 8083;
 
-const HOST_NAME =
-  /^(?=.{1,253}$)[a-z\d_]([a-z\d_-]{0,61}[a-z\d_])?(\.[a-z\d_]([a-z\d_-]{0,61}[a-z\d_])?)*\.?$/i;
+const HOST_NAME = /^(?=.{1,253}$)(?![\d.]+$)\w([\w-]{0,61}\w)?(\.\w([\w-]{0,61}\w)?)*\.?$/;
+
+/** Whether a text is a DNS name. An IP address is none. */
+export function isHostName(text: string): boolean {
+  return HOST_NAME.test(text);
+}
 
 /** A host name or an IP address without brackets, and a port. */
 export interface PeerAddress {
@@ -33,8 +37,9 @@ export function parseListenAddress(
   if (host === undefined) return undefined;
   const port = match?.[3] === undefined ? defaultPort : Number(match[3]);
   if (port > 65_535 || (match?.[1] !== undefined && !isIpv6(host))) return undefined;
-  const isName = HOST_NAME.test(host) && !/^[\d.]+$/.test(host);
-  return isName || isIpv6(host) || parseAddress(host) !== undefined ? { host, port } : undefined;
+  return isHostName(host) || isIpv6(host) || parseAddress(host) !== undefined
+    ? { host, port }
+    : undefined;
 }
 
 /** Accepts a zone id, as in "fe80::1%eth0". */

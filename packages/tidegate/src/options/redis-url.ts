@@ -141,6 +141,9 @@ function urlError(expected: string, url: unknown): TidegateError {
   return invalid({ path: ["url"], expected, got });
 }
 
+/** The prefix of Redis keys, if none is set. */
+export const DEFAULT_KEY_PREFIX = "tidegate";
+
 /** Returns `value` if it is a valid prefix of Redis keys; otherwise throws INVALID_OPTION naming `field`. */
 export function validateKeyPrefix(field: FieldName, value: unknown): string {
   if (typeof value === "string" && /^[\w.:-]{1,64}$/.test(value)) return value;

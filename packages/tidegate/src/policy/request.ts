@@ -15,6 +15,13 @@ export const MAX_EVERY = 256;
  */
 export const MAX_KEY_LENGTH = 65_536;
 
+/** A request with its defaults filled in. */
+export interface NamedRequest {
+  readonly policy: string;
+  readonly key: string;
+  readonly cost: number;
+}
+
 /** Throws if `request` is not an object. */
 export function validateRequest(request: unknown): void {
   if (typeof request === "object" && request !== null) return;

@@ -8,7 +8,7 @@ import { parse } from "yaml";
 import type { ChangeEntry, ChangeList, Explanation, PolicyList } from "../../node/resources.ts";
 import {
   askService,
-  describeRefusal,
+  refusalError,
   type ServiceRequest,
   type ServiceResponse,
 } from "../ask-service.ts";
@@ -151,7 +151,7 @@ export class AdminActions {
 
   async #get<Body>(path: string): Promise<Body> {
     const response = await this.#ask(path);
-    if (response.body === undefined) throw new Error(describeRefusal(response));
+    if (response.body === undefined) throw refusalError(response);
     return response.body as Body;
   }
 
@@ -162,7 +162,7 @@ export class AdminActions {
       `/admin/v1${path}`,
       request,
     );
-    if (!response.ok) throw new Error(describeRefusal(response));
+    if (!response.ok) throw refusalError(response);
     return response;
   }
 

@@ -1,8 +1,8 @@
 // `tidegate check POLICY KEY`: sends one request to a running service over HTTP, and prints the result for people or as
 // JSON.
 
-import { askService, describeRefusal } from "../ask-service.ts";
-import { CommandError, type Context } from "../context.ts";
+import { askService, refusalError } from "../ask-service.ts";
+import type { Context } from "../context.ts";
 import { createPaint } from "../paint.ts";
 import { sayBody } from "./check-answer.ts";
 import { type CheckArguments, type CheckQuestion, questionOf } from "./check-question.ts";
@@ -17,7 +17,7 @@ export async function check(options: CheckArguments, context: Context): Promise<
   const response = await send(context, options.url, question);
   const { ok, body, text } = response;
   const said = ok ? sayBody(question, body, createPaint(stdout, environment)) : undefined;
-  if (said === undefined) throw new CommandError(describeRefusal(response));
+  if (said === undefined) throw refusalError(response);
   stdout.write(`${options.json ? text : said.text}\n`);
   return said.code;
 }

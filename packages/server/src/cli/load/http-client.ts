@@ -4,6 +4,7 @@ import http from "node:http";
 import https from "node:https";
 import { text } from "node:stream/consumers";
 import type { Timers } from "../../base/timers.ts";
+import { parseJson } from "../ask-service.ts";
 import type { Credentials } from "../credentials.ts";
 import { type LoadClient, limitTime } from "./load-client.ts";
 
@@ -37,15 +38,7 @@ export function createHttpClient(
 }
 
 function readAllowed(status: number, text: string): boolean {
-  const { allowed, detail } = parse(text);
+  const { allowed, detail } = (parseJson(text) ?? {}) as Record<string, unknown>;
   if (status === 200 && typeof allowed === "boolean") return allowed;
   throw new Error(typeof detail === "string" ? detail : `HTTP status ${status} without a decision`);
-}
-
-function parse(text: string): { readonly allowed?: unknown; readonly detail?: unknown } {
-  try {
-    return JSON.parse(text) ?? {};
-  } catch {
-    return {};
-  }
 }

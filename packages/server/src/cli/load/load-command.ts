@@ -4,7 +4,7 @@ import type { CheckRequest } from "tidegate";
 import { systemTimers } from "../../base/timers.ts";
 import { CommandError, type Context, EXIT, type Output } from "../context.ts";
 import type { Credentials } from "../credentials.ts";
-import { describeDistrust, readCredentials } from "../credentials.ts";
+import { distrustError, readCredentials } from "../credentials.ts";
 import { createPaint, type Paint } from "../paint.ts";
 import { createProgressBar } from "../progress-bar.ts";
 import { stopSignal } from "../stop-signal.ts";
@@ -59,7 +59,7 @@ function connect(url: URL, credentials: Credentials): LoadClient {
 /** Opens the connection with a check that costs nothing. Throws CommandError if the service cannot be tested. */
 async function probe({ href }: URL, client: LoadClient, request: CheckRequest): Promise<void> {
   await client.check({ ...request, cost: 0 }).catch((error: Error) => {
-    throw new CommandError(describeDistrust(href, error) ?? describeFailure(href, error));
+    throw distrustError(href, error) ?? new CommandError(describeFailure(href, error));
   });
 }
 

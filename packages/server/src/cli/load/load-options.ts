@@ -77,10 +77,9 @@ export function createRequests(
   { policy, cost, keys, hot }: LoadArguments,
   random: () => number = Math.random,
 ): () => CheckRequest {
-  const fields = { ...(policy === "" ? {} : { policy }), ...(cost === undefined ? {} : { cost }) };
   return () => {
     const index = 100 * random() < hot ? 0 : Math.floor(keys * random());
-    return { ...fields, key: `load:${index + 1}` };
+    return { policy: policy || undefined, cost, key: `load:${index + 1}` };
   };
 }
 

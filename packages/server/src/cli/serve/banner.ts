@@ -1,6 +1,6 @@
 // The banner of `tidegate serve`: the addresses, the policies, and commands to paste that send a first request.
 
-import { hasTrait } from "tidegate/validation";
+import { formatPeerAddress, hasTrait } from "tidegate/validation";
 import { ANONYMOUS, createCaller, type Right } from "../../access/caller.ts";
 import type { Configuration } from "../../configuration.ts";
 import type { Service } from "../../service.ts";
@@ -29,7 +29,7 @@ const MINIMAL_FILE = `
 export function writeBanner(facts: BannerFacts): string {
   const { addresses, configuration, file, paint } = facts;
   const { http, grpc, admin } = addresses;
-  const { policy, path, method } = whatToAsk(configuration);
+  const { policy, path, method } = exampleRequest(configuration);
   const body = `{"policy":"${policy}","key":"user:42"}`;
   const scheme = configuration.tls.cert === undefined ? "http" : "https";
   const flags = flagsOf(configuration, method === "Acquire" ? "hold" : "check", policy);
@@ -81,7 +81,7 @@ function flagsOf({ access, tls }: Configuration, right: Right, policy: string): 
 }
 
 /** Returns a request that works: a policy with a concurrency limit needs `acquire` instead of `check`. */
-function whatToAsk({ policies }: Configuration) {
+function exampleRequest({ policies }: Configuration) {
   const names = ["login", ...Object.keys(policies)];
   const policy = names.find((name) => {
     return name in policies && !hasTrait(policies[name]!.limits, "holdsPermits");
@@ -97,7 +97,7 @@ function whatToAsk({ policies }: Configuration) {
 export function authority({ host, port }: Service["addresses"]["http"]): string {
   if (host === "0.0.0.0") return `127.0.0.1:${port}`;
   if (host === "::") return `localhost:${port}`;
-  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
+  return formatPeerAddress({ host, port });
 }
 
 /** Quotes text with brackets, because shells expand them. */

@@ -1,4 +1,4 @@
-// The paths of the admin port.
+// The admin port: the probes, /metrics, the dashboard and the admin API.
 
 import type { IncomingMessage } from "node:http";
 import { promisify } from "node:util";
@@ -34,27 +34,27 @@ const MIN_COMPRESSED = 1_024;
 
 /** @throws ListenError if the port is not available. */
 export async function startAdminServer(
-  options: DoorContext,
+  context: DoorContext,
   port: PortSettings,
 ): Promise<OpenDoor> {
   // The API and the dashboard are loaded by their first request, so that the service starts sooner.
   let api: HttpHandler | undefined;
-  const dashboard = page(options, async (request) => {
+  const dashboard = page(context, async (request) => {
     return (await import("./dashboard/dashboard-files.ts")).readDashboardFile(pathOf(request));
   });
   const routes: HttpRoutes = {
-    ...createProbes(options),
-    "/metrics": page(options, createMetricsPage(options)),
+    ...createProbes(context),
+    "/metrics": page(context, createMetricsPage(context)),
     "/": dashboard,
     "/dashboard/*": dashboard,
     "/admin/*": async (request, response) => {
       const { createAdminApi } = await import("./admin-api.ts");
-      api ??= createAdminApi(options);
+      api ??= createAdminApi(context);
       await api(request, response);
     },
   };
   const hint = "this port has /metrics, /healthz, /readyz, /admin/v1, and the dashboard at /";
-  const server = createWebServer(options, createRouter(routes, hint, options));
+  const server = createWebServer(context, createRouter(routes, hint, context));
   return {
     address: await listen(server, port),
     drain(graceMs) {

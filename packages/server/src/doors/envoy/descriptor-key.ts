@@ -2,7 +2,7 @@
 // UTF-8. So values are read as Latin-1, one character for each byte.
 
 import { isUtf8 } from "node:buffer";
-import { countedKey, MAX_KEY_LENGTH } from "tidegate/validation";
+import { escapePart, joinParts } from "../key-forms.ts";
 
 /** The key of a descriptor whose values are all fixed by its rules. */
 const EVERYBODY = "*";
@@ -13,10 +13,9 @@ const EVERYBODY = "*";
  */
 export function keyOf(values: readonly string[]): string {
   if (values.length === 0) return EVERYBODY;
-  const key = values.map(escapeValue).join("|");
+  const key = joinParts(values.map(escapeValue));
   if (key === "") return "%empty";
-  if (key === EVERYBODY) return escapeByte(key);
-  return key.length > MAX_KEY_LENGTH ? countedKey(key) : key;
+  return key === EVERYBODY ? escapeByte(key) : key;
 }
 
 /** Returns the UTF-8 bytes of a text as Latin-1, to compare it with the values of a request. */
@@ -27,9 +26,7 @@ export function toBytes(text: string): string {
 function escapeValue(value: string): string {
   if (!/[%|\x80-\xff]/.test(value)) return value;
   const bytes = Buffer.from(value, "latin1");
-  return isUtf8(bytes)
-    ? bytes.toString().replace(/[%|]/g, escapeByte)
-    : value.replace(/[%|\x80-\xff]/g, escapeByte);
+  return isUtf8(bytes) ? escapePart(bytes.toString()) : value.replace(/[%|\x80-\xff]/g, escapeByte);
 }
 
 function escapeByte(byte: string): string {

@@ -1,6 +1,6 @@
 // Turns the descriptors of a request into questions for the limiter, by the rules of their domain.
 
-import { fixedWindow, type Limit, type Limiter } from "tidegate";
+import type { Limit, Limiter } from "tidegate";
 import { messageOf, requestError } from "tidegate/validation";
 import { enforcesOwnLimits, ownLimitsOf } from "../own-limits.ts";
 import type { DescriptorCall } from "./ask-limiter.ts";
@@ -91,9 +91,7 @@ function overrideOf(
   // With the window, so that equal entries can have one limit per second and another per day.
   const key = keyOf([...descriptor.entries.flatMap(({ key, value }) => [key, value]), window]);
   const question = questionOf(descriptor, overridePolicy, key);
-  const ownLimits = ownLimitsOf(`envoy ${requests} ${window}`, () => [
-    fixedWindow({ limit: requests || 1, window }),
-  ]);
+  const ownLimits = ownLimitsOf({ algorithm: "fixed-window", limit: requests || 1, window });
   const request = { ...question.request, ownLimits };
   const isEnforced = enforcesOwnLimits(limiter, request);
   // The limiter has no limit of 0. A peek that is already denied never reaches it.

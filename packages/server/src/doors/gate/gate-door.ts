@@ -1,4 +1,5 @@
-// The door of the gates: URLs on the HTTP port that a proxy asks before it passes a request on.
+// The door of the gates: URLs on the HTTP port that a proxy asks before it passes a request on. `open`
+// gives the section `gates` (gate-settings.ts) to the handler of these URLs (gate-route.ts).
 
 import { requirePolicy } from "../../node/policy-settings.ts";
 import type { Door } from "../door.ts";

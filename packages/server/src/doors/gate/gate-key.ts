@@ -3,14 +3,9 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { posix } from "node:path";
 import { unescape as percentDecode } from "node:querystring";
-import {
-  addressKey,
-  countedKey,
-  DEFAULT_IPV6_PREFIX,
-  forwardedAddress,
-  MAX_KEY_LENGTH,
-} from "tidegate/validation";
+import { addressKey, DEFAULT_IPV6_PREFIX, forwardedAddress } from "tidegate/validation";
 import { ProblemError } from "../../base/problem.ts";
+import { escapePart, joinParts } from "../key-forms.ts";
 import type { Gate } from "./gate-settings.ts";
 
 /**
@@ -27,9 +22,7 @@ export function gateKey({ key, trustedHops }: Gate, headers: IncomingHttpHeaders
       headers[part.slice("header:".length)]?.toString() || ["", clientAddress(headers, trustedHops)]
     );
   });
-  const whole = parts.map((part) => part.replace(/[%|]/g, encodeURIComponent)).join("|");
-  // The limiter rejects longer keys.
-  return whole.length > MAX_KEY_LENGTH ? countedKey(whole) : whole;
+  return joinParts(parts.map(escapePart));
 }
 
 /** `trustedHops` counts the proxies in front of the one that asks the gate. */

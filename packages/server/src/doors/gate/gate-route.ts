@@ -15,8 +15,8 @@ import { GATE_PREFIX, type Gate } from "./gate-settings.ts";
 type GateLookup = (name: string) => Gate | undefined;
 
 /** Creates the handler of all gates. It rejects with a ProblemError if the proxy is configured wrongly. */
-export function createGateHandler(options: DoorContext, gateOf: GateLookup): HttpHandler {
-  const { metrics, timers, tracing } = options;
+export function createGateHandler(context: DoorContext, gateOf: GateLookup): HttpHandler {
+  const { metrics, timers, tracing } = context;
   const observe = metrics.timer("http", "gate");
   return get(async (request, response) => {
     const startedMs = timers.now();
@@ -25,10 +25,10 @@ export function createGateHandler(options: DoorContext, gateOf: GateLookup): Htt
     // A proxy may announce the body of its client and never send it. The next request would be read as that body.
     if (Number(headers["content-length"]) > 0 || headers["transfer-encoding"] !== undefined)
       response.setHeader("Connection", "close");
-    const gate = authorizedGate(options, gateOf, request);
+    const gate = authorizedGate(context, gateOf, request);
     const key = gateKey(gate, headers);
     const endSpan = tracing?.http(request.method!, `${GATE_PREFIX}{name}`, headers);
-    const decision = await answer(options, gate, key, response);
+    const decision = await answer(context, gate, key, response);
     endSpan?.(response.statusCode, decision);
     observe(timers.now() - startedMs);
   });

@@ -8,7 +8,6 @@ import {
   type OutputOf,
   oneOrMany,
   optional,
-  type SectionOf,
   section,
   text,
   whole,
@@ -24,6 +23,7 @@ const EXAMPLE = "{ policy: api, key: address }";
 const keyPart = text(
   "address, path, method, or a header such as header:X-Api-Key (without a space)",
   /^(address|path|method|header:[\w-]+)$/,
+  { examples: ["address", "path", "method", "header:X-Api-Key"] },
 );
 
 /** A repeated header could make the key too long. */
@@ -60,4 +60,3 @@ export const gateSchema = {
 };
 
 export type Gate = OutputOf<typeof gate>;
-export type GateSettings = SectionOf<typeof gateSchema>;

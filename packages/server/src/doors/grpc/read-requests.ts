@@ -41,8 +41,7 @@ export function decodeStatusRequest(bytes: Buffer): CheckRequest {
 /** Reads a ReserveRequest. */
 export function decodeReserveRequest(bytes: Buffer): ReserveRequest {
   const fields = readFields(new WireReader(bytes));
-  const request = checkOf(fields);
-  return fields.ttlMs === undefined ? request : { ...request, ttl: fields.ttlMs };
+  return { ...checkOf(fields), ttl: fields.ttlMs };
 }
 
 /** Reads a SettleRequest. `actual` is required: a default of 0 would give the whole estimate back. */
@@ -76,7 +75,7 @@ export function decodeEveryRequest(bytes: Buffer): ListRequest {
     if (field === EVERY_ID) id = reader.string("id", "");
   });
   const named = requests.findIndex((request) => request.id !== undefined);
-  if (named === -1) return id === undefined ? { requests } : { requests, id };
+  if (named === -1) return { requests, id };
   throw new WireError(`requests[${named}].id must be left out: the whole call has one id`);
 }
 
@@ -131,18 +130,10 @@ function readFields(
 
 /** Creates the request for the limiter. An empty policy counts as absent. */
 function checkOf({ policy, key, cost, id }: RequestFields): CheckRequest {
-  if (policy !== "" && id === undefined) {
-    return cost === undefined ? { policy, key } : { policy, key, cost };
-  }
-  return {
-    ...(policy === "" ? {} : { policy }),
-    key,
-    ...(cost === undefined ? {} : { cost }),
-    ...(id === undefined ? {} : { id }),
-  };
+  return { policy: policy || undefined, key, cost, id };
 }
 
 /** Creates the reference to a reservation or permit. An absent id becomes empty, which the limiter rejects. */
 function heldOf({ policy, key, id = "" }: RequestFields): Held {
-  return policy === "" ? { key, id } : { policy, key, id };
+  return { policy: policy || undefined, key, id };
 }

@@ -1,4 +1,4 @@
-// The HTTP port: the routes under /v1, their OpenAPI document, and the health probes.
+// Listens on the HTTP port and on the Unix socket, and drains their connections. routes.ts answers the requests.
 
 import type { Server as HttpListener, RequestListener } from "node:http";
 import { Server, type Socket } from "node:net";

@@ -1,4 +1,5 @@
-// The paths of the HTTP port.
+// The paths of the HTTP port, and the steps that all routes under /v1 share: identify the caller, read the input, and
+// send the answer of the route.
 
 import { readFile } from "node:fs/promises";
 import type { RequestListener } from "node:http";

@@ -1,6 +1,6 @@
 // CL.THROTTLE, with the arguments, replies and error texts of redis-cell 0.5.0 (github.com/brandur/redis-cell).
 
-import { type Decision, type Limit, tokenBucket } from "tidegate";
+import type { Decision, Limit } from "tidegate";
 import { MAX_UNITS, messageOf } from "tidegate/validation";
 import { ProblemError } from "../../base/problem.ts";
 import { CALLS, type CallParts, CHECK_NOW } from "../../calls/calls.ts";
@@ -49,9 +49,7 @@ export function createThrottleCommand(
 
 function bucketOf(capacity: number, count: number, seconds: number): readonly Limit[] {
   try {
-    return ownLimitsOf(`cell ${capacity} ${count} ${seconds}`, () => [
-      tokenBucket({ capacity, refill: `${count}/${seconds}s` }),
-    ]);
+    return ownLimitsOf({ algorithm: "token-bucket", capacity, refill: `${count}/${seconds}s` });
   } catch (error) {
     throw new ProblemError(
       "invalid-request",

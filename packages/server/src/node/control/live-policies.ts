@@ -31,6 +31,7 @@ export interface LivePoliciesOptions {
   /** The configuration that the service has started with. */
   readonly configuration: NodeSettings;
   readonly isShared: boolean;
+  readonly defaultCoordination: CoordinationName;
   readonly limiter: Limiter;
   readonly telemetry: ServiceTelemetry;
   readonly timers: Timers;
@@ -147,8 +148,7 @@ export class LivePolicies {
   }
 
   coordinationOf({ coordination }: Partial<PolicyOptions> = {}): CoordinationName {
-    const { configuration, isShared } = this.#options;
-    return coordination ?? configuration.coordination ?? (isShared ? "central" : "local");
+    return coordination ?? this.#options.defaultCoordination;
   }
 
   /** Returns the file's definition of a policy, or of its override for `key`; null if it has none. */
@@ -213,7 +213,7 @@ export class LivePolicies {
     if (coordination !== "local" && !isPossible) {
       const remedy = `restart it with ${coordination === "gossip" ? "peers" : "a Redis as its store"}`;
       throw optionError(
-        `policies.${name}.coordination`,
+        ["policies", name, "coordination"],
         "one that the running service has",
         coordination,
         remedy,

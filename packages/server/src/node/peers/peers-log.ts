@@ -39,13 +39,10 @@ export function createPeersLog(
   return {
     changed({ peer, reachable, nodes }) {
       const { address, region, state } = peer;
-      const fields = { peer: address, ...(region === "" ? {} : { region }), reachable, nodes };
+      const fields = { peer: address, region: region || undefined, reachable, nodes };
       if (state === "reachable") logger.info(fields, "peer is reachable");
       else if (state === "left") logger.info(fields, "peer left");
-      else {
-        const reason = whyAway(address);
-        logger.warn(reason === undefined ? fields : { ...fields, reason }, "peer is away");
-      }
+      else logger.warn({ ...fields, reason: whyAway(address) }, "peer is away");
     },
     refused(reason) {
       if (!refusalLogs.has(reason)) refusalLogs.set(reason, seldom(timers, logRefusal));

@@ -154,7 +154,7 @@ async function openTransport(
 }
 
 function logJoined(logger: Logger, { address, region, reachable, nodes }: GossipReadiness): void {
-  const fields = { address, ...(region !== "" && { region }), reachable, nodes };
+  const fields = { address, region: region || undefined, reachable, nodes };
   if (reachable > 1 || nodes === 1)
     logger.info(fields, "joined: received the counts of the other nodes");
   else logger.warn(fields, "found no peers: counting alone until one connects");

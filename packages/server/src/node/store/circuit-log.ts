@@ -36,7 +36,7 @@ export function createCircuitLog(
     const { node, state, since, reason } = span.last;
     const { leftOut } = span;
     span.leftOut = 0;
-    const fields = { node: node || name, state, ...(leftOut === 0 ? {} : { leftOut }) };
+    const fields = { node: node || name, state, leftOut: leftOut || undefined };
     if (state !== "closed")
       logger.warn({ ...fields, reason, since }, "circuit opened: onStoreFailure answers");
     else logger.info(fields, "circuit closed: the store decides again");

@@ -14,6 +14,7 @@ export interface NamedStore {
   readonly name: string;
 }
 
+/** The keys of the section `redis`, such as `prefix`, are options of `redisStore`. */
 export async function openStore({ store: url, redis }: StoreSettings): Promise<NamedStore> {
   if (url === "memory") return { store: undefined, name: url };
   const { redisStore } = await import("tidegate/redis");

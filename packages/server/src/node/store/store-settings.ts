@@ -3,6 +3,7 @@
 import type { CoordinationName, PolicyOptions } from "tidegate";
 import {
   COORDINATIONS,
+  DEFAULT_KEY_PREFIX,
   didYouMean,
   invalid,
   parseRedisUrl,
@@ -50,8 +51,8 @@ const tls = {
 
 const redis = {
   prefix: optional(checkedText(validateKeyPrefix), {
+    default: DEFAULT_KEY_PREFIX,
     description: "[the prefix of all keys in Redis](#stores)",
-    otherwise: "`tidegate`",
   }),
   replicas: optional(whole(1, 16), {
     description: "number of replicas that must confirm each write, 1 to 16",

@@ -21,6 +21,7 @@ import { SOURCE_INDEX, SOURCES } from "../../calls/results.ts";
 import type { Logger } from "../../telemetry/logger.ts";
 import { PlainHistogram } from "../../telemetry/plain-histogram.ts";
 import type { ServiceGossip } from "../peers/service-gossip.ts";
+import { allLimitsOf } from "../policy-settings.ts";
 import { StoreCircuits } from "../store/store-circuits.ts";
 import { DistinctKeys, hashOf } from "./distinct-keys.ts";
 import { Traffic } from "./traffic.ts";
@@ -67,17 +68,10 @@ const USUAL_SOURCES = {
 } as const;
 
 export function factsOf(policy: PolicyOptions, coordination: CoordinationName): PolicyFacts {
-  const {
-    limits,
-    overrides = [],
-    shadow = false,
-    onStoreFailure = "allow",
-    maxOvershoot = 0,
-  } = policy;
-  const all = [...limits, ...overrides.flatMap((override) => override.limits ?? [])];
+  const { shadow = false, onStoreFailure = "allow", maxOvershoot = 0 } = policy;
   return {
     source: USUAL_SOURCES[coordination],
-    soft: all.some((limit) => "soft" in limit && limit.soft),
+    soft: allLimitsOf(policy).some((limit) => "soft" in limit && limit.soft),
     shadow,
     onStoreFailure,
     lends: maxOvershoot > 0,
@@ -102,27 +96,31 @@ export interface NodeListeners {
   readonly logger?: Logger;
 }
 
-export interface PolicyCounts {
+export class PolicyCounts {
   facts: PolicyFacts;
   /** Undefined before the first request. */
   traffic: Traffic | undefined;
-  candidateDenied: number;
+  candidateDenied = 0;
   /** One counter per source, in the order of SOURCES; so is `denied`. */
-  readonly allowed: Float64Array;
-  readonly denied: Float64Array;
-  readonly remaining: PlainHistogram;
-  softLimited: number;
-  nearLimit: number;
-  shadowDenied: number;
-  evictions: number;
-  overflows: number;
+  readonly allowed = new Float64Array(SOURCES.length);
+  readonly denied = new Float64Array(SOURCES.length);
+  readonly remaining = new PlainHistogram(REMAINING_BOUNDS);
+  softLimited = 0;
+  nearLimit = 0;
+  shadowDenied = 0;
+  evictions = 0;
+  overflows = 0;
   /** Requests that the store admitted after their deadline. */
-  lateAnswers: number;
+  lateAnswers = 0;
   /** Lease events, and below them their units, in the order of LEASE_EVENTS. */
-  readonly leases: Float64Array;
-  readonly leaseUnits: Float64Array;
+  readonly leases = new Float64Array(LEASE_EVENTS.length);
+  readonly leaseUnits = new Float64Array(LEASE_EVENTS.length);
   /** Checks that waited for a lease. */
-  leaseWaits: number;
+  leaseWaits = 0;
+
+  constructor(facts: PolicyFacts) {
+    this.facts = facts;
+  }
 }
 
 /** Counts the events of the library in memory. */
@@ -134,7 +132,7 @@ export class ServiceTelemetry implements Telemetry {
   readonly circuits: StoreCircuits;
   readonly #listeners: NodeListeners;
   /** Counts events of policies that are not configured. Never exported, because labels come from the configuration. */
-  readonly #others = createPolicyCounts(factsOf({ limits: [] }, "local"));
+  readonly #others = new PolicyCounts(factsOf({ limits: [] }, "local"));
   /** Adds up the units of all leases, by policy. Yields the sums so far; the last ones are the total. */
   heldUnits: () => Iterable<ReadonlyMap<string, number>> = () => [];
   #lastName = "";
@@ -158,7 +156,7 @@ export class ServiceTelemetry implements Telemetry {
   setPolicy(name: string, facts: PolicyFacts | undefined): void {
     const counts = this.policies.get(name);
     if (facts === undefined) this.policies.delete(name);
-    else if (counts === undefined) this.policies.set(name, createPolicyCounts(facts));
+    else if (counts === undefined) this.policies.set(name, new PolicyCounts(facts));
     else counts.facts = facts;
     this.#lastName = "";
   }
@@ -282,24 +280,4 @@ export class ServiceTelemetry implements Telemetry {
 function trafficOf(counts: PolicyCounts): Traffic {
   counts.traffic ??= new Traffic();
   return counts.traffic;
-}
-
-function createPolicyCounts(facts: PolicyFacts): PolicyCounts {
-  return {
-    facts,
-    traffic: undefined,
-    candidateDenied: 0,
-    allowed: new Float64Array(SOURCES.length),
-    denied: new Float64Array(SOURCES.length),
-    remaining: new PlainHistogram(REMAINING_BOUNDS),
-    softLimited: 0,
-    nearLimit: 0,
-    shadowDenied: 0,
-    evictions: 0,
-    overflows: 0,
-    lateAnswers: 0,
-    leases: new Float64Array(LEASE_EVENTS.length),
-    leaseUnits: new Float64Array(LEASE_EVENTS.length),
-    leaseWaits: 0,
-  };
 }

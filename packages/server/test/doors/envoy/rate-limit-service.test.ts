@@ -243,7 +243,8 @@ test("a pattern matches the same values as a regular expression", () => {
 });
 
 test("the cache of limits that callers choose is bounded", () => {
-  const listOf = (index: number) => ownLimitsOf(`test ${index}`, () => []);
+  const listOf = (index: number) =>
+    ownLimitsOf({ algorithm: "fixed-window", limit: 1 + index, window: "7s" });
   const lists = Array.from({ length: 1_001 }, (_, index) => listOf(index));
   assert.equal(listOf(1), lists[1]);
   assert.notEqual(listOf(0), lists[0]);

@@ -5,12 +5,13 @@ import { hasTrait } from "../../algorithms/algorithms.ts";
 import { combineDecisions, type Decision, withDegraded } from "../../decision.ts";
 import type { CheckRequest, Held, Limiter, PolicyDescription } from "../../limiter.ts";
 import { memoize } from "../../policy/memoize.ts";
+import type { NamedRequest } from "../../policy/request.ts";
 import { createSystemId } from "../../runtime/system.ts";
 import type { Exchange } from "./exchange.ts";
 
 /** A request to the limiter for one policy. */
 export interface Question {
-  readonly request: Required<Pick<CheckRequest, "policy" | "key" | "cost">>;
+  readonly request: NamedRequest;
   /** The limits of the key. */
   readonly description: PolicyDescription;
   readonly call: (typeof CALLS)[number];

@@ -7,7 +7,7 @@ import {
   validatePort,
 } from "../../options/options.ts";
 import { invalid } from "../../options/problem.ts";
-import { validateKeyPrefix } from "../../options/redis-url.ts";
+import { DEFAULT_KEY_PREFIX, validateKeyPrefix } from "../../options/redis-url.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import type { Store } from "../../ports/store.ts";
@@ -81,7 +81,7 @@ export function redisStore(options: RedisStoreOptions): Store {
     "random",
     "scheduler",
   ]);
-  const { url, tls, client, random, scheduler, hashTag, prefix = "tidegate" } = options;
+  const { url, tls, client, random, scheduler, hashTag, prefix = DEFAULT_KEY_PREFIX } = options;
   if ((url === undefined) === (client === undefined)) {
     const got = url === undefined ? "neither" : "both";
     throw invalid({
