@@ -39,7 +39,14 @@ export {
   withRun,
   wrongPaths,
 } from "./parse.ts";
-export { override, overrideEntries, policy, policyEntries, policyName } from "./policies.ts";
+export {
+  checkPolicy,
+  override,
+  overrideEntries,
+  policy,
+  policyEntries,
+  policyName,
+} from "./policies.ts";
 export { redactText } from "./redact.ts";
 export {
   type Check,

@@ -1,10 +1,11 @@
 // The schemas of an override and of a policy. The library checks their values. Checks that depend on the coordination
-// or the region are left to `compilePolicy`.
+// or the region are in `checkPolicy`.
 
-import { fixedWindow, type OverrideOptions, type PolicyOptions } from "tidegate";
+import { fixedWindow, type OverrideOptions, type Policy, type PolicyOptions } from "tidegate";
 import {
   COORDINATIONS,
   canonicalKey,
+  compilePolicy,
   createOverrides,
   createPolicy,
   FAILURE_ANSWERS,
@@ -181,6 +182,26 @@ export const policy: Schema<PolicyOptions> = refine(
     }
   },
 );
+
+/**
+ * Compiles a policy as a limiter on this node does. That stops at the first wrong option, so this tries again without
+ * it. The paths of problems start with `["policies", name]`. Returns undefined if there is a problem.
+ */
+export function checkPolicy(
+  name: string,
+  options: PolicyOptions,
+  node: Parameters<typeof compilePolicy>[2],
+  report: ReportProblem,
+): Policy | undefined {
+  return attempt(
+    () => compilePolicy(name, options, node).policy,
+    (problem) => {
+      report(problem);
+      const { [problem.path[2] as "shadow"]: wrong, ...others } = options;
+      if (wrong !== undefined && "limits" in others) checkPolicy(name, others, node, report);
+    },
+  );
+}
 
 /** The name of a new policy. */
 export const policyName: Schema<string> = checkedText(validateName, {

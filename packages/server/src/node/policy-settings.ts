@@ -1,9 +1,9 @@
 // The policies of the file, and their checks against the other settings.
 
 import type { CoordinationName, Limit, PolicyOptions } from "tidegate";
-import { compilePolicy, didYouMean, parseDuration, show } from "tidegate/validation";
+import { didYouMean, parseDuration, show } from "tidegate/validation";
 import {
-  attempt,
+  checkPolicy,
   LIMIT_EXAMPLE,
   named,
   optional,
@@ -88,7 +88,12 @@ export const policyFeature = {
       const coordination = coordinationOf(settings, options);
       const isPossible = settings.store !== "memory" || !needsStore(coordination);
       if (isKnown && isPossible && !loading.isWrong(["policies", name]))
-        checkPolicy(name, options, { coordination, region: settings.region ?? "" }, loading);
+        checkPolicy(
+          name,
+          options,
+          { coordination, region: settings.region ?? "" },
+          ({ path, ...problem }) => loading.report(path, problem),
+        );
       warnAboutPolicy(name, options, coordination, loading);
     }
     const hasRegions = all.some(
@@ -98,23 +103,6 @@ export const policyFeature = {
       loading.unused.push("region has no effect, because no policy has regions or uses gossip");
   },
 } satisfies Feature<LimiterSettings>;
-
-/** Checks a policy as a limiter does. That stops at the first wrong option, so this tries again without it. */
-function checkPolicy(
-  name: string,
-  options: PolicyOptions,
-  node: Parameters<typeof compilePolicy>[2],
-  loading: Loading,
-): void {
-  attempt(
-    () => compilePolicy(name, options, node),
-    ({ path, ...problem }) => {
-      loading.report(path, problem);
-      const { [path[2] as "shadow"]: wrong, ...others } = options;
-      if (wrong !== undefined && "limits" in others) checkPolicy(name, others, node, loading);
-    },
-  );
-}
 
 /** Shortest and longest calendar window in days, and its problem as a fixed window, which counts from 1970-01-01. */
 const PERIODS = [

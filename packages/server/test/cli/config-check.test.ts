@@ -13,7 +13,7 @@ test("a valid file exits with 0 and prints its settings", async () => {
     code: 0,
     stdout: `${EXAMPLE} is valid. \`tidegate serve --config ${EXAMPLE}\` would serve:
 
-  Listens   127.0.0.1, ports 8080 (HTTP), 8081 (gRPC), 8082 (metrics)
+  Listens   127.0.0.1, ports 8080 (HTTP), 8081 (gRPC), 8082 (admin)
   Store     memory of this process (lost when it stops)
   Policies  api    100 at once, refilled at 10/s; 1,000 per 1m
             login  5 at once, refilled at 5/m
@@ -91,7 +91,7 @@ policies: { api: { limits: [{ algorithm: fixed-window, limit: 5, window: 1s }] }
       outcome.stdout,
       `tidegate.yaml is valid. \`tidegate serve --config tidegate.yaml\` would serve:
 
-  Listens   0.0.0.0, ports 8080 (HTTP), 8081 (gRPC), 8082 (metrics)
+  Listens   0.0.0.0, ports 8080 (HTTP), 8081 (gRPC), 8082 (admin)
   Store     memory of each node (the nodes exchange their counts)
   Peers     0.0.0.0:8083, signed
             a:8083, b:8083, c:8083, d:8083, e:8083 and 1 more

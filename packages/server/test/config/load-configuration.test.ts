@@ -23,7 +23,7 @@ drain: { timeout: 1m }
 ${POLICIES}`;
 
 const EMPTY_SECTIONS = {
-  redis: {},
+  redis: { prefix: "tidegate" },
   resp: {},
   gates: {},
   tls: { clientCertificate: "required" },

@@ -1,7 +1,8 @@
 // The "bound" check: no key may exceed its limits by more than docs/coordination/bounds.md allows.
 // Requests that the failure policy admits during an outage of the store have no bound and are not counted.
 
-import { type Subject, sayUnits } from "../measure/subject.ts";
+import type { Subject } from "../measure/subject.ts";
+import { sayUnits } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import { failoversOf } from "../scenario/faults.ts";
 import type { DecidedRequest } from "../world/simulated-node.ts";

@@ -2,7 +2,8 @@
 // their verdicts.
 
 import type { Units } from "../measure/meter.ts";
-import { type Subject, sayCount, sayUnits } from "../measure/subject.ts";
+import type { Subject } from "../measure/subject.ts";
+import { sayCount, sayUnits } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import type { CheckedFault } from "../scenario/faults.ts";
 import type { DecidedRequest, SimulatedNode } from "../world/simulated-node.ts";

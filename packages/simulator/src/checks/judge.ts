@@ -1,7 +1,8 @@
 // Compares the admissions of a run with the limits, for the "bound" check.
 
 import type { CompiledLimit } from "tidegate/internal";
-import { type Subject, sayCount, sayUnits } from "../measure/subject.ts";
+import type { Subject } from "../measure/subject.ts";
+import { sayCount, sayUnits } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import { sum } from "../world/sums.ts";
 import { type AdmittedRequest, type Allowance, excessOf } from "./limit-account.ts";

@@ -1,4 +1,4 @@
-// The subject of all checks: one configuration in a scenario. Also formats counts for their messages.
+// The subject of all checks: one configuration in a scenario.
 
 import type { CheckedConfiguration } from "../scenario/configurations.ts";
 import type { CheckedScenario } from "../scenario/scenario.ts";
@@ -8,14 +8,4 @@ export interface Subject {
   readonly scenario: CheckedScenario;
   readonly configuration: CheckedConfiguration;
   readonly startUs: number;
-}
-
-/** Formats a count: "0 keys", "1 key", "12,727 keys". */
-export function sayCount(count: number, noun: string): string {
-  return `${count.toLocaleString("en-US")} ${noun}${count === 1 ? "" : "s"}`;
-}
-
-/** Formats units: "1 unit", "2.5 units". */
-export function sayUnits(units: number): string {
-  return sayCount(Number(units.toFixed(2)), "unit");
 }

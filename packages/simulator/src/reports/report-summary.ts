@@ -1,6 +1,6 @@
 // The sentences that open the HTML page of a report, and each of its charts.
 
-import { sayCount } from "../measure/subject.ts";
+import { sayCount } from "./counts.ts";
 import type { ConfigurationReport, Report } from "./report.ts";
 
 /** Returns one sentence with the setup and the conclusion. A failed check is the conclusion, if there is one. */

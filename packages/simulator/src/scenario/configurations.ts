@@ -1,12 +1,12 @@
 // The configurations that a scenario compares. The library checks their policies and their gossip.
 
-import type { CoordinationName, Policy, PolicyOptions } from "tidegate";
+import type { Policy, PolicyOptions } from "tidegate";
 import type { GossipOptions } from "tidegate/gossip";
 import { validateGossip } from "tidegate/internal";
-import { compilePolicy } from "tidegate/validation";
 import {
   attempt,
   below,
+  checkPolicy,
   LIMIT_EXAMPLE,
   optional,
   policyEntries,
@@ -80,11 +80,15 @@ export function completeConfiguration(
   }
   const options = { ...others, coordination };
   const { regions, ...undivided } = options;
-  const policy = compile(undivided, "", report);
+  const compile = (own: PolicyOptions, region: string) =>
+    checkPolicy(POLICY, own, { coordination, region }, (problem) =>
+      report({ ...problem, path: problem.path.slice(["policies", POLICY].length) }),
+    );
+  const policy = compile(undivided, "");
   if (policy === undefined) return undefined;
   const divided = regions && { limits: options.limits, coordination, regions };
   for (const region of new Set(frame.regions))
-    if (divided && compile(divided, region, report) === undefined) break;
+    if (divided && compile(divided, region) === undefined) break;
   if (policy.hasPermits)
     report({
       path: ["limits"],
@@ -107,23 +111,6 @@ export function completeConfiguration(
       stopsUs: envoys.stops === undefined ? undefined : toUs(envoys.stops),
     },
   };
-}
-
-/** Compiles the policy as a limiter does. That throws for the first problem, so it repeats without that option. */
-function compile(
-  options: PolicyOptions & { readonly coordination: CoordinationName },
-  region: string,
-  report: ReportProblem,
-): Policy | undefined {
-  return attempt(
-    () => compilePolicy(POLICY, options, { coordination: options.coordination, region }).policy,
-    (problem) => {
-      const path = problem.path.slice(["policies", POLICY].length);
-      report({ ...problem, path });
-      const { [path[0] as "deadline"]: wrong, ...left } = options;
-      if (wrong !== undefined && "limits" in left) compile(left, region, report);
-    },
-  );
 }
 
 function completeGossip(options: SectionOf<typeof gossipEntries>, report: ReportProblem) {

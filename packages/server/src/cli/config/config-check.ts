@@ -21,7 +21,7 @@ export async function checkConfig(file: string, context: Context): Promise<numbe
     writeTable([
       [
         "Listens",
-        [`${host}, ports ${ports.http} (HTTP), ${ports.grpc} (gRPC), ${ports.admin} (metrics)`],
+        [`${host}, ports ${ports.http} (HTTP), ${ports.grpc} (gRPC), ${ports.admin} (admin)`],
       ],
       ...(configuration.socket ? [["Socket", [configuration.socket]] as const] : []),
       ["Store", [sayStore(configuration)]],

@@ -29,17 +29,17 @@ export class RateLimitService implements GrpcService {
   readonly protoFile = "envoy/service/ratelimit/v3/rls.proto";
   readonly methods: GrpcService["methods"];
   #domains: ReadonlyMap<string, IndexedDomain>;
-  readonly #options: DoorContext;
+  readonly #context: DoorContext;
   readonly #misses: ReturnType<typeof createMisses>;
   readonly #observe: (durationMs: number) => void;
 
-  constructor(options: DoorContext, envoy: EnvoySection) {
+  constructor(context: DoorContext, envoy: EnvoySection) {
     const { handle, rejected, refuse } = this;
     this.methods = { [METHOD]: { kind: "unary", handle, rejected, refuse } };
     this.#domains = indexDomains(envoy);
-    this.#options = options;
-    this.#misses = createMisses(options);
-    this.#observe = options.metrics.timer("grpc", METHOD);
+    this.#context = context;
+    this.#misses = createMisses(context);
+    this.#observe = context.metrics.timer("grpc", METHOD);
   }
 
   reload(envoy: EnvoySection | undefined): void {
@@ -49,14 +49,14 @@ export class RateLimitService implements GrpcService {
   readonly rejected = (reason: string) => this.#misses.rejected(reason);
 
   readonly handle = async (message: Buffer, call: ServerCall): Promise<void> => {
-    const { timers } = this.#options;
+    const { timers } = this.#context;
     const startedMs = timers.now();
     try {
       call.reply(await this.#respond(message, call));
     } catch (error) {
       if (error instanceof ProblemError) {
         this.rejected(error.message);
-        call.end(statusOf(error, this.#options.unexpected));
+        call.end(statusOf(error, this.#context.unexpected));
       } else call.reply(this.refuse(messageOf(error)));
     }
     this.#observe(timers.now() - startedMs);
@@ -68,7 +68,7 @@ export class RateLimitService implements GrpcService {
   };
 
   async #respond(message: Buffer, call: ServerCall): Promise<Buffer> {
-    const { access, limiter, tracing } = this.#options;
+    const { access, limiter, tracing } = this.#context;
     const caller = access.identify(call.socket, call.head);
     const request = readRequest(message);
     const domain = this.#domains.get(request.domain);
@@ -100,7 +100,7 @@ export class RateLimitService implements GrpcService {
    */
   #mayAsk(caller: Caller, { kind, request }: DescriptorCall): boolean {
     try {
-      this.#options.access.require(caller, CALLS[kind].right, request.policy);
+      this.#context.access.require(caller, CALLS[kind].right, request.policy);
       return true;
     } catch (error) {
       if (kind !== "refund") throw error;
@@ -113,7 +113,7 @@ export class RateLimitService implements GrpcService {
 
   readonly #statusOf = (question: DescriptorCall | undefined): DescriptorStatus => {
     if (question === undefined) return ADMITTED;
-    const { limiter, node } = this.#options;
+    const { limiter, node } = this.#context;
     const { isDenied, decision, request, hasNoUnits = false } = question;
     // A reload may have removed the policy during the call.
     if (decision === undefined || !node.control.policies.byName.has(request.policy))

@@ -11,20 +11,20 @@ import { createThrottleCommand } from "./throttle-command.ts";
 
 /** @throws ListenError if the port is not available. */
 export function startRespServer(
-  options: DoorContext,
+  context: DoorContext,
   port: PortSettings,
   throttlePolicy: string | undefined,
 ): Promise<OpenDoor> {
-  const { access, timers, unexpected } = options;
+  const { access, timers, unexpected } = context;
   const commands = new Map(Object.entries(CONNECTION_COMMANDS));
   const deciding = {
-    ...createLimiterCommands(options),
-    "CL.THROTTLE": createThrottleCommand(options, throttlePolicy),
+    ...createLimiterCommands(context),
+    "CL.THROTTLE": createThrottleCommand(context, throttlePolicy),
   };
   for (const [name, command] of Object.entries(deciding))
-    commands.set(name, withDuration(name, command, options));
+    commands.set(name, withDuration(name, command, context));
   const context = { commands, access, timers, unexpected, inFlight: 0 };
-  return startTcpServer(options, port, (account) => new RespConnection(account, context));
+  return startTcpServer(context, port, (account) => new RespConnection(account, context));
 }
 
 function withDuration(

@@ -7,6 +7,7 @@ import { TidegateError } from "tidegate";
 import { requestError } from "tidegate/validation";
 import { type Asked, countTimed, startDoors } from "../../door-support.ts";
 import { decisionWith } from "../../service-support.ts";
+import { withoutUndefined } from "./without-undefined.ts";
 
 /** The fake limiter's decision in protobuf. Fields with default values are left out. */
 const DECISION = {
@@ -101,7 +102,7 @@ for (const [method, request, asked, answer] of CALLS) {
   test(`${method} ${JSON.stringify(request)} calls ${asked[0]}`, async (context) => {
     const { grpc, limiter } = await startDoors(context);
     assert.deepEqual(await grpc.call(method, request), answer);
-    assert.deepEqual(limiter.calls, [asked]);
+    assert.deepEqual(withoutUndefined(limiter.calls), [asked]);
   });
 }
 

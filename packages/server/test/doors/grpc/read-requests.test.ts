@@ -5,6 +5,7 @@ import { sized } from "../../../../../test/support/size.ts";
 import * as decoders from "../../../src/doors/grpc/read-requests.ts";
 import { WireError } from "../../../src/net/protobuf/wire-reader.ts";
 import { decode, decodeCanonical, encode, isMessage, text } from "./proto-oracle.ts";
+import { withoutUndefined } from "./without-undefined.ts";
 
 type Decoded<T> = { readonly value: T } | { readonly wrong: string };
 
@@ -12,7 +13,7 @@ type Decoded<T> = { readonly value: T } | { readonly wrong: string };
 function caught<T>(read: (bytes: Buffer) => T): (bytes: Buffer) => Decoded<T> {
   return (bytes) => {
     try {
-      return { value: read(bytes) };
+      return { value: withoutUndefined(read(bytes)) };
     } catch (error) {
       if (error instanceof WireError) return { wrong: error.message };
       throw error;

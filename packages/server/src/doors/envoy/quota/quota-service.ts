@@ -23,7 +23,7 @@ export class QuotaService implements GrpcService {
   readonly methods: GrpcService["methods"] = {
     StreamRateLimitQuotas: { kind: "stream", open: (call) => this.#open(call) },
   };
-  readonly #options: DoorContext;
+  readonly #context: DoorContext;
   readonly #name = drawBytes(9).toString("base64url");
   readonly #keyOf: ReturnType<typeof createQuotaKeys>;
   readonly #telemetry: QuotaTelemetry;
@@ -31,10 +31,10 @@ export class QuotaService implements GrpcService {
   /** Starts with the first stream, so that a service without one does not poll the log. */
   #node: QuotaNode | undefined;
 
-  constructor(options: DoorContext, envoy: EnvoySection) {
-    this.#options = options;
-    this.#keyOf = createQuotaKeys(options, this.#name);
-    this.#telemetry = new QuotaTelemetry(options, () => this.#node);
+  constructor(context: DoorContext, envoy: EnvoySection) {
+    this.#context = context;
+    this.#keyOf = createQuotaKeys(context, this.#name);
+    this.#telemetry = new QuotaTelemetry(context, () => this.#node);
     this.reload(envoy);
   }
 
@@ -49,7 +49,7 @@ export class QuotaService implements GrpcService {
   }
 
   #open(call: ServerCall): StreamHandler {
-    const { access, timers, node } = this.#options;
+    const { access, timers, node } = this.#context;
     if (node.readiness.draining)
       call.end({ code: STATUS.unavailable, details: "the service is stopping" });
     if (
@@ -94,7 +94,7 @@ export class QuotaService implements GrpcService {
       work();
       return true;
     } catch (error) {
-      const status = statusOf(error, this.#options.unexpected);
+      const status = statusOf(error, this.#context.unexpected);
       this.#telemetry.problem(
         "rejected",
         `a quota stream was rejected, so its Envoy gets no limits: ${messageOf(error)}`,
@@ -105,7 +105,7 @@ export class QuotaService implements GrpcService {
   }
 
   #usagesOf(call: ServerCall, domain: string, reports: readonly BucketReport[]): Usage[] {
-    const { access } = this.#options;
+    const { access } = this.#context;
     // A token may be revoked while its stream is open.
     const caller = access.identify(call.socket, call.head);
     return reports.flatMap(({ id, ...counts }): Usage | [] => {
@@ -133,8 +133,8 @@ export class QuotaService implements GrpcService {
   }
 
   readonly #log: ClaimLog = async (text, after) => {
-    const page = this.#options.node.claims(text, after);
-    if (await within(LOG_DEADLINE_MS, this.#options.timers, page)) return page;
+    const page = this.#context.node.claims(text, after);
+    if (await within(LOG_DEADLINE_MS, this.#context.timers, page)) return page;
     throw new Error(`no answer within ${LOG_DEADLINE_MS} ms`);
   };
 }

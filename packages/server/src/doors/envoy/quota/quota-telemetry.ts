@@ -11,14 +11,14 @@ type Requests = { allowed: number; denied: number };
 export class QuotaTelemetry {
   readonly messages = { received: 0, sent: 0 };
   readonly stop: () => void;
-  readonly #options: DoorContext;
+  readonly #context: DoorContext;
   #requests = new Map<string, Requests>();
   #overflows = 0;
 
-  constructor(options: DoorContext, node: () => QuotaNode | undefined) {
-    this.#options = options;
-    this.stop = options.timers.every(1_000, () => this.#showProblems(node()));
-    options.metrics.add(() => this.#metrics(node()));
+  constructor(context: DoorContext, node: () => QuotaNode | undefined) {
+    this.#context = context;
+    this.stop = context.timers.every(1_000, () => this.#showProblems(node()));
+    context.metrics.add(() => this.#metrics(node()));
   }
 
   setPolicies(names: readonly string[]): void {
@@ -34,7 +34,7 @@ export class QuotaTelemetry {
   }
 
   problem(kind: ProblemKind, text: string): void {
-    this.#options.node.control.problems.recur("quota", kind, text);
+    this.#context.node.control.problems.recur("quota", kind, text);
   }
 
   #showProblems(node: QuotaNode | undefined): void {
