@@ -13,11 +13,11 @@ import { onlyLong } from "../../support/size.ts";
 
 const scripts = new URL("../../../scripts/", import.meta.url);
 const load = (name: string) => import(new URL(name, scripts).href);
-const { isInstalled } = await load("shared/packages.mjs");
-const { serviceEntries } = await load("shared/service-packages.mjs");
-const { isNewEnough } = await load("shared/pinned-node.mjs");
-const { testRunnerArguments } = await load("shared/test-arguments.mjs");
-const { downloadPrograms, findOnPath } = await load("shared/debian-programs.mjs");
+const { isInstalled } = await load("setup/packages.mjs");
+const { serviceEntries } = await load("setup/service-packages.mjs");
+const { isNewEnough } = await load("setup/pinned-node.mjs");
+const { testRunnerArguments } = await load("testing/test-arguments.mjs");
+const { downloadPrograms, findOnPath } = await load("programs/debian-programs.mjs");
 
 const temporary = mkdtempSync(join(tmpdir(), "tidegate-scripts-"));
 after(() => rmSync(temporary, { recursive: true, force: true }));

@@ -66,7 +66,7 @@ for (const protocol of ["grpc", "http"] as const) {
     assert.equal(await client.check(request), true);
     await service.drain();
     await assert.rejects(client.check(request));
-    await startTestService(t, { [`${protocol}Port`]: port });
+    await startTestService(t, { ports: { http: 0, grpc: 0, admin: 0, [protocol]: port } });
     assert.equal(await eventually(() => client.check(request)), true);
   });
 

@@ -104,7 +104,7 @@ test("a service that cannot be tested ends with 2, before any load", async (t) =
     [["--url", grpc, "--url", `grpc://${free}`], /^tidegate: nothing answers at grpc:/],
     [["--url", http.replace("http", "grpc")], /speaks another protocol .*\nWrite grpc:\/\/ before/],
     [["--url", grpc.replace("grpc", "http")], /speaks another protocol .*\nWrite grpc:\/\/ before/],
-    [["--url", admin], /gave no decision: HTTP status 404 without a decision/],
+    [["--url", admin], /gave no decision: Unknown path; this port has \/metrics/],
     [["nope", "--url", grpc], /unknown policy "nope" .* known are api, login/],
     [["nope", "--url", http], /unknown policy "nope" .* known are api, login/],
   ];
