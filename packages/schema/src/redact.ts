@@ -1,9 +1,12 @@
 // Removes passwords from the URLs in a text. If in doubt, it removes too much.
 
-const USER_INFO = /([a-z][a-z\d+.-]*:\/{0,2})[^\s"']*@/gi;
-const PARAMETERS = /([a-z][a-z\d+.-]*:\/\/[^\s"'?#]*[?#])[^\s"']+/gi;
+// Both match to the end of a word, and from the last letter of a scheme. Otherwise a long word takes quadratic time.
+const AFTER_SCHEME = /([a-z][\d+.-]*:\/{0,2})([^\s"']*)/gi;
+const PARAMETERS = /([a-z][\d+.-]*:\/\/[^\s"'?#]*[?#]?)([^\s"']*)/gi;
 
 /** Replaces user, password and parameters of each URL in the text with `***`. */
 export function redactText(text: string): string {
-  return text.replace(USER_INFO, "$1***@").replace(PARAMETERS, "$1***");
+  return text
+    .replace(AFTER_SCHEME, (_, scheme, rest) => scheme + rest.replace(/^.*@/, "***@"))
+    .replace(PARAMETERS, (url, start, parameters) => (parameters ? `${start}***` : url));
 }

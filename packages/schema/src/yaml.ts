@@ -40,7 +40,7 @@ type Nodes = { readonly key: Node; readonly value: Node };
 
 /** A parsed file: YAML 1.2 in UTF-8, with one document of at most 1 MiB. */
 export class YamlFile {
-  /** The content, for `parse`. Undefined if the file cannot be read as YAML. */
+  /** The content, for `parse`; aliases share their part of it. Undefined if the file cannot be read as YAML. */
   readonly data: unknown;
   /** Problems of the YAML itself, such as its syntax or a key that is written twice. */
   readonly problems: FileProblem[] = [];
@@ -50,6 +50,8 @@ export class YamlFile {
   readonly #targets = new Map<Node, Node>();
   /** The nodes in each map and list of `data`. */
   readonly #nodes = new Map<unknown, ReadonlyMap<string | number, Nodes>>();
+  /** The data of each anchor, by its depth and mode, with the number of its keys and values. */
+  readonly #anchored = new Map<string, { readonly data: unknown; readonly count: number }>();
   #root: Node | undefined;
   #valuesLeft: number;
 
@@ -125,7 +127,8 @@ export class YamlFile {
       Alias: (_, alias) => {
         const { source } = alias;
         if (anchors.has(source)) this.#targets.set(alias, anchors.get(source)!);
-        else this.#add(alias, `*${source} refers to nothing: no &${source} is before it`);
+        else
+          this.#add(alias, redactText(`*${source} refers to nothing: no &${source} is before it`));
       },
       Value: (_, node) => {
         if (node.anchor !== undefined) anchors.set(node.anchor, node as Node);
@@ -136,7 +139,19 @@ export class YamlFile {
     return document.contents ?? this.#add(0, `the file is empty: write at least ${least}`);
   }
 
+  /** The aliases of an anchor share its data. So counting them takes no time, however much they stand for. */
   #convert(node: Node, path: Path): unknown {
+    if (node.anchor === undefined) return this.#build(node, path);
+    const id = `${node.range} ${path.length} ${this.#options.isLenient?.(path)}`;
+    const known = this.#anchored.get(id);
+    if (known) return this.#spend(node, path.length, known.count) ? known.data : null;
+    const before = this.#valuesLeft;
+    const data = this.#build(node, path);
+    this.#anchored.set(id, { data, count: before - this.#valuesLeft });
+    return data;
+  }
+
+  #build(node: Node, path: Path): unknown {
     if (!this.#spend(node, path.length)) return null;
     if (isScalar(node)) {
       const { value, source } = node;
@@ -144,7 +159,7 @@ export class YamlFile {
     }
     const nodes = isSeq(node)
       ? new Map(node.items.map((item, index) => [index, this.#nodesOf(item, item)]))
-      : this.#entriesOf(node as YAMLMap, path, path.length);
+      : this.#entriesOf(node as YAMLMap, path);
     const entries = Array.from<[string | number, Nodes], [string | number, unknown]>(
       nodes,
       ([name, { key, value }]) => {
@@ -158,10 +173,10 @@ export class YamlFile {
   }
 
   /** Returns the entries of a map, with those that its merge key adds. */
-  #entriesOf(map: YAMLMap, path: Path, depth: number): Map<string, Nodes> {
+  #entriesOf(map: YAMLMap, path: Path): Map<string | number, Nodes> {
     const own = new Map<string, Nodes>();
     for (const { key, value } of map.items) {
-      if (!isScalar(key) || !this.#spend(key, depth)) continue;
+      if (!isScalar(key) || !this.#spend(key, path.length)) continue;
       const name = String(key.value);
       const first = own.get(name);
       if (first === undefined) own.set(name, this.#nodesOf(key, value));
@@ -182,7 +197,7 @@ export class YamlFile {
       const { value } = this.#nodesOf(base, base);
       if (!isMap(value))
         return this.#add(value, "<< must be followed by a map, or a list of maps") ?? [];
-      return this.#spend(value, depth) ? [...this.#entriesOf(value, path, depth + 1)] : [];
+      return [...(this.#nodes.get(this.#convert(value, [...path, "<<"])) ?? [])];
     });
     const hasValue = ({ key, value }: Nodes) =>
       value !== key && !(isScalar(value) && value.value === null);
@@ -195,10 +210,10 @@ export class YamlFile {
     return { key: key as Node, value: (target ?? key) as Node };
   }
 
-  /** Counts a value. Returns false if the file has too many, or is too deep. */
-  #spend(node: Node, depth: number): boolean {
+  /** Counts values. Returns false if the file has too many, or is too deep. */
+  #spend(node: Node, depth: number, count = 1): boolean {
     if (this.#valuesLeft < 0) return false;
-    this.#valuesLeft = depth > MAX_DEPTH ? -1 : this.#valuesLeft - 1;
+    this.#valuesLeft = depth > MAX_DEPTH ? -1 : this.#valuesLeft - count;
     if (this.#valuesLeft >= 0) return true;
     const bounds = `${MAX_DEPTH} levels and ${this.#options.maxValues} keys and values`;
     this.#add(node, `the file must have at most ${bounds}: check its aliases`);

@@ -51,3 +51,19 @@ test("aliases cannot exceed the bounds", () => {
     assert.match(problems[0]!, /the file must have at most 72 levels and \d+ keys and values/);
   }
 });
+
+test("aliases are counted, but not written out", () => {
+  const levelsOf = (write: (aliases: string) => string) =>
+    Array.from({ length: 6 }, (_, level) => {
+      const inner = level === 0 ? "{ id: a }" : write(`*a${level - 1}, `.repeat(9));
+      return `a${level}: &a${level} ${inner}`;
+    }).join("\n");
+  for (const yaml of [levelsOf((all) => `[${all}]`), levelsOf((all) => `{ <<: [${all}] }`)]) {
+    let visits = 0;
+    const options = { least: "", maxValues: 1e6, isLenient: () => ++visits > 0 };
+    assert.deepEqual(new YamlFile("f.yaml", Buffer.from(yaml), options).problems, []);
+    assert.ok(visits < 1_000, `${visits} visits`);
+    const { problems } = read(yaml, { isLenient: true, maxValues: 100_000 });
+    assert.match(problems.join(), /100000 keys and values: check its aliases$/);
+  }
+});

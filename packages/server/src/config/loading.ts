@@ -29,6 +29,8 @@ export interface Feature<Settings> {
   complete?(settings: Settings, loading: Loading): Changed<Settings> | Promise<Changed<Settings>>;
   /** Reports settings that do not fit together, and warns about those without effect. */
   check?(settings: Settings, loading: Loading): void;
+  /** Returns warnings that need valid settings. It runs only if no feature has found a problem. */
+  warn?(settings: Settings): string[];
 }
 
 /** Undefined gives a setting its default. */
@@ -105,6 +107,8 @@ export class Loading<Settings = unknown> {
       }
     }
     for (const feature of features) feature.check?.(this.settings, this);
+    if (this.problems.length > 0) return;
+    this.warnings.push(...features.flatMap((feature) => feature.warn?.(this.settings) ?? []));
   }
 
   /** Whether the file or a variable sets a value at this path, be it valid or not. */

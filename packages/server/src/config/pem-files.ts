@@ -3,12 +3,13 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
-import { optional, text, whyUnreadable } from "tidegate-schema";
+import { optional, whyUnreadable } from "tidegate-schema";
+import { fileName } from "./file-name.ts";
 import type { Loading } from "./loading.ts";
 
 /** Declares a setting that names a file in PEM. */
 export function pemFile(description: string) {
-  return optional(text("the name of a file in PEM", /\S/, { asWritten: false }), { description });
+  return optional(fileName("the name of a file in PEM", { asWritten: false }), { description });
 }
 
 const parseCertificate = (pem: string) => new X509Certificate(pem);

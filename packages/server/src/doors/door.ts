@@ -1,6 +1,7 @@
 // A door: one way in which requests reach the service. It parses a request, asks the table of calls, and writes the
 // answer. It never decides anything.
 
+import type { FieldProblem } from "tidegate/validation";
 import type { Entries, SectionOf } from "tidegate-schema";
 import type { Access } from "../access/access.ts";
 import type { CallParts } from "../calls/calls.ts";
@@ -29,9 +30,9 @@ export interface Door<
   /**
    * Checks a policy of the file, or of a change at run time.
    * @param running the settings that the service has started with, for those that need a restart.
-   * @throws TidegateError INVALID_OPTION with the path of the setting that uses a policy which the door cannot enforce.
+   * @returns a problem for each setting that uses the policy, if the door cannot enforce it.
    */
-  validatePolicy?(policy: ProposedPolicy, settings: Settings, running: Settings): void;
+  validatePolicy?(policy: ProposedPolicy, settings: Settings, running: Settings): FieldProblem[];
   /** Returns the forms of the keys, if the door builds them itself. */
   keyForms?(settings: Settings): KeyForm[];
   /** Returns lines by their label, for the banner and `tidegate config check`. Only the banner has the `address`. */

@@ -1,8 +1,9 @@
 // The list of doors.
 
-import { attempt, type SectionOf } from "tidegate-schema";
+import { invalid } from "tidegate/validation";
+import type { SectionOf } from "tidegate-schema";
 import type { Feature } from "../config/loading.ts";
-import { findMisfit, type PolicyRules } from "../node/control/policy-rules.ts";
+import { findMisfit, type PolicyRules, type ProposedPolicy } from "../node/control/policy-rules.ts";
 import { coordinationOf } from "../node/store/store-settings.ts";
 import { adminDoor } from "./admin/admin-door.ts";
 import type { CommonSettings, Door } from "./door.ts";
@@ -39,12 +40,17 @@ const doors = NAMED_DOORS.map(([, door]) => door);
 /** The keys of all doors in the file. */
 export const doorSchema: DoorSchema = Object.assign({}, ...doors.map(({ schema }) => schema));
 
+function problemsOf(policy: ProposedPolicy, settings: DoorSettings, running = settings) {
+  return doors.flatMap((door) => door.validatePolicy?.(policy, settings, running) ?? []);
+}
+
 /** Returns the demands of all doors on policies and keys. */
 export function policyRulesOf(settings: DoorSettings, running = settings): PolicyRules {
   const forms = doors.flatMap((door) => door.keyForms?.(settings) ?? []);
   return {
     validate(policy) {
-      for (const door of doors) door.validatePolicy?.(policy, settings, running);
+      const [problem] = problemsOf(policy, settings, running);
+      if (problem !== undefined) throw invalid(problem);
     },
     keyForms: Map.groupBy(forms, ({ policy }) => policy),
   };
@@ -56,14 +62,12 @@ const policiesFitDoors: Feature<DoorSettings> = {
     const { keyForms } = policyRulesOf(settings);
     for (const [name, options] of Object.entries(settings.policies)) {
       const policy = { name, options, coordination: coordinationOf(settings, options) };
-      for (const door of doors) {
-        attempt(
-          () => door.validatePolicy?.(policy, settings, settings),
-          // A rule of `envoy.files` has no place in this file.
-          ({ path, ...problem }) =>
-            loading.report(loading.isSet(path) ? path : ["policies", name], problem),
-        );
-      }
+      const problems = problemsOf(policy, settings);
+      for (const problem of problems)
+        if (loading.isSet(problem.path)) loading.report(problem.path, problem);
+      // The rules of `envoy.files` have no place in this file.
+      const imported = problems.find(({ path }) => !loading.isSet(path));
+      if (imported) loading.report(["policies", name], imported);
       for (const [index, { key }] of (options.overrides ?? []).entries()) {
         const misfit = findMisfit(keyForms.get(name), key, true);
         if (misfit)

@@ -1,7 +1,7 @@
 // The policies that a proxy can enforce, through a gate or through Envoy's rate limit filter.
 
 import type { PolicyOptions } from "tidegate";
-import { type FieldName, hasTrait, optionError } from "tidegate/validation";
+import { type FieldPath, type FieldProblem, hasTrait, show } from "tidegate/validation";
 
 export function suitsProxy(options: PolicyOptions | undefined): boolean {
   const { limits = [], overrides = [] } = options ?? {};
@@ -9,14 +9,9 @@ export function suitsProxy(options: PolicyOptions | undefined): boolean {
   return !hasTrait(all, "holdsPermits") && !hasTrait(all, "delays");
 }
 
-/** @throws TidegateError INVALID_OPTION if a proxy cannot enforce the policy or one of its overrides. */
-export function validateForProxy(
-  field: FieldName,
-  name: string,
-  options: PolicyOptions | undefined,
-): void {
-  if (suitsProxy(options)) return;
+/** Returns the problem of a setting that gives a proxy a policy which does not suit it. */
+export function unsuitedPolicy(path: FieldPath, name: string): FieldProblem {
   const reason = "a proxy can neither release a permit nor delay a request";
   const expected = `a policy without concurrency and leaky-bucket limits (${reason})`;
-  throw optionError(field, expected, name);
+  return { path, expected, got: show(name) };
 }

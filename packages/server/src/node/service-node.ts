@@ -7,7 +7,6 @@ import type { ClaimLog } from "tidegate-quota";
 import { lastOf, nextTurn, type Timers } from "../base/timers.ts";
 import { readVersion } from "../base/version.ts";
 import { withoutOverlap } from "../base/without-overlap.ts";
-import { readPemFiles } from "../config/pem-files.ts";
 import { type Cluster, type OwnNode, singleNode } from "./cluster/cluster.ts";
 import { type Control, openControl } from "./control/control.ts";
 import type { NodeSettings } from "./control/live-policies.ts";
@@ -134,7 +133,7 @@ async function openCluster(
   if (store !== "memory") {
     const { connectRedis } = await import("tidegate/redis");
     const { ThroughRedis } = await import("./cluster/through-redis.ts");
-    const connection = connectRedis(store, redis.tls && readPemFiles(redis.tls));
+    const connection = connectRedis(store, redis.tls);
     return new ThroughRedis(connection, redis.prefix ?? "tidegate", node, timers);
   }
   if (gossip === undefined) return singleNode(node);

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { redactText } from "tidegate-schema";
+import { VARIABLES } from "../../src/configuration.ts";
 import { load, POLICIES, refused } from "./support.ts";
 
 test("finds addresses inside a message", () => {
@@ -30,4 +31,47 @@ test("the error about an address never contains its password", async () => {
       assert.doesNotMatch(refused(await load(`${POLICIES}store: ${store}`)).join(), /S3CRET/);
     }),
   );
+});
+
+test("redacts a word as long as a file", () => {
+  for (const part of ["a", "a:", "a://", "a1"]) {
+    const word = part.repeat(250_000);
+    assert.equal(redactText(`${word} r://u:p@h`), `${word} r://***@h`);
+  }
+});
+
+const ADDRESS = "redis://user:S3CRET@host";
+const REGIONS = POLICIES.replace("] }", "], regions: { eu: 1 } }");
+
+test("a URL in the wrong place of the file does not show its password", async () => {
+  for (const text of [
+    `${POLICIES}tls: { cert: URL, key: URL, clientCa: URL }`,
+    `${POLICIES}store: rediss://h\nredis: { tls: { ca: URL } }`,
+    `${POLICIES}envoy: { files: URL }`,
+    `${POLICIES}changes: { file: URL }`,
+    `${REGIONS}region: URL`,
+    `${POLICIES}gates: { URL: { policy: api, key: path, other: 1 } }`,
+    `${POLICIES}access: { callers: { URL: {} } }`,
+    "policies: { URL: {} }",
+    `${POLICIES}URL: 1\nURL: 2`,
+    `${POLICIES}store: *URL`,
+  ]) {
+    const problems = refused(await load(text.replaceAll("URL", ADDRESS))).join("\n");
+    assert.match(problems, /redis:\/\/\*\*\*@host/, text);
+    assert.doesNotMatch(problems, /S3CRET/, text);
+  }
+});
+
+test("a URL in the wrong variable does not show its password", async () => {
+  for (const variable of VARIABLES) {
+    const loaded = await load(`${REGIONS}store: rediss://h`, { [variable]: ADDRESS });
+    assert.doesNotMatch([...refused(loaded), ...loaded.warnings].join(), /S3CRET/, variable);
+  }
+});
+
+test("a private key in place of its file is not shown", async () => {
+  const environment = { TIDEGATE_TLS_KEY: "-----BEGIN PRIVATE KEY-----\nS3CRET" };
+  assert.deepEqual(refused(await load(POLICIES, environment)), [
+    "TIDEGATE_TLS_KEY must be the name of a file in PEM, got its content",
+  ]);
 });

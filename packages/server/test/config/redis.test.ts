@@ -1,12 +1,17 @@
 // The section `redis`: a prefix for all keys, replicas that must confirm, and certificates.
 
 import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
 import type { Environment } from "../../src/config/environment.ts";
+import { loadConfiguration } from "../../src/configuration.ts";
+import { serveFiles } from "../doors/envoy/support.ts";
 import { accepted, load, POLICIES, refused } from "./support.ts";
 
 const FILES = new URL("../../../../test/fixtures/tls/nodes/", import.meta.url);
 const path = (name: string) => new URL(`${name}.pem`, FILES).pathname;
+const pem = (name: string) => readFileSync(path(name), "utf8");
 const STORE = "store: rediss://h\n";
 
 test("reads the prefix, the replicas and the certificates from the file, and from the environment", async () => {
@@ -14,7 +19,7 @@ test("reads the prefix, the replicas and the certificates from the file, and fro
   const expected = {
     prefix: "shop",
     replicas: 2,
-    tls: { ca: path("ca"), cert: path("certificate"), key: path("key"), name: "redis.test" },
+    tls: { ca: pem("ca"), cert: pem("certificate"), key: pem("key"), name: "redis.test" },
   };
   const sources: [string, Environment][] = [
     [`redis: { prefix: shop, replicas: 2, tls: { ${files}, name: redis.test } }\n`, {}],
@@ -41,7 +46,7 @@ test("an authority alone is enough", async () => {
   const { redis } = accepted(
     await load(`${STORE}redis: { tls: { ca: ${path("ca")} } }\n${POLICIES}`),
   );
-  assert.deepEqual(redis.tls, { ca: path("ca") });
+  assert.deepEqual(redis.tls, { ca: pem("ca") });
 });
 
 const wrong: readonly (readonly [yaml: string, problem: string])[] = [
@@ -77,4 +82,18 @@ test("warns about a prefix for a store in memory", async () => {
   assert.deepEqual(loaded.warnings, [
     "redis.prefix has no effect with the store in memory; set store to the address of a Redis",
   ]);
+});
+
+test("a reload reports that a renewed certificate needs a restart", async (context) => {
+  const { service, source, log } = await serveFiles(context, {
+    "tidegate.yaml": `store: rediss://127.0.0.1:1\nredis: { tls: { ca: ca.pem } }\n${POLICIES}`,
+    "ca.pem": pem("ca"),
+  });
+  const isReported = async () => {
+    service.reload(await loadConfiguration(source));
+    return /redis\.tls\.ca was changed in the file; restart/.test(JSON.stringify(log.lines));
+  };
+  assert.equal(await isReported(), false);
+  writeFileSync(join(source.directory, "ca.pem"), pem("certificate"));
+  assert.equal(await isReported(), true);
 });

@@ -25,10 +25,11 @@ export function describeProblem(problem: FieldProblem): string {
 }
 
 function headOf({ path, expected, wrong, unknown, owner, sentence }: FieldProblem): string {
-  const field = formatPath(path);
+  const names = path.map(redact);
+  const field = formatPath(names);
   if (sentence !== undefined) return path.length > 1 ? `${field}: ${sentence}` : sentence;
   if (unknown === undefined) return `${field || "the value"} ${wrong ?? `must be ${expected}`}`;
-  const place = formatPath(path.slice(0, -1)) || owner;
+  const place = formatPath(names.slice(0, -1)) || owner;
   return `unknown ${unknown} ${show(path.at(-1))}${place ? ` of ${place}` : ""}`;
 }
 
@@ -64,11 +65,7 @@ export function within<Result>(prefix: FieldName, check: () => Result): Result {
 /** Formats a value for a message: on one line, shortened, and without the password of an address. */
 export function show(value: unknown): string {
   if (value === undefined) return "nothing";
-  if (typeof value === "string") {
-    // "2001:db8::/32" is no URL.
-    const isUrl = /[^:]:\//.test(value);
-    return JSON.stringify(clip(isUrl ? redactRedisUrl(value) : value));
-  }
+  if (typeof value === "string") return JSON.stringify(clip(redact(value)));
   if (typeof value === "bigint") return `${value}n`;
   if (typeof value === "function") return "a function";
   if (typeof value === "object" && value !== null) {
@@ -79,6 +76,11 @@ export function show(value: unknown): string {
     }
   }
   return String(value);
+}
+
+function redact<T>(value: T): T | string {
+  // "2001:db8::/32" is no URL.
+  return typeof value === "string" && /[^:]:\//.test(value) ? redactRedisUrl(value) : value;
 }
 
 function clip(text: string): string {

@@ -1,7 +1,7 @@
 // Regions that split the limits of a policy by fixed weights.
 
 import { optionError, positiveInteger } from "../options/options.ts";
-import { type FieldName, pathOf } from "../options/problem.ts";
+import { type FieldName, pathOf, show } from "../options/problem.ts";
 
 const MAX_WEIGHT = 1_000;
 
@@ -32,6 +32,6 @@ export function validateRegions(
     if (name === region) weight = checked;
   }
   if (weight !== undefined) return { weight, whole };
-  const expected = `an object with a weight for the limiter's region "${region}"`;
+  const expected = `an object with a weight for the limiter's region ${show(region)}`;
   throw optionError(field, expected, regions);
 }

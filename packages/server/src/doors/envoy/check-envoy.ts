@@ -5,7 +5,7 @@ import type { Path } from "tidegate-schema";
 import type { Loading } from "../../config/loading.ts";
 import { type LimiterSettings, requirePolicy } from "../../node/policy-settings.ts";
 import type { DescriptorRule, Domain, EnvoySettings } from "./envoy-settings.ts";
-import { findQuotaWarnings, isTokenBucket } from "./quota/quota-rules.ts";
+import { isTokenBucket } from "./quota/quota-rules.ts";
 
 /** A setting of a domain that names a policy. */
 interface PolicyUse {
@@ -83,5 +83,4 @@ export function checkEnvoy(settings: EnvoySettings & LimiterSettings, loading: L
       remark: "for other limits, use a call per request (docs/envoy.md)",
     });
   }
-  if (loading.problems.length === 0) loading.warnings.push(...findQuotaWarnings(settings));
 }

@@ -4,22 +4,23 @@ import { sayFirst } from "../../base/words.ts";
 import type { KeyForm } from "../../node/control/policy-rules.ts";
 import type { Door } from "../door.ts";
 import { joinedForm, type KeyPart, singleForm } from "../key-forms.ts";
-import { suitsProxy, validateForProxy } from "../proxy-policy.ts";
+import { suitsProxy, unsuitedPolicy } from "../proxy-policy.ts";
 import { checkEnvoy, importFiles, policyUsesOf } from "./check-envoy.ts";
 import { type DescriptorRule, envoySchema } from "./envoy-settings.ts";
-import { sayQuotas } from "./quota/quota-rules.ts";
+import { findQuotaWarnings, sayQuotas } from "./quota/quota-rules.ts";
 
 export const envoyDoor: Door<typeof envoySchema> = {
   schema: envoySchema,
   complete: importFiles,
   check: checkEnvoy,
+  warn: findQuotaWarnings,
   validatePolicy({ name, options }, { envoy }) {
     // First the cheap test: there may be thousands of rules.
-    if (suitsProxy(options)) return;
-    for (const domain of Object.entries(envoy?.domains ?? {})) {
-      const use = policyUsesOf(...domain).find((one) => one.policy === name && !one.isReplaced);
-      if (use !== undefined) validateForProxy(use.path, name, options);
-    }
+    if (suitsProxy(options)) return [];
+    return Object.entries(envoy?.domains ?? {})
+      .flatMap((domain) => policyUsesOf(...domain))
+      .filter(({ policy, isReplaced }) => policy === name && !isReplaced)
+      .map(({ path }) => unsuitedPolicy(path, name));
   },
   describe(settings) {
     const names = Object.keys(settings.envoy?.domains ?? {});

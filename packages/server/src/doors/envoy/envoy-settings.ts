@@ -17,6 +17,7 @@ import {
   section,
   text,
 } from "tidegate-schema";
+import { fileName } from "../../config/file-name.ts";
 import { policyReference } from "../../node/policy-settings.ts";
 import { looseFlag, matchEntries, RULE_EXAMPLE, ruleList } from "./rule-schema.ts";
 
@@ -109,7 +110,7 @@ const entries = {
     default: {},
     description: "[rules that map Envoy's descriptors](envoy.md#rules) to policies and keys",
   }),
-  files: optional(oneOrMany(text()), {
+  files: optional(oneOrMany(fileName("the name of a file or folder")), {
     description:
       "[files of envoyproxy/ratelimit](coming-from/envoy-ratelimit.md), or their folders",
   }),

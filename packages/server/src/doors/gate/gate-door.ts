@@ -3,7 +3,7 @@
 import { requirePolicy } from "../../node/policy-settings.ts";
 import type { Door } from "../door.ts";
 import { joinedForm } from "../key-forms.ts";
-import { validateForProxy } from "../proxy-policy.ts";
+import { suitsProxy, unsuitedPolicy } from "../proxy-policy.ts";
 import { GATE_PREFIX, gateSchema } from "./gate-settings.ts";
 
 export const gateDoor: Door<typeof gateSchema> = {
@@ -18,8 +18,10 @@ export const gateDoor: Door<typeof gateSchema> = {
     }
   },
   validatePolicy({ name, options }, { gates }) {
-    const gate = Object.keys(gates).find((one) => gates[one]!.policy === name);
-    if (gate !== undefined) validateForProxy(["gates", gate, "policy"], name, options);
+    if (suitsProxy(options)) return [];
+    return Object.keys(gates)
+      .filter((gate) => gates[gate]!.policy === name)
+      .map((gate) => unsuitedPolicy(["gates", gate, "policy"], name));
   },
   keyForms: ({ gates }) =>
     Object.entries(gates).map(([name, { policy, key }]) =>

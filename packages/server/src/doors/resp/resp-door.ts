@@ -1,6 +1,6 @@
 // The door of the Redis protocol (RESP).
 
-import { hasTrait, optionError } from "tidegate/validation";
+import { hasTrait, show } from "tidegate/validation";
 import { optional, section } from "tidegate-schema";
 import { port } from "../../net/listen-settings.ts";
 import { policyReference, requirePolicy } from "../../node/policy-settings.ts";
@@ -29,11 +29,13 @@ export const respDoor: Door<typeof schema> = {
       loading.report(THROTTLE, { wrong: "needs resp.port, such as 8084" });
   },
   validatePolicy({ name, options, coordination }, _, { resp }) {
-    if (name !== resp.throttlePolicy) return;
-    if (!options) throw optionError(THROTTLE, "kept in the policies until a restart", name);
+    if (name !== resp.throttlePolicy) return [];
+    const refuse = (expected: string) => [{ path: THROTTLE, expected, got: show(name) }];
+    if (!options) return refuse("kept in the policies until a restart");
     // CL.THROTTLE replaces the limits of the policy.
     if (coordination === "gossip" || hasTrait(options.limits, "holdsPermits"))
-      throw optionError(THROTTLE, "a policy without gossip and without a concurrency limit", name);
+      return refuse("a policy without gossip and without a concurrency limit");
+    return [];
   },
   describe({ resp: { port, throttlePolicy } }, address = `port ${port}`) {
     const throttle = throttlePolicy === undefined ? "is off" : `counts under ${throttlePolicy}`;

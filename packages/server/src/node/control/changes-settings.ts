@@ -1,10 +1,11 @@
 // The section `changes`: the file in which a node keeps the changes made at run time.
 
 import { resolve } from "node:path";
-import { optional, type SectionOf, section, text } from "tidegate-schema";
+import { optional, type SectionOf, section } from "tidegate-schema";
+import { fileName } from "../../config/file-name.ts";
 import { DEFAULT_FILE, type LoadOptions } from "../../config/find-file.ts";
 
-const file = optional(text("the name of a file", /\S/, { asWritten: false }), {
+const file = optional(fileName("the name of a file", { asWritten: false }), {
   description:
     "the file in which this node keeps [changes made at run time](admin.md#where-changes-are-kept)",
   otherwise: "without Redis: `tidegate.changes.json` beside `tidegate.yaml`",

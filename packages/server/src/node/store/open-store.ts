@@ -2,7 +2,6 @@
 
 import type { Store } from "tidegate";
 import { messageOf, redactRedisUrl } from "tidegate/validation";
-import { readPemFiles } from "../../config/pem-files.ts";
 import type { Logger } from "../../telemetry/logger.ts";
 import type { StoreSettings } from "./store-settings.ts";
 import type { StoreState } from "./store-watch.ts";
@@ -17,8 +16,7 @@ export interface NamedStore {
 export async function openStore({ store: url, redis }: StoreSettings): Promise<NamedStore> {
   if (url === "memory") return { store: undefined, name: url };
   const { redisStore } = await import("tidegate/redis");
-  const tls = redis.tls && readPemFiles(redis.tls);
-  return { store: redisStore({ ...redis, url, tls }), name: redactRedisUrl(url) };
+  return { store: redisStore({ ...redis, url }), name: redactRedisUrl(url) };
 }
 
 export function logStoreState(logger: Logger, state: StoreState, cause: unknown): void {

@@ -20,7 +20,7 @@ import {
   word,
 } from "tidegate-schema";
 import type { Feature, Loading } from "../../config/loading.ts";
-import { checkPemFiles, pemFile } from "../../config/pem-files.ts";
+import { checkPemFiles, pemFile, readPemFiles } from "../../config/pem-files.ts";
 import { host } from "../../net/listen-settings.ts";
 
 const STORES =
@@ -82,6 +82,10 @@ const schema = {
   }),
 };
 
+/**
+ * After the load, `redis.tls` has the texts of its files. The store does not follow them, so a reload must report other
+ * texts as a changed setting.
+ */
 export type StoreSettings = SectionOf<typeof schema>;
 type WithPolicies = StoreSettings & { readonly policies: Readonly<Record<string, PolicyOptions>> };
 
@@ -99,12 +103,13 @@ export function needsStore(coordination: CoordinationName | undefined): boolean 
 export const storeFeature = {
   schema,
   complete({ store, redis }, loading) {
-    if (store !== "memory")
-      return redis.tls
-        ? { redis: { ...redis, tls: checkPemFiles("redis.tls", redis.tls, loading) } }
-        : {};
-    loading.ignoreVariables("expectedNodes", "the store is in memory");
-    return loading.isSet("expectedNodes") ? {} : { expectedNodes: undefined };
+    if (store === "memory") {
+      loading.ignoreVariables("expectedNodes", "the store is in memory");
+      return loading.isSet("expectedNodes") ? {} : { expectedNodes: undefined };
+    }
+    const files = redis.tls && checkPemFiles("redis.tls", redis.tls, loading);
+    if (files === undefined || loading.problems.length > 0) return {};
+    return { redis: { ...redis, tls: readPemFiles(files) } };
   },
   check(settings, loading) {
     if (loading.isWrong("store")) return;
