@@ -46,7 +46,9 @@ export interface LogLines extends Logger {
 export function createLogLines(): LogLines {
   const lines: LogLines["lines"] = [];
   const at = (level: string) => (fields: object, message: string) => {
-    lines.push({ level, message, fields });
+    // A line of JSON has no undefined fields.
+    const written = Object.entries(fields).filter(([, value]) => value !== undefined);
+    lines.push({ level, message, fields: Object.fromEntries(written) });
   };
   return { lines, debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") };
 }

@@ -23,8 +23,8 @@ export function startRespServer(
   };
   for (const [name, command] of Object.entries(deciding))
     commands.set(name, withDuration(name, command, context));
-  const context = { commands, access, timers, unexpected, inFlight: 0 };
-  return startTcpServer(context, port, (account) => new RespConnection(account, context));
+  const shared = { commands, access, timers, unexpected, inFlight: 0 };
+  return startTcpServer(context, port, (account) => new RespConnection(account, shared));
 }
 
 function withDuration(
