@@ -27,9 +27,13 @@ for name in "${names[@]}"; do
     -f "$packed/$(cat "$packed/name")" -C "$service/packages/$name"
 done
 
-# The packages that they need, from node_modules.
-npm ls --workspace=tidegate-server --all --omit=dev --omit=peer --parseable --long |
-  sed -n "/:EXTRANEOUS/d; s|:.*||; s|^$(pwd -P)/||p" |
+# The packages that they need, from node_modules: those of `npm start`. `npm ls` would add optional peers.
+node --input-type=module --eval '
+  import { existsSync } from "node:fs";
+  import { readLock } from "./scripts/setup/packages.mjs";
+  import { serviceEntries } from "./scripts/setup/service-packages.mjs";
+  for (const path of Object.keys(serviceEntries(readLock("."))))
+    if (path.includes("node_modules/") && existsSync(path)) console.log(path);' |
   tar -c --exclude=.bin --files-from=- | tar -x -C "$service" --no-same-owner
 
 # Stay: licences, and the types of files that a service reads. Go: tests, documents, and builds for browsers.

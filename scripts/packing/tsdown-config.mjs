@@ -43,7 +43,10 @@ const commonJs = {
 };
 
 /** The service finds its files relative to its modules, so each module stays a file in its place. */
-const service = { ...common, entry: [...sources, "./src/cli/main.ts"], unbundle: true };
+const service = { ...common, entry: [...sources, "./src/cli/main.ts"], unbundle: true, dts: false };
+
+/** Its types need only one file. */
+const serviceTypes = { ...common, dts: { dtsOnly: true } };
 
 // biome-ignore lint/style/noDefaultExport: tsdown reads the default export.
-export default manifest.bin === undefined ? [library, commonJs] : service;
+export default manifest.bin === undefined ? [library, commonJs] : [service, serviceTypes];
