@@ -25,7 +25,7 @@ export function showPolicy(policies: LivePolicies, name: string, nowMs: number):
     candidateSummary: candidate && summarizeLimits(candidate),
     rate: rateOf(limits),
     candidateRate: candidate && rateOf(candidate),
-    ...originOf(byKey.get(undefined)),
+    origin: originOf(byKey.get(undefined)),
     overrides: overrides
       .filter(({ until }) => until === undefined || toMs(until) > nowMs)
       .map((override) => showOverride(override, byKey.get(override.key))),
@@ -37,14 +37,14 @@ export function showOverride(override: OverrideOptions, change: Change | undefin
     key: override.key,
     ...defineOverride(override),
     summary: summarizeOverride(override),
-    ...originOf(change),
+    origin: originOf(change),
   };
 }
 
-function originOf(change: Change | undefined): { origin?: Origin } {
-  if (change === undefined) return {};
+function originOf(change: Change | undefined): Origin | undefined {
+  if (change === undefined) return undefined;
   const { id, revision, at, author, caller, reason } = change;
-  return { origin: { id, revision, at, author, caller, reason } };
+  return { id, revision, at, author, caller, reason };
 }
 
 /** Returns the units per second that the limits admit in the long run; undefined if none bounds them. */
