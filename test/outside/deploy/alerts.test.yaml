@@ -1,6 +1,6 @@
 # Tests of the alert rules, for `promtool test rules`. Samples are one minute apart.
 # "0+60x20" is a counter that starts at 0 and grows by 60 each minute, 20 times.
-rule_files: [../../deploy/helm/monitoring/alerts.yaml]
+rule_files: [../../../deploy/helm/monitoring/alerts.yaml]
 evaluation_interval: 1m
 
 tests:
