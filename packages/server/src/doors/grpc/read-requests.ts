@@ -90,25 +90,27 @@ function readElements(
   reader.readFields((field) => {
     if (field !== ELEMENT) return readOther?.(field);
     if (requests.length === most) throw new WireError(`requests must be at most ${most}, got more`);
-    const end = reader.lengthDelimitedEnd();
-    const fields = readFields(reader, `requests[${requests.length}].`, end, policy);
+    const fields = readElement(reader, policy, requests.length);
     policy = fields.policy;
     requests.push(checkOf(fields));
   });
   return requests;
 }
 
+function readElement(reader: WireReader, policy: string, index: number): RequestFields {
+  const outerEnd = reader.end;
+  reader.end = reader.lengthDelimitedEnd();
+  const fields = readFields(reader, `requests[${index}].`, policy);
+  reader.end = outerEnd;
+  return fields;
+}
+
 /**
- * Reads all fields up to `end`. If a field occurs twice, the last one counts.
+ * Reads all fields up to the reader's end. If a field occurs twice, the last one counts.
  * @param path of the message, for errors.
  * @param likelyPolicy saves the creation of a string if the policy has this name.
  */
-function readFields(
-  reader: WireReader,
-  path = "",
-  end = reader.end,
-  likelyPolicy = "",
-): RequestFields {
+function readFields(reader: WireReader, path = "", likelyPolicy = ""): RequestFields {
   const fields: RequestFields = {
     policy: "",
     key: "",
@@ -117,14 +119,14 @@ function readFields(
     ttlMs: undefined,
     actual: undefined,
   };
-  reader.readFields((field) => {
+  for (let field = reader.nextField(); field !== 0; field = reader.nextField()) {
     if (field === POLICY) fields.policy = reader.string(`${path}policy`, likelyPolicy);
     else if (field === KEY) fields.key = reader.string(`${path}key`, "");
     else if (field === COST) fields.cost = reader.int64();
     else if (field === ID) fields.id = reader.string(`${path}id`, "");
     else if (field === TTL_MS) fields.ttlMs = reader.int64();
     else if (field === ACTUAL) fields.actual = reader.int64();
-  }, end);
+  }
   return fields;
 }
 

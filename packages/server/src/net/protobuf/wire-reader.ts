@@ -22,6 +22,9 @@ export class WireReader {
   readonly #buffer: Buffer;
   position: number;
   end: number;
+  /** The last tag, and the position of its value. */
+  #field = 0;
+  #valueStart = -1;
 
   constructor(buffer: Buffer) {
     this.#buffer = buffer;
@@ -96,22 +99,27 @@ export class WireReader {
   }
 
   /**
-   * Calls `read` with the tag of each field up to `end`, and skips each value that it does not read.
+   * Returns the tag of the next field, or 0 at the end. Skips the value of the last field if it was not read.
    * @throws WireError if the message is invalid.
    */
+  nextField(): number {
+    if (this.position === this.#valueStart) this.#skip(this.#field & 7);
+    if (this.position >= this.end) return 0;
+    this.#field = this.uint32();
+    if (this.#field >>> 3 === 0) throw new WireError("the message has a field of number 0");
+    this.#valueStart = this.position;
+    return this.#field;
+  }
+
+  /** Calls `read` with the tag of each field up to `end`. */
   readFields(read: (field: number) => void, end = this.end): void {
     const outerEnd = this.end;
     this.end = end;
     try {
-      while (this.position < end) {
-        const field = this.uint32();
-        if (field >>> 3 === 0) throw new WireError("the message has a field of number 0");
-        const { position } = this;
-        read(field);
-        if (this.position === position) this.#skip(field & 7);
-      }
+      for (let field = this.nextField(); field !== 0; field = this.nextField()) read(field);
     } finally {
       this.end = outerEnd;
+      this.#valueStart = -1;
     }
   }
 
