@@ -60,6 +60,7 @@ test("a service in memory loads neither the Redis store nor gossip", async (t) =
   const { stderr } = await serve(t, { NODE_OPTIONS });
   await eventually(() => assert.match(stderr(), /memory-store\.ts.*"started"/s));
   assert.doesNotMatch(stderr(), /src\/stores\/(redis|leasing|guarded|gossip)\//);
+  assert.doesNotMatch(stderr(), /^node:http$/m, "its import loads the WebSocket client");
 });
 
 test("with the example policies, five logins are allowed and the sixth is denied", async (t) => {

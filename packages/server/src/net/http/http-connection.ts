@@ -1,6 +1,6 @@
 // Counts the memory of a connection of node:http, and stops its parser when the connection is cut.
 
-import http, { type IncomingMessage, type Server, type ServerResponse } from "node:http";
+import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import {
   type Account,
@@ -11,6 +11,9 @@ import {
   type Tenant,
 } from "../account.ts";
 import type { ConnectionBudget } from "../connection-budget.ts";
+
+// An import would read all exports, and so load the WebSocket client: a tenth of the time to start.
+export const http = process.getBuiltinModule("node:http");
 
 /** Requests of a connection that may wait for the response to an earlier one. */
 const MAX_PIPELINED = 32;

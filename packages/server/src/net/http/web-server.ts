@@ -4,10 +4,7 @@ import type { RequestListener, Server, ServerOptions } from "node:http";
 import { createServer as createSecureServer } from "node:https";
 import { ARRIVAL_MS, HIGH_WATER_MARK } from "../account.ts";
 import type { Listening } from "../tcp-server.ts";
-import { watchHttp } from "./http-connection.ts";
-
-// An import would read all exports, and so load the WebSocket client: 6 % of the time to start.
-const { createServer } = process.getBuiltinModule("node:http");
+import { http, watchHttp } from "./http-connection.ts";
 
 /** A gate gets the cookies of the proxy's client. By default, nginx accepts 32 KiB of headers, and Envoy 60 KiB. */
 export const MAX_HEADER_BYTES = 65_536;
@@ -29,7 +26,7 @@ export function createWebServer(
   const settings = { ...LIMITS, ...own };
   const server =
     secure === undefined
-      ? createServer(settings)
+      ? http.createServer(settings)
       : secure((tls) => createSecureServer({ ...settings, ...tls, handshakeTimeout: ARRIVAL_MS }));
   server.on("request", (request, response) => {
     if (!request.socket.destroyed) listener(request, response);
