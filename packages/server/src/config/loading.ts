@@ -73,11 +73,13 @@ export class Loading<Settings = unknown> {
     this.problems = [...(file?.problems ?? [])];
     this.#schema = schema;
     this.#singles = settingsOf(schema);
-    const { value, problems: all = [] } = data === undefined ? {} : parse(schema, data);
+    // A file without data has its own problems already.
+    const parsed = data === undefined ? undefined : parse(schema, data);
+    const all = parsed?.problems ?? [];
     const problems = file ? all : all.filter(({ isValidInCode }) => !isValidInCode);
     for (const problem of problems) this.#add(problem);
-    this.#isReadable = value !== undefined;
-    this.settings = value ?? parse(schema, {}).value!;
+    this.#isReadable = parsed?.value !== undefined;
+    this.settings = parsed?.value ?? parse(schema, {}).value!;
     const wrong: SchemaProblem[] = [];
     for (const setting of this.#singles) {
       // Compose files create empty variables.

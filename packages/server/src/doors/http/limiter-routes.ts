@@ -4,7 +4,7 @@ import { type CheckRequest, type Decision, type Limiter, rateLimitHeaders } from
 import { countedKey } from "tidegate/validation";
 import type { GenericSchema } from "valibot";
 import type { Caller, Right } from "../../access/caller.ts";
-import { CALLS, type CallInput, requestsOf, runCall, type ServiceCall } from "../../calls/calls.ts";
+import { CALLS, type CallInput, runCall, type ServiceCall } from "../../calls/calls.ts";
 import { plainRequest } from "../../calls/requests.ts";
 import * as results from "../../calls/results.ts";
 import { readJson, readQuery } from "../../net/http/read-json.ts";
@@ -135,8 +135,9 @@ function isDecision(result: unknown): result is Decision {
 /** Finds the request that a decision belongs to. */
 function requestOf(decision: Decision, input: CallInput): CheckRequest {
   if ("key" in input) return input;
-  const own = requestsOf(input).find(({ policy = decision.policy, key }) => {
-    return policy === decision.policy && countedKey(key) === countedKey(decision.key);
+  const counted = countedKey(decision.key);
+  const own = input.requests.find(({ policy = decision.policy, key }) => {
+    return policy === decision.policy && countedKey(key) === counted;
   });
   return own ?? decision;
 }

@@ -5,7 +5,7 @@ import type { RedisCommands } from "tidegate/redis";
 import { messageOf } from "tidegate/validation";
 import { type ClaimPage, PAGE_ENTRIES, RETENTION_MS } from "tidegate-quota";
 import { type Timers, within } from "../../base/timers.ts";
-import { type Cluster, type LogReplica, type OwnNode, POLL_MS } from "./cluster.ts";
+import { type Cluster, type LogReplica, type OwnNode, POLL_MS, type Version } from "./cluster.ts";
 
 /** The longest wait for a connection. */
 const WAIT_MS = 1_000;
@@ -90,7 +90,7 @@ export class ThroughRedis implements Cluster, LogReplica {
     return { digest: (text && digest) ?? "", text: text ?? undefined };
   }
 
-  async swap(...[expected, { digest, text }]: Parameters<LogReplica["swap"]>): Promise<boolean> {
+  async swap(expected: string, { digest, text }: Version): Promise<boolean> {
     const keys = [this.#key("digest"), this.#key("changes")];
     return (await this.#send("EVAL", SWAP, 2, ...keys, expected, digest, text)) === 1;
   }

@@ -11,6 +11,7 @@ export function definePolicy({ overrides: _, ...definition }: PolicyOptions): Po
 }
 
 export function defineOverride({ limits, unlimited, until }: OverrideOptions): OverrideDefinition {
+  // Absent, not undefined: the result is compared with definitions that were read from JSON.
   const end = until === undefined ? {} : { until: toIso(toMs(until)) };
   if (limits !== undefined) return { limits, ...end };
   return unlimited === true ? { unlimited, ...end } : { blocked: true, ...end };
