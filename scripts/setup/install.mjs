@@ -7,16 +7,14 @@ import {
   existsSync,
   mkdirSync,
   readdirSync,
-  readFileSync,
   renameSync,
   rmSync,
-  statSync,
   symlinkSync,
   utimesSync,
   writeFileSync,
 } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
+import { takeMarker } from "./marker.mjs";
 import { whenOrphaned } from "./orphaned.mjs";
 import {
   INSTALLING,
@@ -32,15 +30,13 @@ import { serviceEntries } from "./service-packages.mjs";
 
 const TICK_MS = 200;
 const LOG_EVERY_MS = 2_000;
-/** A running install renews its marker at each tick. The id in an older marker may belong to another process by now. */
-const STALE_MS = 60_000;
 
 const [directory, scope] = process.argv.slice(2);
 const modules = join(directory, "node_modules");
-const marker = join(directory, INSTALLING);
 /** A project with only the packages of the service. */
 const staging = join(modules, ".service");
 const children = new Set();
+let turn;
 
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => process.exit(130));
 whenOrphaned(() => process.exit(130));
@@ -76,23 +72,17 @@ async function install() {
   if (scope === "service" && !(isAll && jobs.length > 0) && findNode() === undefined)
     jobs.push(installNode());
   if (jobs.length > 0) await showProgress(jobs);
-  rmSync(marker);
+  turn.release();
 }
 
 /** Waits for an install in another terminal, and removes the remains of an interrupted one. */
 async function takeTurn(lock) {
   mkdirSync(modules, { recursive: true });
-  if (isBusy()) console.error("Waiting for another install in this directory ...");
-  while (isBusy()) await sleep(TICK_MS);
-  const wasInterrupted = existsSync(marker);
-  try {
-    writeFileSync(marker, String(process.pid), { flag: wasInterrupted ? "w" : "wx" });
-  } catch (error) {
-    if (error.code === "EEXIST") return takeTurn(lock);
-    throw error;
-  }
-  if (wasInterrupted && directory !== root) removePackages(lock);
-  else if (wasInterrupted) removeRemains(lock);
+  turn = await takeMarker(join(directory, INSTALLING), () =>
+    console.error("Waiting for another install in this directory ..."),
+  );
+  if (turn.wasInterrupted && directory !== root) removePackages(lock);
+  else if (turn.wasInterrupted) removeRemains(lock);
 }
 
 /** Keeps the packages of the service if an earlier install finished them: npm writes its record last. */
@@ -106,21 +96,11 @@ function removeRemains(lock) {
   write(join(directory, RECORD), { lockfileVersion: 3, packages });
 }
 
-function isBusy() {
-  try {
-    if (Date.now() - statSync(marker).mtimeMs > STALE_MS) return false;
-    const pid = readFileSync(marker, "utf8");
-    // The file is empty for a moment.
-    return pid === "" || process.kill(Number(pid), 0);
-  } catch {
-    return false;
-  }
-}
-
 function removePackages(entries) {
   for (const path of workspacesOf(entries)) remove(join(directory, path, "node_modules"));
-  const kept = [".cache", basename(marker), basename(SERVICE_NODE)];
-  for (const name of readdirSync(modules)) if (!kept.includes(name)) remove(join(modules, name));
+  const kept = [".cache", basename(SERVICE_NODE)];
+  for (const name of readdirSync(modules))
+    if (!kept.includes(name) && !name.startsWith(basename(INSTALLING))) remove(join(modules, name));
 }
 
 function workspacesOf(entries) {
@@ -203,7 +183,7 @@ async function showProgress(jobs) {
   const startMs = performance.now();
   const seconds = () => `${Math.round((performance.now() - startMs) / 1_000)} s`;
   const tick = () => {
-    touch(marker);
+    touch(turn.marker);
     show(`  ${seconds()}: ${jobs.map(({ state }) => state()).join(", ")}`);
   };
   const timer = setInterval(tick, isLive ? TICK_MS : LOG_EVERY_MS);
