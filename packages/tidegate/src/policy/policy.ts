@@ -127,6 +127,11 @@ export interface Policy {
   readonly identity: string;
   /** Format of the stored states. States written under the same `rules` need no conversion. */
   readonly rules: string;
+  /**
+   * If the request chose the limits: a text in ASCII from which calls/ finds them again; otherwise "". Stores keep that
+   * of a key's last charge. It is part of `identity`.
+   */
+  readonly choice: string;
   /** Length of a key's state, in numbers. */
   readonly width: number;
   /** The largest cost that can ever be admitted: the smallest hard limit. */
@@ -263,6 +268,7 @@ function policyOf(
     limits,
     limitNames,
     rules,
+    choice: "",
     identity: JSON.stringify([name, rules, limitNames, limits.map(variantOf), near, shadow]),
     width: limits.reduce((sum, { width }) => sum + width, 0),
     maxCost: maxCostOf(limits),

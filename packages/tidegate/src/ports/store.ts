@@ -75,6 +75,12 @@ export interface Store {
   detach(telemetry: Telemetry | undefined): void | Promise<void>;
 }
 
+/**
+ * The answer of `decide` that takes nothing. It has `chosen` if its policy has no `choice`, but the key was last
+ * charged under one.
+ */
+export type Look = Decision & { readonly chosen?: string };
+
 /** Rejects a take whose parts turn out to be on different servers. Nothing was taken; `split` now separates them. */
 export const SPLIT_AGAIN = Symbol();
 
@@ -166,6 +172,8 @@ export type Command =
   | LeaseCommand
   /** Releases a permit, or restarts its ttl. */
   | { readonly kind: "release" | "extend"; readonly part: Part; readonly permit: string }
+  /** Denies a key for `forUs` microseconds, under any limits. A longer block stays; a reset ends it. */
+  | { readonly kind: "block"; readonly part: Part; readonly forUs: number }
   /** Clears a key. Its ids and reservations stay, but units taken before the reset can no longer be given back. */
   | { readonly kind: "reset"; readonly part: Part };
 

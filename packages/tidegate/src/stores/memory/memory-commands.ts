@@ -98,6 +98,8 @@ export class MemoryCommands {
         });
         return this.#standing(command.part, done, now);
       }
+      case "block":
+        throw new Error("not built yet");
       case "reset":
         this.#reset(command.part, now);
         return this.#standing(command.part, true, now);

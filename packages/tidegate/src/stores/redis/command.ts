@@ -97,6 +97,8 @@ export function writeCommand(
       return ["r", escapeText(command.permit)];
     case "extend":
       return ["e", escapeText(command.permit)];
+    case "block":
+      return ["b", command.forUs];
     case "reset":
       return ["z"];
   }
