@@ -1,5 +1,5 @@
-// `npm run lua`: joins the files of the Redis script into script.ts, so that a bundled application reads no files. With
-// --check it only tests whether script.ts is up to date.
+// `npm run lua`: links the files of the Redis script into script.ts, so that a bundled application reads no files. With
+// --check it only tests whether script.ts is up to date. lua/main.lua describes the form of the files.
 
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -8,55 +8,79 @@ import { root } from "./setup/packages.mjs";
 
 const sources = join(root, "packages", "tidegate", "src");
 const directory = join(sources, "stores", "redis");
+const MAIN = join(directory, "lua", "main.lua");
 
-/** The Lua of the algorithms' folders. Plain checks do not need those with a log or permits. */
-const algorithms = readdirSync(join(sources, "algorithms"), { recursive: true })
-  .filter((file) => file.endsWith(".lua"))
-  .sort()
-  .map((file) => readCode(join(sources, "algorithms", file)));
-const hasEntries = (code) => code.includes("limit.entries");
+const INPUTS = /^local ([\w\s,]+) = \.\.\.\n/;
+const OUTPUTS = /^return ([\w\s,]+)$(?![\s\S])/m;
+const LOCALS = /^local (?:function (\w+)|(\w+(?:, \w+)*))/gm;
+const LINK = /^( *)(?:local ([\w, ]+) = )?link(?:\('([\w-]+)'\)|Algorithms\(\))$/;
 
-/** Lua files that no part contains. */
-const unused = new Set(readdirSync(join(directory, "lua")));
+const namesIn = (list) => list?.match(/\w+/g) ?? [];
 
-/**
- * Defining functions takes a good part of a short call. So the script has levels: each runs the commands that it can,
- * and the next one, which is defined only then, goes on with the rest. Most calls end with the first.
- */
-const PARTS = [
-  ...["prelude", "short", "main"].map(read),
-  "if policy and isShort and sub(ARGV[at], 1, 1) ~= '[' then (function()",
-  ...["history", "leases", "short-lease"].map(read),
-  "end)() end",
-  "if policy and (function()",
-  read("algorithms"),
-  ...algorithms.filter((code) => !hasEntries(code)),
-  ...["policies", "plain-checks"].map(read),
-  "if policy then (function()",
-  ...["history", "leases", "entries"].map(read),
-  ...algorithms.filter(hasEntries),
-  ...["block", "changed-limits", "any-state", "refunds", "commands"].map(read),
-  "end)() end",
-  "end)() then return { now } end",
-  "return reply",
-];
-
-function read(name) {
-  const file = `${name}.lua`;
-  unused.delete(file);
-  return readCode(join(directory, "lua", file));
-}
-
-/** Returns a file without comments and indentation. */
+/** Returns a file without comments and empty lines. */
 function readCode(path) {
   return readFileSync(path, "utf8")
     .replaceAll(/^\s*(--.*)?\n/gm, "")
-    .replaceAll(/^ +/gm, "")
     .trim();
 }
 
-if (unused.size > 0) throw new Error(`not part of the script: ${[...unused].join(", ")}`);
-const text = PARTS.join("\n");
+function readModule(path) {
+  const code = readCode(path);
+  const body = code.replace(INPUTS, "").replace(OUTPUTS, "").trim();
+  return {
+    path,
+    body,
+    inputs: namesIn(INPUTS.exec(code)?.[1]),
+    outputs: namesIn(OUTPUTS.exec(code)?.[1]),
+    locals: [...body.matchAll(LOCALS)].flatMap(([, name, list]) => namesIn(name ?? list)),
+  };
+}
+
+const modules = readdirSync(sources, { recursive: true })
+  .filter((file) => file.endsWith(".lua"))
+  .sort()
+  .map((file) => join(sources, file))
+  .filter((path) => path !== MAIN)
+  .map(readModule);
+const unused = new Set(modules);
+/** The modules whose variables are visible, each with the indentation of its line in main.lua. */
+let scope = [];
+
+/** Whether the innermost variable of this name is the output of a module. */
+function isDefined(name) {
+  const owner = scope.findLast(({ module }) => module.locals.includes(name));
+  return owner?.module.outputs.includes(name) ?? false;
+}
+
+function link(module, depth) {
+  const missing = module.inputs.filter((name) => !isDefined(name));
+  if (missing.length > 0) throw new Error(`${module.path}: no earlier file returns ${missing}`);
+  unused.delete(module);
+  scope.push({ module, depth });
+  return module.body;
+}
+
+function linkLine(line) {
+  const depth = line.search(/\S/);
+  scope = scope.filter((one) => one.depth <= depth);
+  const found = LINK.exec(line);
+  if (found === null) return [line];
+  const [, , results, name] = found;
+  if (name === undefined) {
+    return [...unused]
+      .filter(({ path }) => !path.startsWith(directory))
+      .filter(({ inputs }) => inputs.every(isDefined))
+      .map((module) => link(module, depth));
+  }
+  const module = modules.find(({ path }) => path === join(directory, "lua", `${name}.lua`));
+  if (module === undefined) throw new Error(`main.lua links ${name}.lua, which does not exist`);
+  if (namesIn(results).some((result, index) => result !== module.outputs[index]))
+    throw new Error(`main.lua: ${results} must be the first outputs of ${name}.lua`);
+  return [link(module, depth)];
+}
+
+const text = readCode(MAIN).split("\n").flatMap(linkLine).join("\n").replaceAll(/^ +/gm, "");
+if (unused.size > 0) throw new Error(`not linked: ${[...unused].map(({ path }) => path)}`);
 const sha = createHash("sha1").update(text).digest("hex");
 const module = `// Written by \`npm run lua\` from the files in lua/ and algorithms/. Do not edit.
 

@@ -28,6 +28,7 @@ const DEBIAN = {
 const CONDA = [
   "actionlint=1.7.12",
   "shellcheck=0.11.0",
+  "selene=0.29.0",
   "caddy=2.11.2",
   "traefik=3.7.1",
   "etcd=3.4.16",

@@ -1,5 +1,7 @@
 -- The calendar window in Redis. Twin of arithmetic.ts.
 
+local now, NEVER, MAKE, chargeCount, giveCount, takeCount, countOf = ...
+
 -- limit.start and limit.finish: the window that contains now.
 
 function MAKE.cw()

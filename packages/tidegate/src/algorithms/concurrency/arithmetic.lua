@@ -1,6 +1,8 @@
 -- Permits in Redis: a sorted set of "units:id", with the end of the permit as score; a permit of several units has a
 -- second member "0:id". Twin of arithmetic.ts.
 
+local max, min, call, now, NEVER, MAKE, CHUNK = ...
+
 local function score(instant) return string.format('%.0f', instant) end
 
 local function unitsOf(member) return tonumber(string.match(member, '^(%d+):')) end

@@ -1,5 +1,7 @@
 -- The fixed window in Redis. Twin of arithmetic.ts.
 
+local now, NEVER, MAKE, chargeCount, giveCount, takeCount, countOf = ...
+
 function MAKE.fw()
   return {
     width = 2,

@@ -1,6 +1,8 @@
 -- The sliding log in Redis: a list of entries, oldest first, each of two little-endian doubles (instant, units). Twin
 -- of arithmetic.ts.
 
+local max, min, pack, unpackNumbers, call, now, NEVER, MAKE, drop, CHUNK = ...
+
 local function readEntry(text) return unpackNumbers('<dd', text) end
 local function writeEntry(instant, units) return pack('<dd', instant, units) end
 

@@ -1,5 +1,7 @@
 -- The sliding window counter in Redis. Twin of arithmetic.ts.
 
+local ceil, floor, max, min, now, NEVER, MAKE, takeCount = ...
+
 local function weigh(limit, before, left) return min(ceil((before * left) / limit.window), before) end
 
 local function leftFor(limit, before, spare)

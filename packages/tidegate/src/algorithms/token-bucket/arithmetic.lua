@@ -1,5 +1,7 @@
 -- The token bucket in Redis, and with limit.queues the leaky bucket. Twin of arithmetic.ts.
 
+local ceil, floor, max, min, now, NEVER, MAKE, KINDS = ...
+
 local MAX_EXACT = 2 ^ 52
 local MAX_FILL_US = 36500 * 86400000000
 
@@ -97,3 +99,5 @@ function MAKE.tb()
     end,
   }
 end
+
+return tokenBucket, pushBucket

@@ -14,6 +14,9 @@
 --   reset(limit, s, at)                   us until the state is as if never used
 --   mark                                  offset of the number that identifies units just taken; 0 if left out
 -- Each kind is created on first use: a call needs only a few.
+
+local max, min = ...
+
 local NEVER = math.huge
 
 local MAKE = {}
@@ -36,3 +39,5 @@ end
 
 local function takeCount(_, s, at, units) s[at + 1] = s[at + 1] + units end
 local function countOf(_, s, at) return s[at + 1] end
+
+return NEVER, MAKE, KINDS, chargeCount, giveCount, takeCount, countOf

@@ -1,5 +1,7 @@
 -- Reads the states of keys of any limits and values.
 
+local find, copyHistory, readNumbers, freshNumbers, drop, entriesName, carryOver = ...
+
 -- Returns the limits of a policy for one key: a log and permits have the name of their Redis key.
 local function limitsFor(policy, key)
   if not policy.hasEntries then return policy.limits end
@@ -35,3 +37,5 @@ local function stateOf(entry)
   end
   return state
 end
+
+return stateOf

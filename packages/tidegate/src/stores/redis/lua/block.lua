@@ -1,5 +1,7 @@
 -- The block of a policy with `blockFor`: the last of its limits. Only a denial changes it. Twin of algorithms/block.ts.
 
+local max, min, now, NEVER, MAKE = ...
+
 local function unchanged() end
 
 function MAKE.bl()
@@ -24,3 +26,5 @@ local function startBlock(state, wait, waits)
   waits[last] = limit.window
   return max(wait, limit.window)
 end
+
+return startBlock

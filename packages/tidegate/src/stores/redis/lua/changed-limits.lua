@@ -1,5 +1,7 @@
 -- Converts the state of a key to changed limits.
 
+local max, min, match, call, now, KINDS, pushBucket, limitOf, readNumbers, drop, entriesName = ...
+
 local function limitsOf(rules)
   local limits = {}
   for rule in string.gmatch(rules, '[^;]+') do
@@ -102,3 +104,5 @@ local function carryOver(value, limits, key)
   end
   return s, position + 8 * width
 end
+
+return carryOver

@@ -1,6 +1,10 @@
 -- The last level: all commands, for any policy and value. Twin of algorithms/key-state.ts and memory-commands.ts:
 -- a differential test keeps them equal, so change both sides.
 
+local ceil, max, min, pack, unpackNumbers, match, sub, call, EXPIRY_SLACK_MS, LARGEST, now, reply, filled, policies,
+  takes, runKeys, readLeaseRequest, noteDemand, grantOf, historyEnd, NEVER, KINDS, MAX_NUMBERS, runChecks, drop,
+  startBlock, stateOf, placeOf, placeTaken, instantOf, addRefund, historyOf, refundsOf, writeAll = ...
+
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000
 -- The same for a denial. Twin of decision.ts, which says why.

@@ -1,6 +1,8 @@
 -- For algorithms with more state than a few numbers: a log or permits, in a Redis key of their own. limit.renewed is
 -- true if that key may be new, and so without an expiry.
 
+local call = ...
+
 -- Deletes a key if it exists. DEL counts as a write even if the key is missing, and a full Redis accepts more writes
 -- from a script that has already written. New keys would then fill it further.
 local function drop(key)
@@ -20,3 +22,5 @@ end
 
 -- Entries read at a time.
 local CHUNK = 32
+
+return drop, entriesName, CHUNK

@@ -5,6 +5,8 @@
 -- its instant, its units and the node's id of eight characters, the latest last. Then, if there are refunds, the id of
 -- the rules that they belong to and the refunds of all limits.
 
+local pack, unpackNumbers, sub, LARGEST = ...
+
 -- Bytes of one demand.
 local NODE_SIZE = 24
 
@@ -22,7 +24,7 @@ local function readHistory(value, position)
 end
 
 -- Returns the end and the text of a history that stays as it is; 0 and '' if it is malformed.
-function copyHistory(value, position)
+local function copyHistory(value, position)
   local ends = readHistory(value, position)
   return ends or 0, ends and sub(value, position) or ''
 end
@@ -36,3 +38,5 @@ end
 local function historyText(ends, resetAt, demands, refunds)
   return pack('<ddd', ends, resetAt, #demands / NODE_SIZE) .. demands .. refunds
 end
+
+return NODE_SIZE, readHistory, copyHistory, idOf, historyText

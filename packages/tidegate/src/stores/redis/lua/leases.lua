@@ -1,6 +1,8 @@
 -- Shares out leases: units that a node may spend from its memory. They are debited at once, and divided by the demand
 -- of all nodes in the last second. Twin of algorithms/lease.ts.
 
+local floor, max, min, pack, unpackNumbers, match, sub, LARGEST, now, NODE_SIZE = ...
+
 -- Time for which a node's demand counts, in microseconds.
 local DEMAND_US = 1000000
 -- Maximum of stored demands. With more nodes the total is too low, but a grant never exceeds the units left.
@@ -60,3 +62,5 @@ local function historyEnd(ends, request, granted)
   if request.want == 0 then return ends end
   return max(ends, now + (granted > 0 and request.keepUs or DEMAND_US))
 end
+
+return readLeaseRequest, noteDemand, grantOf, historyEnd

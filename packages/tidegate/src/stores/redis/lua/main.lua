@@ -35,36 +35,46 @@
 --         the current numbers; the instant of 3 is the end of the record. 5 the permit is already held; only the first
 --         key follows, then the permit's units and its remaining time in us.
 --       If now is outside of a calendar window's boundaries, the script returns only now and changes nothing.
+--
+-- Each file names its inputs in its first statement, `local a, b = ...`, and its outputs in its last one. `npm run lua`
+-- replaces each call of `link` by a file without these two statements, so the files share the variables themselves.
+-- `linkAlgorithms` stands for all files in algorithms/ whose inputs are defined by then.
+--
+-- Defining functions takes a good part of a short call. So the script has levels: each runs the commands that it can,
+-- and the next one is defined only if some are left. Most calls end with the first.
 
-local policies, arg, keyCount, isShort = {}, 1, 0, true
-for i = 1, tonumber(ARGV[1]) do
-  local rules, capacities, count = ARGV[arg + 1], ARGV[arg + 2], tonumber(ARGV[arg + 3])
-  local capacity = tonumber(capacities)
-  local policy = capacity and readShortPolicy(rules, capacity)
-  if not policy then policy, isShort = { rules = rules }, false end
-  policy.capacities, policy.first, policy.last = capacities, arg + 4, arg + 3 + count
-  arg, keyCount = policy.last, keyCount + count
-  policies[i] = policy
+local now, reply, sub = link('prelude')
+link('short')
+local policy, at, isShort = link('arguments')
+
+if policy and isShort and sub(ARGV[at], 1, 1) ~= '[' then
+  link('history')
+  link('leases')
+  link('short-lease')
 end
-local takes = ARGV[arg + 1]
-isShort = isShort and not takes
-local values = call('MGET', unpack(KEYS, 1, keyCount))
 
--- The next key: its policy, the policy's number, the position of its commands in ARGV, and its position in KEYS.
-local policy, number, at, index = policies[1], 1, policies[1].first, 1
+-- Functions, because each may have only 200 local variables.
+local function runGeneral()
+  link('algorithms')
+  linkAlgorithms()
+  link('policies')
+  local isInCalendar = link('plain-checks')
+  if not isInCalendar then return { now } end
+  if not policy then return reply end
 
--- Runs the commands of all keys from the next one on, until `run` returns false. Then the next level goes on.
-local function runKeys(run)
-  while policy do
-    if not run(policy, KEYS[index], values[index], ARGV[at]) then return end
-    index, at = index + 1, at + 1
-    if at > policy.last then
-      number = number + 1
-      policy = policies[number]
-      at = policy and policy.first
-    end
+  local function runCommands()
+    link('history')
+    link('leases')
+    link('entries')
+    linkAlgorithms()
+    link('block')
+    link('changed-limits')
+    link('any-state')
+    link('refunds')
+    link('commands')
   end
+  runCommands()
+  return reply
 end
 
--- The first level: plain checks of short policies.
-if isShort then runKeys(runShortCheck) end
+return policy and runGeneral() or reply

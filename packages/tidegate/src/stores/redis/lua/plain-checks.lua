@@ -2,6 +2,9 @@
 -- numbers of all limits, those of limit i from policy.ats[i] on; `value` is the value in Redis, if there is any;
 -- `history` is the text that follows the numbers, and `ends` its end.
 
+local max, pack, unpackNumbers, find, call, LARGEST, now, reply, filled, expiryText, write, policies, takes, runKeys,
+  readPolicy = ...
+
 -- More numbers than any stored value has, but fewer than Lua can unpack at once (about 8,000).
 local MAX_NUMBERS = 7000
 
@@ -74,12 +77,13 @@ end
 
 -- Reads all policies before the first write, so that a call outside of a calendar window changes nothing. It returns
 -- only now.
+local isInCalendar = true
 for i = 1, #policies do
   policies[i].general = readPolicy(policies[i].rules, policies[i].capacities)
-  if not policies[i].general then return true end
+  if not policies[i].general then isInCalendar = false end
 end
 
-if not takes then
+if isInCalendar and not takes then
   runKeys(function(policy, key, value, text)
     policy = policy.general
     if find(text, '^[%[l]') or (value and (#value ~= policy.length or find(value, policy.header, 1, true) ~= 1)) then
@@ -92,3 +96,5 @@ if not takes then
     return true
   end)
 end
+
+return isInCalendar, MAX_NUMBERS, readNumbers, freshNumbers, writeState, runChecks

@@ -1,5 +1,7 @@
 -- Reads policies of any limits.
 
+local find, match, LARGEST, now, MAKE, KINDS, tokenBucket = ...
+
 local WIDTHS = { tb = 2, fw = 2, cw = 3, sw = 3, sl = 3, cc = 4, bl = 1 }
 
 local function isRuleNumber(number) return number > 0 and number < LARGEST end
@@ -72,3 +74,5 @@ local function readPolicy(rules, capacities)
   policy.format = '<c' .. #policy.header .. string.rep('d', policy.width)
   return policy
 end
+
+return limitOf, readPolicy

@@ -1,5 +1,5 @@
--- Start of the script that decides in Redis: constants, the clock, and functions to read and write values. `npm run
--- lua` joins the files of this folder into ../script.ts. main.lua documents the call.
+-- Start of the script that decides in Redis: constants, the clock, and functions to read and write values. main.lua
+-- documents the call.
 
 local ceil, floor, max, min = math.ceil, math.floor, math.max, math.min
 local pack, unpackNumbers = struct.pack, struct.unpack
@@ -43,3 +43,6 @@ local function write(key, value, unused, before)
   if before and before + -before % 1000000 == unused + -unused % 1000000 then return end
   call('PEXPIREAT', key, expiryText(unused))
 end
+
+return now, reply, sub, ceil, floor, max, min, pack, unpackNumbers, find, match, call, EXPIRY_SLACK_MS, LARGEST, filled,
+  expiryText, write

@@ -1,6 +1,8 @@
 -- Refunds: units given back to a token bucket while units taken later are in use. These later units then return
 -- earlier, and their marks must allow for it. Twin of algorithms/refunds.ts.
 
+local pack, sub, now, readHistory, idOf, historyText, readNumbers, writeState = ...
+
 -- Maximum of separate refunds per limit. Beyond that, the two nearest are merged.
 local MAX_REFUNDS = 64
 
@@ -127,3 +129,5 @@ local function writeAll(state)
   end
   writeState(state)
 end
+
+return placeOf, placeTaken, instantOf, addRefund, historyOf, refundsOf, writeAll

@@ -1,5 +1,8 @@
 -- The second level: also grants leases of short policies.
 
+local ceil, max, pack, unpackNumbers, sub, LARGEST, now, reply, filled, write, runShortCheck, runKeys, readHistory,
+  copyHistory, idOf, historyText, readLeaseRequest, noteDemand, grantOf, historyEnd = ...
+
 -- Returns the total of one limit's stored refunds, and the place of the last one; nil if they need the general path.
 local function sumRefunds(text, policy)
   if #text < 24 then return nil end
@@ -75,5 +78,5 @@ end
 
 runKeys(function(policy, key, value, text)
   if sub(text, 1, 1) == 'l' then return leaseShort(key, value, text, policy) end
-  return runShortCheck(policy, key, value, text)
+  return runShortCheck(policy, key, value, text, copyHistory)
 end)

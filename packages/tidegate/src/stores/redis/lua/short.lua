@@ -2,11 +2,10 @@
 -- policies are short. The results are those of the general path, in a third of its time. Each function returns false if
 -- the stored value needs the general path.
 
--- Defined by history.lua. Few keys have a history.
-local copyHistory
+local max, pack, unpackNumbers, match, LARGEST, now, reply, filled, write = ...
 
 -- Decides a check of one bucket.
-local function decideBucket(key, value, cost, policy)
+local function decideBucket(key, value, cost, policy, copyHistory)
   local tat, ceiling, ends, history = 0, 0, 0, ''
   if value then
     if #value < policy.length then return false end
@@ -44,7 +43,7 @@ local function decideBucket(key, value, cost, policy)
 end
 
 -- Decides a check of one fixed window.
-local function decideWindow(key, value, cost, policy)
+local function decideWindow(key, value, cost, policy, copyHistory)
   local start, count, ends, history = 0, 0, 0, ''
   if value then
     if #value < policy.length then return false end
@@ -97,9 +96,11 @@ local function readShortPolicy(rules, capacity)
   }
 end
 
--- Runs one check of a key.
-local function runShortCheck(policy, key, value, text)
+-- Runs one check of a key. Few keys have a history, so the first level has no `copyHistory`.
+local function runShortCheck(policy, key, value, text, copyHistory)
   local cost = text == '1' and 1 or tonumber(text)
   if not cost then return false end
-  return policy.decide(key, value, cost, policy)
+  return policy.decide(key, value, cost, policy, copyHistory)
 end
+
+return readShortPolicy, runShortCheck

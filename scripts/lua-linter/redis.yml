@@ -1,0 +1,10 @@
+# The globals of a script in Redis, and the two functions that scripts/lua.mjs replaces.
+base: lua51
+globals:
+  ARGV: { any: true }
+  KEYS: { any: true }
+  cjson: { any: true }
+  redis: { any: true }
+  struct: { any: true }
+  link: { args: [{ type: string }] }
+  linkAlgorithms: { args: [] }

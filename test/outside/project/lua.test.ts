@@ -1,0 +1,22 @@
+// Each Lua file of the Redis script is valid by itself. It uses all of its inputs, and no other variable.
+
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { join } from "node:path";
+import { test } from "node:test";
+import { ROOT } from "../../tidy/repository-files.ts";
+
+function selene(path: string, input = "") {
+  const cwd = join(ROOT, "scripts", "lua-linter");
+  return spawnSync("selene", ["--display-style", "quiet", path], { cwd, input, encoding: "utf8" });
+}
+
+test("selene accepts the Lua files", () => {
+  const { status, stdout } = selene(join(ROOT, "packages", "tidegate", "src"));
+  assert.equal(status, 0, stdout);
+});
+
+test("selene rejects a missing input and an unused one", () => {
+  assert.match(selene("-", "return now").stdout, /undefined_variable/);
+  assert.equal(selene("-", "local now = ...").status, 1);
+});
