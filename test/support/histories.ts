@@ -21,6 +21,7 @@ import {
   type Policy,
   type PolicyOptions,
 } from "../../packages/tidegate/src/policy/policy.ts";
+import { withChoice } from "../../packages/tidegate/test/support/with-choice.ts";
 
 /** One step of a history. */
 export interface Step {
@@ -40,6 +41,7 @@ export type Act =
   | "check"
   | "peek"
   | "reset"
+  | "block"
   | "refund"
   | "named"
   | "every"
@@ -327,10 +329,44 @@ export const BUSY_LEASES: fc.Arbitrary<History> = fc
     steps: steps.map((step) => ({ ...step, key: "a", policy: 0, others: [] })),
   }));
 
+/**
+ * Keys whose limits change with almost every step, with blocks and choices. Some get more absent counts than they
+ * keep apart.
+ */
+export const CHANGING_LIMITS: fc.Arbitrary<History> = fc.boolean().chain((held) => {
+  const lists = fc.array(checkedLimits(NAMED), { minLength: held ? 0 : 1, maxLength: 4 });
+  const limits = held ? fc.tuple(NAMED.concurrency, lists).map((both) => both.flat()) : lists;
+  const choices = fc.constantFrom("", "", "pro", '!@|;,% [{"a":"b=c"}]');
+  const policy = fc
+    .tuple(policyArbitrary("api", limits, SOME_BLOCKS), choices)
+    .map(([one, choice]) => policyOf("api", optionsOf(one), choice));
+  const acts = held ? HELD_ACTS : [...CHECKED_ACTS, "borrow" as const];
+  const step = fc.record({
+    gapUs: fc.oneof({ arbitrary: fc.nat(20_000), weight: 9 }, gapArbitrary),
+    act: fc.constantFrom<Act>(...acts, ...acts.filter((act) => act !== "reset"), "peek", "block"),
+    cost: fc.nat(4),
+    policy: fc.oneof(fc.nat(2), fc.nat(11)),
+    id: fc.nat(3),
+    others: fc.array(fc.record({ key: keyArbitrary, cost: fc.nat(2) }), { maxLength: 2 }),
+  });
+  return fc.record({
+    policies: fc.array(policy, { minLength: 12, maxLength: 12 }),
+    other: policyArbitrary(
+      "web",
+      lists.filter(({ length }) => length > 0),
+      NO_BLOCKS,
+    ),
+    steps: fc.array(
+      step.map((one) => ({ ...one, key: "a" })),
+      { maxLength: 80, size: "max" },
+    ),
+  });
+});
+
 const writtenOptions = new WeakMap<Policy, PolicyOptions>();
 
-function policyOf(name: string, options: PolicyOptions): Policy {
-  const policy = createPolicy(name, options);
+function policyOf(name: string, options: PolicyOptions, choice = ""): Policy {
+  const policy = withChoice(createPolicy(name, options), choice);
   writtenOptions.set(policy, options);
   return policy;
 }

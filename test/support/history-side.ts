@@ -6,6 +6,7 @@ import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/po
 import type { LeaseBack, Outcome, Part, Store } from "../../packages/tidegate/src/ports/store.ts";
 import { bareStore } from "../../packages/tidegate/test/support/bare-store.ts";
 import type { ManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
+import { withChoice } from "../../packages/tidegate/test/support/with-choice.ts";
 import type { History, Step } from "./histories.ts";
 import { optionsOf } from "./histories.ts";
 
@@ -146,7 +147,8 @@ interface Node {
 }
 
 function openNode(history: History, clock: ManualClock, store: Store): Node {
-  const again = (policy: Policy) => createPolicy(policy.name, optionsOf(policy));
+  const again = (policy: Policy) =>
+    withChoice(createPolicy(policy.name, optionsOf(policy)), policy.choice);
   const slots = splitByKey(store);
   const open = (own: Policy, over: Store) => {
     const policies = Object.fromEntries(

@@ -117,6 +117,8 @@ function askOf(step: Step, index: number): Ask {
       };
     case "reset":
       return run((part) => ({ kind: "reset", part }));
+    case "block":
+      return run((part) => ({ kind: "block", part, forUs: 10 ** (3 + id) }));
     case "refund":
       return run((part) => ({
         kind: "give",

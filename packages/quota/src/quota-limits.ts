@@ -37,7 +37,7 @@ export function quotaLimits(
 
 function bucketOf({ limits }: Policy): QuotaLimit {
   const rates = limits.filter(({ algorithm, soft }) => {
-    return !soft && algorithm !== "block" && algorithm !== "concurrency";
+    return !soft && algorithm !== "concurrency";
   });
   if (rates.length === 0) return UNLIMITED;
   const capacity = Math.min(...rates.map(({ limit }) => limit));

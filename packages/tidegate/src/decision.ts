@@ -93,8 +93,10 @@ export interface LimitStatus {
 /** How the limits of a key decided a request. */
 export interface KeyWaits {
   readonly cost: number;
-  /** Microseconds until the hard limits admit: 0 if admitted, Infinity for never. */
+  /** Microseconds until the hard limits admit and the block has ended: 0 if admitted, Infinity for never. */
   readonly wait: number;
+  /** Microseconds until the key's block ends. Default: 0. */
+  readonly blockedUs?: number | undefined;
   /** Whether the state includes the cost. Default: false, as for a peek. */
   readonly taken?: boolean;
   /** By limit, the wait before anything was taken. Optional if all limits are plain. */
@@ -109,7 +111,7 @@ export function createDecision(
   state: State,
   verdict: KeyWaits,
 ): Decision {
-  if (!policy.leasable || policy.limits.length > 1 || policy.shadow)
+  if (!policy.leasable || policy.limits.length > 1 || policy.shadow || verdict.blockedUs)
     return createWhole(policy, key, state, verdict);
   // The fast path for a single limit, which is the most common policy. A check takes 6 % less time.
   const { wait, source } = verdict;
@@ -139,10 +141,10 @@ export function createDecision(
 
 function createWhole(policy: Policy, key: string, state: State, verdict: KeyWaits): Decision {
   const { limits, nearRemaining } = policy;
-  const { cost, wait, taken, waits, source } = verdict;
+  const { cost, wait, taken, waits, blockedUs = 0, source } = verdict;
   let bound = 0;
   let remaining = Number.POSITIVE_INFINITY;
-  let nearLimit = false;
+  let nearLimit = blockedUs > 0;
   for (let index = 0; index < limits.length; index += 1) {
     const left = remainingOf(limits[index]!, stateOfLimit(limits, state, index));
     if (left <= nearRemaining[index]!) nearLimit = true;
@@ -151,8 +153,13 @@ function createWhole(policy: Policy, key: string, state: State, verdict: KeyWait
       bound = index;
     }
   }
-  if (wait > 0 && limits.length > 1) {
+  if (wait > 0 && (limits.length > 1 || blockedUs > 0)) {
     bound = boundIndex(policy, state, verdict);
+    if (bound === -1 && blockedUs > 0) {
+      const [retryMs, leftMs] = [Math.ceil(wait / 1_000), Math.ceil(blockedUs / 1_000)];
+      return { ...createBlocked(policy.name, key, retryMs, leftMs, policy.shadow), source };
+    }
+    bound = Math.max(bound, 0);
     remaining = remainingOf(limits[bound]!, stateOfLimit(limits, state, bound));
   }
   const limit = limits[bound]!;
@@ -162,8 +169,7 @@ function createWhole(policy: Policy, key: string, state: State, verdict: KeyWait
     policy: policy.name,
     key,
     limitName: policy.limitNames[bound]!,
-    // A blocked key has no limit to report. Decisions for keys that an override blocks have a 0 too.
-    limit: limit.algorithm === "block" ? 0 : limit.limit,
+    limit: limit.limit,
     remaining,
     retryAfterMs: allowed ? 0 : wait === Number.POSITIVE_INFINITY ? null : Math.ceil(wait / 1_000),
     resetAfterMs: Math.ceil(resetAfterUs(limit, stateOfLimit(limits, state, bound)) / 1_000),
@@ -175,15 +181,17 @@ function createWhole(policy: Policy, key: string, state: State, verdict: KeyWait
   };
 }
 
-/** Adds the numbers of every limit to the decision of a peek. */
-export function withLimits(decision: Decision, policy: Policy, key: State): Decision {
-  const limits = mapLimits(policy.limits, key, (limit, state): LimitStatus[] => {
-    if (limit.algorithm === "block") return [];
+/**
+ * Adds the numbers of every limit to the decision of a peek.
+ * @param chosen the choice of the key's last charge. It is added if the policy has none.
+ */
+export function withLimits(decision: Decision, policy: Policy, key: State, chosen = ""): Decision {
+  const limits = mapLimits(policy.limits, key, (limit, state): LimitStatus => {
     const remaining = remainingOf(limit, state);
     const resetAfterMs = Math.ceil(resetAfterUs(limit, state) / 1_000);
-    return [{ name: policy.limitNames[state.index]!, limit: limit.limit, remaining, resetAfterMs }];
+    return { name: policy.limitNames[state.index]!, limit: limit.limit, remaining, resetAfterMs };
   });
-  return { ...decision, limits: limits.flat() };
+  return { ...decision, limits, ...(chosen !== "" && policy.choice === "" && { chosen }) };
 }
 
 /** Returns a decision with `limits`. If it has none, they are the one limit that the decision describes. */
@@ -285,11 +293,10 @@ export function denialTtlUs(retryAfterMs: number | null): number {
   return retryAfterMs === null ? MAX_DENIAL_US : Math.min(1_000 * retryAfterMs, MAX_DENIAL_US);
 }
 
-/** Returns the index of the hard limit with the longest wait; the first one if several are equal. */
+/** Returns the index of the hard limit with the longest wait; the first one if several are equal; -1 if none has it. */
 function boundIndex({ limits }: Policy, key: State, { cost, wait, waits }: KeyWaits): number {
   const own = waits ?? mapLimits(limits, key, (limit, state) => waitFor(limit, state, cost));
-  const bound = limits.findIndex(({ soft }, index) => !soft && own[index] === wait);
-  return Math.max(bound, 0);
+  return limits.findIndex(({ soft }, index) => !soft && own[index] === wait);
 }
 
 function isBeyondSoft(policy: Policy, waits: ArrayLike<number>): boolean {

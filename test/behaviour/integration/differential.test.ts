@@ -6,7 +6,12 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
 import type { AlgorithmName } from "tidegate";
-import { ALGORITHMS, BUSY_LEASES, historyArbitrary } from "../../support/histories.ts";
+import {
+  ALGORITHMS,
+  BUSY_LEASES,
+  CHANGING_LIMITS,
+  historyArbitrary,
+} from "../../support/histories.ts";
 import { holdEqual } from "../../support/hold-equal.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 import { onlyLong, sized } from "../../support/size.ts";
@@ -35,6 +40,12 @@ test("memory and Redis grant the same leases after many refunds", {
   skip: withoutRedis,
 }, async (context) => {
   await holdEqual(await startOwnRedis(context), BUSY_LEASES, { numRuns: sized(300) });
+});
+
+test("memory and Redis keep the same counts, blocks and choices while limits change", {
+  skip: withoutRedis,
+}, async (context) => {
+  await holdEqual(await startOwnRedis(context), CHANGING_LIMITS, { numRuns: sized(500, 20) });
 });
 
 for (const algorithm of ALGORITHMS) {

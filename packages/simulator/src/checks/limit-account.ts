@@ -77,8 +77,7 @@ function usedOf(
     case "sliding-log":
       return logUse(limit.windowUs);
     case "concurrency":
-    case "block":
-      throw new Error("permits and blocks are not simulated");
+      throw new Error("permits are not simulated");
   }
 }
 

@@ -15,7 +15,7 @@ import { decideWholeTokenBucket } from "./token-bucket/arithmetic.ts";
 
 /** Whether `decide` supports a limit: it must be hard and have plain numbers as its state. */
 export function isPlain(limit: CompiledLimit): boolean {
-  return !limit.soft && !hasEntries(limit) && limit.algorithm !== "block";
+  return !limit.soft && !hasEntries(limit);
 }
 
 /**

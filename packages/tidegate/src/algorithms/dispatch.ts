@@ -1,6 +1,5 @@
 // Operations on one limit of any algorithm. They work on numbers only, without a clock or I/O.
 
-import { advanceBlock, type BlockLimit, leftOfBlock } from "./block.ts";
 import { advanceCalendarWindow, type CalendarWindowLimit } from "./calendar-window/arithmetic.ts";
 import {
   advanceConcurrency,
@@ -36,10 +35,10 @@ import {
 import type { State } from "./state.ts";
 import {
   advanceTokenBucket,
-  assumeTokenBucket,
   chargeTokenBucket,
   consumedTokenBucket,
   giveTokenBucket,
+  raiseTokenBucket,
   resetAfterTokenBucket,
   type TokenBucketLimit,
   takeTokenBucket,
@@ -55,8 +54,7 @@ export type CompiledLimit =
   | SlidingLogLimit
   | LeakyBucketLimit
   | CalendarWindowLimit
-  | ConcurrencyLimit
-  | BlockLimit;
+  | ConcurrencyLimit;
 
 /** Whether the state has entries beside its numbers: a log, or permits. */
 export function hasEntries({ algorithm }: CompiledLimit): boolean {
@@ -91,9 +89,6 @@ export function advance(limit: CompiledLimit, state: State): void {
     case "concurrency":
       advanceConcurrency(state);
       break;
-    case "block":
-      advanceBlock(limit, state);
-      break;
   }
 }
 
@@ -112,8 +107,6 @@ export function waitFor(limit: CompiledLimit, state: State, cost: number): numbe
       return waitSlidingLog(limit, state, cost);
     case "concurrency":
       return waitConcurrency(limit, state, cost);
-    case "block":
-      return leftOfBlock(state);
   }
 }
 
@@ -138,8 +131,6 @@ export function take(limit: CompiledLimit, state: State, cost: number, permit = 
     case "concurrency":
       takeConcurrency(limit, state, cost, permit);
       break;
-    case "block":
-      break;
   }
 }
 
@@ -161,7 +152,6 @@ export function charge(limit: CompiledLimit, state: State, units: number): void 
       chargeSlidingLog(limit, state, units);
       break;
     case "concurrency":
-    case "block":
       break;
   }
 }
@@ -194,7 +184,6 @@ export function give(limit: CompiledLimit, state: State, units: number, mark: nu
       break;
     case "leaky-bucket":
     case "concurrency":
-    case "block":
       break;
   }
   return 0;
@@ -214,8 +203,6 @@ export function consumed(limit: CompiledLimit, state: State): number {
     case "sliding-log":
     case "concurrency":
       return state.numbers[state.at]!;
-    case "block":
-      return leftOfBlock(state) > 0 ? limit.limit : 0;
   }
 }
 
@@ -239,19 +226,16 @@ export function resetAfterUs(limit: CompiledLimit, state: State): number {
       return resetAfterSlidingLog(limit, state);
     case "concurrency":
       return resetAfterConcurrency(state);
-    case "block":
-      return leftOfBlock(state);
   }
 }
 
 /**
  * Returns the units in use at `now`, to carry them over to another algorithm. The state can be at any time, and its
- * entries are not needed. Held permits and blocks do not count.
+ * entries are not needed. Held permits do not count.
  */
 export function lasting(limit: CompiledLimit, state: State): number {
   switch (limit.algorithm) {
     case "concurrency":
-    case "block":
       return 0;
     case "calendar-window":
       return state.now < windowEnd(limit, state) ? countOf(state) : 0;
@@ -264,7 +248,7 @@ export function lasting(limit: CompiledLimit, state: State): number {
 }
 
 /**
- * Adapts the state after the date was changed by `us`: buckets, logs, permits and blocks go by the time that
+ * Adapts the state after the date was changed by `us`: buckets, logs and permits go by the time that
  * passes. Windows keep to the date.
  */
 export function followDate(limit: CompiledLimit, state: State, us: number): void {
@@ -272,7 +256,6 @@ export function followDate(limit: CompiledLimit, state: State, us: number): void
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
-    case "block":
       if (numbers[at] !== 0) numbers[at]! += us;
       break;
     case "concurrency":
@@ -284,13 +267,14 @@ export function followDate(limit: CompiledLimit, state: State, us: number): void
   }
 }
 
-/** Sets the state to `units` taken at `now`, which may exceed the limit. Its entries must be empty. */
-export function assume(limit: CompiledLimit, state: State, units: number): void {
-  state.numbers.fill(0, state.at, state.at + limit.width);
-  if (units === 0 || limit.algorithm === "concurrency") return;
+/** Takes units until at least `used` are in use, even beyond the limit. A concurrency limit takes none. */
+export function raise(limit: CompiledLimit, state: State, used: number): void {
+  if (used === 0 || limit.algorithm === "concurrency") return;
   advance(limit, state);
-  if ("unitsMax" in limit) assumeTokenBucket(limit, state, units);
-  else take(limit, state, units);
+  const missing = used - consumed(limit, state);
+  if (missing <= 0) return;
+  if ("unitsMax" in limit) raiseTokenBucket(limit, state, used);
+  else take(limit, state, missing);
 }
 
 /** Returns the instant at which the window of a limit ends; Infinity if it has no windows. */

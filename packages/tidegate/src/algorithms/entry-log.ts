@@ -65,7 +65,23 @@ export class EntryLog {
   clear(): void {
     this.size = 0;
     this.#first = 0;
-    if (this.#ring.length > 2 * FIRST_ENTRIES) this.#ring = new Float64Array(2 * FIRST_ENTRIES);
+    this.#ring = new Float64Array(2 * FIRST_ENTRIES);
+  }
+
+  /** Returns a log that shares the entries. dropOldest() and clear() on it leave this one as it is. */
+  view(): EntryLog {
+    const view = new EntryLog();
+    view.size = this.size;
+    view.movedUs = this.movedUs;
+    view.#ring = this.#ring;
+    view.#first = this.#first;
+    return view;
+  }
+
+  copy(): EntryLog {
+    const copy = this.view();
+    copy.#ring = this.#ring.slice();
+    return copy;
   }
 
   #slot(index: number): number {

@@ -6,24 +6,23 @@ import {
   extendConcurrency,
   permitsOf,
   releaseConcurrency,
+  viewOfPermits,
 } from "./concurrency/arithmetic.ts";
 import {
   advance,
-  assume,
   type CompiledLimit,
   charge,
   createEntries,
   give,
-  lasting,
   markOf,
   remainingOf,
   take,
 } from "./dispatch.ts";
 import type { EntryLog } from "./entry-log.ts";
-import { continuedLimits } from "./limit-base.ts";
+import { stateOfCount } from "./extras.ts";
 import type { PermitHeld } from "./permits.ts";
 import { addRefund, instantOf, placeOf, placeTaken, type Refunds } from "./refunds.ts";
-import { createState, mapLimits, type State, stateOfLimit } from "./state.ts";
+import { createState, mapLimits, type State } from "./state.ts";
 
 /** Creates the state of an unused key. */
 export function freshState(limits: readonly CompiledLimit[], now: number): State {
@@ -32,26 +31,16 @@ export function freshState(limits: readonly CompiledLimit[], now: number): State
   return createState(numbers, now, entries.some((one) => one !== undefined) ? entries : undefined);
 }
 
-/**
- * Blocks a key after a denial, if its policy has `blockFor`. A running block stays as it is. A cost above the limit
- * starts none, because no wait would admit it.
- * @param wait result of `peek`.
- * @param waits the wait of each limit, which `peek` has written.
- * @returns the longest wait of the hard limits, with the block.
- */
-export function startBlock(
-  limits: readonly CompiledLimit[],
-  key: State,
-  wait: number,
-  waits: Float64Array,
-): number {
-  const last = limits.length - 1;
-  const limit = limits[last]!;
-  if (limit.algorithm !== "block" || wait === 0 || wait === Number.POSITIVE_INFINITY) return wait;
-  if (waits[last]! > 0) return wait;
-  key.numbers[stateOfLimit(limits, key, last).at] = key.now + limit.windowUs;
-  waits[last] = limit.windowUs;
-  return Math.max(wait, limit.windowUs);
+/** Returns a copy of a key's state for a look: `peek` may advance it, and the key stays as it is. */
+export function viewOf(limits: readonly CompiledLimit[], key: State): State {
+  const width = limits.reduce((sum, limit) => sum + limit.width, 0);
+  const entries =
+    key.entries &&
+    mapLimits(limits, key, (limit, state) => {
+      if (limit.algorithm === "concurrency") return viewOfPermits(state);
+      return (key.entries![state.index] as EntryLog | undefined)?.view();
+    });
+  return { ...key, numbers: key.numbers.slice(key.at, key.at + width), at: 0, entries };
 }
 
 /** The units that a request took from each limit, so that exactly these can be given back. */
@@ -143,9 +132,14 @@ export function findPermit(
   return held.filter((one) => one !== undefined).sort((a, b) => a.expiresAt - b.expiresAt)[0];
 }
 
-/** Releases a permit. Returns false if it is not held. */
+/** Releases a permit, also from absent limits. Returns false if it is not held. */
 export function releasePermit(limits: readonly CompiledLimit[], key: State, id: string): boolean {
-  return mapPermits(limits, key, (_, state) => releaseConcurrency(state, id)).includes(true);
+  const release = (_: ConcurrencyLimit, state: State) => releaseConcurrency(state, id);
+  const released = mapPermits(limits, key, release);
+  for (const count of key.extras?.absent ?? []) {
+    released.push(...mapPermits([count.limit], stateOfCount(count, key.now), release));
+  }
+  return released.includes(true);
 }
 
 /** Restarts the ttl of a permit. Returns false if it is not held. */
@@ -164,26 +158,4 @@ function mapPermits<Result>(
     advance(limit, state);
     return visit(limit, state);
   });
-}
-
-/**
- * Converts the states of the limits `before` to the limits `after`, see continuedLimits(). Units in use stay in use,
- * even if they exceed the new limit. Additional limits start unused. Do not use `key` afterwards.
- */
-export function carryOver(
-  before: readonly CompiledLimit[],
-  key: State,
-  after: readonly CompiledLimit[],
-): State {
-  const carried = freshState(after, key.now);
-  const continued = continuedLimits(before, after);
-  mapLimits(after, carried, (limit, state) => {
-    const from = continued[state.index]!;
-    if (from === -1) return;
-    const old = stateOfLimit(before, key, from);
-    if (before[from]!.rule !== limit.rule) return assume(limit, state, lasting(before[from]!, old));
-    state.numbers.set(old.numbers.subarray(old.at, old.at + limit.width), state.at);
-    if (state.entries !== undefined) state.entries[state.index] = old.entries?.[from];
-  });
-  return carried;
 }

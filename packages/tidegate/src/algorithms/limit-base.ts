@@ -23,7 +23,19 @@ export interface LimitBase {
 
 /** Returns the format of a policy's states: the rules of its limits, with their names if the application set them. */
 export function rulesOf(limits: readonly LimitBase[]): string {
-  return limits.map(({ name, rule }) => (name === undefined ? rule : `${name}=${rule}`)).join(";");
+  return limits.map(textOf).join(";");
+}
+
+function textOf({ name, rule }: LimitBase): string {
+  return name === undefined ? rule : `${name}=${rule}`;
+}
+
+/** Returns the id of each limit's count: its name and its rule, with a number if limits before it have the same. */
+export function idsOf(limits: readonly LimitBase[]): string[] {
+  return limits.map(textOf).map((text, index, texts) => {
+    const same = texts.slice(0, index).filter((other) => other === text).length;
+    return same === 0 ? text : `${text}#${same + 1}`;
+  });
 }
 
 /** The ways in which a limit can continue an earlier one, the best first. */
@@ -32,7 +44,8 @@ const CONTINUES: readonly ((limit: LimitBase, old: LimitBase, isSamePlace: boole
     (limit, old) => limit.name !== undefined && limit.name === old.name,
     (limit, old, isSamePlace) => isSamePlace && isSameRule(limit, old),
     (limit, old) => isSameRule(limit, old),
-    (_limit, _old, isSamePlace) => isSamePlace,
+    (limit, old, isSamePlace) =>
+      isSamePlace && (limit.name === undefined || old.name === undefined),
   ];
 
 function isSameRule(limit: LimitBase, old: LimitBase): boolean {
@@ -41,7 +54,7 @@ function isSameRule(limit: LimitBase, old: LimitBase): boolean {
 
 /**
  * Returns, for each limit, the index of the earlier limit whose count it continues: the one of the same name, or else
- * of the same kind and window, or else in the same place. -1 if there is none.
+ * of the same kind and window, or else in the same place, unless both have names. -1 if there is none.
  */
 export function continuedLimits(
   before: readonly LimitBase[],

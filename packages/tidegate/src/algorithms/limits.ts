@@ -4,15 +4,11 @@ import { optionError, validateWord } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, within } from "../options/problem.ts";
 import { type Algorithm, compileWith } from "./algorithm.ts";
 import { DEFINITIONS, type Limit } from "./algorithms.ts";
-import type { BlockLimit } from "./block.ts";
 import { burst } from "./burst/definition.ts";
 import type { CompiledLimit } from "./dispatch.ts";
 
 /** Maximum number of limits in a policy. */
 export const MAX_LIMITS = 8;
-
-/** The compiled form of a Limit. Only a policy adds a block. */
-export type CountingLimit = Exclude<CompiledLimit, BlockLimit>;
 
 const NAMES = Object.keys(DEFINITIONS) as Limit["algorithm"][];
 
@@ -33,12 +29,12 @@ export function validateLimit(value: unknown): Limit[] {
 export function compileLimits(
   limits: readonly Limit[],
   field: FieldName = "limits",
-): CountingLimit[] {
+): CompiledLimit[] {
   const expected = `a list of 1 to ${MAX_LIMITS} limits`;
   if (!Array.isArray(limits) || limits.length < 1 || limits.length > MAX_LIMITS) {
     throw optionError(field, expected, limits);
   }
-  const compiled: CountingLimit[] = [];
+  const compiled: CompiledLimit[] = [];
   for (const [index, limit] of limits.entries()) {
     compiled.push(...within(pathOf(field, index), () => compileLimit(limit)));
   }
@@ -47,7 +43,7 @@ export function compileLimits(
   throw invalid({ path: pathOf(field), expected, got });
 }
 
-function compileLimit(limit: Limit): CountingLimit[] {
+function compileLimit(limit: Limit): CompiledLimit[] {
   if (typeof limit !== "object" || limit === null || Array.isArray(limit)) {
     const expected = 'a limit such as { algorithm: "token-bucket", capacity: 100, refill: "10/s" }';
     throw optionError([], expected, limit);
@@ -56,5 +52,5 @@ function compileLimit(limit: Limit): CountingLimit[] {
   const name = validateWord("algorithm", algorithm, NAMES);
   if (name === "burst") return burst(options as never).flatMap(compileLimit);
   const definition: Algorithm = DEFINITIONS[name];
-  return [Object.freeze(compileWith(definition, name, options)) as CountingLimit];
+  return [Object.freeze(compileWith(definition, name, options)) as CompiledLimit];
 }

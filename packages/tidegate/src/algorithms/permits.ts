@@ -79,6 +79,14 @@ export class Permits {
     for (const held of this.#held.values()) held.expiresAt += us;
   }
 
+  copy(): Permits {
+    const copy = new Permits();
+    for (let held = this.#first; held !== undefined; held = held.after) {
+      copy.add(held.id, held.units, held.expiresAt);
+    }
+    return copy;
+  }
+
   /** Size in memory, in bytes, as measured. */
   get bytes(): number {
     return 300 + 160 * this.#held.size;

@@ -1,6 +1,7 @@
 // The state on which all algorithms work: a view of one key's numbers at one instant.
 
 import type { EntryLog } from "./entry-log.ts";
+import type { KeyExtras } from "./extras.ts";
 import type { LimitBase } from "./limit-base.ts";
 import type { Permits } from "./permits.ts";
 
@@ -17,18 +18,20 @@ export interface State {
   /** The limit's entries are `entries[index]`. Undefined if no limit has any. */
   readonly entries: KeyEntries | undefined;
   readonly index: number;
+  /** Only in the state of a whole key in memory, and only if it has any. */
+  readonly extras?: KeyExtras | undefined;
 }
 
 /** Returns the state of a key that has `numbers` for itself. */
 export function createState(numbers: Float64Array, now: number, entries?: KeyEntries): State {
-  return { numbers, at: 0, now, entries, index: 0 };
+  return { numbers, at: 0, now, entries, index: 0, extras: undefined };
 }
 
 /** Returns the state of `limits[index]`, from the state of the key. */
 export function stateOfLimit(limits: readonly LimitBase[], key: State, index: number): State {
   let { at } = key;
   for (let before = 0; before < index; before += 1) at += limits[before]!.width;
-  return { numbers: key.numbers, at, now: key.now, entries: key.entries, index };
+  return { numbers: key.numbers, at, now: key.now, entries: key.entries, index, extras: undefined };
 }
 
 /** Returns the results of `visit` for each limit of a key. */

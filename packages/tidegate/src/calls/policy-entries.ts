@@ -263,7 +263,6 @@ export function validateCoordination(
 function describe(policy: Policy): PolicyDescription {
   const limits = policy.limits.flatMap((limit, index): LimitDescription[] => {
     const { algorithm, limit: units, windowUs, soft } = limit;
-    if (algorithm === "block") return [];
     const name = policy.limitNames[index]!;
     return [
       Object.freeze({ name, algorithm, limit: units, windowMs: Math.ceil(windowUs / 1_000), soft }),

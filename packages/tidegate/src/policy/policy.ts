@@ -2,7 +2,6 @@
 
 import type { Limit } from "../algorithms/algorithms.ts";
 import { hasTrait } from "../algorithms/algorithms.ts";
-import { createBlockLimit } from "../algorithms/block.ts";
 import { isPlain } from "../algorithms/decide.ts";
 import type { CompiledLimit } from "../algorithms/dispatch.ts";
 import { rulesOf } from "../algorithms/limit-base.ts";
@@ -117,7 +116,7 @@ export interface OverrideOptions {
   readonly until?: string | number;
 }
 
-/** A checked policy. `limitNames[i]` names `limits[i]`. With `blockFor`, the last limit is the block. */
+/** A checked policy. `limitNames[i]` names `limits[i]`. */
 export interface Policy {
   readonly name: string;
   /** Not frozen: V8 reads frozen arrays slowly. */
@@ -136,7 +135,9 @@ export interface Policy {
   readonly width: number;
   /** The largest cost that can ever be admitted: the smallest hard limit. */
   readonly maxCost: number;
-  /** Whether decide() can decide it: all limits are hard and have plain numbers as their state. */
+  /** `blockFor` in microseconds; 0 if a denial blocks no key. */
+  readonly blockUs: number;
+  /** Whether decide() can decide it: all limits are hard, have plain numbers as their state, and start no block. */
   readonly plain: boolean;
   /** Whether nodes can lease its units and spend them from memory: it is plain, and all its algorithms allow it. */
   readonly leasable: boolean;
@@ -253,23 +254,30 @@ function policyOf(
     return limit.name ?? (limits.length === 1 ? name : `${name}-${index + 1}`);
   });
   validateNamesDiffer(field, limitNames);
-  if (settings.blockFor !== undefined) {
-    const blockMs = parseDuration(["policies", name, "blockFor"], settings.blockFor);
-    limits.push(createBlockLimit(1_000 * blockMs));
-    limitNames.push(BLOCKED);
-  }
+  const { blockFor } = settings;
+  const blockUs =
+    blockFor === undefined ? 0 : 1_000 * parseDuration(["policies", name, "blockFor"], blockFor);
   const near = validateNearLimit(["policies", name, "nearLimit"], settings.nearLimit);
   const shadow = validateFlag(["policies", name, "shadow"], settings.shadow);
   const idTtlUs = recordUs(["policies", name, "idTtl"], settings.idTtl, DEFAULT_ID_TTL_MS);
   const rules = rulesOf(limits);
-  const plain = limits.every(isPlain);
+  const plain = blockUs === 0 && limits.every(isPlain);
   return Object.freeze({
     name,
     limits,
     limitNames,
     rules,
     choice: "",
-    identity: JSON.stringify([name, rules, limitNames, limits.map(variantOf), near, shadow]),
+    identity: JSON.stringify([
+      name,
+      rules,
+      limitNames,
+      limits.map(variantOf),
+      near,
+      shadow,
+      blockUs,
+    ]),
+    blockUs,
     width: limits.reduce((sum, { width }) => sum + width, 0),
     maxCost: maxCostOf(limits),
     plain,
@@ -291,9 +299,7 @@ export function shareOfPolicy(policy: Policy, nodes: number): Policy {
   if (nodes === 1) return policy;
   const last = shares.get(policy);
   if (last?.nodes === nodes) return last.share;
-  const limits = policy.limits.map((limit) => {
-    return limit.algorithm === "block" ? limit : partOfLimit(limit, 1, nodes);
-  });
+  const limits = policy.limits.map((limit) => partOfLimit(limit, 1, nodes));
   const rules = rulesOf(limits);
   const share = Object.freeze({
     ...policy,
@@ -318,8 +324,7 @@ export function isNever({ maxCost }: Policy, cost: number): boolean {
 
 /** Returns the properties that can differ between limits of the same rule. */
 function variantOf({ algorithm, limit, soft, windowUs }: CompiledLimit): unknown[] {
-  const isTimed = algorithm === "concurrency" || algorithm === "block";
-  return [algorithm, limit, soft, isTimed ? windowUs : 0];
+  return [algorithm, limit, soft, algorithm === "concurrency" ? windowUs : 0];
 }
 
 function validateNamesDiffer(field: FieldName, names: readonly string[]): void {

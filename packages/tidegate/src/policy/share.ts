@@ -1,13 +1,13 @@
 // Divides limits, for nodes or regions that decide without a common store.
 
-import type { CountingLimit } from "../algorithms/limits.ts";
+import type { CompiledLimit } from "../algorithms/dispatch.ts";
 import { type BucketLimit, bucketOf, MAX_FILL_US } from "../algorithms/token-bucket/arithmetic.ts";
 
 /**
  * Returns `weight` parts out of `whole` of a limit: the same rule with fewer units, rounded down, but at least one. All
  * parts together admit no more than the limit, or than one unit each if that is more.
  */
-export function partOfLimit(limit: CountingLimit, weight: number, whole: number): CountingLimit {
+export function partOfLimit(limit: CompiledLimit, weight: number, whole: number): CompiledLimit {
   const units = Math.max(Math.floor((limit.limit * weight) / whole), 1);
   if (!("periodUs" in limit)) return Object.freeze({ ...limit, limit: units });
   const bucket = partOfBucket(limit, units, weight, whole);

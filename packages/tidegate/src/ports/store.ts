@@ -24,7 +24,8 @@ export interface Store {
   use?(policy: Policy): void;
   /**
    * Decides on `cost` units for `key`. Takes them if `consume` is true and all limits of the policy admit. If the
-   * limits have changed since the last call, the counts carry over.
+   * limits have changed since the last call, the counts carry over. Without `consume`, or with a cost of 0, it writes
+   * nothing; without `consume` it returns a `Look`.
    * @throws TidegateError STORE_UNAVAILABLE, as a rejection, if the store does not answer.
    */
   decide(
@@ -172,7 +173,10 @@ export type Command =
   | LeaseCommand
   /** Releases a permit, or restarts its ttl. */
   | { readonly kind: "release" | "extend"; readonly part: Part; readonly permit: string }
-  /** Denies a key for `forUs` microseconds, under any limits. A longer block stays; a reset ends it. */
+  /**
+   * Denies a key for `forUs` microseconds, under any limits. A longer block stays; a reset ends it. It is not `done` if
+   * memory is full of limited keys.
+   */
   | { readonly kind: "block"; readonly part: Part; readonly forUs: number }
   /** Clears a key. Its ids and reservations stay, but units taken before the reset can no longer be given back. */
   | { readonly kind: "reset"; readonly part: Part };
@@ -212,6 +216,8 @@ export interface LeaseGrant {
   readonly units: number;
   /** Microseconds until the next window of any limit begins. The lease ends then. Infinity if no limit has windows. */
   readonly windowLeftUs: number;
+  /** Microseconds until the key's block ends. A blocked key gets no units. */
+  readonly blockedUs: number;
   /** Units by which the key is in debt. */
   readonly debt: number;
   /** State of the key after the grant, at the outcome's `at`. */

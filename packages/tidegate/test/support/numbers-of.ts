@@ -1,11 +1,12 @@
 // The numbers that the library computes from a limit, such as `windowUs`, for tests that compute with them.
 
 import type { Limit } from "tidegate";
-import { type CountingLimit, compileLimits } from "../../src/algorithms/limits.ts";
+import type { CompiledLimit } from "../../src/algorithms/dispatch.ts";
+import { compileLimits } from "../../src/algorithms/limits.ts";
 import { memoize } from "../../src/policy/memoize.ts";
 
 const compile = memoize((limit: Limit) => compileLimits([limit])[0]!);
 
 export function numbersOf<Given extends Limit>(limit: Given) {
-  return compile(limit) as Extract<CountingLimit, { algorithm: Given["algorithm"] }>;
+  return compile(limit) as Extract<CompiledLimit, { algorithm: Given["algorithm"] }>;
 }

@@ -10,9 +10,11 @@ local function unitsOf(member) return tonumber(string.match(member, '^(%d+):')) 
 -- Reads again when the first and the last permit end.
 local function settleEnds(limit, s, at)
   local key = limit.entries
-  local first = call('ZRANGE', key, 0, 0, 'WITHSCORES')
-  local last = call('ZREVRANGE', key, 0, 0, 'WITHSCORES')
-  s[at + 1], s[at + 2] = tonumber(first[2] or 0), tonumber(last[2] or 0)
+  local first = call('ZRANGE', key, limit.skip or 0, limit.skip or 0, 'WITHSCORES')
+  local last = first[2] and call('ZREVRANGE', key, 0, 0, 'WITHSCORES') or first
+  -- A look does not shorten the permits in Redis.
+  local latest = limit.skip and now + s[at + 3] or NEVER
+  s[at + 1], s[at + 2] = min(tonumber(first[2] or 0), latest), min(tonumber(last[2] or 0), latest)
   if not first[2] then s[at] = 0 end
   if s[at] == 0 then s[at + 3] = 0 end
 end
@@ -45,14 +47,14 @@ function MAKE.cc()
       local key = limit.entries
       local latest = now + s[at + 3]
       if s[at + 2] > latest then
-        local late = call('ZRANGEBYSCORE', key, '(' .. score(latest), '+inf')
+        local late = limit.skip and {} or call('ZRANGEBYSCORE', key, '(' .. score(latest), '+inf')
         for i = 1, #late do call('ZADD', key, score(latest), late[i]) end
         settleEnds(limit, s, at)
       end
       if now < s[at + 1] then return end
       local ended = call('ZRANGEBYSCORE', key, '-inf', score(now))
       for i = 1, #ended do s[at] = s[at] - unitsOf(ended[i]) end
-      call('ZREMRANGEBYSCORE', key, '-inf', score(now))
+      if limit.skip then limit.skip = #ended else call('ZREMRANGEBYSCORE', key, '-inf', score(now)) end
       settleEnds(limit, s, at)
     end,
     wait = function(limit, s, at, cost)
@@ -60,12 +62,12 @@ function MAKE.cc()
       local missing = s[at] + cost - limit.capacity
       if cost == 0 or missing <= 0 then return 0 end
       if missing == 1 then return s[at + 1] - now end
-      local from, held = 0, nil
+      local from, held = limit.skip or 0, nil
       repeat
         held = call('ZRANGE', limit.entries, from, from + CHUNK - 1, 'WITHSCORES')
         for i = 1, #held, 2 do
           missing = missing - unitsOf(held[i])
-          if missing <= 0 then return tonumber(held[i + 1]) - now end
+          if missing <= 0 then return min(tonumber(held[i + 1]), s[at + 2]) - now end
         end
         from = from + CHUNK
       until #held < 2 * CHUNK

@@ -31,6 +31,13 @@ export function advanceConcurrency(state: State): void {
   settleEnds(state);
 }
 
+/** Returns the permits for a look: a copy, if advanceConcurrency() would change them. */
+export function viewOfPermits(state: State): Permits {
+  const { numbers, at, now } = state;
+  const isCurrent = now < numbers[at + 1]! && numbers[at + 2]! - now <= numbers[at + 3]!;
+  return isCurrent ? permitsOf(state) : permitsOf(state).copy();
+}
+
 /** Keeps the rest of all ttls after the date was changed by `us`. */
 export function followDateConcurrency(state: State, us: number): void {
   const permits = permitsOf(state);

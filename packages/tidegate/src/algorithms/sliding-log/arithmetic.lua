@@ -1,14 +1,14 @@
 -- The sliding log in Redis: a list of entries, oldest first, each of two little-endian doubles (instant, units). Twin
 -- of arithmetic.ts.
 
-local max, min, pack, unpackNumbers, call, now, NEVER, MAKE, drop, CHUNK = ...
+local max, min, pack, unpackNumbers, call, now, NEVER, MAKE, drop, CHUNK, SKIP_ALL = ...
 
 local function readEntry(text) return unpackNumbers('<dd', text) end
 local function writeEntry(instant, units) return pack('<dd', instant, units) end
 
 -- Calls work(instant, units) for each entry, from the oldest on, until it returns true.
-local function eachOldest(key, work)
-  local from = 0
+local function eachOldest(limit, work)
+  local key, from = limit.entries, limit.skip or 0
   while true do
     local list = call('LRANGE', key, from, from + CHUNK - 1)
     for i = 1, #list do
@@ -21,28 +21,30 @@ local function eachOldest(key, work)
 end
 
 local function clearLog(limit, s, at, instant, units)
-  drop(limit.entries)
-  if units > 0 then
-    call('RPUSH', limit.entries, writeEntry(instant, units))
-    limit.renewed = true
-  else
-    instant = 0
-  end
   s[at], s[at + 1], s[at + 2] = units, instant, instant
+  if limit.skip then
+    limit.skip = SKIP_ALL
+    return
+  end
+  drop(limit.entries)
+  if units == 0 then return end
+  call('RPUSH', limit.entries, writeEntry(instant, units))
+  limit.renewed = true
 end
 
 local function pushEntry(limit, s, at, units)
   local instant, key = max(now, s[at + 1]), limit.entries
   local newest = s[at] > 0 and s[at + 1] == instant and call('LINDEX', key, -1)
+  if s[at] == 0 then s[at + 2] = instant end
+  s[at], s[at + 1] = s[at] + units, instant
+  if limit.skip then return end
   if newest then
     local _, there = readEntry(newest)
     call('LSET', key, -1, writeEntry(instant, there + units))
   else
     call('RPUSH', key, writeEntry(instant, units))
     limit.renewed = true
-    if s[at] == 0 then s[at + 2] = instant end
   end
-  s[at], s[at + 1] = s[at] + units, instant
 end
 
 function MAKE.sl()
@@ -59,7 +61,7 @@ function MAKE.sl()
         return
       end
       local dropped, used, oldest = 0, s[at], 0
-      eachOldest(key, function(instant, units)
+      eachOldest(limit, function(instant, units)
         if now - instant < window then
           oldest = instant
           return true
@@ -71,7 +73,7 @@ function MAKE.sl()
         clearLog(limit, s, at, 0, 0)
         return
       end
-      call('LTRIM', key, dropped, -1)
+      if limit.skip then limit.skip = limit.skip + dropped else call('LTRIM', key, dropped, -1) end
       s[at], s[at + 2] = used, oldest
     end,
     wait = function(limit, s, at, cost)
@@ -80,10 +82,12 @@ function MAKE.sl()
       if cost == 0 or missing <= 0 then return 0 end
       local free = s[at + 2]
       if missing > 1 then
-        eachOldest(limit.entries, function(instant, units)
+        eachOldest(limit, function(instant, units)
           free, missing = instant, missing - units
           return missing <= 0
         end)
+        -- In a look, the newest units may have no entry.
+        if missing > 0 then free = s[at + 1] end
       end
       return free + limit.window - now
     end,

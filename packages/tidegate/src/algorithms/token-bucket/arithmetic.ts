@@ -258,8 +258,9 @@ export function resetAfterTokenBucket(limit: BucketLimit, { numbers, at, now }: 
   return numbers[at + 1]! % limit.units > 0 ? untilFullUs + 1 : untilFullUs;
 }
 
-/** Takes `units` from an unused bucket, even if they exceed its capacity. */
-export function assumeTokenBucket(limit: BucketLimit, state: State, units: number): void {
+/** Sets the units in use to `units`, even if they exceed the capacity. */
+export function raiseTokenBucket(limit: BucketLimit, state: State, units: number): void {
   const used = Math.min(units, limit.unitsMax);
+  state.numbers[state.at] = 0;
   push(limit, state, used, Math.max(limit.limit, used));
 }

@@ -2,6 +2,7 @@
 // theirs. docs/coordination/gossip.md describes the protocol and its cost.
 
 import type { Decision } from "../../decision.ts";
+import { invalid, show } from "../../options/problem.ts";
 import { isHash } from "../../policy/counted-key.ts";
 import { isNever, type Policy, shareOfPolicy } from "../../policy/policy.ts";
 import type { GossipContext } from "../../ports/gossip-context.ts";
@@ -138,6 +139,14 @@ export class GossipingStore implements Store {
 
   run(command: Command): Outcome {
     if (command.kind === "take") return this.#take(command);
+    if (command.kind === "block") {
+      const wrong = 'has the coordination "gossip", which cannot block a key on all nodes';
+      const remedy = "block the key with an override";
+      throw invalid(
+        { path: ["policy"], wrong, got: show(command.part.policy.name), remedy },
+        "INVALID_REQUEST",
+      );
+    }
     const outcome = this.#store.run(command);
     if (command.kind === "reset") {
       const { policy, key } = command.part;
@@ -187,9 +196,10 @@ export class GossipingStore implements Store {
   /** Decides a request that takes nothing. */
   #peek(policy: Policy, key: string, cost: number, consume: boolean): Decision {
     const counted = this.#keys.find(policy.name, key);
-    if (counted !== undefined && counted.policy !== policy) this.#setPolicy(counted, policy);
+    // A look must not convert the key. Under other limits it has no allowance yet, so the counts alone decide.
+    if (counted?.policy !== policy) return this.#store.decide(policy, key, cost, consume);
     // This also gives back units that were charged for a node that is reachable again, so it comes before the look.
-    const isCovered = counted === undefined || this.#canSpend(counted, policy, Math.max(cost, 1));
+    const isCovered = this.#canSpend(counted, policy, Math.max(cost, 1));
     const decision = this.#store.decide(policy, key, cost, consume);
     if (isCovered || !decision.allowed || cost === 0 || decision.shadow) return decision;
     const own = ownUnits(counted);

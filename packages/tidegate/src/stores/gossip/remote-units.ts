@@ -3,11 +3,11 @@
 
 import {
   advance,
-  assume,
   type CompiledLimit,
   charge,
   consumed,
   give,
+  raise,
   windowEnd,
 } from "../../algorithms/dispatch.ts";
 import { type State, stateOfLimit } from "../../algorithms/state.ts";
@@ -143,6 +143,6 @@ export function raiseUsage(
     const back = limit.algorithm === "token-bucket" ? (ageUs * limit.units) / limit.periodUs : 0;
     const present = consumed(limit, state);
     const units = Math.min(Math.ceil(used[index]! - back), 2 * limit.limit, present + most);
-    if (units > present) assume(limit, state, units);
+    if (units > present) raise(limit, state, units);
   }
 }

@@ -73,10 +73,15 @@ export class FailureAnswers {
     return { ...outcome, decision, decisions, receipts };
   }
 
-  /** Changes units or permits that were taken in memory. Undefined if they were not. */
+  /** Changes units or permits that were taken in memory. Undefined if the store must get the command. */
   change(command: ChangeCommand): Outcome | undefined {
     if (command.kind === "reset" || command.part.policy.onStoreFailure !== "local")
       return undefined;
+    if (command.kind === "block") {
+      // Before the store is asked, so that the block holds here even if the store is away.
+      this.#inMemory(command);
+      return undefined;
+    }
     if (command.kind === "give") {
       const isOwn = command.receipt !== undefined && this.#receipts.has(command.receipt);
       return isOwn ? this.#inMemory(command) : undefined;

@@ -27,6 +27,8 @@ export class LastAnswer {
   readonly receivedAt: number;
   /** Microseconds until all limits are as if never used. */
   readonly resetUs: number;
+  /** Microseconds until the key's block ends. */
+  readonly blockedUs: number;
   readonly #policy: Policy;
   /** Kept only for the denials of a back-off. */
   readonly #state: State | undefined;
@@ -51,8 +53,9 @@ export class LastAnswer {
     this.#remaining = decision.remaining;
     this.#resetAfterMs = decision.resetAfterMs;
     this.receivedAt = now;
+    this.blockedUs = lease!.blockedUs;
     const state = createState(lease!.numbers, at);
-    this.#nearRemaining = policy.nearRemaining[policy.limitNames.indexOf(decision.limitName)]!;
+    this.#nearRemaining = policy.nearRemaining[policy.limitNames.indexOf(decision.limitName)] ?? 0;
     this.resetUs = longestReset(policy.limits, state);
     if (backOff === 0) return;
     this.#state = state;
@@ -140,8 +143,9 @@ export class LastAnswer {
       // The held units may be returned by then. In the previous window they weigh less, so they free less room.
       return waitFor(limit, state, cost);
     });
-    const waitUs = Math.max(...waits);
-    const verdict = { cost: missing, wait: waitUs, waits, source: "lease" } as const;
+    const { blockedUs } = this;
+    const waitUs = Math.max(...waits, blockedUs);
+    const verdict = { cost: missing, wait: waitUs, waits, blockedUs, source: "lease" } as const;
     const decision = createDecision(this.#policy, this.#key, this.#state!, verdict);
     return { cost, missing, waitUs, decision };
   }

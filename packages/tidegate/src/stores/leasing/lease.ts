@@ -250,7 +250,7 @@ export class Lease {
    */
   receive(request: SentLeaseRequest, outcome: Outcome, now: number, chance: number): void {
     const { ask } = request;
-    const { units, debt } = outcome.lease!;
+    const { units, debt, blockedUs } = outcome.lease!;
     const isShort = units < ask.want || units < request.missing;
     const answer = new LastAnswer(this.policy, outcome, isShort ? 1 + JITTER * chance : 0, now);
     this.#debt.endReport(ask.owed, true);
@@ -259,7 +259,10 @@ export class Lease {
     if (ask.want > 0) this.#answer = answer;
     // An answer that arrives during a reset may describe the key before it.
     const wasReset = this.debtEndsAt === Number.POSITIVE_INFINITY && this.isBeingReset;
-    if (!wasReset) this.debtEndsAt = debt > 0 ? now + answer.resetUs : 0;
+    // A block counts as a debt, so that no units are lent.
+    const debtUs = Math.max(debt > 0 ? answer.resetUs : 0, blockedUs);
+    if (!wasReset) this.debtEndsAt = debt > 0 || blockedUs > 0 ? now + debtUs : 0;
+    if (blockedUs > 0) this.held.setAside();
     const soon = this.demand.rateAt(now) * HORIZON_S;
     this.#isBusy = soon >= 2;
     this.held.low = Math.max((soon / HORIZON_S) * LOW_S, units * LOW_SHARE);

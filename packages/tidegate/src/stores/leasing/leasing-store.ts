@@ -61,7 +61,7 @@ export class LeasingStore implements Store {
   }
 
   async run(command: Command): Promise<Outcome> {
-    if (command.kind === "reset") return this.#reset(command);
+    if (command.kind === "reset" || command.kind === "block") return this.#endLease(command);
     if (command.kind === "take") {
       const now = this.#clock.now();
       // Sent first, because the store may need the units of these leases to admit the request.
@@ -77,16 +77,20 @@ export class LeasingStore implements Store {
     }
   }
 
-  async #reset(command: Extract<Command, { kind: "reset" }>): Promise<Outcome> {
+  /** Gives up the lease of a key. A reset clears its units; after a block, they go back to the store. */
+  async #endLease(command: Extract<Command, { kind: "reset" | "block" }>): Promise<Outcome> {
     const { policy, key } = command.part;
+    // Without a lease, this node would lend units of the blocked key.
+    if (command.kind === "block" && policy.leasable)
+      this.#keeper.leaseOf(policy, key, this.#clock.now());
     const end = this.#keeper.beginReset(policy.name, key);
-    let isDone = false;
+    let isCleared = false;
     try {
       const outcome = await this.#store.run(command);
-      isDone = true;
+      isCleared = command.kind === "reset";
       return outcome;
     } finally {
-      end(isDone);
+      end(isCleared);
     }
   }
 
@@ -116,7 +120,7 @@ export class LeasingStore implements Store {
     const held = this.#keeper.find(policy.name, key)?.held.unitsAt(this.#clock.now()) ?? 0;
     const missing = isNever(policy, cost) ? cost : Math.max(cost - held, 0);
     const decision = await this.#store.decide(policy, key, missing, consume);
-    if (held === 0 || decision.source !== "store") return decision;
+    if (held === 0 || decision.source !== "store" || decision.limit === 0) return decision;
     const whole = addHeld(decision, held);
     if (whole.limits === undefined) return whole;
     return { ...whole, limits: whole.limits.map((limit) => addHeld(limit, held)) };

@@ -2,6 +2,7 @@
 // itself grants none, so its bundle needs no part of this. Twin of lease() in redis/lua/commands.lua.
 
 import { peek } from "../../algorithms/decide.ts";
+import { blockedFor } from "../../algorithms/extras.ts";
 import { takeFrom } from "../../algorithms/key-state.ts";
 import { DEMAND_US, grantOf, leftOf, noteDemand, windowLeft } from "../../algorithms/lease.ts";
 import type { LeaseCommand, Outcome } from "../../ports/store.ts";
@@ -24,22 +25,25 @@ export function grantLease(
   peek(policy.limits, state, 0, waits);
   const history = commands.histories.of(policy, key, now);
   const { demand, demands } = noteDemand(history.demands, ask.node, ask.want, now);
-  const room = Math.max(leftOf(policy.limits, state), 0);
+  const blockedUs = blockedFor(state);
+  const room = blockedUs > 0 ? 0 : Math.max(leftOf(policy.limits, state), 0);
   const units = ask.want > 0 ? grantOf(room, ask, least, demand) : 0;
   // The history lasts while granted units may be given back, or else while the demand counts.
   const keepUs = units > 0 ? ask.keepUs : ask.want > 0 ? DEMAND_US : 0;
   commands.histories.remember(policy, key, { ...history, demands }, keepUs, now);
   const receipt =
     units > 0 ? takeFrom(policy.limits, state, { cost: units }, history.refunds) : undefined;
+  if (units > 0) place.table.choose(place.slot, policy.choice);
   // The decision shows the wait for the least useful amount, after the grant.
-  const wait = peek(policy.limits, state, least, waits);
+  const wait = Math.max(peek(policy.limits, state, least, waits), blockedUs);
   if (inserted && units === 0) place.table.remove(place.slot);
   const lease = {
     units,
+    blockedUs,
     windowLeftUs: windowLeft(policy.limits, state),
     debt: Math.max(-leftOf(policy.limits, state), 0),
     numbers: state.numbers.slice(state.at, state.at + policy.width),
   };
-  const decision = decisionOf(part, state, { wait, waits });
+  const decision = decisionOf(part, state, { wait, waits, blockedUs });
   return { decision, done: units > 0, receipts: [receipt], at: now, lease };
 }

@@ -1,11 +1,13 @@
 // All keys of a memory store, by policy. Finds a key's state or makes room for it, even if it was written under other
 // limits. A key is in one table at most: the table for the width of its state.
 
-import { carryOver, freshState } from "../../algorithms/key-state.ts";
+import { carryOver } from "../../algorithms/changed-limits.ts";
+import { advanceExtras } from "../../algorithms/extras.ts";
+import { freshState, viewOf } from "../../algorithms/key-state.ts";
 import type { State } from "../../algorithms/state.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Random } from "../../ports/random.ts";
-import { type CountName, KeyTable, type MemoryUsage } from "./key-table.ts";
+import { type CountName, KeyTable, type MemoryUsage, sameRules } from "./key-table.ts";
 import { recordName } from "./records.ts";
 
 /** Tables of one policy name, by width: the count of numbers per key. */
@@ -125,41 +127,43 @@ export class KeySpace {
     if (this.#sweepSlots > 0) this.tableOf(policy).sweep(1, now);
   }
 
-  /** Finds a key, and converts its state to the policy's limits, even if that moves it from another table. */
-  find(policy: Policy, key: string, now: number, kept?: KeptSlots): KeyPlace | undefined {
-    const place = this.#findInTable(policy, key, now);
-    const carried = place === undefined ? this.takeCarried(policy, key, now, kept) : undefined;
-    return carried === undefined ? place : this.add(policy, key, carried, kept);
-  }
-
-  #findInTable(policy: Policy, key: CountName, now: number): KeyPlace | undefined {
+  /**
+   * Finds a key, and converts its state to the policy's limits, even if that moves it from another table. It never
+   * loses its place by that: call trim() afterwards.
+   */
+  find(policy: Policy, key: CountName, now: number): KeyPlace | undefined {
     const table = this.tableOf(policy);
     const slot = table.find(key);
-    if (slot === undefined) return undefined;
-    if (table.mixed) table.adopt(slot, policy.limits, now);
-    return { table, slot };
+    if (slot !== undefined) {
+      if (table.mixed) table.adopt(slot, policy.limits, now);
+      return { table, slot };
+    }
+    const other = this.#byName.get(policy.name)!.size > 1 && this.#findAnywhere(policy, key);
+    if (!other) return undefined;
+    const state = convert(other, policy, now, false);
+    other.table.remove(other.slot);
+    return this.insert(policy, key, state);
   }
 
   /**
-   * Removes a key from tables of another width, and returns its state converted to the policy's limits; undefined if
-   * there is none. If any slots are `kept`, other keys are not swept.
+   * Returns a copy of a key's state under the policy's limits, and changes nothing. For a missing key, this is an empty
+   * state, or the shared one if there is no room.
    */
-  takeCarried(policy: Policy, key: string, now: number, kept?: KeptSlots): State | undefined {
-    const tables = this.#byName.get(policy.name)!;
-    if (tables.size === 1) return undefined;
-    let carried: State | undefined;
-    for (const [width, other] of tables) {
-      if (width === policy.width) continue;
-      const slot = other.find(key);
-      if (slot !== undefined) {
-        carried = carryOver(other.limitsOf(slot), other.stateOf(slot, now), policy.limits);
-        other.remove(slot);
-      }
-      if (isAny(kept)) continue;
-      if (this.#sweepSlots > 0) other.sweep(this.#sweepSlots, now);
-      if (other.size === 0) tables.delete(width);
+  look(policy: Policy, key: string, now: number): State {
+    const place =
+      this.#findAnywhere(policy, key) ??
+      (this.hasRoom(policy, now) ? undefined : this.#findAnywhere(policy, this.#sharedName(key)));
+    if (place === undefined) return freshState(policy.limits, now);
+    const isSame = sameRules(place.table.limitsOf(place.slot), policy.limits);
+    return isSame ? viewOf(policy.limits, stateAt(place, now)) : convert(place, policy, now, true);
+  }
+
+  #findAnywhere(policy: Policy, key: CountName): KeyPlace | undefined {
+    for (const table of this.#byName.get(policy.name)?.values() ?? []) {
+      const slot = table.find(key);
+      if (slot !== undefined) return { table, slot };
     }
-    return carried;
+    return undefined;
   }
 
   /**
@@ -169,7 +173,13 @@ export class KeySpace {
    */
   makeRoom(policy: Policy, now: number, kept?: KeptSlots): boolean {
     const own = this.tableOf(policy);
-    if (this.#sweepSlots > 0 && !isAny(kept)) own.sweep(this.#sweepSlots, now);
+    if (this.#sweepSlots > 0 && !isAny(kept)) {
+      const tables = this.#byName.get(policy.name)!;
+      tables.forEach((table, width) => {
+        table.sweep(this.#sweepSlots, now);
+        if (table !== own && table.size === 0) tables.delete(width);
+      });
+    }
     if (this.#evict(policy, this.#maxBytes - 1, now, kept)) return true;
     this.#listener.overflowed(policy.name);
     return false;
@@ -232,7 +242,7 @@ export class KeySpace {
 
   /** Like share(), but returns undefined if the place is unused. */
   findShared(policy: Policy, key: string, now: number): KeyPlace | undefined {
-    return this.#findInTable(policy, this.#sharedName(key), now);
+    return this.find(policy, this.#sharedName(key), now);
   }
 
   /** Chooses one of the shared counts by a hash of the key (FNV-1a). */
@@ -245,13 +255,17 @@ export class KeySpace {
     return (hash >>> 8) % SHARED_COUNTS;
   }
 
-  /** Removes a key from all tables. */
+  /** Removes a key, with its extras. */
   remove(policy: Policy, key: string): void {
-    for (const table of this.#byName.get(policy.name)?.values() ?? []) {
-      const slot = table.find(key);
-      if (slot !== undefined) table.remove(slot);
-    }
+    const place = this.#findAnywhere(policy, key);
+    place?.table.remove(place.slot);
   }
+}
+
+function convert(place: KeyPlace, { limits }: Policy, now: number, isLook: boolean): State {
+  const state = stateAt(place, now);
+  const extras = state.extras && advanceExtras(state.extras, now);
+  return carryOver(place.table.limitsOf(place.slot), { ...state, extras }, limits, isLook);
 }
 
 function isAny(kept: KeptSlots | undefined): boolean {

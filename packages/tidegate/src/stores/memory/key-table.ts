@@ -1,11 +1,18 @@
 // The keys of one policy in memory. Each key has a slot of plain numbers, in chunks: a million keys cost the garbage
 // collector nothing, and growth copies nothing. A key that is being limited is never evicted.
 
+import { carryOver } from "../../algorithms/changed-limits.ts";
 import { longestReset, peek } from "../../algorithms/decide.ts";
 import { type CompiledLimit, followDate, remainingOf } from "../../algorithms/dispatch.ts";
-import { carryOver } from "../../algorithms/key-state.ts";
-import { rulesOf } from "../../algorithms/limit-base.ts";
-import { createState, type KeyEntries, mapLimits, type State } from "../../algorithms/state.ts";
+import {
+  advanceExtras,
+  bytesOfExtras,
+  followDateExtras,
+  isLimiting,
+  type KeyExtras,
+  NO_EXTRAS,
+} from "../../algorithms/extras.ts";
+import { type KeyEntries, mapLimits, type State } from "../../algorithms/state.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import type { Random } from "../../ports/random.ts";
 
@@ -34,7 +41,7 @@ export interface MemoryUsage {
 
 /** The keys of one policy with the same state width. A slot is a number. */
 export class KeyTable {
-  /** Whether keys have different limits. Then call adopt() before deciding on a slot. */
+  /** Whether keys have different limits, or extras. Then call adopt() before deciding on a slot. */
   mixed = false;
   /** Limits of all slots, unless `mixed`. */
   #limits: readonly CompiledLimit[];
@@ -44,7 +51,9 @@ export class KeyTable {
   readonly #holders = new Map<readonly CompiledLimit[], number>();
   /** Logs and permits by slot; undefined until there are any. */
   #entries: (KeyEntries | undefined)[] | undefined;
-  /** Size of the entries by slot, as counted in #usage. */
+  /** Extras by slot; undefined until there are any. */
+  #extras: (KeyExtras | undefined)[] | undefined;
+  /** Size of the entries and extras by slot, as counted in #usage. */
   readonly #entryBytes: number[] = [];
   readonly #usage: MemoryUsage;
   readonly #stride: number;
@@ -98,28 +107,61 @@ export class KeyTable {
   stateOf(slot: number, now: number): State {
     const numbers = this.#chunks[slot >> CHUNK_BITS]!;
     const at = (slot & CHUNK_MASK) * this.#stride;
-    return { numbers, at, now, entries: this.#entries?.[slot], index: 0 };
+    const extras = this.#extras?.[slot];
+    return { numbers, at, now, entries: this.#entries?.[slot], index: 0, extras };
   }
 
   /** Sets the limits for the next decisions. Keys with other limits make the table `mixed`. */
   use(limits: readonly CompiledLimit[]): void {
     if (this.mixed || limits === this.#limits) return;
-    if (this.#slots.size === 0 || sameLimits(limits, this.#limits)) {
-      this.#limits = limits;
-    } else {
-      this.mixed = true;
-      this.#definitions = this.#keys.map(() => this.#limits);
-    }
+    if (this.#slots.size === 0 || sameLimits(limits, this.#limits)) this.#limits = limits;
+    else this.#mix();
   }
 
-  /** Converts the state of a slot to `limits`. Units in use stay in use. Returns whether the list has changed. */
+  #mix(): void {
+    if (!this.mixed) this.#definitions = this.#keys.map(() => this.#limits);
+    this.mixed = true;
+  }
+
+  /** Advances the extras of a slot, and converts its state to `limits`. Returns whether the list has changed. */
   adopt(slot: number, limits: readonly CompiledLimit[], now: number): boolean {
+    const extras = this.#extras?.[slot];
+    if (extras !== undefined) this.#setExtras(slot, advanceExtras(extras, now));
     const before = this.#definitions[slot]!;
     if (before === limits) return false;
     this.#define(slot, limits);
     if (!sameRules(before, limits))
       this.#write(slot, carryOver(before, this.stateOf(slot, now), limits));
     return true;
+  }
+
+  /** Whether a slot has a block. Call adopt() before. */
+  isBlocked(slot: number): boolean {
+    return (this.#extras?.[slot]?.blockUs ?? 0) > 0;
+  }
+
+  /** Blocks a key for `us` microseconds, unless its block lasts longer. */
+  block(slot: number, us: number, now: number): void {
+    const extras = this.#extras?.[slot] ?? NO_EXTRAS;
+    if (now + us > extras.blockedUntil)
+      this.#setExtras(slot, { ...extras, blockedUntil: now + us, blockUs: us });
+  }
+
+  /** Stores the choice of a charge. */
+  choose(slot: number, choice: string): void {
+    const extras = this.#extras?.[slot] ?? NO_EXTRAS;
+    if (choice !== extras.choice && !this.isShared(slot))
+      this.#setExtras(slot, { ...extras, choice });
+  }
+
+  #setExtras(slot: number, extras: KeyExtras | undefined): void {
+    const isAny = extras !== undefined && (extras.choice || extras.blockUs || extras.absentUntil);
+    const own = isAny ? extras : undefined;
+    if (own === this.#extras?.[slot]) return;
+    this.#mix();
+    this.#extras ??= [];
+    this.#extras[slot] = own;
+    this.weigh(slot);
   }
 
   #define(slot: number, limits: readonly CompiledLimit[]): void {
@@ -144,6 +186,7 @@ export class KeyTable {
     for (let index = 0; index < this.#stride; index += 1)
       numbers[at + index] = state.numbers[index]!;
     this.#setEntries(slot, state.entries);
+    this.#setExtras(slot, state.extras);
   }
 
   /** Stores whether the key's last request was denied. A denied key is not evicted. */
@@ -180,14 +223,16 @@ export class KeyTable {
     this.#keys[slot] = undefined;
     if (this.mixed) this.#define(slot, this.#limits);
     this.#setEntries(slot, undefined);
+    this.#setExtras(slot, undefined);
     this.#free.push(slot);
   }
 
   /** Counts the size of a slot's log and permits again, after units were taken. */
   weigh(slot: number): void {
-    if (this.#entries === undefined) return;
-    const entries = this.#entries[slot] ?? [];
-    const bytes = entries.reduce((sum, one) => sum + (one?.bytes ?? 0), 0);
+    if (this.#entries === undefined && this.#extras === undefined) return;
+    const extras = this.#extras?.[slot];
+    let bytes = extras === undefined ? 0 : bytesOfExtras(extras);
+    for (const one of this.#entries?.[slot] ?? []) bytes += one?.bytes ?? 0;
     this.#usage.bytes += bytes - (this.#entryBytes[slot] ?? 0);
     this.#entryBytes[slot] = bytes;
   }
@@ -198,6 +243,7 @@ export class KeyTable {
       if (this.#keys[slot] === undefined) continue;
       const key = this.stateOf(slot, 0);
       mapLimits(this.limitsOf(slot), key, (limit, state) => followDate(limit, state, us));
+      this.#setExtras(slot, key.extras && followDateExtras(key.extras, us));
     }
   }
 
@@ -220,9 +266,9 @@ export class KeyTable {
   /** Moves all keys to the first chunk, and releases the others. */
   #shrink(): void {
     const copies = [...this.#slots].map(([name, slot]) => {
-      const { numbers, at, entries } = this.stateOf(slot, 0);
+      const { numbers, at, ...rest } = this.stateOf(slot, 0);
       const denied = this.#denied[slot >> CHUNK_BITS]![slot & CHUNK_MASK] === 1;
-      const state = createState(numbers.slice(at, at + this.#stride), 0, entries);
+      const state = { ...rest, numbers: numbers.slice(at, at + this.#stride), at: 0 };
       const limits = this.limitsOf(slot);
       this.remove(slot);
       return { name, limits, state, denied };
@@ -230,6 +276,7 @@ export class KeyTable {
     for (const list of [this.#keys, this.#chunks, this.#denied]) list.length = 1;
     for (const list of [this.#free, this.#entryBytes, this.#definitions]) list.length = 0;
     this.#entries = undefined;
+    this.#extras = undefined;
     this.#hand = 0;
     for (const { name, limits, state, denied } of copies) {
       this.markDenied(this.insert(name, limits, state), denied);
@@ -257,9 +304,11 @@ export class KeyTable {
     return victim;
   }
 
-  /** Whether the key's last request was denied, or it has no units left, or holds permits, which must not be lost. */
+  /** Whether the key's last request was denied, or it is blocked, or any limit has no units left or holds permits. */
   #limited(slot: number, now: number): boolean {
     if (this.#denied[slot >> CHUNK_BITS]![slot & CHUNK_MASK] === 1) return true;
+    const extras = this.#extras?.[slot];
+    if (extras !== undefined && isLimiting(extras, now)) return true;
     return mapLimits(this.limitsOf(slot), this.stateOf(slot, now), (limit, state) => {
       const remaining = remainingOf(limit, state);
       return limit.algorithm === "concurrency" ? remaining < limit.limit : remaining === 0;
@@ -271,7 +320,8 @@ export class KeyTable {
     const limits = this.limitsOf(slot);
     const state = this.stateOf(slot, now);
     peek(limits, state, 0);
-    return longestReset(limits, state);
+    const { blockedUntil, absentUntil } = state.extras ?? NO_EXTRAS;
+    return Math.max(longestReset(limits, state), blockedUntil - now, absentUntil - now);
   }
 
   #setEntries(slot: number, entries: KeyEntries | undefined): void {
@@ -300,8 +350,11 @@ export class KeyTable {
 }
 
 /** Whether the numbers of a state have the same meaning under both. */
-function sameRules(a: readonly CompiledLimit[], b: readonly CompiledLimit[]): boolean {
-  return rulesOf(a) === rulesOf(b);
+export function sameRules(a: readonly CompiledLimit[], b: readonly CompiledLimit[]): boolean {
+  return (
+    a.length === b.length &&
+    a.every(({ name, rule }, index) => name === b[index]!.name && rule === b[index]!.rule)
+  );
 }
 
 /** Whether both decide alike on any state. */

@@ -2,6 +2,7 @@
 // keeps the two equal, so change both sides.
 
 import { peek } from "../../algorithms/decide.ts";
+import { blockedFor } from "../../algorithms/extras.ts";
 import {
   chargeTo,
   extendPermit,
@@ -10,7 +11,6 @@ import {
   giveBack,
   type Returned,
   releasePermit,
-  startBlock,
   takeFrom,
 } from "../../algorithms/key-state.ts";
 import { leftOf } from "../../algorithms/lease.ts";
@@ -26,7 +26,7 @@ import {
 } from "../../decision.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { MAX_RECORD_MS, type Policy } from "../../policy/policy.ts";
-import type { Command, LeaseCommand, Outcome, Part, TakeCommand } from "../../ports/store.ts";
+import type { Command, LeaseCommand, Look, Outcome, Part, TakeCommand } from "../../ports/store.ts";
 import { askedOf, isEstimate, limitsOf, reusedId } from "../request-identity.ts";
 import { KeyHistories } from "./key-histories.ts";
 import { isShared, type KeyPlace, type KeySpace, keep, permitName, stateAt } from "./key-space.ts";
@@ -48,8 +48,7 @@ export class MemoryCommands {
   readonly #keys: KeySpace;
   readonly #answers: RecordedAnswers;
   readonly histories: KeyHistories;
-  /** Room for a policy's limits, and its block. */
-  readonly #waits = new Float64Array(MAX_LIMITS + 1);
+  readonly #waits = new Float64Array(MAX_LIMITS);
   /** Called with the net units that a key was charged; below 0 if units were given back. */
   onCharge: ((policy: Policy, key: string, units: number) => void) | undefined;
 
@@ -62,10 +61,10 @@ export class MemoryCommands {
 
   /** Decides a check or a peek, under any policy. */
   decide(policy: Policy, key: string, cost: number, consume: boolean, now: number): Decision {
-    this.#keys.sweep(policy, now);
     const part = { policy, key, cost };
-    if (!consume) return this.#peek(part, now, true);
-    return cost > 0 ? this.#take([part], now).decision : this.#peek(part, now);
+    if (!consume || cost === 0) return this.#peek(part, now, !consume);
+    this.#keys.sweep(policy, now);
+    return this.#take([part], now).decision;
   }
 
   /** Keeps recorded answers and receipts valid after the date was changed by `us`. */
@@ -99,11 +98,18 @@ export class MemoryCommands {
         return this.#standing(command.part, done, now);
       }
       case "block":
-        throw new Error("not built yet");
+        return this.#standing(command.part, this.#block(command.part, command.forUs, now), now);
       case "reset":
         this.#reset(command.part, now);
         return this.#standing(command.part, true, now);
     }
+  }
+
+  /** Blocks a key. Returns false if there is no room for it: a shared place belongs to many keys. */
+  #block(part: Part, forUs: number, now: number): boolean {
+    const { place } = this.locate([part], now)[0]!;
+    if (!isShared(place)) place.table.block(place.slot, forUs, now);
+    return !isShared(place);
   }
 
   /** Removes a key. Units taken before can no longer be given back. */
@@ -157,11 +163,12 @@ export class MemoryCommands {
     const allowed = recorded.decision.allowed && !undone;
     const waits = parts.map(() => 0);
     const decisions = parts.map((part, index) => {
-      const state = this.#stateOf(part, now);
-      const wait = peek(part.policy.limits, state, part.cost, this.#waits);
+      const state = this.#keys.look(part.policy, part.key, now);
+      const blockedUs = blockedFor(state);
+      const wait = Math.max(peek(part.policy.limits, state, part.cost, this.#waits), blockedUs);
       // A denial stays a denial until its record ends, even if there is room by now.
       waits[index] = allowed ? 0 : Math.max(wait, expiresAt - now);
-      return decisionOf(part, state, { wait: waits[index]!, waits: this.#waits });
+      return decisionOf(part, state, { wait: waits[index]!, waits: this.#waits, blockedUs });
     });
     return {
       decision: combineDecisions(decisions, waits),
@@ -180,10 +187,11 @@ export class MemoryCommands {
       for (const { place, inserted } of located) if (inserted) place.table.remove(place.slot);
       return { ...this.#standing(parts[0]!, true, now), held };
     }
-    const waits = located.map(({ part, state, place, waits: own }) => {
+    const blocks: number[] = [];
+    const waits = located.map(({ part, state, place, waits: own }, index) => {
       const wait = Math.max(peek(part.policy.limits, state, part.cost, own), deniedUs);
-      // A shared place belongs to many keys.
-      return isShared(place) ? wait : startBlock(part.policy.limits, state, wait, own);
+      blocks[index] = blockedFor(state) || startBlock(part.policy, place, wait, now);
+      return Math.max(wait, blocks[index]);
     });
     const admitted = parts.every(({ policy }, index) => waits[index] === 0 || policy.shadow);
     const receipts = located.map(({ part, state, place }, index) => {
@@ -191,6 +199,7 @@ export class MemoryCommands {
       const refunds = receiptUs > 0 ? this.#keepRefunds(part, receiptUs, now) : undefined;
       const name = permitName(place, part.key, permit);
       this.onCharge?.(part.policy, part.key, part.cost);
+      if (part.cost > 0) place.table.choose(place.slot, part.policy.choice);
       return takeFrom(part.policy.limits, state, { cost: part.cost, permit: name }, refunds);
     });
     const decisions = located.map(({ part, state, place, inserted, waits: own }, index) => {
@@ -201,7 +210,7 @@ export class MemoryCommands {
       if (part.cost > 0 && wait !== Number.POSITIVE_INFINITY && !inserted) {
         place.table.markDenied(place.slot, wait > 0);
       }
-      return decisionOf(part, state, { wait, taken, waits: own });
+      return decisionOf(part, state, { wait, taken, waits: own, blockedUs: blocks[index] });
     });
     this.#keys.trim(parts[0]!.policy, located, now);
     const done = receipts.every((receipt) => receipt !== undefined);
@@ -278,12 +287,14 @@ export class MemoryCommands {
     return { decision: this.#peek({ policy, key, cost: 0 }, now), done, receipts: [], at: now };
   }
 
-  #peek(part: Part, now: number, isPeek = false): Decision {
-    const { policy, cost } = part;
-    const state = this.#stateOf(part, now);
-    const wait = peek(policy.limits, state, cost, this.#waits);
-    const decision = decisionOf(part, state, { wait, waits: this.#waits });
-    return isPeek ? withLimits(decision, policy, state) : decision;
+  /** Changes nothing. */
+  #peek(part: Part, now: number, isPeek = false): Look {
+    const { policy, key, cost } = part;
+    const state = this.#keys.look(policy, key, now);
+    const blockedUs = blockedFor(state);
+    const wait = Math.max(peek(policy.limits, state, cost, this.#waits), blockedUs);
+    const decision = decisionOf(part, state, { wait, waits: this.#waits, blockedUs });
+    return isPeek ? withLimits(decision, policy, state, state.extras?.choice) : decision;
   }
 
   /**
@@ -310,7 +321,7 @@ export class MemoryCommands {
     const kept = new Map<KeyTable, Set<number>>();
     return parts.map((part) => {
       const { policy, key } = part;
-      const known = this.#keys.find(policy, key, now, kept);
+      const known = this.#keys.find(policy, key, now);
       const place = known ?? this.#keys.add(policy, key, freshState(policy.limits, now), kept);
       keep(kept, place);
       return {
@@ -326,6 +337,16 @@ export class MemoryCommands {
 
 const MAX_RECORD_US = 1_000 * MAX_RECORD_MS;
 
+/**
+ * Blocks a key after a denial, if its policy has `blockFor`, and returns the block's length. A cost above the limit
+ * starts none, because no wait would admit it. A shared place belongs to many keys.
+ */
+function startBlock({ blockUs }: Policy, place: KeyPlace, wait: number, now: number): number {
+  if (blockUs === 0 || wait === 0 || wait === Number.POSITIVE_INFINITY || isShared(place)) return 0;
+  place.table.block(place.slot, blockUs, now);
+  return blockUs;
+}
+
 /** Whether the policy has a token bucket: only there do refunds move the marks of receipts. */
 export function hasBucket({ limits }: Policy): boolean {
   return limits.some(({ algorithm }) => algorithm === "token-bucket");
@@ -334,7 +355,14 @@ export function hasBucket({ limits }: Policy): boolean {
 export function decisionOf(
   { policy, key, cost }: Part,
   state: State,
-  { wait, taken = false, waits }: Omit<KeyWaits, "cost" | "source">,
+  { wait, taken = false, waits, blockedUs }: Omit<KeyWaits, "cost" | "source">,
 ): Decision {
-  return createDecision(policy, key, state, { cost, wait, taken, waits, source: "local" });
+  return createDecision(policy, key, state, {
+    cost,
+    wait,
+    taken,
+    waits,
+    blockedUs,
+    source: "local",
+  });
 }

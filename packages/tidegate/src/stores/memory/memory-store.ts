@@ -146,17 +146,22 @@ export class InMemory implements MemoryStore {
 
   decide(policy: Policy, key: string, cost: number, consume: boolean): Decision {
     const now = this.now();
-    // The general path, in algorithms/key-state.ts, also answers peeks, soft limits, logs and permits.
-    if (!policy.plain || !consume) return this.commands.decide(policy, key, cost, consume, now);
+    // The general path, in algorithms/key-state.ts, also answers looks, blocks, soft limits, logs and permits.
+    if (!policy.plain || !consume || cost === 0)
+      return this.commands.decide(policy, key, cost, consume, now);
     const keys = this.keys;
     const table = policy === keys.lastPolicy ? keys.lastTable! : keys.tableOf(policy);
-    const slot = table.find(key);
+    const slot = table.find(key) ?? this.#moveKey(policy, key, now);
     if (slot === undefined) return this.#decideNew(policy, key, cost, now);
-    if (table.mixed && table.adopt(slot, policy.limits, now))
-      keys.trim(policy, [{ place: { table, slot } }], now);
+    if (table.mixed) {
+      if (table.adopt(slot, policy.limits, now))
+        keys.trim(policy, [{ place: { table, slot } }], now);
+      if (table.isBlocked(slot)) return this.commands.decide(policy, key, cost, true, now);
+    }
     const state = table.stateOf(slot, now);
     const wait = decide(policy.limits, state, cost, true);
-    if (cost > 0 && wait !== Number.POSITIVE_INFINITY) table.markDenied(slot, wait > 0);
+    if (wait !== Number.POSITIVE_INFINITY) table.markDenied(slot, wait > 0);
+    if (wait === 0 && (table.mixed || policy.choice !== "")) table.choose(slot, policy.choice);
     const decision = createDecision(policy, key, state, {
       cost,
       wait,
@@ -190,18 +195,24 @@ export class InMemory implements MemoryStore {
     this.#listeners.remove(telemetry);
   }
 
+  /** Returns the slot of a key that was in a table of another width; undefined if the key is new. */
+  #moveKey(policy: Policy, key: string, now: number): number | undefined {
+    const place = this.keys.find(policy, key, now);
+    if (place !== undefined) this.keys.trim(policy, [{ place }], now);
+    return place?.slot;
+  }
+
   /** Decides for a key without a slot. The key gets one only if there is something to store. */
   #decideNew(policy: Policy, key: string, cost: number, now: number): Decision {
     const keys = this.keys;
-    const carried = keys.takeCarried(policy, key, now);
     const shared = keys.makeRoom(policy, now) ? undefined : keys.share(policy, key, now);
     const state =
-      shared?.table.stateOf(shared.slot, now) ?? carried ?? createState(this.#scratch.fill(0), now);
+      shared?.table.stateOf(shared.slot, now) ?? createState(this.#scratch.fill(0), now);
     const wait = decide(policy.limits, state, cost, true);
-    const isUsed = carried !== undefined || (wait === 0 && cost > 0);
-    const place = shared ?? (isUsed ? keys.insert(policy, key, state) : undefined);
-    if (cost > 0 && wait !== Number.POSITIVE_INFINITY)
-      place?.table.markDenied(place.slot, wait > 0);
+    if (shared === undefined && wait === 0) {
+      const { table, slot } = keys.insert(policy, key, state);
+      table.choose(slot, policy.choice);
+    }
     return createDecision(policy, key, state, { cost, wait, taken: true, source: "local" });
   }
 }

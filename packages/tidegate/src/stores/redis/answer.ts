@@ -36,9 +36,21 @@ interface PartAnswer {
 export function readReply(reply: unknown): readonly number[] {
   if (!Array.isArray(reply)) throw new Error(`the script returned ${typeof reply}, not a list`);
   // Some clients are configured to return numbers as strings.
-  const numbers: readonly number[] = typeof reply[0] === "number" ? reply : reply.map(Number);
+  const numbers: readonly number[] =
+    typeof reply[0] === "number" ? reply : reply.map((one) => (one[0] === "!" ? one : Number(one)));
   if (!Number.isSafeInteger(numbers[0])) throw new Error("the script returned no time");
   return numbers;
+}
+
+const NO_NOTE = { blockedUs: 0, chosen: "" };
+
+/** Reads the note before an answer, if it has one: the rest of the key's block, and the choice of its last charge. */
+export function readNote(reply: ScriptReply): typeof NO_NOTE {
+  const note: unknown = reply.numbers[reply.position];
+  if (typeof note !== "string") return NO_NOTE;
+  reply.position += 1;
+  const [blockedUs, chosen] = note.slice(1).split(" ");
+  return { blockedUs: Number(blockedUs), chosen: decodeURIComponent(chosen!) };
 }
 
 /** Reads the next answer. Undefined if the command's id already belongs to a different request. */
@@ -48,6 +60,7 @@ export function readAnswer(
   reply: ScriptReply,
 ): Outcome | undefined {
   if (kind === "lease") return readGrant(parts[0]!, reply);
+  const { chosen } = readNote(reply);
   const status = next(reply);
   const at = next(reply);
   if (status === REUSED_ID) return undefined;
@@ -56,7 +69,7 @@ export function readAnswer(
   // Only the first part follows if the permit is already held.
   const answers = (status === HELD_ALREADY ? parts.slice(0, 1) : parts).map((part) => {
     const asked = hasCost ? part : { ...part, cost: 0 };
-    return readPart(asked, status, reply, at, kind === "peek");
+    return readPart(asked, status, reply, at, kind === "peek" ? chosen : undefined);
   });
   const decisions = answers.map((answer) => answer.decision);
   const decision = combineDecisions(
@@ -74,22 +87,26 @@ export function readAnswer(
   return { decision, done: status === 1 || status === ADMITTED_BEFORE, receipts: [], at };
 }
 
-/** @param at the instant of the answer. */
+/**
+ * @param at the instant of the answer.
+ * @param chosen only for a peek.
+ */
 function readPart(
   { policy, key, cost }: Part,
   status: number,
   reply: ScriptReply,
   at: number,
-  isPeek: boolean,
+  chosen: string | undefined,
 ): PartAnswer {
   const isRecorded = status === DENIED_BEFORE || status === ADMITTED_BEFORE;
   const now = isRecorded ? reply.numbers[0]! : at;
   const state = createState(new Float64Array(policy.width), now);
   const waits = new Float64Array(policy.limits.length);
   const taken = next(reply) === 1;
+  const blockedUs = next(reply);
   const units: number[] = [];
   const marks: number[] = [];
-  let wait = 0;
+  let wait = blockedUs;
   mapLimits(policy.limits, state, (limit, { numbers, at: offset, index }) => {
     for (let n = 0; n < limit.width; n += 1) numbers[offset + n] = next(reply);
     const answered = next(reply);
@@ -106,9 +123,11 @@ function readPart(
     wait,
     taken,
     waits,
+    blockedUs,
     source: "store",
   });
-  if (isPeek) return { decision: withLimits(decision, policy, state), wait, receipt: undefined };
+  if (chosen !== undefined)
+    return { decision: withLimits(decision, policy, state, chosen), wait, receipt: undefined };
   return { decision, wait, receipt: taken ? { cost, units, marks } : undefined };
 }
 
@@ -116,6 +135,7 @@ function readPart(
 function readGrant({ policy, key, cost }: Part, reply: ScriptReply): Outcome {
   const { limits } = policy;
   const now = reply.numbers[0]!;
+  const { blockedUs } = readNote(reply);
   const head = next(reply);
   const units = Math.floor(head / 2);
   const numbers = new Float64Array(policy.width);
@@ -128,14 +148,15 @@ function readGrant({ policy, key, cost }: Part, reply: ScriptReply): Outcome {
     return first;
   });
   const marks = head % 2 === 0 ? firsts : firsts.map((first) => first + next(reply));
-  const wait = longestWait(limits, state, cost);
+  const wait = Math.max(longestWait(limits, state, cost), blockedUs);
   return {
-    decision: createDecision(policy, key, state, { cost, wait, taken: false, source: "store" }),
+    decision: createDecision(policy, key, state, { cost, wait, blockedUs, source: "store" }),
     done: units > 0,
     receipts: [units > 0 ? { cost: units, units: limits.map(() => units), marks } : undefined],
     at: now,
     lease: {
       units,
+      blockedUs,
       windowLeftUs: windowLeft(limits, state),
       debt: Math.max(-leftOf(limits, state), 0),
       numbers,

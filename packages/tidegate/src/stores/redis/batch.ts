@@ -4,11 +4,14 @@
 
 import { longestWait } from "../../algorithms/decide.ts";
 import { hasEntries } from "../../algorithms/dispatch.ts";
+import { idsOf } from "../../algorithms/limit-base.ts";
+import { createState } from "../../algorithms/state.ts";
 import { createDecision, type Decision, withLimits } from "../../decision.ts";
+import { memoize } from "../../policy/memoize.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import { type Outcome, SPLIT_AGAIN, type TakeCommand } from "../../ports/store.ts";
 import { reusedId } from "../request-identity.ts";
-import { readAnswer, type ScriptReply } from "./answer.ts";
+import { readAnswer, readNote, type ScriptReply } from "./answer.ts";
 import {
   idOf,
   isShortLease,
@@ -20,7 +23,7 @@ import {
   writeCommand,
   writeTake,
 } from "./command.ts";
-import { entriesKey, type KeyNames } from "./key.ts";
+import type { KeyNames } from "./key.ts";
 
 /** The commands of one key. */
 interface KeyCommands {
@@ -131,7 +134,7 @@ export class ScriptBatch {
     }
     const args = [String(this.#groups.length)];
     for (const { policy, keys: own } of this.#groups) {
-      args.push(policy.rules, capacitiesOf(policy, nowUs), String(own.size));
+      args.push(headerOf(policy), capacitiesOf(policy, nowUs), String(own.size));
       for (const commands of own.values()) args.push(this.#textOf(policy, commands, keys));
     }
     if (this.#takes.length > 0) args.push(this.#writeTakes(keys));
@@ -218,24 +221,36 @@ export class ScriptBatch {
   }
 }
 
-/** Returns the capacities of a policy as the script reads them. */
-function capacitiesOf({ limits }: Policy, nowUs: number): string {
+/** Returns the rules of a policy, after its choice if it has one. The script reads no separator in the choice. */
+function headerOf({ choice, rules }: Policy): string {
+  if (choice === "") return rules;
+  return `${choice.replace(/[^\w"{}[\]:./-]/g, percentOf)}@${rules}`;
+}
+
+function percentOf(character: string): string {
+  return `%${character.charCodeAt(0).toString(16).padStart(2, "0")}`;
+}
+
+/** Returns the capacities of a policy as the script reads them, and its `blockFor`. */
+function capacitiesOf({ limits, blockUs }: Policy, nowUs: number): string {
   let text = "";
   for (const limit of limits) {
     const { algorithm } = limit;
     text += `${text === "" ? "" : ";"}${limit.limit}${limit.soft ? "s" : ""}`;
-    if (algorithm === "concurrency" || algorithm === "block") text += `:${limit.windowUs}`;
+    if (algorithm === "concurrency") text += `:${limit.windowUs}`;
     if (algorithm === "calendar-window") text += `:${limit.calendar.boundariesAround(nowUs)}`;
   }
-  return text;
+  return blockUs === 0 ? text : `${text}!${blockUs}`;
 }
 
 /** Appends the Redis keys of a key's logs and permits. */
-function pushEntries({ limits }: Policy, name: string, keys: string[]): void {
-  for (const [index, limit] of limits.entries()) {
-    if (hasEntries(limit)) keys.push(entriesKey(name, limits, index));
-  }
+function pushEntries(policy: Policy, name: string, keys: string[]): void {
+  for (const id of entryIdsOf(policy)) keys.push(`${name}:${id}`);
 }
+
+const entryIdsOf = memoize(({ limits }: Policy) => {
+  return idsOf(limits).filter((_id, index) => hasEntries(limits[index]!));
+});
 
 /** Receives the numbers of each checked key. */
 const scratch = new Float64Array(MAX_WIDTH);
@@ -243,6 +258,7 @@ const scratch = new Float64Array(MAX_WIDTH);
 function readCheck(policy: Policy, key: string, check: PendingCheck, reply: ScriptReply): Decision {
   const { numbers } = reply;
   const now = numbers[0]!;
+  const { blockedUs, chosen } = readNote(reply);
   const taken = numbers[reply.position]! % 2 !== 0;
   let offset = 0;
   let odd = taken ? 1 : 0;
@@ -260,13 +276,19 @@ function readCheck(policy: Policy, key: string, check: PendingCheck, reply: Scri
     }
     offset += limit.width;
   }
-  const state = { numbers: scratch, at: 0, now, entries: undefined, index: 0 };
+  const state = createState(scratch, now);
   const { cost, consume } = check;
-  const wait = taken ? 0 : longestWait(policy.limits, state, cost);
+  const wait = taken ? 0 : Math.max(longestWait(policy.limits, state, cost), blockedUs);
   if (!taken && wait === 0 && consume)
     throw new Error("the script denied a request within the limits");
-  const decision = createDecision(policy, key, state, { cost, wait, taken, source: "store" });
-  return consume ? decision : withLimits(decision, policy, state);
+  const decision = createDecision(policy, key, state, {
+    cost,
+    wait,
+    taken,
+    blockedUs,
+    source: "store",
+  });
+  return consume ? decision : withLimits(decision, policy, state, chosen);
 }
 
 /** Reads the answer to a command, or to a check that is not plain. */

@@ -62,7 +62,8 @@ export function writeCommand(
 ): unknown[] {
   const { command } = pending;
   if (command === undefined) {
-    return pending.consume ? ["t", pending.cost, shadowOf(policy), "", 0] : ["p", pending.cost];
+    const { consume, cost } = pending;
+    return consume && cost > 0 ? ["t", cost, shadowOf(policy), "", 0] : ["p", cost];
   }
   switch (command.kind) {
     case "take": {

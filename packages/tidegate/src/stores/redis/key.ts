@@ -1,6 +1,5 @@
 // Names of keys in Redis, and their Cluster slots. Two different policy keys never share a name.
 
-import type { LimitBase } from "../../algorithms/limit-base.ts";
 import { optionError } from "../../options/options.ts";
 import { countedKey, MAX_COUNTED } from "../../policy/counted-key.ts";
 
@@ -42,19 +41,6 @@ export function createKeyNames(prefix: string, hashTag: HashTag | undefined): Ke
     }
     return `${start}:{${nameOf(tag)}}:{${policy}:${name}}`;
   };
-}
-
-/**
- * Returns the Redis key for the log or the permits of a limit: by its name, or else by its rule, with a number if
- * limits before it have the same rule.
- */
-export function entriesKey(name: string, limits: readonly LimitBase[], index: number): string {
-  const limit = limits[index]!;
-  if (limit.name !== undefined) return `${name}:${limit.name}`;
-  const same = limits.slice(0, index).filter((one) => {
-    return one.name === undefined && one.rule === limit.rule;
-  });
-  return `${name}:${limit.rule}${same.length > 0 ? `#${same.length + 1}` : ""}`;
 }
 
 /** Returns the Redis key of the record for a request id. It is in the slot of its policy key. */

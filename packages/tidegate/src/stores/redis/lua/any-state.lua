@@ -1,41 +1,61 @@
 -- Reads the states of keys of any limits and values.
 
-local find, copyHistory, readNumbers, freshNumbers, drop, entriesName, carryOver = ...
+local sub, copyHistory, readNumbers, freshNumbers, drop, NO_EXTRAS, readExtras, countId, carryOver = ...
 
 -- Returns the limits of a policy for one key: a log and permits have the name of their Redis key.
-local function limitsFor(policy, key)
+local function limitsFor(policy, key, isLook)
   if not policy.hasEntries then return policy.limits end
   local limits = {}
-  for i = 1, #policy.limits do
-    local limit = setmetatable({}, { __index = policy.limits[i] })
-    if limit.kind == 'sl' or limit.kind == 'cc' then limit.entries = key .. ':' .. entriesName(policy.limits, i) end
+  for i, limit in ipairs(policy.limits) do
     limits[i] = limit
+    if limit.kind == 'sl' or limit.kind == 'cc' then
+      local own = { entries = key .. ':' .. countId(policy.limits, i), skip = isLook and 0 or nil }
+      limits[i] = setmetatable(own, { __index = limit })
+    end
   end
   return limits
 end
 
--- Reads the state of an entry { policy, key, value } on first use: a repeated request may need none. A missing or
--- foreign value counts as never used.
-local function stateOf(entry)
-  if entry.state then return entry.state end
+-- Reads the state of an entry { policy, key, value }. A missing or foreign value counts as never used.
+local function readState(entry, isLook)
   local policy, key, value = entry.policy, entry.key, entry.value
-  local state = { policy = policy, key = key, limits = limitsFor(policy, key), value = value, ends = 0, history = '' }
-  entry.state = state
-  local historyAt = policy.length + 1
-  if value and #value >= policy.length and find(value, policy.header, 1, true) == 1 then
-    state.s = readNumbers(policy.width, value, policy.offset)
-  elseif value then
-    state.s, historyAt = carryOver(value, state.limits, key)
+  local state = {
+    policy = policy, key = key, limits = limitsFor(policy, key, isLook), value = value, ends = 0, history = '',
+    extras = NO_EXTRAS,
+  }
+  local position = value and readExtras(state)
+  if position then
+    local offset = position + #policy.rules + 1
+    local historyAt = offset + 8 * policy.width
+    if #value >= historyAt - 1 and sub(value, position, offset - 1) == policy.rules .. '|' then
+      state.s = readNumbers(policy.width, value, offset)
+    else
+      state.s, historyAt = carryOver(state, position)
+    end
+    if state.s then
+      state.historyAt, state.ends, state.history = historyAt, copyHistory(value, historyAt)
+      return state
+    end
   end
-  if state.s then
-    state.historyAt, state.ends, state.history = historyAt, copyHistory(value, historyAt)
-    return state
-  end
-  state.s = freshNumbers(policy)
-  for i = 1, #state.limits do
+  state.s, state.extras = freshNumbers(policy), NO_EXTRAS
+  for i = 1, isLook and 0 or #state.limits do
     if state.limits[i].entries then drop(state.limits[i].entries) end
   end
   return state
 end
 
-return stateOf
+-- Returns the state of an entry, to change it. It is read on first use: a repeated request may need none.
+local function stateOf(entry)
+  entry.state = entry.state or readState(entry, false)
+  return entry.state
+end
+
+-- Returns a copy of the state of an entry. It may be advanced, and nothing is written.
+local function lookAt(entry)
+  local state = entry.state
+  if not state then return readState(entry, true) end
+  local limits = limitsFor(entry.policy, entry.key, true)
+  return { policy = entry.policy, limits = limits, s = { unpack(state.s) }, extras = state.extras }
+end
+
+return stateOf, lookAt

@@ -1,32 +1,41 @@
--- Converts the state of a key to changed limits.
+-- Converts the state of a key to other limits, and loses no count. Twin of algorithms/changed-limits.ts.
 
-local max, min, match, call, now, KINDS, pushBucket, limitOf, readNumbers, drop, entriesName = ...
+local ceil, max, min, call, LARGEST, now, KINDS, pushBucket, drop, SKIP_ALL, countId, readCounts, absentOf = ...
 
-local function limitsOf(rules)
-  local limits = {}
-  for rule in string.gmatch(rules, '[^;]+') do
-    local limit = limitOf(rule, 0)
-    if not limit or #limits == 64 then return nil end
-    limits[#limits + 1] = limit
-  end
-  return limits
+-- Maximum number of absent counts of a key. Further ones are merged.
+local MAX_ABSENT = 16
+
+-- Returns the instant from which a count is as if never used. The kinds of later versions are dropped.
+local function endOf(count)
+  local limit = count.limit
+  return now + (limit.kind and KINDS[limit.kind].reset(limit, count.s, 1) or 0)
 end
 
--- Returns the units in use that another algorithm can take over. Of logs and permits it reads the numbers alone.
-local function lastingOf(limit, s, at)
-  if limit.kind == 'sl' then return now - s[at + 1] < limit.window and s[at] or 0 end
-  if limit.kind == 'cc' or limit.kind == 'bl' or not limit.kind then return 0 end
-  if limit.kind == 'cw' then return now < s[at + 2] and s[at + 1] or 0 end
-  KINDS[limit.kind].advance(limit, s, at)
-  return KINDS[limit.kind].consumed(limit, s, at)
+-- Returns the units in use that another limit can take over. Of logs and permits it reads the numbers alone.
+local function usedOf(count)
+  local limit, s = count.limit, { unpack(count.s) }
+  if limit.kind == 'sl' then return now - s[2] < limit.window and s[1] or 0 end
+  if limit.kind == 'cc' or not limit.kind then return 0 end
+  if limit.kind == 'cw' then return now < s[3] and s[2] or 0 end
+  KINDS[limit.kind].advance(limit, s, 1)
+  return KINDS[limit.kind].consumed(limit, s, 1)
 end
 
--- Takes `units` from a limit whose numbers are 0, even if they exceed its capacity.
-local function assume(limit, s, at, units)
-  if units == 0 or limit.kind == 'cc' then return end
-  KINDS[limit.kind].advance(limit, s, at)
-  if limit.kind ~= 'tb' then return KINDS[limit.kind].take(limit, s, at, units) end
-  local used = min(units, limit.unitsMax)
+local function mergedUnits(merged)
+  local units, from, ends = unpack(merged)
+  if now >= ends then return 0 end
+  return now <= from and units or ceil(units * ((ends - now) / (ends - from)))
+end
+
+-- Takes units until at least `used` are in use, even beyond the capacity.
+local function raise(limit, s, at, used)
+  if used == 0 or limit.kind == 'cc' then return end
+  local kind = KINDS[limit.kind]
+  kind.advance(limit, s, at)
+  local missing = used - kind.consumed(limit, s, at)
+  if missing <= 0 then return end
+  if limit.kind ~= 'tb' then return kind.take(limit, s, at, missing) end
+  used, s[at] = min(used, limit.unitsMax), 0
   pushBucket(limit, s, at, used, max(limit.capacity, used))
 end
 
@@ -37,17 +46,17 @@ local CONTINUES = {
   function(limit, old) return limit.name and limit.name == old.name end,
   function(limit, old, isSamePlace) return isSamePlace and isSameRule(limit, old) end,
   isSameRule,
-  function(_, _, isSamePlace) return isSamePlace end,
+  function(limit, old, isSamePlace) return isSamePlace and not (limit.name and old.name) end,
 }
 
--- Returns, for each limit, the index of the earlier limit whose count it continues; nil if there is none.
-local function continuedLimits(before, limits)
+-- Returns, for each limit, the present count that it continues; nil if there is none.
+local function continuedCounts(present, limits)
   local from, isUsed = {}, {}
   for _, continues in ipairs(CONTINUES) do
     for i = 1, #limits do
-      for n = 1, from[i] and 0 or #before do
-        if not isUsed[n] and continues(limits[i], before[n], i == n) then
-          from[i], isUsed[n] = n, true
+      for n = 1, from[i] and 0 or #present do
+        if not isUsed[n] and continues(limits[i], present[n].limit, i == n) then
+          from[i], isUsed[n] = present[n], true
           break
         end
       end
@@ -56,53 +65,75 @@ local function continuedLimits(before, limits)
   return from
 end
 
--- Gives each limit a copy of the log or the permits of the limit that it continues, or none. Its Redis key may still
--- hold those of a removed limit, or of one that moves too, so all are read first. The old key is left to expire: the
--- caller cannot declare it, and Kvrocks refuses to write an undeclared key.
-local function moveEntries(key, before, limits, continued)
-  local changed = {}
-  for i, limit in ipairs(limits) do
-    local from = continued[i]
-    local old = limit.entries and from and before[from].rule == limit.rule and key .. ':' .. entriesName(before, from)
-    if limit.entries and limit.entries ~= old then
-      changed[limit] = not old and {} or limit.kind == 'sl' and call('LRANGE', old, 0, -1)
-        or call('ZRANGE', old, 0, -1, 'WITHSCORES')
-    end
+-- Gives a limit a copy of the log or the permits in the Redis key `from`, or else none: its own Redis key may still
+-- hold those of a count that was reset or merged.
+local function copyEntries(limit, from)
+  if from == limit.entries then return end
+  if limit.skip then
+    limit.entries, limit.skip = from or limit.entries, from and 0 or SKIP_ALL
+    return
   end
-  for limit, list in pairs(changed) do
-    drop(limit.entries)
-    if limit.kind == 'sl' then
-      for n = 1, #list, 1000 do call('RPUSH', limit.entries, unpack(list, n, min(n + 999, #list))) end
-    else
-      for n = 1, #list, 2 do call('ZADD', limit.entries, list[n + 1], list[n]) end
-    end
+  local list = not from and {} or limit.kind == 'sl' and call('LRANGE', from, 0, -1)
+    or call('ZRANGE', from, 0, -1, 'WITHSCORES')
+  drop(limit.entries)
+  limit.renewed = true
+  if limit.kind == 'sl' then
+    for n = 1, #list, 1000 do call('RPUSH', limit.entries, unpack(list, n, min(n + 999, #list))) end
+  else
+    for n = 1, #list, 2 do call('ZADD', limit.entries, list[n + 1], list[n]) end
   end
 end
 
--- Converts a value written under other rules to the numbers of a key. Units in use stay in use. Returns nil if the
--- value is malformed, and the position after its numbers.
-local function carryOver(value, limits, key)
-  local rules, position = match(value, '^([%w,;/_+.=-]+)|()')
-  local before = rules and limitsOf(rules)
-  if not before then return nil end
-  local starts, width = {}, 0
-  for i = 1, #before do starts[i], width = width + 1, width + before[i].width end
-  local numbers = #value >= position - 1 + 8 * width and readNumbers(width, value, position)
-  if not numbers then return nil end
-  local s, at, continued = {}, 1, continuedLimits(before, limits)
-  moveEntries(key, before, limits, continued)
-  for i = 1, #limits do
-    local limit, from = limits[i], continued[i]
-    local kind, old = KINDS[limit.kind], before[from]
-    for n = 0, kind.width - 1 do s[at + n] = 0 end
-    if old and old.rule == limit.rule then
-      for n = 0, kind.width - 1 do s[at + n] = numbers[starts[from] + n] end
-    else
-      assume(limit, s, at, old and lastingOf(old, numbers, starts[from]) or 0)
+-- Sets the absent counts. Of too many, it merges those that expire first, and permits last.
+local function setAbsent(extras, absent, merged)
+  local function rankOf(count) return count.limit.kind == 'cc' and LARGEST or endOf(count) end
+  while #absent > MAX_ABSENT do
+    local first = 1
+    for i = 2, #absent do
+      if rankOf(absent[i]) < rankOf(absent[first]) then first = i end
     end
-    at = at + kind.width
+    local count = table.remove(absent, first)
+    local from = count.limit.kind == 'tb' and now or endOf(count)
+    merged = { max(mergedUnits(merged), usedOf(count)), max(merged[2], from), max(merged[3], endOf(count)) }
   end
-  return s, position + 8 * width
+  extras.absent, extras.merged, extras.absentUntil = absent, merged, merged[3]
+  for _, count in ipairs(absent) do extras.absentUntil = max(extras.absentUntil, endOf(count)) end
+end
+
+-- Converts the value of a state, whose rules begin at `position`, and returns its numbers and the position after them;
+-- nil if the value is malformed.
+local function carryOver(state, position)
+  local counts, after = readCounts(state.value, position, state.key)
+  if not counts or #counts == 0 then return nil end
+  local limits, s, isInForce, present = state.limits, {}, {}, #counts
+  local continued = continuedCounts(counts, limits)
+  local absent, merged = absentOf(state)
+  for _, count in ipairs(absent) do
+    if endOf(count) > now then counts[#counts + 1] = count end
+  end
+  for i, limit in ipairs(limits) do
+    local id, at, placed, own, named, isPresent = countId(limits, i), #s + 1, continued[i], nil, nil, false
+    for n, count in ipairs(counts) do
+      if count.id == id then own, isPresent = count, n <= present end
+      if not named and limit.name and count.limit.name == limit.name then named = count end
+    end
+    -- A limit that has only got or lost its name continues with a copy, so that it keeps its permits.
+    local isRenamed = placed and placed.limit.rule == limit.rule
+      and (not own or (limit.kind == 'cc' and placed.s[1] > own.s[1]))
+    local copied, used = isRenamed and placed or own, own and 0 or mergedUnits(merged)
+    for n = 1, limit.width do s[at + n - 1] = copied and copied.s[n] or 0 end
+    if limit.entries then copyEntries(limit, copied and copied.limit.entries) end
+    if placed and placed ~= copied then used = max(used, usedOf(placed)) end
+    if named and named ~= copied then used = max(used, usedOf(named)) end
+    if not isPresent then raise(limit, s, at, used) end
+    isInForce[id] = true
+  end
+  absent = {}
+  for _, count in ipairs(counts) do
+    if not isInForce[count.id] and endOf(count) > now then absent[#absent + 1] = count end
+  end
+  setAbsent(state.extras, absent, merged)
+  return s, after
 end
 
 return carryOver

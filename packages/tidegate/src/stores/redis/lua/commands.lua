@@ -2,8 +2,9 @@
 -- a differential test keeps them equal, so change both sides.
 
 local ceil, max, min, pack, unpackNumbers, match, sub, call, EXPIRY_SLACK_MS, LARGEST, now, reply, filled, policies,
-  takes, runKeys, readLeaseRequest, noteDemand, grantOf, historyEnd, NEVER, KINDS, MAX_NUMBERS, runChecks, drop,
-  startBlock, stateOf, placeOf, placeTaken, instantOf, addRefund, historyOf, refundsOf, writeAll = ...
+  takes, runKeys, readLeaseRequest, noteDemand, grantOf, historyEnd, NEVER, KINDS, MAX_NUMBERS, check, drop,
+  NO_EXTRAS, blockedFor, block, choose, noteOf, absentOf, stateOf, lookAt,
+  placeOf, placeTaken, instantOf, addRefund, historyOf, refundsOf, writeAll = ...
 
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000
@@ -26,9 +27,9 @@ local function eachLimit(state, work)
   for i = 1, #state.limits do work(state.limits[i], kinds[i], ats[i], i) end
 end
 
--- Advances a key to now. Returns the longest wait of its hard limits for a cost, and the wait of each limit.
+-- Advances a key to now. Returns the longest wait of its hard limits and its block for a cost, and the wait of each limit.
 local function peek(state, cost)
-  local longest, waits, limits, s = 0, {}, state.limits, state.s
+  local longest, waits, limits, s = blockedFor(state), {}, state.limits, state.s
   local kinds, ats = state.policy.kinds, state.policy.ats
   for i = 1, #limits do
     kinds[i].advance(limits[i], s, ats[i])
@@ -52,6 +53,7 @@ local function take(state, cost, permit)
     taken[i] = ownUnits(limits[i], kinds[i], s, ats[i], cost)
     if taken[i] > 0 then kinds[i].take(limits[i], s, ats[i], taken[i], permit) end
   end
+  if cost > 0 then choose(state) end
   return taken
 end
 
@@ -86,8 +88,8 @@ end
 
 -- Appends a key's state to an answer. If units were taken, adds them and their marks.
 local function append(answer, state, taken, waits, units, refunds)
-  local limits, s, n = state.limits, state.s, #answer + 1
-  answer[n] = taken
+  local limits, s, n = state.limits, state.s, #answer + 2
+  answer[n - 1], answer[n] = taken, blockedFor(state)
   for i = 1, #limits do
     local kind, at = state.policy.kinds[i], state.policy.ats[i]
     for number = at, at + kind.width - 1 do
@@ -101,13 +103,14 @@ local function append(answer, state, taken, waits, units, refunds)
   end
 end
 
--- Answers with the state of all keys. A part is { entry, cost, whether its policy is in shadow mode }.
+-- Answers with the state of all keys, and changes nothing. A part is { entry, cost, whether its policy is in shadow mode }.
 local function peekAll(parts)
   local answer = { 0, now }
   for i = 1, #parts do
-    local state = stateOf(parts[i][1])
+    local state = lookAt(parts[i][1])
     local _, waits = peek(state, parts[i][2])
     append(answer, state, 0, waits)
+    answer.state = state
   end
   return answer
 end
@@ -139,6 +142,15 @@ local function changePermit(state, name, permit)
     kind.advance(limit, state.s, at)
     if kind[name](limit, state.s, at, permit) then found = true end
   end)
+  for _, count in ipairs(name == 'release' and state.extras.absentUntil > 0 and absentOf(state) or {}) do
+    -- The caller cannot declare this Redis key, and Kvrocks refuses to write it. The permit then ends with its ttl.
+    local _, isReleased = pcall(function()
+      if count.limit.kind ~= 'cc' then return false end
+      KINDS.cc.advance(count.limit, count.s, 1)
+      return KINDS.cc.release(count.limit, count.s, 1, permit)
+    end)
+    found = found or isReleased == true
+  end
   return found
 end
 
@@ -156,7 +168,11 @@ local function takeAll(parts, permit, receiptUs)
     end
     waits[i], each[i] = peek(state, cost)
     if waits[i] > 0 then
-      waits[i] = startBlock(state, waits[i], each[i])
+      -- A running block stays as it is. A cost above the limit starts none, because no wait would admit it.
+      if state.policy.blockUs > 0 and waits[i] < NEVER and blockedFor(state) == 0 then
+        block(state, state.policy.blockUs)
+        waits[i] = max(waits[i], state.policy.blockUs)
+      end
       if not isShadow then admitted, longest = false, max(longest or 0, waits[i]) end
     end
   end
@@ -204,7 +220,7 @@ local function lengthOf(parts)
   local length = 2
   for i = 1, #parts do
     local policy = parts[i][1].policy
-    length = length + 1 + policy.width + 3 * #policy.limits
+    length = length + 2 + policy.width + 3 * #policy.limits
   end
   return length
 end
@@ -218,7 +234,7 @@ local function recorded(record, parts, work)
   if not known then
     local answer, wait = work()
     if wait then ttlUs = min(ttlUs, 1000 * ceil(wait / 1000), DENIAL_US) end
-    local value = 'R' .. asked .. ' ' .. hash .. ' ' .. parts[1][1].policy.header .. pack('<d', now + ttlUs)
+    local value = 'R' .. asked .. ' ' .. hash .. ' ' .. parts[1][1].policy.rules .. '|' .. pack('<d', now + ttlUs)
     -- The answer to 256 parts may have more numbers than Lua can unpack at once.
     for first = 1, #answer, MAX_NUMBERS do
       local last = min(first + MAX_NUMBERS - 1, #answer)
@@ -247,7 +263,7 @@ end
 
 -- Builds the receipt from a recorded answer to one part. The rules must be the same.
 local function receiptOf(state, cost, answer)
-  local units, marks, position = {}, {}, 3
+  local units, marks, position = {}, {}, 4
   eachLimit(state, function(_, kind, _, i)
     position = position + kind.width + 3
     units[i], marks[i] = answer[position - 1], answer[position]
@@ -283,7 +299,7 @@ local function lease(state, text, owed, returned)
     if now - takenAt <= request.keepUs or not hasBucket(state) then giveBack(state, units, takenAt, receipt) end
   end
   if (owed or 0) > 0 then charge(state, owed) end
-  local room, kinds, ats = NEVER, state.policy.kinds, state.policy.ats
+  local room, kinds, ats = blockedFor(state) > 0 and 0 or NEVER, state.policy.kinds, state.policy.ats
   for i = 1, #limits do
     kinds[i].advance(limits[i], state.s, ats[i])
     room = min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
@@ -295,6 +311,7 @@ local function lease(state, text, owed, returned)
   local refunds = granted > 0 and history.refunds
   if granted > 0 then take(state, granted) end
   local answer = { 2 * granted + (refunds and 1 or 0) }
+  answer.note = noteOf(state)
   for i = 1, #limits do
     answer[#answer + 1] = state.s[ats[i]] - now
     for at = ats[i] + 1, ats[i] + kinds[i].width - 1 do answer[#answer + 1] = state.s[at] end
@@ -313,7 +330,7 @@ local function reset(state)
   end)
   -- Also if the key is missing: a full Redis accepts the write that follows.
   call('DEL', state.key)
-  state.isDeleted = true
+  state.isDeleted, state.extras = true, NO_EXTRAS
   local history = historyOf(state)
   history.resetAt, history.ends = now, max(history.ends, now + RECORD_US)
   return true
@@ -332,7 +349,15 @@ local COMMANDS = {
     charge(stateOf(entry), cost)
     return peekAll(parts)
   end,
-  p = function(entry, cost) return peekAll({ { entry, cost } }) end,
+  p = function(entry, cost)
+    local answer = peekAll({ { entry, cost } })
+    answer.note = noteOf(answer.state, true)
+    return answer
+  end,
+  b = function(entry, us)
+    block(stateOf(entry), us)
+    return standing(entry, true)
+  end,
   g = function(entry, units, takenAt, record, receipt, undone, deniedUs)
     if undone then undo(KEYS[undone], deniedUs) end
     return recorded(record, { { entry, units } }, function()
@@ -347,7 +372,22 @@ local COMMANDS = {
   z = function(entry) return standing(entry, reset(stateOf(entry))) end,
 }
 
+local function answerNote(note)
+  if note then filled, reply[filled + 1] = filled + 1, note end
+end
+
+-- Runs the checks of plain limits for one key in order: costs with commas, or with "?" to peek.
+local function runChecks(entry, text)
+  for mark, digits in string.gmatch(text, '(%??)(%d+)') do
+    local cost, consume = tonumber(digits), mark == ''
+    local state = (consume and cost > 0 and stateOf or lookAt)(entry)
+    answerNote(noteOf(state, not consume))
+    if check(state.policy, state.s, cost, consume and blockedFor(state) == 0) and cost > 0 then choose(state) end
+  end
+end
+
 local function answerWith(answer)
+  answerNote(answer.note)
   for i = 1, #answer do reply[filled + i] = answer[i] end
   filled = filled + #answer
 end
@@ -364,7 +404,7 @@ runKeys(function(policy, key, value, text)
   if letter == 'l' then answerWith(lease(stateOf(entry), text))
   elseif letter == '[' then
     for _, command in ipairs(cjson.decode(text)) do answerWith(COMMANDS[command[1]](entry, unpack(command, 2))) end
-  elseif letter ~= '' then runChecks(stateOf(entry), text) end
+  elseif letter ~= '' then runChecks(entry, text) end
   if takes then entries[#entries + 1] = entry elseif entry.state then writeAll(entry.state) end
   return true
 end)

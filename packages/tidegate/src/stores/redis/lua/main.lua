@@ -2,9 +2,9 @@
 --
 -- KEYS  policy keys in the order of ARGV, then the keys of their logs, permits and records; all in one Cluster slot.
 -- ARGV  number of policies, then for each policy:
---         its rules (the format of the stored numbers), with ";" between limits;
---         its capacities: "100", "100s" for a soft limit, behind ":" a permit's ttl in us, the length of a block in
---         us, or the five boundaries of calendar windows in us;
+--         its rules (the format of the stored numbers), with ";" between limits, after its choice and "@" if it has one;
+--         its capacities: "100", "100s" for a soft limit, behind ":" a permit's ttl in us, or the five boundaries of
+--         calendar windows in us; then "!" and its `blockFor` in us, if it has one;
 --         the number of its keys, then the commands of each key:
 --           "5", "1,5,?2"  checks of plain limits by their costs; with "?" they only peek;
 --           "l…"           a lease request, see leases.lua;
@@ -16,6 +16,7 @@
 --               receipt, position in KEYS of a record that answers a denial from then on, for how many us  gives back
 --             s actual cost, position of the record in KEYS                                                settles
 --             l lease request, units owed, returned leases                                                 leases
+--             b us                                                                                        blocks
 --             r permit id     e permit id     z                                    releases, extends, resets
 --           ""             none.
 --       Then optionally a JSON list of takes of several keys, all or nothing, which run after all other commands:
@@ -23,12 +24,15 @@
 --       record].
 --       A record is [position in KEYS, ttl in us, request, hash of the limits]. Positions start at 1.
 -- Returns integers: now in us, then an answer for each command in order.
+--       A check of plain limits, a lease request and a look may begin with a note, which is a text: "!", the rest of
+--         the key's block in us, a space, and the choice of its last charge.
 --       Check of plain limits: the numbers of each limit. The first is relative to now, and doubled. If the cost was
 --         taken, 1 is added in the first limit. The others are as stored, and left out for buckets whose units return
 --         after whole microseconds.
 --       Lease request: twice the granted units, plus 1 if marks follow; the numbers of each limit after the grant, the
 --         first relative to now; and, if refunds have moved the marks, the mark of each limit minus its first number.
---       All others: a status and an instant, then for each key 1 if units were taken, else 0, and for each limit its
+--       All others: a status and an instant, then for each key 1 if units were taken, else 0, the rest of its
+--         block in us, and for each limit its
 --         numbers, its wait in us before the take (-1: never admitted), the units taken and their mark. A mark
 --         identifies units, so that exactly these can be given back. Status: 0 denied or not done. 1 admitted or done.
 --         2 the record belongs to another request; nothing follows. 3 and 4: like 0 and 1, but from the record, with
@@ -67,7 +71,7 @@ local function runGeneral()
     link('leases')
     link('entries')
     linkAlgorithms()
-    link('block')
+    link('extras')
     link('changed-limits')
     link('any-state')
     link('refunds')

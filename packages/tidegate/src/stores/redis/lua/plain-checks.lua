@@ -1,8 +1,9 @@
 -- The third level: plain checks of any policy. A state is { policy, key, limits, s, value, ends, history }: s has the
 -- numbers of all limits, those of limit i from policy.ats[i] on; `value` is the value in Redis, if there is any;
--- `history` is the text that follows the numbers, and `ends` its end.
+-- `history` is the text that follows the numbers, and `ends` its end. A key with extras (see extras.lua) also has
+-- `head`, the text before the numbers, and `headEnds`, its end.
 
-local max, pack, unpackNumbers, find, call, LARGEST, now, reply, filled, expiryText, write, policies, takes, runKeys,
+local max, pack, unpackNumbers, find, sub, call, LARGEST, now, reply, filled, expiryText, write, policies, takes, runKeys,
   readPolicy = ...
 
 -- More numbers than any stored value has, but fewer than Lua can unpack at once (about 8,000).
@@ -34,9 +35,10 @@ local function writeState(state)
     renewed = renewed or limits[i].renewed
   end
   local value = pack(policy.format, policy.header, unpack(s)) .. state.history
-  local unused = now + longest
-  if (value == state.value and not renewed) or (max(unused, state.ends) == now and not state.value) then return end
-  write(state.key, value, max(unused, state.ends))
+  local unused, ends = now + longest, state.ends
+  if state.head then value, ends = state.head .. sub(value, policy.offset), max(ends, state.headEnds) end
+  if (value == state.value and not renewed) or (max(unused, ends) == now and not state.value) then return end
+  write(state.key, value, max(unused, ends))
   for i = 1, #limits do
     local entries = limits[i].entries
     if entries then call('PEXPIREAT', entries, expiryText(unused)) end
@@ -44,8 +46,8 @@ local function writeState(state)
 end
 
 -- Decides one check against all limits of a plain policy, all or nothing, and appends its answer to the reply.
-local function check(state, cost, consume)
-  local policy, s = state.policy, state.s
+-- Returns whether it was admitted.
+local function check(policy, s, cost, consume)
   local limits, kinds, ats = policy.limits, policy.kinds, policy.ats
   local admitted = true
   for i = 1, #limits do
@@ -68,11 +70,7 @@ local function check(state, cost, consume)
       end
     end
   end
-end
-
--- Runs the checks of one key in order: costs with commas, or with "?" to peek.
-local function runChecks(state, text)
-  for peek, cost in string.gmatch(text, '(%??)(%d+)') do check(state, tonumber(cost), peek == '') end
+  return admitted
 end
 
 -- Reads all policies before the first write, so that a call outside of a calendar window changes nothing. It returns
@@ -91,10 +89,16 @@ if isInCalendar and not takes then
     end
     local s = value and readNumbers(policy.width, value, policy.offset) or freshNumbers(policy)
     local state = { policy = policy, key = key, limits = policy.limits, s = s, value = value, ends = 0, history = '' }
-    runChecks(state, text)
-    writeState(state)
+    local isWritten = false
+    for peek, digits in string.gmatch(text, '(%??)(%d+)') do
+      local cost = tonumber(digits)
+      local isLook = peek ~= '' or cost == 0
+      check(policy, isLook and { unpack(s) } or s, cost, peek == '')
+      isWritten = isWritten or not isLook
+    end
+    if isWritten then writeState(state) end
     return true
   end)
 end
 
-return isInCalendar, MAX_NUMBERS, readNumbers, freshNumbers, writeState, runChecks
+return isInCalendar, MAX_NUMBERS, readNumbers, freshNumbers, writeState, check

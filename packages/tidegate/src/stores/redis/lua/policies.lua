@@ -2,7 +2,7 @@
 
 local find, match, LARGEST, now, MAKE, KINDS, tokenBucket = ...
 
-local WIDTHS = { tb = 2, fw = 2, cw = 3, sw = 3, sl = 3, cc = 4, bl = 1 }
+local WIDTHS = { tb = 2, fw = 2, cw = 3, sw = 3, sl = 3, cc = 4 }
 
 local function isRuleNumber(number) return number > 0 and number < LARGEST end
 
@@ -28,7 +28,7 @@ local function limitOf(text, capacity)
     window = tonumber(window)
     if kind and kind ~= 'fl' and isRuleNumber(window) then limit = { kind = kind, window = window, grid = grid and 1 }
     elseif find(rule, '^cw,%l+,[%w/_+-]+$') then limit = { kind = 'cw' }
-    elseif rule == 'cc' or rule == 'bl' then limit = { kind = rule }
+    elseif rule == 'cc' then limit = { kind = rule }
     else
       local width
       width, kind, window = match(rule, '^(%d)(%l+),?(%d*)')
@@ -58,14 +58,21 @@ end
 
 -- Reads a policy from its texts in ARGV; nil if now is outside of its calendar windows.
 local function readPolicy(rules, capacities)
-  local policy = { rules = rules, header = rules .. '|', limits = {}, kinds = {}, ats = {}, width = 0 }
-  local nextRule = string.gmatch(rules, '[^;]+')
+  local policy = {
+    rules = rules, header = rules .. '|', choice = '', blockUs = 0, limits = {}, kinds = {}, ats = {}, width = 0,
+  }
+  if find(rules, '@', 1, true) then policy.choice, policy.rules = match(rules, '^(.*)@(.*)$') end
+  if find(capacities, '!', 1, true) then
+    local own, blockUs = match(capacities, '^(.*)!(%d+)$')
+    capacities, policy.blockUs = own, tonumber(blockUs)
+  end
+  local nextRule = string.gmatch(policy.rules, '[^;]+')
   for text in string.gmatch(capacities, '[^;]+') do
     local capacity, soft, rest = match(text, '^(%d+)(s?):?(.*)$')
     local limit, i = limitOf(nextRule(), tonumber(capacity)), #policy.limits + 1
     limit.soft = soft == 's'
     if limit.kind == 'cw' and not setWindow(limit, rest) then return nil end
-    if limit.kind == 'cc' or limit.kind == 'bl' then limit.window = tonumber(rest) end
+    if limit.kind == 'cc' then limit.window = tonumber(rest) end
     policy.hasEntries = policy.hasEntries or limit.kind == 'sl' or limit.kind == 'cc'
     policy.limits[i], policy.kinds[i], policy.ats[i] = limit, MAKE[limit.kind] and KINDS[limit.kind], policy.width + 1
     policy.width = policy.width + limit.width

@@ -1,7 +1,7 @@
 -- Refunds: units given back to a token bucket while units taken later are in use. These later units then return
 -- earlier, and their marks must allow for it. Twin of algorithms/refunds.ts.
 
-local pack, sub, now, readHistory, idOf, historyText, readNumbers, writeState = ...
+local pack, sub, now, readHistory, idOf, historyText, readNumbers, writeState, writeExtras = ...
 
 -- Maximum of separate refunds per limit. Beyond that, the two nearest are merged.
 local MAX_REFUNDS = 64
@@ -127,6 +127,7 @@ local function writeAll(state)
       state.history = historyText(changed.ends, changed.resetAt, changed.demands, refunds)
     end
   end
+  writeExtras(state)
   writeState(state)
 end
 

@@ -31,7 +31,7 @@ local function decideBucket(key, value, cost, policy, copyHistory)
     ceiling = policy.capacity
     changed = true
   end
-  if changed then
+  if changed and cost > 0 then
     local unused = now + untilFullUs
     local written, before = pack(policy.format, policy.header, unused, ceiling), value and tat
     if ends > 0 then written, unused, before = written .. history, max(unused, ends), max(tat, ends) end
@@ -68,7 +68,7 @@ local function decideWindow(key, value, cost, policy, copyHistory)
   elseif count + cost <= policy.capacity then
     count, taken, changed = count + cost, 1, true
   end
-  if changed then
+  if changed and cost > 0 then
     local unused = now
     if count > 0 then unused = start + window end
     local written = pack(policy.format, policy.header, start, count)

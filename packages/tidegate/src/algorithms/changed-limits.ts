@@ -1,0 +1,97 @@
+// Converts the state of a key to other limits, and loses no count: docs/decisions/0049-counts-that-stay.md. Lua twin:
+// lua/changed-limits.lua.
+
+import { type CompiledLimit, raise } from "./dispatch.ts";
+import {
+  type Count,
+  endOf,
+  type KeyExtras,
+  type MergedCount,
+  NO_EXTRAS,
+  usedOf,
+} from "./extras.ts";
+import { freshState } from "./key-state.ts";
+import { continuedLimits, idsOf } from "./limit-base.ts";
+import { mapLimits, type State } from "./state.ts";
+
+/** Maximum number of absent counts of a key. Further ones are merged. */
+const MAX_ABSENT = 16;
+
+/**
+ * Converts the states of the limits `before` to the limits `after`. A limit gets its own count back, if the key has
+ * one. If the limit that it continues has more units in use, it takes over the difference. The other counts of `before`
+ * become absent.
+ * @param isLook whether `key` must stay as it is. Otherwise, do not use it afterwards.
+ */
+export function carryOver(
+  before: readonly CompiledLimit[],
+  key: State,
+  after: readonly CompiledLimit[],
+  isLook = false,
+): State {
+  const { now, extras = NO_EXTRAS } = key;
+  const present = countsOf(before, key);
+  const counts = [...present, ...extras.absent.filter((count) => endOf(count) > now)];
+  const continued = continuedLimits(before, after);
+  const ids = idsOf(after);
+  const carried = freshState(after, now);
+  mapLimits(after, carried, (limit, state) => {
+    const { name } = limit;
+    const own = counts.find(({ id }) => id === ids[state.index]);
+    const placed = present[continued[state.index]!];
+    const copied = isRenamed(limit, placed, own) ? placed : own;
+    if (copied !== undefined) {
+      state.numbers.set(copied.numbers, state.at);
+      const entries = copied.entries?.[0];
+      if (entries)
+        state.entries![state.index] = isLook || copied !== own ? entries.copy() : entries;
+    }
+    if (own !== undefined && present.includes(own)) return;
+    const named = counts.find((count) => name !== undefined && count.limit.name === name);
+    const others = [placed, named].map((count) => {
+      return count === undefined || count === copied ? 0 : usedOf(count, now);
+    });
+    raise(limit, state, Math.max(...others, own ? 0 : unitsOf(extras.merged, now)));
+  });
+  const absent = counts.filter((count) => !ids.includes(count.id) && endOf(count) > now);
+  return { ...carried, extras: withAbsent(extras, absent, now) };
+}
+
+/** Whether a limit has only got or lost its name. It then continues with a copy, so that it keeps its permits. */
+function isRenamed({ rule, algorithm }: CompiledLimit, placed?: Count, own?: Count): boolean {
+  if (placed?.limit.rule !== rule) return false;
+  return own === undefined || (algorithm === "concurrency" && placed.numbers[0]! > own.numbers[0]!);
+}
+
+function countsOf(limits: readonly CompiledLimit[], key: State): Count[] {
+  const ids = idsOf(limits);
+  return mapLimits(limits, key, (limit, { numbers, at, entries, index }) => ({
+    id: ids[index]!,
+    limit,
+    numbers: numbers.slice(at, at + limit.width),
+    entries: entries?.[index] && [entries[index]],
+  }));
+}
+
+/** Sets the absent counts. Of too many, it merges those that expire first, and permits last. */
+function withAbsent(extras: KeyExtras, absent: Count[], now: number): KeyExtras {
+  let { merged } = extras;
+  while (absent.length > MAX_ABSENT) {
+    const ends = absent.map((one) =>
+      one.limit.algorithm === "concurrency" ? 2 ** 53 : endOf(one),
+    );
+    const count = absent.splice(ends.indexOf(Math.min(...ends)), 1)[0]!;
+    merged = {
+      units: Math.max(unitsOf(merged, now), usedOf(count, now)),
+      // The units of a bucket return evenly. Others may all stay until the end.
+      from: Math.max(merged.from, "periodUs" in count.limit ? now : endOf(count)),
+      until: Math.max(merged.until, endOf(count)),
+    };
+  }
+  return { ...extras, absent, merged, absentUntil: Math.max(merged.until, ...absent.map(endOf)) };
+}
+
+function unitsOf({ units, from, until }: MergedCount, now: number): number {
+  if (now >= until) return 0;
+  return now <= from ? units : Math.ceil(units * ((until - now) / (until - from)));
+}

@@ -1,0 +1,117 @@
+-- The extras of a key: the choice of its last charge, its block, and the counts of limits that are not in force. Twin
+-- of algorithms/extras.ts.
+--
+-- A value with a block or absent counts begins with "!", so no fast path reads it. Then follow doubles: the end of the
+-- block, its whole length, the end of all absent counts, and the length of their text. That text has the three numbers
+-- of the merged count, the ids of the absent counts with ";" between them, "|", and their numbers. It is read only if
+-- the limits change. The choice and "@" come last, before the rules.
+
+local max, min, pack, match, sub, now, limitOf, readNumbers = ...
+
+-- Bytes before the text of the absent counts.
+local HEAD_SIZE = 33
+
+-- Shared by all keys without extras. Extras are changed only after ownExtras().
+local NO_EXTRAS = { choice = '', blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '' }
+
+local function ownExtras(state)
+  if state.extras == NO_EXTRAS then
+    state.extras = { choice = '', blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '' }
+  end
+  return state.extras
+end
+
+-- Reads the extras of a state's value, as they are at now. Returns the position of its rules; nil if it is malformed.
+local function readExtras(state)
+  local value, position = state.value, 1
+  if sub(value, 1, 1) == '!' then
+    local head = #value > HEAD_SIZE and readNumbers(4, value, 2)
+    if not head or head[4] % 1 ~= 0 or head[4] > #value then return nil end
+    local extras = ownExtras(state)
+    position = HEAD_SIZE + 1 + head[4]
+    if head[1] > now then extras.blockedUntil, extras.blockUs = min(head[1], now + head[2]), head[2] end
+    if head[3] > now then extras.absentUntil, extras.text = head[3], sub(value, HEAD_SIZE + 1, position - 1) end
+  end
+  local choice, after = match(value, '^([^@|]+)@()', position)
+  if choice then ownExtras(state).choice = choice end
+  return after or position
+end
+
+-- Returns the id of the count of limit i: its name and its rule, with a number if limits before it have the same.
+local function countId(limits, i)
+  local limit, same = limits[i], 1
+  if limit.name then return limit.name .. '=' .. limit.rule end
+  for n = 1, i - 1 do
+    if not limits[n].name and limits[n].rule == limit.rule then same = same + 1 end
+  end
+  return same > 1 and limit.rule .. '#' .. same or limit.rule
+end
+
+-- Reads limits and their numbers as counts: { id, limit, s }. Also returns the position after them. Returns nil if the
+-- text is malformed.
+local function readCounts(text, position, key)
+  local ids, at = match(text, '^([%w,;/_+.=#-]*)|()', position)
+  if not ids then return nil end
+  local counts, limits = {}, {}
+  for id in string.gmatch(ids, '[^;]+') do
+    local limit, i = limitOf(match(id, '^[^#]*'), 0), #counts + 1
+    local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and readNumbers(limit.width, text, at)
+    if not s then return nil end
+    limits[i], at = limit, at + 8 * limit.width
+    counts[i] = { id = match(id, '#') and id or countId(limits, i), limit = limit, s = s }
+    if limit.kind == 'sl' or limit.kind == 'cc' then limit.entries = key .. ':' .. counts[i].id end
+  end
+  return counts, at
+end
+
+-- Returns the absent counts of a key, to change them, and its merged count: { units, from, until }.
+local function absentOf(state)
+  local extras = ownExtras(state)
+  if not extras.absent then
+    extras.merged = #extras.text > 24 and readNumbers(3, extras.text, 1) or { 0, 0, 0 }
+    extras.absent = readCounts(extras.text, 25, state.key) or {}
+  end
+  return extras.absent, extras.merged
+end
+
+-- Sets the text before the numbers of a state, if it differs from the header of its policy.
+local function writeExtras(state)
+  local extras, policy = state.extras, state.policy
+  local ends = max(extras.blockedUntil, extras.absentUntil)
+  if ends == 0 and extras.choice == policy.choice then return end
+  local head, text = (extras.choice == '' and '' or extras.choice .. '@') .. policy.rules .. '|', extras.text
+  if extras.absent and extras.absentUntil > 0 then
+    local ids, numbers = {}, ''
+    for i, count in ipairs(extras.absent) do
+      ids[i], numbers = count.id, numbers .. pack('<' .. string.rep('d', #count.s), unpack(count.s))
+    end
+    text = pack('<ddd', unpack(extras.merged)) .. table.concat(ids, ';') .. '|' .. numbers
+  end
+  if ends > 0 then
+    head = '!' .. pack('<dddd', extras.blockedUntil, extras.blockUs, extras.absentUntil, #text) .. text .. head
+  end
+  state.head, state.headEnds = head, ends
+end
+
+-- Returns the us until a key's block ends; 0 if it is not blocked.
+local function blockedFor(state) return max(state.extras.blockedUntil - now, 0) end
+
+-- Blocks a key, unless its block lasts longer.
+local function block(state, us)
+  local extras = ownExtras(state)
+  if now + us > extras.blockedUntil then extras.blockedUntil, extras.blockUs = now + us, us end
+end
+
+-- Stores the choice of a charge.
+local function choose(state)
+  if state.extras.choice ~= state.policy.choice then ownExtras(state).choice = state.policy.choice end
+end
+
+-- Returns the note for an answer, see main.lua; nil if it needs none.
+local function noteOf(state, isPeek)
+  local chosen = isPeek and state.policy.choice == '' and state.extras.choice or ''
+  if chosen == '' and blockedFor(state) == 0 then return nil end
+  return string.format('!%.0f ', blockedFor(state)) .. chosen
+end
+
+return NO_EXTRAS, readExtras, countId, readCounts, absentOf, writeExtras, blockedFor, block, choose, noteOf
