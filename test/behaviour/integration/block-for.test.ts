@@ -154,19 +154,17 @@ inEveryWorld("blockFor", (world) => {
     }
   });
 
-  test("a changed blockFor shortens running blocks, and never extends them", async () => {
-    for (const [blockFor, leftMs] of [
-      ["1h", 14 * MINUTE_MS],
-      ["5m", 5 * MINUTE_MS],
-    ] as const) {
-      const limiter = await openBlocked();
-      await world.pass(MINUTE_MS);
-      limiter.setPolicy("login", { limits, blockFor });
-      assert.equal((await limiter.check(login)).retryAfterMs, leftMs);
-      limiter.setPolicy("login", { limits: [...limits, hourly], blockFor });
-      assert.equal((await limiter.check(login)).retryAfterMs, leftMs, "with another limit");
-      limiter.setPolicy("login", { limits });
-      assert.equal((await limiter.check(login)).allowed, true, "without blockFor");
+  test("a running block stays as it is, whatever the policy becomes", async () => {
+    const limiter = await openBlocked();
+    await world.pass(MINUTE_MS);
+    for (const options of [
+      { limits, blockFor: "1h" },
+      { limits, blockFor: "5m" },
+      { limits: [...limits, hourly], blockFor: "5m" },
+      { limits },
+    ]) {
+      limiter.setPolicy("login", options);
+      assert.equal((await limiter.check(login)).retryAfterMs, 14 * MINUTE_MS);
     }
   });
 

@@ -18,15 +18,15 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
     concurrency({ limit: 5, ttl: "1h", ...(name && { name }) });
   const log = slidingLog({ limit: 100, window: AGES });
 
-  test("the permits of a removed limit do not return with its name", async () => {
-    const { limiter, policy, request } = limiterOf([permitsNamed("jobs")]);
+  test("the permits of a removed limit return with its name", async () => {
+    const { limiter, policy, request, left } = limiterOf([permitsNamed("jobs")]);
     const old = await limiter.acquire(request);
     for (const limits of [[log, permitsNamed()], [permitsNamed()], [permitsNamed("jobs")]]) {
       limiter.setPolicy(policy, { limits, deadline: "1s" });
-      await limiter.peek(request);
+      await limiter.acquire({ ...request, cost: 6 });
     }
-    await limiter.acquire(request);
-    assert.equal(await limiter.release(old), false);
+    assert.equal(await left(), 4);
+    assert.equal(await limiter.release(old), true);
   });
 
   test("permits stay held if another concurrency limit is put before theirs", async () => {
@@ -130,6 +130,6 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
     limiter.setPolicy(policy, patiently({ limits: limitsOf(10).slice(0, 1) }));
     assert.equal((await limiter.check(request)).remaining, 9);
     limiter.setPolicy(policy, patiently({ limits: [held(2)] }));
-    assert.equal(await left(), 2, "and are forgotten by then");
+    assert.equal(await left(), 1, "the other permit is still held");
   });
 }

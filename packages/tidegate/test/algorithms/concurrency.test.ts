@@ -221,10 +221,11 @@ test("concurrency: after clock steps no wait exceeds a ttl, and a step back ends
         const passedUs = Math.floor((thousandths * numbersOf(limit).windowUs) / 1_000) + us;
         trueUs += passedUs;
         clock.setUs(clock.now() + passedUs);
-        const before = look(0).remaining;
+        // A denial, unlike a look, brings the state to now.
+        const before = acquire(0, rule.limit + 1).decision.remaining;
         const stepUs = Math.floor((stepped * numbersOf(limit).windowUs) / 1_000);
         if (stepUs < 0 || forward) clock.setUs(clock.now() + stepUs);
-        const { remaining } = look(0);
+        const { remaining } = acquire(0, rule.limit + 1).decision;
         if (stepUs <= 0) assert.equal(remaining, before, "a step back frees nothing");
         if (stepUs < 0 && remaining < rule.limit) seen.steppedBack += 1;
         for (const [other, { endsUs }] of held) if (endsUs <= trueUs) held.delete(other);
@@ -265,6 +266,7 @@ test("concurrency: lost permits return after exactly one ttl, also after a step 
     assert.equal(acquire(5, 1).done, false);
     clock.advanceMs(stepMs);
     assert.equal(look(1).retryAfterMs, 30_000);
+    assert.equal(acquire(5, 1).decision.retryAfterMs, 30_000);
     clock.advanceMs(29_999);
     assert.equal(look(1).allowed, false);
     clock.advanceMs(1);

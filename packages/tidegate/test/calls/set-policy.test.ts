@@ -78,7 +78,7 @@ test("a change between any two algorithms keeps the units in use", async () => {
   }
 });
 
-test("limits are matched in order: added limits start unused, removed limits are dropped", async () => {
+test("limits are matched in order: added limits start unused, removed limits keep their count", async () => {
   const { limiter, left } = create();
   await limiter.check({ ...a, cost: 4 });
   limiter.setPolicy("api", { limits: [...hour(10), slidingLog({ limit: 7, window: "1h" })] });
@@ -88,7 +88,7 @@ test("limits are matched in order: added limits start unused, removed limits are
   assert.equal(await left(), 4);
   limiter.setPolicy("api", { limits: [...hour(10), slidingLog({ limit: 3, window: "1h" })] });
   const { limitName, remaining } = await limiter.peek({ ...a, cost: 0 });
-  assert.deepEqual([limitName, remaining], ["api-2", 3], "the log is new again");
+  assert.deepEqual([limitName, remaining], ["api-2", 1], "the log has its two units");
 });
 
 test("held permits are kept, and do not count in other algorithms", async () => {

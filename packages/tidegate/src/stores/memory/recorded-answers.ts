@@ -46,7 +46,9 @@ export class RecordedAnswers {
   ): void {
     const [{ policy, key }] = parts as [Part];
     const { allowed, retryAfterMs } = outcome.decision;
-    const lastsUs = allowed ? ttlUs : Math.min(ttlUs, denialTtlUs(retryAfterMs));
+    // A refund is made even if its key is blocked.
+    const lastsUs =
+      allowed || asked.startsWith("-") ? ttlUs : Math.min(ttlUs, denialTtlUs(retryAfterMs));
     const name = recordName(policy.name, key, id);
     // The decision has the key too. A character takes 1 or 2 bytes.
     const textBytes = 2 * (name.length + key.length + asked.length);

@@ -75,22 +75,25 @@ function happenings(
 ): Event[] {
   const key = createOpenKey(limit);
   const stored = createTestKey([limit]);
+  // The open key moves its state with every call. In a store a look does not, but a denial does.
+  const advanceStored = (to: number) => {
+    stored.clock.setUs(to);
+    stored.check(numbersOf(limit).limit + 1);
+  };
   const events: Event[] = [];
   let now = START_US;
   let trueUs = 0;
   traffic.forEach((burst, index) => {
     const then = instantOf(burst, limit, now);
     trueUs += then - now;
-    // `look` moves the state to its instant, so do the same in the store.
-    stored.clock.setUs(then);
-    if (look !== undefined) stored.peek(0);
+    if (look !== undefined) advanceStored(then);
     look?.(key, then, 0);
     const step = stepUs(steps[index]!, limit);
     now = then + step;
     if (step !== 0) events.push({ trueUs, cost: 0, step });
     look?.(key, now, step);
     const cost = costOf(burst, limit);
-    stored.clock.setUs(now);
+    advanceStored(now);
     for (let time = 0; time < burst.times; time += 1) {
       const wait = key.waitUs(now, cost);
       const retryAfterMs = wait === Number.POSITIVE_INFINITY ? null : Math.ceil(wait / 1_000);

@@ -107,8 +107,8 @@ test("checks sweep expired keys without a timer", () => {
   for (let index = 0; index < 5_000; index += 1) store.decide(window, `new${index}`, 1, true);
   assert.equal(store.size, 5_000, "four slots are looked at with every new key");
   clock.advanceMs(1_000);
-  for (let index = 0; index < 200_000; index += 1) store.decide(window, "busy", 0, true);
-  assert.equal(store.size, 0, "known and unknown keys sweep as well");
+  for (let index = 0; index < 200_000; index += 1) store.decide(window, "busy", 1, true);
+  assert.equal(store.size, 1, "known keys sweep as well");
 });
 
 test("peeks and denials of unknown keys take no room", () => {
@@ -131,11 +131,11 @@ test("a changed limit keeps the units in use", () => {
   assert.equal(store.decide(policy(150, "10/s"), "a", 0, true).remaining, 90, "raised");
   assert.equal(store.decide(policy(70, "10/s"), "a", 0, true).remaining, 10, "lowered");
   assert.equal(store.decide(policy(50, "10/s"), "a", 0, true).remaining, 0, "lowered below");
-  assert.equal(store.decide(policy(50, "1/s"), "a", 0, true).remaining, 0, "another rate");
+  assert.equal(store.decide(policy(50, "1/s"), "a", 1, true).remaining, 0, "another rate");
   clock.advanceMs(20_000);
   assert.equal(store.decide(policy(50, "1/s"), "a", 0, true).remaining, 10, "40 still in use");
   const window = createPolicy("api", { limits: [fixedWindow({ limit: 100, window: "1h" })] });
-  assert.equal(store.decide(window, "a", 0, true).remaining, 60, "another algorithm");
+  assert.equal(store.decide(window, "a", 1, true).remaining, 59, "another algorithm");
   assert.equal(store.size, 1, "the key is held once");
 });
 

@@ -54,11 +54,12 @@ local function readCounts(text, position, key)
   if not ids then return nil end
   local counts, limits = {}, {}
   for id in string.gmatch(ids, '[^;]+') do
-    local limit, i = limitOf(match(id, '^[^#]*'), 0), #counts + 1
+    local rule = match(id, '^(.*)#%d$')
+    local limit, i = limitOf(rule or id, 0), #counts + 1
     local s = limit and i <= 64 and #text >= at - 1 + 8 * limit.width and readNumbers(limit.width, text, at)
     if not s then return nil end
     limits[i], at = limit, at + 8 * limit.width
-    counts[i] = { id = match(id, '#') and id or countId(limits, i), limit = limit, s = s }
+    counts[i] = { id = rule and id or countId(limits, i), limit = limit, s = s }
     if limit.kind == 'sl' or limit.kind == 'cc' then limit.entries = key .. ':' .. counts[i].id end
   end
   return counts, at
