@@ -3,11 +3,12 @@
 
 import { type CompiledLimit, raise } from "./dispatch.ts";
 import {
-  type Count,
+  advanceExtras,
   endOf,
+  extrasOf,
   type KeyExtras,
+  type LimitCount,
   type MergedCount,
-  NO_EXTRAS,
   usedOf,
 } from "./extras.ts";
 import { freshState } from "./key-state.ts";
@@ -29,7 +30,8 @@ export function carryOver(
   after: readonly CompiledLimit[],
   isLook = false,
 ): State {
-  const { now, extras = NO_EXTRAS } = key;
+  const { now } = key;
+  const extras = advanceExtras(extrasOf(key), now);
   const present = countsOf(before, key);
   const counts = [...present, ...extras.absent.filter((count) => endOf(count) > now)];
   const continued = continuedLimits(before, after);
@@ -58,12 +60,16 @@ export function carryOver(
 }
 
 /** Whether a limit has only got or lost its name. It then continues with a copy, so that it keeps its permits. */
-function isRenamed({ rule, algorithm }: CompiledLimit, placed?: Count, own?: Count): boolean {
+function isRenamed(
+  { rule, algorithm }: CompiledLimit,
+  placed?: LimitCount,
+  own?: LimitCount,
+): boolean {
   if (placed?.limit.rule !== rule) return false;
   return own === undefined || (algorithm === "concurrency" && placed.numbers[0]! > own.numbers[0]!);
 }
 
-function countsOf(limits: readonly CompiledLimit[], key: State): Count[] {
+function countsOf(limits: readonly CompiledLimit[], key: State): LimitCount[] {
   const ids = idsOf(limits);
   return mapLimits(limits, key, (limit, { numbers, at, entries, index }) => ({
     id: ids[index]!,
@@ -74,7 +80,7 @@ function countsOf(limits: readonly CompiledLimit[], key: State): Count[] {
 }
 
 /** Sets the absent counts. Of too many, it merges those that expire first, and permits last. */
-function withAbsent(extras: KeyExtras, absent: Count[], now: number): KeyExtras {
+function withAbsent(extras: KeyExtras, absent: LimitCount[], now: number): KeyExtras {
   let { merged } = extras;
   while (absent.length > MAX_ABSENT) {
     const ends = absent.map((one) =>

@@ -12,14 +12,14 @@ export interface KeyExtras {
   readonly blockedUntil: number;
   readonly blockUs: number;
   /** The count that left last comes first. */
-  readonly absent: readonly Count[];
+  readonly absent: readonly LimitCount[];
   readonly merged: MergedCount;
   /** When `absent` and `merged` have all expired; 0 if there are none. */
   readonly absentUntil: number;
 }
 
 /** The state of one limit, with numbers of its own. */
-export interface Count {
+export interface LimitCount {
   /** See idsOf(). */
   readonly id: string;
   readonly limit: CompiledLimit;
@@ -42,11 +42,14 @@ export const NO_EXTRAS: KeyExtras = { choice: "", ...NO_BLOCK, ...NO_COUNTS };
 const EXTRAS_BYTES = 120;
 const COUNT_BYTES = 800;
 
+export function extrasOf({ extras }: State): KeyExtras {
+  return (extras as KeyExtras | undefined) ?? NO_EXTRAS;
+}
+
 /** Returns the microseconds until a key's block ends; 0 if it is not blocked. */
-export function blockedFor({ extras, now }: State): number {
-  return extras === undefined
-    ? 0
-    : Math.min(Math.max(extras.blockedUntil - now, 0), extras.blockUs);
+export function blockedFor(key: State): number {
+  const { blockedUntil, blockUs } = extrasOf(key);
+  return blockUs === 0 ? 0 : Math.min(Math.max(blockedUntil - key.now, 0), blockUs);
 }
 
 /**
@@ -90,16 +93,16 @@ export function bytesOfExtras({ choice, absent }: KeyExtras): number {
   return EXTRAS_BYTES + choice.length + COUNT_BYTES * absent.length + counts;
 }
 
-export function stateOfCount({ numbers, entries }: Count, now: number): State {
+export function stateOfCount({ numbers, entries }: LimitCount, now: number): State {
   return { numbers, at: 0, now, entries, index: 0, extras: undefined };
 }
 
 /** Returns the instant from which a count is as if never used. */
-export function endOf(count: Count): number {
+export function endOf(count: LimitCount): number {
   return resetAfterUs(count.limit, stateOfCount(count, 0));
 }
 
 /** Returns the units in use that another limit can take over. Does not change the count. */
-export function usedOf(count: Count, now: number): number {
+export function usedOf(count: LimitCount, now: number): number {
   return lasting(count.limit, stateOfCount({ ...count, numbers: count.numbers.slice() }, now));
 }

@@ -19,7 +19,7 @@ import {
   take,
 } from "./dispatch.ts";
 import type { EntryLog } from "./entry-log.ts";
-import { stateOfCount } from "./extras.ts";
+import { extrasOf, stateOfCount } from "./extras.ts";
 import type { PermitHeld } from "./permits.ts";
 import { addRefund, instantOf, placeOf, placeTaken, type Refunds } from "./refunds.ts";
 import { createState, mapLimits, type State } from "./state.ts";
@@ -136,7 +136,7 @@ export function findPermit(
 export function releasePermit(limits: readonly CompiledLimit[], key: State, id: string): boolean {
   const release = (_: ConcurrencyLimit, state: State) => releaseConcurrency(state, id);
   const released = mapPermits(limits, key, release);
-  for (const count of key.extras?.absent ?? []) {
+  for (const count of extrasOf(key).absent) {
     released.push(...mapPermits([count.limit], stateOfCount(count, key.now), release));
   }
   return released.includes(true);

@@ -1,7 +1,6 @@
 // The state on which all algorithms work: a view of one key's numbers at one instant.
 
 import type { EntryLog } from "./entry-log.ts";
-import type { KeyExtras } from "./extras.ts";
 import type { LimitBase } from "./limit-base.ts";
 import type { Permits } from "./permits.ts";
 
@@ -18,8 +17,8 @@ export interface State {
   /** The limit's entries are `entries[index]`. Undefined if no limit has any. */
   readonly entries: KeyEntries | undefined;
   readonly index: number;
-  /** Only in the state of a whole key in memory, and only if it has any. */
-  readonly extras?: KeyExtras | undefined;
+  /** Only in the state of a whole key in memory, and only if it has any. See extrasOf(). */
+  readonly extras?: object | undefined;
 }
 
 /** Returns the state of a key that has `numbers` for itself. */

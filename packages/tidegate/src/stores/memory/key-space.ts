@@ -2,7 +2,6 @@
 // limits. A key is in one table at most: the table for the width of its state.
 
 import { carryOver } from "../../algorithms/changed-limits.ts";
-import { advanceExtras } from "../../algorithms/extras.ts";
 import { freshState, viewOf } from "../../algorithms/key-state.ts";
 import type { State } from "../../algorithms/state.ts";
 import type { Policy } from "../../policy/policy.ts";
@@ -140,7 +139,7 @@ export class KeySpace {
     }
     const other = this.#byName.get(policy.name)!.size > 1 && this.#findAnywhere(policy, key);
     if (!other) return undefined;
-    const state = convert(other, policy, now, false);
+    const state = carryOver(other.table.limitsOf(other.slot), stateAt(other, now), policy.limits);
     other.table.remove(other.slot);
     return this.insert(policy, key, state);
   }
@@ -154,8 +153,10 @@ export class KeySpace {
       this.#findAnywhere(policy, key) ??
       (this.hasRoom(policy, now) ? undefined : this.#findAnywhere(policy, this.#sharedName(key)));
     if (place === undefined) return freshState(policy.limits, now);
-    const isSame = sameRules(place.table.limitsOf(place.slot), policy.limits);
-    return isSame ? viewOf(policy.limits, stateAt(place, now)) : convert(place, policy, now, true);
+    const before = place.table.limitsOf(place.slot);
+    const state = stateAt(place, now);
+    if (sameRules(before, policy.limits)) return viewOf(before, state);
+    return carryOver(before, state, policy.limits, true);
   }
 
   #findAnywhere(policy: Policy, key: CountName): KeyPlace | undefined {
@@ -260,12 +261,6 @@ export class KeySpace {
     const place = this.#findAnywhere(policy, key);
     place?.table.remove(place.slot);
   }
-}
-
-function convert(place: KeyPlace, { limits }: Policy, now: number, isLook: boolean): State {
-  const state = stateAt(place, now);
-  const extras = state.extras && advanceExtras(state.extras, now);
-  return carryOver(place.table.limitsOf(place.slot), { ...state, extras }, limits, isLook);
 }
 
 function isAny(kept: KeptSlots | undefined): boolean {

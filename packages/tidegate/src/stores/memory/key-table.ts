@@ -7,6 +7,7 @@ import { type CompiledLimit, followDate, remainingOf } from "../../algorithms/di
 import {
   advanceExtras,
   bytesOfExtras,
+  extrasOf,
   followDateExtras,
   isLimiting,
   type KeyExtras,
@@ -186,7 +187,7 @@ export class KeyTable {
     for (let index = 0; index < this.#stride; index += 1)
       numbers[at + index] = state.numbers[index]!;
     this.#setEntries(slot, state.entries);
-    this.#setExtras(slot, state.extras);
+    this.#setExtras(slot, extrasOf(state));
   }
 
   /** Stores whether the key's last request was denied. A denied key is not evicted. */
@@ -243,7 +244,7 @@ export class KeyTable {
       if (this.#keys[slot] === undefined) continue;
       const key = this.stateOf(slot, 0);
       mapLimits(this.limitsOf(slot), key, (limit, state) => followDate(limit, state, us));
-      this.#setExtras(slot, key.extras && followDateExtras(key.extras, us));
+      this.#setExtras(slot, key.extras && followDateExtras(extrasOf(key), us));
     }
   }
 
@@ -320,7 +321,7 @@ export class KeyTable {
     const limits = this.limitsOf(slot);
     const state = this.stateOf(slot, now);
     peek(limits, state, 0);
-    const { blockedUntil, absentUntil } = state.extras ?? NO_EXTRAS;
+    const { blockedUntil, absentUntil } = extrasOf(state);
     return Math.max(longestReset(limits, state), blockedUntil - now, absentUntil - now);
   }
 

@@ -2,7 +2,7 @@
 // keeps the two equal, so change both sides.
 
 import { peek } from "../../algorithms/decide.ts";
-import { blockedFor } from "../../algorithms/extras.ts";
+import { blockedFor, extrasOf } from "../../algorithms/extras.ts";
 import {
   chargeTo,
   extendPermit,
@@ -123,8 +123,8 @@ export class MemoryCommands {
   give(part: Part, returned: Returned, now: number): boolean {
     const { policy, key } = part;
     const history = this.histories.find(policy, key, now);
-    if (history !== undefined && returned.takenAt <= history.resetAt) return false;
     const state = this.#stateOf(part, now);
+    if (history !== undefined && returned.takenAt <= history.resetAt) return false;
     peek(policy.limits, state, 0);
     const before = leftOf(policy.limits, state);
     giveBack(policy.limits, state, returned, history?.refunds);
@@ -294,7 +294,7 @@ export class MemoryCommands {
     const blockedUs = blockedFor(state);
     const wait = Math.max(peek(policy.limits, state, cost, this.#waits), blockedUs);
     const decision = decisionOf(part, state, { wait, waits: this.#waits, blockedUs });
-    return isPeek ? withLimits(decision, policy, state, state.extras?.choice) : decision;
+    return isPeek ? withLimits(decision, policy, state, extrasOf(state).choice) : decision;
   }
 
   /**

@@ -1,6 +1,7 @@
--- Reads the states of keys of any limits and values.
+-- Reads the states of keys of any limits and values, and runs their plain checks.
 
-local sub, copyHistory, readNumbers, freshNumbers, drop, NO_EXTRAS, readExtras, countId, carryOver = ...
+local sub, reply, filled, copyHistory, readNumbers, freshNumbers, check, drop, NO_EXTRAS, readExtras, countId,
+  blockedFor, choose, noteOf, carryOver = ...
 
 -- Returns the limits of a policy for one key: a log and permits have the name of their Redis key.
 local function limitsFor(policy, key, isLook)
@@ -58,4 +59,18 @@ local function lookAt(entry)
   return { policy = entry.policy, limits = limits, s = { unpack(state.s) }, extras = state.extras }
 end
 
-return stateOf, lookAt
+local function answerNote(note)
+  if note then filled, reply[filled + 1] = filled + 1, note end
+end
+
+-- Runs the checks of plain limits for one key in order: costs with commas, or with "?" to peek.
+local function runChecks(entry, text)
+  for mark, digits in string.gmatch(text, '(%??)(%d+)') do
+    local cost, consume = tonumber(digits), mark == ''
+    local state = (consume and cost > 0 and stateOf or lookAt)(entry)
+    answerNote(noteOf(state, not consume))
+    if check(state.policy, state.s, cost, consume and blockedFor(state) == 0) and cost > 0 then choose(state) end
+  end
+end
+
+return stateOf, lookAt, answerNote, runChecks

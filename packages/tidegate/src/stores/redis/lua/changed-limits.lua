@@ -136,4 +136,19 @@ local function carryOver(state, position)
   return s, after
 end
 
-return carryOver
+-- Releases a permit from the absent limits of a key. Returns whether any of them held it.
+local function releaseAbsent(state, permit)
+  local found = false
+  for _, count in ipairs(state.extras.absentUntil > 0 and absentOf(state) or {}) do
+    -- The caller cannot declare this Redis key, and Kvrocks refuses to write it. The permit then ends with its ttl.
+    local _, isReleased = pcall(function()
+      if count.limit.kind ~= 'cc' then return false end
+      KINDS.cc.advance(count.limit, count.s, 1)
+      return KINDS.cc.release(count.limit, count.s, 1, permit)
+    end)
+    found = found or isReleased == true
+  end
+  return found
+end
+
+return carryOver, releaseAbsent

@@ -2,8 +2,8 @@
 -- a differential test keeps them equal, so change both sides.
 
 local ceil, max, min, pack, unpackNumbers, match, sub, call, EXPIRY_SLACK_MS, LARGEST, now, reply, filled, policies,
-  takes, runKeys, readLeaseRequest, noteDemand, grantOf, historyEnd, NEVER, KINDS, MAX_NUMBERS, check, drop,
-  NO_EXTRAS, blockedFor, block, choose, noteOf, absentOf, stateOf, lookAt,
+  takes, runKeys, readLeaseRequest, noteDemand, grantOf, historyEnd, NEVER, KINDS, MAX_NUMBERS, drop,
+  NO_EXTRAS, blockedFor, block, choose, noteOf, releaseAbsent, stateOf, lookAt, answerNote, runChecks,
   placeOf, placeTaken, instantOf, addRefund, historyOf, refundsOf, writeAll = ...
 
 -- Longest life of a record: one day, in microseconds.
@@ -27,7 +27,7 @@ local function eachLimit(state, work)
   for i = 1, #state.limits do work(state.limits[i], kinds[i], ats[i], i) end
 end
 
--- Advances a key to now. Returns the longest wait of its hard limits and its block for a cost, and the wait of each limit.
+-- Advances a key to now. Returns the longest wait of its hard limits and its block, and the wait of each limit.
 local function peek(state, cost)
   local longest, waits, limits, s = blockedFor(state), {}, state.limits, state.s
   local kinds, ats = state.policy.kinds, state.policy.ats
@@ -103,7 +103,7 @@ local function append(answer, state, taken, waits, units, refunds)
   end
 end
 
--- Answers with the state of all keys, and changes nothing. A part is { entry, cost, whether its policy is in shadow mode }.
+-- Answers with the state of all keys, and changes nothing. A part is { entry, cost, whether it is in shadow mode }.
 local function peekAll(parts)
   local answer = { 0, now }
   for i = 1, #parts do
@@ -142,15 +142,7 @@ local function changePermit(state, name, permit)
     kind.advance(limit, state.s, at)
     if kind[name](limit, state.s, at, permit) then found = true end
   end)
-  for _, count in ipairs(name == 'release' and state.extras.absentUntil > 0 and absentOf(state) or {}) do
-    -- The caller cannot declare this Redis key, and Kvrocks refuses to write it. The permit then ends with its ttl.
-    local _, isReleased = pcall(function()
-      if count.limit.kind ~= 'cc' then return false end
-      KINDS.cc.advance(count.limit, count.s, 1)
-      return KINDS.cc.release(count.limit, count.s, 1, permit)
-    end)
-    found = found or isReleased == true
-  end
+  if name == 'release' and releaseAbsent(state, permit) then found = true end
   return found
 end
 
@@ -276,15 +268,16 @@ local function settle(entry, actual, key)
   -- Only an admitted take of one part can be settled. Its request is a plain number, and answer[3] is 1.
   local estimate = known and match(known.asked, '^%d+$')
   if not estimate or known.answer[3] ~= 1 then return false end
-  if known.mark == 'R' then
-    local state, cost = stateOf(entry), tonumber(estimate)
+  local cost = tonumber(estimate)
+  if known.mark == 'R' and actual ~= cost then
+    local state = stateOf(entry)
     -- Under other rules the marks have another meaning. Then the instant alone identifies the units.
     local isSame = known.rules == state.policy.rules and #known.answer == lengthOf({ { entry } })
     local receipt = isSame and receiptOf(state, cost, known.answer) or nil
     if actual > cost then charge(state, actual - cost) end
     if actual < cost then giveBack(state, cost - actual, known.answer[2], receipt) end
-    call('SET', key, 'S' .. sub(known.value, 2), 'KEEPTTL')
   end
+  if known.mark == 'R' then call('SET', key, 'S' .. sub(known.value, 2), 'KEEPTTL') end
   return true
 end
 
@@ -371,20 +364,6 @@ local COMMANDS = {
   e = function(entry, permit) return standing(entry, changePermit(stateOf(entry), 'extend', permit)) end,
   z = function(entry) return standing(entry, reset(stateOf(entry))) end,
 }
-
-local function answerNote(note)
-  if note then filled, reply[filled + 1] = filled + 1, note end
-end
-
--- Runs the checks of plain limits for one key in order: costs with commas, or with "?" to peek.
-local function runChecks(entry, text)
-  for mark, digits in string.gmatch(text, '(%??)(%d+)') do
-    local cost, consume = tonumber(digits), mark == ''
-    local state = (consume and cost > 0 and stateOf or lookAt)(entry)
-    answerNote(noteOf(state, not consume))
-    if check(state.policy, state.s, cost, consume and blockedFor(state) == 0) and cost > 0 then choose(state) end
-  end
-end
 
 local function answerWith(answer)
   answerNote(answer.note)

@@ -2,7 +2,7 @@
 --
 -- KEYS  policy keys in the order of ARGV, then the keys of their logs, permits and records; all in one Cluster slot.
 -- ARGV  number of policies, then for each policy:
---         its rules (the format of the stored numbers), with ";" between limits, after its choice and "@" if it has one;
+--         its choice and "@", if it has one, and its rules (the format of the stored numbers), with ";" between them;
 --         its capacities: "100", "100s" for a soft limit, behind ":" a permit's ttl in us, or the five boundaries of
 --         calendar windows in us; then "!" and its `blockFor` in us, if it has one;
 --         the number of its keys, then the commands of each key:

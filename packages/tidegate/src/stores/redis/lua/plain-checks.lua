@@ -3,8 +3,8 @@
 -- `history` is the text that follows the numbers, and `ends` its end. A key with extras (see extras.lua) also has
 -- `head`, the text before the numbers, and `headEnds`, its end.
 
-local max, pack, unpackNumbers, find, sub, call, LARGEST, now, reply, filled, expiryText, write, policies, takes, runKeys,
-  readPolicy = ...
+local max, pack, unpackNumbers, find, sub, call, LARGEST, now, reply, filled, expiryText, write, policies, takes,
+  runKeys, readPolicy = ...
 
 -- More numbers than any stored value has, but fewer than Lua can unpack at once (about 8,000).
 local MAX_NUMBERS = 7000
