@@ -62,7 +62,7 @@ export function peek(
   limits: readonly CompiledLimit[],
   key: State,
   cost: number,
-  waits?: Float64Array,
+  waits?: Float64Array | number[],
 ): number {
   let longest = 0;
   for (let index = 0; index < limits.length; index += 1) {

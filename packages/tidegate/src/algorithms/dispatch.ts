@@ -112,7 +112,7 @@ export function waitFor(limit: CompiledLimit, state: State, cost: number): numbe
 
 /**
  * Takes `cost` units, which must be available.
- * @param permit id of the permit for a concurrency limit; other limits ignore it.
+ * @param permit id of the permit for a concurrency limit, which takes nothing without one.
  */
 export function take(limit: CompiledLimit, state: State, cost: number, permit = ""): void {
   switch (limit.algorithm) {
@@ -129,7 +129,7 @@ export function take(limit: CompiledLimit, state: State, cost: number, permit = 
       takeSlidingLog(state, cost);
       break;
     case "concurrency":
-      takeConcurrency(limit, state, cost, permit);
+      if (permit !== "") takeConcurrency(limit, state, cost, permit);
       break;
   }
 }

@@ -1,5 +1,5 @@
 // Operations on all limits of a policy for one key, of any algorithm: take, give back, charge, and hold permits.
-// decide.ts is a shorter path for plain limits. Lua twin: lua/commands.lua.
+// decide.ts is a shorter path for plain limits. Lua twin: lua/key-state.lua.
 
 import {
   type ConcurrencyLimit,

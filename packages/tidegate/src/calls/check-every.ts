@@ -165,7 +165,7 @@ async function takeEvery(
     // A single part with an id is the same as a `check`, so it may be settled later and needs a receipt.
     const receiptUs = all.length === 1 ? (record?.ttlUs ?? 0) : 0;
     const outcome = await store.run({ kind: "take", parts: all, record, receiptUs });
-    for (const decision of outcome.decisions ?? []) each?.(decision);
+    for (const decision of outcome.decisions) if (decision) each?.(decision);
     return outcome.decision;
   }
   // A repeated call may get the recorded answer until the record ends, and needs the receipts after that.
@@ -189,7 +189,7 @@ async function takeEvery(
   if (failed !== undefined) throw failed.reason;
   for (const { decision, decisions = [] } of outcomes as Outcome[]) {
     // The numbers of a group that was undone are out of date.
-    if (!(denied && decision.allowed)) for (const own of decisions) each?.(own);
+    if (!(denied && decision.allowed)) for (const own of decisions) if (own) each?.(own);
   }
   return combineOutcomes(outcomes as Outcome[]);
 }

@@ -64,8 +64,9 @@ export function createPermits(context: CallContext): PermitCalls {
     // A key without a limit holds any permit; a blocked key holds none.
     if (target.fixed !== undefined) return target.fixed.allowed;
     const { policy, store } = target;
-    const part = { policy, key: countedKey(permit.key), cost: 0 };
-    return (await store.run({ kind, part, permit: permit.id })).done;
+    const parts = [{ policy, key: countedKey(permit.key), cost: 0 }];
+    const command = { kind: kind === "release" ? "settle" : kind, parts, id: permit.id } as const;
+    return (await store.run(command)).done;
   }
 
   const calls: PermitCalls = {

@@ -51,7 +51,7 @@ export function createReservations(
         }
         const { policy, store } = target;
         const part = { policy, key: countedKey(reservation.key), cost: actual };
-        const outcome = await store.run({ kind: "settle", part, id: reservation.id });
+        const outcome = await store.run({ kind: "settle", parts: [part], id: reservation.id });
         return { ...outcome.decision, settled: outcome.done };
       }),
     refund: (request, options) =>

@@ -39,6 +39,8 @@ export interface Store {
    * Optional: the `decide` of a store without it always returns at once.
    */
   decideNow?(policy: Policy, key: string, cost: number): Decision | undefined;
+  /** Like `decideNow`, for a take without a record or a permit. The parts may be of any groups. */
+  takeNow?(parts: readonly Part[]): Outcome | undefined;
   /**
    * Does everything other than plain checks, atomically.
    * @throws TidegateError STORE_UNAVAILABLE, as for `decide`; INVALID_REQUEST if the record's id was used for another
@@ -82,8 +84,11 @@ export interface Store {
  */
 export type Look = Decision & { readonly chosen?: string };
 
-/** Rejects a take whose parts turn out to be on different servers. Nothing was taken; `split` now separates them. */
+/** Rejects a command whose parts turn out to be on different servers. Nothing was done; `split` now separates them. */
 export const SPLIT_AGAIN = Symbol();
+
+/** The cost of a part of "settle" that keeps its estimate. */
+export const KEEP = -1;
 
 /** A minimal promise that `await` accepts. Call `then` once, in the same turn. */
 export interface Thenable<T> {
@@ -111,8 +116,8 @@ export interface Part {
 }
 
 /**
- * Records an answer, so that a retry with the same id gets it again. The record belongs to the first part's key. A
- * denial is recorded until its time to retry, and for 10 s at most.
+ * Records an answer, so that a retry with the same id gets it again. The record belongs to the first part's key,
+ * and to its policy with all units. A denial is recorded until its time to retry, and for 10 s at most.
  */
 export interface RecordOptions {
   /** The `id` of the request or reservation. */
@@ -142,19 +147,19 @@ export type Command =
       readonly whole?: readonly Part[];
       /** If the id has a record, its answer is returned and nothing is taken. */
       readonly record?: RecordOptions | undefined;
-      /** Id of the permit that concurrency limits grant. */
+      /** Id of the permit that concurrency limits grant. Without it, they must have room, but give nothing. */
       readonly permit?: string;
       /** Whether the permit's id is new, so that no other caller can use it. */
       readonly freshPermit?: boolean;
       /** How long the receipts can be used to settle or to give back, in microseconds. Default: not at all. */
       readonly receiptUs?: number;
-      /** Only with one part and no record: if the part is denied, its cost is charged as a debt. */
+      /** Only without a record and a permit: if the take is denied, all costs are charged as a debt. */
       readonly chargeDenied?: boolean;
       /**
-       * Memory store only: denies for at least this long, in microseconds, because the units left belong to other
-       * nodes.
+       * Memory store only, by part: denies for at least this long, in microseconds, because the units left belong to
+       * other nodes.
        */
-      readonly deniedUs?: number;
+      readonly deniedUs?: readonly number[];
     }
   /**
    * Gives units back: those of `receipt`, taken at `takenAt`. Without a receipt and with Infinity: those taken last.
@@ -168,11 +173,8 @@ export type Command =
       /** Record of the take that is given back. */
       readonly undoes?: Undone;
     }
-  /** Replaces the units taken under the record `id` by the part's cost. */
-  | { readonly kind: "settle"; readonly part: Part; readonly id: string }
+  | HeldCommand
   | LeaseCommand
-  /** Releases a permit, or restarts its ttl. */
-  | { readonly kind: "release" | "extend"; readonly part: Part; readonly permit: string }
   /**
    * Denies a key for `forUs` microseconds, under any limits. A longer block stays; a reset ends it. It is not `done` if
    * memory is full of limited keys.
@@ -180,6 +182,20 @@ export type Command =
   | { readonly kind: "block"; readonly part: Part; readonly forUs: number }
   /** Clears a key. Its ids and reservations stay, but units taken before the reset can no longer be given back. */
   | { readonly kind: "reset"; readonly part: Part };
+
+/**
+ * Changes the record and the permits of a take under `id`. The parts are matched by name: their order does not matter,
+ * and those that only one of the commands has are ignored.
+ * - "settle" replaces each estimate by the part's cost, unless that is KEEP, and releases the permits. A repetition
+ *   changes nothing. It is done if the record exists or a permit was released.
+ * - "extend" restarts the ttl of the record and of the permits. It is done if the record is open and no permit is lost.
+ *   Without a record, all limits must be concurrency limits, and each part with a cost above 0 must hold the permit.
+ */
+export interface HeldCommand {
+  readonly kind: "settle" | "extend";
+  readonly parts: readonly Part[];
+  readonly id: string;
+}
 
 /**
  * Leases units of a `leasable` policy to a node, which spends them from its memory. The part's cost is the smallest
@@ -234,13 +250,14 @@ export interface Outcome {
    * a peek at a cost of 0.
    */
   readonly decision: Decision;
-  /** For a take without a record: the decisions of the parts, in any order. After a denial, some may be missing. */
-  readonly decisions?: readonly Decision[];
+  /** The decisions by part. Undefined for a part that was not asked, as beside a cached denial. */
+  readonly decisions: readonly (Decision | undefined)[];
   /** Whether it was done: all parts taken, the reservation settled, the permit held. */
   readonly done: boolean;
   /**
    * For a take, by part: receipt of the units taken. Undefined if none were, as when a shadow policy admits a part
-   * beyond its limits. Empty if a recorded answer is returned after the limits have changed.
+   * beyond its limits. Empty if a recorded answer has new numbers: the limits have changed, or it is now a denial
+   * because it was undone or its permit has ended.
    */
   readonly receipts: readonly (Receipt | undefined)[];
   /** When it was done, in microseconds of the store's clock. */
@@ -248,5 +265,5 @@ export interface Outcome {
   /** Only for a lease. */
   readonly lease?: LeaseGrant;
   /** Only for a take whose permit was already held, so that nothing was taken: its units and the rest of its ttl. */
-  readonly held?: { readonly units: number; readonly leftUs: number };
+  readonly held?: { readonly units: number; readonly leftUs: number } | undefined;
 }

@@ -2,7 +2,8 @@
 
 import type { TidegateError } from "../errors.ts";
 import { invalid, show } from "../options/problem.ts";
-import type { Part, TakeCommand } from "../ports/store.ts";
+import type { Policy } from "../policy/policy.ts";
+import type { Command, Part, TakeCommand } from "../ports/store.ts";
 
 /** Returns a text that identifies a request. The first policy and key are missing: they are in the record's name. */
 export function askedOf(
@@ -10,6 +11,7 @@ export function askedOf(
   parts: readonly Part[],
   whole: TakeCommand["whole"],
 ): string {
+  if (kind === "take" && parts.length === 1 && whole === undefined) return `${parts[0]!.cost}`;
   const [first, ...others] = parts;
   const all = whole === undefined ? "" : `/${whole.map(textOf).sort().join("")}`;
   return `${kind === "give" ? "-" : ""}${first!.cost}${others.map(textOf).join("")}${all}`;
@@ -19,9 +21,25 @@ function textOf({ policy, key, cost }: Part): string {
   return `;${policy.name}:${key.length}:${key}:${cost}`;
 }
 
-/** Whether a request took an estimate that can be settled: the units of one part, and not of a group. */
-export function isEstimate(asked: string): boolean {
-  return /^\d+$/.test(asked);
+/** Returns the name of a policy without its unit: "api" for "api/tokens". */
+export function withoutUnit(name: string): string {
+  const slash = name.indexOf("/");
+  return slash < 0 ? name : name.slice(0, slash);
+}
+
+/** Unique, because a policy's name has no colon. */
+export function nameOfPart({ policy, key }: Part): string {
+  return `${policy.name}:${key}`;
+}
+
+/** Returns the parts of a command. */
+export function partsOf(command: Command): readonly Part[] {
+  return "parts" in command ? command.parts : [command.part];
+}
+
+/** Whether all limits are concurrency limits. A take of such parts needs no record. */
+export function hasOnlyPermits({ limits }: Policy): boolean {
+  return limits.every(({ algorithm }) => algorithm === "concurrency");
 }
 
 /** Returns a text that identifies the limits of a request. If it has changed, a recorded answer needs new numbers. */

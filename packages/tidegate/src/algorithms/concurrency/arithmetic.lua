@@ -74,6 +74,7 @@ function MAKE.cc()
       return NEVER
     end,
     take = function(limit, s, at, units, permit)
+      if not permit then return end
       local ends = now + limit.window
       addMember(limit.entries, ends, string.format('%d:', units) .. permit, permit)
       limit.renewed = true

@@ -63,7 +63,7 @@ export class GossipingStore implements Store {
     const { transport, intervalMs, regionIntervalMs, maxMessageBytes } = gossip;
     this.#options = options;
     this.#store = store;
-    store.commands.onCharge = (policy, key, units) => this.#addCharge(policy, key, units);
+    store.commands.keys.onCharge = (policy, key, units) => this.#addCharge(policy, key, units);
     this.#keys = new CountedKeys(options.maxKeys);
     const cluster = createClusterView();
     const intervalUs = 1_000 * intervalMs;
@@ -157,16 +157,14 @@ export class GossipingStore implements Store {
   }
 
   #take(command: TakeCommand): Outcome {
-    let deniedUs = 0;
-    const parts = command.parts.map((part) => {
+    const deniedUs = command.parts.map(() => 0);
+    const parts = command.parts.map((part, index) => {
       const { policy, key, cost } = part;
       if (cost === 0) return part;
       const counted = this.#findOrAddKey(policy, key);
       if (counted === undefined) return { ...part, policy: this.#equalShareOf(policy) };
       counted.requested += cost;
-      if (!this.#canSpend(counted, policy, cost)) {
-        deniedUs = Math.max(deniedUs, this.#estimateWaitUs(counted, cost));
-      }
+      if (!this.#canSpend(counted, policy, cost)) deniedUs[index] = this.#estimateWaitUs(counted, cost);
       return part;
     });
     return this.#store.run({ ...command, parts, deniedUs });

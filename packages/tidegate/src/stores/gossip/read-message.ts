@@ -23,7 +23,8 @@ import {
 
 /** No cluster has more nodes than this. */
 const MAX_NODES = 10_000;
-const MAX_POLICY = 64 + CANDIDATE.length;
+/** A name, the mark of a candidate, a slash and a unit. */
+const MAX_POLICY = 64 + CANDIDATE.length + 1 + 64;
 
 /**
  * Reads a message.

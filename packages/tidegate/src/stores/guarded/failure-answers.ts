@@ -16,6 +16,7 @@ import type {
   Store,
   TakeCommand,
 } from "../../ports/store.ts";
+import { partsOf } from "../request-identity.ts";
 
 /** Time to retry, if the next call to the store is not scheduled. */
 const RETRY_MS = 1_000;
@@ -42,7 +43,7 @@ export class FailureAnswers {
    * @param retryMs milliseconds until the store is asked again; 0 if unknown.
    */
   decide(policy: Policy, key: string, cost: number, consume: boolean, retryMs: number): Decision {
-    if (policy.onStoreFailure !== "local") return this.#answer(policy, key, cost, retryMs);
+    if (!isLocal(policy)) return this.#answer(policy, key, cost, retryMs);
     const decision = this.#memory.decide(this.#shareOf(policy), key, cost, consume) as Decision;
     return asFallback(decision, isNever(policy, cost) ? null : retryMs);
   }
@@ -50,49 +51,39 @@ export class FailureAnswers {
   /** Admits all parts or none. Parts of `local` policies are counted in memory, the others are not counted. */
   take(take: TakeCommand, retryMs: number): Outcome {
     const now = this.#clock.now();
-    const uncounted = take.parts.filter(({ policy }) => policy.onStoreFailure !== "local");
-    const answers = uncounted.map(({ policy, key, cost }) => {
-      return this.#answer(policy, key, cost, retryMs);
+    const decisions = take.parts.map(({ policy, key, cost }) => {
+      if (!isLocal(policy)) return this.#answer(policy, key, cost, retryMs);
+      return isNever(policy, cost) ? this.decide(policy, key, cost, false, retryMs) : undefined;
     });
-    const own = take.parts.filter(({ policy }) => policy.onStoreFailure === "local");
-    const nevers = own
-      .filter(({ policy, cost }) => isNever(policy, cost))
-      .map(({ policy, key, cost }) => this.decide(policy, key, cost, false, retryMs));
-    const denied = [...answers, ...nevers].filter(({ allowed }) => !allowed);
-    if (denied.length > 0) return uncountedOutcome(take, denied, now);
-    if (own.length === 0) return uncountedOutcome(take, answers, now);
-    const outcome = this.#inMemory({ ...take, parts: own }, retryMs);
-    const decisions = [
-      ...(outcome.decisions ?? []).map((one) => asFallback(one, retryMs)),
-      ...answers,
-    ];
-    const receipts = take.parts.map((part) => outcome.receipts[own.indexOf(part)]);
-    if (!outcome.decision.allowed) return { ...outcome, decisions, receipts };
-    for (const receipt of receipts) if (receipt !== undefined) this.#receipts.add(receipt);
-    const decision = combineDecisions([outcome.decision, ...answers]);
-    return { ...outcome, decision, decisions, receipts };
+    const isDenied = decisions.some((decision) => decision?.allowed === false);
+    const hasOwn = take.parts.some(({ policy }) => isLocal(policy));
+    if (isDenied && hasOwn && take.chargeDenied) this.#inMemory(take, decisions);
+    if (isDenied || !hasOwn) return uncountedOutcome(decisions, now);
+    const outcome = this.#inMemory(take, decisions, retryMs);
+    for (const receipt of outcome.receipts) if (receipt !== undefined) this.#receipts.add(receipt);
+    return outcome;
   }
 
   /** Changes units or permits that were taken in memory. Undefined if the store must get the command. */
   change(command: ChangeCommand): Outcome | undefined {
-    if (command.kind === "reset" || command.part.policy.onStoreFailure !== "local")
-      return undefined;
-    if (command.kind === "block") {
-      // Before the store is asked, so that the block holds here even if the store is away.
-      this.#inMemory(command);
-      return undefined;
-    }
+    if (!partsOf(command).some(({ policy }) => isLocal(policy))) return undefined;
     if (command.kind === "give") {
       const isOwn = command.receipt !== undefined && this.#receipts.has(command.receipt);
       return isOwn ? this.#inMemory(command) : undefined;
     }
-    const outcome = this.#inMemory(command);
+    // Before the store is asked, so that the block holds here even if the store is away.
+    if (command.kind === "block") this.#inMemory(command);
+    if (!("parts" in command)) return undefined;
+    const others = command.parts.map(({ policy, key }) =>
+      isLocal(policy) ? undefined : this.#answer(policy, key, 0, 0),
+    );
+    const outcome = this.#inMemory(command, others);
     return outcome.done ? outcome : undefined;
   }
 
   /** Clears a key in memory. */
   reset(command: Extract<Command, { kind: "reset" }>): void {
-    if (command.part.policy.onStoreFailure === "local") this.#inMemory(command);
+    if (isLocal(command.part.policy)) this.#inMemory(command);
   }
 
   #answer(policy: Policy, key: string, cost: number, retryMs: number): Decision {
@@ -102,14 +93,24 @@ export class FailureAnswers {
       : createFailOpen(policy, key, cost, now);
   }
 
-  #inMemory(command: Command, retryMs = 0): Outcome {
-    const share = (part: Part): Part => ({ ...part, policy: this.#shareOf(part.policy) });
-    const shared: Command =
-      command.kind === "take"
-        ? { ...command, parts: command.parts.map(share) }
-        : { ...command, part: share(command.part) };
-    const outcome = this.#memory.run(shared) as Outcome;
-    return { ...outcome, decision: asFallback(outcome.decision, retryMs) };
+  /**
+   * Runs a command in memory, for its parts of `local` policies.
+   * @param others by part, the decisions for the other policies.
+   */
+  #inMemory(command: Command, others: Outcome["decisions"] = [], retryMs = 0): Outcome {
+    const all = partsOf(command);
+    const parts = all
+      .filter(({ policy }) => isLocal(policy))
+      .map((part) => ({ ...part, policy: this.#shareOf(part.policy) }));
+    const own = "parts" in command ? { ...command, parts } : { ...command, part: parts[0]! };
+    const outcome = this.#memory.run(own) as Outcome;
+    let count = 0;
+    const places = all.map(({ policy }) => (isLocal(policy) ? count++ : -1));
+    const decisions = places.map((place, index) =>
+      place < 0 ? others[index]! : asFallback(outcome.decisions[place]!, retryMs),
+    );
+    const receipts = outcome.receipts.length === 0 ? [] : places.map((at) => outcome.receipts[at]);
+    return { ...outcome, decision: combineDecisions(decisions), decisions, receipts };
   }
 
   #shareOf(policy: Policy): Policy {
@@ -124,18 +125,21 @@ export function shedCheck({ policy, key, cost }: Part, now: number): Decision {
 
 /** Like shedCheck(), for a take. */
 export function shedTake(take: TakeCommand, now: number): Outcome {
+  const decisions = take.parts.map((part) => shedCheck(part, now));
   // The smallest limit names the denial: more likely that of the caller than a limit for everybody.
-  const decisions = take.parts
-    .map((part) => shedCheck(part, now))
-    .sort((a, b) => a.limit - b.limit);
-  return uncountedOutcome(take, decisions, now);
+  const decision = combineDecisions(decisions.toSorted((a, b) => a.limit - b.limit));
+  return { ...uncountedOutcome(decisions, now), decision };
 }
 
 /** Returns the outcome of a take that no store has counted. */
-export function uncountedOutcome(take: TakeCommand, decisions: Decision[], at: number): Outcome {
-  const decision = combineDecisions(decisions);
-  const receipts = take.parts.map(() => undefined);
+export function uncountedOutcome(decisions: Outcome["decisions"], at: number): Outcome {
+  const decision = combineDecisions(decisions.filter((one) => one !== undefined));
+  const receipts = decisions.map(() => undefined);
   return { decision, decisions, done: decision.allowed, receipts, at };
+}
+
+function isLocal({ onStoreFailure }: Policy): boolean {
+  return onStoreFailure === "local";
 }
 
 /**

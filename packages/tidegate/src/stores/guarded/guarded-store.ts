@@ -7,16 +7,18 @@ import { isUnavailable, OVERLOADED, TidegateError } from "../../errors.ts";
 import { memoize } from "../../policy/memoize.ts";
 import { isNever, MAX_DEADLINE_MS, type Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type {
-  Command,
-  LeaseCommand,
-  Outcome,
-  Part,
-  Store,
-  StoreContext,
-  TakeCommand,
+import {
+  type Command,
+  KEEP,
+  type LeaseCommand,
+  type Outcome,
+  type Part,
+  type Store,
+  type StoreContext,
+  type TakeCommand,
 } from "../../ports/store.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
+import { nameOfPart, partsOf, withoutUnit } from "../request-identity.ts";
 import type { CallQueue, QueuedKind } from "./call-queue.ts";
 import { type Circuit, Circuits } from "./circuit.ts";
 import { DeadlineError, type TimedCall, withinDeadline } from "./deadline.ts";
@@ -54,6 +56,8 @@ interface GuardedCheck extends Part {
 interface Routed<Kind extends Command> {
   readonly command: Kind;
   readonly circuit: Circuit;
+  /** Whether the caller of a take got a denial in place of the store's answer. */
+  wasDenied?: boolean;
 }
 
 export class GuardedStore implements Store {
@@ -125,7 +129,7 @@ export class GuardedStore implements Store {
 
   readonly #checks: QueuedKind<GuardedCheck, Decision> = {
     send: ({ policy, key, cost, consume }) => this.#store.decide(policy, key, cost, consume),
-    namesOf: (check) => [nameOf(check)],
+    namesOf: (check) => [nameOfPart(check)],
     known: (check) => this.#decideKnown(check, check.circuit.state !== "closed"),
     // Without an answer of the store, cached denials hold until their time to retry.
     fallback: (check, error) => {
@@ -140,7 +144,7 @@ export class GuardedStore implements Store {
     late: ({ cost, consume }, decision) => {
       // Beyond its limits, a shadow policy allows requests but takes nothing.
       const taken = consume && decision.allowed && !decision.shadow && cost > 0;
-      if (taken) this.#options.telemetry?.answeredLate?.(decision);
+      if (taken) this.reportLate(decision);
     },
   };
 
@@ -177,6 +181,11 @@ export class GuardedStore implements Store {
     const circuit = this.#circuits.of(policy, key);
     if (error !== undefined) circuit.report(error);
     return this.#answers.decide(policy, key, cost, true, circuit.untilProbeMs);
+  }
+
+  /** Reports units that the store took after the deadline. */
+  reportLate(decision: Decision): void {
+    this.#options.telemetry?.answeredLate?.({ ...decision, policy: withoutUnit(decision.policy) });
   }
 
   connecting(): Promise<void> | undefined {
@@ -222,11 +231,22 @@ export class GuardedStore implements Store {
     await this.#store.detach(telemetry);
   }
 
+  takeNow(parts: readonly Part[]): Outcome | undefined {
+    const command = { kind: "take", parts } as const;
+    // In a Cluster, the servers of other parts may still answer.
+    const isAway = parts.every(({ policy, key }) => this.isAway(policy, key));
+    return this.#takeKnown({ command, circuit: this.#circuitOf(parts) }, isAway);
+  }
+
+  /** Returns the circuit of a group of parts, with their shortest deadline. */
+  #circuitOf(parts: readonly Part[]): Circuit {
+    const deadlineMs = Math.min(...parts.map(({ policy }) => policy.deadlineMs));
+    return this.#circuits.of(parts[0]!.policy, parts[0]!.key, deadlineMs);
+  }
+
   #take(take: TakeCommand): Outcome | Promise<Outcome> {
-    const [first] = take.parts as [Part];
-    const deadlines = take.parts.map(({ policy }) => policy.deadlineMs);
-    const circuit = this.#circuits.of(first.policy, first.key, Math.min(...deadlines));
-    const routed = { command: take, circuit };
+    const circuit = this.#circuitOf(take.parts);
+    const routed = { command: take, circuit, wasDenied: false };
     const weight = HEAVY * take.parts.length;
     const known = this.#takeKnown(routed, circuit.state !== "closed");
     return known ?? circuit.queue.add(circuit.deadline, this.#takes, routed, weight);
@@ -242,31 +262,33 @@ export class GuardedStore implements Store {
     send: ({ command }) => this.#store.run(command),
     namesOf: ({ command: { whole, parts, chargeDenied } }) => {
       // Apart from the other checks of the key: a flood of those must not make finished work free.
-      if (chargeDenied) return parts.map((part) => `+${nameOf(part)}`);
-      return whole === undefined ? parts.map(nameOf) : namesOfList(whole);
+      if (chargeDenied) return parts.map((part) => `+${nameOfPart(part)}`);
+      return whole === undefined ? parts.map(nameOfPart) : namesOfList(whole);
     },
     known: (routed) => this.#takeKnown(routed, routed.circuit.state !== "closed"),
     fallback: (routed, error) => {
-      if (error !== OVERLOADED) return this.#takeKnown(routed, true)!;
-      return this.#denialOf(routed.command, true) ?? shedTake(routed.command, this.#clock.now());
+      const outcome =
+        error === OVERLOADED
+          ? (this.#denialOf(routed.command, true) ?? shedTake(routed.command, this.#clock.now()))
+          : this.#takeKnown(routed, true)!;
+      routed.wasDenied = !outcome.decision.allowed;
+      return outcome;
     },
-    arrived: ({ command: take }, { decision }, startedAt) => {
+    arrived: ({ command: take }, { decision, decisions }, startedAt) => {
       if (decision.allowed || mayBeRecorded(take)) return;
-      const denied = take.parts.find(({ policy, key }) => {
-        return policy.name === decision.policy && key === decision.key;
-      });
-      if (denied === undefined) return;
-      this.#denials.add(denied.policy, denied.key, denied.cost, decision, startedAt);
-    },
-    late: ({ command: take }, { decision, done }) => {
-      if (!done || take.parts.every(({ cost }) => cost === 0)) return;
-      this.#options.telemetry?.answeredLate?.(decision);
-      const { parts, permit, freshPermit } = take;
-      // Under the caller's own id, the permit may have been acquired again since.
-      if (permit === undefined || freshPermit !== true) return;
-      for (const part of parts) {
-        this.#undo({ kind: "release", part: { ...part, cost: 0 }, permit });
+      for (const [index, { policy, key, cost }] of take.parts.entries()) {
+        this.#denials.add(policy, key, cost, decisions[index]!, startedAt);
       }
+    },
+    late: ({ command: take, wasDenied }, { decision, receipts }) => {
+      const { parts, permit, freshPermit, record } = take;
+      if (!receipts.some((receipt) => receipt !== undefined && receipt.cost > 0)) return;
+      this.reportLate(decision);
+      // Under the caller's own id, a retry may have got the answer since.
+      const holdsPermit = freshPermit && parts.some(({ policy }) => policy.hasPermits);
+      if (!holdsPermit && !(wasDenied && record?.fresh)) return;
+      const settled = parts.map((part) => ({ ...part, cost: wasDenied ? 0 : KEEP }));
+      this.#undo({ kind: "settle", parts: settled, id: record?.id ?? permit! });
     },
   };
 
@@ -275,14 +297,12 @@ export class GuardedStore implements Store {
     if (this.#denials.isEmpty || mayBeRecorded(take)) return undefined;
     if (take.chargeDenied && !away) return undefined;
     const now = this.#clock.now();
-    const denials: Decision[] = [];
-    for (const { policy, key, cost } of take.parts) {
-      const denial = this.#denials.find(policy, key, cost, now, away);
-      if (denial !== undefined) denials.push(denial);
-      // This part can never be admitted, so it decides the answer. Its numbers are not cached: ask the store.
-      else if (isNever(policy, cost)) return undefined;
-    }
-    return denials.length === 0 ? undefined : uncountedOutcome(take, denials, now);
+    const denials = take.parts.map(({ policy, key, cost }) =>
+      this.#denials.find(policy, key, cost, now, away),
+    );
+    // A part that can never be admitted decides the answer. If its numbers are not cached, ask the store.
+    const isKnown = take.parts.every(({ policy, cost }, at) => denials[at] || !isNever(policy, cost));
+    return isKnown && denials.some(Boolean) ? uncountedOutcome(denials, now) : undefined;
   }
 
   /** Requests a lease. Rejects with STORE_UNAVAILABLE within the policy's deadline; `onStoreFailure` does not apply. */
@@ -302,7 +322,7 @@ export class GuardedStore implements Store {
       return this.#store.run(command);
     },
     // Apart from the checks of the key: a flood of those must not keep its permits from being released.
-    namesOf: ({ command }) => [` ${nameOf(command.part)}`],
+    namesOf: ({ command }) => partsOf(command).map((part) => ` ${nameOfPart(part)}`),
     // These return units that the store has granted, so callers cannot make more of them than it answers.
     isUrgent: ({ command }) =>
       command.kind === "lease" ? command.ask.backs.length > 0 : "receipt" in command,
@@ -332,33 +352,28 @@ export class GuardedStore implements Store {
 
   /** Changes a key in the store. If the store gives no answer in time, rejects with STORE_UNAVAILABLE. */
   async #change(command: ChangeCommand): Promise<Outcome> {
-    const { policy, key } = command.part;
-    const circuit = this.#circuits.of(policy, key);
+    const parts = partsOf(command);
+    const circuit = this.#circuitOf(parts);
     if (circuit.state !== "closed") throw circuit.awayError();
     try {
       const outcome = await circuit.queue.add(
         circuit.deadline,
         this.#changes,
         { command, circuit },
-        HEAVY,
+        HEAVY * parts.length,
       );
       // Only after the store: if it fails, the caller gets the error and nothing is cleared.
       if (command.kind === "reset") this.#answers.reset(command);
       return outcome;
     } finally {
       // Also after an error, since the store may still carry out the change.
-      this.#denials.drop(policy, key, this.#clock.now());
+      for (const { policy, key } of parts) this.#denials.drop(policy, key, this.#clock.now());
     }
   }
 }
 
-/** Unique, because a policy's name has no colon. */
-function nameOf({ policy, key }: Part): string {
-  return `${policy.name}:${key}`;
-}
-
 /** In a Cluster, a list of 256 keys becomes as many takes, and each has the names of all. */
-const namesOfList = memoize((whole: readonly Part[]) => whole.map(nameOf));
+const namesOfList = memoize((whole: readonly Part[]) => whole.map(nameOfPart));
 
 /** Whether the store may have recorded an answer under this command's id. */
 function mayBeRecorded({ record }: TakeCommand): boolean {

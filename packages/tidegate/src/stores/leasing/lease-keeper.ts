@@ -8,6 +8,7 @@ import type { Outcome } from "../../ports/store.ts";
 import type { LeaseEvent, Telemetry } from "../../ports/telemetry.ts";
 import { type CallKind, Deadline, PendingCall, type Timing } from "../guarded/deadline.ts";
 import type { GuardedStore } from "../guarded/guarded-store.ts";
+import { withoutUnit } from "../request-identity.ts";
 import type { Lease, SentLeaseRequest, WaitingCheck } from "./lease.ts";
 import { LeaseRequests } from "./lease-requests.ts";
 import { LeaseTable } from "./lease-table.ts";
@@ -106,7 +107,7 @@ export class LeaseKeeper {
     if (this.#isAway(lease)) return store.decideAlone(check);
     const queue = store.queueOf(policy, key);
     if (waiting >= MAX_WAITING) return store.decideAlone(check, queue.shed());
-    telemetry?.leaseAwaited?.(policy.name);
+    telemetry?.leaseAwaited?.(withoutUnit(policy.name));
     const call = new PendingCall(this.#deadlineOf(policy), this.#checks, check, queue);
     lease.wait(call);
     if (lease.isRequested) this.#requests.hurry(policy.deadlineMs);
@@ -118,7 +119,7 @@ export class LeaseKeeper {
     fallback: (check, error) => this.#options.store.decideAlone(check, error),
     late: (_check, decision) => {
       const isTaken = decision.allowed && decision.source === "store";
-      if (isTaken) this.#options.telemetry?.answeredLate?.(decision);
+      if (isTaken) this.#options.store.reportLate(decision);
     },
   };
 
@@ -303,7 +304,8 @@ export class LeaseKeeper {
     const sums = new Map<string, number>();
     let count = 0;
     for (const { policy, held } of this.#leases.all()) {
-      sums.set(policy.name, (sums.get(policy.name) ?? 0) + held.unitsAt(now));
+      const name = withoutUnit(policy.name);
+      sums.set(name, (sums.get(name) ?? 0) + held.unitsAt(now));
       count += 1;
       if (count % LEASES_PER_STEP === 0) yield sums;
     }
@@ -311,6 +313,6 @@ export class LeaseKeeper {
   }
 
   #report(policy: string, kind: LeaseEvent["kind"], units: number): void {
-    if (units > 0) this.#options.telemetry?.leased?.({ policy, kind, units });
+    if (units > 0) this.#options.telemetry?.leased?.({ policy: withoutUnit(policy), kind, units });
   }
 }

@@ -8,6 +8,7 @@ import type { Clock, SteadyClock } from "../../ports/clock.ts";
 import type { Command, Outcome, Part, Store } from "../../ports/store.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { GuardedStore } from "../guarded/guarded-store.ts";
+import { partsOf } from "../request-identity.ts";
 import type { Lease } from "./lease.ts";
 import { LeaseKeeper, type LeaseKeeperOptions } from "./lease-keeper.ts";
 import { Lending } from "./lending.ts";
@@ -72,8 +73,7 @@ export class LeasingStore implements Store {
       return await this.#store.run(command);
     } finally {
       // The units that came back may admit a request that was denied before.
-      const { policy, key } = command.part;
-      this.#keeper.find(policy.name, key)?.endBackOff();
+      for (const { policy, key } of partsOf(command)) this.#keeper.find(policy.name, key)?.endBackOff();
     }
   }
 

@@ -5,11 +5,12 @@ import { peek } from "../../algorithms/decide.ts";
 import { blockedFor } from "../../algorithms/extras.ts";
 import { takeFrom } from "../../algorithms/key-state.ts";
 import { DEMAND_US, grantOf, leftOf, noteDemand, windowLeft } from "../../algorithms/lease.ts";
+import { createDecision } from "../../decision.ts";
 import type { LeaseCommand, Outcome } from "../../ports/store.ts";
-import { decisionOf, hasBucket, type MemoryCommands } from "./memory-commands.ts";
+import { hasBucket, type MemoryKeys } from "./memory-keys.ts";
 
 export function grantLease(
-  commands: MemoryCommands,
+  keys: MemoryKeys,
   { part, ask }: LeaseCommand,
   now: number,
 ): Outcome {
@@ -17,20 +18,20 @@ export function grantLease(
   for (const back of ask.backs) {
     // Later than that, the history may have lost the refunds that the marks depend on.
     if (now - back.takenAt > ask.keepUs && hasBucket(policy)) continue;
-    commands.give(part, back, now);
+    keys.give(part, back, now);
   }
-  if (ask.owed > 0) commands.charge(part, ask.owed, now);
-  const [located] = commands.locate([part], now);
+  if (ask.owed > 0) keys.charge(part, ask.owed, now);
+  const [located] = keys.locate([part], now);
   const { state, waits, place, inserted } = located!;
   peek(policy.limits, state, 0, waits);
-  const history = commands.histories.of(policy, key, now);
+  const history = keys.histories.of(policy, key, now);
   const { demand, demands } = noteDemand(history.demands, ask.node, ask.want, now);
   const blockedUs = blockedFor(state);
   const room = blockedUs > 0 ? 0 : Math.max(leftOf(policy.limits, state), 0);
   const units = ask.want > 0 ? grantOf(room, ask, least, demand) : 0;
   // The history lasts while granted units may be given back, or else while the demand counts.
   const keepUs = units > 0 ? ask.keepUs : ask.want > 0 ? DEMAND_US : 0;
-  commands.histories.remember(policy, key, { ...history, demands }, keepUs, now);
+  keys.histories.remember({ ...history, demands }, keepUs, now);
   const receipt =
     units > 0 ? takeFrom(policy.limits, state, { cost: units }, history.refunds) : undefined;
   if (units > 0) place.table.choose(place.slot, policy.choice);
@@ -44,6 +45,6 @@ export function grantLease(
     debt: Math.max(-leftOf(policy.limits, state), 0),
     numbers: state.numbers.slice(state.at, state.at + policy.width),
   };
-  const decision = decisionOf(part, state, { wait, waits, blockedUs });
-  return { decision, done: units > 0, receipts: [receipt], at: now, lease };
+  const decision = createDecision(policy, key, state, { cost: least, wait, waits, blockedUs, source: "local" });
+  return { decision, decisions: [decision], done: units > 0, receipts: [receipt], at: now, lease };
 }

@@ -3,10 +3,11 @@
 
 import type { NodeDemand } from "../../algorithms/lease.ts";
 import { createRefunds, mergedRefunds, type Refunds } from "../../algorithms/refunds.ts";
+import { ownCopy } from "../../policy/counted-key.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { Records, type Remembered, recordName } from "./records.ts";
 
-export interface KeyHistory extends Remembered {
+export interface KeyHistory extends Remembered<KeyHistory> {
   /** Instant of the last reset. Units taken before it cannot be given back. */
   readonly resetAt: number;
   /** Rules of the limits, and the refunds to each limit. */
@@ -35,7 +36,7 @@ export class KeyHistories {
 
   /** Finds a key's history, or creates an empty one. */
   of(policy: Policy, key: string, now: number): KeyHistory {
-    return this.find(policy, key, now) ?? carry({ ...NONE, refunds: [] }, policy);
+    return this.find(policy, key, now) ?? carry({ ...NONE, name: ownCopy(recordName(policy.name, key, "")) }, policy);
   }
 
   /** Keeps the receipts of token buckets valid after the date was changed by `us`, since their states move by it. */
@@ -47,17 +48,16 @@ export class KeyHistories {
   }
 
   /** Stores a key's history for `us` microseconds or longer. */
-  remember(policy: Policy, key: string, history: KeyHistory, us: number, now: number): void {
+  remember(history: KeyHistory, us: number, now: number): void {
     const expiresAt = Math.max(history.expiresAt, now + us);
-    const name = recordName(policy.name, key, "");
-    const { demands, refunds } = history;
+    const { name, resetAt, rules, demands, refunds } = history;
     const entries = refunds.reduce((sum, { places }) => sum + 1 + places.length, demands.length);
     const bytes = HISTORY_BYTES + ENTRY_BYTES * entries + 2 * name.length;
-    this.#records.set(name, { ...history, expiresAt, bytes }, now);
+    this.#records.set({ name, resetAt, rules, refunds, demands, expiresAt, bytes, older: undefined, newer: undefined }, now);
   }
 }
 
-const NONE = { resetAt: 0, rules: "", demands: [], expiresAt: 0, bytes: 0 };
+const NONE = { resetAt: 0, rules: "", refunds: [], demands: [], expiresAt: 0, bytes: 0, older: undefined, newer: undefined };
 
 /** Adapts a history to other rules, with only the sums of its refunds. */
 function carry(history: KeyHistory, { rules, limits }: Policy): KeyHistory {

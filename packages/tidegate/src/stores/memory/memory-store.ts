@@ -20,6 +20,7 @@ import { validateClock, withSteady } from "../../runtime/steady-clock.ts";
 import { maxHeapBytes, systemRandom } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
+import { withoutUnit } from "../request-identity.ts";
 import { grantLease } from "./grant-lease.ts";
 import { KeySpace } from "./key-space.ts";
 import { MemoryCommands } from "./memory-commands.ts";
@@ -108,9 +109,9 @@ export class InMemory implements MemoryStore {
     this.#sweepSlots = sweepSlots;
     this.keys = new KeySpace(maxBytes, random, sweepSlots, {
       evicted: (policy) => {
-        for (const telemetry of this.#listeners.all) telemetry.evicted?.(policy);
+        for (const telemetry of this.#listeners.all) telemetry.evicted?.(withoutUnit(policy));
       },
-      overflowed: (policy) => this.#overflowed(policy),
+      overflowed: (policy) => this.#overflowed(withoutUnit(policy)),
     });
     this.commands = new MemoryCommands(this.keys, maxBytes, sweepSlots > 0);
   }
@@ -178,7 +179,7 @@ export class InMemory implements MemoryStore {
     const now = this.now();
     if (command.kind !== "lease") return this.commands.run(command, now);
     this.keys.sweep(command.part.policy, now);
-    return this.#grant!(this.commands, command, now);
+    return this.#grant!(this.commands.keys, command, now);
   }
 
   split(parts: readonly Part[]): readonly (readonly Part[])[] {

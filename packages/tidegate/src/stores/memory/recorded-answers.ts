@@ -1,80 +1,110 @@
-// The answers stored under request ids in memory, so that a retry with the same id is charged once.
+// The answers stored under request ids in memory, so that a retry with the same id is charged once, and an estimate
+// can be settled. Lua twin: redis/lua/records.lua.
 
-import { denialTtlUs } from "../../decision.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
-import type { Outcome, Part, RecordOptions, Undone } from "../../ports/store.ts";
-import { limitsOf } from "../request-identity.ts";
-import { Records, recordName } from "./records.ts";
+import type { Policy } from "../../policy/policy.ts";
+import type { Part } from "../../ports/store.ts";
+import { next, type PartAnswer, readPart, writePart } from "../part-answer.ts";
+import { withoutUnit } from "../request-identity.ts";
+import { recordName } from "./records.ts";
 
-/** An answer stored under a request id. */
-export interface Recorded {
-  expiresAt: number;
+/** "undone": its units were given back. The id then answers a denial. */
+type RecordStatus = "admitted" | "denied" | "settled" | "undone";
+
+/** A request other than a take of one part. */
+interface RecordedRequest {
+  /** From askedOf(). */
   readonly asked: string;
-  readonly limits: string;
-  readonly outcome: Outcome;
-  readonly bytes: number;
-  /** Rules of the first part's policy. */
-  readonly rules: string;
-  settled: boolean;
-  /** Whether its units were given back. The id then answers a denial, until `expiresAt`. */
-  undone: boolean;
+  readonly parts: readonly Pick<Part, "policy" | "key">[];
 }
 
-/** Sizes in memory, in bytes, as measured: of a record without its texts, and of each part of the request. */
-const RECORD_BYTES = 420;
-const PART_BYTES = 300;
+/** A part of a record, with its answer. */
+export interface RecordedPart extends Part {
+  readonly answer: PartAnswer;
+}
 
-export class RecordedAnswers {
-  readonly #records: Records<Recorded>;
+/** Sizes in memory, in bytes, as measured: of a record without its texts and numbers, and of each part of a list. */
+const RECORD_BYTES = 190;
+const PART_BYTES = 120;
+/** A policy with the limits of a request may exist for one record alone. Its size, by character of its `choice`. */
+const CHOICE_BYTES = 20;
 
-  constructor(maxBytes: number, sweeps: boolean) {
-    this.#records = new Records(maxBytes, sweeps);
-  }
+/** Returns the name of the record under an id. All units of a policy share it. */
+export function nameOfRecord({ policy, key }: Part, id: string): string {
+  return recordName(withoutUnit(policy.name), key, id);
+}
 
-  /** @param first the first part of the request. */
-  find({ policy, key }: Part, id: string, now: number): Recorded | undefined {
-    return this.#records.find(recordName(policy.name, key, id), now);
-  }
+/** An answer stored under a request id. It has few fields, because there may be millions. */
+export class Recorded {
+  readonly name: string;
+  older: Recorded | undefined;
+  newer: Recorded | undefined;
+  status: RecordStatus = "admitted";
+  /** For a take of one part, its policy. */
+  readonly #request: Policy | RecordedRequest;
+  /** The expiry, the ttl, the instant of the answer, and for each part its cost and its answer. */
+  readonly #numbers: number[];
 
-  /** @param asked the request, from askedOf(). */
-  add(
-    asked: string,
-    parts: readonly Part[],
-    { id, ttlUs }: RecordOptions,
-    outcome: Outcome,
+  /** @param answers by part. Their states must not have changed since `now`. */
+  constructor(
+    name: string,
+    { asked, parts, ttlUs }: { asked: string; parts: readonly Part[]; ttlUs: number },
+    answers: readonly PartAnswer[],
     now: number,
-  ): void {
-    const [{ policy, key }] = parts as [Part];
-    const { allowed, retryAfterMs } = outcome.decision;
-    // A refund is made even if its key is blocked.
-    const lastsUs =
-      allowed || asked.startsWith("-") ? ttlUs : Math.min(ttlUs, denialTtlUs(retryAfterMs));
-    const name = recordName(policy.name, key, id);
-    // The decision has the key too. A character takes 1 or 2 bytes.
-    const textBytes = 2 * (name.length + key.length + asked.length);
-    const value = {
-      expiresAt: now + lastsUs,
-      asked: ownCopy(asked),
-      limits: limitsOf(parts),
-      outcome,
-      bytes: RECORD_BYTES + PART_BYTES * parts.length + textBytes,
-      rules: policy.rules,
-      settled: false,
-      undone: false,
-    };
-    this.#records.set(name, value, now);
+  ) {
+    this.name = name;
+    const numbers = [now + ttlUs, ttlUs, now];
+    for (const [index, { policy, cost }] of parts.entries()) {
+      numbers.push(cost);
+      writePart(numbers, policy, answers[index]!);
+    }
+    // The copy has no spare room.
+    this.#numbers = numbers.slice();
+    const [first] = parts as [Part];
+    const copy = ({ policy, key }: Part) => ({ policy, key: ownCopy(key) });
+    this.#request =
+      asked === `${first.cost}` ? first.policy : { asked: ownCopy(asked), parts: parts.map(copy) };
   }
 
-  /** Keeps the answers for their time after the date was changed by `us`. */
-  followDate(us: number): void {
-    this.#records.followDate(us);
+  get expiresAt(): number {
+    return this.#numbers[0]!;
   }
 
-  /** Turns an answer into a denial, because its units are given back. */
-  undo({ first, id, deniedUs }: Undone, now: number): void {
-    const known = this.find(first, id, now);
-    if (known === undefined) return;
-    known.undone = true;
-    known.expiresAt = Math.min(known.expiresAt, now + deniedUs);
+  set expiresAt(instant: number) {
+    this.#numbers[0] = instant;
+  }
+
+  get ttlUs(): number {
+    return this.#numbers[1]!;
+  }
+
+  get at(): number {
+    return this.#numbers[2]!;
+  }
+
+  get asked(): string {
+    return "asked" in this.#request ? this.#request.asked : `${this.#numbers[3]}`;
+  }
+
+  get bytes(): number {
+    const request = this.#request;
+    // A character takes 1 or 2 bytes.
+    let bytes = RECORD_BYTES + 2 * this.name.length + 8 * this.#numbers.length;
+    if (!("asked" in request)) return bytes + CHOICE_BYTES * request.choice.length;
+    for (const { policy, key } of request.parts) {
+      bytes += PART_BYTES + 2 * key.length + CHOICE_BYTES * policy.choice.length;
+    }
+    return bytes + 2 * request.asked.length;
+  }
+
+  /** @param firstKey the key in the record's name. */
+  parts(firstKey: string): RecordedPart[] {
+    const request = this.#request;
+    const parts = "asked" in request ? request.parts : [{ policy: request, key: firstKey }];
+    const reader = { numbers: this.#numbers, position: 3 };
+    return parts.map(({ policy, key }) => {
+      const cost = next(reader);
+      return { policy, key, cost, answer: readPart(reader, policy, cost, this.at) };
+    });
   }
 }

@@ -1,36 +1,21 @@
 // Reads the answers to commands besides plain checks. lua/main.lua documents their numbers.
 
 import { longestWait } from "../../algorithms/decide.ts";
-import type { Receipt } from "../../algorithms/key-state.ts";
 import { leftOf, windowLeft } from "../../algorithms/lease.ts";
-import { createState, mapLimits } from "../../algorithms/state.ts";
-import { combineDecisions, createDecision, type Decision, withLimits } from "../../decision.ts";
+import { createState } from "../../algorithms/state.ts";
+import { createDecision, withLimits } from "../../decision.ts";
 import type { Command, Outcome, Part } from "../../ports/store.ts";
+import { type NumberReader, next, outcomeOf, readPart, standingOf } from "../part-answer.ts";
 
-/** The script's reply, and the position of the next number. */
-export interface ScriptReply {
-  readonly numbers: readonly number[];
-  position: number;
-}
-
-// Statuses besides 0 (denied) and 1 (admitted).
+const DONE = 1;
 const REUSED_ID = 2;
 const DENIED_BEFORE = 3;
 const ADMITTED_BEFORE = 4;
 const HELD_ALREADY = 5;
+const RECORDED_DENIAL = 6;
 
 /** The kind of a command; "peek" for a check that takes nothing. */
 export type AnswerKind = Command["kind"] | "peek";
-
-/** Kinds with a cost to decide. The others return the key's state, as a peek at a cost of 0 does. */
-const KINDS_WITH_COST = new Set<AnswerKind>(["take", "peek"]);
-
-/** The answer for one part. */
-interface PartAnswer {
-  readonly decision: Decision;
-  readonly wait: number;
-  readonly receipt: Receipt | undefined;
-}
 
 /** @throws if the reply is not a list of numbers that starts with the time. */
 export function readReply(reply: unknown): readonly number[] {
@@ -45,7 +30,7 @@ export function readReply(reply: unknown): readonly number[] {
 const NO_NOTE = { blockedUs: 0, chosen: "" };
 
 /** Reads the note before an answer, if it has one: the rest of the key's block, and the choice of its last charge. */
-export function readNote(reply: ScriptReply): typeof NO_NOTE {
+export function readNote(reply: NumberReader): typeof NO_NOTE {
   const note: unknown = reply.numbers[reply.position];
   if (typeof note !== "string") return NO_NOTE;
   reply.position += 1;
@@ -57,82 +42,48 @@ export function readNote(reply: ScriptReply): typeof NO_NOTE {
 export function readAnswer(
   kind: AnswerKind,
   parts: readonly Part[],
-  reply: ScriptReply,
+  reply: NumberReader,
 ): Outcome | undefined {
   if (kind === "lease") return readGrant(parts[0]!, reply);
+  const now = reply.numbers[0]!;
   const { chosen } = readNote(reply);
   const status = next(reply);
-  const at = next(reply);
   if (status === REUSED_ID) return undefined;
-  const isRecorded = status === DENIED_BEFORE || status === ADMITTED_BEFORE;
-  const hasCost = KINDS_WITH_COST.has(kind) && status !== HELD_ALREADY;
-  // Only the first part follows if the permit is already held.
-  const answers = (status === HELD_ALREADY ? parts.slice(0, 1) : parts).map((part) => {
-    const asked = hasCost ? part : { ...part, cost: 0 };
-    return readPart(asked, status, reply, at, kind === "peek" ? chosen : undefined);
-  });
-  const decisions = answers.map((answer) => answer.decision);
-  const decision = combineDecisions(
-    decisions,
-    answers.map(({ wait }) => wait),
-  );
-  if (status === HELD_ALREADY) {
-    const held = { units: next(reply), leftUs: next(reply) };
-    return { decision, done: true, receipts: [], at, held };
-  }
-  const receipts = answers.map(({ receipt }) => receipt);
-  if (kind === "take" && !isRecorded) {
-    return { decision, decisions, done: !receipts.includes(undefined), receipts, at };
-  }
-  return { decision, done: status === 1 || status === ADMITTED_BEFORE, receipts: [], at };
+  if (status > REUSED_ID) return readRepeated(kind, parts, status, reply);
+  const answers = parts.map(({ policy, cost }) => readPart(reply, policy, cost, now));
+  if (kind === "take") return outcomeOf(parts, answers, now, "store");
+  const outcome = standingOf(parts, answers, { done: status === DONE, at: now, source: "store" });
+  if (kind !== "peek") return outcome;
+  const decision = withLimits(outcome.decision, parts[0]!.policy, answers[0]!.state, chosen);
+  return { ...outcome, decision };
 }
 
-/**
- * @param at the instant of the answer.
- * @param chosen only for a peek.
- */
-function readPart(
-  { policy, key, cost }: Part,
+/** Reads the answer to a command whose id has a record or a permit already. */
+function readRepeated(
+  kind: AnswerKind,
+  parts: readonly Part[],
   status: number,
-  reply: ScriptReply,
-  at: number,
-  chosen: string | undefined,
-): PartAnswer {
-  const isRecorded = status === DENIED_BEFORE || status === ADMITTED_BEFORE;
-  const now = isRecorded ? reply.numbers[0]! : at;
-  const state = createState(new Float64Array(policy.width), now);
-  const waits = new Float64Array(policy.limits.length);
-  const taken = next(reply) === 1;
-  const blockedUs = next(reply);
-  const units: number[] = [];
-  const marks: number[] = [];
-  let wait = blockedUs;
-  mapLimits(policy.limits, state, (limit, { numbers, at: offset, index }) => {
-    for (let n = 0; n < limit.width; n += 1) numbers[offset + n] = next(reply);
-    const answered = next(reply);
-    waits[index] = answered < 0 ? Number.POSITIVE_INFINITY : answered;
-    if (!limit.soft) wait = Math.max(wait, waits[index]!);
-    units.push(next(reply));
-    marks.push(next(reply));
+  reply: NumberReader,
+): Outcome {
+  const at = next(reply);
+  const units = next(reply);
+  const leftUs = next(reply);
+  const held = units > 0 ? { units, leftUs } : undefined;
+  const now = status > HELD_ALREADY ? at : reply.numbers[0]!;
+  const answers = parts.map(({ policy, cost }) => {
+    const answer = readPart(reply, policy, cost, now);
+    // A recorded answer stays the same, even if the limits would decide differently now. A denial ends at `at`.
+    if (status === DENIED_BEFORE) return { ...answer, wait: Math.max(answer.wait, at - now) };
+    return status === ADMITTED_BEFORE ? { ...answer, wait: 0 } : answer;
   });
-  // A recorded answer stays the same, even if the limits would decide differently now. That of a denial ends at `at`.
-  if (status === DENIED_BEFORE) wait = Math.max(wait, at - now);
-  if (status === ADMITTED_BEFORE) wait = 0;
-  const decision = createDecision(policy, key, state, {
-    cost,
-    wait,
-    taken,
-    waits,
-    blockedUs,
-    source: "store",
-  });
-  if (chosen !== undefined)
-    return { decision: withLimits(decision, policy, state, chosen), wait, receipt: undefined };
-  return { decision, wait, receipt: taken ? { cost, units, marks } : undefined };
+  if (status > HELD_ALREADY && kind === "take")
+    return { ...outcomeOf(parts, answers, at, "store"), held };
+  const done = status !== DENIED_BEFORE && status !== RECORDED_DENIAL;
+  return { ...standingOf(parts, answers, { done, at, source: "store" }), held };
 }
 
 /** Reads the answer to a lease request. Its decision shows the wait for the smallest useful grant. */
-function readGrant({ policy, key, cost }: Part, reply: ScriptReply): Outcome {
+function readGrant({ policy, key, cost }: Part, reply: NumberReader): Outcome {
   const { limits } = policy;
   const now = reply.numbers[0]!;
   const { blockedUs } = readNote(reply);
@@ -149,8 +100,10 @@ function readGrant({ policy, key, cost }: Part, reply: ScriptReply): Outcome {
   });
   const marks = head % 2 === 0 ? firsts : firsts.map((first) => first + next(reply));
   const wait = Math.max(longestWait(limits, state, cost), blockedUs);
+  const decision = createDecision(policy, key, state, { cost, wait, blockedUs, source: "store" });
   return {
-    decision: createDecision(policy, key, state, { cost, wait, blockedUs, source: "store" }),
+    decision,
+    decisions: [decision],
     done: units > 0,
     receipts: [units > 0 ? { cost: units, units: limits.map(() => units), marks } : undefined],
     at: now,
@@ -162,10 +115,4 @@ function readGrant({ policy, key, cost }: Part, reply: ScriptReply): Outcome {
       numbers,
     },
   };
-}
-
-function next(reply: ScriptReply): number {
-  const number = reply.numbers[reply.position]!;
-  reply.position += 1;
-  return number;
 }

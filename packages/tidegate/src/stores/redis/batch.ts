@@ -1,6 +1,5 @@
-// One call of the script: commands for any number of keys, those of each key in the order in which they were made, and
-// takes of several keys. lua/main.lua documents the call and its reply. Plain checks, the most frequent commands, are
-// written and read here.
+// One call of the script: commands for any number of keys, those of each key in the order in which they were made.
+// lua/main.lua documents the call and its reply. Plain checks, the most frequent commands, are written and read here.
 
 import { longestWait } from "../../algorithms/decide.ts";
 import { hasEntries } from "../../algorithms/dispatch.ts";
@@ -9,33 +8,32 @@ import { createState } from "../../algorithms/state.ts";
 import { createDecision, type Decision, withLimits } from "../../decision.ts";
 import { memoize } from "../../policy/memoize.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
-import { type Outcome, SPLIT_AGAIN, type TakeCommand } from "../../ports/store.ts";
-import { reusedId } from "../request-identity.ts";
-import { readAnswer, readNote, type ScriptReply } from "./answer.ts";
+import { type Outcome, type Part, SPLIT_AGAIN } from "../../ports/store.ts";
+import type { NumberReader } from "../part-answer.ts";
+import { partsOf, reusedId, withoutUnit } from "../request-identity.ts";
+import { readAnswer, readNote } from "./answer.ts";
 import {
   idOf,
   isShortLease,
+  type ListedCommand,
   leaseText,
   type Pending,
   type PendingCheck,
-  type PendingCommand,
-  partsOf,
   writeCommand,
-  writeTake,
 } from "./command.ts";
-import type { KeyNames } from "./key.ts";
+import { type KeyNames, recordKey } from "./key.ts";
+import type { Shards } from "./shards.ts";
 
-/** The commands of one key. */
+/** A key of the call. */
 interface KeyCommands {
   /** Redis key of the policy key. */
   readonly name: string;
-  list: Pending[];
+  /** Its plain checks, or one short lease request. Empty if it is listed. */
+  own: Pending[];
   /** Position in KEYS. */
   position: number;
-  /** Whether all of them are checks of plain limits. */
-  isPlain: boolean;
-  /** Whether a take of several keys includes this one. Later commands must then go into the next call. */
-  isTaken: boolean;
+  /** Whether its commands are in the list of the call. */
+  isListed: boolean;
 }
 
 /** Shared by keys without commands. Do not write to it. */
@@ -48,7 +46,7 @@ interface PolicyGroup {
 }
 
 export class ScriptBatch {
-  /** Number of commands. A take counts each of its keys. */
+  /** Number of commands. A command counts each of its keys. */
   size = 0;
   /** Longest deadline of its policies, in milliseconds. The call is not sent later than that. */
   deadlineMs = 0;
@@ -58,43 +56,51 @@ export class ScriptBatch {
   readonly #byName = new Map<string, PolicyGroup[]>();
   /** All commands, in the order in which they were made. */
   readonly #all: Pending[] = [];
-  readonly #takes: PendingCommand<TakeCommand>[] = [];
-  /** Whether its keys were chosen to be on one server. */
-  readonly isGrouped: boolean;
+  /** The commands that need the general form. */
+  readonly #listed: ListedCommand[] = [];
+  /** The function by which its keys were chosen to be on one server, if any. */
+  readonly groupOf: Shards["groupOf"];
 
-  constructor(nameOf: KeyNames, isGrouped = false) {
+  constructor(nameOf: KeyNames, groupOf?: Shards["groupOf"]) {
     this.#nameOf = nameOf;
-    this.isGrouped = isGrouped;
+    this.groupOf = groupOf;
   }
 
   /**
    * Adds a command. If `hashTag` throws, this throws too and adds nothing.
-   * @param key the command's key, or the first one of a take.
-   * @returns false if it must go into the next call, to keep the order of the commands for one key.
+   * @param key the command's key, or its first one.
+   * @returns false if it must go into the next call, because this one has a key of it under other limits.
    */
   add(policy: Policy, key: string, pending: Pending): boolean {
-    const { command } = pending;
-    if (command?.kind === "take" && command.parts.length > 1) {
-      return this.#addTake(pending as PendingCommand<TakeCommand>);
-    }
     const commands = this.#find(policy, key);
-    if (commands === undefined || commands.isTaken) return false;
+    if (commands === undefined) return false;
+    const { own } = commands;
+    const isOwn =
+      pending.command === undefined
+        ? policy.plain && own[0]?.command === undefined
+        : own.length === 0 && isShortLease(pending.command);
+    if (commands.isListed || !isOwn) return this.#addListed(pending, partsFor(policy, key, pending));
     // An empty list would reserve room for 17 commands with its first one.
-    if (commands.list.length === 0) commands.list = [pending];
-    else commands.list.push(pending);
-    if (command !== undefined) commands.isPlain = false;
+    if (own.length === 0) commands.own = [pending];
+    else own.push(pending);
     this.#all.push(pending);
     this.size += 1;
     return true;
   }
 
-  #addTake(pending: PendingCommand<TakeCommand>): boolean {
-    const { parts } = pending.command;
+  #addListed(pending: Pending, parts: readonly Part[]): boolean {
     // If one fails, the call has the others without commands, which does nothing.
-    const all = parts.map(({ policy, key }) => this.#find(policy, key));
-    if (all.includes(undefined)) return false;
-    for (const commands of all) commands!.isTaken = true;
-    this.#takes.push(pending);
+    const keys = parts.map(({ policy, key }) => this.#find(policy, key));
+    if (!keys.every((commands) => commands !== undefined)) return false;
+    for (const [index, commands] of keys.entries()) {
+      const { policy, key } = parts[index]!;
+      for (const earlier of commands.own) {
+        this.#listed.push({ pending: earlier, parts: partsFor(policy, key, earlier), keys: [commands] });
+      }
+      commands.own = NONE;
+      commands.isListed = true;
+    }
+    this.#listed.push({ pending, parts, keys });
     this.#all.push(pending);
     this.size += parts.length;
     return true;
@@ -111,7 +117,7 @@ export class ScriptBatch {
     let commands = own?.keys.get(key);
     if (commands === undefined) {
       const name = this.#nameOf(policy.name, key);
-      commands = { name, list: NONE, position: 0, isPlain: policy.plain, isTaken: false };
+      commands = { name, own: NONE, position: 0, isListed: false };
       if (own === undefined) {
         own = { policy, keys: new Map() };
         this.#groups.push(own);
@@ -132,41 +138,41 @@ export class ScriptBatch {
     for (const group of this.#groups) {
       for (const commands of group.keys.values()) commands.position = keys.push(commands.name);
     }
+    const list = this.#listed.length === 0 ? undefined : this.#writeList(keys);
     const args = [String(this.#groups.length)];
     for (const { policy, keys: own } of this.#groups) {
       args.push(headerOf(policy), capacitiesOf(policy, nowUs), String(own.size));
-      for (const commands of own.values()) args.push(this.#textOf(policy, commands, keys));
+      for (const commands of own.values()) {
+        args.push(textOf(commands.own));
+        if (commands.isListed) pushEntries(policy, commands.name, keys);
+      }
     }
-    if (this.#takes.length > 0) args.push(this.#writeTakes(keys));
+    if (list !== undefined) args.push(list);
     return ["EVALSHA", sha, String(keys.length), ...keys, ...args];
   }
 
-  /** Returns the commands of one key as the script reads them. Appends the other Redis keys that they use to `keys`. */
-  #textOf(policy: Policy, commands: KeyCommands, keys: string[]): string {
-    const { name, list, isPlain, isTaken } = commands;
-    const [first] = list;
-    if (first !== undefined && isPlain) {
-      let text = "";
-      for (const { cost, consume } of list as PendingCheck[]) {
-        if (text !== "") text += ",";
-        text += consume ? cost : `?${cost}`;
-      }
-      return text;
-    }
-    if (list.length === 1 && isShortLease(first!.command)) return leaseText(first!.command);
-    if (first !== undefined || isTaken) pushEntries(policy, name, keys);
-    if (first === undefined) return "";
-    return JSON.stringify(
-      list.map((pending) => writeCommand(policy, name, pending, keys, this.#nameOf)),
-    );
+  /** Returns the list of commands as JSON, and appends the Redis keys of their records to `keys`. */
+  #writeList(keys: string[]): string {
+    const records = new Map<string, number>();
+    const recordOf = (part: Part, id: string) => {
+      const name = recordKey(this.#ownerOf(part), id);
+      if (!records.has(name)) records.set(name, records.size + 1);
+      return records.get(name)!;
+    };
+    const list: unknown[] = [0];
+    for (const command of this.#listed) writeCommand(list, command, recordOf);
+    list[0] = records.size;
+    keys.push(...records.keys());
+    return JSON.stringify(list);
   }
 
-  #writeTakes(keys: string[]): string {
-    const takes = this.#takes.map(({ command }) => {
-      const places = command.parts.map((part) => this.#find(part.policy, part.key)!);
-      return writeTake(command, places, keys);
-    });
-    return JSON.stringify(takes);
+  /** Returns the Redis key to which the records of a part belong. */
+  #ownerOf({ policy, key }: Part): string {
+    const shared = this.#nameOf(withoutUnit(policy.name), key);
+    if (this.groupOf === undefined) return shared;
+    // Behind a proxy that ignores hash tags, each unit is a group with a record of its own.
+    const own = this.#nameOf(policy.name, key);
+    return own === shared || this.groupOf(own) === this.groupOf(shared) ? shared : own;
   }
 
   /**
@@ -174,23 +180,30 @@ export class ScriptBatch {
    * @throws if the reply is malformed; then no command is answered.
    */
   resolve(numbers: readonly number[]): void {
-    const reply: ScriptReply = { numbers, position: 1 };
+    const reply = { numbers, position: 1 };
     for (const { policy, keys } of this.#groups) {
-      for (const [key, { list, isPlain }] of keys) {
-        for (const pending of list) {
-          pending.answer = isPlain
-            ? readCheck(policy, key, pending as PendingCheck, reply)
-            : readOther(policy, key, pending, reply);
+      for (const [key, { own }] of keys) {
+        for (const pending of own) {
+          pending.answer =
+            pending.command === undefined
+              ? readCheck(policy, key, pending, reply)
+              : readAnswer("lease", partsOf(pending.command), reply);
         }
       }
     }
-    for (const take of this.#takes) take.answer = readAnswer("take", take.command.parts, reply);
+    for (const { pending, parts } of this.#listed) {
+      pending.answer =
+        pending.command === undefined
+          ? readAnswer(pending.consume ? "take" : "peek", parts, reply)?.decision
+          : readAnswer(pending.command.kind, parts, reply);
+    }
     if (reply.position !== numbers.length) {
       throw new Error(`the script returned ${numbers.length} numbers, not ${reply.position}`);
     }
     // After a burst, V8 may allocate batches and commands in its old generation. Dead objects there keep young ones
     // alive, which doubled the time of garbage collection. So drop their references.
     for (const { keys } of this.#groups) keys.clear();
+    this.#listed.length = 0;
     for (const pending of this.#all.splice(0)) {
       const { command, answer, resolve, reject } = pending;
       pending.answer = pending.resolve = pending.reject = undefined;
@@ -199,26 +212,45 @@ export class ScriptBatch {
     }
   }
 
-  /** Passes the commands of single keys to `add`, in their order for each key. Takes of several keys are rejected. */
+  /** Passes the commands of single keys to `add`, in their order for each key. The others are rejected. */
   dissolve(add: (policy: Policy, key: string, pending: Pending) => void): void {
-    for (const { policy, keys } of this.#groups) {
-      for (const [key, { list }] of keys) {
-        for (const pending of list) {
-          try {
-            add(policy, key, pending);
-          } catch (error) {
-            pending.reject?.(error);
-          }
-        }
+    const addOrReject = (policy: Policy, key: string, pending: Pending) => {
+      try {
+        add(policy, key, pending);
+      } catch (error) {
+        pending.reject?.(error);
       }
+    };
+    for (const { policy, keys } of this.#groups) {
+      for (const [key, { own }] of keys) for (const one of own) addOrReject(policy, key, one);
     }
-    for (const take of this.#takes) take.reject?.(SPLIT_AGAIN);
+    for (const { pending, parts } of this.#listed) {
+      if (parts.length > 1) pending.reject?.(SPLIT_AGAIN);
+      else addOrReject(parts[0]!.policy, parts[0]!.key, pending);
+    }
   }
 
   /** Rejects all commands. */
   reject(error: unknown): void {
     for (const pending of this.#all) pending.reject?.(error);
   }
+}
+
+function partsFor(policy: Policy, key: string, pending: Pending): readonly Part[] {
+  const { command } = pending;
+  return command === undefined ? [{ policy, key, cost: pending.cost }] : partsOf(command);
+}
+
+/** Returns the plain checks or the lease request of a key as the script reads them. */
+function textOf(own: readonly Pending[]): string {
+  const command = own[0]?.command;
+  if (command?.kind === "lease") return leaseText(command);
+  let text = "";
+  for (const { cost, consume } of own as PendingCheck[]) {
+    if (text !== "") text += ",";
+    text += consume ? cost : `?${cost}`;
+  }
+  return text;
 }
 
 /** Returns the rules of a policy, after its choice if it has one. The script reads no separator in the choice. */
@@ -255,7 +287,7 @@ const entryIdsOf = memoize(({ limits }: Policy) => {
 /** Receives the numbers of each checked key. */
 const scratch = new Float64Array(MAX_WIDTH);
 
-function readCheck(policy: Policy, key: string, check: PendingCheck, reply: ScriptReply): Decision {
+function readCheck(policy: Policy, key: string, check: PendingCheck, reply: NumberReader): Decision {
   const { numbers } = reply;
   const now = numbers[0]!;
   const { blockedUs, chosen } = readNote(reply);
@@ -289,17 +321,4 @@ function readCheck(policy: Policy, key: string, check: PendingCheck, reply: Scri
     source: "store",
   });
   return consume ? decision : withLimits(decision, policy, state, chosen);
-}
-
-/** Reads the answer to a command, or to a check that is not plain. */
-function readOther(
-  policy: Policy,
-  key: string,
-  pending: Pending,
-  reply: ScriptReply,
-): Decision | Outcome | undefined {
-  const { command } = pending;
-  if (command !== undefined) return readAnswer(command.kind, partsOf(command), reply);
-  const { cost, consume } = pending;
-  return readAnswer(consume ? "take" : "peek", [{ policy, key, cost }], reply)?.decision;
 }

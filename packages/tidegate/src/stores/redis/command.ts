@@ -2,17 +2,11 @@
 
 import { createHash } from "node:crypto";
 import type { Decision } from "../../decision.ts";
+import { memoize } from "../../policy/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
-import type {
-  Command,
-  LeaseCommand,
-  Outcome,
-  Part,
-  TakeCommand,
-  Thenable,
-} from "../../ports/store.ts";
-import { askedOf, limitsOf } from "../request-identity.ts";
-import { escapeText, type KeyNames, recordKey } from "./key.ts";
+import type { Command, LeaseCommand, Outcome, Part, Thenable } from "../../ports/store.ts";
+import { askedOf, hasOnlyPermits, partsOf } from "../request-identity.ts";
+import { escapeText } from "./key.ts";
 
 /** A check or another command that waits for its answer. */
 export type Pending = PendingCheck | PendingCommand;
@@ -32,15 +26,10 @@ export interface PendingCheck extends Answered, Thenable<Decision> {
   reject: ((error: unknown) => void) | undefined;
 }
 
-export interface PendingCommand<Kind = Command> extends Answered {
-  readonly command: Kind;
+export interface PendingCommand extends Answered {
+  readonly command: Command;
   resolve: ((outcome: Outcome) => void) | undefined;
   reject: ((error: unknown) => void) | undefined;
-}
-
-/** Returns the parts of a command. */
-export function partsOf(command: Command): readonly Part[] {
-  return command.kind === "take" ? command.parts : [command.part];
 }
 
 /** Returns the id whose record a command uses; "" if there is none. */
@@ -48,56 +37,70 @@ export function idOf(command: Command | undefined): string {
   return (command !== undefined && "record" in command ? command.record?.id : undefined) ?? "";
 }
 
-/**
- * Returns a command of one key as a JSON value.
- * @param name Redis key of the policy key.
- * @param keys receives the Redis keys of records.
- */
+/** A command of the call's list. */
+export interface ListedCommand {
+  readonly pending: Pending;
+  readonly parts: readonly Part[];
+  /** By part: its key, with the position in KEYS. */
+  readonly keys: readonly { readonly position: number }[];
+}
+
+/** Returns the number of the record that a part has under an id. */
+export type RecordNumbers = (part: Part, id: string) => number;
+
+/** Appends a command to the list of a call. */
 export function writeCommand(
-  policy: Policy,
-  name: string,
-  pending: Pending,
-  keys: string[],
-  nameOf: KeyNames,
-): unknown[] {
+  list: unknown[],
+  { pending, parts, keys }: ListedCommand,
+  recordOf: RecordNumbers,
+): void {
   const { command } = pending;
-  if (command === undefined) {
-    const { consume, cost } = pending;
-    return consume && cost > 0 ? ["t", cost, shadowOf(policy), "", 0] : ["p", cost];
+  const [letter, ...args] =
+    command === undefined ? [pending.consume && pending.cost > 0 ? "t" : "p"] : argumentsOf(command, recordOf);
+  list.push(letter, parts.length, args.length);
+  const id = command !== undefined && "id" in command ? command.id : undefined;
+  const records = new Set<number>();
+  for (const [index, part] of parts.entries()) {
+    const { shadow } = part.policy;
+    // A part in shadow mode may have been admitted without a permit.
+    list.push(keys[index]!.position, letter === "e" && shadow ? 0 : part.cost);
+    const record = id === undefined ? 0 : recordOf(part, id);
+    list.push(id === undefined ? Number(shadow) : records.has(record) ? 0 : record);
+    records.add(record);
   }
+  list.push(...args);
+}
+
+/** Returns the letter of a command, and its arguments. */
+function argumentsOf(command: Command, recordOf: RecordNumbers): unknown[] {
   switch (command.kind) {
     case "take": {
-      const [{ cost }] = command.parts as [Part];
-      if (command.chargeDenied) return ["c", cost, shadowOf(policy)];
-      const record = writeRecord(command, name, keys);
-      const { permit = "", receiptUs = 0 } = command;
-      return ["t", cost, shadowOf(policy), escapeText(permit), receiptUs, record];
+      const { permit = "", freshPermit = false, receiptUs = 0, record } = command;
+      if (command.chargeDenied) return ["c"];
+      if (permit === "" && receiptUs === 0 && record === undefined) return ["t"];
+      return ["t", escapeText(permit), freshPermit, receiptUs, ...writeRecord(command, recordOf)];
     }
     case "give": {
-      const { part, takenAt, receipt, undoes } = command;
-      const at = Number.isFinite(takenAt) ? takenAt : -1;
-      const record = writeRecord(command, name, keys);
-      const own = receipt === undefined ? false : [receipt.cost, receipt.units, receipt.marks];
-      if (undoes === undefined) return ["g", part.cost, at, record, own];
-      const undone = nameOf(undoes.first.policy.name, undoes.first.key);
-      const place = keys.push(recordKey(undone, undoes.id));
-      return ["g", part.cost, at, record, own, place, undoes.deniedUs];
+      const { takenAt, receipt, undoes } = command;
+      return [
+        "g",
+        Number.isFinite(takenAt) ? takenAt : -1,
+        receipt?.marks ?? false,
+        receipt?.units.map((units) => receipt.cost - units) ?? false,
+        undoes === undefined ? false : recordOf(undoes.first, undoes.id),
+        undoes?.deniedUs ?? 0,
+        ...writeRecord(command, recordOf),
+      ];
     }
     case "settle":
-      return ["s", command.part.cost, keys.push(recordKey(name, command.id))];
+      return ["s", escapeText(command.id)];
+    case "extend":
+      return ["e", escapeText(command.id), command.parts.every(({ policy }) => hasOnlyPermits(policy))];
     case "lease": {
       const { owed, backs } = command.ask;
-      const returned = backs.map(({ units, takenAt, receipt }) => [
-        units,
-        takenAt,
-        ...receipt.marks,
-      ]);
+      const returned = backs.map(({ units, takenAt, receipt }) => [units, takenAt, receipt.marks]);
       return ["l", leaseText(command), owed, returned];
     }
-    case "release":
-      return ["r", escapeText(command.permit)];
-    case "extend":
-      return ["e", escapeText(command.permit)];
     case "block":
       return ["b", command.forUs];
     case "reset":
@@ -105,42 +108,24 @@ export function writeCommand(
   }
 }
 
-/**
- * Returns a take of several keys as a JSON value.
- * @param places by part: the Redis key and its position in KEYS.
- */
-export function writeTake(
-  command: TakeCommand,
-  places: readonly { readonly name: string; readonly position: number }[],
-  keys: string[],
-): unknown[] {
-  const { parts, permit = "", receiptUs = 0 } = command;
-  const list = parts.map(({ policy, cost }, index) => {
-    return [places[index]!.position, cost, shadowOf(policy)];
-  });
-  const own = writeRecord(command, places[0]!.name, keys);
-  return [list, escapeText(permit), receiptUs, own];
-}
-
-function shadowOf({ shadow }: Policy): 0 | 1 {
-  return shadow ? 1 : 0;
-}
-
-/** Returns the record of a command as a JSON value, and appends its Redis key to `keys`. False if there is none. */
+/** Returns the arguments for the record of a command; none if it has no record. */
 function writeRecord(
   command: Extract<Command, { kind: "take" | "give" }>,
-  name: string,
-  keys: string[],
-): unknown[] | false {
+  recordOf: RecordNumbers,
+): unknown[] {
   const { kind, record } = command;
-  if (record === undefined) return false;
+  if (record === undefined) return [];
   const parts = partsOf(command);
   const whole = kind === "take" ? command.whole : undefined;
   const asked = askedOf(kind, parts, whole);
   // A request for several keys contains their names. Its hash has only letters and digits.
   const request = parts.length === 1 && whole === undefined ? asked : `m${hashOf(asked)}`;
-  return [keys.push(recordKey(name, record.id)), record.ttlUs, request, hashOf(limitsOf(parts))];
+  const limits = parts.map(({ policy }) => hashOfLimits(policy)).join("");
+  const hash = parts.length === 1 ? limits : hashOf(limits);
+  return [recordOf(parts[0]!, record.id), record.ttlUs, request, hash];
 }
+
+const hashOfLimits = memoize(({ identity }: Policy) => hashOf(identity).slice(0, 16));
 
 function hashOf(text: string): string {
   return createHash("sha1").update(text).digest("hex");

@@ -19,11 +19,12 @@ import {
 import type { Telemetry, Warning } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import type { PauseWatch } from "../../runtime/pauses.ts";
+import { partsOf } from "../request-identity.ts";
 import { ANNOUNCE } from "./announce.ts";
 import { readReply } from "./answer.ts";
 import { ScriptBatch } from "./batch.ts";
 import type { RedisCommands } from "./client.ts";
-import { type Pending, type PendingCheck, partsOf } from "./command.ts";
+import type { Pending, PendingCheck } from "./command.ts";
 import { Connecting } from "./connecting.ts";
 import { findEviction } from "./eviction.ts";
 import { storeUnavailable } from "./faults.ts";
@@ -142,7 +143,7 @@ export class InRedis implements Store {
   run(command: Command): Promise<Outcome> {
     return new Promise((resolve, reject) => {
       const parts = partsOf(command);
-      // A take may have waited in a queue while the shards were found.
+      // A command may have waited in a queue while the shards were found.
       if (parts.length > 1 && !this.#commands.cluster && this.split(parts).length > 1)
         throw SPLIT_AGAIN;
       this.#add(parts[0]!.policy, parts[0]!.key, { command, answer: undefined, resolve, reject });
@@ -163,7 +164,7 @@ export class InRedis implements Store {
     const before = last?.size ?? 0;
     let batch = last;
     if (batch === undefined || !batch.add(policy, key, pending)) {
-      batch = new ScriptBatch(nameOf, groupOf !== undefined);
+      batch = new ScriptBatch(nameOf, groupOf);
       batch.add(policy, key, pending);
       if (last !== undefined) this.#send(last);
       if (this.#batches.size === 0) scheduler.afterTurn(this.#flush);
@@ -194,7 +195,7 @@ export class InRedis implements Store {
       const askedAt = this.#options.clock.now();
       const call = { operation: "evalsha", deadlineMs: batch.deadlineMs, askedAt };
       if (!this.#shards.isKnown) await this.#shards.find().then(() => this.#requireTime(call));
-      if (!batch.isGrouped && this.#shards.groupOf !== undefined) this.#regroup(batch);
+      if (batch.groupOf !== this.#shards.groupOf) this.#regroup(batch);
       else batch.resolve(await this.#callScript(call, batch));
     } catch (error) {
       // If write() has thrown, the check that filled the batch has not got its callbacks yet.

@@ -2,6 +2,7 @@
 
 import { optionError } from "../../options/options.ts";
 import { countedKey, MAX_COUNTED } from "../../policy/counted-key.ts";
+import { withoutUnit } from "../request-identity.ts";
 
 /** Version of the stored format. Values of other versions are never read. */
 const KEY_VERSION = "v2";
@@ -13,7 +14,7 @@ const TO_ESCAPE = /[%}]|[\ud800-\udbff][\udc00-\udfff]|[\ud800-\udfff]/g;
  * Returns the Redis key of a policy key, such as `tidegate:v2:{api:user%25}`. The braces hold the Cluster hash tag, so
  * everything stored for one policy key is in one slot. `%` and `}` are escaped, and so are lone surrogates, which UTF-8
  * would all encode alike. A key of more than 200 characters is stored as its hash, `{api:sha256:…}`. The first colon in
- * the braces ends the policy's name, which has none.
+ * the braces ends the policy's name, which has none. A unit follows the braces: `{api:user}/tokens`.
  */
 export function redisKey(prefix: string, policy: string, key: string): string {
   return createKeyNames(prefix, undefined)(policy, key);
@@ -31,15 +32,17 @@ export type HashTag = (request: { readonly policy: string; readonly key: string 
  */
 export function createKeyNames(prefix: string, hashTag: HashTag | undefined): KeyNames {
   const start = `${prefix}:${KEY_VERSION}`;
-  return (policy, key) => {
+  return (withUnit, key) => {
+    const policy = withoutUnit(withUnit);
+    const unit = withUnit.slice(policy.length);
     const name = key.length > MAX_COUNTED || NEEDS_ESCAPE.test(key) ? nameOf(key) : key;
-    if (hashTag === undefined) return `${start}:{${policy}:${name}}`;
+    if (hashTag === undefined) return `${start}:{${policy}:${name}}${unit}`;
     const tag: unknown = hashTag({ policy, key });
     // Redis ignores an empty tag.
     if (typeof tag !== "string" || tag === "") {
       throw optionError("hashTag", "a function that returns a non-empty string", tag);
     }
-    return `${start}:{${nameOf(tag)}}:{${policy}:${name}}`;
+    return `${start}:{${nameOf(tag)}}:{${policy}:${name}}${unit}`;
   };
 }
 

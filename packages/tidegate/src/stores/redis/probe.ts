@@ -6,7 +6,7 @@ import { fixedWindow } from "../../algorithms/fixed-window/definition.ts";
 import { slidingLog } from "../../algorithms/sliding-log/definition.ts";
 import { createPolicy, type Policy } from "../../policy/policy.ts";
 import { ScriptBatch } from "./batch.ts";
-import type { PendingCheck } from "./command.ts";
+import type { Pending } from "./command.ts";
 
 const PLAIN = fixedWindow({ limit: 1_000_000_000, window: "1s" });
 /** Algorithms that need Redis commands of their own. */
@@ -29,8 +29,10 @@ export class Probe {
   /** Returns the call for a check of the Redis key `name`. */
   write(sha: string, name: string): string[] {
     const batch = new ScriptBatch(() => name);
+    const policy = this.#policy;
+    const take = { kind: "take", parts: [{ policy, key: "", cost: 1 }], permit: "ping", freshPermit: true };
     // Its answer is never read.
-    batch.add(this.#policy, "", { cost: 1, consume: true } as PendingCheck);
+    batch.add(policy, "", (policy.hasPermits ? { command: take } : { cost: 1, consume: true }) as Pending);
     return batch.write(sha, 0);
   }
 }

@@ -73,7 +73,7 @@ export class Shards {
     if (await this.#areApart((text) => `{${text}}`)) {
       // A call for one policy key is right behind any proxy: its logs and records stay on the server of that key.
       const { sharesTags } = this.#options!;
-      const keepsTags = sharesTags && !(await this.#areApart((text) => `{ping}:${text}`));
+      const keepsTags = !(await this.#areApart((text) => `{ping}:${text}`));
       this.groupOf = keepsTags ? tagOf : (name) => name;
       const message =
         "hashTag has no effect: the proxy in front of Redis ignores hash tags, so checkEvery() decides each key in a " +

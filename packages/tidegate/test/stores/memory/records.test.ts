@@ -3,42 +3,46 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { Records, recordName } from "../../../src/stores/memory/records.ts";
+import { Records, type Remembered, recordName } from "../../../src/stores/memory/records.ts";
 import { heapUsed } from "../../support/heap-used.ts";
 
-const value = (expiresAt: number, bytes = 1) => ({ expiresAt, bytes });
+interface Value extends Remembered<Value> {}
+
+function value(name: string, expiresAt: number, bytes = 1): Value {
+  return { name, expiresAt, bytes, older: undefined, newer: undefined };
+}
 
 test("expired records are not found, and later records sweep them", () => {
-  const records = new Records(1_000, true);
-  for (let index = 0; index < 100; index += 1) records.set(`old${index}`, value(10), 0);
-  assert.deepEqual(records.find("old5", 9), value(10));
+  const records = new Records<Value>(1_000, true);
+  for (let index = 0; index < 100; index += 1) records.set(value(`old${index}`, 10), 0);
+  assert.equal(records.find("old5", 9)?.expiresAt, 10);
   assert.equal(records.find("old5", 10), undefined);
   assert.equal(records.size, 100);
-  for (let index = 0; index < 50; index += 1) records.set(`new${index}`, value(100), 10);
+  for (let index = 0; index < 50; index += 1) records.set(value(`new${index}`, 100), 10);
   assert.equal(records.size, 50, "two are looked at with each that comes");
 });
 
 test("the oldest records are dropped if there is no room, even before they expire", () => {
-  const records = new Records(10, true);
-  for (let index = 0; index < 25; index += 1) records.set(`r${index}`, value(1_000), 0);
+  const records = new Records<Value>(10, true);
+  for (let index = 0; index < 25; index += 1) records.set(value(`r${index}`, 1_000), 0);
   assert.equal(records.size, 10);
   assert.equal(records.find("r14", 0), undefined);
   assert.notEqual(records.find("r15", 0), undefined);
-  records.set("r15", value(2_000), 0);
-  records.set("r25", value(1_000), 0);
-  assert.deepEqual(records.find("r15", 0), value(2_000), "set again, it is the newest");
+  records.set(value("r15", 2_000), 0);
+  records.set(value("r25", 1_000), 0);
+  assert.equal(records.find("r15", 0)?.expiresAt, 2_000, "set again, it is the newest");
   assert.equal(records.find("r16", 0), undefined);
 });
 
 test("a larger record takes the room of several", () => {
-  const records = new Records(100, true);
-  for (let index = 0; index < 100; index += 1) records.set(`r${index}`, value(1_000), 0);
-  records.set("heavy", value(1_000, 64), 0);
+  const records = new Records<Value>(100, true);
+  for (let index = 0; index < 100; index += 1) records.set(value(`r${index}`, 1_000), 0);
+  records.set(value("heavy", 1_000, 64), 0);
   assert.equal(records.size, 37);
-  records.set("heavy", value(1_000, 1), 0);
-  for (let index = 100; index < 200; index += 1) records.set(`r${index}`, value(1_000), 0);
+  records.set(value("heavy", 1_000, 1), 0);
+  for (let index = 100; index < 200; index += 1) records.set(value(`r${index}`, 1_000), 0);
   assert.equal(records.size, 100, "its room is free again");
-  records.set("heaviest", value(1_000, 1_000), 0);
+  records.set(value("heaviest", 1_000, 1_000), 0);
   assert.deepEqual([records.size, records.find("heaviest", 0) !== undefined], [1, true]);
 });
 
@@ -50,7 +54,7 @@ test("keeps the same records as a simple list, for random histories", () => {
   let dropped = 0;
   fc.assert(
     fc.property(steps, (history) => {
-      const records = new Records<ReturnType<typeof value>>(8, true);
+      const records = new Records<Value>(8, true);
       let list: { name: string; ends: number; bytes: number }[] = [];
       for (const [now, [key, lasts, bytes]] of history.entries()) {
         const name = `r${key}`;
@@ -62,7 +66,7 @@ test("keeps the same records as a simple list, for random histories", () => {
           dropped += 1;
         }
         if (lasts > 0) list.push({ name, ends: now + lasts, bytes });
-        records.set(name, value(now + lasts, bytes), now);
+        records.set(value(name, now + lasts, bytes), now);
         assert.equal(records.size, list.length);
         for (const { name: kept, ends } of list) {
           assert.equal(records.find(kept, now) !== undefined, now < ends);
@@ -76,11 +80,11 @@ test("keeps the same records as a simple list, for random histories", () => {
 
 for (const staying of [["cold"], []]) {
   test(`replacing a record again and again keeps only the last one, beside ${staying.length}`, () => {
-    const records = new Records(1_000, true);
+    const records = new Records<Value>(1_000, true);
     const setAgain = (times: number) => {
-      for (let index = 0; index < times; index += 1) records.set("hot", value(1_000), 0);
+      for (let index = 0; index < times; index += 1) records.set(value("hot", 1_000), 0);
     };
-    for (const name of staying) records.set(name, value(1_000), 0);
+    for (const name of staying) records.set(value(name, 1_000), 0);
     setAgain(10_000);
     const before = heapUsed();
     setAgain(100_000);
@@ -90,9 +94,9 @@ for (const staying of [["cold"], []]) {
 }
 
 test("comparing stores does not sweep them", () => {
-  const records = new Records(1_000, false);
-  for (let index = 0; index < 100; index += 1) records.set(`old${index}`, value(1), 0);
-  for (let index = 0; index < 100; index += 1) records.set(`new${index}`, value(9), 5);
+  const records = new Records<Value>(1_000, false);
+  for (let index = 0; index < 100; index += 1) records.set(value(`old${index}`, 1), 0);
+  for (let index = 0; index < 100; index += 1) records.set(value(`new${index}`, 9), 5);
   assert.equal(records.size, 200);
 });
 

@@ -51,13 +51,9 @@ local function stateOf(entry)
   return entry.state
 end
 
--- Returns a copy of the state of an entry. It may be advanced, and nothing is written.
-local function lookAt(entry)
-  local state = entry.state
-  if not state then return readState(entry, true) end
-  local limits = limitsFor(entry.policy, entry.key, true)
-  return { policy = entry.policy, limits = limits, s = { unpack(state.s) }, extras = state.extras }
-end
+-- Returns the state of an entry for a look. It may be advanced: either it is never written, or an earlier command has
+-- changed it at this instant.
+local function lookAt(entry) return entry.state or readState(entry, true) end
 
 local function answerNote(note)
   if note then filled, reply[filled + 1] = filled + 1, note end

@@ -12,8 +12,7 @@ for i = 1, tonumber(ARGV[1]) do
   arg, keyCount = policy.last, keyCount + count
   policies[i] = policy
 end
-local takes = ARGV[arg + 1]
-isShort = isShort and not takes
+local commands = ARGV[arg + 1]
 local values = call('MGET', unpack(KEYS, 1, keyCount))
 
 -- The next key: its policy, the policy's number, the position of its commands in ARGV, and its position in KEYS.
@@ -22,7 +21,8 @@ local policy, number, at, index = policies[1], 1, policies[1].first, 1
 -- Runs the commands of all keys from the next one on, until `run` returns false. Then the next level goes on.
 local function runKeys(run)
   while policy do
-    if not run(policy, KEYS[index], values[index], ARGV[at]) then return end
+    local text = ARGV[at]
+    if text ~= '' and not run(policy, KEYS[index], values[index], text) then return end
     index, at = index + 1, at + 1
     if at > policy.last then
       number = number + 1
@@ -35,4 +35,4 @@ end
 -- The first level: plain checks of short policies.
 if isShort then runKeys(runShortCheck) end
 
-return policy, at, isShort, policies, takes, runKeys
+return policy, isShort, commands, policies, keyCount, values, runKeys

@@ -1,295 +1,240 @@
--- The last level: all commands, for any policy and value. Twin of algorithms/key-state.ts and memory-commands.ts:
--- a differential test keeps them equal, so change both sides.
+-- The last level: all commands, for any policy and value. Twin of memory/memory-commands.ts: a differential test keeps
+-- the two equal, so change both sides.
 
-local ceil, max, min, pack, unpackNumbers, match, sub, call, EXPIRY_SLACK_MS, LARGEST, now, reply, filled, policies,
-  takes, runKeys, readLeaseRequest, noteDemand, grantOf, historyEnd, NEVER, KINDS, MAX_NUMBERS, drop,
-  NO_EXTRAS, blockedFor, block, choose, noteOf, releaseAbsent, stateOf, lookAt, answerNote, runChecks,
-  placeOf, placeTaken, instantOf, addRefund, historyOf, refundsOf, writeAll = ...
+local now, reply, filled, ceil, max, min, sub, call, policies, values, commands, runKeys, readLeaseRequest, noteDemand,
+  grantOf, historyEnd, NEVER, KINDS, drop, NO_EXTRAS, absentOf, blockedFor, block, noteOf, releaseAbsent, stateOf,
+  lookAt, answerNote, runChecks, placeTaken, historyOf, writeAll, TAKEN, HOLDS, isBucket, peek, takeFrom, charge,
+  giveBack, keepRefunds, findPermit, changePermit, append, loadRecords, readRecord, partText, writeRecord, changeRecord,
+  readPart, receiptOf = ...
 
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000
 -- The same for a denial. Twin of decision.ts, which says why.
 local DENIAL_US = 10000000
 
-local function isBucket(limit) return limit.kind == 'tb' and not limit.queues end
+-- The commands. A part takes three places: for the part at index i, list[i] is the position of its key in KEYS, and
+-- list[i + 1] its cost. The functions below receive the indexes of the first and the last part of a command.
+local list = commands and cjson.decode(commands) or { 0 }
+-- The keys of the commands, by position.
+local entries = {}
 
--- Whether the key has a token bucket: only there do refunds move the marks of receipts.
-local function hasBucket(state)
-  for i = 1, #state.limits do
-    if isBucket(state.limits[i]) then return true end
+local function stateAt(i) return stateOf(entries[list[i]]) end
+local function policyAt(i) return entries[list[i]].policy end
+
+local function push(number)
+  filled = filled + 1
+  reply[filled] = number
+end
+
+-- Appends a status and the state of all keys, as a peek at their costs does, or at a cost of 0.
+local function answerStanding(status, first, last, hasCosts)
+  if status then push(status) end
+  for i = first, last, 3 do
+    local state = lookAt(entries[list[i]])
+    append(state, 0, peek(state, hasCosts and list[i + 1] or 0))
+  end
+end
+
+-- Appends a status that has further numbers.
+local function pushLongStatus(status, instant, units, ends)
+  push(status)
+  push(instant)
+  push(units or 0)
+  push(units and ends - now or 0)
+end
+
+-- Repeats a recorded answer. It becomes a denial if its units were given back, or if its permit has ended.
+local function repeatAnswer(number, known, first, last, permit, asked, hash)
+  if known.asked ~= asked then return push(2) end
+  local isOver, answers, position, units, ends = known.status == 'U', {}, known.from, nil, NEVER
+  for i = first, last, 3 do
+    local after, _, _, _, answer = readPart(number, position)
+    position, answers[#answers + 1] = after, answer
+    if permit ~= '' and answer[1] >= HOLDS and policyAt(i).hasPermits then
+      local own, its = findPermit(stateAt(i), permit)
+      if not own then isOver = true elseif its < ends then units, ends = own, its end
+    end
+  end
+  local isAdmitted = not isOver and known.status ~= 'D'
+  if isOver or known.hash ~= hash then
+    pushLongStatus(isAdmitted and 4 or 3, isAdmitted and known.at or known.ends, isAdmitted and units, ends)
+    return answerStanding(nil, first, last, sub(asked, 1, 1) ~= '-')
+  end
+  pushLongStatus(isAdmitted and 7 or 6, known.at, units, ends)
+  for _, answer in ipairs(answers) do
+    for n = 1, #answer do push(answer[n]) end
+  end
+end
+
+-- If a part holds the permit already, answers with the one that ends first, and returns true.
+local function answerHeld(first, last, permit)
+  local units, ends = nil, NEVER
+  for i = first, last, 3 do
+    local own, its = nil, nil
+    if policyAt(i).hasPermits then own, its = findPermit(stateAt(i), permit) end
+    if own and its < ends then units, ends = own, its end
+  end
+  if not units then return false end
+  pushLongStatus(5, now, units, ends)
+  answerStanding(nil, first, last)
+  return true
+end
+
+-- The waits of the parts of a take, and those of their limits, by index.
+local partWaits, limitWaits = {}, {}
+
+-- Returns the longest wait of the parts that are not in shadow mode.
+local function peekAll(first, last)
+  local longest = 0
+  for i = first, last, 3 do
+    local state = stateAt(i)
+    local wait, waits = peek(state, list[i + 1])
+    if wait > 0 then
+      local blockUs = state.policy.blockUs
+      -- A running block stays as it is. A cost above the limit starts none, because no wait would admit it.
+      if blockUs > 0 and wait < NEVER and blockedFor(state) == 0 then
+        block(state, blockUs)
+        wait = max(wait, blockUs)
+      end
+      if list[i + 2] == 0 then longest = max(longest, wait) end
+    end
+    partWaits[i], limitWaits[i] = wait, waits or false
+  end
+  return longest
+end
+
+-- Takes the costs of all parts, or none.
+local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, asked, hash)
+  local known = number and readRecord(number)
+  if known then return repeatAnswer(number, known, first, last, permit, asked, hash) end
+  if permit and permit ~= '' and not isFresh and answerHeld(first, last, permit) then return end
+  local longest, texts = peekAll(first, last), number and {}
+  push(longest == 0 and 1 or 0)
+  for i = first, last, 3 do
+    local state, cost, wait, waits, from = stateAt(i), list[i + 1], partWaits[i], limitWaits[i], filled + 1
+    if longest == 0 and wait == 0 then
+      local refunds = receiptUs and receiptUs > 0 and keepRefunds(state, receiptUs)
+      local units = (waits or refunds) and {}
+      local holds = permit and permit ~= '' and cost > 0 and state.policy.hasPermits
+      takeFrom(state, cost, holds and permit, units)
+      append(state, holds and TAKEN + HOLDS or TAKEN, 0, waits, units, refunds)
+    else
+      append(state, 0, wait, waits)
+    end
+    if texts then texts[#texts + 1] = partText(state, cost, from) end
+  end
+  if not number then return longest end
+  if longest > 0 then ttlUs = min(ttlUs, 1000 * ceil(longest / 1000), DENIAL_US) end
+  writeRecord(number, longest == 0 and 'A' or 'D', ttlUs, asked, hash, table.concat(texts))
+end
+
+local function takeOrCharge(first, last)
+  local start = filled
+  if take(first, last) == 0 then return end
+  for n = start + 1, filled do reply[n] = nil end
+  filled = start
+  for i = first, last, 3 do
+    if list[i + 1] > 0 then charge(stateAt(i), list[i + 1]) end
+  end
+  answerStanding(0, first, last, true)
+end
+
+local function give(i, _, takenAt, marks, lacking, undone, deniedUs, number, ttlUs, asked, hash)
+  local before = undone and readRecord(undone)
+  if before then changeRecord(undone, 'U', min(before.ends, now + deniedUs)) end
+  local known = number and readRecord(number)
+  if known then return repeatAnswer(number, known, i, i, '', asked, hash) end
+  local state, from = stateAt(i), filled + 2
+  local done = giveBack(state, list[i + 1], takenAt < 0 and NEVER or takenAt, marks, lacking)
+  answerStanding(done and 1 or 0, i, i)
+  if number then writeRecord(number, done and 'A' or 'D', ttlUs, asked, hash, partText(state, 0, from)) end
+end
+
+-- Calls work(record, index of the same part in the command, rules, cost, answer) for the parts that a record took.
+-- Returns the record; nil if there is none that took units and has not been undone.
+local function eachReserved(number, first, last, work)
+  local known = readRecord(number)
+  if not known or known.status == 'U' then return nil end
+  local position, i, indexes, isAny = known.from, first, nil, false
+  while position < known.to do
+    local after, key, rules, cost, answer = readPart(number, position)
+    -- Most settlements have the parts of their take, in the same order.
+    if not indexes and (i > last or KEYS[list[i]] ~= key) then
+      indexes = {}
+      for n = first, last, 3 do indexes[KEYS[list[n]]] = n end
+    end
+    if answer[1] % 2 == TAKEN then
+      local own = not indexes and i or indexes[key]
+      if own and known.status == 'A' then work(known, own, rules, cost, answer) end
+      isAny = true
+    end
+    position, i = after, i + 3
+  end
+  return isAny and known or nil
+end
+
+local function settlePart(known, i, rules, cost, answer)
+  local actual = list[i + 1]
+  if actual == cost or actual < 0 then return end
+  local state = stateAt(i)
+  if actual > cost then return charge(state, actual - cost) end
+  -- Under other rules the marks have another meaning. Then the instant alone identifies the units.
+  if rules ~= state.policy.rules then return giveBack(state, cost - actual, known.at) end
+  giveBack(state, cost - actual, known.at, receiptOf(state.policy, cost, answer))
+end
+
+-- Whether a key may hold permits, if only under limits that are not in force.
+local function mayHoldPermits(entry)
+  if entry.policy.hasPermits then return true end
+  local state = lookAt(entry)
+  for _, count in ipairs(state.extras.absentUntil > now and absentOf(state) or NO_EXTRAS) do
+    if count.limit.kind == 'cc' then return true end
   end
   return false
 end
 
--- Calls work(limit, kind, index of its first number in s, index of the limit) for each limit of a key.
-local function eachLimit(state, work)
-  local kinds, ats = state.policy.kinds, state.policy.ats
-  for i = 1, #state.limits do work(state.limits[i], kinds[i], ats[i], i) end
-end
-
--- Advances a key to now. Returns the longest wait of its hard limits and its block, and the wait of each limit.
-local function peek(state, cost)
-  local longest, waits, limits, s = blockedFor(state), {}, state.limits, state.s
-  local kinds, ats = state.policy.kinds, state.policy.ats
-  for i = 1, #limits do
-    kinds[i].advance(limits[i], s, ats[i])
-    waits[i] = kinds[i].wait(limits[i], s, ats[i], cost)
-    if not limits[i].soft then longest = max(longest, waits[i]) end
+local function settle(first, last, permit)
+  local done = 0
+  for i = first, last, 3 do
+    local known = list[i + 2] > 0 and eachReserved(list[i + 2], first, last, settlePart)
+    if known then done = 1 end
+    if known and known.status == 'A' then changeRecord(list[i + 2], 'S') end
   end
-  return longest, waits
-end
-
--- Returns the units to take from a limit: a soft limit gives no more than it has left.
-local function ownUnits(limit, kind, s, at, units)
-  if not limit.soft then return units end
-  return min(units, max(limit.capacity - kind.consumed(limit, s, at), 0))
-end
-
--- Takes a cost from all limits, and returns the units taken from each.
-local function take(state, cost, permit)
-  local taken, limits, s = {}, state.limits, state.s
-  local kinds, ats = state.policy.kinds, state.policy.ats
-  for i = 1, #limits do
-    taken[i] = ownUnits(limits[i], kinds[i], s, ats[i], cost)
-    if taken[i] > 0 then kinds[i].take(limits[i], s, ats[i], taken[i], permit) end
-  end
-  if cost > 0 then choose(state) end
-  return taken
-end
-
-local function charge(state, units)
-  eachLimit(state, function(limit, kind, at)
-    kind.advance(limit, state.s, at)
-    kind.charge(limit, state.s, at, ownUnits(limit, kind, state.s, at, units))
-  end)
-end
-
--- Gives units back: those of a receipt, or without one those taken at `takenAt`, with NEVER for the units taken last.
--- Returns false if the key was reset after they were taken.
-local function giveBack(state, units, takenAt, receipt)
-  local history = historyOf(state, true)
-  if history and takenAt <= history.resetAt then return false end
-  local refunds = history and refundsOf(state)
-  eachLimit(state, function(limit, kind, at, i)
-    local own, mark = units, nil
-    if receipt then own, mark = receipt.units[i] - receipt.cost + units, receipt.marks[i] end
-    kind.advance(limit, state.s, at)
-    if own <= 0 then return end
-    if not (refunds and isBucket(limit)) then
-      kind.give(limit, state.s, at, own, mark or takenAt)
-      return
-    end
-    local last = placeOf(refunds[i], max(state.s[at], now))
-    local size = kind.give(limit, state.s, at, own, mark and instantOf(refunds[i], mark) or takenAt)
-    addRefund(refunds[i], mark or last - size, size)
-  end)
-  return true
-end
-
--- Appends a key's state to an answer. If units were taken, adds them and their marks.
-local function append(answer, state, taken, waits, units, refunds)
-  local limits, s, n = state.limits, state.s, #answer + 2
-  answer[n - 1], answer[n] = taken, blockedFor(state)
-  for i = 1, #limits do
-    local kind, at = state.policy.kinds[i], state.policy.ats[i]
-    for number = at, at + kind.width - 1 do
-      n = n + 1
-      answer[n] = s[number]
-    end
-    local mark = units and s[at + (kind.mark or 0)] or 0
-    if refunds and isBucket(limits[i]) then mark = placeTaken(refunds[i], mark) end
-    answer[n + 1], answer[n + 2], answer[n + 3] = waits[i] == NEVER and -1 or waits[i], units and units[i] or 0, mark
-    n = n + 3
-  end
-end
-
--- Answers with the state of all keys, and changes nothing. A part is { entry, cost, whether it is in shadow mode }.
-local function peekAll(parts)
-  local answer = { 0, now }
-  for i = 1, #parts do
-    local state = lookAt(parts[i][1])
-    local _, waits = peek(state, parts[i][2])
-    append(answer, state, 0, waits)
-    answer.state = state
-  end
-  return answer
-end
-
--- Answers with the state of a key, as a peek at a cost of 0 does.
-local function standing(entry, done)
-  local answer = peekAll({ { entry, 0 } })
-  answer[1] = done and 1 or 0
-  return answer
-end
-
--- Finds a held permit. Returns its units and its earliest end over all limits, or nil if no limit holds it.
-local function findPermit(state, permit)
-  local units, ends = nil, NEVER
-  eachLimit(state, function(limit, kind, at)
-    if not kind.find then return end
-    kind.advance(limit, state.s, at)
-    local own, its = kind.find(limit, state.s, at, permit)
-    if own and its < ends then units, ends = own, its end
-  end)
-  return units, ends
-end
-
--- Calls `release` or `extend` on all limits with permits. Returns whether any of them held the permit.
-local function changePermit(state, name, permit)
-  local found = false
-  eachLimit(state, function(limit, kind, at)
-    if not kind[name] then return end
-    kind.advance(limit, state.s, at)
-    if kind[name](limit, state.s, at, permit) then found = true end
-  end)
-  if name == 'release' and releaseAbsent(state, permit) then found = true end
-  return found
-end
-
--- Takes the costs of all parts, or none. Also returns the longest wait if it denies.
-local function takeAll(parts, permit, receiptUs)
-  local waits, each, admitted, longest = {}, {}, true, nil
-  for i = 1, #parts do
-    local state, cost, isShadow = stateOf(parts[i][1]), parts[i][2], parts[i][3]
-    local units, ends = nil, nil
-    if permit ~= '' then units, ends = findPermit(state, permit) end
-    if units then
-      local answer = standing(parts[1][1], true)
-      answer[1], answer[#answer + 1], answer[#answer + 2] = 5, units, ends - now
-      return answer
-    end
-    waits[i], each[i] = peek(state, cost)
-    if waits[i] > 0 then
-      -- A running block stays as it is. A cost above the limit starts none, because no wait would admit it.
-      if state.policy.blockUs > 0 and waits[i] < NEVER and blockedFor(state) == 0 then
-        block(state, state.policy.blockUs)
-        waits[i] = max(waits[i], state.policy.blockUs)
-      end
-      if not isShadow then admitted, longest = false, max(longest or 0, waits[i]) end
+  for i = first, last, 3 do
+    if mayHoldPermits(entries[list[i]]) then
+      if changePermit(stateAt(i), 'release', permit) then done = 1 end
+      if releaseAbsent(stateAt(i), permit) then done = 1 end
     end
   end
-  local answer = { admitted and 1 or 0, now }
-  for i = 1, #parts do
-    local state, taken, units, refunds = stateOf(parts[i][1]), 0, nil, nil
-    if admitted and waits[i] == 0 then
-      taken, units = 1, take(state, parts[i][2], permit)
-      if receiptUs > 0 and hasBucket(state) then
-        local history = historyOf(state)
-        history.ends = max(history.ends, now + receiptUs)
-        refunds = refundsOf(state)
-      end
-    end
-    append(answer, state, taken, each[i], units, refunds)
+  answerStanding(done, first, last)
+end
+
+local function extend(first, last, permit, hasOnlyPermits)
+  local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
+  for i = first, last, 3 do
+    if policyAt(i).hasPermits and changePermit(stateAt(i), 'extend', permit) then held[i] = true
+    elseif list[i + 1] > 0 then isWhole = false end
   end
-  return answer, longest
-end
-
--- Records: answers stored under request ids. Format in Redis: "R", or "S" once settled, or "U" once undone; the
--- request, a space, the hash of the limits, a space, the rules of the first part's policy, "|", then as doubles the end
--- of the record and the answer.
-
--- Reads a record; nil if it has expired or is malformed.
-local function readRecord(key)
-  local value = call('MGET', key)[1]
-  if not value then return nil end
-  local mark, asked, hash, rules, position = match(value, '^([RSU])([^ |]*) ([^ |]*) ([^ |]*)|()')
-  if not mark then return nil end
-  local count = (#value - position + 1) / 8
-  if count % 1 ~= 0 or count < 4 or count > 2 * MAX_NUMBERS then return nil end
-  local ends, answer = unpackNumbers('<d', value, position), {}
-  for i = 1, count - 1 do answer[i] = unpackNumbers('<d', value, position + 8 * i) end
-  local isAnswer = (answer[1] == 0 or answer[1] == 1) and answer[2] >= 0 and answer[2] < LARGEST
-  if not (ends > now and isAnswer) then return nil end
-  return {
-    mark = mark, asked = asked, hash = hash, rules = rules, ends = ends, answer = answer, value = value, at = position,
-  }
-end
-
-local function ttlOf(us) return string.format('%.0f', ceil(us / 1000) + EXPIRY_SLACK_MS) end
-
--- Returns how many numbers an answer to these parts has.
-local function lengthOf(parts)
-  local length = 2
-  for i = 1, #parts do
-    local policy = parts[i][1].policy
-    length = length + 2 + policy.width + 3 * #policy.limits
+  local function extendPart(known, i, _, _, answer)
+    if policyAt(i).hasBucket then keepRefunds(stateAt(i), known.ttlUs) end
+    if answer[1] >= HOLDS and policyAt(i).hasPermits and not held[i] then isLost = true end
   end
-  return length
-end
-
--- Returns the recorded answer. If there is none, does the work and records its answer. `work` also returns the wait if
--- it denies. `record` is { position of its key in KEYS, ttl in us, request, hash of the limits }, or nil.
-local function recorded(record, parts, work)
-  if not record then return work() end
-  local key, ttlUs, asked, hash = KEYS[record[1]], record[2], record[3], record[4]
-  local known = readRecord(key)
-  if not known then
-    local answer, wait = work()
-    if wait then ttlUs = min(ttlUs, 1000 * ceil(wait / 1000), DENIAL_US) end
-    local value = 'R' .. asked .. ' ' .. hash .. ' ' .. parts[1][1].policy.rules .. '|' .. pack('<d', now + ttlUs)
-    -- The answer to 256 parts may have more numbers than Lua can unpack at once.
-    for first = 1, #answer, MAX_NUMBERS do
-      local last = min(first + MAX_NUMBERS - 1, #answer)
-      value = value .. pack('<' .. string.rep('d', last - first + 1), unpack(answer, first, last))
-    end
-    call('SET', key, value, 'PX', ttlOf(ttlUs))
-    return answer
+  for i = first, last, 3 do
+    local known = list[i + 2] > 0 and eachReserved(list[i + 2], first, last, extendPart)
+    if known then isFound = true end
+    if known and known.status == 'S' then isLost = true
+    elseif known then changeRecord(list[i + 2], 'A', now + known.ttlUs) end
   end
-  if known.asked ~= asked then return { 2, now } end
-  local undone = known.mark == 'U'
-  if known.hash == hash and #known.answer == lengthOf(parts) and not undone then return known.answer end
-  local answer = peekAll(parts)
-  if undone or known.answer[1] == 0 then answer[1], answer[2] = 3, known.ends
-  else answer[1], answer[2] = 4, known.answer[2] end
-  return answer
+  local done = not isLost and (isFound or isWhole and next(held))
+  answerStanding(done and 1 or 0, first, last)
 end
 
--- Makes a record answer a denial for `us`, because its units are given back.
-local function undo(key, us)
-  local known = readRecord(key)
-  if not known then return end
-  local value, ends = known.value, min(known.ends, now + us)
-  value = 'U' .. sub(value, 2, known.at - 1) .. pack('<d', ends) .. sub(value, known.at + 8)
-  call('SET', key, value, 'PX', ttlOf(ends - now))
-end
-
--- Builds the receipt from a recorded answer to one part. The rules must be the same.
-local function receiptOf(state, cost, answer)
-  local units, marks, position = {}, {}, 4
-  eachLimit(state, function(_, kind, _, i)
-    position = position + kind.width + 3
-    units[i], marks[i] = answer[position - 1], answer[position]
-  end)
-  return { cost = cost, units = units, marks = marks }
-end
-
-local function settle(entry, actual, key)
-  local known = readRecord(key)
-  -- Only an admitted take of one part can be settled. Its request is a plain number, and answer[3] is 1.
-  local estimate = known and match(known.asked, '^%d+$')
-  if not estimate or known.answer[3] ~= 1 then return false end
-  local cost = tonumber(estimate)
-  if known.mark == 'R' and actual ~= cost then
-    local state = stateOf(entry)
-    -- Under other rules the marks have another meaning. Then the instant alone identifies the units.
-    local isSame = known.rules == state.policy.rules and #known.answer == lengthOf({ { entry } })
-    local receipt = isSame and receiptOf(state, cost, known.answer) or nil
-    if actual > cost then charge(state, actual - cost) end
-    if actual < cost then giveBack(state, cost - actual, known.answer[2], receipt) end
-  end
-  if known.mark == 'R' then call('SET', key, 'S' .. sub(known.value, 2), 'KEEPTTL') end
-  return true
-end
-
--- Grants a lease. `returned` lists the unspent units of earlier ones: { units, granted at, mark of each limit }.
+-- Grants a lease. `returned` lists the unspent units of earlier ones: { units, granted at, marks }.
 local function lease(state, text, owed, returned)
   local request, limits = readLeaseRequest(text), state.limits
-  for i = 1, #(returned or {}) do
-    local units, takenAt = returned[i][1], returned[i][2]
-    local receipt = { cost = units, units = {}, marks = {} }
-    for n = 1, #limits do receipt.units[n], receipt.marks[n] = units, returned[i][n + 2] end
+  for _, back in ipairs(returned or {}) do
     -- Later than that, the history may have lost the refunds that the marks depend on.
-    if now - takenAt <= request.keepUs or not hasBucket(state) then giveBack(state, units, takenAt, receipt) end
+    if now - back[2] <= request.keepUs or not state.policy.hasBucket then giveBack(state, unpack(back)) end
   end
   if (owed or 0) > 0 then charge(state, owed) end
   local room, kinds, ats = blockedFor(state) > 0 and 0 or NEVER, state.policy.kinds, state.policy.ats
@@ -302,98 +247,83 @@ local function lease(state, text, owed, returned)
   local granted = grantOf(max(room, 0), request, demand)
   history.demands, history.ends = demands, historyEnd(history.ends, request, granted)
   local refunds = granted > 0 and history.refunds
-  if granted > 0 then take(state, granted) end
-  local answer = { 2 * granted + (refunds and 1 or 0) }
-  answer.note = noteOf(state)
+  if granted > 0 then takeFrom(state, granted) end
+  answerNote(noteOf(state))
+  push(2 * granted + (refunds and 1 or 0))
   for i = 1, #limits do
-    answer[#answer + 1] = state.s[ats[i]] - now
-    for at = ats[i] + 1, ats[i] + kinds[i].width - 1 do answer[#answer + 1] = state.s[at] end
+    push(state.s[ats[i]] - now)
+    for at = ats[i] + 1, ats[i] + kinds[i].width - 1 do push(state.s[at]) end
   end
   for i = 1, refunds and #limits or 0 do
     local first = state.s[ats[i]]
-    answer[#answer + 1] = isBucket(limits[i]) and placeTaken(refunds[i], first) - first or 0
+    push(isBucket(limits[i]) and placeTaken(refunds[i], first) - first or 0)
   end
-  return answer
 end
 
-local function reset(state)
-  eachLimit(state, function(limit, kind, at)
+local function reset(i)
+  local state = stateAt(i)
+  for _, limit in ipairs(state.limits) do
     if limit.entries then drop(limit.entries) end
-    for n = at, at + kind.width - 1 do state.s[n] = 0 end
-  end)
+  end
+  for n = 1, state.policy.width do state.s[n] = 0 end
   -- Also if the key is missing: a full Redis accepts the write that follows.
   call('DEL', state.key)
   state.isDeleted, state.extras = true, NO_EXTRAS
   local history = historyOf(state)
   history.resetAt, history.ends = now, max(history.ends, now + RECORD_US)
-  return true
+  answerStanding(1, i, i)
 end
 
--- The commands for one key, by their letter. main.lua documents them.
+-- By their letter. main.lua documents them.
 local COMMANDS = {
-  t = function(entry, cost, isShadow, permit, receiptUs, record)
-    local parts = { { entry, cost, isShadow == 1 } }
-    return recorded(record, parts, function() return takeAll(parts, permit, receiptUs) end)
+  t = take,
+  c = takeOrCharge,
+  p = function(i)
+    answerNote(noteOf(lookAt(entries[list[i]]), true))
+    answerStanding(0, i, i, true)
   end,
-  c = function(entry, cost, isShadow)
-    local parts = { { entry, cost, isShadow == 1 } }
-    local answer, wait = takeAll(parts, '', 0)
-    if not wait then return answer end
-    charge(stateOf(entry), cost)
-    return peekAll(parts)
+  b = function(i, _, us)
+    block(stateAt(i), us)
+    answerStanding(1, i, i)
   end,
-  p = function(entry, cost)
-    local answer = peekAll({ { entry, cost } })
-    answer.note = noteOf(answer.state, true)
-    return answer
-  end,
-  b = function(entry, us)
-    block(stateOf(entry), us)
-    return standing(entry, true)
-  end,
-  g = function(entry, units, takenAt, record, receipt, undone, deniedUs)
-    if undone then undo(KEYS[undone], deniedUs) end
-    return recorded(record, { { entry, units } }, function()
-      if receipt then receipt = { cost = receipt[1], units = receipt[2], marks = receipt[3] } end
-      return standing(entry, giveBack(stateOf(entry), units, takenAt < 0 and NEVER or takenAt, receipt))
-    end)
-  end,
-  s = function(entry, cost, record) return standing(entry, settle(entry, cost, KEYS[record])) end,
-  l = function(entry, text, owed, returned) return lease(stateOf(entry), text, owed, returned) end,
-  r = function(entry, permit) return standing(entry, changePermit(stateOf(entry), 'release', permit)) end,
-  e = function(entry, permit) return standing(entry, changePermit(stateOf(entry), 'extend', permit)) end,
-  z = function(entry) return standing(entry, reset(stateOf(entry))) end,
+  g = give,
+  s = settle,
+  e = extend,
+  l = function(i, _, ...) lease(stateAt(i), ...) end,
+  z = reset,
 }
 
-local function answerWith(answer)
-  answerNote(answer.note)
-  for i = 1, #answer do reply[filled + i] = answer[i] end
-  filled = filled + #answer
+local position = 0
+for _, named in ipairs(policies) do
+  local policy = named.general
+  for n, limit in ipairs(policy.limits) do
+    policy.kinds[n] = KINDS[limit.kind]
+    policy.hasBucket = policy.hasBucket or isBucket(limit)
+    policy.hasPermits = policy.hasPermits or limit.kind == 'cc'
+  end
+  for at = named.first, named.last do
+    position = position + 1
+    entries[position] = ARGV[at] == '' and { policy = policy, key = KEYS[position], value = values[position] }
+  end
 end
 
-for i = 1, #policies do
-  local policy = policies[i].general
-  for n = 1, #policy.limits do policy.kinds[n] = KINDS[policy.limits[n].kind] end
-end
-
-local entries = {}
+-- Checks and leases that the earlier levels have left.
 runKeys(function(policy, key, value, text)
   local entry = { policy = policy.general, key = key, value = value }
-  local letter = sub(text, 1, 1)
-  if letter == 'l' then answerWith(lease(stateOf(entry), text))
-  elseif letter == '[' then
-    for _, command in ipairs(cjson.decode(text)) do answerWith(COMMANDS[command[1]](entry, unpack(command, 2))) end
-  elseif letter ~= '' then runChecks(entry, text) end
-  if takes then entries[#entries + 1] = entry elseif entry.state then writeAll(entry.state) end
+  if sub(text, 1, 1) == 'l' then lease(stateOf(entry), text) else runChecks(entry, text) end
+  if entry.state then writeAll(entry.state) end
   return true
 end)
 
--- Takes of several keys, all or nothing.
-for _, take in ipairs(takes and cjson.decode(takes) or {}) do
-  local parts, permit, receiptUs, record = unpack(take)
-  for i = 1, #parts do parts[i] = { entries[parts[i][1]], parts[i][2], parts[i][3] == 1 } end
-  answerWith(recorded(record, parts, function() return takeAll(parts, permit, receiptUs) end))
+loadRecords(list[1])
+local at = 2
+while list[at] do
+  local first = at + 3
+  local last = first + 3 * list[at + 1] - 3
+  local after = last + 3 + list[at + 2]
+  COMMANDS[list[at]](first, last, unpack(list, last + 3, after - 1))
+  at = after
 end
 for i = 1, #entries do
-  if entries[i].state then writeAll(entries[i].state) end
+  if entries[i] and entries[i].state then writeAll(entries[i].state) end
 end

@@ -1,29 +1,31 @@
 -- Runs a call: commands for any number of keys, those of each key in order.
 --
--- KEYS  policy keys in the order of ARGV, then the keys of their logs, permits and records; all in one Cluster slot.
+-- KEYS  policy keys in the order of ARGV, then the keys of records, then those of logs and permits; all in one slot.
 -- ARGV  number of policies, then for each policy:
 --         its choice and "@", if it has one, and its rules (the format of the stored numbers), with ";" between them;
 --         its capacities: "100", "100s" for a soft limit, behind ":" a permit's ttl in us, or the five boundaries of
 --         calendar windows in us; then "!" and its `blockFor` in us, if it has one;
---         the number of its keys, then the commands of each key:
+--         the number of its keys, then for each key:
 --           "5", "1,5,?2"  checks of plain limits by their costs; with "?" they only peek;
 --           "l…"           a lease request, see leases.lua;
---           "[…]"          a JSON list of any commands. Optional fields are left out or false:
---             t cost, 1 if shadow mode, permit id or "", us in which the units may be given back, record   takes units
---             c cost, 1 if shadow mode                                         takes units, or charges them if denied
---             p cost                                                                                       looks
---             g units, taken at in us (-1: units taken last), record, [cost, units by limit, marks by limit] of a
---               receipt, position in KEYS of a record that answers a denial from then on, for how many us  gives back
---             s actual cost, position of the record in KEYS                                                settles
---             l lease request, units owed, returned leases                                                 leases
---             b us                                                                                        blocks
---             r permit id     e permit id     z                                    releases, extends, resets
---           ""             none.
---       Then optionally a JSON list of takes of several keys, all or nothing, which run after all other commands:
---       [list of [position in KEYS, cost, 1 if shadow mode], permit id or "", us in which the units may be given back,
---       record].
---       A record is [position in KEYS, ttl in us, request, hash of the limits]. Positions start at 1.
--- Returns integers: now in us, then an answer for each command in order.
+--           ""             its commands are in the list.
+--       Then optionally the list, in JSON: the number of records, then the commands. A command is its letter, the
+--       number of its parts and of its arguments, three numbers for each part, and the arguments. A part has the
+--       position of its key in KEYS and its cost. Its third number is 1 in shadow mode; for "s" and "e" it is the
+--       number of a record to look at, or 0. Optional arguments are left out or false:
+--         t  permit id or "", whether it is new, us in which the units may be given back, record       takes units
+--         c                                                                 takes units, or charges them if denied
+--         p                                                                                                  looks
+--         g  taken at in us (-1: units taken last), marks by limit, units lacking by limit, number of a record that
+--            answers a denial from then on, for how many us, record                                     gives back
+--         s  permit id; a cost of -1 keeps the estimate                                                    settles
+--         e  permit id, whether all limits have permits                                                    extends
+--         l  lease request, units owed, returned leases                                                     leases
+--         b  us                                                                                               blocks
+--         z                                                                                                 resets
+--       A record is four arguments: its number, its ttl in us, the request, the hash of the limits. Numbers and
+--       positions start at 1.
+-- Returns integers: now in us, then an answer for each command in order, those of the list last.
 --       A check of plain limits, a lease request and a look may begin with a note, which is a text: "!", the rest of
 --         the key's block in us, a space, and the choice of its last charge.
 --       Check of plain limits: the numbers of each limit. The first is relative to now, and doubled. If the cost was
@@ -31,13 +33,11 @@
 --         after whole microseconds.
 --       Lease request: twice the granted units, plus 1 if marks follow; the numbers of each limit after the grant, the
 --         first relative to now; and, if refunds have moved the marks, the mark of each limit minus its first number.
---       All others: a status and an instant, then for each key 1 if units were taken, else 0, the rest of its
---         block in us, and for each limit its
---         numbers, its wait in us before the take (-1: never admitted), the units taken and their mark. A mark
---         identifies units, so that exactly these can be given back. Status: 0 denied or not done. 1 admitted or done.
---         2 the record belongs to another request; nothing follows. 3 and 4: like 0 and 1, but from the record, with
---         the current numbers; the instant of 3 is the end of the record. 5 the permit is already held; only the first
---         key follows, then the permit's units and its remaining time in us.
+--       All others: a status, then the answer for each part, see stores/part-answer.ts. Status: 0 denied or not done.
+--         1 admitted or done. 2 the record belongs to another request; nothing follows. 3 and 4: like 0 and 1, but
+--         from the record, with the current numbers. 5 the permit is already held. 6 and 7: like 0 and 1, as recorded.
+--         From 3 on, three numbers follow the status: the instant of the answer (for 3 the end of the record), and the
+--         units and the remaining us of the permit, or 0.
 --       If now is outside of a calendar window's boundaries, the script returns only now and changes nothing.
 --
 -- Each file names its inputs in its first statement, `local a, b = ...`, and its outputs in its last one. `npm run lua`
@@ -47,11 +47,11 @@
 -- Defining functions takes a good part of a short call. So the script has levels: each runs the commands that it can,
 -- and the next one is defined only if some are left. Most calls end with the first.
 
-local now, reply, sub = link('prelude')
+local now, reply = link('prelude')
 link('short')
-local policy, at, isShort = link('arguments')
+local policy, isShort, commands = link('arguments')
 
-if policy and isShort and sub(ARGV[at], 1, 1) ~= '[' then
+if policy and isShort then
   link('history')
   link('leases')
   link('short-lease')
@@ -64,7 +64,7 @@ local function runGeneral()
   link('policies')
   local isInCalendar = link('plain-checks')
   if not isInCalendar then return { now } end
-  if not policy then return reply end
+  if not (policy or commands) then return reply end
 
   local function runCommands()
     link('history')
@@ -75,10 +75,12 @@ local function runGeneral()
     link('changed-limits')
     link('any-state')
     link('refunds')
+    link('key-state')
+    link('records')
     link('commands')
   end
   runCommands()
   return reply
 end
 
-return policy and runGeneral() or reply
+return (policy or commands) and runGeneral() or reply

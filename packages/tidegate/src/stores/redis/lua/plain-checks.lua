@@ -3,7 +3,7 @@
 -- `history` is the text that follows the numbers, and `ends` its end. A key with extras (see extras.lua) also has
 -- `head`, the text before the numbers, and `headEnds`, its end.
 
-local max, pack, unpackNumbers, find, sub, call, LARGEST, now, reply, filled, expiryText, write, policies, takes,
+local max, pack, unpackNumbers, find, sub, call, LARGEST, now, reply, filled, expiryText, write, policies,
   runKeys, readPolicy = ...
 
 -- More numbers than any stored value has, but fewer than Lua can unpack at once (about 8,000).
@@ -81,10 +81,10 @@ for i = 1, #policies do
   if not policies[i].general then isInCalendar = false end
 end
 
-if isInCalendar and not takes then
+if isInCalendar then
   runKeys(function(policy, key, value, text)
     policy = policy.general
-    if find(text, '^[%[l]') or (value and (#value ~= policy.length or find(value, policy.header, 1, true) ~= 1)) then
+    if find(text, '^l') or (value and (#value ~= policy.length or find(value, policy.header, 1, true) ~= 1)) then
       return false
     end
     local s = value and readNumbers(policy.width, value, policy.offset) or freshNumbers(policy)
@@ -101,4 +101,4 @@ if isInCalendar and not takes then
   end)
 end
 
-return isInCalendar, MAX_NUMBERS, readNumbers, freshNumbers, writeState, check
+return isInCalendar, readNumbers, freshNumbers, writeState, check

@@ -1,0 +1,227 @@
+// Operations on the keys of a memory store, under any policy: take, give back, charge, and change permits. Lua twin:
+// redis/lua/key-state.lua.
+
+import { peek } from "../../algorithms/decide.ts";
+import { blockedFor, extrasOf } from "../../algorithms/extras.ts";
+import {
+  chargeTo,
+  findPermit,
+  freshState,
+  giveBack,
+  type Returned,
+  releasePermit,
+  takeFrom,
+} from "../../algorithms/key-state.ts";
+import { leftOf } from "../../algorithms/lease.ts";
+import type { PermitHeld } from "../../algorithms/permits.ts";
+import type { Refunds } from "../../algorithms/refunds.ts";
+import type { State } from "../../algorithms/state.ts";
+import { ownCopy } from "../../policy/counted-key.ts";
+import { MAX_RECORD_MS, type Policy } from "../../policy/policy.ts";
+import type { Part, TakeCommand } from "../../ports/store.ts";
+import type { PartAnswer } from "../part-answer.ts";
+import { KeyHistories } from "./key-histories.ts";
+import { isShared, type KeyPlace, type KeySpace, keep, permitName, stateAt } from "./key-space.ts";
+import type { KeyTable } from "./key-table.ts";
+
+/** The place of a part, found or created, and its answer. */
+interface Located extends Writable<PartAnswer> {
+  readonly waits: number[];
+  readonly place: KeyPlace;
+  /** Whether the key is new in the store. */
+  readonly inserted: boolean;
+}
+
+type Writable<Type> = { -readonly [Name in keyof Type]: Type[Name] };
+
+export class MemoryKeys {
+  readonly #keys: KeySpace;
+  readonly histories: KeyHistories;
+  /** Called with the net units that a key was charged; below 0 if units were given back. */
+  onCharge: ((policy: Policy, key: string, units: number) => void) | undefined;
+
+  /** @param maxBytes maximum size of all histories. */
+  constructor(keys: KeySpace, maxBytes: number, sweeps: boolean) {
+    this.#keys = keys;
+    this.histories = new KeyHistories(maxBytes, sweeps);
+  }
+
+  /** Takes the costs of all parts, or none. The states in the answers are valid until the next operation. */
+  take(command: Omit<TakeCommand, "kind">, now: number): PartAnswer[] {
+    const { parts, receiptUs = 0, deniedUs } = command;
+    const permit = ownCopy(command.permit ?? "");
+    const located = this.locate(parts, now);
+    let admitted = true;
+    for (let index = 0; index < parts.length; index += 1) {
+      const { policy, cost } = parts[index]!;
+      const one = located[index]!;
+      const { state, waits } = one;
+      const wait = Math.max(peek(policy.limits, state, cost, waits), deniedUs?.[index] ?? 0);
+      one.blockedUs = blockedFor(state) || startBlock(policy, one.place, wait, now);
+      one.wait = Math.max(wait, one.blockedUs);
+      if (one.wait > 0 && !policy.shadow) admitted = false;
+    }
+    for (let index = 0; index < parts.length; index += 1) {
+      const part = parts[index]!;
+      const { policy, key, cost } = part;
+      const one = located[index]!;
+      const { place, wait } = one;
+      const isTaken = admitted && wait === 0;
+      if (isTaken) {
+        const refunds = receiptUs > 0 ? this.keepRefunds(part, receiptUs, now) : undefined;
+        one.holdsPermit = permit !== "" && policy.hasPermits && cost > 0;
+        const name = one.holdsPermit ? permitName(place, key, permit) : "";
+        this.onCharge?.(policy, key, cost);
+        if (cost > 0) place.table.choose(place.slot, policy.choice);
+        one.receipt = takeFrom(policy.limits, one.state, { cost, permit: name }, refunds);
+        place.table.weigh(place.slot);
+      }
+      if (one.inserted) {
+        if (!isTaken || cost === 0) place.table.remove(place.slot);
+      } else if (cost > 0 && wait !== Number.POSITIVE_INFINITY) {
+        place.table.markDenied(place.slot, wait > 0);
+      }
+    }
+    this.#keys.trim(parts[0]!.policy, located, now);
+    return located;
+  }
+
+  /**
+   * Keeps the refunds of a key while a receipt may be used. Returns the refunds so far, or undefined if no limit needs
+   * them.
+   */
+  keepRefunds({ policy, key }: Part, us: number, now: number): readonly Refunds[] | undefined {
+    if (!hasBucket(policy)) return undefined;
+    const history = this.histories.of(policy, key, now);
+    this.histories.remember(history, us, now);
+    return history.refunds;
+  }
+
+  /** Gives back units of a part. Returns false if its key was reset after they were taken. */
+  give(part: Part, returned: Returned, now: number): boolean {
+    const { policy, key } = part;
+    const history = this.histories.find(policy, key, now);
+    const state = this.advance(part, now);
+    if (history !== undefined && returned.takenAt <= history.resetAt) return false;
+    const before = leftOf(policy.limits, state);
+    giveBack(policy.limits, state, returned, history?.refunds);
+    this.onCharge?.(policy, key, before - leftOf(policy.limits, state));
+    if (history !== undefined) this.histories.remember(history, 0, now);
+    return true;
+  }
+
+  charge(part: Part, units: number, now: number): void {
+    const located = this.locate([part], now);
+    const { state, place } = located[0]!;
+    chargeTo(part.policy.limits, state, units);
+    place.table.weigh(place.slot);
+    this.#keys.trim(part.policy, located, now);
+    this.onCharge?.(part.policy, part.key, units);
+  }
+
+  /** Removes a key. Units taken before can no longer be given back. */
+  reset({ policy, key }: Part, now: number): void {
+    this.#keys.remove(policy, key);
+    const history = this.histories.of(policy, key, now);
+    this.histories.remember({ ...history, resetAt: now }, 1_000 * MAX_RECORD_MS, now);
+  }
+
+  /** Blocks a key. Returns false if there is no room for it: a shared place belongs to many keys. */
+  block(part: Part, forUs: number, now: number): boolean {
+    const { place, state } = this.locate([part], now)[0]!;
+    peek(part.policy.limits, state, 0);
+    if (!isShared(place)) place.table.block(place.slot, forUs, now);
+    return !isShared(place);
+  }
+
+  /** Answers for a cost, and changes nothing. */
+  look({ policy, key }: Part, cost: number, now: number): PartAnswer {
+    const state = this.#keys.look(policy, key, now);
+    const waits = policy.limits.map(() => 0);
+    const blockedUs = blockedFor(state);
+    const wait = Math.max(peek(policy.limits, state, cost, waits), blockedUs);
+    return { state, wait, waits, blockedUs, receipt: undefined, holdsPermit: false };
+  }
+
+  /**
+   * Brings a key's state to now, and evicts no other key for it. For a missing key, this is an empty state that is not
+   * stored, or a shared one if there is no room.
+   */
+  advance({ policy, key }: Part, now: number): State {
+    const own = this.#keys.find(policy, key, now);
+    const place =
+      own ??
+      (this.#keys.hasRoom(policy, now) ? undefined : this.#keys.findShared(policy, key, now));
+    const state = place === undefined ? freshState(policy.limits, now) : stateAt(place, now);
+    peek(policy.limits, state, 0);
+    return state;
+  }
+
+  /**
+   * Finds, releases or extends a permit. It is at the key's own place, or at the one that the key shared if it found no
+   * room. Returns the result of `visit` there.
+   */
+  visitPermit<Result extends boolean | PermitHeld | undefined>(
+    { policy, key }: Part,
+    permit: string,
+    visit: (...args: Parameters<typeof releasePermit>) => Result,
+    now: number,
+  ): Result | undefined {
+    const at = (place: KeyPlace | undefined) => {
+      if (place === undefined) return undefined;
+      const state = stateAt(place, now);
+      peek(policy.limits, state, 0);
+      return visit(policy.limits, state, permitName(place, key, permit));
+    };
+    return at(this.#keys.find(policy, key, now)) || at(this.#keys.findShared(policy, key, now));
+  }
+
+  findPermit(part: Part, permit: string, now: number): PermitHeld | undefined {
+    return part.policy.hasPermits ? this.visitPermit(part, permit, findPermit, now) : undefined;
+  }
+
+  /** Releases a permit, also from limits that are not in force. Returns false if it is not held. */
+  release(part: Part, permit: string, now: number): boolean {
+    if (!part.policy.hasPermits) {
+      const { absent, absentUntil } = extrasOf(this.#keys.look(part.policy, part.key, now));
+      const hasPermits = absent.some(({ limit }) => limit.algorithm === "concurrency");
+      if (!hasPermits || absentUntil <= now) return false;
+    }
+    return this.visitPermit(part, permit, releasePermit, now) === true;
+  }
+
+  /** Finds or creates a place for every part, and never evicts one part for another. */
+  locate(parts: readonly Part[], now: number): Located[] {
+    const kept = parts.length > 1 ? new Map<KeyTable, Set<number>>() : undefined;
+    return parts.map(({ policy, key }) => {
+      const known = this.#keys.find(policy, key, now);
+      const place = known ?? this.#keys.add(policy, key, freshState(policy.limits, now), kept);
+      if (kept !== undefined) keep(kept, place);
+      return {
+        place,
+        state: stateAt(place, now),
+        wait: 0,
+        waits: policy.limits.map(() => 0),
+        blockedUs: 0,
+        receipt: undefined,
+        holdsPermit: false,
+        inserted: known === undefined && !isShared(place),
+      };
+    });
+  }
+}
+
+/**
+ * Blocks a key after a denial, if its policy has `blockFor`, and returns the block's length. A cost above the limit
+ * starts none, because no wait would admit it. A shared place belongs to many keys.
+ */
+function startBlock({ blockUs }: Policy, place: KeyPlace, wait: number, now: number): number {
+  if (blockUs === 0 || wait === 0 || wait === Number.POSITIVE_INFINITY || isShared(place)) return 0;
+  place.table.block(place.slot, blockUs, now);
+  return blockUs;
+}
+
+/** Whether the policy has a token bucket: only there do refunds move the marks of receipts. */
+export function hasBucket({ limits }: Policy): boolean {
+  return limits.some(({ algorithm }) => algorithm === "token-bucket");
+}

@@ -1,0 +1,119 @@
+// The answer for one part of a command, as numbers. The Redis script replies in this form, and records keep it: a
+// decision with its receipt would take five times the memory. Lua twin: append() in redis/lua/key-state.lua.
+//
+// Format: the flags, then the numbers of the key's state. With DETAILS, the wait of the part and the rest of its block
+// follow, and for each limit its wait before the take, the units taken and their mark. Waits are in microseconds; -1
+// means never. Without DETAILS nothing had a wait, each limit gave the whole cost, and the marks are in the state.
+
+import { markOf } from "../algorithms/dispatch.ts";
+import type { Receipt } from "../algorithms/key-state.ts";
+import { createState, type State, stateOfLimit } from "../algorithms/state.ts";
+import { combineDecisions, createDecision, type Source } from "../decision.ts";
+import type { Policy } from "../policy/policy.ts";
+import type { Outcome, Part } from "../ports/store.ts";
+
+/** Flags: the cost was taken; details follow; the part holds a permit. */
+const TAKEN = 1;
+const DETAILS = 2;
+const HOLDS = 4;
+
+/** A list of numbers, and the position of the next one. */
+export interface NumberReader {
+  readonly numbers: readonly number[];
+  position: number;
+}
+
+export interface PartAnswer {
+  readonly state: State;
+  /** Microseconds until the part is admitted, and the same by limit. */
+  readonly wait: number;
+  readonly waits: readonly number[];
+  /** Microseconds until the key's block ends. */
+  readonly blockedUs: number;
+  /** Undefined if nothing was taken. */
+  readonly receipt: Receipt | undefined;
+  readonly holdsPermit: boolean;
+}
+
+export function next(reader: NumberReader): number {
+  reader.position += 1;
+  return reader.numbers[reader.position - 1]!;
+}
+
+/** Appends an answer to `numbers`. */
+export function writePart(numbers: number[], { limits, width }: Policy, answer: PartAnswer): void {
+  const { state, wait, waits, receipt } = answer;
+  const isUsual = (index: number) =>
+    waits[index] === 0 &&
+    (receipt === undefined ||
+      receipt.marks[index] === markOf(limits[index]!, stateOfLimit(limits, state, index)));
+  const hasDetails = wait > 0 || !limits.every((_, index) => isUsual(index));
+  const taken = receipt === undefined ? 0 : TAKEN;
+  numbers.push(taken + (hasDetails ? DETAILS : 0) + (answer.holdsPermit ? HOLDS : 0));
+  for (let index = 0; index < width; index += 1) numbers.push(state.numbers[state.at + index]!);
+  if (!hasDetails) return;
+  numbers.push(wait, answer.blockedUs);
+  for (const index of limits.keys()) {
+    numbers.push(waits[index]!, receipt?.units[index] ?? 0, receipt?.marks[index] ?? 0);
+  }
+}
+
+/** @param now the instant of the state. */
+export function readPart(
+  reader: NumberReader,
+  { limits, width }: Policy,
+  cost: number,
+  now: number,
+): PartAnswer {
+  const flags = next(reader);
+  const state = createState(new Float64Array(width), now);
+  for (let index = 0; index < width; index += 1) state.numbers[index] = next(reader);
+  const hasDetails = (flags & DETAILS) !== 0;
+  const wait = hasDetails ? nextWait(reader) : 0;
+  const blockedUs = hasDetails ? next(reader) : 0;
+  const units: number[] = [];
+  const marks: number[] = [];
+  const waits = limits.map((limit, index) => {
+    const own = hasDetails ? nextWait(reader) : 0;
+    units.push(hasDetails ? next(reader) : cost);
+    marks.push(hasDetails ? next(reader) : markOf(limit, stateOfLimit(limits, state, index)));
+    return own;
+  });
+  const receipt = flags & TAKEN ? { cost, units, marks } : undefined;
+  return { state, wait, waits, blockedUs, receipt, holdsPermit: (flags & HOLDS) !== 0 };
+}
+
+function nextWait(reader: NumberReader): number {
+  const wait = next(reader);
+  return wait < 0 ? Number.POSITIVE_INFINITY : wait;
+}
+
+/** Returns the outcome of a command from the answers for its parts. */
+export function outcomeOf(
+  parts: readonly Part[],
+  answers: readonly PartAnswer[],
+  at: number,
+  source: Source,
+): Outcome {
+  const decisions = parts.map(({ policy, key, cost }, index) => {
+    const { state, wait, waits, blockedUs, receipt } = answers[index]!;
+    const taken = receipt !== undefined;
+    return createDecision(policy, key, state, { cost, wait, taken, waits, blockedUs, source });
+  });
+  const receipts = answers.map(({ receipt }) => receipt);
+  const decision = combineDecisions(
+    decisions,
+    answers.map(({ wait }) => wait),
+  );
+  return { decision, decisions, done: !receipts.includes(undefined), receipts, at };
+}
+
+/** Like outcomeOf(), for a command that took nothing. */
+export function standingOf(
+  parts: readonly Part[],
+  answers: readonly PartAnswer[],
+  { done, at, source }: { readonly done: boolean; readonly at: number; readonly source: Source },
+): Outcome {
+  const { decision, decisions } = outcomeOf(parts, answers, at, source);
+  return { decision, decisions, done, receipts: [], at };
+}

@@ -1,0 +1,135 @@
+-- Operations on all limits of one key, and their answers. Twin of algorithms/key-state.ts and memory-keys.ts.
+
+local max, min, now, reply, filled, NEVER, blockedFor, choose, placeOf, placeTaken, instantOf, addRefund, historyOf,
+  refundsOf = ...
+
+-- Flags of the answer for a part. stores/part-answer.ts documents its numbers.
+local TAKEN, DETAILS, HOLDS = 1, 2, 4
+
+local function isBucket(limit) return limit.kind == 'tb' and not limit.queues end
+
+-- Advances a key to now. Returns the longest wait of its block and its hard limits, and the waits above 0 by limit; nil
+-- if there are none.
+local function peek(state, cost)
+  local longest, waits, limits, s = blockedFor(state), nil, state.limits, state.s
+  local kinds, ats = state.policy.kinds, state.policy.ats
+  for i = 1, #limits do
+    local limit, kind, at = limits[i], kinds[i], ats[i]
+    kind.advance(limit, s, at)
+    local wait = kind.wait(limit, s, at, cost)
+    if wait > 0 then
+      waits = waits or {}
+      waits[i] = wait
+      if not limit.soft then longest = max(longest, wait) end
+    end
+  end
+  return longest, waits
+end
+
+-- Returns the units to take from a limit: a soft limit gives no more than it has left.
+local function ownUnits(limit, kind, s, at, units)
+  if not limit.soft then return units end
+  return min(units, max(limit.capacity - kind.consumed(limit, s, at), 0))
+end
+
+-- Takes a cost from all limits. `taken` is optional, and receives the units by limit.
+local function takeFrom(state, cost, permit, taken)
+  local limits, s = state.limits, state.s
+  local kinds, ats = state.policy.kinds, state.policy.ats
+  for i = 1, #limits do
+    local limit = limits[i]
+    local units = limit.soft and ownUnits(limit, kinds[i], s, ats[i], cost) or cost
+    if units > 0 then kinds[i].take(limit, s, ats[i], units, permit) end
+    if taken then taken[i] = units end
+  end
+  if cost > 0 then choose(state) end
+end
+
+local function charge(state, units)
+  local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
+  for i, limit in ipairs(state.limits) do
+    kinds[i].advance(limit, s, ats[i])
+    kinds[i].charge(limit, s, ats[i], ownUnits(limit, kinds[i], s, ats[i], units))
+  end
+end
+
+-- Gives units back: those of a receipt, or without one those taken at `takenAt`, with NEVER for the units taken last.
+-- A receipt has, by limit, the marks and optionally the units that it gave less than the cost. Returns false if the key
+-- was reset after the units were taken.
+local function giveBack(state, units, takenAt, marks, lacking)
+  local history = historyOf(state, true)
+  if history and takenAt <= history.resetAt then return false end
+  local limits, s, kinds, ats = state.limits, state.s, state.policy.kinds, state.policy.ats
+  for i = 1, #limits do
+    local limit, kind, at = limits[i], kinds[i], ats[i]
+    local own, mark = lacking and units - lacking[i] or units, marks and marks[i]
+    kind.advance(limit, s, at)
+    if own > 0 and history and isBucket(limit) then
+      local refunds = refundsOf(state)[i]
+      local last = placeOf(refunds, max(s[at], now))
+      local size = kind.give(limit, s, at, own, mark and instantOf(refunds, mark) or takenAt)
+      addRefund(refunds, mark or last - size, size)
+    elseif own > 0 then
+      kind.give(limit, s, at, own, mark or takenAt)
+    end
+  end
+  return true
+end
+
+-- Keeps the refunds of a key while a receipt may be used. Returns the refunds so far, if there are any.
+local function keepRefunds(state, us)
+  if not state.policy.hasBucket then return nil end
+  local history = historyOf(state)
+  if now + us > history.ends then history.ends = now + us end
+  return history.refunds
+end
+
+-- Finds a held permit. Returns its units and its earliest end over all limits, or nil if no limit holds it.
+local function findPermit(state, permit)
+  local units, ends, kinds, ats = nil, NEVER, state.policy.kinds, state.policy.ats
+  for i, limit in ipairs(state.limits) do
+    kinds[i].advance(limit, state.s, ats[i])
+    if kinds[i].find then
+      local own, its = kinds[i].find(limit, state.s, ats[i], permit)
+      if own and its < ends then units, ends = own, its end
+    end
+  end
+  return units, ends
+end
+
+-- Calls `release` or `extend` on all limits with permits. Returns whether any of them held the permit.
+local function changePermit(state, name, permit)
+  local found, limits, kinds, ats = false, state.limits, state.policy.kinds, state.policy.ats
+  for i = 1, #limits do
+    local change = kinds[i][name]
+    if change then
+      kinds[i].advance(limits[i], state.s, ats[i])
+      if change(limits[i], state.s, ats[i], permit) then found = true end
+    end
+  end
+  return found
+end
+
+local function waitNumber(wait) return wait == NEVER and -1 or wait end
+
+-- Appends the answer for a part to the reply. It has details if there are waits or units.
+local function append(state, flags, wait, waits, units, refunds)
+  local policy, s, n = state.policy, state.s, filled + 1
+  local hasDetails = wait > 0 or waits or units
+  reply[n] = hasDetails and flags + DETAILS or flags
+  for i = 1, policy.width do reply[n + i] = s[i] end
+  filled = n + policy.width
+  if not hasDetails then return end
+  reply[filled + 1], reply[filled + 2] = waitNumber(wait), blockedFor(state)
+  filled = filled + 2
+  for i, limit in ipairs(state.limits) do
+    local mark = units and s[policy.ats[i] + (policy.kinds[i].mark or 0)] or 0
+    if refunds and isBucket(limit) then mark = placeTaken(refunds[i], mark) end
+    reply[filled + 1] = waitNumber(waits and waits[i] or 0)
+    reply[filled + 2] = units and units[i] or 0
+    reply[filled + 3] = mark
+    filled = filled + 3
+  end
+end
+
+return TAKEN, DETAILS, HOLDS, isBucket, peek, takeFrom, charge, giveBack, keepRefunds, findPermit, changePermit, append
