@@ -160,7 +160,9 @@ export class MemoryCommands {
   /** Repeats a recorded answer with the current numbers. An undone one becomes a denial. */
   #retell(parts: readonly Part[], known: Recorded, now: number): Outcome {
     const { outcome: recorded, undone, expiresAt } = known;
-    const allowed = recorded.decision.allowed && !undone;
+    // A refund is made even if its key is blocked.
+    const allowed =
+      (known.asked.startsWith("-") ? recorded.done : recorded.decision.allowed) && !undone;
     const waits = parts.map(() => 0);
     const decisions = parts.map((part, index) => {
       const state = this.#keys.look(part.policy, part.key, now);

@@ -1,0 +1,71 @@
+// Blocks and absent counts in a memory store that sweeps and evicts.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { fixedWindow, memoryStore, tokenBucket } from "tidegate";
+import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
+import { createPolicy } from "../../../src/policy/policy.ts";
+import { createManualClock } from "../../support/manual-clock.ts";
+import { roomFor } from "../../support/room-for.ts";
+
+const fast = createPolicy("api", { limits: [tokenBucket({ capacity: 100, refill: "100/s" })] });
+const windowOf = (days: number) => {
+  return createPolicy("api", {
+    limits: [fixedWindow({ name: "a", limit: 1, window: `${days}d` })],
+  });
+};
+
+function createStore(keys: number) {
+  const clock = createManualClock();
+  const store = memoryStore({ clock, maxBytes: roomFor(keys), random: createSeededRandom(1) });
+  store.attach({ overflowed: () => {} });
+  const block = (key: string) => {
+    return store.run({ kind: "block", part: { policy: fast, key, cost: 0 }, forUs: 60_000_000 });
+  };
+  return { clock, store, block };
+}
+
+test("a flood of keys evicts no block and no exhausted absent limit; the sweep frees them later", () => {
+  const { clock, store, block } = createStore(100);
+  block("blocked");
+  store.decide(windowOf(1), "absent", 1, true);
+  store.decide(fast, "absent", 1, true);
+  clock.advanceMs(1_000);
+  // The new keys reset later, so only their protection keeps the two.
+  const slow = createPolicy("api", { limits: [tokenBucket({ capacity: 9, refill: "1/30d" })] });
+  for (let index = 0; index < 5_000; index += 1) store.decide(slow, `k${index}`, 1, true);
+  assert.equal(store.decide(fast, "blocked", 1, false).limitName, "blocked");
+  assert.equal(store.decide(windowOf(1), "absent", 1, false).allowed, false);
+  clock.advanceMs(31 * 86_400_000);
+  for (let index = 0; index < 5_000; index += 1) store.decide(fast, "busy", 1, true);
+  assert.equal(store.size, 1);
+});
+
+test("absent counts take room from other keys, up to a bound", () => {
+  const { store } = createStore(1_000);
+  for (let index = 0; index < 2_000; index += 1) store.decide(fast, `k${index}`, 1, true);
+  const sizes = [store.size];
+  for (let days = 1; days <= 200; days += 1) {
+    store.decide(windowOf(days), "varies", 1, true);
+    if (days % 100 === 0) sizes.push(store.size);
+  }
+  assert.ok(sizes[1]! < sizes[0]! - 100 && sizes[2] === sizes[1], sizes.join());
+});
+
+test("a block is not done if memory is full of limited keys", () => {
+  const { store, block } = createStore(10);
+  for (let index = 0; index < 100; index += 1) store.decide(fast, `k${index}`, 100, true);
+  assert.equal(block("k0").done, true);
+  assert.equal(block("new").done, false);
+});
+
+test("a block and an absent bucket keep their time if the date is changed", () => {
+  let dateUs = Date.UTC(2026, 0, 1) * 1_000;
+  const store = memoryStore({ clock: { now: () => dateUs, steady: () => 0 } });
+  const slow = createPolicy("api", { limits: [tokenBucket({ capacity: 1, refill: "1/h" })] });
+  store.decide(slow, "k", 1, true);
+  store.run({ kind: "block", part: { policy: fast, key: "k", cost: 0 }, forUs: 60_000_000 });
+  dateUs += 86_400_000_000;
+  assert.equal(store.decide(fast, "k", 1, true).retryAfterMs, 60_000);
+  assert.equal(store.decide(slow, "k", 1, true).retryAfterMs, 3_600_000);
+});

@@ -1,0 +1,146 @@
+// Promise 8, in memory and on Redis: a look changes nothing, and a count stays until it expires by itself, whichever
+// limits are in force meanwhile.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { calendarWindow, concurrency, fixedWindow, slidingLog, tokenBucket } from "tidegate";
+import { withChoice } from "../../../packages/tidegate/test/support/with-choice.ts";
+import { ALGORITHMS } from "../traps/worlds.ts";
+import { inEveryStore, partOf, policyOf } from "./every-store.ts";
+
+const DAY_MS = 86_400_000;
+const fast = policyOf([tokenBucket({ capacity: 100, refill: "100/s" })]);
+/** As `CL.THROTTLE bob 2 1 86400`. */
+const throttle = policyOf([tokenBucket({ capacity: 3, refill: "1/d" })]);
+const burst = tokenBucket({ name: "burst", capacity: 300, refill: "10/s" });
+const daily = calendarWindow({ name: "daily", limit: 1_000, per: "day" });
+
+inEveryStore("looks", ({ check, peek, run, pass }) => {
+  test("a look under other limits frees no caller", async () => {
+    await check(throttle, 3);
+    for (const look of [() => peek(fast), () => check(fast, 0)]) {
+      assert.equal((await look()).remaining, 97);
+      await pass(5_000);
+      assert.equal((await look()).remaining, 97, "the first look has converted nothing");
+    }
+    assert.equal((await check(throttle)).retryAfterMs, DAY_MS - 10_000);
+  });
+
+  for (const { name, limitOf, overMs } of ALGORITHMS) {
+    test(`a look drops no expired units: ${name}`, async () => {
+      const policy = policyOf([limitOf(3)]);
+      await check(policy, 3);
+      await pass(overMs);
+      assert.equal((await peek(policy)).remaining, 3);
+      await pass(-overMs);
+      assert.equal((await check(policy)).allowed, false);
+    });
+  }
+
+  test("a look names the choice of the last charge, unless it has its own", async () => {
+    const choice = '[{"name":"a=b;c|d@e","refill":"1/d, 100% !"}]';
+    const [own, pro] = [withChoice(throttle, choice), withChoice(fast, "pro")];
+    await check(own, 2);
+    assert.equal((await peek(fast)).chosen, choice);
+    assert.equal((await peek(throttle)).chosen, choice, "under the same rules");
+    assert.equal((await peek(pro)).chosen, undefined);
+    await check(pro, 101);
+    await check(pro, 0);
+    await run({ kind: "give", part: partOf(fast, 1), takenAt: Number.POSITIVE_INFINITY });
+    assert.equal((await peek(fast)).chosen, choice, "none of these is a charge");
+    await check(pro);
+    assert.equal((await peek(throttle)).chosen, "pro");
+    await check(fast);
+    assert.equal((await peek(fast)).chosen, undefined);
+  });
+});
+
+inEveryStore("absent limits", ({ check, peek, run, pass }) => {
+  const remainingOf = async (policy: typeof fast) => {
+    return (await peek(policy)).limits!.map(({ remaining }) => remaining);
+  };
+
+  test("an override and its undo keep a quota, until it expires or is reset", async () => {
+    const policy = policyOf([burst, daily]);
+    const override = policyOf([tokenBucket({ capacity: 500, refill: "50/s" })]);
+    await check(policy, 200);
+    await check(override);
+    await pass(60_000);
+    assert.deepEqual(await remainingOf(policy), [300, 800]);
+    await check(policy);
+    await check(override);
+    await pass(DAY_MS);
+    assert.deepEqual(await remainingOf(policy), [300, 1_000]);
+    await check(policy, 200);
+    await check(override);
+    await run({ kind: "reset", part: partOf(override) });
+    assert.deepEqual(await remainingOf(policy), [300, 1_000]);
+  });
+
+  test("counts follow their names, and other names start unused", async () => {
+    const minute = fixedWindow({ name: "minute", limit: 50, window: "1m" });
+    await check(policyOf([daily]), 40);
+    assert.deepEqual(await remainingOf(policyOf([minute, daily])), [50, 960]);
+    assert.equal((await check(policyOf([minute]))).remaining, 49);
+    const log = slidingLog({ name: "daily", limit: 100, window: "1d" });
+    assert.deepEqual(await remainingOf(policyOf([minute, log])), [49, 60], "an absent name");
+  });
+
+  for (const { name, limitOf } of ALGORITHMS) {
+    test(`a change to a faster limit and its undo hand out nothing: ${name}`, async () => {
+      for (const named of [{}, { name: "quota" }]) {
+        const slow = policyOf([{ ...limitOf(3), ...named }]);
+        await run({ kind: "reset", part: partOf(slow) });
+        await check(slow, 3);
+        const { retryAfterMs } = await check(slow);
+        for (const other of [slidingLog({ limit: 9, window: "1s" }), { ...burst, name: undefined }])
+          await check(policyOf([{ ...other, ...named }]));
+        await pass(2_000);
+        assert.equal((await check(slow)).retryAfterMs, retryAfterMs! - 2_000);
+      }
+    });
+  }
+
+  test("a limit that returns takes over the larger use", async () => {
+    await check(policyOf([daily]), 10);
+    await check(policyOf([{ ...burst, name: "daily" }]), 20);
+    assert.deepEqual(await remainingOf(policyOf([daily])), [970]);
+  });
+
+  test("permits stay held while their limit is absent, and can be released", async () => {
+    const jobs = policyOf([concurrency({ name: "jobs", limit: 5, ttl: "1h" })]);
+    const other = policyOf([concurrency({ name: "other", limit: 5, ttl: "1h" })]);
+    for (const permit of ["a", "b"]) await run({ kind: "take", parts: [partOf(jobs, 2)], permit });
+    await run({ kind: "take", parts: [partOf(other, 1)], permit: "c" });
+    assert.deepEqual(await remainingOf(jobs), [1]);
+    assert.ok((await run({ kind: "release", part: partOf(other), permit: "a" })).done);
+    assert.deepEqual(await remainingOf(jobs), [3]);
+  });
+
+  test("a caller who varies limits cannot push a count out, before or after it", async () => {
+    const vary = async (name: string) => {
+      for (let days = 10; days < 50; days += 1)
+        await check(policyOf([slidingLog({ name, limit: 1, window: `${days}d` })]));
+    };
+    await vary("before");
+    await check(policyOf([daily]), 999);
+    await vary("after");
+    await pass(DAY_MS / 2);
+    assert.equal((await check(policyOf([daily]))).allowed, false);
+    await pass(100 * DAY_MS);
+    assert.deepEqual(await remainingOf(policyOf([daily])), [1_000]);
+  });
+
+  test("a bucket whose rate changes all the time still refills", async () => {
+    const bucketAt = (rate: number) => {
+      return policyOf([tokenBucket({ capacity: 1_000, refill: `${rate}/m` })]);
+    };
+    await check(bucketAt(600), 1_000);
+    for (let second = 1; second < 60; second += 1) {
+      await pass(1_000);
+      await check(bucketAt(600 + second));
+    }
+    const { remaining } = await peek(bucketAt(660));
+    assert.ok(remaining > 400 && remaining < 600, `${remaining} units`);
+  });
+});

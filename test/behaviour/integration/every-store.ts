@@ -1,0 +1,56 @@
+// The memory store and a real Redis, both on a manual clock, for tests of the Store interface.
+
+import { after, before, beforeEach, describe } from "node:test";
+import { type Limit, memoryStore, type PolicyOptions } from "tidegate";
+import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy/policy.ts";
+import type { Command, Look, Outcome, Store } from "../../../packages/tidegate/src/ports/store.ts";
+import { createServerClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
+import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
+import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+
+/** The key "k" of an empty store. Each test starts at midnight. */
+export interface KeyInStore {
+  check(policy: Policy, cost?: number): Promise<Look>;
+  peek(policy: Policy, cost?: number): Promise<Look>;
+  run(command: Command): Promise<Outcome>;
+  /** Moves the clock forward, or back if negative. */
+  pass(milliseconds: number): Promise<void>;
+}
+
+const START_US = Date.UTC(2026, 2, 1) * 1_000;
+
+export function policyOf(limits: Limit[], options: Partial<PolicyOptions> = {}): Policy {
+  return createPolicy("api", { limits, ...options });
+}
+
+export const partOf = (policy: Policy, cost = 0) => ({ policy, key: "k", cost });
+
+/** Runs the tests in memory and on Redis. */
+export function inEveryStore(name: string, tests: (key: KeyInStore) => void): void {
+  for (const place of ["memory", "Redis"]) {
+    describe(`${name}, in ${place}`, { skip: place === "Redis" && withoutRedis }, () => {
+      const clock = createServerClock(START_US);
+      let server: RedisServer | undefined;
+      let store: Store;
+      const setTime = async (us: number) => {
+        clock.setUs(us);
+        if (server !== undefined) await setRedisClock(server, us);
+      };
+      before(async () => {
+        if (place === "Redis") server = await startRedis();
+      });
+      after(() => server?.stop());
+      beforeEach(async () => {
+        await server?.client.flushdb();
+        await setTime(START_US);
+        store = server ? openManualRedis(server, clock, "tidegate") : memoryStore({ clock });
+      });
+      tests({
+        check: async (policy, cost = 1) => store.decide(policy, "k", cost, true),
+        peek: async (policy, cost = 1) => store.decide(policy, "k", cost, false),
+        run: async (command) => store.run(command),
+        pass: (milliseconds) => setTime(clock.now() + 1_000 * milliseconds),
+      });
+    });
+  }
+}

@@ -1,0 +1,81 @@
+// A look writes nothing to a real Redis, and the expiry of a key covers its absent limits and its block.
+
+import assert from "node:assert/strict";
+import { after, before, describe, test } from "node:test";
+import { concurrency, type Store, slidingLog, tokenBucket } from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { createServerClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
+import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
+import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { ALGORITHMS } from "../traps/worlds.ts";
+import { partOf, policyOf } from "./every-store.ts";
+
+const HOUR_MS = 3_600_000;
+const jobs = concurrency({ limit: 5, ttl: "1m" });
+const POLICIES = [
+  ...ALGORITHMS.map(({ limitOf }) => limitOf(5)),
+  jobs,
+  { ...jobs, name: "jobs" },
+].map((limit) => policyOf([limit]));
+
+describe("looks in Redis", { skip: withoutRedis }, () => {
+  let server: RedisServer;
+  before(async () => {
+    server = await startRedis();
+  });
+  after(() => server.stop());
+
+  const countWrites = async () => {
+    return /rdb_changes_since_last_save:(\d+)/.exec(await server.client.info("persistence"))![1];
+  };
+
+  async function lookUnderAll(store: Store): Promise<void> {
+    for (const policy of POLICIES) {
+      await Promise.all([
+        store.decide(policy, "k", 3, false),
+        store.decide(policy, "k", 0, true),
+        store.run({ kind: "settle", part: partOf(policy, 1), id: "unknown" }),
+        store.run({ kind: "extend", part: partOf(policy), permit: "unknown" }),
+      ]);
+      await store.decide(policy, "k", 0, true);
+    }
+  }
+
+  test("no look writes, under any limits and at any time", async () => {
+    const clock = createServerClock();
+    const store = openManualRedis(server, clock, "looks");
+    const passMs = (ms: number) => {
+      clock.advanceMs(ms);
+      return setRedisClock(server, clock.now());
+    };
+    for (const policy of POLICIES) {
+      await server.client.flushdb();
+      for (const permit of ["a", "b"]) {
+        await passMs(40_000);
+        await store.run({ kind: "take", parts: [partOf(policy, 2)], permit });
+      }
+      for (const ms of [0, 30_000, HOUR_MS, -50 * HOUR_MS]) {
+        await passMs(ms);
+        const writes = await countWrites();
+        await lookUnderAll(store);
+        assert.equal(await countWrites(), writes, `${policy.rules} after ${ms} ms`);
+      }
+    }
+  });
+
+  test("a key and its log live as long as an absent limit, and as a block", async (context) => {
+    const store = redisStore({ url: server.url, prefix: "life" });
+    store.attach(undefined);
+    context.after(() => store.detach(undefined));
+    await store.ping();
+    const fast = policyOf([tokenBucket({ capacity: 100, refill: "100/s" })]);
+    const hoursOf = async (name: string) => {
+      return Math.round((await server.client.pttl(`life:v2:{api:k}${name}`)) / HOUR_MS);
+    };
+    await store.decide(policyOf([slidingLog({ limit: 3, window: "5h" })]), "k", 1, true);
+    for (let time = 0; time < 2; time += 1) await store.decide(fast, "k", 1, true);
+    assert.deepEqual([await hoursOf(""), await hoursOf(":sl,18000000000")], [5, 5]);
+    await store.run({ kind: "block", part: partOf(fast), forUs: 9_000 * HOUR_MS });
+    assert.equal(await hoursOf(""), 9);
+  });
+});
