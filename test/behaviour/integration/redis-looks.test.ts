@@ -35,7 +35,6 @@ describe("looks in Redis", { skip: withoutRedis }, () => {
         store.decide(policy, "k", 3, false),
         store.decide(policy, "k", 0, true),
         store.run({ kind: "settle", part: partOf(policy, 1), id: "unknown" }),
-        store.run({ kind: "extend", part: partOf(policy), permit: "unknown" }),
       ]);
       await store.decide(policy, "k", 0, true);
     }
