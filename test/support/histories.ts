@@ -54,6 +54,10 @@ export type Act =
   | "settle"
   | "acquire"
   | "release"
+  | "hold"
+  | "end"
+  | "prolong"
+  | "debt"
   | "extend";
 
 export interface History {
@@ -335,7 +339,9 @@ export const BUSY_LEASES: fc.Arbitrary<History> = fc
  */
 export const CHANGING_LIMITS: fc.Arbitrary<History> = fc.boolean().chain((held) => {
   const lists = fc.array(checkedLimits(NAMED), { minLength: held ? 0 : 1, maxLength: 4 });
-  const limits = held ? fc.tuple(NAMED.concurrency, lists).map((both) => both.flat()) : lists;
+  const withPermits = fc.tuple(NAMED.concurrency, lists).map((both) => both.flat());
+  const others = lists.filter(({ length }) => length > 0);
+  const limits = held ? fc.oneof({ arbitrary: withPermits, weight: 4 }, others) : lists;
   const choices = fc.constantFrom("", "", "pro", '!@|;,% [{"a":"b=c"}]');
   const policy = fc
     .tuple(policyArbitrary("api", limits, SOME_BLOCKS), choices)
@@ -351,11 +357,7 @@ export const CHANGING_LIMITS: fc.Arbitrary<History> = fc.boolean().chain((held) 
   });
   return fc.record({
     policies: fc.array(policy, { minLength: 12, maxLength: 12 }),
-    other: policyArbitrary(
-      "web",
-      lists.filter(({ length }) => length > 0),
-      NO_BLOCKS,
-    ),
+    other: policyArbitrary("web", others, NO_BLOCKS),
     steps: fc.array(
       step.map((one) => ({ ...one, key: "a" })),
       { maxLength: 80, size: "max" },

@@ -2,6 +2,7 @@
 
 import { ALGORITHMS, historyArbitrary } from "../../support/histories.ts";
 import { holdEqual } from "../../support/hold-equal.ts";
+import { withLists } from "../../support/list-histories.ts";
 import { startRedis } from "../../support/redis-server.ts";
 
 const SLICE = 5_000;
@@ -22,7 +23,7 @@ try {
     for (let slice = 0; done < count; slice += 1) {
       const numRuns = Math.min(SLICE, count - done);
       const sliceSeed = Number(seed) + slice;
-      answers += await holdEqual(server, historyArbitrary(one, true), {
+      answers += await holdEqual(server, withLists(historyArbitrary(one, true)), {
         numRuns,
         seed: sliceSeed,
       }).catch((error) => {

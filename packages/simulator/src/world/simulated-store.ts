@@ -183,7 +183,8 @@ export function connect(
           const back = command.ask.backs.reduce((sum, one) => sum + one.units, 0);
           addTo(undebited, key, back - units);
         }
-        return { ...outcome, decision: fromStore(outcome.decision) };
+        const decisions = outcome.decisions.map((one) => fromStore(one!));
+        return { ...outcome, decision: fromStore(outcome.decision), decisions };
       });
     },
     split: (parts) => [parts],

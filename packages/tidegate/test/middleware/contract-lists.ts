@@ -52,7 +52,7 @@ export function describeLists(serve: Serve): void {
     gate.open(0);
     gate.open(1);
     await Promise.all(running);
-    await store.untilAsked("release", 2);
+    await store.untilAsked("settle", 2);
   });
 
   it("waits in the queue of a list, and takes no place if another policy denies", async () => {

@@ -73,7 +73,7 @@ export function runPermitSteps(
       const { done, decision } =
         act === "acquire"
           ? store.run({ kind: "take", parts: [part], permit: id })
-          : store.run({ kind: act, part, permit: id });
+          : store.run({ kind: act === "release" ? "settle" : act, parts: [part], id });
       const seen = [done, decision.remaining, decision.retryAfterMs, decision.resetAfterMs];
       assert.deepEqual(seen, expected, `at ${at} ms, ${act} ${id}`);
     }

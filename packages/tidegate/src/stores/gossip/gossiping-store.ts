@@ -164,7 +164,8 @@ export class GossipingStore implements Store {
       const counted = this.#findOrAddKey(policy, key);
       if (counted === undefined) return { ...part, policy: this.#equalShareOf(policy) };
       counted.requested += cost;
-      if (!this.#canSpend(counted, policy, cost)) deniedUs[index] = this.#estimateWaitUs(counted, cost);
+      if (!this.#canSpend(counted, policy, cost))
+        deniedUs[index] = this.#estimateWaitUs(counted, cost);
       return part;
     });
     return this.#store.run({ ...command, parts, deniedUs });

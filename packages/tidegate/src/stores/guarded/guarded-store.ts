@@ -301,7 +301,9 @@ export class GuardedStore implements Store {
       this.#denials.find(policy, key, cost, now, away),
     );
     // A part that can never be admitted decides the answer. If its numbers are not cached, ask the store.
-    const isKnown = take.parts.every(({ policy, cost }, at) => denials[at] || !isNever(policy, cost));
+    const isKnown = take.parts.every(
+      ({ policy, cost }, at) => denials[at] || !isNever(policy, cost),
+    );
     return isKnown && denials.some(Boolean) ? uncountedOutcome(denials, now) : undefined;
   }
 

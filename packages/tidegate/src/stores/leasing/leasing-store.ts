@@ -73,7 +73,8 @@ export class LeasingStore implements Store {
       return await this.#store.run(command);
     } finally {
       // The units that came back may admit a request that was denied before.
-      for (const { policy, key } of partsOf(command)) this.#keeper.find(policy.name, key)?.endBackOff();
+      for (const { policy, key } of partsOf(command))
+        this.#keeper.find(policy.name, key)?.endBackOff();
     }
   }
 

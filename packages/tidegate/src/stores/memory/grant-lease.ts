@@ -9,11 +9,7 @@ import { createDecision } from "../../decision.ts";
 import type { LeaseCommand, Outcome } from "../../ports/store.ts";
 import { hasBucket, type MemoryKeys } from "./memory-keys.ts";
 
-export function grantLease(
-  keys: MemoryKeys,
-  { part, ask }: LeaseCommand,
-  now: number,
-): Outcome {
+export function grantLease(keys: MemoryKeys, { part, ask }: LeaseCommand, now: number): Outcome {
   const { policy, key, cost: least } = part;
   for (const back of ask.backs) {
     // Later than that, the history may have lost the refunds that the marks depend on.
@@ -45,6 +41,12 @@ export function grantLease(
     debt: Math.max(-leftOf(policy.limits, state), 0),
     numbers: state.numbers.slice(state.at, state.at + policy.width),
   };
-  const decision = createDecision(policy, key, state, { cost: least, wait, waits, blockedUs, source: "local" });
+  const decision = createDecision(policy, key, state, {
+    cost: least,
+    wait,
+    waits,
+    blockedUs,
+    source: "local",
+  });
   return { decision, decisions: [decision], done: units > 0, receipts: [receipt], at: now, lease };
 }

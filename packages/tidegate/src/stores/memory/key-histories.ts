@@ -36,7 +36,10 @@ export class KeyHistories {
 
   /** Finds a key's history, or creates an empty one. */
   of(policy: Policy, key: string, now: number): KeyHistory {
-    return this.find(policy, key, now) ?? carry({ ...NONE, name: ownCopy(recordName(policy.name, key, "")) }, policy);
+    return (
+      this.find(policy, key, now) ??
+      carry({ ...NONE, name: ownCopy(recordName(policy.name, key, "")) }, policy)
+    );
   }
 
   /** Keeps the receipts of token buckets valid after the date was changed by `us`, since their states move by it. */
@@ -53,11 +56,33 @@ export class KeyHistories {
     const { name, resetAt, rules, demands, refunds } = history;
     const entries = refunds.reduce((sum, { places }) => sum + 1 + places.length, demands.length);
     const bytes = HISTORY_BYTES + ENTRY_BYTES * entries + 2 * name.length;
-    this.#records.set({ name, resetAt, rules, refunds, demands, expiresAt, bytes, older: undefined, newer: undefined }, now);
+    this.#records.set(
+      {
+        name,
+        resetAt,
+        rules,
+        refunds,
+        demands,
+        expiresAt,
+        bytes,
+        older: undefined,
+        newer: undefined,
+      },
+      now,
+    );
   }
 }
 
-const NONE = { resetAt: 0, rules: "", refunds: [], demands: [], expiresAt: 0, bytes: 0, older: undefined, newer: undefined };
+const NONE = {
+  resetAt: 0,
+  rules: "",
+  refunds: [],
+  demands: [],
+  expiresAt: 0,
+  bytes: 0,
+  older: undefined,
+  newer: undefined,
+};
 
 /** Adapts a history to other rules, with only the sums of its refunds. */
 function carry(history: KeyHistory, { rules, limits }: Policy): KeyHistory {

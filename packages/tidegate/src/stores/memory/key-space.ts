@@ -246,6 +246,11 @@ export class KeySpace {
     return this.find(policy, this.#sharedName(key), now);
   }
 
+  /** Whether the count that a key would share is in use. */
+  hasShared(policy: Policy, key: string): boolean {
+    return this.#hashStart !== undefined && !!this.#findAnywhere(policy, this.#sharedName(key));
+  }
+
   /** Chooses one of the shared counts by a hash of the key (FNV-1a). */
   #sharedName(key: string): number {
     this.#hashStart ??= Math.floor(this.#random.next() * 2 ** 32);

@@ -2,7 +2,7 @@
 // keeps the two equal, so change both sides.
 
 import { extrasOf } from "../../algorithms/extras.ts";
-import { extendPermit } from "../../algorithms/key-state.ts";
+import { extendPermit, releasePermit } from "../../algorithms/key-state.ts";
 import { type Decision, denialTtlUs, withLimits } from "../../decision.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import type { Policy } from "../../policy/policy.ts";
@@ -70,7 +70,11 @@ export class MemoryCommands {
       case "extend":
         return this.#standing(command.parts, this.#extend(command, now), now);
       case "block":
-        return this.#standing([command.part], this.keys.block(command.part, command.forUs, now), now);
+        return this.#standing(
+          [command.part],
+          this.keys.block(command.part, command.forUs, now),
+          now,
+        );
       case "reset":
         this.keys.reset(command.part, now);
         return this.#standing([command.part], true, now);
@@ -134,7 +138,12 @@ export class MemoryCommands {
   }
 
   /** Repeats a recorded answer. It becomes a denial if its units were given back, or if its permit has ended. */
-  #repeat(known: Recorded, parts: readonly Part[], permit: string | undefined, now: number): Outcome {
+  #repeat(
+    known: Recorded,
+    parts: readonly Part[],
+    permit: string | undefined,
+    now: number,
+  ): Outcome {
     const recorded = known.parts(parts[0]!.key);
     const holders = parts.filter(
       ({ policy }, index) => policy.hasPermits && recorded[index]!.answer.holdsPermit,
@@ -181,14 +190,16 @@ export class MemoryCommands {
       }
     }
     for (const part of command.parts) {
-      if (this.keys.release(part, command.id, now)) done = true;
+      if (this.keys.changePermit(part, command.id, releasePermit, now)) done = true;
     }
     return done;
   }
 
   #extend(command: HeldCommand, now: number): boolean {
     const { parts, id } = command;
-    const held = new Set(parts.filter((part) => part.policy.hasPermits && this.keys.visitPermit(part, id, extendPermit, now)));
+    const held = new Set(
+      parts.filter((part) => this.keys.changePermit(part, id, extendPermit, now)),
+    );
     const reserved = this.#findReserved(command, now);
     let done = true;
     for (const { record, pairs } of reserved) {

@@ -9,11 +9,11 @@ import {
   freshState,
   giveBack,
   type Returned,
-  releasePermit,
+  type releasePermit,
   takeFrom,
 } from "../../algorithms/key-state.ts";
 import { leftOf } from "../../algorithms/lease.ts";
-import type { PermitHeld } from "../../algorithms/permits.ts";
+import { type PermitHeld, Permits } from "../../algorithms/permits.ts";
 import type { Refunds } from "../../algorithms/refunds.ts";
 import type { State } from "../../algorithms/state.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
@@ -161,7 +161,7 @@ export class MemoryKeys {
    * Finds, releases or extends a permit. It is at the key's own place, or at the one that the key shared if it found no
    * room. Returns the result of `visit` there.
    */
-  visitPermit<Result extends boolean | PermitHeld | undefined>(
+  #visitPermit<Result extends boolean | PermitHeld | undefined>(
     { policy, key }: Part,
     permit: string,
     visit: (...args: Parameters<typeof releasePermit>) => Result,
@@ -177,17 +177,22 @@ export class MemoryKeys {
   }
 
   findPermit(part: Part, permit: string, now: number): PermitHeld | undefined {
-    return part.policy.hasPermits ? this.visitPermit(part, permit, findPermit, now) : undefined;
+    return part.policy.hasPermits ? this.#visitPermit(part, permit, findPermit, now) : undefined;
   }
 
-  /** Releases a permit, also from limits that are not in force. Returns false if it is not held. */
-  release(part: Part, permit: string, now: number): boolean {
-    if (!part.policy.hasPermits) {
-      const { absent, absentUntil } = extrasOf(this.#keys.look(part.policy, part.key, now));
-      const hasPermits = absent.some(({ limit }) => limit.algorithm === "concurrency");
-      if (!hasPermits || absentUntil <= now) return false;
-    }
-    return this.visitPermit(part, permit, releasePermit, now) === true;
+  /** Releases or extends a permit. If the key does not hold it, even under absent limits, nothing changes. */
+  changePermit(part: Part, permit: string, change: typeof releasePermit, now: number): boolean {
+    const { policy, key } = part;
+    const state = this.#keys.look(policy, key, now);
+    const { absent } = extrasOf(state);
+    const isHeld =
+      (policy.hasPermits && findPermit(policy.limits, state, permit) !== undefined) ||
+      absent.some(({ entries }) => {
+        const permits = entries?.[0];
+        return permits instanceof Permits && (permits.find(permit)?.expiresAt ?? 0) > now;
+      });
+    const mayShare = policy.hasPermits && this.#keys.hasShared(policy, key);
+    return (isHeld || mayShare) && this.#visitPermit(part, permit, change, now) === true;
   }
 
   /** Finds or creates a place for every part, and never evicts one part for another. */

@@ -79,7 +79,8 @@ export class ScriptBatch {
       pending.command === undefined
         ? policy.plain && own[0]?.command === undefined
         : own.length === 0 && isShortLease(pending.command);
-    if (commands.isListed || !isOwn) return this.#addListed(pending, partsFor(policy, key, pending));
+    if (commands.isListed || !isOwn)
+      return this.#addListed(pending, partsFor(policy, key, pending));
     // An empty list would reserve room for 17 commands with its first one.
     if (own.length === 0) commands.own = [pending];
     else own.push(pending);
@@ -95,7 +96,11 @@ export class ScriptBatch {
     for (const [index, commands] of keys.entries()) {
       const { policy, key } = parts[index]!;
       for (const earlier of commands.own) {
-        this.#listed.push({ pending: earlier, parts: partsFor(policy, key, earlier), keys: [commands] });
+        this.#listed.push({
+          pending: earlier,
+          parts: partsFor(policy, key, earlier),
+          keys: [commands],
+        });
       }
       commands.own = NONE;
       commands.isListed = true;
@@ -287,7 +292,12 @@ const entryIdsOf = memoize(({ limits }: Policy) => {
 /** Receives the numbers of each checked key. */
 const scratch = new Float64Array(MAX_WIDTH);
 
-function readCheck(policy: Policy, key: string, check: PendingCheck, reply: NumberReader): Decision {
+function readCheck(
+  policy: Policy,
+  key: string,
+  check: PendingCheck,
+  reply: NumberReader,
+): Decision {
   const { numbers } = reply;
   const now = numbers[0]!;
   const { blockedUs, chosen } = readNote(reply);

@@ -56,7 +56,9 @@ export function writeCommand(
 ): void {
   const { command } = pending;
   const [letter, ...args] =
-    command === undefined ? [pending.consume && pending.cost > 0 ? "t" : "p"] : argumentsOf(command, recordOf);
+    command === undefined
+      ? [pending.consume && pending.cost > 0 ? "t" : "p"]
+      : argumentsOf(command, recordOf);
   list.push(letter, parts.length, args.length);
   const id = command !== undefined && "id" in command ? command.id : undefined;
   const records = new Set<number>();
@@ -95,7 +97,11 @@ function argumentsOf(command: Command, recordOf: RecordNumbers): unknown[] {
     case "settle":
       return ["s", escapeText(command.id)];
     case "extend":
-      return ["e", escapeText(command.id), command.parts.every(({ policy }) => hasOnlyPermits(policy))];
+      return [
+        "e",
+        escapeText(command.id),
+        command.parts.every(({ policy }) => hasOnlyPermits(policy)),
+      ];
     case "lease": {
       const { owed, backs } = command.ask;
       const returned = backs.map(({ units, takenAt, receipt }) => [units, takenAt, receipt.marks]);

@@ -30,9 +30,17 @@ export class Probe {
   write(sha: string, name: string): string[] {
     const batch = new ScriptBatch(() => name);
     const policy = this.#policy;
-    const take = { kind: "take", parts: [{ policy, key: "", cost: 1 }], permit: "ping", freshPermit: true };
+    const take = {
+      kind: "take",
+      parts: [{ policy, key: "", cost: 1 }],
+      permit: "ping",
+      freshPermit: true,
+    } as const;
+    const pending: Partial<Pending> = policy.hasPermits
+      ? { command: take }
+      : { cost: 1, consume: true };
     // Its answer is never read.
-    batch.add(policy, "", (policy.hasPermits ? { command: take } : { cost: 1, consume: true }) as Pending);
+    batch.add(policy, "", pending as Pending);
     return batch.write(sha, 0);
   }
 }

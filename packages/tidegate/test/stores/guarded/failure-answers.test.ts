@@ -202,16 +202,16 @@ test("units taken in memory are refunded, settled, released and extended there, 
   assert.equal(answers.change(give), undefined, "a refund is of what the store took");
   assert.equal(answers.change({ ...give, receipt: { ...taken.receipts[0]! } }), undefined);
   answers.take({ ...take, record: { id: "r", ttlUs: 1e9 }, receiptUs: 1e9 }, 300);
-  const settled = answers.change({ kind: "settle", part: { ...local, cost: 1 }, id: "r" });
+  const settled = answers.change({ kind: "settle", parts: [{ ...local, cost: 1 }], id: "r" });
   assert.deepEqual([settled?.done, settled?.decision.remaining], [true, 4]);
-  assert.equal(answers.change({ kind: "settle", part: local, id: "unknown" }), undefined);
+  assert.equal(answers.change({ kind: "settle", parts: [local], id: "unknown" }), undefined);
   const job = policyOf("local", { limits: [concurrency({ limit: 2, ttl: "1m" })] }, "job");
   const held = { policy: job, key: "k", cost: 1 };
   answers.take({ kind: "take", parts: [held], permit: "p" }, 300);
-  assert.equal(answers.change({ kind: "extend", part: held, permit: "p" })?.done, true);
-  assert.equal(answers.change({ kind: "release", part: held, permit: "q" }), undefined);
-  assert.equal(answers.change({ kind: "release", part: held, permit: "p" })?.done, true);
-  assert.equal(answers.change({ kind: "release", part: held, permit: "p" }), undefined);
+  assert.equal(answers.change({ kind: "extend", parts: [held], id: "p" })?.done, true);
+  assert.equal(answers.change({ kind: "settle", parts: [held], id: "q" }), undefined);
+  assert.equal(answers.change({ kind: "settle", parts: [held], id: "p" })?.done, true);
+  assert.equal(answers.change({ kind: "settle", parts: [held], id: "p" }), undefined);
 });
 
 test("policies that do not count in memory leave later calls to the store", () => {
@@ -219,8 +219,8 @@ test("policies that do not count in memory leave later calls to the store", () =
   for (const onStoreFailure of ["allow", "deny"] as const) {
     const one = part(onStoreFailure, 1);
     answers.take({ kind: "take", parts: [one], record: { id: "r", ttlUs: 1e9 } }, 300);
-    assert.equal(answers.change({ kind: "settle", part: one, id: "r" }), undefined);
-    assert.equal(answers.change({ kind: "release", part: one, permit: "p" }), undefined);
+    assert.equal(answers.change({ kind: "settle", parts: [one], id: "r" }), undefined);
+    assert.equal(answers.change({ kind: "settle", parts: [one], id: "p" }), undefined);
     assert.equal(answers.change({ kind: "give", part: one, takenAt: 1 }), undefined);
   }
 });

@@ -251,5 +251,5 @@ test("if a late permit cannot be released, no caller gets an error", async () =>
   store.set("down");
   store.thaw();
   await settled();
-  assert.deepEqual([late.length, store.calls.at(-1)], [1, "release"]);
+  assert.deepEqual([late.length, store.calls.at(-1)], [1, "settle"]);
 });

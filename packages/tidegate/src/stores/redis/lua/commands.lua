@@ -115,9 +115,9 @@ local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, aske
     if longest == 0 and wait == 0 then
       local refunds = receiptUs and receiptUs > 0 and keepRefunds(state, receiptUs)
       local units = (waits or refunds) and {}
-      local holds = permit and permit ~= '' and cost > 0 and state.policy.hasPermits
-      takeFrom(state, cost, holds and permit, units)
-      append(state, holds and TAKEN + HOLDS or TAKEN, 0, waits, units, refunds)
+      local isHeld = permit and permit ~= '' and cost > 0 and state.policy.hasPermits
+      takeFrom(state, cost, isHeld and permit, units)
+      append(state, isHeld and TAKEN + HOLDS or TAKEN, 0, waits, units, refunds)
     else
       append(state, 0, wait, waits)
     end
@@ -183,12 +183,16 @@ local function settlePart(known, i, rules, cost, answer)
   giveBack(state, cost - actual, known.at, receiptOf(state.policy, cost, answer))
 end
 
--- Whether a key may hold permits, if only under limits that are not in force.
-local function mayHoldPermits(entry)
-  if entry.policy.hasPermits then return true end
-  local state = lookAt(entry)
+-- Whether a key holds a permit, if only under limits that are not in force. Changes nothing.
+local function holds(i, permit)
+  local state = lookAt(entries[list[i]])
+  if state.policy.hasPermits and findPermit(state, permit) then return true end
   for _, count in ipairs(state.extras.absentUntil > now and absentOf(state) or NO_EXTRAS) do
-    if count.limit.kind == 'cc' then return true end
+    if count.limit.kind == 'cc' then
+      -- Kvrocks may refuse this Redis key, see releaseAbsent().
+      local isRead, units, ends = pcall(KINDS.cc.find, count.limit, count.s, 1, permit)
+      if isRead and units and ends > now then return true end
+    end
   end
   return false
 end
@@ -201,7 +205,7 @@ local function settle(first, last, permit)
     if known and known.status == 'A' then changeRecord(list[i + 2], 'S') end
   end
   for i = first, last, 3 do
-    if mayHoldPermits(entries[list[i]]) then
+    if holds(i, permit) then
       if changePermit(stateAt(i), 'release', permit) then done = 1 end
       if releaseAbsent(stateAt(i), permit) then done = 1 end
     end
@@ -212,7 +216,7 @@ end
 local function extend(first, last, permit, hasOnlyPermits)
   local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
   for i = first, last, 3 do
-    if policyAt(i).hasPermits and changePermit(stateAt(i), 'extend', permit) then held[i] = true
+    if holds(i, permit) and changePermit(stateAt(i), 'extend', permit) then held[i] = true
     elseif list[i + 1] > 0 then isWhole = false end
   end
   local function extendPart(known, i, _, _, answer)

@@ -91,7 +91,7 @@ local function findPermit(state, permit)
     kinds[i].advance(limit, state.s, ats[i])
     if kinds[i].find then
       local own, its = kinds[i].find(limit, state.s, ats[i], permit)
-      if own and its < ends then units, ends = own, its end
+      if own and its > now and its < ends then units, ends = own, its end
     end
   end
   return units, ends
