@@ -40,7 +40,7 @@ export const NO_EXTRAS: KeyExtras = { choice: "", ...NO_BLOCK, ...NO_COUNTS };
 
 /** Sizes in memory, in bytes, as measured: of extras without their choice, and of an absent count with its limit. */
 const EXTRAS_BYTES = 120;
-const COUNT_BYTES = 800;
+const COUNT_BYTES = 900;
 
 export function extrasOf({ extras }: State): KeyExtras {
   return (extras as KeyExtras | undefined) ?? NO_EXTRAS;
@@ -94,7 +94,7 @@ export function bytesOfExtras({ choice, absent }: KeyExtras): number {
 }
 
 export function stateOfCount({ numbers, entries }: LimitCount, now: number): State {
-  return { numbers, at: 0, now, entries, index: 0, extras: undefined };
+  return { numbers, at: 0, now, entries, index: 0 };
 }
 
 /** Returns the instant from which a count is as if never used. */

@@ -23,14 +23,14 @@ export interface State {
 
 /** Returns the state of a key that has `numbers` for itself. */
 export function createState(numbers: Float64Array, now: number, entries?: KeyEntries): State {
-  return { numbers, at: 0, now, entries, index: 0, extras: undefined };
+  return { numbers, at: 0, now, entries, index: 0 };
 }
 
 /** Returns the state of `limits[index]`, from the state of the key. */
 export function stateOfLimit(limits: readonly LimitBase[], key: State, index: number): State {
   let { at } = key;
   for (let before = 0; before < index; before += 1) at += limits[before]!.width;
-  return { numbers: key.numbers, at, now: key.now, entries: key.entries, index, extras: undefined };
+  return { numbers: key.numbers, at, now: key.now, entries: key.entries, index };
 }
 
 /** Returns the results of `visit` for each limit of a key. */

@@ -39,7 +39,7 @@ export interface KeyPlace {
 }
 
 export function stateAt({ table, slot }: KeyPlace, now: number): State {
-  return table.stateOf(slot, now);
+  return table.wholeOf(slot, now);
 }
 
 /** Whether keys that found no room share this place. */

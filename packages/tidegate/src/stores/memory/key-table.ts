@@ -108,8 +108,14 @@ export class KeyTable {
   stateOf(slot: number, now: number): State {
     const numbers = this.#chunks[slot >> CHUNK_BITS]!;
     const at = (slot & CHUNK_MASK) * this.#stride;
+    return { numbers, at, now, entries: this.#entries?.[slot], index: 0 };
+  }
+
+  /** Like stateOf(), with the extras. Plain checks need none, and are faster without. */
+  wholeOf(slot: number, now: number): State {
+    const state = this.stateOf(slot, now);
     const extras = this.#extras?.[slot];
-    return { numbers, at, now, entries: this.#entries?.[slot], index: 0, extras };
+    return extras === undefined ? state : { ...state, extras };
   }
 
   /** Sets the limits for the next decisions. Keys with other limits make the table `mixed`. */
@@ -132,7 +138,7 @@ export class KeyTable {
     if (before === limits) return false;
     this.#define(slot, limits);
     if (!sameRules(before, limits))
-      this.#write(slot, carryOver(before, this.stateOf(slot, now), limits));
+      this.#write(slot, carryOver(before, this.wholeOf(slot, now), limits));
     return true;
   }
 
@@ -187,7 +193,7 @@ export class KeyTable {
     for (let index = 0; index < this.#stride; index += 1)
       numbers[at + index] = state.numbers[index]!;
     this.#setEntries(slot, state.entries);
-    this.#setExtras(slot, extrasOf(state));
+    this.#setExtras(slot, state.extras && extrasOf(state));
   }
 
   /** Stores whether the key's last request was denied. A denied key is not evicted. */
@@ -242,7 +248,7 @@ export class KeyTable {
   followDate(us: number): void {
     for (let slot = 1; slot < this.#keys.length; slot += 1) {
       if (this.#keys[slot] === undefined) continue;
-      const key = this.stateOf(slot, 0);
+      const key = this.wholeOf(slot, 0);
       mapLimits(this.limitsOf(slot), key, (limit, state) => followDate(limit, state, us));
       this.#setExtras(slot, key.extras && followDateExtras(extrasOf(key), us));
     }
@@ -267,7 +273,7 @@ export class KeyTable {
   /** Moves all keys to the first chunk, and releases the others. */
   #shrink(): void {
     const copies = [...this.#slots].map(([name, slot]) => {
-      const { numbers, at, ...rest } = this.stateOf(slot, 0);
+      const { numbers, at, ...rest } = this.wholeOf(slot, 0);
       const denied = this.#denied[slot >> CHUNK_BITS]![slot & CHUNK_MASK] === 1;
       const state = { ...rest, numbers: numbers.slice(at, at + this.#stride), at: 0 };
       const limits = this.limitsOf(slot);
@@ -321,7 +327,7 @@ export class KeyTable {
     const limits = this.limitsOf(slot);
     const state = this.stateOf(slot, now);
     peek(limits, state, 0);
-    const { blockedUntil, absentUntil } = extrasOf(state);
+    const { blockedUntil, absentUntil } = this.#extras?.[slot] ?? NO_EXTRAS;
     return Math.max(longestReset(limits, state), blockedUntil - now, absentUntil - now);
   }
 
