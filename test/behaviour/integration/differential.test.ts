@@ -46,7 +46,9 @@ test("memory and Redis grant the same leases after many refunds", {
 test("memory and Redis keep the same counts, blocks and choices while limits change", {
   skip: withoutRedis,
 }, async (context) => {
-  await holdEqual(await startOwnRedis(context), withLists(CHANGING_LIMITS), { numRuns: sized(500, 20) });
+  await holdEqual(await startOwnRedis(context), withLists(CHANGING_LIMITS), {
+    numRuns: sized(500, 20),
+  });
 });
 
 for (const algorithm of ALGORITHMS) {

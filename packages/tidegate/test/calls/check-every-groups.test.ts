@@ -268,9 +268,10 @@ test("an id for several groups covers all of them together", async () => {
   for (const part of [node, a, b]) {
     await assert.rejects(limiter.check({ ...part, ...options }), refused);
     await assert.rejects(limiter.reserve({ ...part, ...options }), refused);
-    assert.equal((await limiter.settle({ ...part, ...options }, 0)).settled, false);
   }
   assert.deepEqual(await lefts(node, a, b, c), [3, 3, 3, 5]);
+  assert.equal((await limiter.settle({ ...a, ...options }, 0)).settled, true);
+  assert.deepEqual(await lefts(node, a, b, c), [3, 5, 3, 5]);
 });
 
 test("an id whose units were refunded cannot be reused without a charge", async () => {

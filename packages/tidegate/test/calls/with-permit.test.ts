@@ -93,7 +93,7 @@ test("the permit is extended three times per ttl while the callback runs, and no
   work.resolve("done");
   assert.equal((await call).allowed, true);
   await timer.advanceMs(60_000);
-  assert.equal(kinds(), `take${" extend".repeat(20)} release`);
+  assert.equal(kinds(), `take${" extend".repeat(20)} settle`);
   assert.deepEqual([timer.size, await isHeld()], [0, false]);
 });
 

@@ -19,7 +19,7 @@ import { createTestLimiter } from "../../support/test-limiter.ts";
 /** Sizes of a key with a log, of one with a permit, and of a recorded answer with a short key and id, in bytes. */
 const LOG = 500;
 const PERMIT = 570;
-const RECORD = 750;
+const RECORD = 264;
 
 /** A linear congruential generator, so that the sampled slots are the same in every run. */
 function createSeededRandom() {
@@ -221,7 +221,7 @@ test("if there is no room, the oldest id is charged again, and the oldest reserv
 });
 
 test("an id for several keys takes more room than one for a single key", async () => {
-  const { limiter } = create({ api: { limits: hour(1_000) } }, 2 * 60 * RECORD);
+  const { limiter } = create({ api: { limits: hour(1_000) } }, 2 * 70 * RECORD);
   const requests = Array.from({ length: 64 }, (_, index) => ({ policy: "api", key: `k${index}` }));
   const a = { policy: "api", key: "a" };
   for (let index = 0; index < 50; index += 1) await limiter.check({ ...a, id: `${index}` });
