@@ -28,7 +28,7 @@ export class LastAnswer {
   /** Microseconds until all limits are as if never used. */
   readonly resetUs: number;
   /** Microseconds until the key's block ends. */
-  readonly blockedUs: number;
+  readonly #blockedUs: number;
   readonly #policy: Policy;
   /** Kept only for the denials of a back-off. */
   readonly #state: State | undefined;
@@ -53,7 +53,7 @@ export class LastAnswer {
     this.#remaining = decision.remaining;
     this.#resetAfterMs = decision.resetAfterMs;
     this.receivedAt = now;
-    this.blockedUs = lease!.blockedUs;
+    this.#blockedUs = lease!.blockedUs;
     const state = createState(lease!.numbers, at);
     this.#nearRemaining = policy.nearRemaining[policy.limitNames.indexOf(decision.limitName)] ?? 0;
     this.resetUs = longestReset(policy.limits, state);
@@ -62,6 +62,8 @@ export class LastAnswer {
     const leastUs = policy.syncIntervalMs * 1_000;
     const { waitUs } = this.#costStateFor(1, 1);
     this.#backOffUs = backOff * Math.max(leastUs, Math.min(waitUs, BACK_OFF_US_MAX));
+    // A caller that waits for the end of a block must not find a back-off then.
+    if (this.#blockedUs > 0) this.#backOffUs = Math.min(this.#backOffUs, this.#blockedUs);
   }
 
   /** Whether the back-off is still running. */
@@ -101,7 +103,8 @@ export class LastAnswer {
     const age = now - this.receivedAt;
     const missing = cost - held;
     const { waitUs, decision } = this.#costStateFor(cost, missing);
-    const leadUs = Math.min(this.#policy.syncIntervalMs * 500, LEAD_US_MAX);
+    const leadUs =
+      this.#blockedUs > 0 ? 0 : Math.min(this.#policy.syncIntervalMs * 500, LEAD_US_MAX);
     const leftUs = Math.max(this.#backOffUs + leadUs, waitUs) - age;
     if (age < 0 || leftUs <= 0) return undefined;
     const { shadow } = this.#policy;
@@ -143,7 +146,7 @@ export class LastAnswer {
       // The held units may be returned by then. In the previous window they weigh less, so they free less room.
       return waitFor(limit, state, cost);
     });
-    const { blockedUs } = this;
+    const blockedUs = this.#blockedUs;
     const waitUs = Math.max(...waits, blockedUs);
     const verdict = { cost: missing, wait: waitUs, waits, blockedUs, source: "lease" } as const;
     const decision = createDecision(this.#policy, this.#key, this.#state!, verdict);

@@ -117,7 +117,9 @@ export class LeasingStore implements Store {
    * counted as taken.
    */
   async #peek(policy: Policy, key: string, cost: number, consume: boolean): Promise<Decision> {
-    const held = this.#keeper.find(policy.name, key)?.held.unitsAt(this.#clock.now()) ?? 0;
+    const lease = this.#keeper.find(policy.name, key);
+    // A lease under other rules may have been debited from other counts.
+    const held = lease?.policy.rules === policy.rules ? lease.held.unitsAt(this.#clock.now()) : 0;
     const missing = isNever(policy, cost) ? cost : Math.max(cost - held, 0);
     const decision = await this.#store.decide(policy, key, missing, consume);
     if (held === 0 || decision.source !== "store" || decision.limit === 0) return decision;

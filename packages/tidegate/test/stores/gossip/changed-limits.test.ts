@@ -66,3 +66,16 @@ for (const [limitName, limit] of Object.entries(LIMITS)) {
     assertNear(await takeAll(cluster, 1, KEYS["a long key"]), 0);
   });
 }
+
+test("a change and its undo hand out nothing on any node", async () => {
+  const quota = { limits: [fixedWindow({ name: "quota", limit: 100, window: "1d" })] };
+  const cluster = await createCluster(quota);
+  assertNear(await takeAll(cluster, 0, "k"), 100);
+  const setEverywhere = (api: PolicyOptions) => {
+    for (const { limiter } of cluster.nodes) limiter.setPolicy("api", api);
+  };
+  setEverywhere({ limits: [tokenBucket({ name: "burst", capacity: 50, refill: "50/s" })] });
+  assert.ok((await takeAll(cluster, 1, "k")) > 100);
+  setEverywhere(quota);
+  for (const node of [0, 1]) assertNear(await takeAll(cluster, node, "k"), 0);
+});

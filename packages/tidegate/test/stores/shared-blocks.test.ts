@@ -1,0 +1,114 @@
+// Blocks, looks and changed limits through the stores around a shared store: guarded, leasing, and the fallback.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type Decision, fixedWindow, type PolicyOptions, tokenBucket } from "tidegate";
+import { createPolicy } from "../../src/policy/policy.ts";
+import type { Look } from "../../src/ports/store.ts";
+import { withSteady } from "../../src/runtime/steady-clock.ts";
+import { createFaultyStore } from "../support/faulty-store.ts";
+import { createManualClock } from "../support/manual-clock.ts";
+import { createManualTimer, settled } from "../support/manual-timer.ts";
+import { withChoice } from "../support/with-choice.ts";
+
+const month = fixedWindow({ name: "month", limit: 100, window: "30d" });
+const burst = tokenBucket({ name: "burst", capacity: 1_000, refill: "1000/s" });
+
+async function createNodes(
+  coordination: "central" | "hybrid",
+  options: Partial<PolicyOptions> = {},
+) {
+  const clock = createManualClock();
+  const timer = createManualTimer(clock);
+  const shared = createFaultyStore(clock);
+  shared.nodes = 2;
+  const api = createPolicy("api", { limits: [burst], ...options });
+  const quota = createPolicy("api", { limits: [month], ...options });
+  const open = () => {
+    const store = shared.open!({
+      clock: withSteady(clock),
+      timer,
+      scheduler: { afterTurn: (work) => void setImmediate(work) },
+      random: { next: () => 0 },
+      telemetry: undefined,
+      expectedNodes: 2,
+    })(coordination);
+    store.attach(undefined);
+    store.use!(api);
+    return {
+      async check(policy = api, consume = true): Promise<Look> {
+        const answer = Promise.resolve(store.decide(policy, "k", 1, consume) as Decision);
+        await settled();
+        await timer.advanceMs(5);
+        return answer;
+      },
+      block: async (ms: number) => {
+        return store.run({
+          kind: "block",
+          part: { policy: api, key: "k", cost: 0 },
+          forUs: 1_000 * ms,
+        });
+      },
+    };
+  };
+  const [a, b] = [open(), open()];
+  // The nodes count each other.
+  await timer.advanceMs(10_000);
+  return { a, b, api, quota, shared, timer };
+}
+
+for (const maxOvershoot of [0, 0.5]) {
+  test(`hybrid, maxOvershoot ${maxOvershoot}: a block holds here at once, and elsewhere after a lease`, async () => {
+    const { a, b, timer } = await createNodes("hybrid", { maxOvershoot });
+    for (let time = 0; time < 20; time += 1) for (const node of [a, b]) await node.check();
+    await a.block(4_000);
+    const { allowed, limitName, limit, retryAfterMs } = await a.check();
+    assert.deepEqual([allowed, limitName, limit], [false, "blocked", 0]);
+    assert.ok(retryAfterMs! > 3_990 && retryAfterMs! <= 4_000, `${retryAfterMs} ms`);
+    for (let time = 0; time < 200; time += 1) await b.check();
+    for (let time = 0; time < 10; time += 1) {
+      for (const node of [a, b]) assert.equal((await node.check()).limitName, "blocked");
+      await timer.advanceMs(200);
+    }
+    await timer.advanceMs((await b.check()).retryAfterMs!);
+    assert.equal((await b.check()).allowed, true);
+  });
+}
+
+test("hybrid: leases under other limits hand out nothing of a quota", async () => {
+  const { a, b, quota } = await createNodes("hybrid");
+  let admitted = 0;
+  for (let round = 0; round < 30; round += 1) {
+    for (let time = 0; time < 10; time += 1) admitted += Number((await a.check(quota)).allowed);
+    for (const node of [a, b]) assert.equal((await node.check()).allowed, true);
+  }
+  assert.equal(admitted, 100);
+  assert.equal((await a.check(quota, false)).remaining, 0, "the lease of the burst is not added");
+});
+
+for (const coordination of ["central", "hybrid"] as const) {
+  test(`${coordination}: a look names the choice of the last charge`, async () => {
+    const { a, api } = await createNodes(coordination);
+    for (let time = 0; time < 5; time += 1) await a.check(withChoice(api, "pro"));
+    assert.equal((await a.check(api, false)).chosen, "pro");
+  });
+}
+
+test("a block replaces a cached denial", async () => {
+  const { a, quota } = await createNodes("central");
+  for (let time = 0; time < 101; time += 1) await a.check(quota);
+  assert.equal((await a.check(quota)).source, "cache");
+  await a.block(40 * 86_400_000);
+  assert.equal((await a.check(quota)).limitName, "blocked");
+});
+
+test("the fallback keeps absent counts, and a block that the store did not get", async () => {
+  const { a, quota, shared } = await createNodes("central", { onStoreFailure: "local" });
+  shared.set("down");
+  await a.check(quota);
+  await a.check();
+  assert.equal((await a.check(quota)).remaining, 48);
+  await assert.rejects(a.block(4_000), { code: "STORE_UNAVAILABLE" });
+  const { limitName, source } = await a.check();
+  assert.deepEqual([limitName, source], ["blocked", "fallback"]);
+});
