@@ -164,10 +164,7 @@ function askOf(step: Step, index: number): Ask {
       const kind = step.act === "release" ? "settle" : "extend";
       return run((part) => ({ kind, parts: [part], id: `p${id}` }));
     }
-    case "hold":
-    case "end":
-    case "prolong":
-    case "debt":
+    default:
       return async (side) => side.store.run(listCommand(side, step, index));
   }
 }

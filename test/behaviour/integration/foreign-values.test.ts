@@ -222,13 +222,14 @@ describe("foreign values", { skip: withoutRedis }, () => {
     const written = (await server.client.getBuffer(name))!;
     const values = [
       ...FOREIGN,
-      bytesOf("R3 hash rules|"),
-      bytesOf("R3 hash rules|", Number.NaN, 1, NOW_US, 1),
-      bytesOf("R3 hash rules|", SOON, 7, NOW_US, 1),
-      bytesOf("R3 hash rules|", SOON, 1, Number.NaN, 1),
+      bytesOf("A"),
+      bytesOf("A", SOON, 1, NOW_US, 8),
+      ...[0, 1, 2, 3].map((at) => {
+        return Buffer.from(written).fill(doubles(Number.NaN), 1 + 8 * at, 9 + 8 * at);
+      }),
       ...[1, 7, 20, 60].map((cut) => written.subarray(0, written.length - cut)),
       Buffer.concat([Buffer.from("Q"), written.subarray(1)]),
-      bytesOf("R3 hash rules|", SOON, 1, NOW_US, ...MANY),
+      bytesOf("A", SOON, 1, NOW_US, ...MANY),
     ];
     for (const value of values) {
       const said = JSON.stringify(value.toString("latin1"));

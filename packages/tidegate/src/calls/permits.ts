@@ -7,7 +7,6 @@ import { countedKey } from "../policy/counted-key.ts";
 import type { Policy } from "../policy/policy.ts";
 import { requestError } from "../policy/request.ts";
 import { createSystemId } from "../runtime/system.ts";
-import { hasOnlyPermits } from "../stores/request-identity.ts";
 import {
   abortable,
   type CallContext,
@@ -41,7 +40,6 @@ export function createPermits(context: CallContext): PermitCalls {
       kind: "take",
       parts,
       permit: id,
-      record: hasOnlyPermits(policy) ? undefined : { id, ttlUs: 1_000 * ttlMsOf(policy) },
       freshPermit: request.id === undefined,
     });
     if (signal?.aborted === true && request.id === undefined) {

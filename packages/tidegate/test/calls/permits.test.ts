@@ -7,7 +7,6 @@ import {
   fixedWindow,
   type Held,
   memoryStore,
-  slidingLog,
   tokenBucket,
 } from "tidegate";
 import { createManualClock } from "../support/manual-clock.ts";
@@ -295,7 +294,7 @@ function createTinyStore() {
 
 test("keys that share a count get their permits back", async () => {
   const { clock, store } = createTinyStore();
-  const limits = [concurrency({ limit: 1, ttl: "10s" }), slidingLog({ limit: 9, window: "1s" })];
+  const limits = [concurrency({ limit: 1, ttl: "10s" }), concurrency({ limit: 9, ttl: "10s" })];
   const { limiter } = createTestLimiter({ job: { limits } }, { clock, store });
   const room = await limiter.acquire({ policy: "job", key: "first" });
   const shared = await limiter.acquire({ policy: "job", key: "second" });

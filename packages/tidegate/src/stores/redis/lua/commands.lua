@@ -48,6 +48,7 @@ local function repeatAnswer(number, known, first, last, permit, asked, hash)
   if known.asked ~= asked then return push(2) end
   local isOver, answers, position, units, ends = known.status == 'U', {}, known.from, nil, NEVER
   for i = first, last, 3 do
+    if position >= known.to then break end
     local after, _, _, _, answer = readPart(number, position)
     position, answers[#answers + 1] = after, answer
     if permit ~= '' and answer[1] >= HOLDS and policyAt(i).hasPermits then

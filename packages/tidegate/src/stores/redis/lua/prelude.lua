@@ -44,5 +44,5 @@ local function write(key, value, unused, before)
   call('PEXPIREAT', key, expiryText(unused))
 end
 
-return now, reply, sub, ceil, floor, max, min, pack, unpackNumbers, find, match, call, LARGEST, filled,
+return now, reply, sub, ceil, floor, max, min, pack, unpackNumbers, find, match, call, EXPIRY_SLACK_MS, LARGEST, filled,
   expiryText, write

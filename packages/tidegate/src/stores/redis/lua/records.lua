@@ -4,7 +4,7 @@
 -- instant of the answer, and the length of the parts. The request, and the hash of its limits. Then for each part: its
 -- Redis key, its rules, its cost, the count of the numbers of its answer, and these numbers.
 
-local now, reply, filled, pack, unpackNumbers, sub, call, LARGEST, expiryText, keyCount, DETAILS = ...
+local now, reply, filled, pack, unpackNumbers, sub, call, floor, LARGEST, EXPIRY_SLACK_MS, keyCount, DETAILS = ...
 
 local HEAD, PART = '<c1ddddss', '<Hc0sdH'
 -- Bytes of a head without its texts.
@@ -32,7 +32,11 @@ local function readRecord(number)
   local isRead, status, ends, ttlUs, at, length, asked, hash, from = pcall(unpackNumbers, HEAD, value)
   if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then return nil end
   if not (ends > now and ends < LARGEST and ttlUs > 0 and at >= 0 and at < LARGEST) then return nil end
-  if not (length > 0 and from + length <= #value + 1) then return nil end
+  if from + length ~= #value + 1 then
+    -- A later version may have other numbers. Its decision holds, and its parts are ignored.
+    if (from + length - #value - 1) % 8 ~= 0 then return nil end
+    length, hash = 0, ''
+  end
   return { status = status, ends = ends, ttlUs = ttlUs, at = at, asked = asked, hash = hash, from = from,
     to = from + length }
 end
@@ -43,16 +47,24 @@ local function partText(state, cost, first)
   return pack(PART .. DOUBLES[count], #key, key, state.policy.rules, cost, count, unpack(reply, first, filled))
 end
 
+-- Expiries as text, by the end of the record. Most records of a call end at the same instant.
+local expiries = {}
+
+local function expiryOf(ends)
+  expiries[ends] = expiries[ends] or string.format('%.0f', floor(ends / 1000) + EXPIRY_SLACK_MS)
+  return expiries[ends]
+end
+
 local function writeRecord(number, status, ttlUs, asked, hash, parts)
   stored[number] = pack(HEAD, status, now + ttlUs, ttlUs, now, #parts, asked, hash) .. parts
-  call('SET', KEYS[keyCount + number], stored[number], 'PXAT', expiryText(now + ttlUs))
+  call('SET', KEYS[keyCount + number], stored[number], 'PXAT', expiryOf(now + ttlUs))
 end
 
 -- Changes the status of a record, and its end if there is one.
 local function changeRecord(number, status, ends)
   local key, value = KEYS[keyCount + number], stored[number]
   stored[number] = ends and status .. pack('<d', ends) .. sub(value, 10) or status .. sub(value, 2)
-  if ends then call('SET', key, stored[number], 'PXAT', expiryText(ends))
+  if ends then call('SET', key, stored[number], 'PXAT', expiryOf(ends))
   else call('SET', key, stored[number], 'KEEPTTL') end
 end
 
