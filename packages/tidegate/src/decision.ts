@@ -77,11 +77,18 @@ export interface Decision {
   readonly source: Source;
   /** Only from `peek`: the numbers of every limit of the policy. */
   readonly limits?: readonly LimitStatus[];
+  /**
+   * Only for a list: the own decision of each request, in their order. After a denial, those of the other requests may
+   * be undefined.
+   */
+  readonly parts?: readonly (Decision | undefined)[];
 }
 
 /** The numbers of one limit of a policy, all at the instant of the decision. */
 export interface LimitStatus {
   readonly name: string;
+  /** Absent if the limit has none. */
+  readonly unit?: string;
   /** Its capacity, count or permits, in units. */
   readonly limit: number;
   /** Units still available. */

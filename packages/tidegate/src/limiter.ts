@@ -1,7 +1,7 @@
 // The Limiter interface and its requests and results. createLimiter() returns one; middlewares depend on nothing else.
 
-import type { AlgorithmName } from "./algorithms/algorithms.ts";
-import type { Decision } from "./decision.ts";
+import type { AlgorithmName, Limit } from "./algorithms/algorithms.ts";
+import type { Decision, LimitStatus } from "./decision.ts";
 import type { PolicyOptions } from "./policy/policy.ts";
 
 /**
@@ -12,8 +12,22 @@ export type PolicyName<Name extends string, Given extends string> =
   | Name
   | (string extends Given ? Given : never);
 
-/** A request for units of a policy, counted for one key. */
-export interface CheckRequest<Name extends string = string> {
+/**
+ * An amount, in whole numbers up to 999,999,999,999,999. A number counts for every limit. An object, such as
+ * `{ tokens: 1200 }`, counts for the limits that have these units.
+ */
+export type Cost = number | Readonly<Record<string, number>>;
+
+/** Other limits than the policy's own. Counts follow the names of the limits. Rejected for coordination "gossip". */
+export interface LimitChoice {
+  /** One of the policy's `plans`, unless an override chooses another one. */
+  readonly plan?: string | undefined;
+  /** Limits in place of a plan, as from a database. An override still replaces those that it names. */
+  readonly limits?: readonly Limit[] | undefined;
+}
+
+/** A key of a policy. */
+export interface KeyRequest<Name extends string = string> extends LimitChoice {
   /** Default: the limiter's `defaultPolicy`, which also decides requests that name an unknown policy. */
   readonly policy?: Name | undefined;
   /**
@@ -21,28 +35,28 @@ export interface CheckRequest<Name extends string = string> {
    * 200 characters is counted by its hash.
    */
   readonly key: string;
-  /**
-   * Units to take, up to 999,999,999,999,999; default 1. A cost of 0 takes nothing. Only a blocked key is denied it.
-   */
-  readonly cost?: number | undefined;
-  /**
-   * Idempotency key, 1 to 128 characters, for a retry after a timeout. The same id for the same policy and key returns
-   * the same decision and is charged once, for as long as the policy's `idTtl`. A denial is remembered until its
-   * `retryAfterMs` has passed, and for 10 s at most.
-   */
-  readonly id?: string | undefined;
-  /**
-   * Limits that replace the policy's for this request, unless an override applies to the key. If they differ from those
-   * of the key's last request, the count carries over. Pass the same list each time, and do not change it: it is
-   * checked only once. Rejected for reservations, permits and coordination "gossip".
-   */
-  readonly ownLimits?: PolicyOptions["limits"] | undefined;
 }
+
+/** A request for units of a policy, counted for one key. */
+export interface CheckRequest<Name extends string = string> extends KeyRequest<Name> {
+  /**
+   * Units to take; default 1. With an object, limits without a unit count 1, and a unit that is left out counts 0. A
+   * cost of 0 takes nothing. Only a blocked key is denied it.
+   */
+  readonly cost?: Cost | undefined;
+}
+
+/** One request, or 1 to 256 that are decided as one: if one is denied, nothing is taken from any. */
+export type Requests<Name extends string = string> =
+  | CheckRequest<Name>
+  | readonly CheckRequest<Name>[];
 
 /** One limit of a policy, for headers and status pages. */
 export interface LimitDescription {
   readonly name: string;
   readonly algorithm: AlgorithmName;
+  /** Absent if the limit has none. */
+  readonly unit?: string;
   /** Capacity, count or permits, in units. For a leaky bucket: its queue plus one. */
   readonly limit: number;
   /**
@@ -63,14 +77,19 @@ export interface PolicyDescription {
   readonly shadow: boolean;
 }
 
-/** Result of `explain`. */
-export interface KeyExplanation {
-  /** The result of `peek`. */
-  readonly decision: Required<Decision>;
-  /** The `key` of the override that applies, as it was written. */
-  readonly override: string | undefined;
-  /** The decision of the policy's candidate. A key with an override has none. */
-  readonly candidate: Required<Decision> | undefined;
+/** Result of `peek`. */
+export interface KeyStatus extends Decision {
+  /**
+   * Every limit of the key; only the one in `limitName` if an override blocks the key or makes it unlimited, or if the
+   * store does not answer.
+   */
+  readonly limits: readonly LimitStatus[];
+  /** The `key` of the override that applies, as it was written. Absent if there is none. */
+  readonly override?: string;
+  /** The plan of these limits. Absent if there is none. */
+  readonly plan?: string;
+  /** The status under the policy's candidate. Absent if no candidate counts the key. */
+  readonly candidate?: KeyStatus;
 }
 
 /** Options of a single call, such as `peek` or `reserve`. */
@@ -79,65 +98,81 @@ export interface CallOptions {
   readonly signal?: AbortSignal;
 }
 
-/** The second argument of `check`. */
-export interface CheckOptions extends CallOptions {
+/** Options of a call that can be repeated safely. */
+export interface IdOptions extends CallOptions {
   /**
-   * For work that is done already: a denied cost is charged too, in the same atomic step. That can put the key in debt,
-   * by at most its limit. Rejected together with an `id`, and by a client of the service.
+   * Idempotency key, 1 to 128 characters, for a retry after a timeout. The same id for the same requests, in any order,
+   * returns the same decision and is charged once, for as long as the policy's `idTtl` or the reservation's `ttl`. A
+   * denial is remembered until its `retryAfterMs` has passed, and for 10 s at most.
+   */
+  readonly id?: string | undefined;
+}
+
+/** The second argument of `check`. */
+export interface CheckOptions extends IdOptions {
+  /**
+   * For work that is done already: a denied cost is charged too, in the same atomic step. That can put keys in debt,
+   * by at most their limits. Rejected together with an `id`, and by a client of the service.
    */
   readonly chargeDenied?: boolean;
 }
 
-/** A request that takes an estimate of `cost` units until `settle` sets the true cost. */
-export interface ReserveRequest<Name extends string = string> extends CheckRequest<Name> {
+/** The second argument of `reserve`. */
+export interface ReserveOptions extends IdOptions {
   /**
-   * How long the reservation can be settled, e.g. "30s" or milliseconds, at most a day; default "1m". After that, the
-   * estimate stays charged.
+   * How long the reservation can be settled, e.g. "30s" or milliseconds, at most a day. After that, the estimate stays
+   * charged. Default: the `ttl` of its concurrency limits, or else "1m". A permit never outlasts the ttl of its limit.
    */
   readonly ttl?: string | number | undefined;
 }
 
-/** Result of `reserve`: a decision that can be passed to `settle`. */
+/** Result of `reserve`: a decision that can be passed to `settle` and `extend`. */
 export interface Reservation extends Decision {
   readonly id: string;
-  /** The estimate, in units. */
-  readonly cost: number;
+  /** The requests, also if there was only one. */
+  readonly requests: readonly CheckRequest[];
+  /**
+   * Milliseconds until it must be settled or extended. 0 if it holds nothing: it was denied, only shadow mode admitted
+   * it, its keys are unlimited, or the store is unavailable and the policies admit.
+   */
   readonly ttlMs: number;
 }
 
-/** Result of `settle`. The decision describes the key after the settlement, like a `peek` with cost 0. */
+/** Identifies a reservation: its id, with its request or its requests. Every Reservation is a Held. */
+export type Held = { readonly id: string; readonly ttlMs?: number | undefined } & (
+  | CheckRequest
+  | { readonly requests: readonly CheckRequest[] }
+);
+
+/**
+ * The true cost of a reservation: one for all its requests, or a list with one for each. Undefined, and a unit that is
+ * left out, keep the estimate.
+ */
+export type Used = Cost | undefined | readonly (Cost | undefined)[];
+
+/** Result of `settle`. The decision describes the keys after the settlement, like a `peek` with cost 0. */
 export interface Settlement extends Decision {
   /**
    * False if there was nothing to settle: the reservation is unknown, its ttl has ended (the estimate stays charged),
-   * or it took no units because only shadow mode admitted it.
+   * or it held nothing. Also false while it is `pending`.
    */
   readonly settled: boolean;
+  /** Whether the store did not answer. The settlement is then sent again in the background, until the ttl ends. */
+  readonly pending: boolean;
 }
 
-/** Result of `acquire`: a decision that can be passed to `release` and `extend`. */
-export interface Permit extends Decision {
-  readonly id: string;
-  /** Units held. If the permit was already held under this id, the units it was first acquired with. */
-  readonly cost: number;
-  /**
-   * Milliseconds until the permit expires unless it is released or extended. If it was already held: the rest of its
-   * ttl, at least 1. 0 if there is no permit to expire: it was denied, only shadow mode admitted it, the key is
-   * unlimited, or the store is unavailable and the policy admits.
-   */
-  readonly ttlMs: number;
+/** The last argument of `schedule`. */
+export interface ScheduleOptions extends Omit<ReserveOptions, "id"> {
+  /** The longest wait for a turn, e.g. "30s" or milliseconds. Default: as long as a wait can help. */
+  readonly maxWait?: string | number | undefined;
 }
 
-/** Identifies a permit or a reservation. Every Permit and every Reservation is a Held. */
-export interface Held {
-  readonly policy?: string | undefined;
-  readonly key: string;
-  readonly id: string;
-}
+/** Work for `schedule`. It may settle the reservation with its true cost. The signal aborts if a permit is lost. */
+export type Work<Value> = (reservation: Reservation, signal: AbortSignal) => Value | Promise<Value>;
 
-/** Result of `withPermit`: the result of the work, or the denial. */
-export type PermitResult<Value> =
-  | { readonly allowed: true; readonly permit: Permit; readonly value: Value }
-  | { readonly allowed: false; readonly permit: Permit };
+/** Result of `schedule`: the decision with the result of the work, or the denial. */
+export type Scheduled<Value> = Decision &
+  ({ readonly allowed: true; readonly value: Value } | { readonly allowed: false });
 
 /**
  * Decides requests. A denial is a return value. Calls reject with a TidegateError if the request is invalid, the
@@ -146,9 +181,15 @@ export type PermitResult<Value> =
  * `Name` is the union of the policy names, so the compiler rejects a misspelt one. A plain `Limiter` accepts any name.
  */
 export interface Limiter<Name extends string = string> {
-  /** Decides one request and takes its cost if admitted. If `delayMs` is above 0, wait that long before you proceed. */
+  /**
+   * Decides a request, or a list as one, and takes the cost if admitted. If `delayMs` is above 0, wait that long before
+   * you proceed. A concurrency limit must have room, but only `reserve` and `schedule` hold its permits.
+   *
+   * A list is atomic in memory, on one Redis, and in a Redis Cluster if all keys share a slot. Otherwise, units taken
+   * in one slot are given back if another slot denies; until then, other requests may be denied because of them.
+   */
   check<Given extends string>(
-    request: CheckRequest<PolicyName<Name, Given>>,
+    requests: Requests<PolicyName<Name, Given>>,
     options?: CheckOptions,
   ): Promise<Decision>;
   /**
@@ -156,100 +197,68 @@ export interface Limiter<Name extends string = string> {
    * `hybrid`. Returns undefined, and takes nothing, if a shared store must be asked: call `check` then. Throws where
    * `check` rejects.
    */
-  checkNow<Given extends string>(
-    request: CheckRequest<PolicyName<Name, Given>>,
-  ): Decision | undefined;
+  checkNow<Given extends string>(requests: Requests<PolicyName<Name, Given>>): Decision | undefined;
   /**
-   * Decides several independent requests in order, in one round trip. If one is invalid, the call rejects and nothing
-   * is taken. If an id was used for a different request before, the call rejects too, but the other requests are
-   * decided.
+   * Decides several independent requests in order, in one round trip. Each may have its `id`. If one is invalid, the
+   * call rejects and nothing is taken. If an id was used for a different request before, the call rejects too, but the
+   * other requests are decided.
    */
   checkAll<Given extends string>(
-    requests: readonly CheckRequest<PolicyName<Name, Given>>[],
+    requests: readonly (CheckRequest<PolicyName<Name, Given>> & Pick<IdOptions, "id">)[],
     options?: CallOptions,
   ): Promise<Decision[]>;
   /**
-   * Decides 1 to 256 requests, for several policies and keys, as one: if one is denied, nothing is taken from any. The
-   * decision has the numbers of the most restrictive request.
-   *
-   * Atomic in memory, on one Redis, and in a Redis Cluster if all keys share a slot. Otherwise, units taken in one slot
-   * are given back if another slot denies; until then, other requests may be denied because of them.
-   * @param options.id idempotency key for all requests together, in any order; they must not have ids of their own. It
-   * is stored with the first request by policy and key, for the longest `idTtl` among them. If it was used for other
-   * requests before, the call rejects and nothing is taken.
-   * @param options.each receives the own decision of each policy and key before the call resolves. After a denial, some
-   * may be missing. Rejected together with `id`.
-   */
-  checkEvery<Given extends string>(
-    requests: readonly CheckRequest<PolicyName<Name, Given>>[],
-    options?: CallOptions & {
-      readonly id?: string | undefined;
-      readonly each?: (decision: Decision) => void;
-    },
-  ): Promise<Decision>;
-  /**
-   * Returns the decision that `check` would return, and takes nothing. Its `limits` has every limit of the policy; only
-   * the one in `limitName` if an override blocks the key or makes it unlimited, or if the store does not answer.
+   * Returns the decision that `check` would return, and changes nothing. If the request has no `plan` or `limits`,
+   * those of the key's last charge apply.
    */
   peek<Given extends string>(
     request: CheckRequest<PolicyName<Name, Given>>,
     options?: CallOptions,
-  ): Promise<Required<Decision>>;
-  /** Like `peek`, with the override that applies and the decision of the candidate. */
-  explain<Given extends string>(
-    request: CheckRequest<PolicyName<Name, Given>>,
-  ): Promise<KeyExplanation>;
-  /**
-   * Like `check`, but an admitted request resolves after its `delayMs`. Requests of this limiter for the same policy
-   * and key go first come, first served. If the signal aborts the wait, the units stay taken.
-   */
-  schedule<Given extends string>(
-    request: CheckRequest<PolicyName<Name, Given>>,
-    options?: CallOptions,
-  ): Promise<Decision>;
-  /** Takes an estimate now. Call `settle` when you have the true cost. */
+  ): Promise<KeyStatus>;
+  /** Like `check`, but holds the permits of concurrency limits, and takes the cost as an estimate, until `settle`. */
   reserve<Given extends string>(
-    request: ReserveRequest<PolicyName<Name, Given>>,
-    options?: CallOptions,
+    requests: Requests<PolicyName<Name, Given>>,
+    options?: ReserveOptions,
   ): Promise<Reservation>;
   /**
-   * Replaces a reservation's estimate by `actual` units. It gives back the difference, except for units that the limit
-   * has restored by itself since; or it charges the excess, which can put the key in debt, by at most its limit.
-   * Settling again has no effect. A `check` with an `id` can be settled in the same way, within the policy's `idTtl`.
+   * Releases the permits of a reservation, and replaces its estimate by `used`. It gives back the difference, except
+   * for units that the limit has restored by itself since; or it charges the excess, which can put the key in debt, by
+   * at most its limit. Settling again has no effect. A `check` with an `id` can be settled in the same way, within the
+   * policy's `idTtl`.
    */
-  settle(reservation: Held, actual: number, options?: CallOptions): Promise<Settlement>;
+  settle(reservation: Held, used?: Used, options?: CallOptions): Promise<Settlement>;
+  /** Restarts the ttl of a reservation and of its permits. Returns false if it was no longer held. */
+  extend(reservation: Held, options?: CallOptions): Promise<boolean>;
+  /**
+   * Waits until the limits admit the requests, and for their `delayMs`. Then it runs `work`, extends the reservation
+   * meanwhile, and settles it afterwards, also if `work` throws. Requests of this limiter for the same key go first
+   * come, first served. Resolves with a denial if no turn comes within `maxWait`, or if too many requests wait.
+   */
+  schedule<Value = undefined, Given extends string = string>(
+    requests: Requests<PolicyName<Name, Given>>,
+    work?: Work<Value>,
+    options?: ScheduleOptions,
+  ): Promise<Scheduled<Value>>;
   /** Gives back the last `cost` units taken, never more than are in use. The decision describes the key afterwards. */
   refund<Given extends string>(
     request: CheckRequest<PolicyName<Name, Given>>,
-    options?: CallOptions,
+    options?: IdOptions,
   ): Promise<Decision>;
-  /**
-   * Acquires a permit of a policy with a concurrency limit; its other limits are charged as by `check`. If a permit is
-   * already held under the request's id, nothing is taken and that permit is returned.
-   */
-  acquire<Given extends string>(
-    request: CheckRequest<PolicyName<Name, Given>>,
+  /** Clears the counts of a key, releases its permits and ends its block. */
+  reset<Given extends string>(
+    request: KeyRequest<PolicyName<Name, Given>>,
     options?: CallOptions,
-  ): Promise<Permit>;
-  /** Releases a permit. Returns false if it was no longer held. */
-  release(permit: Held, options?: CallOptions): Promise<boolean>;
-  /** Restarts the ttl of a permit. Returns false if it was no longer held. */
-  extend(permit: Held, options?: CallOptions): Promise<boolean>;
+  ): Promise<void>;
   /**
-   * Acquires a permit, runs `work`, extends the permit while it runs, and releases it afterwards, also if `work`
-   * throws. If the permit is denied, `work` does not run. Its signal aborts if the permit is lost or `options.signal`
-   * aborts.
+   * Denies a key on all nodes for a duration, e.g. "4s" or milliseconds, at most a day. Requests that wait in
+   * `schedule` wait that long too. A block that ends later stays as it is. A key that an override makes unlimited is
+   * still admitted.
    */
-  withPermit<Value, Given extends string = string>(
-    request: CheckRequest<PolicyName<Name, Given>>,
-    work: (permit: Permit, signal: AbortSignal) => Promise<Value>,
+  block<Given extends string>(
+    request: KeyRequest<PolicyName<Name, Given>>,
+    duration: string | number,
     options?: CallOptions,
-  ): Promise<PermitResult<Value>>;
-  /** Clears the counts of a key and releases its permits. */
-  reset<Given extends string>(request: {
-    readonly policy?: PolicyName<Name, Given> | undefined;
-    readonly key: string;
-  }): Promise<void>;
+  ): Promise<void>;
   /**
    * Describes a policy; with a key, the limits of its requests: those of an override, or of the `defaultPolicy` if
    * there is no policy of this name.
@@ -258,7 +267,7 @@ export interface Limiter<Name extends string = string> {
   describe<Given extends string>(
     policy: PolicyName<Name, Given>,
     key?: string,
-    ownLimits?: CheckRequest["ownLimits"],
+    choice?: LimitChoice,
   ): PolicyDescription;
   /**
    * Adds or replaces a policy, for all later calls. Each limit keeps its count. If a limit is raised,
@@ -281,7 +290,7 @@ export interface Limiter<Name extends string = string> {
   ping(): Promise<void>;
   /**
    * Waits for the calls in flight, then closes everything that the limiter opened. Later calls reject with
-   * LIMITER_CLOSED. Requests that wait in schedule() still get their turn. Permits end with their ttl.
+   * LIMITER_CLOSED, and so do requests that wait in schedule(). Pending settlements get a last try.
    */
   close(): Promise<void>;
 }

@@ -50,11 +50,16 @@ export const FAILURE_ANSWERS: readonly OnStoreFailure[] = ["allow", "deny", "loc
 
 /** Options of a policy. */
 export interface PolicyOptions {
-  /** One to eight limits. A request is admitted if all of them admit it. */
+  /** One to eight limits for each unit. A request is admitted if all of them admit it. */
   readonly limits: readonly Limit[];
   /**
+   * Other lists of limits, by name. A request or an override chooses one in place of `limits`. Counts follow the names
+   * of the limits, so a key keeps its month if its plan changes.
+   */
+  readonly plans?: Readonly<Record<string, readonly Limit[]>>;
+  /**
    * Limits to try beside `limits`. They count the same requests, except those of keys with an override, and deny none.
-   * `telemetry.candidateDecided` and `explain` have their decisions.
+   * `telemetry.candidateDecided` and `peek` have their decisions.
    */
   readonly candidate?: readonly Limit[];
   /** Default: the limiter's `coordination`. */
@@ -103,12 +108,19 @@ export interface PolicyOptions {
   readonly regions?: Readonly<Record<string, number>>;
 }
 
-/** Exception for some keys of a policy. Set exactly one of `limits`, `unlimited` and `blocked`. */
+/** Exception for some keys of a policy. Set `plan` or `limits` or both, or else `unlimited` or `blocked`. */
 export interface OverrideOptions {
   /** A key, an address range such as "10.0.0.0/8", or a pattern with one `*` for any run of characters: "vip-*". */
   readonly key: string;
-  /** Limits that replace the policy's. */
+  /** One of the policy's `plans`. It applies whichever plan or limits the request has. */
+  readonly plan?: string;
+  /**
+   * Each replaces the limit of the same name, or is added; the other limits stay in force. A limit without a name
+   * replaces the one of its unit that is most like it.
+   */
   readonly limits?: readonly Limit[];
+  /** Whether only `limits` apply, and no other limit stays in force. */
+  readonly only?: boolean;
   /** Always admits, and counts nothing. */
   readonly unlimited?: boolean;
   /** Always denies. */
