@@ -1,7 +1,9 @@
 // createLimiter(): checks the options, opens the stores that the policies need, and attaches the calls.
 
 import type { CallContext } from "./calls/call-context.ts";
-import { withCandidates } from "./calls/candidates.ts";
+import { createCalls } from "./calls/create-calls.ts";
+import { Resender } from "./calls/resender.ts";
+import { emitWarning } from "./runtime/warnings.ts";
 import { PolicyEntries, validateCoordination } from "./calls/policy-entries.ts";
 import { TidegateError } from "./errors.ts";
 import type { Limiter } from "./limiter.ts";
@@ -13,7 +15,7 @@ import type { Gossip } from "./ports/gossip-context.ts";
 import type { Random } from "./ports/random.ts";
 import type { Scheduler } from "./ports/scheduler.ts";
 import type { Store } from "./ports/store.ts";
-import type { Telemetry } from "./ports/telemetry.ts";
+import type { Telemetry, Warning } from "./ports/telemetry.ts";
 import type { Timer } from "./ports/timer.ts";
 import { validateClock, withSteady } from "./runtime/steady-clock.ts";
 import { systemRandom, systemScheduler, systemTimer } from "./runtime/system.ts";
@@ -51,7 +53,7 @@ export interface LimiterOptions<Name extends string = string> {
    * Default: the system's random numbers.
    */
   readonly random?: Random;
-  /** Timer for schedule(), withPermit(), store deadlines and probes of an unavailable store. Default: real time. */
+  /** Timer for schedule(), pending settlements, store deadlines and probes of an unavailable store. Default: real time. */
   readonly timer?: Timer;
   /** Runs work at the end of a turn of the event loop, to batch the calls of that turn. Default: the real loop. */
   readonly scheduler?: Scheduler;
@@ -110,6 +112,7 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
   const requireOpen = () => {
     if (closing !== undefined) throw new TidegateError("LIMITER_CLOSED", "the limiter is closed");
   };
+  const warn = warnOnce(telemetry);
   const context: CallContext = {
     entries,
     entryOf(policy) {
@@ -118,11 +121,13 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
     },
     decided: telemetry?.decided?.bind(telemetry),
     alsoCharged: telemetry?.alsoCharged?.bind(telemetry),
-    timer,
+    warn,
+    resender: new Resender({ timer, clock, warn }),
   };
+  const calls = createCalls(context, { timer, clock }, telemetry);
   return {
-    ...withCandidates(context, telemetry),
-    describe: (policy, key, ownLimits) => entries.describe(policy, key, ownLimits),
+    ...calls,
+    describe: (policy, key, choice) => entries.describe(policy, key, choice),
     setPolicy(name, policyOptions) {
       requireOpen();
       entries.set(name, policyOptions);
@@ -138,9 +143,20 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
     close() {
       // Makes callers that keep a policy look it up again, which now throws.
       entries.generation += 1;
-      closing ??= detachAll(stores, telemetry);
+      closing ??= calls.close().then(() => detachAll(stores, telemetry));
       return closing;
     },
+  };
+}
+
+/** Returns a function that reports each message once. */
+function warnOnce(telemetry: Telemetry | undefined): (warning: Warning) => void {
+  const reported = new Set<string>();
+  return (warning) => {
+    if (reported.has(warning.message)) return;
+    reported.add(warning.message);
+    if (telemetry?.warned === undefined) emitWarning(warning);
+    else telemetry.warned(warning);
   };
 }
 
@@ -245,7 +261,7 @@ function storeOpener(
       region,
       policyOf: (policy, key) => entries().limitsIn(opened, policy, key),
       generation: () => entries().generation,
-      hasOverrides: (policy) => entries().findEntry(policy)?.overrides !== undefined,
+      hasOverrides: (policy) => entries().hasOverrides(policy),
     });
     return opened;
   };

@@ -193,12 +193,6 @@ export function withLimits(decision: Decision, policy: Policy, key: State): Deci
   return { ...decision, limits: limits.flat() };
 }
 
-/** Returns a decision with `limits`. If it has none, they are the one limit that the decision describes. */
-export function ensureLimits(decision: Decision): Required<Decision> {
-  const { limitName: name, limit, remaining, resetAfterMs } = decision;
-  return { limits: [{ name, limit, remaining, resetAfterMs }], ...decision };
-}
-
 /** Creates the decision for an `unlimited` key. Nothing is counted. */
 export function createUnlimited(policy: string, key: string): Decision {
   return {

@@ -4,13 +4,15 @@
 export type { CompiledLimit } from "./algorithms/dispatch.ts";
 export { abortable } from "./calls/call-context.ts";
 export { type AnyCall, deriveCalls, type LimiterCalls } from "./calls/call-table.ts";
-export { Turns } from "./calls/schedule.ts";
-export { withPermit } from "./calls/with-permit.ts";
+export { Resender } from "./calls/resender.ts";
+export { requestsOf } from "./calls/reservations.ts";
+export { createSchedule } from "./calls/schedule.ts";
 export { createUnlimited, withDegraded } from "./decision.ts";
 export { isUnavailable, OVERLOADED } from "./errors.ts";
 export { positiveInteger, validateOptions, validatePort } from "./options/options.ts";
 export { IS_NODE } from "./platform/node-module.ts";
 export {
+  listOf,
   validateCost,
   validateId,
   validateKey,

@@ -88,6 +88,8 @@ export interface KeyStatus extends Decision {
   readonly override?: string;
   /** The plan of these limits. Absent if there is none. */
   readonly plan?: string;
+  /** The `limits` of the request, or of the key's last charge. Absent if there are none. */
+  readonly ownLimits?: readonly Limit[];
   /** The status under the policy's candidate. Absent if no candidate counts the key. */
   readonly candidate?: KeyStatus;
 }
@@ -121,7 +123,7 @@ export interface CheckOptions extends IdOptions {
 export interface ReserveOptions extends IdOptions {
   /**
    * How long the reservation can be settled, e.g. "30s" or milliseconds, at most a day. After that, the estimate stays
-   * charged. Default: the `ttl` of its concurrency limits, or else "1m". A permit never outlasts the ttl of its limit.
+   * charged. Default: "1m", or the ttl of its permits if that is longer. Permits have the `ttl` of their limit.
    */
   readonly ttl?: string | number | undefined;
 }
@@ -132,10 +134,12 @@ export interface Reservation extends Decision {
   /** The requests, also if there was only one. */
   readonly requests: readonly CheckRequest[];
   /**
-   * Milliseconds until it must be settled or extended. 0 if it holds nothing: it was denied, only shadow mode admitted
-   * it, its keys are unlimited, or the store is unavailable and the policies admit.
+   * Milliseconds for which it can be settled. 0 if it holds nothing: it was denied, only shadow mode admitted it, its
+   * keys are unlimited, or the store is unavailable and the policies admit.
    */
   readonly ttlMs: number;
+  /** Milliseconds until its first permit expires unless it is extended; 0 if it holds none. */
+  readonly permitTtlMs: number;
 }
 
 /** Identifies a reservation: its id, with its request or its requests. Every Reservation is a Held. */
@@ -165,9 +169,11 @@ export interface Settlement extends Decision {
 export interface ScheduleOptions extends Omit<ReserveOptions, "id"> {
   /** The longest wait for a turn, e.g. "30s" or milliseconds. Default: as long as a wait can help. */
   readonly maxWait?: string | number | undefined;
+  /** With false, the first denial ends the call, so that it waits only for `delayMs`. Default true. */
+  readonly retry?: boolean | undefined;
 }
 
-/** Work for `schedule`. It may settle the reservation with its true cost. The signal aborts if a permit is lost. */
+/** Work for `schedule`. It may settle the reservation with its true cost. The signal aborts if that is lost. */
 export type Work<Value> = (reservation: Reservation, signal: AbortSignal) => Value | Promise<Value>;
 
 /** Result of `schedule`: the decision with the result of the work, or the denial. */
@@ -290,7 +296,7 @@ export interface Limiter<Name extends string = string> {
   ping(): Promise<void>;
   /**
    * Waits for the calls in flight, then closes everything that the limiter opened. Later calls reject with
-   * LIMITER_CLOSED, and so do requests that wait in schedule(). Pending settlements get a last try.
+   * LIMITER_CLOSED, as do those in schedule() that have no turn yet. Pending settlements get a last try.
    */
   close(): Promise<void>;
 }

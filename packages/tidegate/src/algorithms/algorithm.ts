@@ -31,7 +31,7 @@ export type OptionValues<Options extends OptionRules> = {
 
 /** Properties of an algorithm that decide which calls, doors and coordinations can use it. */
 export interface AlgorithmTraits {
-  /** Units are held as permits, so callers use `acquire` instead of `check`. */
+  /** Units are held as permits, so callers use `reserve` or `schedule` instead of `check`. */
   readonly holdsPermits?: boolean;
   /** An admitted request may have to wait for `delayMs`. */
   readonly delays?: boolean;
@@ -57,8 +57,8 @@ export interface Algorithm<
  * none of them.
  */
 export interface AlgorithmWords<Of extends Algorithm = Algorithm> {
-  /** By option, except for `name` and `soft`. */
-  readonly options: Readonly<Record<Exclude<keyof Of["options"], "name" | "soft">, OptionWords>>;
+  /** By option, except for `name`, `unit` and `soft`. */
+  readonly options: Readonly<Record<Exclude<keyof Of["options"], "name" | "unit" | "soft">, OptionWords>>;
   /**
    * Describes a limit, such as "100 at once, refilled at 10/s".
    * @param texts the options, formatted for people by their kind.
@@ -108,8 +108,11 @@ export function compileWith<Options extends OptionRules, Compiled extends LimitB
 export interface NamedOptions {
   /** Name in decisions and headers; derived from the policy's name by default. */
   readonly name?: string | undefined;
+  /** The unit that it counts, such as "tokens", if a request has a cost for each unit. By default it counts 1 then. */
+  readonly unit?: string | undefined;
 }
 
+/** The rule of `name` and `unit`. */
 export const NAME: OptionRule<string | undefined> = {
   kind: "text",
   required: false,

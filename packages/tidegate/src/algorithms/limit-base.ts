@@ -3,6 +3,8 @@
 export interface LimitBase {
   /** Name in decisions and headers. If undefined, it is derived from the policy's. */
   readonly name: string | undefined;
+  /** The unit of a cost that it counts. Absent if it has none. */
+  readonly unit?: string;
   /** Maximum number of units: capacity, count or permits. */
   readonly limit: number;
   /**

@@ -56,5 +56,7 @@ function compileLimit(limit: Limit): CountingLimit[] {
   const name = validateWord("algorithm", algorithm, NAMES);
   if (name === "burst") return burst(options as never).flatMap(compileLimit);
   const definition: Algorithm = DEFINITIONS[name];
-  return [Object.freeze(compileWith(definition, name, options)) as CountingLimit];
+  const compiled = compileWith(definition, name, options) as CountingLimit;
+  const { unit } = options;
+  return [Object.freeze(unit === undefined ? compiled : { ...compiled, unit })];
 }

@@ -54,6 +54,7 @@ export const WINDOW_OPTIONS = {
   limit: unitsOption(),
   window: DURATION,
   name: NAME,
+ unit: NAME,
   soft: SOFT,
 };
 

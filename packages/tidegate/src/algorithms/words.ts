@@ -26,6 +26,7 @@ export interface AlgorithmDescription extends AlgorithmTraits {
 
 const COMMON: Readonly<Record<string, OptionWords>> = {
   name: ["Name in decisions and headers", "hourly"],
+  unit: ["Unit of the cost that it counts", "tokens"],
   soft: ["Flag, but admit", true],
 };
 
@@ -54,7 +55,8 @@ function describeOne({ algorithm: name, ...written }: Limit): string {
   });
   const compiled = algorithm.compile(values, written);
   const words: AlgorithmWords = WORDS[name as AlgorithmName];
-  return words.describe(Object.fromEntries(texts), compiled) + (compiled.soft ? " (soft)" : "");
+  const remarks = [written.unit, compiled.soft && "soft"].filter(Boolean).join(", ");
+  return words.describe(Object.fromEntries(texts), compiled) + (remarks && ` (${remarks})`);
 }
 
 function sayValue(kind: OptionRule["kind"], value: unknown): string {

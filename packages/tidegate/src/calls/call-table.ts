@@ -1,4 +1,4 @@
-// The calls of a limiter, each with its effect on the counts. Candidates and the client derive their calls from it.
+// The calls of a limiter, each with its effect on the counts. The client derives its calls from it.
 
 import type { CheckRequest, Limiter } from "../limiter.ts";
 
@@ -11,28 +11,23 @@ export type LimiterCalls = Omit<
 /**
  * - "look": changes nothing.
  * - "take": takes units for one request or for several.
- * - "hold": takes units and returns their id.
- * - "changeHeld": changes the units of an id.
- * - "change": changes the count of a key, without a decision.
+ * - "changeHeld": changes the units of a reservation.
+ * - "change": changes the count of a key.
  */
-export type CallEffect = "look" | "take" | "hold" | "changeHeld" | "change";
+export type CallEffect = "look" | "take" | "changeHeld" | "change";
 
 const EFFECTS = {
   peek: "look",
-  explain: "look",
   check: "take",
   checkNow: "take",
   checkAll: "take",
-  checkEvery: "take",
+  reserve: "take",
   schedule: "take",
-  withPermit: "take",
-  reserve: "hold",
-  acquire: "hold",
   settle: "changeHeld",
-  release: "changeHeld",
   extend: "changeHeld",
   refund: "change",
   reset: "change",
+  block: "change",
 } as const satisfies Record<keyof LimiterCalls, CallEffect>;
 
 /** Any call, without its types. The first argument is a request, or a list of them. */

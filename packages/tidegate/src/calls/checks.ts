@@ -1,95 +1,96 @@
-// check, checkAll and peek: the path of most decisions.
+// check, checkNow and checkAll: the path of most decisions.
 
-import { type Decision, ensureLimits } from "../decision.ts";
-import type { CheckRequest, Limiter } from "../limiter.ts";
-import { countedKey } from "../policy/counted-key.ts";
-import {
-  requestError,
-  validateCost,
-  validateId,
-  validateKey,
-  validateRequest,
-  validateRequests,
-} from "../policy/request.ts";
-import type { Thenable } from "../ports/store.ts";
-import {
-  abortable,
-  type CallContext,
-  orLater,
-  refusePermits,
-  reported,
-  validateCheck,
-} from "./call-context.ts";
-import { entryFor, type LimitedTarget, type LimiterPolicy } from "./policy-entries.ts";
-import { untilAborted } from "./until-aborted.ts";
+import type { Decision } from "../decision.ts";
+import type { CheckOptions, CheckRequest, Limiter, Requests } from "../limiter.ts";
+import { hasOnlyPermits } from "../policy/limit-set.ts";
+import { requestError, validateId, validateKey, validateRequests, validateUnits } from "../policy/request.ts";
+import { type CallContext, type Eventual, onceThere, untilAborted } from "./call-context.ts";
+import { type CallPart, PartList } from "./parts.ts";
+import type { LimiterPolicy } from "./policy-entries.ts";
+import { noteDecisions, take } from "./take.ts";
 
-export type Checks = Pick<Limiter, "check" | "checkNow" | "checkAll" | "peek">;
+export type Checks = Pick<Limiter, "check" | "checkNow" | "checkAll">;
 
-export function createChecks(context: CallContext): Checks {
-  const { decided, entries, checked } = context;
+/** @param checked repeats a `check` for the candidates of its policies. */
+export function createChecks(
+  context: CallContext,
+  checked?: (requests: Requests, answer: Promise<Decision>, options?: CheckOptions) => void,
+): Checks {
+  const { decided, entries } = context;
   const find = createFind(context);
 
-  function decide(request: CheckRequest, consume: boolean): Decision | Thenable<Decision> {
-    validateRequest(request);
-    let entry = find(request.policy);
-    if (request.ownLimits !== undefined) entry = entryFor(entry, request.ownLimits);
-    const key = validateKey(request.key);
-    let cost = 1;
-    if (request.cost !== undefined) {
-      cost = request.cost;
-      validateCost(cost);
-    }
-    const { id } = request;
-    if (id === undefined && entry.overrides === undefined && !entry.policy.hasPermits) {
-      return entry.store.decide(entry.policy, key, cost, consume);
-    }
-    validateId(id);
-    return decideWhole(context, entry, request, consume);
+  /** Returns the entry of a plain request, which needs no PartList; undefined for all others. */
+  function plainEntry(request: CheckRequest): LimiterPolicy | undefined {
+    // A list has no key.
+    if (typeof request?.key !== "string" || typeof request.cost === "object") return undefined;
+    const { plan, limits, id } = request as CheckRequest & { id?: unknown };
+    if (plan !== undefined || limits !== undefined || id !== undefined) return undefined;
+    const entry = find(request.policy);
+    return entry.direct === undefined ? undefined : entry;
+  }
+
+  function decide(requests: Requests, options?: CheckOptions): Eventual<Decision> {
+    const isPlain = options === undefined || (options.id === undefined && !options.chargeDenied);
+    const entry = isPlain ? plainEntry(requests as CheckRequest) : undefined;
+    if (entry === undefined) return decideList(listFor(context, requests), options);
+    const { key, cost = 1 } = requests as CheckRequest & { cost?: number };
+    const counted = validateKey(key);
+    if (cost !== 1) validateUnits(cost);
+    const answer = entry.store.decide(entry.direct!, counted, cost, true);
+    return decided === undefined ? answer : report(answer, cost);
+  }
+
+  function report(answer: Eventual<Decision>, cost: number): Eventual<Decision> {
+    if ("then" in answer) return onceThere(answer, (decision) => report(decision, cost) as Decision);
+    decided!(answer, cost);
+    return answer;
   }
 
   return {
-    check(request, options) {
+    check(requests, options) {
       try {
-        options?.signal?.throwIfAborted();
-        const answer = options?.chargeDenied ? charge(context, request) : decide(request, true);
-        // Not isPromise(): this is the path of most checks.
-        if (!("then" in answer)) {
-          if (decided !== undefined) decided(answer, request.cost ?? 1);
-          if (entries.hasCandidates) checked?.(request, Promise.resolve(), options);
-          return Promise.resolve(answer);
-        }
-        const later = Promise.resolve(answer);
-        if (entries.hasCandidates) checked?.(request, later, options);
-        const decision =
-          decided === undefined ? later : later.then((one) => reported(context, one, request.cost));
         const signal = options?.signal;
-        return signal === undefined ? decision : untilAborted(decision, signal);
+        signal?.throwIfAborted();
+        const answer = Promise.resolve(decide(requests, options)) as Promise<Decision>;
+        if (entries.hasCandidates) checked?.(requests, answer, options);
+        return signal === undefined ? answer : untilAborted(answer, signal);
       } catch (error) {
         return Promise.reject(error);
       }
     },
-    checkNow(request) {
-      validateRequest(request);
+    checkNow(requests) {
+      const entry = plainEntry(requests as CheckRequest);
+      if (entry === undefined) return decideListNow(listFor(context, requests));
+      const { store, direct } = entry;
+      const { key, cost = 1 } = requests as CheckRequest & { cost?: number };
+      const counted = validateKey(key);
+      if (cost !== 1) validateUnits(cost);
       // Without decideNow(), the store always decides at once.
-      const isMemory = find(request.policy).store.decideNow === undefined;
-      const decision = isMemory ? (decide(request, true) as Decision) : decideNow(context, request);
-      if (decision !== undefined && decided !== undefined) decided(decision, request.cost ?? 1);
+      const decision =
+        store.decideNow === undefined
+          ? (store.decide(direct!, counted, cost, true) as Decision)
+          : store.decideNow(direct!, counted, cost);
+      if (decision !== undefined && decided !== undefined) decided(decision, cost);
       return decision;
     },
     async checkAll(requests, options) {
       options?.signal?.throwIfAborted();
-      validateRequests(requests, (request) => refusePermits(validateCheck(context, request)));
-      const answers = requests.map((request) => orRejected(() => decide(request, true)));
-      const report = (one: Decision, index: number) =>
-        reported(context, one, requests[index]!.cost);
-      if (areDecisions(answers)) return answers.map(report);
-      // Report each decision when it arrives, even if another one fails or the caller aborts.
-      const decisions = answers.map(async (answer, index) => report(await answer, index));
-      return untilAborted(Promise.all(decisions), options?.signal);
+      const lists: PartList[] = [];
+      validateRequests(requests, (request) => {
+        if (Array.isArray(request)) throw requestError("request", "an object with policy and key", request);
+        validateId(request?.id);
+        lists.push(listFor(context, request?.id === undefined ? request : withoutId(request)));
+      });
+      // Each is decided and reported, even if another one fails or the caller aborts.
+      const answers = lists.map((list, index) => orRejected(() => decideList(list, requests[index])));
+      if (!answers.some((answer) => "then" in answer)) return answers as Decision[];
+      return untilAborted(Promise.all(answers) as Promise<Decision[]>, options?.signal);
     },
-    peek: (request, options) =>
-      abortable(options?.signal, async () => ensureLimits(await decide(request, false))),
   };
+}
+
+export function withoutId({ policy, key, cost, plan, limits }: CheckRequest): CheckRequest {
+  return { policy, key, cost, plan, limits };
 }
 
 /** Creates a function that finds policies. It compares the last name first, which is cheaper than hashing it. */
@@ -110,79 +111,55 @@ function createFind({
   };
 }
 
-/** Decides a request if memory can, although the store is shared. */
-function decideNow(context: CallContext, request: CheckRequest): Decision | undefined {
-  const entry = validateCheck(context, request);
-  refusePermits(entry);
-  const { id, key, cost = 1 } = request;
-  const target = context.entries.target(entry, key, cost);
-  if (target.fixed !== undefined) return target.fixed;
-  // The store may have an answer for this id.
-  const decision =
-    id === undefined ? target.store.decideNow!(target.policy, countedKey(key), cost) : undefined;
-  return decision === undefined ? undefined : orLater(target, decision);
+function listFor(context: CallContext, requests: Requests): PartList {
+  const list = new PartList(context, requests);
+  if (list.parts.length > 0 && list.parts.every(({ policy }) => hasOnlyPermits(policy))) {
+    const message =
+      `A check of policy ${list.requests[0]!.entry.name} limits nothing by itself: it has only concurrency limits, ` +
+      "and a check holds no permit. Use schedule(), or reserve() and settle().";
+    context.warn({ code: "TIDEGATE_NO_PERMIT_HELD", message });
+  }
+  return list;
 }
 
-/** Decides a request, and charges its cost even if it is denied. */
-function charge(context: CallContext, request: CheckRequest): Decision | Promise<Decision> {
-  const entry = validateCheck(context, request);
-  refusePermits(entry);
-  const { id, key, cost = 1 } = request;
-  if (id !== undefined) throw requestError("id", "left out if chargeDenied is set", id);
-  const target = context.entries.target(entry, key, cost);
-  if (target.fixed !== undefined) return target.fixed;
-  const parts = [{ policy: target.policy, key: countedKey(key), cost }];
-  const outcome = target.store.run({ kind: "take", parts, chargeDenied: true });
-  return Promise.resolve(outcome).then(({ decision }) => orLater(target, decision));
+function decideList(list: PartList, options: CheckOptions | undefined): Eventual<Decision> {
+  const { id, chargeDenied } = options ?? {};
+  validateId(id);
+  if (chargeDenied && id !== undefined) throw requestError("id", "left out if chargeDenied is set", id);
+  const { parts } = list;
+  if (list.isBlocked && !chargeDenied) return list.reported();
+  if (parts.length === 1 && id === undefined && !chargeDenied) {
+    const [part] = parts as [CallPart];
+    return onceThere(part.store.decide(part.policy, part.key, part.cost, true), (decision) => {
+      part.decision = decision;
+      return list.reported();
+    });
+  }
+  const record = id === undefined ? undefined : { id, ttlUs: list.idTtlUs, fresh: false };
+  return onceThere(take(parts, { record, chargeDenied }), () => list.reported());
 }
 
-/** Decides requests that involve overrides, permits or an id. */
-export function decideWhole(
-  context: CallContext,
-  entry: LimiterPolicy,
-  request: CheckRequest,
-  consume: boolean,
-): Decision | Thenable<Decision> {
-  if (consume) refusePermits(entry);
-  const { key, cost = 1 } = request;
-  const target = context.entries.target(entry, key, cost);
-  if (target.fixed !== undefined) return target.fixed;
-  const answer = decideBy(target, request, consume);
-  if (target.laterMs === undefined) return answer;
-  return isPromise(answer)
-    ? Promise.resolve(answer).then((decision) => orLater(target, decision))
-    : orLater(target, answer);
-}
-
-function decideBy(
-  { policy, store }: LimitedTarget,
-  request: CheckRequest,
-  consume: boolean,
-): Decision | Thenable<Decision> {
-  const { id, cost = 1 } = request;
-  const key = countedKey(request.key);
-  if (id === undefined || !consume) return store.decide(policy, key, cost, consume);
-  const parts = [{ policy, key, cost }];
-  const record = { id, ttlUs: policy.idTtlUs };
-  // A check with an id may be settled later, so it needs a receipt.
-  const outcome = store.run({ kind: "take", parts, record, receiptUs: record.ttlUs });
-  return "then" in outcome ? outcome.then(({ decision }) => decision) : outcome.decision;
+/** Decides if the memory of one store can. */
+function decideListNow(list: PartList): Decision | undefined {
+  const { parts } = list;
+  if (list.isBlocked || parts.length === 0) return list.reported();
+  const [first] = parts as [CallPart];
+  const { store } = first;
+  if (parts.some((part) => part.store !== store)) return undefined;
+  if (store.decideNow === undefined) return decideList(list, undefined) as Decision;
+  if (parts.length === 1) first.decision = store.decideNow(first.policy, first.key, first.cost);
+  else {
+    const outcome = store.takeNow?.(parts);
+    if (outcome !== undefined) noteDecisions(parts, outcome);
+  }
+  return parts.some(({ decision }) => decision !== undefined) ? list.reported() : undefined;
 }
 
 /** Turns an error that a memory store throws into a rejection, so that the rest of the batch is still decided. */
-function orRejected(decide: () => Decision | Thenable<Decision>): Decision | Thenable<Decision> {
+function orRejected(decide: () => Eventual<Decision>): Eventual<Decision> {
   try {
     return decide();
   } catch (error) {
     return Promise.reject(error);
   }
-}
-
-function areDecisions(answers: (Decision | Thenable<Decision>)[]): answers is Decision[] {
-  return !answers.some(isPromise);
-}
-
-/** Replaces `instanceof Promise`, which takes a fifth of the time of a check in memory. */
-function isPromise(answer: Decision | Thenable<Decision>): answer is Thenable<Decision> {
-  return "then" in answer;
 }

@@ -1,51 +1,51 @@
-// The policies of a limiter, and the limits of each key: the policy's own, those of an override, or none.
+// The policies of a limiter, and the limits of each request: the policy's own, a plan, those of an override, or none.
 
+import type { CountingLimit } from "../algorithms/limits.ts";
 import { createBlocked, createUnlimited, type Decision } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
-import type { CheckRequest, LimitDescription, PolicyDescription } from "../limiter.ts";
+import type { Cost, KeyRequest, LimitChoice, LimitDescription, PolicyDescription } from "../limiter.ts";
 import { optionError, unknownName, validateWord } from "../options/options.ts";
 import { type FieldName, invalid } from "../options/problem.ts";
 import { compilePolicy } from "../policy/compile-policy.ts";
 import { countedKey } from "../policy/counted-key.ts";
+import { couldAdmit, type LimitSet } from "../policy/limit-set.ts";
 import { memoize } from "../policy/memoize.ts";
-import { couldAdmit, type Overrides } from "../policy/overrides.ts";
+import { limitsWith, type Overrides } from "../policy/overrides.ts";
+import { createChooser } from "../policy/plans.ts";
 import {
   CANDIDATE,
   COORDINATIONS,
   type CoordinationName,
   type Policy,
   type PolicyOptions,
-  withLimits,
 } from "../policy/policy.ts";
 import { requestError } from "../policy/request.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Store } from "../ports/store.ts";
 
-/** A policy with its overrides and its store. It is also the target of keys without an override. */
-export interface LimiterPolicy {
-  readonly fixed: undefined;
-  readonly policy: Policy;
+/** A policy with its overrides and its store. It is also the target of requests that have its own limits. */
+export interface LimiterPolicy extends Target {
+  readonly name: string;
+  /** The limits of every request that chooses none, if they have no unit and no permits, and there is no override. */
+  readonly direct: Policy | undefined;
   readonly overrides: Overrides | undefined;
   readonly store: Store;
-  /**
-   * Returns the entry for a request with `ownLimits`. Absent if the policy does not support them.
-   * @throws TidegateError INVALID_OPTION
-   */
-  readonly withOwnLimits?: (limits: PolicyOptions["limits"]) => LimiterPolicy;
+  /** For each unit of the policy, its plans, its overrides and its candidate: some limits that count it. */
+  readonly units: ReadonlyMap<string | undefined, Policy>;
+  /** @throws TidegateError INVALID_REQUEST */
+  readonly choose: (choice: LimitChoice) => LimitSet;
 }
 
-/** How a key is decided: by limits, or by a fixed decision if it is blocked or unlimited. */
-export type Target = LimitedTarget | { readonly fixed: Decision };
-
-/** Limits, and the store that applies them. */
-export interface LimitedTarget {
-  readonly fixed: undefined;
-  readonly policy: Policy;
-  readonly store: Store;
-  /**
-   * Milliseconds until other limits apply that could admit the cost. Absent if the current ones could, or none will.
-   */
-  readonly laterMs?: number | undefined;
+/** How a request is decided. */
+export interface Target {
+  /** If the decision is fixed: the limits without the override. */
+  readonly limits: LimitSet;
+  /** The decision, if an override blocks the key or makes it unlimited. */
+  readonly fixed: Decision | undefined;
+  /** The `key` of the override. */
+  readonly override: string | undefined;
+  /** Milliseconds until other limits apply that could admit the cost; undefined if these could, or none will. */
+  readonly laterMs: number | undefined;
 }
 
 export interface PolicyEntriesOptions {
@@ -79,18 +79,17 @@ export class PolicyEntries {
   set(name: string, options: PolicyOptions): void {
     const { region, storeOf } = this.#options;
     const coordination = this.coordinationOf(name, options);
-    const { policy, overrides, candidate } = compilePolicy(name, options, { coordination, region });
+    const { limits, plans, overrides, candidate } = compilePolicy(name, options, { coordination, region });
     const store = storeOf(coordination);
-    store.use?.(policy);
-    const entry: LimiterPolicy = { fixed: undefined, policy, overrides, store };
-    // Peers receive only counts, and permits are released without their limits.
-    const isFixed = coordination === "gossip" || policy.hasPermits;
-    this.#entries.set(name, isFixed ? entry : acceptOwnLimits(entry, options, region));
-    if (candidate !== undefined) store.use?.(candidate);
-    this.#changed(
-      name,
-      candidate && { fixed: undefined, policy: candidate, overrides: undefined, store },
-    );
+    const sets = [limits, ...Array.from(plans.values(), ({ assigned }) => assigned)];
+    for (const one of overrides?.all ?? []) if (one.kind === "limits") sets.push(one.limits);
+    const choose = coordination === "gossip" ? refuseChoice : createChooser(limits, plans);
+    const tried = candidate === undefined ? [] : [candidate];
+    const entry = createEntry(limits, overrides, { store, choose, units: unitsIn([...sets, ...tried]) });
+    this.#entries.set(name, entry);
+    // Its own limits first, as a reset must clear them. The others tell a known unit from a misspelt one.
+    const units = candidate && unitsIn([candidate, ...sets]);
+    this.#changed(name, units && createEntry(candidate!, undefined, { store, choose, units }));
   }
 
   /** See Limiter.deletePolicy(). */
@@ -108,20 +107,15 @@ export class PolicyEntries {
     this.generation += 1;
   }
 
-  candidateOf({ policy }: LimiterPolicy): LimiterPolicy | undefined {
-    return this.#candidates.get(policy.name + CANDIDATE);
+  candidateOf({ name }: LimiterPolicy): LimiterPolicy | undefined {
+    return this.#candidates.get(name + CANDIDATE);
   }
 
   /** Whether a candidate counts this request. */
-  hasCandidate({ policy, key, ownLimits }: CheckRequest): boolean {
-    if (ownLimits !== undefined) return false;
+  hasCandidate({ policy, key, plan, limits }: KeyRequest): boolean {
     const entry = this.find(policy);
-    return this.candidateOf(entry) !== undefined && this.overrideOf(entry, key) === undefined;
-  }
-
-  /** Returns the key or pattern of the override that applies to a key now. */
-  overrideOf(entry: LimiterPolicy, key: string): string | undefined {
-    return entry.overrides?.find(key, this.#options.clock.now())?.key;
+    const isTried = plan === undefined && limits === undefined && this.candidateOf(entry) !== undefined;
+    return isTried && entry.overrides?.find(key, this.#options.clock.now()) === undefined;
   }
 
   /**
@@ -146,9 +140,9 @@ export class PolicyEntries {
     this.#default = name;
   }
 
-  /** Returns the policy with exactly this name, never the default. */
-  findEntry(name: string): LimiterPolicy | undefined {
-    return this.#entries.get(name);
+  /** Whether the policy of a Policy.name has overrides. */
+  hasOverrides(count: string): boolean {
+    return this.#entries.get(count.split("/")[0]!)?.overrides !== undefined;
   }
 
   /**
@@ -162,50 +156,57 @@ export class PolicyEntries {
     return entry;
   }
 
-  /** Returns the limits of a key that `store` counts; undefined for other keys. Without a key, ignores overrides. */
-  limitsIn(store: Store, name: string, key?: string): Policy | undefined {
-    const entry = this.findEntry(name) ?? this.#candidates.get(name);
+  /**
+   * Returns the limits of a key that `store` counts under a Policy.name; undefined for other keys. Without a key,
+   * ignores overrides.
+   */
+  limitsIn(store: Store, count: string, key?: string): Policy | undefined {
+    const [name, unit] = count.split("/") as [string, string?];
+    const entry = this.#entries.get(name) ?? this.#candidates.get(name);
     if (entry?.store !== store) return undefined;
-    const target = key === undefined ? entry : this.target(entry, key);
-    return target.fixed === undefined ? target.policy : undefined;
+    if (key === undefined) return entry.units.get(unit);
+    const { fixed, limits } = this.target(entry, { key });
+    return fixed === undefined ? limits.policies.find((one) => one.unit === unit) : undefined;
   }
 
-  /** Returns how a key is decided. For a blocked key, the decision is for this cost. */
-  target(entry: LimiterPolicy, key: string, cost = 0): Target {
-    if (entry.overrides === undefined) return entry;
-    const nowUs = this.#options.clock.now();
-    const { overrides, store } = entry;
-    const override = overrides.find(key, nowUs);
-    if (override === undefined) return entry;
+  /**
+   * Returns how a request is decided.
+   * @throws TidegateError INVALID_REQUEST for an unknown plan or invalid limits.
+   */
+  target(entry: LimiterPolicy, request: KeyRequest, cost: Cost = 0): Target {
+    const { name, overrides } = entry;
+    const { key } = request;
+    const isChosen = request.plan !== undefined || request.limits !== undefined;
+    const chosen = isChosen ? entry.choose(request) : entry.limits;
+    const nowUs = overrides === undefined ? 0 : this.#options.clock.now();
+    const found = overrides?.find(key, nowUs);
+    if (found === undefined)
+      return isChosen ? { limits: chosen, fixed: undefined, override: undefined, laterMs: undefined } : entry;
     const msUntil = (instantUs: number) => Math.ceil((instantUs - nowUs) / 1_000);
-    const retryIn = () => msUntil(overrides.admitsFrom(key, override, cost));
-    if (override.kind === "limits") {
-      const { policy } = override;
-      const retryMs = couldAdmit(policy, cost) ? Number.POSITIVE_INFINITY : retryIn();
+    const retryIn = () => msUntil(overrides!.admitsFrom(key, found, cost, chosen));
+    if (found.kind === "limits") {
+      const limits = limitsWith(found, chosen);
+      const retryMs = couldAdmit(limits, cost) ? Number.POSITIVE_INFINITY : retryIn();
       const laterMs = Number.isFinite(retryMs) ? retryMs : undefined;
-      return { fixed: undefined, policy, store, laterMs };
+      return { limits, fixed: undefined, override: found.key, laterMs };
     }
-    const { name, shadow } = entry.policy;
-    if (override.kind === "unlimited") return { fixed: createUnlimited(name, countedKey(key)) };
-    const retryMs = retryIn();
-    const leftMs = msUntil(override.untilUs);
-    return { fixed: createBlocked(name, countedKey(key), retryMs, leftMs, shadow) };
+    const fixed =
+      found.kind === "unlimited"
+        ? createUnlimited(name, countedKey(key))
+        : createBlocked(name, countedKey(key), retryIn(), msUntil(found.untilUs), isShadow(chosen));
+    return { limits: chosen, fixed, override: found.key, laterMs: undefined };
   }
 
   /** See Limiter.describe(). */
-  describe(
-    name: string,
-    key: string | undefined,
-    ownLimits?: CheckRequest["ownLimits"],
-  ): PolicyDescription {
-    const named = key === undefined ? this.findEntry(name) : this.find(name);
-    if (named === undefined) throw this.#unknown(name);
-    const entry = entryFor(named, ownLimits);
-    const target: Target = key === undefined ? entry : this.target(entry, key);
-    if (target.fixed !== undefined) {
-      return { name: entry.policy.name, limits: [], shadow: entry.policy.shadow };
-    }
-    return this.#describe(target.policy);
+  describe(name: string, key: string | undefined, choice: LimitChoice = {}): PolicyDescription {
+    const entry = key === undefined ? this.#entries.get(name) : this.find(name);
+    if (entry === undefined) throw this.#unknown(name);
+    const { plan, limits: own } = choice;
+    if (key === undefined)
+      return this.#describe(plan === undefined && own === undefined ? entry.limits : entry.choose(choice));
+    const { fixed, limits } = this.target(entry, { key, plan, limits: own });
+    if (fixed === undefined) return this.#describe(limits);
+    return { name: entry.name, limits: [], shadow: isShadow(limits) };
   }
 
   #unknown(name: unknown): TidegateError {
@@ -219,30 +220,36 @@ export class PolicyEntries {
   }
 }
 
-function acceptOwnLimits(
-  entry: LimiterPolicy,
-  options: PolicyOptions,
-  region: string,
+function createEntry(
+  limits: LimitSet,
+  overrides: Overrides | undefined,
+  { store, choose, units }: Pick<LimiterPolicy, "store" | "choose" | "units">,
 ): LimiterPolicy {
-  // Leases and cached denials compare policies by reference.
-  const withOwnLimits = memoize((limits: PolicyOptions["limits"]) => {
-    return { ...entry, policy: withLimits(entry.policy, "ownLimits", limits, options, region) };
-  });
-  return { ...entry, withOwnLimits };
+  for (const policy of limits.policies) store.use?.(policy);
+  const isDirect =
+    overrides === undefined && limits.policies.every((one) => one.unit === undefined && !one.hasPermits);
+  const direct = isDirect ? limits.policies[0] : undefined;
+  const { name } = limits.base;
+  return { limits, fixed: undefined, override: undefined, laterMs: undefined, name, direct, overrides, store, units, choose };
 }
 
-/**
- * Returns the entry with the `ownLimits` of a request, if it has any.
- * @throws TidegateError INVALID_REQUEST if the policy does not support them; INVALID_OPTION if they are no limits.
- */
-export function entryFor(
-  entry: LimiterPolicy,
-  ownLimits: CheckRequest["ownLimits"],
-): LimiterPolicy {
-  if (ownLimits === undefined) return entry;
-  if (entry.withOwnLimits !== undefined) return entry.withOwnLimits(ownLimits);
-  const expected = 'one without permits or coordination "gossip" if the request has ownLimits';
-  throw requestError("policy", expected, entry.policy.name);
+/** Returns the first policy for each unit. */
+function unitsIn(sets: readonly LimitSet[]): LimiterPolicy["units"] {
+  const units = new Map<string | undefined, Policy>();
+  for (const { policies } of sets)
+    for (const policy of policies) if (!units.has(policy.unit)) units.set(policy.unit, policy);
+  return units;
+}
+
+export function isShadow({ policies }: LimitSet): boolean {
+  return policies[0]!.shadow;
+}
+
+/** Peers receive only counts, and find the limits of a key by themselves. */
+function refuseChoice({ plan, limits }: LimitChoice): never {
+  const expected = 'left out for coordination "gossip"';
+  const remedy = "choose the limits of the key with an override";
+  throw requestError(plan === undefined ? "limits" : "plan", expected, plan ?? limits, remedy);
 }
 
 function policyNameError(name: unknown): TidegateError {
@@ -260,18 +267,14 @@ export function validateCoordination(
   return value === undefined ? undefined : validateWord(field, value, COORDINATIONS);
 }
 
-function describe(policy: Policy): PolicyDescription {
-  const limits = policy.limits.flatMap((limit, index): LimitDescription[] => {
-    const { algorithm, limit: units, windowUs, soft } = limit;
-    if (algorithm === "block") return [];
-    const name = policy.limitNames[index]!;
-    return [
-      Object.freeze({ name, algorithm, limit: units, windowMs: Math.ceil(windowUs / 1_000), soft }),
-    ];
+function describe(set: LimitSet): PolicyDescription {
+  const limits = set.limits.map(({ unit }, index): LimitDescription => {
+    const name = set.names[index]!;
+    // A region has only its part of the limit.
+    const policy = set.policies.find((one) => one.unit === unit)!;
+    const { algorithm, limit, windowUs, soft } = policy.limits[policy.limitNames.indexOf(name)] as CountingLimit;
+    const description = { name, algorithm, limit, windowMs: Math.ceil(windowUs / 1_000), soft };
+    return Object.freeze(unit === undefined ? description : { ...description, unit });
   });
-  return Object.freeze({
-    name: policy.name,
-    limits: Object.freeze(limits),
-    shadow: policy.shadow,
-  });
+  return Object.freeze({ name: set.base.name, limits: Object.freeze(limits), shadow: isShadow(set) });
 }

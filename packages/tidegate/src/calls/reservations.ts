@@ -1,90 +1,159 @@
-// reserve, settle and refund: for costs that are known only later, and units that were not needed.
+// reserve, settle and extend: for permits, and for costs that are known only later.
 
-import type { Limiter, ReserveRequest } from "../limiter.ts";
-import { countedKey } from "../policy/counted-key.ts";
+import { createFailOpen, isCounted } from "../decision.ts";
+import { isUnavailable } from "../errors.ts";
+import type { Cost, Held, Limiter, Requests, Reservation, ReserveOptions, Settlement, Used } from "../limiter.ts";
+import { costOf, hasOnlyPermits, unitsOf } from "../policy/limit-set.ts";
 import { recordUs } from "../policy/policy.ts";
-import { requestError, validateCost } from "../policy/request.ts";
+import { requestError, validateCost, validateId, validateRequest, validateUnits } from "../policy/request.ts";
+import { KEEP, type Outcome } from "../ports/store.ts";
 import { createSystemId } from "../runtime/system.ts";
-import {
-  abortable,
-  type CallContext,
-  orLater,
-  refusePermits,
-  reported,
-  validateCheck,
-  validateHeld,
-} from "./call-context.ts";
+import { abortable, type CallContext, type Eventual, onceThere } from "./call-context.ts";
+import { withoutId } from "./checks.ts";
+import { type CallPart, PartList, type Resolved, refuseMisspelt } from "./parts.ts";
+import { groupsOf, inGroups, runAll, take } from "./take.ts";
 
 const DEFAULT_TTL_MS = 60_000;
 
-export function createReservations(
-  context: CallContext,
-): Pick<Limiter, "reserve" | "settle" | "refund"> {
-  async function reserve(request: ReserveRequest) {
-    const entry = validateCheck(context, request);
-    refusePermits(entry);
-    if (request.ownLimits !== undefined) {
-      throw requestError("ownLimits", "left out for a reservation", request.ownLimits);
-    }
-    const ttlUs = readTtl(request.ttl);
-    const { key, id = createSystemId(), cost = 1 } = request;
-    const target = context.entries.target(entry, key, cost);
-    const answer = { key, id, cost, ttlMs: ttlUs / 1_000 };
-    if (target.fixed !== undefined) return { ...reported(context, target.fixed, cost), ...answer };
-    const { policy, store } = target;
-    const parts = [{ policy, key: countedKey(key), cost }];
-    const record = { id, ttlUs, fresh: request.id === undefined };
-    const { decision } = await store.run({ kind: "take", parts, record, receiptUs: ttlUs });
-    return { ...reported(context, orLater(target, decision), cost), ...answer };
+export function createReservations(context: CallContext): Pick<Limiter, "reserve" | "settle" | "extend"> {
+  function reserve(requests: Requests, options: ReserveOptions | undefined): Eventual<Reservation> {
+    const list = new PartList(context, requests);
+    const parts = list.isBlocked ? [] : list.parts;
+    const fresh = options?.id === undefined;
+    validateId(options?.id);
+    const id = options?.id ?? createSystemId();
+    const permitUs = permitTtlUs(parts);
+    const ttlUs = readTtl(options?.ttl, Math.max(DEFAULT_TTL_MS, permitUs / 1_000));
+    // A permit is its own record.
+    const record = parts.every(({ policy }) => hasOnlyPermits(policy)) ? undefined : { id, ttlUs, fresh };
+    const permit = permitUs > 0 ? id : undefined;
+    return onceThere(take(parts, { record, permit, freshPermit: fresh }), (outcomes) => {
+      const decision = list.reported();
+      const holding = decision.allowed ? parts.filter(holds) : [];
+      const leftUs = outcomes.reduce((least, { held }) => Math.min(least, held?.leftUs ?? least), permitTtlUs(holding));
+      const permitTtlMs = Math.ceil(leftUs / 1_000);
+      const ttlMs = holding.length === 0 ? 0 : record === undefined ? permitTtlMs : ttlUs / 1_000;
+      const reservation = { ...decision, id, requests: list.requests.map(({ request }) => request), ttlMs, permitTtlMs };
+      // The caller never receives the new id, so only this call can end the reservation.
+      if (fresh && options?.signal?.aborted && ttlMs > 0) calls.settle(reservation, 0).catch(() => undefined);
+      return reservation;
+    });
   }
 
-  return {
-    reserve: (request, options) => abortable(options?.signal, () => reserve(request)),
-    settle: (reservation, actual, options) =>
-      abortable(options?.signal, async () => {
-        const { entry, target } = validateHeld(context, reservation);
-        validateActual(actual);
-        refusePermits(entry);
-        // A key without a limit may use any number of units; a blocked key has reserved none.
-        if (target.fixed !== undefined) {
-          return { ...target.fixed, settled: target.fixed.allowed };
-        }
-        const { policy, store } = target;
-        const part = { policy, key: countedKey(reservation.key), cost: actual };
-        const outcome = await store.run({ kind: "settle", part, id: reservation.id });
-        return { ...outcome.decision, settled: outcome.done };
-      }),
-    refund: (request, options) =>
-      abortable(options?.signal, async () => {
-        const entry = validateCheck(context, request);
-        refusePermits(entry);
-        const target = context.entries.target(entry, request.key);
-        if (target.fixed !== undefined) return target.fixed;
-        const { policy, store } = target;
-        const { key, cost = 1, id } = request;
-        const { decision } = await store.run({
-          kind: "give",
-          part: { policy, key: countedKey(key), cost },
-          takenAt: Number.POSITIVE_INFINITY,
-          record: id === undefined ? undefined : { id, ttlUs: policy.idTtlUs },
-        });
-        return decision;
-      }),
+  function settle(held: Held, used: Used): Eventual<Settlement> {
+    const list = heldList(context, held);
+    const { parts } = list;
+    applyUsed(list, used);
+    const send = () => change("settle", parts, held.id);
+    const settled = (outcomes: Outcome[]) => ({
+      ...list.decision(),
+      settled: outcomes.some(({ done }) => done) || isUnlimited(list),
+      pending: false,
+    });
+    const pending = () => {
+      for (const part of parts) part.decision = createFailOpen(part.policy, part.key, 0, 0);
+      return { ...list.decision(), settled: false, pending: true };
+    };
+    // The first settlement counts, also if it has not arrived yet.
+    if (context.resender.has(held)) return pending();
+    const outcomes = send();
+    if (!("then" in outcomes)) return settled(outcomes);
+    return Promise.resolve(outcomes).then(settled, (error) => {
+      if (!isUnavailable(error) || !context.resender.add(held, async () => send())) throw error;
+      return pending();
+    });
+  }
+
+  function extend(held: Held): Eventual<boolean> {
+    const list = heldList(context, held);
+    if (list.isBlocked || isUnlimited(list)) return !list.isBlocked;
+    // Beyond its limits, a shadow policy holds nothing. So does a key that was unlimited.
+    const isNeeded = ({ target, parts }: Resolved) => target.fixed === undefined && !parts[0]!.policy.shadow;
+    const needed = new Set(list.requests.filter(isNeeded).flatMap(({ parts }) => parts));
+    return onceThere(change("extend", list.parts, held.id), (outcomes) => {
+      const groups = groupsOf(list.parts);
+      return outcomes.every(({ done }, index) => done || !groups[index]!.some((part) => needed.has(part) && part.cost > 0));
+    });
+  }
+
+  const calls: ReturnType<typeof createReservations> = {
+    reserve: (requests, options) => abortable(options?.signal, () => reserve(requests, options)),
+    settle: (held, used, options) => abortable(options?.signal, () => settle(held, used)),
+    extend: (held, options) => abortable(options?.signal, () => extend(held)),
   };
+  return calls;
 }
 
-function readTtl(ttl: unknown): number {
-  try {
-    return recordUs("ttl", ttl, DEFAULT_TTL_MS);
-  } catch {
-    throw requestError("ttl", 'a duration such as "30s", of at most 1d', ttl);
+function change(kind: "settle" | "extend", parts: readonly CallPart[], id: string): Eventual<Outcome[]> {
+  return inGroups(parts, (groups) => runAll(groups, (own) => ({ kind, parts: own, id })));
+}
+
+/** Returns the requests of a reservation, in the form in which they were reserved. */
+export function requestsOf(held: Held): Requests {
+  if (!("requests" in held)) return withoutId(held);
+  // A list of one has `parts`.
+  const isSingle = held.requests?.length === 1 && "allowed" in held && !("parts" in held);
+  return isSingle ? held.requests[0]! : held.requests;
+}
+
+function heldList(context: CallContext, held: Held): PartList {
+  validateRequest(held);
+  if (held.id === undefined) throw requestError("id", "the id of the reservation", held.id);
+  validateId(held.id);
+  // An override may have begun since the units were taken.
+  return new PartList(context, requestsOf(held), held.ttlMs !== 0);
+}
+
+/** A key without a limit holds any reservation. */
+function isUnlimited({ requests }: PartList): boolean {
+  return requests.every(({ target }) => target.fixed?.allowed === true);
+}
+
+/** Replaces the estimates of the parts by the true costs, or by KEEP. */
+function applyUsed({ requests, parts }: PartList, used: Used): void {
+  const isList = Array.isArray(used);
+  if (isList && used.length !== requests.length)
+    throw requestError("used", `one cost, or a list of ${requests.length}`, used);
+  const changed: CallPart[] = [];
+  for (const [index, resolved] of requests.entries()) {
+    const cost: Cost | undefined = isList ? used[index] : (used as Cost | undefined);
+    if (cost === undefined) continue;
+    validateCost(cost, isList ? ["used", index] : "used");
+    // One cost for several requests has the units of them all.
+    if (isList || requests.length === 1) refuseMisspelt(resolved, cost, "used");
+    for (const part of resolved.parts) {
+      const units = unitsOf(part.policy, cost);
+      if (units === undefined) continue;
+      // Several requests may share the part.
+      part.cost += units - costOf(part.policy, resolved.request.cost);
+      validateUnits(part.cost, "used");
+      changed.push(part);
+    }
   }
+  for (const part of parts) if (!changed.includes(part)) part.cost = KEEP;
 }
 
-function validateActual(actual: unknown): void {
+/** Whether an admitted part was counted. */
+function holds({ decision }: CallPart): boolean {
+  return decision !== undefined && isCounted(decision) && !decision.shadow;
+}
+
+/** Returns the shortest ttl of the permits that parts take, in microseconds; 0 if they take none. */
+function permitTtlUs(parts: readonly CallPart[]): number {
+  let least = 0;
+  for (const { policy, cost } of parts) {
+    if (!policy.hasPermits || cost === 0) continue;
+    for (const { algorithm, windowUs } of policy.limits)
+      if (algorithm === "concurrency") least = Math.min(least || windowUs, windowUs);
+  }
+  return least;
+}
+
+/** Reads a duration of a call, in microseconds. */
+export function readTtl(ttl: unknown, standardMs: number, field = "ttl"): number {
   try {
-    validateCost(actual);
+    return recordUs(field, ttl, standardMs);
   } catch {
-    throw requestError("actual", "a whole number of units", actual);
+    throw requestError(field, 'a duration such as "30s", of at most 1d', ttl);
   }
 }

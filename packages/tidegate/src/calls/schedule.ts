@@ -1,88 +1,232 @@
-// Delays admitted requests until their turn: first come, first served for each policy and key, in whatever order timers
-// fire. Only waiting requests use memory, and the leaky bucket's queue bounds their number.
+// Waits for a turn, runs the work and settles. It uses only the public calls, so the client of the service shares it.
 
-import type { Decision } from "../decision.ts";
-import type { Limiter } from "../limiter.ts";
+import { createBlocked, type Decision } from "../decision.ts";
+import type { CheckRequest, Held, Limiter, Requests, Reservation, ReserveOptions, ScheduleOptions, Work } from "../limiter.ts";
+import { countedKey } from "../policy/counted-key.ts";
+import { listOf, requestError, validateKey, validateRequest, validateRequests } from "../policy/request.ts";
+import type { Clock } from "../ports/clock.ts";
 import type { Timer } from "../ports/timer.ts";
-import { abortable, type CallContext, reported, validateCheck } from "./call-context.ts";
-import { decideWhole } from "./checks.ts";
+import { untilAborted } from "./call-context.ts";
+import { keep } from "./keep.ts";
+import { Lines, Waiter } from "./lines.ts";
+import { readTtl } from "./reservations.ts";
 
-export function createSchedule(context: CallContext): Pick<Limiter, "schedule"> {
-  const turns = new Turns(context.timer);
+export interface ScheduleCalls extends Pick<Limiter, "peek" | "extend" | "settle" | "describe"> {
+  /** @param willRetry whether a denial is followed by another try. */
+  reserve(requests: Requests, options: ReserveOptions | undefined, willRetry: boolean): Promise<Reservation>;
+}
+
+export interface ScheduleTime {
+  readonly timer: Timer;
+  readonly clock: Clock;
+}
+
+/** Requests that wait in one limiter. Each takes about 2 kB. */
+const MAX_WAITERS = 50_000;
+/** The longest pause of a line: a reset or a raised limit may end the wait early. */
+const MAX_PAUSE_MS = 10_000;
+/** The first pause for a permit, which another node may release at any time. It doubles with each denial. */
+const PERMIT_PAUSE_MS = 20;
+
+/** One call of schedule(). */
+interface Job {
+  readonly requests: Requests;
+  readonly options: ScheduleOptions;
+  readonly waiter: Waiter;
+  /** When `maxWait` ends, in microseconds. */
+  readonly untilUs: number;
+  /** Aborts if the reservation is lost. */
+  readonly lost: AbortController;
+}
+
+export function createSchedule(calls: ScheduleCalls, time: ScheduleTime) {
+  const turns = new Turns(calls, time);
+  const schedule = (requests: Requests, work?: Work<unknown>, options: ScheduleOptions = {}) =>
+    turns.schedule(requests, work, options);
   return {
-    async schedule(request, options) {
-      const decision = await abortable(options?.signal, async () => {
-        const entry = validateCheck(context, request);
-        return reported(context, await decideWhole(context, entry, request, true), request.cost);
-      });
-      return turns.wait(decision, options?.signal);
-    },
+    schedule: schedule as Limiter["schedule"],
+    /** Call it when a settlement begins, and use its result. A waiter may need the units or permits. */
+    settling: <Result>(held: Held, result: Promise<Result>) => turns.settling(held, result),
+    /** Call it once the calls reject. Requests without a turn then reject too. */
+    close: () => turns.close(),
   };
 }
 
-interface Turn {
-  ready: boolean;
-  readonly go: () => void;
-}
-
-/** The requests of this process that wait for their turn. */
-export class Turns {
+class Turns {
+  readonly #calls: ScheduleCalls;
   readonly #timer: Timer;
-  readonly #queues = new Map<string, Turn[]>();
+  readonly #clock: Clock;
+  readonly #lines = new Lines();
+  /** By id: stops the extensions of a reservation that is not settled yet. */
+  readonly #kept = new Map<string, () => void>();
+  #arrivals = 0;
 
-  constructor(timer: Timer) {
+  constructor(calls: ScheduleCalls, { timer, clock }: ScheduleTime) {
+    this.#calls = calls;
     this.#timer = timer;
+    this.#clock = clock;
   }
 
-  /** Number of requests that wait. */
-  get size(): number {
-    let size = 0;
-    for (const queue of this.#queues.values()) size += queue.length;
-    return size;
-  }
-
-  /**
-   * Resolves with the decision after its delay, and after all earlier requests for the same policy and key.
-   * @throws the signal's reason, if it aborts first.
-   */
-  wait(decision: Decision, signal: AbortSignal | undefined): Promise<Decision> {
-    const name = `${decision.policy}:${decision.key}`;
-    const queue = this.#queues.get(name) ?? [];
-    if (!decision.allowed || (decision.delayMs === 0 && queue.length === 0)) {
-      return Promise.resolve(decision);
+  async schedule(requests: Requests, work: Work<unknown> | undefined, options: ScheduleOptions) {
+    if (work !== undefined && typeof work !== "function")
+      throw requestError("work", "a function, or undefined before the options", work);
+    const { signal, maxWait } = options;
+    const waiter = new Waiter(namesOf(requests), this.#arrivals++);
+    const waitUs = maxWait === 0 ? 0 : readTtl(maxWait, Number.POSITIVE_INFINITY, "maxWait");
+    const job = { requests, options, waiter, untilUs: this.#clock.now() + waitUs, lost: new AbortController() };
+    signal?.addEventListener("abort", waiter.wake);
+    const decision = await this.#findTurn(job).finally(() => {
+      signal?.removeEventListener("abort", waiter.wake);
+      this.#lines.leave(waiter);
+    });
+    if (!decision.allowed) return decision;
+    const reservation = decision as Reservation;
+    try {
+      const { signal: lost } = job.lost;
+      const value = await work?.(reservation, signal === undefined ? lost : AbortSignal.any([signal, lost]));
+      return { ...reservation, value };
+    } finally {
+      await this.#end(reservation);
     }
-    if (signal?.aborted) return Promise.reject(signal.reason);
-    this.#queues.set(name, queue);
-    return new Promise((resolve, reject) => {
-      const leave = () => {
-        cancel();
-        signal?.removeEventListener("abort", abort);
-        queue.splice(queue.indexOf(turn), 1);
-        if (queue.length === 0) this.#queues.delete(name);
-      };
-      const abort = () => {
-        leave();
-        reject(signal!.reason);
-        letGo(queue);
-      };
-      const turn: Turn = {
-        ready: false,
-        go() {
-          leave();
-          resolve(decision);
-        },
-      };
-      queue.push(turn);
-      const cancel = this.#timer.after(decision.delayMs, () => {
-        turn.ready = true;
-        letGo(queue);
-      });
-      signal?.addEventListener("abort", abort, { once: true });
+  }
+
+  settling<Result>(held: Held, result: Promise<Result>): Promise<Result> {
+    if (this.#kept.size > 0) this.#stop(held?.id);
+    if (this.#lines.size === 0) return result;
+    return result.then((value) => {
+      for (const name of namesOf("requests" in held ? held.requests : held)) this.#lines.wake(name);
+      return value;
     });
   }
+
+  close(): void {
+    this.#lines.wake();
+  }
+
+  /** Returns a reservation whose delay has passed, or a denial. */
+  async #findTurn(job: Job): Promise<Decision> {
+    const { waiter, options } = job;
+    const lines = this.#lines;
+    const isFull = lines.size >= MAX_WAITERS;
+    if (isFull && options.retry !== false && lines.ahead(waiter)) return overloaded(job.requests);
+    if (isFull || options.retry === false) return this.#ask(job, false);
+    for (let permitPauseMs = PERMIT_PAUSE_MS; ; ) {
+      const late = await this.#comeFirst(job);
+      if (late !== undefined) return late;
+      waiter.line!.denial = undefined;
+      waiter.isWoken = false;
+      const decision = await this.#ask(job, true);
+      if (decision.allowed || decision.retryAfterMs === null) return decision;
+      const index = indexOf(decision);
+      const isPermit = this.#isPermit(listOf(job.requests)[index]!, decision);
+      const leftMs = this.#leftMs(job);
+      if (isPermit ? leftMs <= 0 : leftMs < decision.retryAfterMs) return decision;
+      lines.stall(lines.join(waiter, waiter.names[index]!), decision.parts?.[index] ?? decision);
+      const pauseMs = Math.min(decision.retryAfterMs, leftMs, isPermit ? permitPauseMs : MAX_PAUSE_MS);
+      if (isPermit) permitPauseMs *= 2;
+      await waiter.pause(this.#timer, Math.max(Math.ceil(pauseMs), 1));
+    }
+  }
+
+  /** Waits until no earlier request waits for one of the keys. Returns a denial if `maxWait` ends before. */
+  async #comeFirst(job: Job): Promise<Decision | undefined> {
+    const { waiter, options } = job;
+    for (;;) {
+      options.signal?.throwIfAborted();
+      const ahead = this.#lines.ahead(waiter);
+      const line = this.#lines.join(waiter, ahead?.name ?? waiter.line?.name ?? waiter.names[0]!);
+      if (ahead === undefined) return undefined;
+      const leftMs = this.#leftMs(job);
+      if (leftMs <= 0 && line.denial !== undefined) return denialOf(line.denial);
+      if (leftMs <= 0) line.overdue.push(waiter);
+      await waiter.pause(this.#timer, leftMs > 0 && Number.isFinite(leftMs) ? Math.ceil(leftMs) : undefined);
+    }
+  }
+
+  /** Reserves, and waits for the delay. If the turn cannot be used, gives it back. */
+  async #ask(job: Job, willRetry: boolean): Promise<Decision> {
+    const { signal, ttl } = job.options;
+    const reservation = await this.#calls.reserve(job.requests, signal ? { ttl, signal } : { ttl }, willRetry);
+    if (!reservation.allowed) return reservation;
+    this.#kept.set(reservation.id, keep(this.#calls, this.#timer, reservation, job.lost));
+    let decision: Decision | undefined;
+    try {
+      decision = reservation.delayMs === 0 ? reservation : await this.#delay(job, reservation);
+      return decision;
+    } finally {
+      if (decision !== reservation) await this.#end(reservation, 0);
+    }
+  }
+
+  /** Returns the reservation after its delay, or a denial if that is too long or a key was blocked meanwhile. */
+  async #delay(job: Job, reservation: Reservation): Promise<Decision> {
+    const { waiter } = job;
+    const { delayMs, parts = [reservation], requests } = reservation;
+    const index = parts.findIndex((part) => part?.delayMs === delayMs);
+    const denial = denialOf({ ...parts[index]!, retryAfterMs: delayMs });
+    if (delayMs > this.#leftMs(job)) return denial;
+    if (waiter.line !== undefined) this.#lines.stall(this.#lines.join(waiter, waiter.names[index]!), denial);
+    const over = Promise.withResolvers<void>();
+    const cancel = this.#timer.after(delayMs, over.resolve);
+    await untilAborted(over.promise, job.options.signal).finally(cancel);
+    // Only a blocked key is denied a cost of 0.
+    const look = (request: CheckRequest) => this.#calls.peek({ ...request, cost: 0 }).catch(() => undefined);
+    const looks = await Promise.all(requests.map(look));
+    job.options.signal?.throwIfAborted();
+    const blocked = looks.find((one) => one?.allowed === false);
+    return blocked === undefined ? reservation : { ...denialOf(blocked), parts: looks };
+  }
+
+  /** Settles a reservation, unless its work has done that. A failure must not hide the result of the work. */
+  async #end(reservation: Reservation, used?: 0): Promise<void> {
+    if (this.#stop(reservation.id) && reservation.ttlMs > 0)
+      await this.#calls.settle(reservation, used).catch(() => undefined);
+  }
+
+  #stop(id: string): boolean {
+    this.#kept.get(id)?.();
+    return this.#kept.delete(id);
+  }
+
+  #leftMs({ untilUs }: Job): number {
+    return (untilUs - this.#clock.now()) / 1_000;
+  }
+
+  #isPermit(request: CheckRequest, { policy, limitName }: Decision): boolean {
+    try {
+      const { limits } = this.#calls.describe(policy, request.key, request);
+      return limits.some(({ name, algorithm }) => name === limitName && algorithm === "concurrency");
+    } catch {
+      // A client may not have the policy yet.
+      return false;
+    }
+  }
 }
 
-/** Releases the requests at the front whose delay has passed. */
-function letGo(queue: readonly Turn[]): void {
-  while (queue[0]?.ready === true) queue[0].go();
+/** Returns the name of each request's line. */
+function namesOf(requests: Requests): string[] {
+  const names: string[] = [];
+  const add = (request: CheckRequest) => {
+    validateRequest(request);
+    names.push(`${request.policy ?? ""}:${validateKey(request.key)}`);
+  };
+  if (Array.isArray(requests)) validateRequests(listOf(requests), add);
+  else add(requests as CheckRequest);
+  return names;
+}
+
+/** Returns the index of the request that a denial describes. */
+function indexOf({ parts = [], policy, key }: Decision): number {
+  return Math.max(parts.findIndex((part) => part?.policy === policy && part.key === key), 0);
+}
+
+/** Returns a denial with the numbers of a decision, and nothing else of it. */
+function denialOf(decision: Decision): Decision {
+  const { policy, key, limitName, limit, remaining, retryAfterMs, resetAfterMs, source } = decision;
+  return { ...createBlocked(policy, key, 0, 0, false), limitName, limit, remaining, retryAfterMs, resetAfterMs, source };
+}
+
+function overloaded(requests: Requests): Decision {
+  const { policy = "", key } = listOf(requests)[0]!;
+  return { ...createBlocked(policy, countedKey(key), 1_000, 1_000, false), limitName: "schedule", source: "overload" };
 }

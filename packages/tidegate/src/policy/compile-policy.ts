@@ -1,48 +1,67 @@
 // Checks a policy against the rules of its coordination. Limiters, configuration files and scenarios all use it.
 
 import { DEFINITIONS, hasTrait } from "../algorithms/algorithms.ts";
+import type { FieldPath } from "../errors.ts";
 import { joinWords, optionError, validateWord } from "../options/options.ts";
 import { type FieldName, invalid, pathOf } from "../options/problem.ts";
-import { createOverrides } from "./overrides.ts";
+import { createLimitSet, type LimitSet } from "./limit-set.ts";
+import { createOverrides, type Overrides } from "./overrides.ts";
+import { createPlans, type Plans } from "./plans.ts";
 import {
+  CANDIDATE,
   COORDINATIONS,
   type CoordinationName,
-  createCandidate,
-  createPolicy,
-  type Policy,
   type PolicyOptions,
+  readBase,
+  readLimits,
 } from "./policy.ts";
 
+/** A policy as a node applies it. */
+export interface CompiledPolicy {
+  /** The limits of a request without a plan or an override. */
+  readonly limits: LimitSet;
+  readonly plans: Plans;
+  readonly overrides: Overrides | undefined;
+  readonly candidate: LimitSet | undefined;
+}
+
 /**
- * Returns the policy with its overrides and its candidate, as a node in `region` applies them.
+ * Checks a policy for a node in `region`.
  * @throws TidegateError INVALID_OPTION
  */
 export function compilePolicy(
   name: string,
   options: PolicyOptions,
   { coordination, region }: { readonly coordination: CoordinationName; readonly region: string },
-) {
-  validateWord(["policies", name, "coordination"], coordination, COORDINATIONS);
-  const policy = createPolicy(name, options, region);
+): CompiledPolicy {
+  const path = (...inner: FieldPath) => ["policies", name, ...inner];
+  validateWord(path("coordination"), coordination, COORDINATIONS);
+  const base = readBase(name, options, region);
+  const origin = { base, count: name, plan: undefined, choice: "" };
+  const limits = createLimitSet(origin, readLimits(name, path("limits"), options.limits));
+  const plans = createPlans(limits, options.plans);
   const overrides =
-    options.overrides === undefined
+    options.overrides === undefined ? undefined : createOverrides(limits, plans, options.overrides);
+  const tried = { ...origin, base: { ...base, settings: { ...options, shadow: false } }, count: name + CANDIDATE };
+  const candidate =
+    options.candidate === undefined
       ? undefined
-      : createOverrides(policy, options.overrides, options, region);
-  const candidate = createCandidate(policy, options, region);
+      : createLimitSet(tried, readLimits(name, path("candidate"), options.candidate));
   refuseUnused(name, options);
   refuseOthers(name, options, coordination);
   if (coordination === "hybrid" || coordination === "gossip") {
-    requireLeasable(policy, coordination, ["policies", name, "limits"]);
-    if (candidate) requireLeasable(candidate, coordination, ["policies", name, "candidate"]);
+    requireLeasable(limits, coordination, path("limits"));
+    if (candidate) requireLeasable(candidate, coordination, path("candidate"));
   }
-  // With "hybrid", the store decides the keys of such an override. Gossip has no store.
+  // With "hybrid", the store decides the keys of such a plan or override. Gossip has no store.
   if (coordination === "gossip") {
+    for (const [plan, { assigned }] of plans) requireLeasable(assigned, coordination, path("plans", plan));
     for (const [index, one] of (overrides?.all ?? []).entries()) {
       if (one.kind !== "limits") continue;
-      requireLeasable(one.policy, coordination, ["policies", name, "overrides", index, "limits"]);
+      requireLeasable(one.limits, coordination, path("overrides", index, "limits"));
     }
   }
-  return { policy, overrides, candidate };
+  return { limits, plans, overrides, candidate };
 }
 
 /** Rejects options that only other coordinations support, instead of ignoring them. */
@@ -88,9 +107,9 @@ function refuseUnused(name: string, options: PolicyOptions): void {
 }
 
 /** @throws TidegateError INVALID_OPTION if a limit needs a store for every decision. */
-function requireLeasable(policy: Policy, coordination: CoordinationName, field: FieldName): void {
-  const { limits, leasable } = policy;
-  if (leasable) return;
+function requireLeasable({ policies }: LimitSet, coordination: CoordinationName, field: FieldName): void {
+  const limits = policies.find(({ leasable }) => !leasable)?.limits;
+  if (limits === undefined) return;
   const other = limits.find((limit) => limit.soft || !hasTrait([limit], "leasable"));
   const names = Object.keys(DEFINITIONS).filter((algorithm) =>
     hasTrait([{ algorithm }], "leasable"),

@@ -1,22 +1,29 @@
 // Overrides: other limits for some keys of a policy, by exact key, address range or pattern. The most specific one
 // applies, until it ends. A check costs one look-up, even with ten thousand overrides.
 
-import { optionError, validateFlag, validateOptions } from "../options/options.ts";
+import { MAX_LIMITS } from "../algorithms/limits.ts";
+import { memoize } from "./memoize.ts";
+import type { Cost } from "../limiter.ts";
+import { optionError, validateFlag, validateName, validateOptions } from "../options/options.ts";
 import { type FieldName, pathOf } from "../options/problem.ts";
 import { KeyPatterns } from "./key-patterns.ts";
-import {
-  isNever,
-  type OverrideOptions,
-  type Policy,
-  type PolicySettings,
-  withLimits,
-} from "./policy.ts";
+import { couldAdmit, createLimitSet, type LimitSet, replaceLimits } from "./limit-set.ts";
+import { findPlan, type Plans } from "./plans.ts";
+import { type OverrideOptions, readLimits } from "./policy.ts";
 
 /** The effect of an override on a key: other limits, or a fixed decision. */
 export type Override = { readonly key: string; readonly untilUs: number } & (
-  | { readonly kind: "limits"; readonly policy: Policy }
+  | LimitsOverride
   | { readonly kind: "unlimited" | "blocked" }
 );
+
+interface LimitsOverride {
+  readonly kind: "limits";
+  /** The limits of a request that chooses none. */
+  readonly limits: LimitSet;
+  /** Returns the limits of a request that has chosen some. Absent if the choice does not matter. */
+  readonly over?: ((chosen: LimitSet) => LimitSet) | undefined;
+}
 
 export interface Overrides {
   /** In the order of the options. */
@@ -27,7 +34,7 @@ export interface Overrides {
    * Returns the earliest time at which `cost` could be admitted, if the override `holding` cannot admit it. That is
    * when it ends, or when the last of its successors ends that cannot admit it either. Infinity for never.
    */
-  admitsFrom(key: string, holding: Override, cost: number): number;
+  admitsFrom(key: string, holding: Override, cost: Cost, chosen: LimitSet): number;
 }
 
 /**
@@ -35,19 +42,21 @@ export interface Overrides {
  * @throws TidegateError INVALID_OPTION naming the option by its path, e.g. "policies.api.overrides[3].key".
  */
 export function createOverrides(
-  policy: Policy,
+  standard: LimitSet,
+  plans: Plans,
   options: readonly OverrideOptions[],
-  settings: PolicySettings,
-  region: string,
 ): Overrides | undefined {
-  const path = ["policies", policy.name, "overrides"];
+  const path = ["policies", standard.base.name, "overrides"];
   if (!Array.isArray(options)) throw optionError(path, "a list of overrides", options);
   if (options.length === 0) return undefined;
   const patterns = new KeyPatterns<Override>();
   const all = Array.from(options, (override, index) => {
     const field = [...path, index];
-    validateOptions(field, override, ["key", "limits", "unlimited", "blocked", "until"]);
-    const ruling = readRuling(policy, field, override, settings, region);
+    const { key, untilUs, kind } = readOverride(field, override);
+    const ruling: Override =
+      kind === "limits"
+        ? { key, untilUs, ...readChange(field, override, standard, plans) }
+        : { key, untilUs, kind };
     patterns.add(pathOf(field, "key"), override.key, ruling);
     return ruling;
   });
@@ -59,12 +68,12 @@ export function createOverrides(
       now = nowUs;
       return patterns.find(key, holds);
     },
-    admitsFrom(key, holding, cost) {
+    admitsFrom(key, holding, cost, chosen) {
       for (let from = holding.untilUs; from !== Number.POSITIVE_INFINITY; ) {
         const next = this.find(key, from);
-        if (next === undefined) return couldAdmit(policy, cost) ? from : Number.POSITIVE_INFINITY;
+        if (next === undefined) return couldAdmit(chosen, cost) ? from : Number.POSITIVE_INFINITY;
         if (next.kind === "unlimited") return from;
-        if (next.kind === "limits" && couldAdmit(next.policy, cost)) return from;
+        if (next.kind === "limits" && couldAdmit(limitsWith(next, chosen), cost)) return from;
         from = next.untilUs;
       }
       return Number.POSITIVE_INFINITY;
@@ -72,31 +81,61 @@ export function createOverrides(
   };
 }
 
-/** Whether `cost` fits all limits that can deny it, so that they admit it once enough units are available. */
-export function couldAdmit(policy: Policy, cost: number): boolean {
-  return policy.shadow || !isNever(policy, cost);
+/** Returns the limits in force under an override. `chosen` are those of the request, or else of the policy. */
+export function limitsWith({ limits, over }: LimitsOverride, chosen: LimitSet): LimitSet {
+  return over === undefined || chosen.choice === "" ? limits : over(chosen);
 }
 
-function readRuling(
-  policy: Policy,
-  field: FieldName,
-  override: OverrideOptions,
-  settings: PolicySettings,
-  region: string,
-): Override {
+/**
+ * Checks an override without its policy.
+ * @throws TidegateError INVALID_OPTION with a path that starts with `field`.
+ */
+export function validateOverride(field: FieldName, override: OverrideOptions): void {
+  readOverride(field, override);
+  new KeyPatterns().add(pathOf(field, "key"), override.key, override);
+  if (override.limits !== undefined) readLimits("p", pathOf(field, "limits"), override.limits);
+}
+
+const OPTIONS = ["key", "plan", "limits", "only", "unlimited", "blocked", "until"];
+
+function readOverride(field: FieldName, override: OverrideOptions) {
+  validateOptions(field, override, OPTIONS);
+  const { key, plan, limits } = override;
   const untilUs = readUntil(pathOf(field, "until"), override.until);
   const unlimited = validateFlag(pathOf(field, "unlimited"), override.unlimited);
   const blocked = validateFlag(pathOf(field, "blocked"), override.blocked);
-  const given = [override.limits !== undefined, unlimited, blocked].filter(Boolean);
-  if (given.length !== 1) {
-    const expected = "an override with exactly one of limits, unlimited: true and blocked: true";
+  if (plan !== undefined) validateName(pathOf(field, "plan"), plan);
+  if ([plan !== undefined || limits !== undefined, unlimited, blocked].filter(Boolean).length !== 1) {
+    const expected = "an override with exactly one of plan or limits, unlimited: true and blocked: true";
     throw optionError(field, expected, override);
   }
-  if (override.limits !== undefined) {
-    const own = withLimits(policy, pathOf(field, "limits"), override.limits, settings, region);
-    return { kind: "limits", policy: own, key: override.key, untilUs };
-  }
-  return { kind: unlimited ? "unlimited" : "blocked", key: override.key, untilUs };
+  const only = validateFlag(pathOf(field, "only"), override.only);
+  if (only && (limits === undefined || plan !== undefined))
+    throw optionError(pathOf(field, "only"), "left out unless there are limits and no plan", only);
+  return { key, untilUs, kind: unlimited ? "unlimited" : blocked ? "blocked" : "limits" } as const;
+}
+
+function readChange(
+  field: FieldName,
+  { plan, limits: written, only }: OverrideOptions,
+  standard: LimitSet,
+  plans: Plans,
+): LimitsOverride {
+  const below = plan === undefined ? standard : findPlan(plans, pathOf(field, "plan"), plan).assigned;
+  if (written === undefined) return { kind: "limits", limits: below };
+  const path = pathOf(field, "limits");
+  const own = readLimits(standard.base.name, path, written);
+  if (only) return { kind: "limits", limits: createLimitSet(standard, own) };
+  const over = (set: LimitSet) => {
+    const merged = replaceLimits(set, own.limits);
+    if (merged.limits.length <= MAX_LIMITS) return createLimitSet(set, merged);
+    const expected = `at most ${MAX_LIMITS} limits together with those that stay in force`;
+    throw optionError(path, expected, merged.limits.length, "set only: true, or replace some by name");
+  };
+  if (plan !== undefined) return { kind: "limits", limits: over(below) };
+  for (const { chosen } of plans.values())
+    if (chosen.limits.length + own.limits.length > MAX_LIMITS) over(chosen);
+  return { kind: "limits", limits: over(below), over: memoize(over) };
 }
 
 const INSTANT =

@@ -6,7 +6,7 @@ import { createBlockLimit } from "../algorithms/block.ts";
 import { isPlain } from "../algorithms/decide.ts";
 import type { CompiledLimit } from "../algorithms/dispatch.ts";
 import { rulesOf } from "../algorithms/limit-base.ts";
-import { compileLimits, MAX_LIMITS } from "../algorithms/limits.ts";
+import { type CountingLimit, compileLimits, MAX_LIMITS } from "../algorithms/limits.ts";
 import { parseDuration, validateDuration } from "../options/duration.ts";
 import {
   optionError,
@@ -50,7 +50,7 @@ export const FAILURE_ANSWERS: readonly OnStoreFailure[] = ["allow", "deny", "loc
 
 /** Options of a policy. */
 export interface PolicyOptions {
-  /** One to eight limits for each unit. A request is admitted if all of them admit it. */
+  /** One to eight limits. A request is admitted if all of them admit it. */
   readonly limits: readonly Limit[];
   /**
    * Other lists of limits, by name. A request or an override chooses one in place of `limits`. Counts follow the names
@@ -116,7 +116,7 @@ export interface OverrideOptions {
   readonly plan?: string;
   /**
    * Each replaces the limit of the same name, or is added; the other limits stay in force. A limit without a name
-   * replaces the one of its unit that is most like it.
+   * replaces the one with the same unit and the nearest window.
    */
   readonly limits?: readonly Limit[];
   /** Whether only `limits` apply, and no other limit stays in force. */
@@ -129,9 +129,12 @@ export interface OverrideOptions {
   readonly until?: string | number;
 }
 
-/** A checked policy. `limitNames[i]` names `limits[i]`. With `blockFor`, the last limit is the block. */
+/** The limits of a policy that have one unit, checked. `limitNames[i]` names `limits[i]`. With `blockFor`, the last limit is the block. */
 export interface Policy {
+  /** The name of its counts: that of the policy, and for limits with a unit also a slash and the unit. */
   readonly name: string;
+  /** The unit of all its limits. */
+  readonly unit: string | undefined;
   /** Not frozen: V8 reads frozen arrays slowly. */
   readonly limits: readonly CompiledLimit[];
   readonly limitNames: readonly string[];
@@ -152,7 +155,7 @@ export interface Policy {
   readonly plain: boolean;
   /** Whether nodes can lease its units and spend them from memory: it is plain, and all its algorithms allow it. */
   readonly leasable: boolean;
-  /** Whether it has a concurrency limit, so that callers use `acquire` instead of `check`. */
+  /** Whether it has a concurrency limit, whose permits a reservation holds. */
   readonly hasPermits: boolean;
   /** By limit: the highest number of remaining units that counts as near the limit. */
   readonly nearRemaining: readonly number[];
@@ -182,6 +185,7 @@ export const MAX_RECORD_MS = 86_400_000;
 
 const OPTIONS: readonly string[] = [
   "limits",
+  "plans",
   "coordination",
   "overrides",
   "nearLimit",
@@ -201,70 +205,64 @@ const OPTIONS: readonly string[] = [
 /** Settings that apply to all keys of a policy, with or without an override. */
 export type PolicySettings = Omit<
   PolicyOptions,
-  "limits" | "candidate" | "coordination" | "overrides"
+  "limits" | "plans" | "candidate" | "coordination" | "overrides"
 >;
 
+/** A policy without its limits, as a node in `region` applies it. */
+export interface PolicyBase {
+  readonly name: string;
+  readonly settings: PolicySettings;
+  readonly region: string;
+}
+
+/** Checked limits, before they are divided among regions. `names[i]` names `limits[i]`. */
+export interface NamedLimits {
+  readonly limits: readonly CountingLimit[];
+  readonly names: readonly string[];
+}
+
+/** @throws TidegateError INVALID_OPTION if the name is invalid, or an option is unknown. */
+export function readBase(name: string, options: PolicyOptions, region: string): PolicyBase {
+  validatePolicyName(name);
+  validateOptions(["policies", name], options, OPTIONS);
+  return { name, settings: options, region };
+}
+
 /**
- * Checks a policy and reduces its limits to the part of `region`, if it has `regions`.
+ * Checks a policy's own limits, as one count whatever their units are.
  * @throws TidegateError INVALID_OPTION naming the option by its path, e.g. "policies.api.limits[0]".
  */
 export function createPolicy(name: string, options: PolicyOptions, region = ""): Policy {
-  validatePolicyName(name);
-  validateOptions(["policies", name], options, OPTIONS);
-  return policyOf(name, ["policies", name, "limits"], options.limits, options, region);
+  const base = readBase(name, options, region);
+  return policyOf(base, readLimits(name, ["policies", name, "limits"], options.limits), { name });
 }
 
 /** End of the name under which a candidate is counted. No name of a policy has this character. */
 export const CANDIDATE = "~candidate";
 
-/**
- * Checks the candidate of a policy, and returns it as a policy with counts of its own.
- * @throws TidegateError INVALID_OPTION
- */
-export function createCandidate(
-  policy: Policy,
-  options: PolicyOptions,
-  region = "",
-): Policy | undefined {
-  if (options.candidate === undefined) return undefined;
-  const field = ["policies", policy.name, "candidate"];
-  const own = withLimits(policy, field, options.candidate, { ...options, shadow: false }, region);
-  return Object.freeze({ ...own, name: own.name + CANDIDATE, identity: own.identity + CANDIDATE });
-}
-
-/** Returns a policy with other limits, which answer the same calls. */
-export function withLimits(
-  policy: Policy,
-  field: FieldName,
-  limits: readonly Limit[],
-  settings: PolicySettings,
-  region: string,
-): Policy {
-  const own = policyOf(policy.name, field, limits, settings, region);
-  if (own.hasPermits === policy.hasPermits) return own;
-  const expected = policy.hasPermits
-    ? "limits that include a concurrency limit, like the policy's"
-    : "limits without a concurrency limit, like the policy's";
-  throw optionError(field, expected, limits);
-}
-
-/** Checks limits; `field` is their place in the options, for error messages. */
-function policyOf(
-  name: string,
-  field: FieldName,
-  wholeLimits: readonly Limit[],
-  settings: PolicySettings,
-  region: string,
-): Policy {
-  const whole = compileLimits(wholeLimits, field);
-  const part = validateRegions(["policies", name, "regions"], settings.regions, region);
-  const limits: CompiledLimit[] = whole.map((limit) => {
-    return part === undefined ? limit : partOfLimit(limit, part.weight, part.whole);
-  });
-  const limitNames = limits.map((limit, index) => {
+/** Checks the limits of the policy `name`; `field` is their place in the options, for error messages. */
+export function readLimits(name: string, field: FieldName, written: readonly Limit[]): NamedLimits {
+  const limits = compileLimits(written, field);
+  const names = limits.map((limit, index) => {
     return limit.name ?? (limits.length === 1 ? name : `${name}-${index + 1}`);
   });
-  validateNamesDiffer(field, limitNames);
+  const twice = names.find((one, index) => names.indexOf(one) !== index);
+  if (twice === undefined) return { limits, names };
+  throw invalid({ path: pathOf(field), wrong: "must have unique names", got: `"${twice}" twice` });
+}
+
+/** Checks the settings of a policy, and reduces limits to the part of the region. */
+export function policyOf(
+  { name, settings, region }: PolicyBase,
+  whole: NamedLimits,
+  count: Pick<Policy, "name"> & Partial<Pick<Policy, "unit" | "choice">>,
+): Policy {
+  const { unit, choice = "" } = count;
+  const part = validateRegions(["policies", name, "regions"], settings.regions, region);
+  const limits: CompiledLimit[] = whole.limits.map((limit) => {
+    return part === undefined ? limit : partOfLimit(limit, part.weight, part.whole);
+  });
+  const limitNames = [...whole.names];
   if (settings.blockFor !== undefined) {
     const blockMs = parseDuration(["policies", name, "blockFor"], settings.blockFor);
     limits.push(createBlockLimit(1_000 * blockMs));
@@ -276,12 +274,13 @@ function policyOf(
   const rules = rulesOf(limits);
   const plain = limits.every(isPlain);
   return Object.freeze({
-    name,
+    name: count.name,
+    unit,
     limits,
     limitNames,
     rules,
-    choice: "",
-    identity: JSON.stringify([name, rules, limitNames, limits.map(variantOf), near, shadow]),
+    choice,
+    identity: JSON.stringify([count.name, rules, limitNames, limits.map(variantOf), near, shadow]) + choice,
     width: limits.reduce((sum, { width }) => sum + width, 0),
     maxCost: maxCostOf(limits),
     plain,
@@ -332,12 +331,6 @@ export function isNever({ maxCost }: Policy, cost: number): boolean {
 function variantOf({ algorithm, limit, soft, windowUs }: CompiledLimit): unknown[] {
   const isTimed = algorithm === "concurrency" || algorithm === "block";
   return [algorithm, limit, soft, isTimed ? windowUs : 0];
-}
-
-function validateNamesDiffer(field: FieldName, names: readonly string[]): void {
-  const twice = names.find((name, index) => names.indexOf(name) !== index);
-  if (twice === undefined) return;
-  throw invalid({ path: pathOf(field), wrong: "must have unique names", got: `"${twice}" twice` });
 }
 
 /** Reads a share: "80%", or a number above 0 and up to 1. */

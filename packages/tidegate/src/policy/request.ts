@@ -15,13 +15,6 @@ export const MAX_EVERY = 256;
  */
 export const MAX_KEY_LENGTH = 65_536;
 
-/** A request with its defaults filled in. */
-export interface NamedRequest {
-  readonly policy: string;
-  readonly key: string;
-  readonly cost: number;
-}
-
 /** Throws if `request` is not an object. */
 export function validateRequest(request: unknown): void {
   if (typeof request === "object" && request !== null) return;
@@ -31,14 +24,14 @@ export function validateRequest(request: unknown): void {
 /** Validates all requests of a batch before the first is decided, so that an invalid one takes nothing. */
 export function validateRequests<Request>(
   requests: readonly Request[],
-  validateOne: (request: Request) => void,
+  validateOne: (request: Request, index: number) => void,
 ): void {
   if (!Array.isArray(requests)) {
     throw requestError("requests", "a list of requests", requests);
   }
   let index = 0;
   try {
-    for (; index < requests.length; index += 1) validateOne(requests[index]!);
+    for (; index < requests.length; index += 1) validateOne(requests[index]!, index);
   } catch (error) {
     throw withPath(error, (path) => ["requests", index, ...(path[0] === "request" ? [] : path)]);
   }
@@ -60,14 +53,28 @@ function textError(field: FieldName, most: number, value: unknown): TidegateErro
   return invalid({ path: pathOf(field), expected, got }, "INVALID_REQUEST");
 }
 
-/** Throws if `cost` is invalid. */
-export function validateCost(cost: unknown): void {
-  if (Number.isInteger(cost) && (cost as number) >= 0 && (cost as number) <= MAX_UNITS) return;
-  throw costError(cost);
+/** Throws unless `units` is a valid number of them. */
+export function validateUnits(units: unknown, field: FieldName = "cost"): void {
+  if (Number.isInteger(units) && (units as number) >= 0 && (units as number) <= MAX_UNITS) return;
+  throw unitsError(units, field);
 }
 
-function costError(cost: unknown): TidegateError {
-  return requestError("cost", `a whole number from 0 to ${MAX_UNITS}`, cost);
+function unitsError(units: unknown, field: FieldName): TidegateError {
+  return requestError(field, `a whole number from 0 to ${MAX_UNITS}`, units);
+}
+
+/** Throws unless `cost` is a number of units, or a plain object of such numbers. */
+export function validateCost(cost: unknown, field: FieldName = "cost"): void {
+  const isRecord = typeof cost === "object" && Object.prototype.toString.call(cost) === "[object Object]";
+  if (!isRecord) validateUnits(cost, field);
+  else for (const [unit, units] of Object.entries(cost!)) validateUnits(units, pathOf(field, unit));
+}
+
+/** Returns one request, or a list of them, as a list. Throws if the list is empty or too long. */
+export function listOf<Request>(requests: Request | readonly Request[]): readonly Request[] {
+  if (!Array.isArray(requests)) return [requests as Request];
+  if (requests.length >= 1 && requests.length <= MAX_EVERY) return requests;
+  throw requestError("requests", `a list of 1 to ${MAX_EVERY} requests`, requests.length);
 }
 
 /** Maximum length of the id of a request, reservation or permit, in UTF-16 code units. */

@@ -4,7 +4,7 @@ import type { Decision } from "../decision.ts";
 export interface Telemetry {
   /** A request for `cost` units was decided. Not called for peeks. */
   decided?(decision: Decision, cost: number): void;
-  /** `checkEvery` took units of this key too, besides the key of its decision. */
+  /** A list took units of this key too, besides the key of its decision. */
   alsoCharged?(policy: string, key: string, cost: number): void;
   /** The candidate of a policy decided a request. The caller got the decision of the enforced limits. */
   candidateDecided?(decision: Decision): void;

@@ -1,12 +1,12 @@
 // A burst is a short form of two token buckets, so it has no arithmetic of its own.
 
 import { optionError } from "../../options/options.ts";
-import { NAME, readOptions } from "../algorithm.ts";
+import { NAME, type NamedOptions, readOptions } from "../algorithm.ts";
 import { DURATION, RATE } from "../number-options.ts";
 import { type TokenBucketOptions, tokenBucket } from "../token-bucket/definition.ts";
 
 /** `rate` in the long run, and bursts at `upTo` for the time `for`: `{ rate: "100/s", upTo: "150/s", for: "5s" }`. */
-export interface BurstOptions {
+export interface BurstOptions extends NamedOptions {
   /** Rate in the long run, such as "100/s". */
   readonly rate: string;
   /** Rate during a burst, such as "150/s". */
@@ -24,6 +24,7 @@ export const BURST = {
     upTo: RATE,
     for: DURATION,
     name: NAME,
+ unit: NAME,
   },
 };
 
@@ -44,7 +45,7 @@ export const BURST_WORDS = {
 export function burst(
   options: BurstOptions,
 ): ({ readonly algorithm: "token-bucket" } & TokenBucketOptions)[] {
-  const { rate, upTo, for: forUs, name } = readOptions("burst", BURST.options, options);
+  const { rate, upTo, for: forUs, name, unit } = readOptions("burst", BURST.options, options);
   const ratePerUs = rate.units / rate.periodUs;
   const upToPerUs = upTo.units / upTo.periodUs;
   if (upToPerUs <= ratePerUs) {
@@ -54,7 +55,8 @@ export function burst(
   const sustained = Math.max(1, ratePerUs * second) + (upToPerUs - ratePerUs) * forUs;
   const capacity = Math.round(sustained);
   const peak = Math.max(1, Math.round(upToPerUs * second));
-  const named = (suffix: string) => (name === undefined ? {} : { name: `${name}-${suffix}` });
+  const counted = unit === undefined ? {} : { unit };
+  const named = (suffix: string) => (name === undefined ? counted : { name: `${name}-${suffix}`, ...counted });
   return [
     tokenBucket({ capacity, refill: options.rate, ...named("rate") }),
     tokenBucket({ capacity: peak, refill: options.upTo, ...named("peak") }),

@@ -27,6 +27,7 @@ export const CONCURRENCY = defineAlgorithm({
     }),
     ttl: DURATION,
     name: NAME,
+ unit: NAME,
   },
   compile({ limit, ttl: windowUs, name }): ConcurrencyLimit {
     return { algorithm: "concurrency", limit, windowUs, soft: false, name, rule: "cc", width: 4 };
@@ -42,8 +43,8 @@ export const CONCURRENCY_WORDS: AlgorithmWords<typeof CONCURRENCY> = {
 };
 
 /**
- * Creates a concurrency limit: at most `limit` units held at once, by permits that callers acquire and release. A
- * permit that is neither released nor extended expires after its `ttl`.
+ * Creates a concurrency limit: at most `limit` units held at once, by permits that callers reserve and settle. A
+ * permit that is neither settled nor extended expires after its `ttl`.
  * @throws TidegateError INVALID_OPTION naming the option.
  */
 export function concurrency(

@@ -1,0 +1,90 @@
+// peek, refund, reset and block: the calls for one key that decide no request.
+
+import type { Decision, LimitStatus } from "../decision.ts";
+import type { CheckRequest, KeyRequest, KeyStatus, Limiter } from "../limiter.ts";
+import { readChoice } from "../policy/plans.ts";
+import { requestError, validateId } from "../policy/request.ts";
+import type { Command, Look, Part } from "../ports/store.ts";
+import { abortable, type CallContext } from "./call-context.ts";
+import { type CallPart, PartList } from "./parts.ts";
+import { readTtl } from "./reservations.ts";
+
+export function createKeyCalls(context: CallContext): Pick<Limiter, "peek" | "refund" | "reset" | "block"> {
+  function listOfOne(request: KeyRequest, hasParts = false): PartList {
+    if (!Array.isArray(request)) return new PartList(context, request, hasParts);
+    throw requestError("request", "an object with policy and key", request);
+  }
+
+  async function peek(request: CheckRequest): Promise<KeyStatus> {
+    const list = listOfOne(request);
+    const { parts } = list;
+    const looks: Look[] = await Promise.all(
+      parts.map(({ store, policy, key, cost }) => store.decide(policy, key, cost, false)),
+    );
+    const chosen = looks.find((look) => look.chosen !== undefined)?.chosen;
+    const { target } = list.requests[0]!;
+    if (chosen !== undefined && request.plan === undefined && request.limits === undefined) {
+      // The plan may no longer exist.
+      const status = await peek({ ...request, ...readChoice(chosen) }).catch(() => undefined);
+      if (status !== undefined) return status;
+    }
+    for (const [index, { chosen: _, ...decision }] of looks.entries()) parts[index]!.decision = decision;
+    const decision = list.decision();
+    const { names, plan } = target.limits;
+    const limits = parts.length === 0 ? [statusOf(decision)] : parts.flatMap(limitsOf);
+    limits.sort((a, b) => names.indexOf(a.name) - names.indexOf(b.name));
+    const status: Writable<KeyStatus> = { ...decision, limits };
+    if (target.override !== undefined) status.override = target.override;
+    if (plan !== undefined && target.fixed === undefined) status.plan = plan;
+    if (request.limits !== undefined) status.ownLimits = request.limits;
+    return status;
+  }
+
+  /** Runs a command for each unit of a key, whichever limits are in force. */
+  async function changeKey(request: KeyRequest, commandOf: (part: Part) => Command): Promise<void> {
+    const { entry, key, target } = listOfOne(request, true).requests[0]!;
+    const { count, policies } = target.limits;
+    const units = new Map([...entry.units, ...policies.map((one) => [one.unit, one] as const)]);
+    // A policy and its candidate know each other's units.
+    const own = [...units.values()].filter(({ name }) => name.split("/")[0] === count);
+    await Promise.all(own.map(async (policy) => entry.store.run(commandOf({ policy, key, cost: 0 }))));
+  }
+
+  return {
+    peek: (request, options) => abortable(options?.signal, () => peek(request)),
+    refund: (request, options) =>
+      abortable(options?.signal, async () => {
+        const list = listOfOne(request);
+        const id = options?.id;
+        validateId(id);
+        const give = async (part: CallPart) => {
+          const { unit, idTtlUs } = part.policy;
+          // The units of a policy share their records.
+          const record = id === undefined ? undefined : { id: unit === undefined ? id : `${id}/${unit}`, ttlUs: idTtlUs };
+          const command = { kind: "give", part, takenAt: Number.POSITIVE_INFINITY, record } as const;
+          part.decision = (await part.store.run(command)).decision;
+        };
+        await Promise.all(list.parts.map(give));
+        return list.decision();
+      }),
+    reset: (request, options) =>
+      abortable(options?.signal, () => changeKey(request, (part) => ({ kind: "reset", part }))),
+    block: (request, duration, options) =>
+      abortable(options?.signal, () => {
+        const forUs = readTtl(duration ?? null, 0, "duration");
+        return changeKey(request, (part) => ({ kind: "block", part, forUs }));
+      }),
+  };
+}
+
+type Writable<Value> = { -readonly [Name in keyof Value]: Value[Name] };
+
+/** If the store does not answer, a decision has no `limits`. */
+function limitsOf({ policy: { unit }, decision }: CallPart): readonly LimitStatus[] {
+  const limits = decision!.limits ?? [statusOf(decision!)];
+  return unit === undefined ? limits : limits.map((limit) => ({ ...limit, unit }));
+}
+
+function statusOf({ limitName: name, limit, remaining, resetAfterMs }: Decision): LimitStatus {
+  return { name, limit, remaining, resetAfterMs };
+}

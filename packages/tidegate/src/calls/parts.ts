@@ -1,0 +1,187 @@
+// From requests to the parts that stores count, one for each policy, unit and key; and from the decisions of the parts
+// back to one decision. Every call but a plain check goes this way.
+
+import { combineDecisions, type Decision } from "../decision.ts";
+import type { CheckRequest, Cost, Requests } from "../limiter.ts";
+import { didYouMean, joinWords } from "../options/options.ts";
+import { costOf } from "../policy/limit-set.ts";
+import type { Policy } from "../policy/policy.ts";
+import {
+  listOf,
+  requestError,
+  validateCost,
+  validateKey,
+  validateRequest,
+  validateRequests,
+  validateUnits,
+} from "../policy/request.ts";
+import type { Part, Store } from "../ports/store.ts";
+import type { CallContext } from "./call-context.ts";
+import { isShadow, type LimiterPolicy, type Target } from "./policy-entries.ts";
+
+/** A part with its store and, later, its decision. Requests for the same policy and key share it. */
+export interface CallPart extends Part {
+  readonly store: Store;
+  cost: number;
+  decision: Decision | undefined;
+}
+
+/** A valid request with its limits. */
+export interface Resolved {
+  readonly request: CheckRequest;
+  readonly entry: LimiterPolicy;
+  readonly target: Target;
+  /** The key as it is counted. */
+  readonly key: string;
+  readonly parts: CallPart[];
+}
+
+/** The requests of a call, and their parts. */
+export class PartList {
+  readonly requests: Resolved[] = [];
+  readonly parts: CallPart[] = [];
+  readonly #context: CallContext;
+  readonly #isList: boolean;
+  /** Only for a long list. */
+  readonly #byName: Map<string, CallPart> | undefined;
+
+  /**
+   * @param hasParts whether a request with a fixed decision gets parts too: it may have taken units before.
+   * @throws TidegateError INVALID_REQUEST, or as `entryOf`.
+   */
+  constructor(context: CallContext, requests: Requests, hasParts = false) {
+    this.#context = context;
+    this.#isList = Array.isArray(requests);
+    if (this.#isList) {
+      const list = listOf(requests);
+      if (list.length > SEARCHED_REQUESTS) this.#byName = new Map();
+      validateRequests(list, (request) => this.#add(request, hasParts));
+    } else this.#add(requests as CheckRequest, hasParts);
+  }
+
+  #add(request: CheckRequest, hasParts: boolean): void {
+    validateRequest(request);
+    const entry = this.#context.entryOf(request.policy);
+    const key = validateKey(request.key);
+    const { cost = 1, id } = request as CheckRequest & { id?: unknown };
+    validateCost(cost);
+    if (id !== undefined) throw requestError("id", "an option of the call, not of its request", id);
+    const target = this.#context.entries.target(entry, request, cost);
+    const resolved: Resolved = { request, entry, target, key, parts: [] };
+    this.requests.push(resolved);
+    if (target.fixed !== undefined && !hasParts) return;
+    refuseMisspelt(resolved, cost, "cost");
+    for (const policy of target.limits.policies) {
+      const part = this.#partOf(policy, key, entry.store);
+      part.cost += costOf(policy, cost);
+      validateUnits(part.cost);
+      resolved.parts.push(part);
+    }
+  }
+
+  #partOf(policy: Policy, key: string, store: Store): CallPart {
+    // Unique, because a policy's name has no colon.
+    const name = this.#byName && `${policy.name}:${key}`;
+    const known =
+      name === undefined
+        ? this.parts.find((one) => one.policy.name === policy.name && one.key === key)
+        : this.#byName!.get(name);
+    if (known === undefined) {
+      const part = { policy, key, cost: 0, store, decision: undefined };
+      this.parts.push(part);
+      this.#byName?.set(name!, part);
+      return part;
+    }
+    if (known.policy.identity === policy.identity) return known;
+    throw requestError("limits", "the same for all requests with this policy and key", policy.choice);
+  }
+
+  /** Whether an override denies a request, so that no store must be asked. */
+  get isBlocked(): boolean {
+    return this.requests.some(({ target }) => target.fixed?.allowed === false);
+  }
+
+  /** How long the answer under an id is kept, in microseconds. */
+  get idTtlUs(): number {
+    return this.parts.reduce((longest, { policy }) => Math.max(longest, policy.idTtlUs), 0);
+  }
+
+  /** Combines the decisions of the parts. */
+  decision(): Decision {
+    if (!this.#isList) return decisionOf(this.requests[0]!)!;
+    const parts = this.requests.map(decisionOf);
+    // The numbers of a shadow policy must not reach its clients.
+    const rank = (one: Decision, index: number) =>
+      isShadow(this.requests[index]!.target.limits) ? Number.MAX_VALUE : one.remaining;
+    return { ...combine(parts, rank), parts };
+  }
+
+  /** Like decision(), and reports it with the cost of its own key, and the units that other keys were charged. */
+  reported(): Decision {
+    const decision = this.decision();
+    const { decided, alsoCharged } = this.#context;
+    if (decided === undefined && alsoCharged === undefined) return decision;
+    let ownCost = 0;
+    for (const { entry, key, request } of this.requests) {
+      const cost = typeof request.cost === "number" ? request.cost : 1;
+      if (entry.name === decision.policy && key === decision.key) ownCost += cost;
+      else if (decision.allowed) alsoCharged?.(entry.name, key, cost);
+    }
+    decided?.(decision, ownCost);
+    return decision;
+  }
+}
+
+/** Up to this length of a list, a search for a part is faster than a map. */
+const SEARCHED_REQUESTS = 8;
+/** The store's wait for a permit ends with a ttl. Most permits are released long before that. */
+const PERMIT_RETRY_MS = 1_000;
+
+function decisionOf({ entry, target, parts }: Resolved): Decision | undefined {
+  if (target.fixed !== undefined) return target.fixed;
+  const own = parts.length === 1 ? withRetryHint(parts[0]!) : combineUnits(parts);
+  if (own === undefined) return undefined;
+  const isLater = own.retryAfterMs === null && target.laterMs !== undefined;
+  if (own.policy === entry.name && !isLater) return own;
+  return { ...own, policy: entry.name, retryAfterMs: isLater ? target.laterMs! : own.retryAfterMs };
+}
+
+/** The remaining amounts of different units can only be compared as shares. */
+function combineUnits(parts: readonly CallPart[]): Decision | undefined {
+  const decisions = parts.map(withRetryHint);
+  const isKnown = !decisions.includes(undefined) || decisions.some((one) => one?.allowed === false);
+  return isKnown ? combine(decisions, ({ remaining, limit }) => remaining / limit) : undefined;
+}
+
+/** Combines decisions. If all admit, the numbers are those of the lowest rank. */
+function combine(
+  decisions: readonly (Decision | undefined)[],
+  rank: (decision: Decision, index: number) => number,
+): Decision {
+  const whole = combineDecisions(decisions.filter((one) => one !== undefined));
+  if (!whole.allowed) return whole;
+  const ranks = decisions.map((one, index) => (one === undefined ? Number.POSITIVE_INFINITY : rank(one, index)));
+  const { policy, key, limitName, limit, remaining, resetAfterMs } = decisions[ranks.indexOf(Math.min(...ranks))]!;
+  return { ...whole, policy, key, limitName, limit, remaining, resetAfterMs };
+}
+
+function withRetryHint({ policy, decision }: CallPart): Decision | undefined {
+  if (!policy.hasPermits || (decision?.retryAfterMs ?? 0) <= PERMIT_RETRY_MS) return decision;
+  const { limitName, source } = decision!;
+  const isPermit = policy.limits[policy.limitNames.indexOf(limitName)]?.algorithm === "concurrency";
+  return isPermit && source !== "fail-closed" ? { ...decision!, retryAfterMs: PERMIT_RETRY_MS } : decision;
+}
+
+/**
+ * Rejects a cost that lacks a unit of the limits, and has one that the policy does not know. An unknown unit alone is
+ * no error: its limit may have been removed while the application runs.
+ */
+export function refuseMisspelt({ entry, target }: Resolved, cost: Cost, field: string): void {
+  if (typeof cost === "number") return;
+  const { policies } = target.limits;
+  if (policies.every(({ unit }) => unit === undefined || Object.hasOwn(cost, unit))) return;
+  const units = policies.flatMap(({ unit }) => unit ?? []);
+  const unknown = Object.keys(cost).find((unit) => !units.includes(unit) && !entry.units.has(unit));
+  if (unknown === undefined) return;
+  throw requestError(field, `given in ${joinWords(units)}`, unknown, didYouMean(unknown, units));
+}

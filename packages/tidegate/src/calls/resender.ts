@@ -1,0 +1,106 @@
+// Sends settlements again that found the store, or the service, unavailable. That is safe because they are idempotent.
+
+import { isUnavailable } from "../errors.ts";
+import type { Held } from "../limiter.ts";
+import type { Clock } from "../ports/clock.ts";
+import type { Warning } from "../ports/telemetry.ts";
+import type { Timer } from "../ports/timer.ts";
+
+const PAUSE_MS = 500;
+/** Settlements that are sent at once. If all of them fail, the others wait for the next round. */
+const BATCH = 100;
+/** For a reservation that comes without its `ttlMs`. */
+const DEFAULT_TTL_MS = 60_000;
+const MAX_BYTES = 2 ** 25;
+/** Size of a settlement in memory for each request, without the key, if the request has eight units. */
+const REQUEST_BYTES = 2_500;
+
+const LOST: Warning = {
+  code: "TIDEGATE_SETTLEMENT_LOST",
+  message:
+    "A settlement was lost, because the store was unavailable until its ttl ended or the limiter closed. The estimate " +
+    "stays charged. Give reservations a longer ttl.",
+};
+
+export interface ResenderOptions {
+  readonly timer: Timer;
+  readonly clock: Clock;
+  readonly warn: (warning: Warning) => void;
+}
+
+interface Unsent {
+  readonly send: () => Promise<unknown>;
+  readonly untilUs: number;
+  readonly bytes: number;
+}
+
+export class Resender {
+  readonly #options: ResenderOptions;
+  readonly #unsent = new Map<string, Unsent>();
+  #bytes = 0;
+  /** Set while a round is planned or runs. */
+  #cancel: (() => void) | undefined;
+  #isClosed = false;
+
+  constructor(options: ResenderOptions) {
+    this.#options = options;
+  }
+
+  /** Whether a settlement of this reservation waits. */
+  has(held: Held): boolean {
+    return this.#unsent.size > 0 && this.#unsent.has(nameOf(held));
+  }
+
+  /** Repeats `send` until it no longer fails with STORE_UNAVAILABLE. Returns false if there is no room for it. */
+  add(held: Held, send: () => Promise<unknown>): boolean {
+    if (this.has(held)) return true;
+    const name = nameOf(held);
+    const bytes = 4 * name.length + REQUEST_BYTES * ("requests" in held ? held.requests.length : 1);
+    if (this.#isClosed || this.#bytes + bytes > MAX_BYTES) return false;
+    const untilUs = this.#options.clock.now() + 1_000 * (held.ttlMs || DEFAULT_TTL_MS);
+    this.#unsent.set(name, { send, untilUs, bytes });
+    this.#bytes += bytes;
+    this.#cancel ??= this.#plan();
+    return true;
+  }
+
+  /** Tries a last time. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#cancel?.();
+    await this.#round();
+    if (this.#unsent.size > 0) this.#options.warn(LOST);
+  }
+
+  #plan(): () => void {
+    return this.#options.timer.after(PAUSE_MS, async () => {
+      await this.#round();
+      this.#cancel = this.#unsent.size > 0 && !this.#isClosed ? this.#plan() : undefined;
+    });
+  }
+
+  async #round(): Promise<void> {
+    const all = [...this.#unsent];
+    for (let first = 0; first < all.length; first += BATCH) {
+      const ended = await Promise.all(all.slice(first, first + BATCH).map((one) => this.#send(...one)));
+      if (!ended.includes(true)) return;
+    }
+  }
+
+  /** Returns whether the settlement is over. If not, it moves to the end: other servers of a Cluster may answer. */
+  async #send(name: string, unsent: Unsent): Promise<boolean> {
+    const isLate = this.#options.clock.now() >= unsent.untilUs;
+    if (isLate) this.#options.warn(LOST);
+    const isOver = isLate || (await unsent.send().then(() => true, (error) => !isUnavailable(error)));
+    if (!this.#unsent.delete(name)) return true;
+    if (isOver) this.#bytes -= unsent.bytes;
+    else this.#unsent.set(name, unsent);
+    return isOver;
+  }
+}
+
+/** An id is unique only for its policy and key. */
+function nameOf(held: Held): string {
+  const requests = "requests" in held ? held.requests : [held];
+  return JSON.stringify([held.id, requests.map(({ policy, key }) => [policy, key])]);
+}

@@ -1,0 +1,85 @@
+// The limits that apply to a request: those of its policy, a plan or an override. Stores count one number for each key,
+// so the limits of each unit become a Policy of their own.
+
+import type { CountingLimit } from "../algorithms/limits.ts";
+import type { Cost } from "../limiter.ts";
+import { isNever, type NamedLimits, type Policy, type PolicyBase, policyOf } from "./policy.ts";
+
+/** The origin of a list of limits. */
+export interface LimitOrigin {
+  readonly base: PolicyBase;
+  /** The name of the counts, without a unit. */
+  readonly count: string;
+  readonly plan: string | undefined;
+  /** See Policy.choice. */
+  readonly choice: string;
+}
+
+export interface LimitSet extends LimitOrigin, NamedLimits {
+  /** One for each unit. */
+  readonly policies: readonly Policy[];
+}
+
+/** @throws TidegateError INVALID_OPTION if a setting of the policy is invalid. */
+export function createLimitSet(
+  { base, count, plan, choice }: LimitOrigin,
+  { limits, names }: NamedLimits,
+): LimitSet {
+  const policies = [...new Set(limits.map(({ unit }) => unit))].map((unit) => {
+    const isOwn = (_: unknown, index: number) => limits[index]!.unit === unit;
+    const own = { limits: limits.filter(isOwn), names: names.filter(isOwn) };
+    return policyOf(base, own, { name: unit === undefined ? count : `${count}/${unit}`, unit, choice });
+  });
+  return { base, count, plan, choice, limits, names, policies };
+}
+
+/** Returns the part of a cost that a policy counts; undefined if the cost does not name its unit. */
+export function unitsOf({ unit }: Policy, cost: Cost): number | undefined {
+  if (typeof cost === "number") return cost;
+  return unit !== undefined && Object.hasOwn(cost, unit) ? cost[unit] : undefined;
+}
+
+/** Returns the units that a request takes from a policy. */
+export function costOf(policy: Policy, cost: Cost = 1): number {
+  return unitsOf(policy, cost) ?? (policy.unit === undefined ? 1 : 0);
+}
+
+/** Whether `cost` fits all limits that can deny it, so that they admit it once enough units are available. */
+export function couldAdmit({ policies }: LimitSet, cost: Cost): boolean {
+  return policies.every((policy) => policy.shadow || !isNever(policy, costOf(policy, cost)));
+}
+
+/** Returns the limits of `set`, with each of `others` in place of its counterpart, or added. */
+export function replaceLimits(set: LimitSet, others: readonly CountingLimit[]): NamedLimits {
+  const limits = [...set.limits];
+  const names = [...set.names];
+  for (const limit of others) {
+    const isFree = (old: CountingLimit, index: number) =>
+      old === limits[index] && !others.some(({ name }) => name === names[index]);
+    const place =
+      limit.name === undefined ? nearest(set.limits, limit, isFree) : names.indexOf(limit.name);
+    // With the same name, or none again, it continues the count.
+    if (place >= 0) limits[place] = Object.freeze({ ...limit, name: limits[place]!.name });
+    else names[limits.push(limit) - 1] = limit.name ?? `${set.base.name}-${limits.length}`;
+  }
+  return { limits, names };
+}
+
+/** Returns the index of the limit with the same unit and the nearest window, or -1. Permits match only permits. */
+function nearest(
+  limits: readonly CountingLimit[],
+  { unit, algorithm, windowUs }: CountingLimit,
+  isFree: (old: CountingLimit, index: number) => boolean,
+): number {
+  const distances = limits.map((old, index) => {
+    const isAlike = old.unit === unit && (old.algorithm === "concurrency") === (algorithm === "concurrency");
+    return isAlike && isFree(old, index) ? Math.abs(Math.log(old.windowUs / windowUs)) : Number.POSITIVE_INFINITY;
+  });
+  const least = Math.min(...distances);
+  return Number.isFinite(least) ? distances.indexOf(least) : -1;
+}
+
+/** Whether a policy counts nothing but permits. */
+export function hasOnlyPermits({ hasPermits, limits }: Policy): boolean {
+  return hasPermits && limits.every(({ algorithm }) => algorithm === "concurrency" || algorithm === "block");
+}
