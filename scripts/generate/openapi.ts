@@ -129,7 +129,7 @@ async function createExampleContext(): Promise<DoorContext> {
   const jobs = { limits: [concurrency({ limit: 3, ttl: "30s" })] };
   const policies = { api: { limits }, org: { limits }, jobs };
   const limiter = createLimiter({ policies, store: memoryStore({ clock: manualClock() }) });
-  await limiter.acquire({ ...JOB, policy: "jobs", id: "job-6" });
+  await limiter.reserve({ ...JOB, policy: "jobs" }, { id: "job-6" });
   const node = {
     control: { policies: { inForce: { policies } } },
     denialId: () => "urn:tidegate:denial:tgd_1",

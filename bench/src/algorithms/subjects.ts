@@ -78,7 +78,7 @@ export const HELD: readonly Held[] = [
   {
     name: "permit",
     policies: { api: { limits: [concurrency({ limit: 1_000, ttl: "1h" })] } },
-    hold: (limiter, key) => limiter.acquire({ policy: "api", key }),
+    hold: (limiter, key) => limiter.reserve({ policy: "api", key }),
     hasEntries: true,
   },
   {
@@ -98,7 +98,7 @@ export const CALLS: readonly Subject[] = [
     name: THREE_KEYS,
     policies: { a: QUICK_BUCKET, b: QUICK_BUCKET, c: QUICK_BUCKET },
     ask: (limiter, key) => {
-      return limiter.checkEvery([
+      return limiter.check([
         { policy: "a", key },
         { policy: "b", key },
         { policy: "c", key },
@@ -109,7 +109,7 @@ export const CALLS: readonly Subject[] = [
     name: RESERVATION,
     policies: { api: QUICK_BUCKET },
     async ask(limiter, key) {
-      const reservation = await limiter.reserve({ policy: "api", key, cost: 10, ttl: "5s" });
+      const reservation = await limiter.reserve({ policy: "api", key, cost: 10 }, { ttl: "5s" });
       return { allowed: (await limiter.settle(reservation, 4)).settled };
     },
   },
@@ -117,7 +117,9 @@ export const CALLS: readonly Subject[] = [
     name: PERMIT,
     policies: { api: { limits: [concurrency({ limit: 100, ttl: "30s" })] } },
     async ask(limiter, key) {
-      return { allowed: await limiter.release(await limiter.acquire({ policy: "api", key })) };
+      return {
+        allowed: (await limiter.settle(await limiter.reserve({ policy: "api", key }))).settled,
+      };
     },
   },
 ];

@@ -1,7 +1,7 @@
 // Turns a policy into the one token bucket that Envoy can enforce.
 
-import type { Policy, PolicyOptions } from "tidegate";
-import { createOverrides, createPolicy } from "tidegate/validation";
+import type { PolicyOptions } from "tidegate";
+import { type LimitSet, readPolicy } from "tidegate/validation";
 
 /** A token bucket. A rate of Infinity admits all requests, and a rate of 0 none. */
 export interface QuotaLimit {
@@ -23,22 +23,23 @@ export function quotaLimits(
   options: PolicyOptions,
   region = "",
 ): (key: string, nowUs: number) => QuotaLimit {
-  const policy = createPolicy(name, options, region);
-  if (policy.shadow) return () => UNLIMITED;
-  const overrides = createOverrides(policy, options.overrides ?? [], options, region);
-  const standard = bucketOf(policy);
+  const { limits, overrides } = readPolicy(name, options, region);
+  if (options.shadow) return () => UNLIMITED;
+  const standard = bucketOf(limits);
   return (key, nowUs) => {
     const override = overrides?.find(key, nowUs);
     if (override === undefined) return standard;
-    if (override.kind === "limits") return bucketOf(override.policy);
+    if (override.kind === "limits") return bucketOf(override.limits);
     return override.kind === "blocked" ? BLOCKED : UNLIMITED;
   };
 }
 
-function bucketOf({ limits }: Policy): QuotaLimit {
-  const rates = limits.filter(({ algorithm, soft }) => {
-    return !soft && algorithm !== "block" && algorithm !== "concurrency";
-  });
+function bucketOf({ policies }: LimitSet): QuotaLimit {
+  const rates = policies
+    .flatMap(({ limits }) => limits)
+    .filter(({ algorithm, soft }) => {
+      return !soft && algorithm !== "block" && algorithm !== "concurrency";
+    });
   if (rates.length === 0) return UNLIMITED;
   const capacity = Math.min(...rates.map(({ limit }) => limit));
   const perSecond = Math.min(...rates.map(({ limit, windowUs }) => (1e6 * limit) / windowUs));

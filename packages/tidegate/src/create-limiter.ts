@@ -2,9 +2,8 @@
 
 import type { CallContext } from "./calls/call-context.ts";
 import { createCalls } from "./calls/create-calls.ts";
-import { Resender } from "./calls/resender.ts";
-import { emitWarning } from "./runtime/warnings.ts";
 import { PolicyEntries, validateCoordination } from "./calls/policy-entries.ts";
+import { Resender } from "./calls/resender.ts";
 import { TidegateError } from "./errors.ts";
 import type { Limiter } from "./limiter.ts";
 import { optionError, positiveInteger, validateOptions, validatePort } from "./options/options.ts";
@@ -20,6 +19,7 @@ import type { Timer } from "./ports/timer.ts";
 import { validateClock, withSteady } from "./runtime/steady-clock.ts";
 import { systemRandom, systemScheduler, systemTimer } from "./runtime/system.ts";
 import { createSystemClock } from "./runtime/system-clock.ts";
+import { emitWarning } from "./runtime/warnings.ts";
 import { InMemory } from "./stores/memory/memory-store.ts";
 
 /** Options of createLimiter(). */

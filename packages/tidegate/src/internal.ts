@@ -5,7 +5,6 @@ export type { CompiledLimit } from "./algorithms/dispatch.ts";
 export { abortable } from "./calls/call-context.ts";
 export { type AnyCall, deriveCalls, type LimiterCalls } from "./calls/call-table.ts";
 export { Resender } from "./calls/resender.ts";
-export { requestsOf } from "./calls/reservations.ts";
 export { createSchedule } from "./calls/schedule.ts";
 export { createUnlimited, withDegraded } from "./decision.ts";
 export { isUnavailable, OVERLOADED } from "./errors.ts";
@@ -13,6 +12,7 @@ export { positiveInteger, validateOptions, validatePort } from "./options/option
 export { IS_NODE } from "./platform/node-module.ts";
 export {
   listOf,
+  requestsOf,
   validateCost,
   validateId,
   validateKey,

@@ -61,9 +61,9 @@ export {
   validateKeyPrefix,
 } from "./options/redis-url.ts";
 export { asTrustAnchors } from "./options/trust-anchors.ts";
-export { type CompiledPolicy, compilePolicy } from "./policy/compile-policy.ts";
+export { type CompiledPolicy, compilePolicy, readPolicy } from "./policy/compile-policy.ts";
 export { countedKey } from "./policy/counted-key.ts";
 export type { LimitSet } from "./policy/limit-set.ts";
-export { limitsWith, validateOverride } from "./policy/overrides.ts";
+export { limitsWith, validateOverride, writtenLimits } from "./policy/overrides.ts";
 export { COORDINATIONS, createPolicy, FAILURE_ANSWERS, PARTITIONS } from "./policy/policy.ts";
 export { MAX_EVERY, MAX_ID_LENGTH, MAX_KEY_LENGTH, requestError } from "./policy/request.ts";

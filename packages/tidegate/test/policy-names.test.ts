@@ -12,11 +12,11 @@ test("a misspelt policy name does not compile", async () => {
   const limiter = createLimiter({ policies: { api, login: api } });
   const right = { policy: "api", key } as const;
   const wrong = { policy: "apo", key } as const;
-  await limiter.checkEvery([right, { policy: "login", key }]);
+  await limiter.check([right, { policy: "login", key }]);
   // @ts-expect-error
   await assert.rejects(limiter.check({ policy: "apo", key }), unknown);
   // @ts-expect-error
-  await assert.rejects(limiter.checkEvery([right, wrong]), unknown);
+  await assert.rejects(limiter.check([right, wrong]), unknown);
   // @ts-expect-error
   await assert.rejects(limiter.reserve(wrong), unknown);
   // @ts-expect-error

@@ -83,7 +83,7 @@ inEveryWorld("blockFor", (world) => {
       () => limiter.check(look),
       () => limiter.peek(look),
       () => limiter.reserve(look),
-      () => limiter.checkEvery([look, { policy: "other", key: "k" }]),
+      () => limiter.check([look, { policy: "other", key: "k" }]),
     ]) {
       const { allowed, limitName, retryAfterMs } = await ask();
       assert.deepEqual([allowed, limitName, retryAfterMs], [false, "blocked", 15 * MINUTE_MS]);
@@ -110,10 +110,10 @@ inEveryWorld("blockFor", (world) => {
       { ...login, key: "free" },
     ];
     await limiter.check({ ...login, cost: 2 });
-    const denied = await limiter.checkEvery([...others, login]);
+    const denied = await limiter.check([...others, login]);
     assert.deepEqual([denied.key, denied.limitName], ["k", "blocked"]);
     assert.equal(denied.retryAfterMs, 15 * MINUTE_MS);
-    const free = await limiter.checkEvery(others);
+    const free = await limiter.check(others);
     assert.deepEqual([free.allowed, free.remaining], [true, 1]);
   });
 
@@ -181,13 +181,13 @@ inEveryWorld("blockFor", (world) => {
 
   test("permits can be released and extended while their key is blocked", async () => {
     const limiter = open({ limits: [concurrency({ limit: 1, ttl: "1h" })] });
-    const permit = await limiter.acquire(login);
-    assert.equal((await limiter.acquire(login)).allowed, false);
+    const permit = await limiter.reserve(login);
+    assert.equal((await limiter.reserve(login)).allowed, false);
     assert.equal(await limiter.extend(permit), true);
-    assert.equal(await limiter.release(permit), true);
-    const blocked = await limiter.acquire(login);
+    assert.equal((await limiter.settle(permit)).settled, true);
+    const blocked = await limiter.reserve(login);
     assert.deepEqual([blocked.allowed, blocked.retryAfterMs], [false, 15 * MINUTE_MS]);
     await world.pass(15 * MINUTE_MS);
-    assert.equal((await limiter.acquire(login)).allowed, true);
+    assert.equal((await limiter.reserve(login)).allowed, true);
   });
 });

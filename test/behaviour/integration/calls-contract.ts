@@ -139,15 +139,15 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     });
     const parts = [..."abcdefgh"].map((key) => ({ policy, key, cost: 3 }));
     const every = [...parts, { ...log.request, cost: 2 }, { ...parts[0]!, cost: 1 }];
-    const first = await both.checkEvery(every);
+    const first = await both.check(every);
     assert.deepEqual([first.allowed, first.key, first.remaining], [true, "a", 6]);
     await limiter.check({ policy, key: "h", cost: 5 });
-    const denied = await both.checkEvery(every);
+    const denied = await both.check(every);
     assert.deepEqual([denied.allowed, denied.key, denied.remaining], [false, "h", 2]);
     const lefts = await Promise.all([..."abcdefgh"].map((key) => left(key)));
     assert.deepEqual(lefts, [6, 7, 7, 7, 7, 7, 7, 2], "nothing is taken from any");
     assert.equal(await log.left(), 8);
-    const never = await both.checkEvery([...every, { policy, key: "z", cost: 11 }]);
+    const never = await both.check([...every, { policy, key: "z", cost: 11 }]);
     assert.deepEqual([never.key, never.retryAfterMs], ["z", null]);
   });
 
@@ -157,7 +157,7 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     const decisions = await Promise.all(
       Array.from({ length: 60 }, (_, index) => {
         const others = keys.filter((_key, at) => at !== index % 4);
-        return limiter.checkEvery(others.map((key) => ({ policy, key })));
+        return limiter.check(others.map((key) => ({ policy, key })));
       }),
     );
     const used = keys.map((_key, at) => {
@@ -177,9 +177,9 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     const { limiter, policy, left } = limiterOf(logs);
     const requests = Array.from({ length: 256 }, (_, index) => ({ policy, key: `k${index}` }));
     for (const id of ["1", "1", "2", "3"]) {
-      assert.equal((await limiter.checkEvery(requests, { id })).allowed, true, id);
+      assert.equal((await limiter.check(requests, { id })).allowed, true, id);
     }
-    assert.equal((await limiter.checkEvery(requests)).allowed, false);
+    assert.equal((await limiter.check(requests)).allowed, false);
     assert.deepEqual([await left("k0"), await left("k255")], [0, 0]);
   });
 
@@ -257,7 +257,7 @@ export function callsContract(open: OpenLimiter, suite: number): void {
 
   test("a reservation can be settled until it expires, and counts in full afterwards", async () => {
     const { limiter, request, left } = limiterOf([tokenBucket({ capacity: 9, refill: "1/1d" })]);
-    const reservation = await limiter.reserve({ ...request, cost: 5, ttl: 60 });
+    const reservation = await limiter.reserve({ ...request, cost: 5 }, { ttl: 60 });
     await eventually(async () => {
       assert.equal((await limiter.settle(reservation, 5)).settled, false);
     });
@@ -269,27 +269,29 @@ export function callsContract(open: OpenLimiter, suite: number): void {
   test("a repeated id gets the same decision and is charged once, whatever its characters", async () => {
     for (const limit of limitsOf(100)) {
       const { limiter, request, left } = limiterOf([limit]);
-      const asks = Array.from({ length: 8 }, () => limiter.check({ ...request, cost: 3, id: "r" }));
+      const asks = Array.from({ length: 8 }, () =>
+        limiter.check({ ...request, cost: 3 }, { id: "r" }),
+      );
       const answers = await Promise.all(asks);
       for (const answer of answers) assert.deepEqual(answer, answers[0], limit.algorithm);
-      assert.deepEqual(await limiter.check({ ...request, cost: 3, id: "r" }), answers[0]);
+      assert.deepEqual(await limiter.check({ ...request, cost: 3 }, { id: "r" }), answers[0]);
       assert.equal(await left(), 97);
-      await assert.rejects(limiter.check({ ...request, cost: 4, id: "r" }), {
+      await assert.rejects(limiter.check({ ...request, cost: 4 }, { id: "r" }), {
         code: "INVALID_REQUEST",
         field: "id",
       });
-      for (const id of [...AWKWARD, ...AWKWARD]) await limiter.check({ ...request, id });
+      for (const id of [...AWKWARD, ...AWKWARD]) await limiter.check(request, { id });
       assert.equal(await left(), 97 - AWKWARD.length);
-      await assert.rejects(limiter.refund({ ...request, cost: 3, id: "r" }), { field: "id" });
-      assert.equal((await limiter.check({ ...request, key: "other", id: "r" })).remaining, 99);
+      await assert.rejects(limiter.refund({ ...request, cost: 3 }, { id: "r" }), { field: "id" });
+      assert.equal((await limiter.check({ ...request, key: "other" }, { id: "r" })).remaining, 99);
     }
   });
 
   test("an id expires", async () => {
     const { limiter, request, left } = limiterOf(limitsOf(9).slice(1, 2), { idTtl: "60ms" });
-    await limiter.check({ ...request, id: "r" });
+    await limiter.check(request, { id: "r" });
     await eventually(async () => {
-      await limiter.check({ ...request, id: "r" });
+      await limiter.check(request, { id: "r" });
       assert.equal(await left(), 7);
     });
   });
@@ -302,10 +304,10 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     await limiter.check({ ...request, cost: 6 });
     assert.equal((await limiter.settle(reservation, 0)).remaining, 4);
     const held = limiterOf([concurrency({ limit: 1, ttl: "1h" })]);
-    const permit = await held.limiter.acquire(held.request);
+    const permit = await held.limiter.reserve(held.request);
     await held.limiter.reset(held.request);
     assert.equal(await held.left(), 1);
-    assert.equal(await held.limiter.release(permit), false);
+    assert.equal((await held.limiter.settle(permit)).settled, false);
   });
 
   test("changed limits keep the consumption, from any algorithm to any other and back", async () => {

@@ -36,7 +36,7 @@ inEveryWorld("candidates", (world) => {
       small: { limits: bucket(1) },
     });
     context.after(() => limiter.close());
-    const every = () => limiter.checkEvery([request, { policy: "small", key: "a" }]);
+    const every = () => limiter.check([request, { policy: "small", key: "a" }]);
     const steps: [() => unknown, number][] = [
       [() => limiter.checkNow(request) ?? limiter.check(request), 49],
       [() => limiter.checkAll([request, request]), 47],
@@ -57,10 +57,10 @@ inEveryWorld("candidates", (world) => {
     const permits = (limit: number) => [concurrency({ limit, ttl: "1m" })];
     const limiter = world.open({ api: { limits: permits(1), candidate: permits(5) } });
     context.after(() => limiter.close());
-    const permit = await limiter.acquire(request);
-    assert.equal((await limiter.acquire(request)).allowed, false);
+    const permit = await limiter.reserve(request);
+    assert.equal((await limiter.reserve(request)).allowed, false);
     assert.equal(await left(limiter), 4);
-    await limiter.release(permit);
+    await limiter.settle(permit);
     assert.equal(await left(limiter), 5);
     assert.partialDeepStrictEqual(await limiter.withPermit(request, () => left(limiter)), {
       value: 4,

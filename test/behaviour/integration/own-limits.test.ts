@@ -21,7 +21,7 @@ async function parts(
   ...requests: Parameters<Limiter["check"]>[0][]
 ): Promise<string> {
   const decisions: Decision[] = [];
-  await limiter.checkEvery(requests, { each: (decision) => decisions.push(decision) });
+  await limiter.check(requests, { each: (decision) => decisions.push(decision) });
   return decisions
     .map(({ key, allowed, remaining }) => `${key} ${allowed} ${remaining}`)
     .sort()
@@ -43,8 +43,8 @@ for (const coordination of ["local", "central", "hybrid"] as const) {
     });
     context.after(() => limiter.close().then(() => redis?.stop()));
     const [small, large] = [
-      { key: "ann", ownLimits: TWO },
-      { key: "ann", ownLimits: FIVE },
+      { key: "ann", limits: TWO },
+      { key: "ann", limits: FIVE },
     ];
     assert.equal((await limiter.check({ ...small, cost: 2 })).allowed, true);
     assert.equal((await limiter.check(small)).allowed, false);
@@ -80,12 +80,9 @@ test("each part has a decision while the store is down", async (context) => {
 test("calls that cannot apply ownLimits or each reject them", async () => {
   const jobs = { limits: [concurrency({ limit: 1, ttl: "1s" })] };
   const limiter = createLimiter({ policies: { api, jobs } });
-  const request = { policy: "api", key: "ann", ownLimits: TWO };
+  const request = { policy: "api", key: "ann", limits: TWO };
   await assert.rejects(limiter.reserve(request), /left out for a reservation/);
-  await assert.rejects(limiter.acquire({ ...request, policy: "jobs" }), /without permits/);
-  await assert.rejects(limiter.check({ ...request, ownLimits: [] }), /ownLimits must be a list/);
-  await assert.rejects(
-    limiter.checkEvery([request], { id: "1", each() {} }),
-    /left out if each is set/,
-  );
+  await assert.rejects(limiter.reserve({ ...request, policy: "jobs" }), /without permits/);
+  await assert.rejects(limiter.check({ ...request, limits: [] }), /ownLimits must be a list/);
+  await assert.rejects(limiter.check([request], { id: "1", each() {} }), /left out if each is set/);
 });

@@ -20,48 +20,44 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
 
   test("the permits of a removed limit do not return with its name", async () => {
     const { limiter, policy, request } = limiterOf([permitsNamed("jobs")]);
-    const old = await limiter.acquire(request);
+    const old = await limiter.reserve(request);
     for (const limits of [[log, permitsNamed()], [permitsNamed()], [permitsNamed("jobs")]]) {
       limiter.setPolicy(policy, { limits, deadline: "1s" });
       await limiter.peek(request);
     }
-    await limiter.acquire(request);
-    assert.equal(await limiter.release(old), false);
+    await limiter.reserve(request);
+    assert.equal((await limiter.settle(old)).settled, false);
   });
 
   test("permits stay held if another concurrency limit is put before theirs", async () => {
     const { limiter, policy, request } = limiterOf([log, permitsNamed()]);
-    const permit = await limiter.acquire(request);
+    const permit = await limiter.reserve(request);
     limiter.setPolicy(policy, { limits: [permitsNamed(), permitsNamed()], deadline: "1s" });
-    assert.equal(await limiter.release(permit), true);
+    assert.equal((await limiter.settle(permit)).settled, true);
   });
 
   test("permits never exceed their limit and are released once, whatever their ids", async () => {
     const limits = [concurrency({ limit: 5, ttl: "1h" }), slidingLog({ limit: 100, window: AGES })];
     const { limiter, policy, request, left } = limiterOf(limits);
-    const permits = await Promise.all(Array.from({ length: 12 }, () => limiter.acquire(request)));
+    const permits = await Promise.all(Array.from({ length: 12 }, () => limiter.reserve(request)));
     const held = permits.filter(({ allowed }) => allowed);
     assert.equal(held.length, 5);
     assert.deepEqual(permits.at(-1)!.limitName, `${policy}-1`);
     assert.deepEqual(
-      await Promise.all(held.flatMap((one) => [limiter.release(one), limiter.release(one)])),
+      await Promise.all(held.flatMap((one) => [limiter.settle(one), limiter.settle(one)])),
       held.flatMap(() => [true, false]),
     );
     assert.equal(await left(), 5);
-    const three = await limiter.acquire({ ...request, cost: 3, id: "three" });
+    const three = await limiter.reserve({ ...request, cost: 3 }, { id: "three" });
     assert.deepEqual([three.allowed, three.remaining], [true, 2]);
-    assert.equal((await limiter.acquire({ ...request, cost: 3, id: "three" })).remaining, 2);
+    assert.equal((await limiter.reserve({ ...request, cost: 3 }, { id: "three" })).remaining, 2);
     assert.equal(await limiter.extend(three), true);
-    assert.equal(await limiter.release(three), true);
+    assert.equal((await limiter.settle(three)).settled, true);
     for (const id of AWKWARD) {
       const permit = { ...request, id };
-      assert.equal((await limiter.acquire(permit)).allowed, true, JSON.stringify(id));
+      assert.equal((await limiter.reserve(permit)).allowed, true, JSON.stringify(id));
       assert.deepEqual(
-        [
-          await limiter.extend(permit),
-          await limiter.release(permit),
-          await limiter.release(permit),
-        ],
+        [await limiter.extend(permit), await limiter.settle(permit), await limiter.settle(permit)],
         [true, true, false],
         JSON.stringify(id),
       );
@@ -78,54 +74,57 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
     for (const [index, id] of AWKWARD.entries()) {
       const own = { ...request, key: `k${index}`, id };
       const cost = 1 + (index % 4);
-      const first = await limiter.acquire({ ...own, cost });
+      const first = await limiter.reserve({ ...own, cost });
       assert.deepEqual([first.cost, first.ttlMs], [cost, 3_600_000], JSON.stringify(id));
       for (const asked of [cost, 1, 9]) {
-        const again = await limiter.acquire({ ...own, cost: asked });
+        const again = await limiter.reserve({ ...own, cost: asked });
         assert.deepEqual([again.allowed, again.cost], [true, cost], JSON.stringify(id));
         assert.ok(again.ttlMs <= 3_600_000 && again.ttlMs > 3_000_000, `${again.ttlMs}`);
       }
       assert.equal(await left(own.key), 5 - cost);
     }
     const held = { ...request, id: "a" };
-    await limiter.acquire(held);
+    await limiter.reserve(held);
     await eventually(async () => {
-      assert.ok((await limiter.acquire(held)).ttlMs < 3_600_000, "the ttl runs on");
+      assert.ok((await limiter.reserve(held)).ttlMs < 3_600_000, "the ttl runs on");
     });
     limiter.setPolicy(policy, patiently({ limits: [concurrency({ limit: 5, ttl: "3h" })] }));
-    assert.ok((await limiter.acquire(held)).ttlMs <= 7_200_000, "the ttl of the time of its grant");
+    assert.ok((await limiter.reserve(held)).ttlMs <= 7_200_000, "the ttl of the time of its grant");
     assert.equal(await limiter.extend(held), true);
-    assert.ok((await limiter.acquire(held)).ttlMs > 7_200_000, "a new permit has the new ttl");
+    assert.ok((await limiter.reserve(held)).ttlMs > 7_200_000, "a new permit has the new ttl");
   });
 
   test("trap 10: a permit whose holder crashed returns when its ttl ends, also after an extension", async () => {
     const { limiter, request, left } = limiterOf([concurrency({ limit: 2, ttl: 900 })]);
-    const both = () => Promise.all([limiter.acquire(request), limiter.acquire(request)]);
+    const both = () => Promise.all([limiter.reserve(request), limiter.reserve(request)]);
     let [gone, kept] = await both();
-    assert.equal((await limiter.acquire(request)).allowed, false);
+    assert.equal((await limiter.reserve(request)).allowed, false);
     await eventually(async () => {
       // A busy machine may extend it too late. Then both ttls have ended.
       if (!(await limiter.extend(kept))) [gone, kept] = await both();
       assert.equal(await left(), 1);
     });
-    assert.deepEqual([await limiter.extend(gone), await limiter.release(gone)], [false, false]);
-    assert.equal(await limiter.release(kept), true);
+    assert.deepEqual(
+      [await limiter.extend(gone), (await limiter.settle(gone)).settled],
+      [false, false],
+    );
+    assert.equal((await limiter.settle(kept)).settled, true);
     assert.equal(await left(), 2);
   });
 
   test("held permits survive changed limits, and do not count as consumption of other algorithms", async () => {
     const held = (limit: number) => concurrency({ limit, ttl: "1h" });
     const { limiter, policy, request, left } = limiterOf([held(5)]);
-    const permit = await limiter.acquire({ ...request, cost: 3 });
+    const permit = await limiter.reserve({ ...request, cost: 3 });
     limiter.setPolicy(
       policy,
       patiently({ limits: [held(4), slidingLog({ limit: 9, window: AGES })] }),
     );
     assert.equal(await left(), 1);
-    await limiter.acquire(request);
+    await limiter.reserve(request);
     limiter.setPolicy(policy, patiently({ limits: [held(2)] }));
-    assert.equal((await limiter.acquire(request)).allowed, false);
-    assert.equal(await limiter.release(permit), true);
+    assert.equal((await limiter.reserve(request)).allowed, false);
+    assert.equal((await limiter.settle(permit)).settled, true);
     assert.equal(await left(), 1);
     limiter.setPolicy(policy, patiently({ limits: limitsOf(10).slice(0, 1) }));
     assert.equal((await limiter.check(request)).remaining, 9);

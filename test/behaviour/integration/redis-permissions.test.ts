@@ -60,18 +60,18 @@ test("a Redis user with the permissions of SECURITY.md can do everything", {
   context.after(() => limiter.close());
   const key = "k";
   for (let turn = 0; turn < 5; turn += 1) {
-    await limiter.check({ policy: "api", key, id: `${turn}` });
+    await limiter.check({ policy: "api", key }, { id: `${turn}` });
     await limiter.check({ policy: "mixed", key });
-    await limiter.checkEvery([
+    await limiter.check([
       { policy: "api", key },
       { policy: "mixed", key, cost: turn },
     ]);
     const reservation = await limiter.reserve({ policy: "mixed", key, cost: 2 });
     await limiter.settle(reservation, turn);
     await limiter.refund({ policy: "mixed", key, cost: 1 });
-    const permit = await limiter.acquire({ policy: "jobs", key, cost: 1 + (turn % 2) });
+    const permit = await limiter.reserve({ policy: "jobs", key, cost: 1 + (turn % 2) });
     await limiter.extend(permit);
-    if (turn !== 2) await limiter.release(permit);
+    if (turn !== 2) (await limiter.settle(permit)).settled;
     await limiter.check({ policy: "leased", key, cost: 1 + turn });
   }
   await limiter.reset({ policy: "mixed", key });

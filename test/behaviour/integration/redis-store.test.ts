@@ -268,9 +268,9 @@ describe("Redis Cluster", { skip: withoutRedis }, () => {
     const keys = ["x", "y", "z"];
     const slots = new Set(keys.map((key) => slotOf(redisKey("tidegate", "api", key))));
     assert.equal(slots.size, keys.length);
-    await limiter.check({ ...request("y"), id: "order" });
+    await limiter.check(request("y"), { id: "order" });
     for (let time = 0; time < 3; time += 1) {
-      await assert.rejects(limiter.checkEvery(keys.map(request), { id: "order" }), {
+      await assert.rejects(limiter.check(keys.map(request), { id: "order" }), {
         code: "INVALID_REQUEST",
         field: "id",
       });
@@ -278,9 +278,9 @@ describe("Redis Cluster", { skip: withoutRedis }, () => {
     for (const key of ["x", "z"]) assert.ok((await left(key)) >= 100, `all of ${key} is back`);
     assert.ok((await left("y")) < 90, "the earlier check is charged");
     assert.equal((await limiter.settle({ ...request("y"), id: "order" }, 0)).settled, true);
-    assert.equal((await limiter.checkEvery(keys.map(request), { id: "other" })).allowed, true);
+    assert.equal((await limiter.check(keys.map(request), { id: "other" })).allowed, true);
     for (const key of keys) {
-      await assert.rejects(limiter.check({ ...request(key), id: "other" }), { field: "id" });
+      await assert.rejects(limiter.check(request(key), { id: "other" }), { field: "id" });
       assert.equal((await limiter.settle({ ...request(key), id: "other" }, 0)).settled, false);
       assert.ok((await left(key)) < 90);
     }

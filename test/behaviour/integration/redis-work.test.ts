@@ -72,7 +72,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     );
     await Promise.all([
       ...asks,
-      limiter.acquire({ policy: "job", key: "j" }),
+      limiter.reserve({ policy: "job", key: "j" }),
       limiter.peek({ policy: "mixed", key: "m" }),
     ]);
     assert.deepEqual(operations, ["evalsha ok"]);
@@ -86,11 +86,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
       policy: "bucket",
       key: `e${index}`,
     }));
-    await Promise.all([
-      limiter.checkEvery(every),
-      limiter.checkEvery(every),
-      limiter.checkEvery(every),
-    ]);
+    await Promise.all([limiter.check(every), limiter.check(every), limiter.check(every)]);
     assert.equal(operations.length, 4, "two of 64 keys are a call of 128");
   });
 
@@ -98,7 +94,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     const request = { policy: "bucket", key: "k" };
     const answers = await Promise.all([
       limiter.check({ ...request, cost: 60 }),
-      limiter.reserve({ ...request, cost: 30, id: "r" }),
+      limiter.reserve({ ...request, cost: 30 }, { id: "r" }),
       limiter.check({ ...request, cost: 10 }),
       limiter.settle({ ...request, id: "r" }, 0),
       limiter.check({ ...request, cost: 30 }),
@@ -123,7 +119,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     for (const call of [
       () => limiter.check({ policy: "log", key: "k" }),
       () => limiter.reserve({ policy: "bucket", key: "k" }),
-      () => limiter.acquire({ policy: "job", key: "k" }),
+      () => limiter.reserve({ policy: "job", key: "k" }),
     ]) {
       await server.client.script("FLUSH");
       operations.length = 0;
@@ -144,9 +140,9 @@ describe("work in Redis", { skip: withoutRedis }, () => {
         const full = { code: "STORE_UNAVAILABLE", message: /^Redis gave no answer: OOM / };
         await assert.rejects(limiter.check({ policy: "log", key }), full);
         await assert.rejects(limiter.check({ policy: "mixed", key }), full);
-        await assert.rejects(limiter.acquire({ policy: "job", key }), full);
+        await assert.rejects(limiter.reserve({ policy: "job", key }), full);
         await assert.rejects(limiter.reserve({ policy: "bucket", key }), full);
-        await assert.rejects(limiter.check({ policy: "log", key, id: "1" }), full);
+        await assert.rejects(limiter.check({ policy: "log", key }, { id: "1" }), full);
       }
       assert.equal((await limiter.peek({ policy: "log", key: "known" })).remaining, 19);
       assert.deepEqual((await server.client.keys("tidegate:v2:*")).sort(), names.sort());
@@ -155,7 +151,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
       await server.client.config("SET", "maxmemory", "0");
     }
     assert.equal((await limiter.check({ policy: "log", key: "known" })).remaining, 19);
-    assert.equal((await limiter.check({ policy: "log", key: "new", id: "1" })).remaining, 19);
+    assert.equal((await limiter.check({ policy: "log", key: "new" }, { id: "1" })).remaining, 19);
   });
 
   test("trap 12: every written key expires", async (context) => {
@@ -167,11 +163,11 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     context.after(() => borrowed.close());
     for (let round = 0; round < 6; round += 1) {
       for (const key of ["a", "b}%", "\0\n"]) {
-        const held = await limiter.acquire({ policy: "job", key });
-        const reserved = await limiter.reserve({ policy: "bucket", key, cost: 5, ttl: "1d" });
-        const logged = await limiter.reserve({ policy: "mixed", key, cost: 2, ttl: "10s" });
-        await limiter.check({ policy: "log", key, id: `id${round}` });
-        await limiter.checkEvery(
+        const held = await limiter.reserve({ policy: "job", key });
+        const reserved = await limiter.reserve({ policy: "bucket", key, cost: 5 }, { ttl: "1d" });
+        const logged = await limiter.reserve({ policy: "mixed", key, cost: 2 }, { ttl: "10s" });
+        await limiter.check({ policy: "log", key }, { id: `id${round}` });
+        await limiter.check(
           [
             { policy: "log", key },
             { policy: "mixed", key: "m" },
@@ -179,7 +175,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
           { id: `every${round}` },
         );
         await limiter.extend(held);
-        if (round % 2 === 0) await limiter.release(held);
+        if (round % 2 === 0) (await limiter.settle(held)).settled;
         await limiter.settle(reserved, round);
         await limiter.settle(logged, 3 * round);
         await limiter.refund({ policy: "log", key, cost: round });
@@ -212,9 +208,9 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     await limiter.check({ policy: "log", key: "k", cost: 21 });
     await limiter.refund({ policy: "mixed", key: "k", cost: 3 });
     await limiter.settle({ policy: "bucket", key: "k", id: "none" }, 3);
-    await limiter.release({ policy: "job", key: "k", id: "none" });
+    await limiter.settle({ policy: "job", key: "k", id: "none" });
     await limiter.extend({ policy: "job", key: "k", id: "none" });
-    await limiter.checkEvery([
+    await limiter.check([
       { policy: "log", key: "k" },
       { policy: "bucket", key: "k", cost: 101 },
     ]);
@@ -226,7 +222,9 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     await limiter.check({ ...request, cost: 20 });
     const costs = Array.from({ length: 200 }, (_, index) => 1 + (index % 21));
     const denials = await Promise.all(
-      costs.map((cost, index) => limiter.reserve({ ...request, cost, id: `r${index}`, ttl: "1d" })),
+      costs.map((cost, index) =>
+        limiter.reserve({ ...request, cost }, { id: `r${index}`, ttl: "1d" }),
+      ),
     );
     assert.ok(denials.every(({ allowed }) => !allowed));
     const names = await server.client.keys("*:id:*");
@@ -235,17 +233,23 @@ describe("work in Redis", { skip: withoutRedis }, () => {
   });
 
   test("acquiring, extending and releasing a permit does not read all held ones", async () => {
-    const several = await limiter.acquire({ policy: "crowd", key: "k", cost: 7 });
+    const several = await limiter.reserve({ policy: "crowd", key: "k", cost: 7 });
     await Promise.all(
-      Array.from({ length: 300 }, () => limiter.acquire({ policy: "crowd", key: "k" })),
+      Array.from({ length: 300 }, () => limiter.reserve({ policy: "crowd", key: "k" })),
     );
     await server.client.config("RESETSTAT");
-    const permit = await limiter.acquire({ policy: "crowd", key: "k" });
+    const permit = await limiter.reserve({ policy: "crowd", key: "k" });
     await limiter.extend({ policy: "crowd", key: "k", id: "none" });
     const stats = await server.client.info("commandstats");
     assert.doesNotMatch(stats, /cmdstat_z(rev)?range(byscore)?:/);
-    assert.deepEqual([await limiter.extend(permit), await limiter.release(permit)], [true, true]);
-    assert.deepEqual([await limiter.extend(several), await limiter.release(several)], [true, true]);
+    assert.deepEqual(
+      [await limiter.extend(permit), (await limiter.settle(permit)).settled],
+      [true, true],
+    );
+    assert.deepEqual(
+      [await limiter.extend(several), (await limiter.settle(several)).settled],
+      [true, true],
+    );
     assert.equal((await limiter.peek({ policy: "crowd", key: "k" })).remaining, 700);
   });
 

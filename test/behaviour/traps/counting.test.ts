@@ -42,11 +42,12 @@ inEveryWorld("counting", (world) => {
     const keys = texts.slice(0, 40);
     for (const policy of ["job", "job-1"]) {
       const permits = await Promise.all(
-        keys.map((key) => limiter.acquire({ policy, key, id: "1" })),
+        keys.map((key) => limiter.reserve({ policy, key }, { id: "1" })),
       );
       assert.ok(permits.every(({ allowed }) => allowed));
-      assert.equal(await limiter.release({ policy, key: keys[0]!, id: ":1" }), false);
-      for (const key of keys) assert.equal(await limiter.release({ policy, key, id: "1" }), true);
+      assert.equal((await limiter.settle({ policy, key: keys[0]!, id: ":1" })).settled, false);
+      for (const key of keys)
+        assert.equal((await limiter.settle({ policy, key, id: "1" })).settled, true);
     }
   });
 
@@ -57,15 +58,15 @@ inEveryWorld("counting", (world) => {
       const answers = await Promise.all(
         Array.from({ length: 60 }, (_, index) => {
           if (index % 3 === 0) return limiter.check(request);
-          if (index % 3 === 1) return limiter.reserve({ ...request, id: `r${index}` });
-          return limiter.checkEvery([request, { policy: "api", key: `other${index}` }]);
+          if (index % 3 === 1) return limiter.reserve(request, { id: `r${index}` });
+          return limiter.check([request, { policy: "api", key: `other${index}` }]);
         }),
       );
       assert.equal(answers.filter(({ allowed }) => allowed).length, 10, name);
     }
     const limiter = world.open({ job: { limits: [concurrency({ limit: 10, ttl: "1m" })] } });
     const permits = await Promise.all(
-      Array.from({ length: 60 }, () => limiter.acquire({ policy: "job", key: "k" })),
+      Array.from({ length: 60 }, () => limiter.reserve({ policy: "job", key: "k" })),
     );
     assert.equal(permits.filter(({ allowed }) => allowed).length, 10);
   });
@@ -80,9 +81,12 @@ inEveryWorld("counting", (world) => {
       for (let time = 0; time < 5; time += 1) {
         assert.equal((await limiter.check({ ...request, cost: 3 })).allowed, false);
         assert.equal((await limiter.check({ ...request, cost: 11 })).allowed, false);
-        assert.equal((await limiter.check({ ...request, cost: 3, id: `${time}` })).allowed, false);
+        assert.equal(
+          (await limiter.check({ ...request, cost: 3 }, { id: `${time}` })).allowed,
+          false,
+        );
         assert.equal((await limiter.reserve({ ...request, cost: 3 })).allowed, false);
-        const every = await limiter.checkEvery([request, { policy: "other", key: "full" }]);
+        const every = await limiter.check([request, { policy: "other", key: "full" }]);
         assert.equal(every.allowed, false);
         assert.equal(await left(), 2, name);
       }
@@ -151,18 +155,18 @@ inEveryWorld("counting", (world) => {
     for (const policy of ["api", "log"]) {
       const request = { policy, key: "k", cost: 10 };
       const left = async () => (await limiter.peek({ ...request, cost: 0 })).remaining;
-      assert.equal((await repeat(() => limiter.check({ ...request, id: "c" }))).remaining, 90);
+      assert.equal((await repeat(() => limiter.check(request, { id: "c" }))).remaining, 90);
       const every = [request, { ...request, key: "l" }];
-      assert.equal((await repeat(() => limiter.checkEvery(every, { id: "e" }))).remaining, 80);
-      const reservation = await repeat(() => limiter.reserve({ ...request, id: "r" }));
+      assert.equal((await repeat(() => limiter.check(every, { id: "e" }))).remaining, 80);
+      const reservation = await repeat(() => limiter.reserve(request, { id: "r" }));
       assert.equal(await left(), 70);
       assert.equal((await repeat(() => limiter.settle(reservation, 4))).remaining, 76);
-      assert.equal((await repeat(() => limiter.refund({ ...request, id: "b" }))).remaining, 86);
+      assert.equal((await repeat(() => limiter.refund(request, { id: "b" }))).remaining, 86);
     }
-    const permit = await repeat(() => limiter.acquire({ policy: "job", key: "k", id: "p" }));
+    const permit = await repeat(() => limiter.reserve({ policy: "job", key: "k" }, { id: "p" }));
     assert.equal((await limiter.peek({ policy: "job", key: "k" })).remaining, 1);
     await repeat(() => limiter.extend(permit));
-    assert.equal(await repeat(() => limiter.release(permit)), false, "it is released already");
+    assert.equal(await repeat(() => limiter.settle(permit)), false, "it is released already");
     assert.equal((await limiter.peek({ policy: "job", key: "k" })).remaining, 2);
   });
 

@@ -39,9 +39,9 @@ describe("a store that fails on command", () => {
       store.calls.length = 0;
       const request = { policy, key: "k", cost: 10 };
       const calls = [
-        limiter.check({ ...request, id: "c" }),
-        limiter.checkEvery([request], { id: "e" }),
-        limiter.reserve({ ...request, id: "r" }),
+        limiter.check(request, { id: "c" }),
+        limiter.check([request], { id: "e" }),
+        limiter.reserve(request, { id: "r" }),
       ];
       await expire();
       await Promise.all(calls);
@@ -50,9 +50,9 @@ describe("a store that fails on command", () => {
       store.set("up");
       assert.equal(await left(limiter, request), 70, "late requests are charged once");
       const again = [
-        await limiter.check({ ...request, id: "c" }),
-        await limiter.checkEvery([request], { id: "e" }),
-        await limiter.reserve({ ...request, id: "r" }),
+        await limiter.check(request, { id: "c" }),
+        await limiter.check([request], { id: "e" }),
+        await limiter.reserve(request, { id: "r" }),
       ];
       assert.deepEqual(
         again.map(({ remaining, source }) => [remaining, source]),

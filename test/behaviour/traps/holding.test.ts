@@ -27,16 +27,16 @@ test("trap 14: while Redis hangs, calls for units and permits end by themselves 
     }),
   });
   try {
-    const reservation = await limiter.reserve({ ...request, cost: 10, ttl: "1h" });
-    const [kept, given] = await Promise.all([limiter.acquire(job), limiter.acquire(job)]);
+    const reservation = await limiter.reserve({ ...request, cost: 10 }, { ttl: "1h" });
+    const [kept, given] = await Promise.all([limiter.reserve(job), limiter.reserve(job)]);
     let worked = 0;
     const calls = {
-      reserve: () => limiter.reserve({ ...request, cost: 3, id: "r", ttl: "1h" }),
+      reserve: () => limiter.reserve({ ...request, cost: 3 }, { id: "r", ttl: "1h" }),
       settle: () => limiter.settle(reservation, 4),
-      refund: () => limiter.refund({ ...request, cost: 0, id: "b" }),
-      acquire: () => limiter.acquire({ ...job, id: "p" }),
+      refund: () => limiter.refund({ ...request, cost: 0 }, { id: "b" }),
+      acquire: () => limiter.reserve(job, { id: "p" }),
       extend: () => limiter.extend(kept),
-      release: () => limiter.release(given),
+      release: () => limiter.settle(given),
       withPermit: () => limiter.withPermit({ ...job, id: "w" }, async () => (worked += 1)),
     };
     process.kill(server.pid, "SIGSTOP");
@@ -61,7 +61,10 @@ test("trap 14: while Redis hangs, calls for units and permits end by themselves 
       "it was settled once",
     );
     assert.equal(worked, 1);
-    assert.deepEqual([await limiter.extend(kept), await limiter.release(given)], [true, false]);
+    assert.deepEqual(
+      [await limiter.extend(kept), (await limiter.settle(given)).settled],
+      [true, false],
+    );
   } finally {
     await limiter.close();
     await server.stop();
@@ -86,7 +89,7 @@ inEveryWorld("holding", (world) => {
       let lost = false;
       const limiter = world.openLossy({ api: { limits: [limitOf(10)] } }, () => lost);
       const reservations = await Promise.all(
-        Array.from({ length: 10 }, () => limiter.reserve({ ...request, ttl: "1d" })),
+        Array.from({ length: 10 }, () => limiter.reserve(request, { ttl: "1d" })),
       );
       assert.ok(reservations.every(({ allowed }) => allowed));
       await world.pass(overMs / 4);
@@ -110,7 +113,7 @@ inEveryWorld("holding", (world) => {
 
     test(`trap 17: a reservation that expired in a partition is not charged again: ${name}`, async () => {
       const limiter = world.open({ api: { limits: [limitOf(10)] } });
-      const reservation = await limiter.reserve({ ...request, cost: 10, ttl: "1m" });
+      const reservation = await limiter.reserve({ ...request, cost: 10 }, { ttl: "1m" });
       await world.pass(10 * 86_400_000);
       assert.equal((await limiter.settle(reservation, 1_000_000)).settled, false);
       assert.equal((await limiter.settle(reservation, 0)).settled, false);
@@ -123,32 +126,32 @@ inEveryWorld("holding", (world) => {
     let lost = false;
     const policies = { job: { limits: [concurrency({ limit: 2, ttl: "1m" })] } };
     const limiter = world.openLossy(policies, () => lost);
-    const [first, second] = await Promise.all([limiter.acquire(job), limiter.acquire(job)]);
+    const [first, second] = await Promise.all([limiter.reserve(job), limiter.reserve(job)]);
     // Only the responses are lost: the first holder's calls arrive.
     lost = true;
     for (let time = 0; time < 100; time += 1) {
       await assert.rejects(limiter.extend(first), { transient: true });
-      await assert.rejects(limiter.acquire({ ...job, id: `${time}` }), { transient: true });
+      await assert.rejects(limiter.reserve(job, { id: `${time}` }), { transient: true });
     }
     lost = false;
     await world.pass(30_000);
     assert.equal(await limiter.extend(first), true);
     await world.pass(30_000);
-    const other = await limiter.acquire(job);
+    const other = await limiter.reserve(job);
     assert.equal(other.allowed, true, "the ttl of the second is over");
-    const denied = await limiter.acquire(job);
+    const denied = await limiter.reserve(job);
     assert.deepEqual(
       [denied.allowed, (await limiter.peek(job)).retryAfterMs],
       [false, 30_000],
       "one ttl, from then",
     );
     await world.pass(30_000);
-    assert.equal((await limiter.acquire(job)).allowed, true);
+    assert.equal((await limiter.reserve(job)).allowed, true);
     for (const permit of [first, second]) {
       assert.equal(await limiter.extend(permit), false);
-      assert.equal(await limiter.release(permit), false);
+      assert.equal((await limiter.settle(permit)).settled, false);
     }
-    assert.equal((await limiter.acquire(job)).allowed, false, "both are held by others");
+    assert.equal((await limiter.reserve(job)).allowed, false, "both are held by others");
   });
 });
 
@@ -169,7 +172,7 @@ inEveryWorld("holding over a stepped clock", (world) => {
         for (const isSettled of [true, false]) {
           const limiter = world.open({ api: { limits: [limitOf(10)] } });
           await world.pass(30_000);
-          const reservation = await limiter.reserve({ ...request, cost: 6, ttl: "10m" });
+          const reservation = await limiter.reserve({ ...request, cost: 6 }, { ttl: "10m" });
           await world.pass(stepMs);
           const { remaining } = isSettled
             ? await limiter.settle(reservation, 2)
@@ -187,7 +190,7 @@ inEveryWorld("holding over a stepped clock", (world) => {
     const limiter = world.open({ api: { limits: [fixedWindow({ limit: 10, window: "1d" })] } });
     const left = async () => (await limiter.peek({ ...request, cost: 0 })).remaining;
     const named = { ...request, cost: 1, id: "r" };
-    const early = await limiter.reserve({ ...request, cost: 2, ttl: "1m" });
+    const early = await limiter.reserve({ ...request, cost: 2 }, { ttl: "1m" });
     await limiter.check(named);
     await world.pass(-3_600_000);
     await limiter.check(named);
@@ -196,7 +199,7 @@ inEveryWorld("holding over a stepped clock", (world) => {
     assert.equal((await limiter.settle(early, 1)).settled, true, "in its last millisecond");
     await limiter.check(named);
     assert.equal(await left(), 8);
-    const late = await limiter.reserve({ ...request, cost: 2, ttl: "1m" });
+    const late = await limiter.reserve({ ...request, cost: 2 }, { ttl: "1m" });
     await world.pass(60_000);
     assert.equal((await limiter.settle(late, 0)).settled, false, "stepped over its end");
     await limiter.check(named);
@@ -211,10 +214,10 @@ inEveryWorld("holding over a stepped clock", (world) => {
       [60_000, false],
     ] as const) {
       const limiter = world.open({ job: { limits: [concurrency({ limit: 2, ttl: "1m" })] } });
-      const [first, second] = await Promise.all([limiter.acquire(job), limiter.acquire(job)]);
+      const [first, second] = await Promise.all([limiter.reserve(job), limiter.reserve(job)]);
       await world.pass(stepMs);
       assert.equal(await limiter.extend(first), isHeld, `${stepMs} ms`);
-      assert.equal(await limiter.release(second), isHeld, `${stepMs} ms`);
+      assert.equal((await limiter.settle(second)).settled, isHeld, `${stepMs} ms`);
       await world.pass(59_999);
       assert.equal((await limiter.peek(job)).remaining, isHeld ? 1 : 2, "one ttl from then");
       await world.pass(1);

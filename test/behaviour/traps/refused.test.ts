@@ -85,10 +85,10 @@ inEveryWorld("invalid and impossible requests", (world) => {
       const calls = {
         check: (cost: number) => limiter.check({ ...request, cost }),
         peek: (cost: number) => limiter.peek({ ...request, cost }),
-        named: (cost: number) => limiter.check({ ...request, cost, id: `${cost}` }),
+        named: (cost: number) => limiter.check({ ...request, cost }, { id: `${cost}` }),
         reserve: (cost: number) => limiter.reserve({ ...request, cost }),
         every: (cost: number) =>
-          limiter.checkEvery([
+          limiter.check([
             { ...request, cost },
             { ...request, key: "l" },
           ]),
@@ -122,8 +122,8 @@ inEveryWorld("invalid and impossible requests", (world) => {
       const refused = { code: "INVALID_REQUEST", field: "key" };
       await assert.rejects(limiter.check({ policy: "api", key }), refused);
       await assert.rejects(limiter.reserve({ policy: "api", key }), refused);
-      await assert.rejects(limiter.acquire({ policy: "job", key }), refused);
-      await assert.rejects(limiter.checkEvery([{ policy: "api", key }]), {
+      await assert.rejects(limiter.reserve({ policy: "job", key }), refused);
+      await assert.rejects(limiter.check([{ policy: "api", key }]), {
         field: "requests[0].key",
       });
     }
@@ -132,10 +132,10 @@ inEveryWorld("invalid and impossible requests", (world) => {
       const request = { policy: "api", key, id };
       assert.equal((await limiter.check(request)).remaining, 4);
       assert.equal((await limiter.check(request)).remaining, 4);
-      assert.equal((await limiter.checkEvery([{ policy: "api", key }])).remaining, 3);
+      assert.equal((await limiter.check([{ policy: "api", key }])).remaining, 3);
       const permit = { policy: "job", key, id };
-      assert.equal((await limiter.acquire(permit)).allowed, true);
-      assert.equal(await limiter.release(permit), true);
+      assert.equal((await limiter.reserve(permit)).allowed, true);
+      assert.equal((await limiter.settle(permit)).settled, true);
       await limiter.reset(request);
       assert.equal((await limiter.peek(request)).remaining, 5);
     }

@@ -133,10 +133,10 @@ inEveryWorld("time", (world) => {
     const limiter = world.open({ job: { limits: [concurrency({ limit: 1, ttl: "1m" })] } });
     const job = { policy: "job", key: "k" };
     for (const backMs of [1, 30_000, 3_600_000, 400 * 86_400_000]) {
-      const permit = await limiter.acquire(job);
+      const permit = await limiter.reserve(job);
       assert.equal(permit.allowed, true);
       await world.pass(-backMs);
-      const denied = await limiter.acquire(job);
+      const denied = await limiter.reserve(job);
       assert.equal(denied.allowed, false, `${backMs} ms back`);
       assert.ok(denied.resetAfterMs <= 120_000, `${denied.resetAfterMs} ms`);
       await world.pass(denied.resetAfterMs);
@@ -148,10 +148,10 @@ inEveryWorld("time", (world) => {
   test("trap 15: after a clock step, reservations are settled once and ids charged once", async () => {
     for (const { name, limitOf } of ALGORITHMS) {
       const limiter = world.open({ api: { limits: [limitOf(10)] } });
-      const reservation = await limiter.reserve({ ...request, cost: 6, ttl: "1d" });
-      const named = await limiter.check({ ...request, cost: 1, id: "r" });
+      const reservation = await limiter.reserve({ ...request, cost: 6 }, { ttl: "1d" });
+      const named = await limiter.check({ ...request, cost: 1 }, { id: "r" });
       await world.pass(-5_000);
-      assert.deepEqual(await limiter.check({ ...request, cost: 1, id: "r" }), named, name);
+      assert.deepEqual(await limiter.check({ ...request, cost: 1 }, { id: "r" }), named, name);
       assert.equal((await limiter.settle(reservation, 2)).settled, true);
       const { remaining } = await limiter.settle(reservation, 0);
       // A place in a queue is not given back, and a bucket has lost five seconds of refill.

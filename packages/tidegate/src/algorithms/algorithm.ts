@@ -58,7 +58,9 @@ export interface Algorithm<
  */
 export interface AlgorithmWords<Of extends Algorithm = Algorithm> {
   /** By option, except for `name`, `unit` and `soft`. */
-  readonly options: Readonly<Record<Exclude<keyof Of["options"], "name" | "unit" | "soft">, OptionWords>>;
+  readonly options: Readonly<
+    Record<Exclude<keyof Of["options"], "name" | "unit" | "soft">, OptionWords>
+  >;
   /**
    * Describes a limit, such as "100 at once, refilled at 10/s".
    * @param texts the options, formatted for people by their kind.

@@ -54,7 +54,7 @@ export const WINDOW_OPTIONS = {
   limit: unitsOption(),
   window: DURATION,
   name: NAME,
- unit: NAME,
+  unit: NAME,
   soft: SOFT,
 };
 

@@ -3,7 +3,14 @@
 import type { Decision } from "../decision.ts";
 import type { CheckOptions, CheckRequest, Limiter, Requests } from "../limiter.ts";
 import { hasOnlyPermits } from "../policy/limit-set.ts";
-import { requestError, validateId, validateKey, validateRequests, validateUnits } from "../policy/request.ts";
+import {
+  requestError,
+  validateId,
+  validateKey,
+  validateRequests,
+  validateUnits,
+  withoutId,
+} from "../policy/request.ts";
 import { type CallContext, type Eventual, onceThere, untilAborted } from "./call-context.ts";
 import { type CallPart, PartList } from "./parts.ts";
 import type { LimiterPolicy } from "./policy-entries.ts";
@@ -41,7 +48,8 @@ export function createChecks(
   }
 
   function report(answer: Eventual<Decision>, cost: number): Eventual<Decision> {
-    if ("then" in answer) return onceThere(answer, (decision) => report(decision, cost) as Decision);
+    if ("then" in answer)
+      return onceThere(answer, (decision) => report(decision, cost) as Decision);
     decided!(answer, cost);
     return answer;
   }
@@ -77,20 +85,19 @@ export function createChecks(
       options?.signal?.throwIfAborted();
       const lists: PartList[] = [];
       validateRequests(requests, (request) => {
-        if (Array.isArray(request)) throw requestError("request", "an object with policy and key", request);
+        if (Array.isArray(request))
+          throw requestError("request", "an object with policy and key", request);
         validateId(request?.id);
         lists.push(listFor(context, request?.id === undefined ? request : withoutId(request)));
       });
       // Each is decided and reported, even if another one fails or the caller aborts.
-      const answers = lists.map((list, index) => orRejected(() => decideList(list, requests[index])));
+      const answers = lists.map((list, index) =>
+        orRejected(() => decideList(list, requests[index])),
+      );
       if (!answers.some((answer) => "then" in answer)) return answers as Decision[];
       return untilAborted(Promise.all(answers) as Promise<Decision[]>, options?.signal);
     },
   };
-}
-
-export function withoutId({ policy, key, cost, plan, limits }: CheckRequest): CheckRequest {
-  return { policy, key, cost, plan, limits };
 }
 
 /** Creates a function that finds policies. It compares the last name first, which is cheaper than hashing it. */
@@ -113,7 +120,10 @@ function createFind({
 
 function listFor(context: CallContext, requests: Requests): PartList {
   const list = new PartList(context, requests);
-  if (list.parts.length > 0 && list.parts.every(({ policy }) => hasOnlyPermits(policy))) {
+  if (
+    list.parts.length > 0 &&
+    list.parts.every(({ policy, cost }) => cost > 0 && hasOnlyPermits(policy))
+  ) {
     const message =
       `A check of policy ${list.requests[0]!.entry.name} limits nothing by itself: it has only concurrency limits, ` +
       "and a check holds no permit. Use schedule(), or reserve() and settle().";
@@ -125,7 +135,8 @@ function listFor(context: CallContext, requests: Requests): PartList {
 function decideList(list: PartList, options: CheckOptions | undefined): Eventual<Decision> {
   const { id, chargeDenied } = options ?? {};
   validateId(id);
-  if (chargeDenied && id !== undefined) throw requestError("id", "left out if chargeDenied is set", id);
+  if (chargeDenied && id !== undefined)
+    throw requestError("id", "left out if chargeDenied is set", id);
   const { parts } = list;
   if (list.isBlocked && !chargeDenied) return list.reported();
   if (parts.length === 1 && id === undefined && !chargeDenied) {

@@ -3,14 +3,14 @@
 
 import type { Decision } from "../decision.ts";
 import type { CheckOptions, CheckRequest, Held, KeyRequest, Requests, Used } from "../limiter.ts";
-import { listOf } from "../policy/request.ts";
+import { listOf, requestsOf, withoutId } from "../policy/request.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import type { CallContext } from "./call-context.ts";
 import type { LimiterCalls } from "./call-table.ts";
-import { createChecks, withoutId } from "./checks.ts";
+import { createChecks } from "./checks.ts";
 import { createKeyCalls } from "./key-calls.ts";
 import { Resender } from "./resender.ts";
-import { createReservations, requestsOf } from "./reservations.ts";
+import { createReservations } from "./reservations.ts";
 import { createSchedule, type ScheduleCalls, type ScheduleTime } from "./schedule.ts";
 
 const ignore = () => undefined;
@@ -30,7 +30,9 @@ export function createCalls(
   };
   /** If another policy denies, the candidate would not have been charged either. */
   const triedOf = (requests: Requests, { allowed, policy }: Decision) =>
-    listOf(requests).filter((one) => entries.hasCandidate(one) && (allowed || entries.find(one.policy).name === policy));
+    listOf(requests).filter(
+      (one) => entries.hasCandidate(one) && (allowed || entries.find(one.policy).name === policy),
+    );
   const repeatCheck = (requests: Requests, decision: Decision, options?: CheckOptions) => {
     const tried = triedOf(requests, decision);
     const { id, chargeDenied = false } = options ?? {};
@@ -39,11 +41,18 @@ export function createCalls(
   const changeHeld = (held: Held, used: Used, call: (tried: Held, used: Used) => unknown) => {
     const requests = listOf(requestsOf(held));
     const isTried = (_: unknown, index: number) => entries.hasCandidate(requests[index]!);
-    const tried = { id: held.id, requests: requests.filter(isTried), ttlMs: held.ttlMs || undefined };
-    return tried.requests.length > 0 && call(tried, Array.isArray(used) ? used.filter(isTried) : used);
+    const tried = {
+      id: held.id,
+      requests: requests.filter(isTried),
+      ttlMs: held.ttlMs || undefined,
+    };
+    return (
+      tried.requests.length > 0 && call(tried, Array.isArray(used) ? used.filter(isTried) : used)
+    );
   };
   /** Also during an override: the candidate still has counts from before. */
-  const hasCandidate = ({ policy }: KeyRequest) => entries.candidateOf(entries.find(policy)) !== undefined;
+  const hasCandidate = ({ policy }: KeyRequest) =>
+    entries.candidateOf(entries.find(policy)) !== undefined;
 
   const checks = createChecks(context, (requests, answer, options) =>
     after(answer, (decision) => repeatCheck(requests, decision, options)),
@@ -66,25 +75,40 @@ export function createCalls(
     },
     checkAll: (requests, options) =>
       after(checks.checkAll(requests, options), (decisions) => {
-        for (const [index, one] of requests.entries()) repeatCheck(withoutId(one), decisions[index]!, one);
+        for (const [index, one] of requests.entries())
+          repeatCheck(withoutId(one), decisions[index]!, one);
       }),
     reserve: (requests, options) => reserve(requests, options, false),
     settle: (held, used, options) =>
-      after(waiting.settling(held, own.settle(held, used, options)), () => changeHeld(held, used, candidate().settle)),
+      after(waiting.settling(held, own.settle(held, used, options)), () =>
+        changeHeld(held, used, candidate().settle),
+      ),
     extend: (held, options) =>
-      after(own.extend(held, options), () => changeHeld(held, undefined, (tried) => candidate().extend(tried))),
+      after(own.extend(held, options), () =>
+        changeHeld(held, undefined, (tried) => candidate().extend(tried)),
+      ),
     async peek(request, options) {
       const status = await own.peek(request, options);
       const { plan, ownLimits: limits } = status;
-      if (!entries.hasCandidates || !entries.hasCandidate({ ...request, plan, limits })) return status;
+      if (!entries.hasCandidates || !entries.hasCandidate({ ...request, plan, limits }))
+        return status;
       return { ...status, candidate: await candidate().peek(request, options) };
     },
     refund: (request, options) =>
-      after(own.refund(request, options), () => entries.hasCandidate(request) && candidate().refund(request, { id: options?.id })),
+      after(
+        own.refund(request, options),
+        () => entries.hasCandidate(request) && candidate().refund(request, { id: options?.id }),
+      ),
     reset: (request, options) =>
-      after(own.reset(request, options), () => hasCandidate(request) && candidate().reset(keyOf(request))),
+      after(
+        own.reset(request, options),
+        () => hasCandidate(request) && candidate().reset(keyOf(request)),
+      ),
     block: (request, duration, options) =>
-      after(own.block(request, duration, options), () => hasCandidate(request) && candidate().block(keyOf(request), duration)),
+      after(
+        own.block(request, duration, options),
+        () => hasCandidate(request) && candidate().block(keyOf(request), duration),
+      ),
   } satisfies Omit<LimiterCalls, "schedule">;
   const describe = entries.describe.bind(entries);
   const waiting = createSchedule({ ...calls, peek: own.peek, reserve, describe }, time);

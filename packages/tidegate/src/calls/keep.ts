@@ -18,7 +18,8 @@ export function keep(
   if (ttlMs === 0) return () => {};
   const pauseMs = Math.max(Math.floor(ttlMs / EXTENSIONS_PER_TTL), 1);
   let stopped = false;
-  const lose = () => lost.abort(new Error(`the reservation "${reservation.id}" is not held any more`));
+  const lose = () =>
+    lost.abort(new Error(`the reservation "${reservation.id}" is not held any more`));
   let cancelEnd = timer.after(ttlMs, lose);
   let cancelPause = timer.after(pauseMs, extend);
   function stop() {

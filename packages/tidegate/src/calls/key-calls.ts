@@ -9,7 +9,9 @@ import { abortable, type CallContext } from "./call-context.ts";
 import { type CallPart, PartList } from "./parts.ts";
 import { readTtl } from "./reservations.ts";
 
-export function createKeyCalls(context: CallContext): Pick<Limiter, "peek" | "refund" | "reset" | "block"> {
+export function createKeyCalls(
+  context: CallContext,
+): Pick<Limiter, "peek" | "refund" | "reset" | "block"> {
   function listOfOne(request: KeyRequest, hasParts = false): PartList {
     if (!Array.isArray(request)) return new PartList(context, request, hasParts);
     throw requestError("request", "an object with policy and key", request);
@@ -28,7 +30,8 @@ export function createKeyCalls(context: CallContext): Pick<Limiter, "peek" | "re
       const status = await peek({ ...request, ...readChoice(chosen) }).catch(() => undefined);
       if (status !== undefined) return status;
     }
-    for (const [index, { chosen: _, ...decision }] of looks.entries()) parts[index]!.decision = decision;
+    for (const [index, { chosen: _, ...decision }] of looks.entries())
+      parts[index]!.decision = decision;
     const decision = list.decision();
     const { names, plan } = target.limits;
     const limits = parts.length === 0 ? [statusOf(decision)] : parts.flatMap(limitsOf);
@@ -47,7 +50,9 @@ export function createKeyCalls(context: CallContext): Pick<Limiter, "peek" | "re
     const units = new Map([...entry.units, ...policies.map((one) => [one.unit, one] as const)]);
     // A policy and its candidate know each other's units.
     const own = [...units.values()].filter(({ name }) => name.split("/")[0] === count);
-    await Promise.all(own.map(async (policy) => entry.store.run(commandOf({ policy, key, cost: 0 }))));
+    await Promise.all(
+      own.map(async (policy) => entry.store.run(commandOf({ policy, key, cost: 0 }))),
+    );
   }
 
   return {
@@ -60,8 +65,16 @@ export function createKeyCalls(context: CallContext): Pick<Limiter, "peek" | "re
         const give = async (part: CallPart) => {
           const { unit, idTtlUs } = part.policy;
           // The units of a policy share their records.
-          const record = id === undefined ? undefined : { id: unit === undefined ? id : `${id}/${unit}`, ttlUs: idTtlUs };
-          const command = { kind: "give", part, takenAt: Number.POSITIVE_INFINITY, record } as const;
+          const record =
+            id === undefined
+              ? undefined
+              : { id: unit === undefined ? id : `${id}/${unit}`, ttlUs: idTtlUs };
+          const command = {
+            kind: "give",
+            part,
+            takenAt: Number.POSITIVE_INFINITY,
+            record,
+          } as const;
           part.decision = (await part.store.run(command)).decision;
         };
         await Promise.all(list.parts.map(give));

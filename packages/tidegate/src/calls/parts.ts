@@ -93,7 +93,11 @@ export class PartList {
       return part;
     }
     if (known.policy.identity === policy.identity) return known;
-    throw requestError("limits", "the same for all requests with this policy and key", policy.choice);
+    throw requestError(
+      "limits",
+      "the same for all requests with this policy and key",
+      policy.choice,
+    );
   }
 
   /** Whether an override denies a request, so that no store must be asked. */
@@ -160,8 +164,11 @@ function combine(
 ): Decision {
   const whole = combineDecisions(decisions.filter((one) => one !== undefined));
   if (!whole.allowed) return whole;
-  const ranks = decisions.map((one, index) => (one === undefined ? Number.POSITIVE_INFINITY : rank(one, index)));
-  const { policy, key, limitName, limit, remaining, resetAfterMs } = decisions[ranks.indexOf(Math.min(...ranks))]!;
+  const ranks = decisions.map((one, index) =>
+    one === undefined ? Number.POSITIVE_INFINITY : rank(one, index),
+  );
+  const { policy, key, limitName, limit, remaining, resetAfterMs } =
+    decisions[ranks.indexOf(Math.min(...ranks))]!;
   return { ...whole, policy, key, limitName, limit, remaining, resetAfterMs };
 }
 
@@ -169,7 +176,9 @@ function withRetryHint({ policy, decision }: CallPart): Decision | undefined {
   if (!policy.hasPermits || (decision?.retryAfterMs ?? 0) <= PERMIT_RETRY_MS) return decision;
   const { limitName, source } = decision!;
   const isPermit = policy.limits[policy.limitNames.indexOf(limitName)]?.algorithm === "concurrency";
-  return isPermit && source !== "fail-closed" ? { ...decision!, retryAfterMs: PERMIT_RETRY_MS } : decision;
+  return isPermit && source !== "fail-closed"
+    ? { ...decision!, retryAfterMs: PERMIT_RETRY_MS }
+    : decision;
 }
 
 /**

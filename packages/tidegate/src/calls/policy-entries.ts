@@ -3,7 +3,13 @@
 import type { CountingLimit } from "../algorithms/limits.ts";
 import { createBlocked, createUnlimited, type Decision } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
-import type { Cost, KeyRequest, LimitChoice, LimitDescription, PolicyDescription } from "../limiter.ts";
+import type {
+  Cost,
+  KeyRequest,
+  LimitChoice,
+  LimitDescription,
+  PolicyDescription,
+} from "../limiter.ts";
 import { optionError, unknownName, validateWord } from "../options/options.ts";
 import { type FieldName, invalid } from "../options/problem.ts";
 import { compilePolicy } from "../policy/compile-policy.ts";
@@ -79,13 +85,20 @@ export class PolicyEntries {
   set(name: string, options: PolicyOptions): void {
     const { region, storeOf } = this.#options;
     const coordination = this.coordinationOf(name, options);
-    const { limits, plans, overrides, candidate } = compilePolicy(name, options, { coordination, region });
+    const { limits, plans, overrides, candidate } = compilePolicy(name, options, {
+      coordination,
+      region,
+    });
     const store = storeOf(coordination);
     const sets = [limits, ...Array.from(plans.values(), ({ assigned }) => assigned)];
     for (const one of overrides?.all ?? []) if (one.kind === "limits") sets.push(one.limits);
     const choose = coordination === "gossip" ? refuseChoice : createChooser(limits, plans);
     const tried = candidate === undefined ? [] : [candidate];
-    const entry = createEntry(limits, overrides, { store, choose, units: unitsIn([...sets, ...tried]) });
+    const entry = createEntry(limits, overrides, {
+      store,
+      choose,
+      units: unitsIn([...sets, ...tried]),
+    });
     this.#entries.set(name, entry);
     // Its own limits first, as a reset must clear them. The others tell a known unit from a misspelt one.
     const units = candidate && unitsIn([candidate, ...sets]);
@@ -114,7 +127,8 @@ export class PolicyEntries {
   /** Whether a candidate counts this request. */
   hasCandidate({ policy, key, plan, limits }: KeyRequest): boolean {
     const entry = this.find(policy);
-    const isTried = plan === undefined && limits === undefined && this.candidateOf(entry) !== undefined;
+    const isTried =
+      plan === undefined && limits === undefined && this.candidateOf(entry) !== undefined;
     return isTried && entry.overrides?.find(key, this.#options.clock.now()) === undefined;
   }
 
@@ -181,7 +195,9 @@ export class PolicyEntries {
     const nowUs = overrides === undefined ? 0 : this.#options.clock.now();
     const found = overrides?.find(key, nowUs);
     if (found === undefined)
-      return isChosen ? { limits: chosen, fixed: undefined, override: undefined, laterMs: undefined } : entry;
+      return isChosen
+        ? { limits: chosen, fixed: undefined, override: undefined, laterMs: undefined }
+        : entry;
     const msUntil = (instantUs: number) => Math.ceil((instantUs - nowUs) / 1_000);
     const retryIn = () => msUntil(overrides!.admitsFrom(key, found, cost, chosen));
     if (found.kind === "limits") {
@@ -203,7 +219,9 @@ export class PolicyEntries {
     if (entry === undefined) throw this.#unknown(name);
     const { plan, limits: own } = choice;
     if (key === undefined)
-      return this.#describe(plan === undefined && own === undefined ? entry.limits : entry.choose(choice));
+      return this.#describe(
+        plan === undefined && own === undefined ? entry.limits : entry.choose(choice),
+      );
     const { fixed, limits } = this.target(entry, { key, plan, limits: own });
     if (fixed === undefined) return this.#describe(limits);
     return { name: entry.name, limits: [], shadow: isShadow(limits) };
@@ -227,10 +245,22 @@ function createEntry(
 ): LimiterPolicy {
   for (const policy of limits.policies) store.use?.(policy);
   const isDirect =
-    overrides === undefined && limits.policies.every((one) => one.unit === undefined && !one.hasPermits);
+    overrides === undefined &&
+    limits.policies.every((one) => one.unit === undefined && !one.hasPermits);
   const direct = isDirect ? limits.policies[0] : undefined;
   const { name } = limits.base;
-  return { limits, fixed: undefined, override: undefined, laterMs: undefined, name, direct, overrides, store, units, choose };
+  return {
+    limits,
+    fixed: undefined,
+    override: undefined,
+    laterMs: undefined,
+    name,
+    direct,
+    overrides,
+    store,
+    units,
+    choose,
+  };
 }
 
 /** Returns the first policy for each unit. */
@@ -272,9 +302,15 @@ function describe(set: LimitSet): PolicyDescription {
     const name = set.names[index]!;
     // A region has only its part of the limit.
     const policy = set.policies.find((one) => one.unit === unit)!;
-    const { algorithm, limit, windowUs, soft } = policy.limits[policy.limitNames.indexOf(name)] as CountingLimit;
+    const { algorithm, limit, windowUs, soft } = policy.limits[
+      policy.limitNames.indexOf(name)
+    ] as CountingLimit;
     const description = { name, algorithm, limit, windowMs: Math.ceil(windowUs / 1_000), soft };
     return Object.freeze(unit === undefined ? description : { ...description, unit });
   });
-  return Object.freeze({ name: set.base.name, limits: Object.freeze(limits), shadow: isShadow(set) });
+  return Object.freeze({
+    name: set.base.name,
+    limits: Object.freeze(limits),
+    shadow: isShadow(set),
+  });
 }

@@ -2,6 +2,7 @@
 
 import { isUnavailable } from "../errors.ts";
 import type { Held } from "../limiter.ts";
+import { listOf, requestsOf } from "../policy/request.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Warning } from "../ports/telemetry.ts";
 import type { Timer } from "../ports/timer.ts";
@@ -55,7 +56,7 @@ export class Resender {
   add(held: Held, send: () => Promise<unknown>): boolean {
     if (this.has(held)) return true;
     const name = nameOf(held);
-    const bytes = 4 * name.length + REQUEST_BYTES * ("requests" in held ? held.requests.length : 1);
+    const bytes = 4 * name.length + REQUEST_BYTES * listOf(requestsOf(held)).length;
     if (this.#isClosed || this.#bytes + bytes > MAX_BYTES) return false;
     const untilUs = this.#options.clock.now() + 1_000 * (held.ttlMs || DEFAULT_TTL_MS);
     this.#unsent.set(name, { send, untilUs, bytes });
@@ -82,7 +83,9 @@ export class Resender {
   async #round(): Promise<void> {
     const all = [...this.#unsent];
     for (let first = 0; first < all.length; first += BATCH) {
-      const ended = await Promise.all(all.slice(first, first + BATCH).map((one) => this.#send(...one)));
+      const ended = await Promise.all(
+        all.slice(first, first + BATCH).map((one) => this.#send(...one)),
+      );
       if (!ended.includes(true)) return;
     }
   }
@@ -91,7 +94,12 @@ export class Resender {
   async #send(name: string, unsent: Unsent): Promise<boolean> {
     const isLate = this.#options.clock.now() >= unsent.untilUs;
     if (isLate) this.#options.warn(LOST);
-    const isOver = isLate || (await unsent.send().then(() => true, (error) => !isUnavailable(error)));
+    const isOver =
+      isLate ||
+      (await unsent.send().then(
+        () => true,
+        (error) => !isUnavailable(error),
+      ));
     if (!this.#unsent.delete(name)) return true;
     if (isOver) this.#bytes -= unsent.bytes;
     else this.#unsent.set(name, unsent);
@@ -101,6 +109,6 @@ export class Resender {
 
 /** An id is unique only for its policy and key. */
 function nameOf(held: Held): string {
-  const requests = "requests" in held ? held.requests : [held];
+  const requests = listOf(requestsOf(held));
   return JSON.stringify([held.id, requests.map(({ policy, key }) => [policy, key])]);
 }

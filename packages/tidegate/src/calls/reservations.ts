@@ -2,20 +2,37 @@
 
 import { createFailOpen, isCounted } from "../decision.ts";
 import { isUnavailable } from "../errors.ts";
-import type { Cost, Held, Limiter, Requests, Reservation, ReserveOptions, Settlement, Used } from "../limiter.ts";
+import type {
+  Cost,
+  Held,
+  Limiter,
+  Requests,
+  Reservation,
+  ReserveOptions,
+  Settlement,
+  Used,
+} from "../limiter.ts";
 import { costOf, hasOnlyPermits, unitsOf } from "../policy/limit-set.ts";
 import { recordUs } from "../policy/policy.ts";
-import { requestError, validateCost, validateId, validateRequest, validateUnits } from "../policy/request.ts";
+import {
+  requestError,
+  requestsOf,
+  validateCost,
+  validateId,
+  validateRequest,
+  validateUnits,
+} from "../policy/request.ts";
 import { KEEP, type Outcome } from "../ports/store.ts";
 import { createSystemId } from "../runtime/system.ts";
 import { abortable, type CallContext, type Eventual, onceThere } from "./call-context.ts";
-import { withoutId } from "./checks.ts";
 import { type CallPart, PartList, type Resolved, refuseMisspelt } from "./parts.ts";
 import { groupsOf, inGroups, runAll, take } from "./take.ts";
 
 const DEFAULT_TTL_MS = 60_000;
 
-export function createReservations(context: CallContext): Pick<Limiter, "reserve" | "settle" | "extend"> {
+export function createReservations(
+  context: CallContext,
+): Pick<Limiter, "reserve" | "settle" | "extend"> {
   function reserve(requests: Requests, options: ReserveOptions | undefined): Eventual<Reservation> {
     const list = new PartList(context, requests);
     const parts = list.isBlocked ? [] : list.parts;
@@ -25,17 +42,29 @@ export function createReservations(context: CallContext): Pick<Limiter, "reserve
     const permitUs = permitTtlUs(parts);
     const ttlUs = readTtl(options?.ttl, Math.max(DEFAULT_TTL_MS, permitUs / 1_000));
     // A permit is its own record.
-    const record = parts.every(({ policy }) => hasOnlyPermits(policy)) ? undefined : { id, ttlUs, fresh };
+    const record = parts.every(({ policy }) => hasOnlyPermits(policy))
+      ? undefined
+      : { id, ttlUs, fresh };
     const permit = permitUs > 0 ? id : undefined;
     return onceThere(take(parts, { record, permit, freshPermit: fresh }), (outcomes) => {
       const decision = list.reported();
       const holding = decision.allowed ? parts.filter(holds) : [];
-      const leftUs = outcomes.reduce((least, { held }) => Math.min(least, held?.leftUs ?? least), permitTtlUs(holding));
+      const leftUs = outcomes.reduce(
+        (least, { held }) => Math.min(least, held?.leftUs ?? least),
+        permitTtlUs(holding),
+      );
       const permitTtlMs = Math.ceil(leftUs / 1_000);
       const ttlMs = holding.length === 0 ? 0 : record === undefined ? permitTtlMs : ttlUs / 1_000;
-      const reservation = { ...decision, id, requests: list.requests.map(({ request }) => request), ttlMs, permitTtlMs };
+      const reservation = {
+        ...decision,
+        id,
+        requests: list.requests.map(({ request }) => request),
+        ttlMs,
+        permitTtlMs,
+      };
       // The caller never receives the new id, so only this call can end the reservation.
-      if (fresh && options?.signal?.aborted && ttlMs > 0) calls.settle(reservation, 0).catch(() => undefined);
+      if (fresh && options?.signal?.aborted && ttlMs > 0)
+        calls.settle(reservation, 0).catch(() => undefined);
       return reservation;
     });
   }
@@ -68,11 +97,15 @@ export function createReservations(context: CallContext): Pick<Limiter, "reserve
     const list = heldList(context, held);
     if (list.isBlocked || isUnlimited(list)) return !list.isBlocked;
     // Beyond its limits, a shadow policy holds nothing. So does a key that was unlimited.
-    const isNeeded = ({ target, parts }: Resolved) => target.fixed === undefined && !parts[0]!.policy.shadow;
+    const isNeeded = ({ target, parts }: Resolved) =>
+      target.fixed === undefined && !parts[0]!.policy.shadow;
     const needed = new Set(list.requests.filter(isNeeded).flatMap(({ parts }) => parts));
     return onceThere(change("extend", list.parts, held.id), (outcomes) => {
       const groups = groupsOf(list.parts);
-      return outcomes.every(({ done }, index) => done || !groups[index]!.some((part) => needed.has(part) && part.cost > 0));
+      return outcomes.every(
+        ({ done }, index) =>
+          done || !groups[index]!.some((part) => needed.has(part) && part.cost > 0),
+      );
     });
   }
 
@@ -84,16 +117,12 @@ export function createReservations(context: CallContext): Pick<Limiter, "reserve
   return calls;
 }
 
-function change(kind: "settle" | "extend", parts: readonly CallPart[], id: string): Eventual<Outcome[]> {
+function change(
+  kind: "settle" | "extend",
+  parts: readonly CallPart[],
+  id: string,
+): Eventual<Outcome[]> {
   return inGroups(parts, (groups) => runAll(groups, (own) => ({ kind, parts: own, id })));
-}
-
-/** Returns the requests of a reservation, in the form in which they were reserved. */
-export function requestsOf(held: Held): Requests {
-  if (!("requests" in held)) return withoutId(held);
-  // A list of one has `parts`.
-  const isSingle = held.requests?.length === 1 && "allowed" in held && !("parts" in held);
-  return isSingle ? held.requests[0]! : held.requests;
 }
 
 function heldList(context: CallContext, held: Held): PartList {

@@ -1,9 +1,25 @@
 // Waits for a turn, runs the work and settles. It uses only the public calls, so the client of the service shares it.
 
 import { createBlocked, type Decision } from "../decision.ts";
-import type { CheckRequest, Held, Limiter, Requests, Reservation, ReserveOptions, ScheduleOptions, Work } from "../limiter.ts";
+import type {
+  CheckRequest,
+  Held,
+  Limiter,
+  Requests,
+  Reservation,
+  ReserveOptions,
+  ScheduleOptions,
+  Work,
+} from "../limiter.ts";
 import { countedKey } from "../policy/counted-key.ts";
-import { listOf, requestError, validateKey, validateRequest, validateRequests } from "../policy/request.ts";
+import {
+  listOf,
+  requestError,
+  requestsOf,
+  validateKey,
+  validateRequest,
+  validateRequests,
+} from "../policy/request.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Timer } from "../ports/timer.ts";
 import { untilAborted } from "./call-context.ts";
@@ -13,7 +29,11 @@ import { readTtl } from "./reservations.ts";
 
 export interface ScheduleCalls extends Pick<Limiter, "peek" | "extend" | "settle" | "describe"> {
   /** @param willRetry whether a denial is followed by another try. */
-  reserve(requests: Requests, options: ReserveOptions | undefined, willRetry: boolean): Promise<Reservation>;
+  reserve(
+    requests: Requests,
+    options: ReserveOptions | undefined,
+    willRetry: boolean,
+  ): Promise<Reservation>;
 }
 
 export interface ScheduleTime {
@@ -73,7 +93,13 @@ class Turns {
     const { signal, maxWait } = options;
     const waiter = new Waiter(namesOf(requests), this.#arrivals++);
     const waitUs = maxWait === 0 ? 0 : readTtl(maxWait, Number.POSITIVE_INFINITY, "maxWait");
-    const job = { requests, options, waiter, untilUs: this.#clock.now() + waitUs, lost: new AbortController() };
+    const job = {
+      requests,
+      options,
+      waiter,
+      untilUs: this.#clock.now() + waitUs,
+      lost: new AbortController(),
+    };
     signal?.addEventListener("abort", waiter.wake);
     const decision = await this.#findTurn(job).finally(() => {
       signal?.removeEventListener("abort", waiter.wake);
@@ -83,7 +109,10 @@ class Turns {
     const reservation = decision as Reservation;
     try {
       const { signal: lost } = job.lost;
-      const value = await work?.(reservation, signal === undefined ? lost : AbortSignal.any([signal, lost]));
+      const value = await work?.(
+        reservation,
+        signal === undefined ? lost : AbortSignal.any([signal, lost]),
+      );
       return { ...reservation, value };
     } finally {
       await this.#end(reservation);
@@ -94,7 +123,7 @@ class Turns {
     if (this.#kept.size > 0) this.#stop(held?.id);
     if (this.#lines.size === 0) return result;
     return result.then((value) => {
-      for (const name of namesOf("requests" in held ? held.requests : held)) this.#lines.wake(name);
+      for (const name of namesOf(requestsOf(held))) this.#lines.wake(name);
       return value;
     });
   }
@@ -122,7 +151,11 @@ class Turns {
       const leftMs = this.#leftMs(job);
       if (isPermit ? leftMs <= 0 : leftMs < decision.retryAfterMs) return decision;
       lines.stall(lines.join(waiter, waiter.names[index]!), decision.parts?.[index] ?? decision);
-      const pauseMs = Math.min(decision.retryAfterMs, leftMs, isPermit ? permitPauseMs : MAX_PAUSE_MS);
+      const pauseMs = Math.min(
+        decision.retryAfterMs,
+        leftMs,
+        isPermit ? permitPauseMs : MAX_PAUSE_MS,
+      );
       if (isPermit) permitPauseMs *= 2;
       await waiter.pause(this.#timer, Math.max(Math.ceil(pauseMs), 1));
     }
@@ -139,14 +172,21 @@ class Turns {
       const leftMs = this.#leftMs(job);
       if (leftMs <= 0 && line.denial !== undefined) return denialOf(line.denial);
       if (leftMs <= 0) line.overdue.push(waiter);
-      await waiter.pause(this.#timer, leftMs > 0 && Number.isFinite(leftMs) ? Math.ceil(leftMs) : undefined);
+      await waiter.pause(
+        this.#timer,
+        leftMs > 0 && Number.isFinite(leftMs) ? Math.ceil(leftMs) : undefined,
+      );
     }
   }
 
   /** Reserves, and waits for the delay. If the turn cannot be used, gives it back. */
   async #ask(job: Job, willRetry: boolean): Promise<Decision> {
     const { signal, ttl } = job.options;
-    const reservation = await this.#calls.reserve(job.requests, signal ? { ttl, signal } : { ttl }, willRetry);
+    const reservation = await this.#calls.reserve(
+      job.requests,
+      signal ? { ttl, signal } : { ttl },
+      willRetry,
+    );
     if (!reservation.allowed) return reservation;
     this.#kept.set(reservation.id, keep(this.#calls, this.#timer, reservation, job.lost));
     let decision: Decision | undefined;
@@ -165,12 +205,14 @@ class Turns {
     const index = parts.findIndex((part) => part?.delayMs === delayMs);
     const denial = denialOf({ ...parts[index]!, retryAfterMs: delayMs });
     if (delayMs > this.#leftMs(job)) return denial;
-    if (waiter.line !== undefined) this.#lines.stall(this.#lines.join(waiter, waiter.names[index]!), denial);
+    if (waiter.line !== undefined)
+      this.#lines.stall(this.#lines.join(waiter, waiter.names[index]!), denial);
     const over = Promise.withResolvers<void>();
     const cancel = this.#timer.after(delayMs, over.resolve);
     await untilAborted(over.promise, job.options.signal).finally(cancel);
     // Only a blocked key is denied a cost of 0.
-    const look = (request: CheckRequest) => this.#calls.peek({ ...request, cost: 0 }).catch(() => undefined);
+    const look = (request: CheckRequest) =>
+      this.#calls.peek({ ...request, cost: 0 }).catch(() => undefined);
     const looks = await Promise.all(requests.map(look));
     job.options.signal?.throwIfAborted();
     const blocked = looks.find((one) => one?.allowed === false);
@@ -195,7 +237,9 @@ class Turns {
   #isPermit(request: CheckRequest, { policy, limitName }: Decision): boolean {
     try {
       const { limits } = this.#calls.describe(policy, request.key, request);
-      return limits.some(({ name, algorithm }) => name === limitName && algorithm === "concurrency");
+      return limits.some(
+        ({ name, algorithm }) => name === limitName && algorithm === "concurrency",
+      );
     } catch {
       // A client may not have the policy yet.
       return false;
@@ -217,16 +261,31 @@ function namesOf(requests: Requests): string[] {
 
 /** Returns the index of the request that a denial describes. */
 function indexOf({ parts = [], policy, key }: Decision): number {
-  return Math.max(parts.findIndex((part) => part?.policy === policy && part.key === key), 0);
+  return Math.max(
+    parts.findIndex((part) => part?.policy === policy && part.key === key),
+    0,
+  );
 }
 
 /** Returns a denial with the numbers of a decision, and nothing else of it. */
 function denialOf(decision: Decision): Decision {
   const { policy, key, limitName, limit, remaining, retryAfterMs, resetAfterMs, source } = decision;
-  return { ...createBlocked(policy, key, 0, 0, false), limitName, limit, remaining, retryAfterMs, resetAfterMs, source };
+  return {
+    ...createBlocked(policy, key, 0, 0, false),
+    limitName,
+    limit,
+    remaining,
+    retryAfterMs,
+    resetAfterMs,
+    source,
+  };
 }
 
 function overloaded(requests: Requests): Decision {
   const { policy = "", key } = listOf(requests)[0]!;
-  return { ...createBlocked(policy, countedKey(key), 1_000, 1_000, false), limitName: "schedule", source: "overload" };
+  return {
+    ...createBlocked(policy, countedKey(key), 1_000, 1_000, false),
+    limitName: "schedule",
+    source: "overload",
+  };
 }

@@ -31,7 +31,15 @@ export function take(parts: CallPart[], options: TakeOptions): Eventual<Outcome[
   return inGroups(parts, (groups) => {
     if (groups.length > 1) return takeGroups(parts, groups, options);
     const receiptUs = record?.ttlUs ?? 0;
-    return runAll(groups, (own) => ({ kind: "take", parts: own, record, permit, freshPermit, chargeDenied, receiptUs }));
+    return runAll(groups, (own) => ({
+      kind: "take",
+      parts: own,
+      record,
+      permit,
+      freshPermit,
+      chargeDenied,
+      receiptUs,
+    }));
   });
 }
 
@@ -45,7 +53,7 @@ export function inGroups(
   if (parts.length === 1 || !("then" in outcomes)) return outcomes;
   return Promise.resolve(outcomes).catch((error) => {
     if (error !== SPLIT_AGAIN) throw error;
-    return run(groupsOf(parts));
+    return run(groupsOf(parts)) as Outcome[];
   });
 }
 
@@ -62,13 +70,18 @@ export function runAll(
   commandOf: (parts: Group) => Command,
 ): Eventual<Outcome[]> {
   if (groups.length > 1)
-    return Promise.all(groups.map(async (group) => runAll([group], commandOf))).then((all) => all.flat());
+    return Promise.all(groups.map(async (group) => runAll([group], commandOf))).then((all) =>
+      all.flat(),
+    );
   const parts = groups[0]!;
-  return onceThere(parts[0]!.store.run(commandOf(parts)), (outcome) => [noteDecisions(parts, outcome)]);
+  return onceThere(parts[0]!.store.run(commandOf(parts)), (outcome) => [
+    noteDecisions(parts, outcome),
+  ]);
 }
 
 export function noteDecisions(parts: Group, outcome: Outcome): Outcome {
-  for (let index = 0; index < parts.length; index += 1) parts[index]!.decision = outcome.decisions?.[index];
+  for (let index = 0; index < parts.length; index += 1)
+    parts[index]!.decision = outcome.decisions?.[index];
   return outcome;
 }
 
@@ -78,7 +91,11 @@ function inOrder(a: Part, b: Part): number {
   return a.key < b.key ? -1 : 1;
 }
 
-async function takeGroups(whole: Group, groups: readonly Group[], options: TakeOptions): Promise<Outcome[]> {
+async function takeGroups(
+  whole: Group,
+  groups: readonly Group[],
+  options: TakeOptions,
+): Promise<Outcome[]> {
   const { record, chargeDenied } = options;
   // A repeated call may get the recorded answer until the record ends, and needs the receipts after that.
   const receiptUs = (record?.ttlUs ?? 0) + RECEIPT_US;
@@ -90,13 +107,19 @@ async function takeGroups(whole: Group, groups: readonly Group[], options: TakeO
   );
   const refused = settled.find(isRefused);
   const failed = refused ?? settled.find((result) => result.status === "rejected");
-  const outcomes = settled.map((result) => (result.status === "fulfilled" ? result.value : undefined));
+  const outcomes = settled.map((result) =>
+    result.status === "fulfilled" ? result.value : undefined,
+  );
   const isDenied = whole.some(denies);
   // After a failure, the caller may repeat the call under its id. The repetition then finds the units already taken.
   const willRepeat = record?.fresh === false && refused === undefined;
   if (!chargeDenied && (isDenied || (failed !== undefined && !willRepeat))) {
-    const deniedUs = Math.max(...whole.map(({ decision }) => (decision ? denialTtlUs(decision.retryAfterMs) : 0)));
-    const returns = groups.map((parts, index) => giveBack(parts, outcomes[index], options, deniedUs));
+    const deniedUs = Math.max(
+      ...whole.map(({ decision }) => (decision ? denialTtlUs(decision.retryAfterMs) : 0)),
+    );
+    const returns = groups.map((parts, index) =>
+      giveBack(parts, outcomes[index], options, deniedUs),
+    );
     // If this fails, the units stay taken, so no limit is exceeded.
     await Promise.allSettled(returns.flat());
   }
@@ -114,7 +137,9 @@ function denies({ decision }: CallPart): boolean {
  * only if there is no other.
  */
 function dropUndone(groups: readonly Group[], outcomes: readonly Outcome[]): void {
-  const isFresh = groups.map((parts, index) => parts.some(denies) && outcomes[index]!.receipts.length > 0);
+  const isFresh = groups.map(
+    (parts, index) => parts.some(denies) && outcomes[index]!.receipts.length > 0,
+  );
   for (const [index, parts] of groups.entries()) {
     if (isFresh.includes(true) ? isFresh[index] : parts.some(denies)) continue;
     for (const part of parts) if (!isDegraded(part.decision)) part.decision = undefined;
@@ -159,7 +184,13 @@ function giveBack(
  * Returns options that undo a charge only once, and make its id answer a denial for `deniedUs`. Otherwise a repeated
  * call could be admitted without a charge, because the group that denied may have no record of it.
  */
-function undoing(record: RecordOptions, first: Part, part: Part, takenAt: number, deniedUs: number) {
+function undoing(
+  record: RecordOptions,
+  first: Part,
+  part: Part,
+  takenAt: number,
+  deniedUs: number,
+) {
   // Longer than any id of a caller, so that it cannot match one.
   const id = `${"back".padEnd(MAX_ID_LENGTH)}${takenAt} ${part.policy.name} ${record.id}`;
   return { record: { ...record, id }, undoes: { first, id: record.id, deniedUs } };

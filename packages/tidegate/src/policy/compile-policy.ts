@@ -26,7 +26,31 @@ export interface CompiledPolicy {
 }
 
 /**
- * Checks a policy for a node in `region`.
+ * Checks a policy for a node in `region`, whatever its coordination is.
+ * @throws TidegateError INVALID_OPTION
+ */
+export function readPolicy(name: string, options: PolicyOptions, region: string): CompiledPolicy {
+  const path = (option: string) => ["policies", name, option];
+  const base = readBase(name, options, region);
+  const origin = { base, count: name, plan: undefined, choice: "" };
+  const limits = createLimitSet(origin, readLimits(name, path("limits"), options.limits));
+  const plans = createPlans(limits, options.plans);
+  const overrides =
+    options.overrides === undefined ? undefined : createOverrides(limits, plans, options.overrides);
+  const tried = {
+    ...origin,
+    base: { ...base, settings: { ...options, shadow: false } },
+    count: name + CANDIDATE,
+  };
+  const candidate =
+    options.candidate === undefined
+      ? undefined
+      : createLimitSet(tried, readLimits(name, path("candidate"), options.candidate));
+  return { limits, plans, overrides, candidate };
+}
+
+/**
+ * Like readPolicy(), and checks the rules of the coordination.
  * @throws TidegateError INVALID_OPTION
  */
 export function compilePolicy(
@@ -36,17 +60,8 @@ export function compilePolicy(
 ): CompiledPolicy {
   const path = (...inner: FieldPath) => ["policies", name, ...inner];
   validateWord(path("coordination"), coordination, COORDINATIONS);
-  const base = readBase(name, options, region);
-  const origin = { base, count: name, plan: undefined, choice: "" };
-  const limits = createLimitSet(origin, readLimits(name, path("limits"), options.limits));
-  const plans = createPlans(limits, options.plans);
-  const overrides =
-    options.overrides === undefined ? undefined : createOverrides(limits, plans, options.overrides);
-  const tried = { ...origin, base: { ...base, settings: { ...options, shadow: false } }, count: name + CANDIDATE };
-  const candidate =
-    options.candidate === undefined
-      ? undefined
-      : createLimitSet(tried, readLimits(name, path("candidate"), options.candidate));
+  const compiled = readPolicy(name, options, region);
+  const { limits, plans, overrides, candidate } = compiled;
   refuseUnused(name, options);
   refuseOthers(name, options, coordination);
   if (coordination === "hybrid" || coordination === "gossip") {
@@ -55,13 +70,14 @@ export function compilePolicy(
   }
   // With "hybrid", the store decides the keys of such a plan or override. Gossip has no store.
   if (coordination === "gossip") {
-    for (const [plan, { assigned }] of plans) requireLeasable(assigned, coordination, path("plans", plan));
+    for (const [plan, { assigned }] of plans)
+      requireLeasable(assigned, coordination, path("plans", plan));
     for (const [index, one] of (overrides?.all ?? []).entries()) {
       if (one.kind !== "limits") continue;
       requireLeasable(one.limits, coordination, path("overrides", index, "limits"));
     }
   }
-  return { limits, plans, overrides, candidate };
+  return compiled;
 }
 
 /** Rejects options that only other coordinations support, instead of ignoring them. */
@@ -107,7 +123,11 @@ function refuseUnused(name: string, options: PolicyOptions): void {
 }
 
 /** @throws TidegateError INVALID_OPTION if a limit needs a store for every decision. */
-function requireLeasable({ policies }: LimitSet, coordination: CoordinationName, field: FieldName): void {
+function requireLeasable(
+  { policies }: LimitSet,
+  coordination: CoordinationName,
+  field: FieldName,
+): void {
   const limits = policies.find(({ leasable }) => !leasable)?.limits;
   if (limits === undefined) return;
   const other = limits.find((limit) => limit.soft || !hasTrait([limit], "leasable"));

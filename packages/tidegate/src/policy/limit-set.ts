@@ -28,7 +28,11 @@ export function createLimitSet(
   const policies = [...new Set(limits.map(({ unit }) => unit))].map((unit) => {
     const isOwn = (_: unknown, index: number) => limits[index]!.unit === unit;
     const own = { limits: limits.filter(isOwn), names: names.filter(isOwn) };
-    return policyOf(base, own, { name: unit === undefined ? count : `${count}/${unit}`, unit, choice });
+    return policyOf(base, own, {
+      name: unit === undefined ? count : `${count}/${unit}`,
+      unit,
+      choice,
+    });
   });
   return { base, count, plan, choice, limits, names, policies };
 }
@@ -53,11 +57,8 @@ export function couldAdmit({ policies }: LimitSet, cost: Cost): boolean {
 export function replaceLimits(set: LimitSet, others: readonly CountingLimit[]): NamedLimits {
   const limits = [...set.limits];
   const names = [...set.names];
-  for (const limit of others) {
-    const isFree = (old: CountingLimit, index: number) =>
-      old === limits[index] && !others.some(({ name }) => name === names[index]);
-    const place =
-      limit.name === undefined ? nearest(set.limits, limit, isFree) : names.indexOf(limit.name);
+  for (const [index, place] of placesOf(set, others).entries()) {
+    const limit = others[index]!;
     // With the same name, or none again, it continues the count.
     if (place >= 0) limits[place] = Object.freeze({ ...limit, name: limits[place]!.name });
     else names[limits.push(limit) - 1] = limit.name ?? `${set.base.name}-${limits.length}`;
@@ -65,15 +66,29 @@ export function replaceLimits(set: LimitSet, others: readonly CountingLimit[]): 
   return { limits, names };
 }
 
+/** Returns, for each of `others`, the index of the limit that it replaces; -1 if it is added. */
+export function placesOf(
+  { limits, names }: NamedLimits,
+  others: readonly CountingLimit[],
+): number[] {
+  const places = others.map(({ name }) => names.indexOf(name!));
+  for (const [index, limit] of others.entries())
+    if (limit.name === undefined) places[index] = nearest(limits, limit, places);
+  return places;
+}
+
 /** Returns the index of the limit with the same unit and the nearest window, or -1. Permits match only permits. */
 function nearest(
   limits: readonly CountingLimit[],
   { unit, algorithm, windowUs }: CountingLimit,
-  isFree: (old: CountingLimit, index: number) => boolean,
+  taken: readonly number[],
 ): number {
   const distances = limits.map((old, index) => {
-    const isAlike = old.unit === unit && (old.algorithm === "concurrency") === (algorithm === "concurrency");
-    return isAlike && isFree(old, index) ? Math.abs(Math.log(old.windowUs / windowUs)) : Number.POSITIVE_INFINITY;
+    const isAlike =
+      old.unit === unit && (old.algorithm === "concurrency") === (algorithm === "concurrency");
+    return isAlike && !taken.includes(index)
+      ? Math.abs(Math.log(old.windowUs / windowUs))
+      : Number.POSITIVE_INFINITY;
   });
   const least = Math.min(...distances);
   return Number.isFinite(least) ? distances.indexOf(least) : -1;
@@ -81,5 +96,8 @@ function nearest(
 
 /** Whether a policy counts nothing but permits. */
 export function hasOnlyPermits({ hasPermits, limits }: Policy): boolean {
-  return hasPermits && limits.every(({ algorithm }) => algorithm === "concurrency" || algorithm === "block");
+  return (
+    hasPermits &&
+    limits.every(({ algorithm }) => algorithm === "concurrency" || algorithm === "block")
+  );
 }

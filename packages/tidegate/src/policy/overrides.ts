@@ -1,13 +1,14 @@
 // Overrides: other limits for some keys of a policy, by exact key, address range or pattern. The most specific one
 // applies, until it ends. A check costs one look-up, even with ten thousand overrides.
 
-import { MAX_LIMITS } from "../algorithms/limits.ts";
-import { memoize } from "./memoize.ts";
+import type { Limit } from "../algorithms/algorithms.ts";
+import { compileLimits, MAX_LIMITS, validateLimit } from "../algorithms/limits.ts";
 import type { Cost } from "../limiter.ts";
 import { optionError, validateFlag, validateName, validateOptions } from "../options/options.ts";
 import { type FieldName, pathOf } from "../options/problem.ts";
 import { KeyPatterns } from "./key-patterns.ts";
-import { couldAdmit, createLimitSet, type LimitSet, replaceLimits } from "./limit-set.ts";
+import { couldAdmit, createLimitSet, type LimitSet, placesOf, replaceLimits } from "./limit-set.ts";
+import { memoize } from "./memoize.ts";
 import { findPlan, type Plans } from "./plans.ts";
 import { type OverrideOptions, readLimits } from "./policy.ts";
 
@@ -87,6 +88,29 @@ export function limitsWith({ limits, over }: LimitsOverride, chosen: LimitSet): 
 }
 
 /**
+ * Returns the limits in force under an override, as they are written.
+ * @param below the limits of the override's plan, or else of the request or the policy.
+ */
+export function writtenLimits(
+  policy: string,
+  below: readonly Limit[],
+  { limits = [], only }: OverrideOptions,
+): Limit[] {
+  const own = limits.flatMap(validateLimit);
+  const all = only ? [] : below.flatMap(validateLimit);
+  if (all.length === 0 || own.length === 0) return [...all, ...own];
+  for (const [index, place] of placesOf(
+    readLimits(policy, "limits", below),
+    compileLimits(own),
+  ).entries()) {
+    const name = all[place]?.name;
+    all[place < 0 ? all.length : place] =
+      name === undefined ? own[index]! : { ...own[index]!, name };
+  }
+  return all;
+}
+
+/**
  * Checks an override without its policy.
  * @throws TidegateError INVALID_OPTION with a path that starts with `field`.
  */
@@ -105,8 +129,11 @@ function readOverride(field: FieldName, override: OverrideOptions) {
   const unlimited = validateFlag(pathOf(field, "unlimited"), override.unlimited);
   const blocked = validateFlag(pathOf(field, "blocked"), override.blocked);
   if (plan !== undefined) validateName(pathOf(field, "plan"), plan);
-  if ([plan !== undefined || limits !== undefined, unlimited, blocked].filter(Boolean).length !== 1) {
-    const expected = "an override with exactly one of plan or limits, unlimited: true and blocked: true";
+  if (
+    [plan !== undefined || limits !== undefined, unlimited, blocked].filter(Boolean).length !== 1
+  ) {
+    const expected =
+      "an override with exactly one of plan or limits, unlimited: true and blocked: true";
     throw optionError(field, expected, override);
   }
   const only = validateFlag(pathOf(field, "only"), override.only);
@@ -121,7 +148,8 @@ function readChange(
   standard: LimitSet,
   plans: Plans,
 ): LimitsOverride {
-  const below = plan === undefined ? standard : findPlan(plans, pathOf(field, "plan"), plan).assigned;
+  const below =
+    plan === undefined ? standard : findPlan(plans, pathOf(field, "plan"), plan).assigned;
   if (written === undefined) return { kind: "limits", limits: below };
   const path = pathOf(field, "limits");
   const own = readLimits(standard.base.name, path, written);
@@ -130,7 +158,12 @@ function readChange(
     const merged = replaceLimits(set, own.limits);
     if (merged.limits.length <= MAX_LIMITS) return createLimitSet(set, merged);
     const expected = `at most ${MAX_LIMITS} limits together with those that stay in force`;
-    throw optionError(path, expected, merged.limits.length, "set only: true, or replace some by name");
+    throw optionError(
+      path,
+      expected,
+      merged.limits.length,
+      "set only: true, or replace some by name",
+    );
   };
   if (plan !== undefined) return { kind: "limits", limits: over(below) };
   for (const { chosen } of plans.values())

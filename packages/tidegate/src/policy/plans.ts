@@ -28,7 +28,10 @@ export function createPlans(standard: LimitSet, plans: PolicyOptions["plans"] = 
   return new Map(
     Object.entries(plans).map(([plan, written]) => {
       const limits = readLimits(name, [...path, plan], written);
-      const assigned = createLimitSet({ ...standard, plan: validateName([...path, plan], plan) }, limits);
+      const assigned = createLimitSet(
+        { ...standard, plan: validateName([...path, plan], plan) },
+        limits,
+      );
       return [plan, { assigned, chosen: createLimitSet({ ...assigned, choice: plan }, limits) }];
     }),
   );
@@ -40,7 +43,10 @@ export function findPlan(plans: Plans, field: FieldName, name: string, code?: Er
   if (plan !== undefined) return plan;
   const names = [...plans.keys()];
   const expected = names.length > 0 ? joinWords(names) : "left out: the policy has no plans";
-  throw invalid({ path: pathOf(field), expected, got: show(name), remedy: didYouMean(name, names) }, code);
+  throw invalid(
+    { path: pathOf(field), expected, got: show(name), remedy: didYouMean(name, names) },
+    code,
+  );
 }
 
 /**
@@ -53,14 +59,19 @@ export function createChooser(standard: LimitSet, plans: Plans): (choice: LimitC
     const choice = choiceOf(limits);
     const known = lists.get(choice);
     if (known !== undefined) return known;
-    const set = createLimitSet({ ...standard, choice }, readLimits(standard.base.name, "limits", limits));
+    const set = createLimitSet(
+      { ...standard, choice },
+      readLimits(standard.base.name, "limits", limits),
+    );
     if (lists.size >= MAX_LISTS) lists.clear();
     lists.set(choice, set);
     return set;
   });
   return ({ plan, limits }) => {
     if (limits === undefined)
-      return plan === undefined ? standard : findPlan(plans, "plan", plan, "INVALID_REQUEST").chosen;
+      return plan === undefined
+        ? standard
+        : findPlan(plans, "plan", plan, "INVALID_REQUEST").chosen;
     if (plan !== undefined) throw requestError("plan", "left out if the request has limits", plan);
     try {
       return ofList(limits);

@@ -280,7 +280,8 @@ export function policyOf(
     limitNames,
     rules,
     choice,
-    identity: JSON.stringify([count.name, rules, limitNames, limits.map(variantOf), near, shadow]) + choice,
+    identity:
+      JSON.stringify([count.name, rules, limitNames, limits.map(variantOf), near, shadow]) + choice,
     width: limits.reduce((sum, { width }) => sum + width, 0),
     maxCost: maxCostOf(limits),
     plain,

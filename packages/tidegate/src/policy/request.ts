@@ -2,6 +2,7 @@
 // into the path of a decision.
 
 import type { TidegateError } from "../errors.ts";
+import type { CheckRequest, Held, Requests } from "../limiter.ts";
 import { MAX_UNITS } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, show, withPath } from "../options/problem.ts";
 import { countedKey, MAX_COUNTED } from "./counted-key.ts";
@@ -65,7 +66,8 @@ function unitsError(units: unknown, field: FieldName): TidegateError {
 
 /** Throws unless `cost` is a number of units, or a plain object of such numbers. */
 export function validateCost(cost: unknown, field: FieldName = "cost"): void {
-  const isRecord = typeof cost === "object" && Object.prototype.toString.call(cost) === "[object Object]";
+  const isRecord =
+    typeof cost === "object" && Object.prototype.toString.call(cost) === "[object Object]";
   if (!isRecord) validateUnits(cost, field);
   else for (const [unit, units] of Object.entries(cost!)) validateUnits(units, pathOf(field, unit));
 }
@@ -75,6 +77,19 @@ export function listOf<Request>(requests: Request | readonly Request[]): readonl
   if (!Array.isArray(requests)) return [requests as Request];
   if (requests.length >= 1 && requests.length <= MAX_EVERY) return requests;
   throw requestError("requests", `a list of 1 to ${MAX_EVERY} requests`, requests.length);
+}
+
+/** Returns the requests of a reservation, in the form in which they were reserved. */
+export function requestsOf(held: Held): Requests {
+  if (!("requests" in held) || held.requests === undefined) return withoutId(held as CheckRequest);
+  // A list of one has `parts`.
+  const isSingle = held.requests.length === 1 && "allowed" in held && !("parts" in held);
+  return isSingle ? held.requests[0]! : held.requests;
+}
+
+/** Returns only the fields of a request, such as those of a `checkAll` without its id. */
+export function withoutId({ policy, key, cost, plan, limits }: CheckRequest): CheckRequest {
+  return { policy, key, cost, plan, limits };
 }
 
 /** Maximum length of the id of a request, reservation or permit, in UTF-16 code units. */

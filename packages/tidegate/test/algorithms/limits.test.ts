@@ -27,7 +27,7 @@ test("a literal works in a policy, an override, a candidate, ownLimits and setPo
   assert.equal((await limiter.check({ key: "a" })).limit, 1);
   assert.equal((await limiter.explain({ key: "a" })).candidate?.limit, 2);
   assert.equal((await limiter.check({ key: "vip" })).limit, 3);
-  assert.equal((await limiter.check({ key: "a", ownLimits: of(4) })).limit, 4);
+  assert.equal((await limiter.check({ key: "a", limits: of(4) })).limit, 4);
   limiter.setPolicy("api", { limits: of(5) });
   assert.equal((await limiter.check({ key: "a" })).limit, 5);
 });

@@ -35,7 +35,7 @@ test("a candidate is charged too", async () => {
 test("an override and own limits apply, and a shadow policy takes nothing beyond its limit", async () => {
   const { charge } = create({ overrides: [{ key: "bot", blocked: true }] });
   assert.equal((await charge(5, { key: "bot" })).limit, 0);
-  const own = await charge(5, { ownLimits: upTo(3) });
+  const own = await charge(5, { limits: upTo(3) });
   assert.deepEqual([own.allowed, own.limit, own.remaining], [false, 3, 0]);
   const shadow = await create({ shadow: true }).charge(11);
   assert.deepEqual([shadow.allowed, shadow.shadow, shadow.remaining], [true, true, 10]);

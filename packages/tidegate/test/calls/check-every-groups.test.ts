@@ -45,16 +45,16 @@ const c = { policy: "log", key: "c", cost: 2 };
 test("limits of this node and of the store are decided together", async () => {
   const { limiter, lefts, drain, store } = create();
   const requests = [node, a, b, c];
-  const first = await limiter.checkEvery(requests);
+  const first = await limiter.check(requests);
   assert.deepEqual([first.allowed, first.remaining], [true, 3]);
   assert.deepEqual(await lefts(...requests), [3, 3, 3, 3]);
   assert.equal(store.works.length, 3, "a piece of work for each slot");
   await drain("api", "b2");
-  const denied = await limiter.checkEvery([node, a, { ...b, key: "b2" }, c]);
+  const denied = await limiter.check([node, a, { ...b, key: "b2" }, c]);
   assert.deepEqual([denied.allowed, denied.key, denied.source], [false, "b2", "store"]);
   assert.deepEqual(await lefts(...requests), [3, 3, 3, 3], "all is given back");
   await drain("node", "n2");
-  const local = await limiter.checkEvery([a, { ...node, key: "n2" }]);
+  const local = await limiter.check([a, { ...node, key: "n2" }]);
   assert.deepEqual([local.allowed, local.policy, local.source], [false, "node", "local"]);
   assert.deepEqual(await lefts(a), [3]);
 });
@@ -64,9 +64,9 @@ test("if several groups deny, the decision is the one with the longest wait", as
   clock.advanceMs(60_000);
   await drain("day", "a");
   await drain("api", "b");
-  const denied = await limiter.checkEvery([b, { policy: "day", key: "a" }]);
+  const denied = await limiter.check([b, { policy: "day", key: "a" }]);
   assert.deepEqual([denied.policy, denied.retryAfterMs], ["day", 86_340_000]);
-  const never = await limiter.checkEvery([
+  const never = await limiter.check([
     { policy: "day", key: "a" },
     { ...b, cost: 6 },
   ]);
@@ -84,7 +84,7 @@ test("units that have returned by themselves are not refunded again", async () =
     if (key === "b") await gate.promise;
     return run(work);
   };
-  const call = limiter.checkEvery([bucket, b]);
+  const call = limiter.check([bucket, b]);
   clock.advanceMs(3_600_000);
   assert.equal((await limiter.check(bucket)).allowed, true);
   await drain("api", "b");
@@ -100,7 +100,7 @@ test("returned units are recorded for longer than an id", async () => {
   );
   const quick = { policy: "quick", key: "a", cost: 5 };
   // After this refund, units return earlier than their receipts claim.
-  await limiter.settle(await limiter.reserve({ ...quick, ttl: "1ms" }), 0);
+  await limiter.settle(await limiter.reserve(quick, { ttl: "1ms" }), 0);
   const gate = Promise.withResolvers<void>();
   const run = store.run.bind(store);
   store.run = async (work) => {
@@ -108,7 +108,7 @@ test("returned units are recorded for longer than an id", async () => {
     if (key === "b") await gate.promise;
     return run(work);
   };
-  const call = limiter.checkEvery([quick, { policy: "quick", key: "b" }], { id: "order-16" });
+  const call = limiter.check([quick, { policy: "quick", key: "b" }], { id: "order-16" });
   clock.advanceMs(1_500);
   assert.equal((await limiter.check(quick)).allowed, true, "it has come back");
   await drain("quick", "b");
@@ -121,7 +121,7 @@ test("if one group fails, the units of the others are refunded, and the call fai
   for (const ending of ["lost", "late"] as const) {
     const { limiter, lefts, store, told } = create();
     store.endings.push("ok", ending);
-    await assert.rejects(limiter.checkEvery([node, a, b]), { message: BROKEN });
+    await assert.rejects(limiter.check([node, a, b]), { message: BROKEN });
     const expected = ending === "lost" ? 5 : 3;
     assert.deepEqual(await lefts(node, a, b), [5, 5, expected], `never more than was taken`);
     assert.equal(told.length, 0);
@@ -131,7 +131,7 @@ test("if one group fails, the units of the others are refunded, and the call fai
 test("if the refund fails too, the units stay taken", async () => {
   const { limiter, lefts, store } = create();
   store.endings.push("ok", "lost", "lost");
-  await assert.rejects(limiter.checkEvery([a, b]), { message: BROKEN });
+  await assert.rejects(limiter.check([a, b]), { message: BROKEN });
   assert.deepEqual(await lefts(a, b), [3, 5]);
 });
 
@@ -140,9 +140,9 @@ test("a failed call can be repeated under its id, and is charged once", async ()
     const { limiter, lefts, store } = create();
     const options = { id: "order-7" };
     store.endings.push("ok", ending);
-    await assert.rejects(limiter.checkEvery([node, a, b], options), { message: BROKEN });
+    await assert.rejects(limiter.check([node, a, b], options), { message: BROKEN });
     for (let time = 0; time < 3; time += 1) {
-      const again = await limiter.checkEvery([node, a, b], options);
+      const again = await limiter.check([node, a, b], options);
       assert.deepEqual([again.allowed, again.remaining], [true, 3]);
     }
     assert.deepEqual(await lefts(node, a, b), [3, 3, 3], ending);
@@ -153,11 +153,11 @@ test("a denial is repeated under its id, and its refund happens once", async () 
   const { limiter, lefts, drain } = create();
   await drain("api", "b");
   const options = { id: "order-8" };
-  assert.equal((await limiter.checkEvery([a, b], options)).allowed, false);
+  assert.equal((await limiter.check([a, b], options)).allowed, false);
   await limiter.check({ ...a, cost: 4 });
   await limiter.reset(b);
   for (let time = 0; time < 3; time += 1) {
-    const again = await limiter.checkEvery([a, b], options);
+    const again = await limiter.check([a, b], options);
     assert.deepEqual([again.allowed, again.key], [false, "b"]);
   }
   assert.deepEqual(await lefts(a, b), [1, 5]);
@@ -170,9 +170,9 @@ test("a repeated denial is the same, however short its wait", async () => {
   const fine = { policy: "fine", key: "b" };
   await drain("fine", "b");
   const options = { id: "order-17" };
-  const first = await limiter.checkEvery([a, fine, c], options);
+  const first = await limiter.check([a, fine, c], options);
   assert.deepEqual([first.allowed, first.key, first.retryAfterMs], [false, "b", 1]);
-  assert.deepEqual(await limiter.checkEvery([c, fine, a], options), first);
+  assert.deepEqual(await limiter.check([c, fine, a], options), first);
   assert.deepEqual(await lefts(a, c), [5, 5]);
 });
 
@@ -180,10 +180,10 @@ test("a denial of a repeated call refunds the units of the first call", async ()
   const { limiter, lefts, drain, store } = create();
   const options = { id: "order-9" };
   store.endings.push("ok", "lost");
-  await assert.rejects(limiter.checkEvery([a, b], options));
+  await assert.rejects(limiter.check([a, b], options));
   assert.deepEqual(await lefts(a, b), [3, 5], "kept for the repetition");
   await drain("api", "b");
-  assert.equal((await limiter.checkEvery([a, b], options)).allowed, false);
+  assert.equal((await limiter.check([a, b], options)).allowed, false);
   assert.deepEqual(await lefts(a), [5]);
 });
 
@@ -200,17 +200,17 @@ test("trap 28: a refunded id stays denied until the time to retry, and is then d
   };
   const options = { id: "order-14" };
   const requests = [a, { policy: "log", key: "a", cost: 1 }, { policy: "shut", key: "b" }];
-  assert.equal((await limiter.checkEvery(requests, options)).allowed, false);
+  assert.equal((await limiter.check(requests, options)).allowed, false);
   assert.deepEqual(await lefts(...requests), [5, 5, 0], "all is given back");
   store.run = run;
   await limiter.reset({ policy: "shut", key: "b" });
   clock.advanceMs(1_000);
-  const again = await limiter.checkEvery(requests, options);
+  const again = await limiter.check(requests, options);
   assert.deepEqual([again.allowed, again.key, again.retryAfterMs], [false, "a", 9_000]);
   assert.deepEqual(await lefts(...requests), [5, 5, 5], "nothing is had without being charged");
   clock.advanceMs(9_000);
   for (let time = 0; time < 2; time += 1) {
-    assert.equal((await limiter.checkEvery(requests, options)).allowed, true);
+    assert.equal((await limiter.check(requests, options)).allowed, true);
     assert.deepEqual(await lefts(...requests), [3, 4, 4]);
   }
 });
@@ -224,7 +224,7 @@ test("if one group rejects the id as reused, the units of the others are refunde
     const [left] = await lefts(earlier);
     const before = told.length;
     for (let time = 0; time < 3; time += 1) {
-      await assert.rejects(limiter.checkEvery([node, a, b, c], options), refused);
+      await assert.rejects(limiter.check([node, a, b, c], options), refused);
       assert.deepEqual(
         await lefts(node, a, b, c),
         [5, 5, left, 5],
@@ -233,7 +233,7 @@ test("if one group rejects the id as reused, the units of the others are refunde
     }
     assert.equal(told.length, before);
     await drain("log", "c2");
-    await assert.rejects(limiter.checkEvery([a, b, { ...c, key: "c2" }], options), refused);
+    await assert.rejects(limiter.check([a, b, { ...c, key: "c2" }], options), refused);
     assert.deepEqual(await lefts(a), [5], "also beside a denial");
     await limiter.reset(b);
     options.id += "+";
@@ -246,7 +246,7 @@ test("a reused id is reported before an unavailable group", async () => {
     const options = { id: "order-11" };
     await limiter.check({ ...c, cost: 1, ...options });
     store.endings.push(ending);
-    await assert.rejects(limiter.checkEvery([a, b, c], options), { code: "INVALID_REQUEST" });
+    await assert.rejects(limiter.check([a, b, c], options), { code: "INVALID_REQUEST" });
     assert.deepEqual(await lefts(a, b, c), [ending === "lost" ? 5 : 3, 5, 4]);
   }
 });
@@ -255,15 +255,15 @@ test("an id for several groups covers all of them together", async () => {
   const refused = { code: "INVALID_REQUEST", field: "id" };
   const options = { id: "order-12" };
   const { limiter, lefts } = create();
-  await limiter.checkEvery([node, a, b], options);
-  assert.equal((await limiter.checkEvery([b, a, node], options)).allowed, true);
+  await limiter.check([node, a, b], options);
+  assert.equal((await limiter.check([b, a, node], options)).allowed, true);
   for (const others of [
     [node, a],
     [node, a, c],
     [node, a, b, c],
     [node, a, { ...b, cost: 1 }],
   ]) {
-    await assert.rejects(limiter.checkEvery(others, options), refused, JSON.stringify(others));
+    await assert.rejects(limiter.check(others, options), refused, JSON.stringify(others));
   }
   for (const part of [node, a, b]) {
     await assert.rejects(limiter.check({ ...part, ...options }), refused);
@@ -277,7 +277,7 @@ test("an id whose units were refunded cannot be reused without a charge", async 
   const { limiter, lefts, drain } = create();
   const options = { id: "order-13" };
   await drain("api", "b");
-  assert.equal((await limiter.checkEvery([a, b], options)).allowed, false);
+  assert.equal((await limiter.check([a, b], options)).allowed, false);
   await assert.rejects(limiter.check({ ...a, ...options }), { code: "INVALID_REQUEST" });
   assert.deepEqual(await lefts(a), [5]);
 });
@@ -286,8 +286,8 @@ test("no caller's id can collide with the ids of refunds", async () => {
   for (const id of ["1", "1\0back", "back", `${"back".padEnd(127)}1`, "back".padEnd(128)]) {
     const { limiter, lefts, drain } = create();
     await drain("api", "b");
-    await limiter.refund({ ...a, id });
-    const every = limiter.checkEvery([a, b], { id: "1" });
+    await limiter.refund(a, { id });
+    const every = limiter.check([a, b], { id: "1" });
     if (id === "1") await assert.rejects(every, { field: "id" }, "it names a refund already");
     else assert.equal((await every).allowed, false);
     assert.deepEqual(await lefts(a), [5], JSON.stringify(id));

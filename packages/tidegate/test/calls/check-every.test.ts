@@ -52,7 +52,7 @@ test("all or nothing: if one request is denied, no units are taken", async () =>
     await left("endpoint", "e"),
   ];
   const every = (cost: number) => {
-    return limiter.checkEvery([{ ...user, cost }, organisation, { ...endpoint, cost: 10 }]);
+    return limiter.check([{ ...user, cost }, organisation, { ...endpoint, cost: 10 }]);
   };
   const admitted = await every(2);
   assert.equal(admitted.allowed, true);
@@ -76,35 +76,35 @@ test("the decision is that of the request with the longest wait, in any order", 
     [user, organisation, endpoint],
     [endpoint, organisation, user],
   ]) {
-    const denied = await limiter.checkEvery(requests);
+    const denied = await limiter.check(requests);
     assert.deepEqual([denied.policy, denied.retryAfterMs], ["organisation", 3_600_000]);
     clock.advanceMs(denied.retryAfterMs! - 1);
-    assert.equal((await limiter.checkEvery(requests)).allowed, false);
+    assert.equal((await limiter.check(requests)).allowed, false);
     clock.advanceMs(1);
-    const admitted = await limiter.checkEvery(requests);
+    const admitted = await limiter.check(requests);
     assert.equal(admitted.allowed, true, "exactly then");
     await limiter.refund(user);
     await limiter.refund(organisation);
     await limiter.check({ ...organisation, cost: 8 });
   }
-  const never = await limiter.checkEvery([organisation, { ...user, cost: 6 }]);
+  const never = await limiter.check([organisation, { ...user, cost: 6 }]);
   assert.deepEqual([never.policy, never.retryAfterMs], ["user", null], "none helps");
 });
 
 test("requests for the same key are merged, with the sum of their costs", async () => {
   const { limiter, left } = create();
-  const twice = await limiter.checkEvery([user, organisation, { ...user, cost: 3 }]);
+  const twice = await limiter.check([user, organisation, { ...user, cost: 3 }]);
   assert.equal(twice.allowed, true);
   assert.equal(await left("user", "u"), 1);
-  assert.equal((await limiter.checkEvery([user, user])).allowed, false, "each would fit alone");
+  assert.equal((await limiter.check([user, user])).allowed, false, "each would fit alone");
   assert.equal(await left("user", "u"), 1);
   const large = { ...user, cost: 6e14 };
-  await assert.rejects(limiter.checkEvery([large, large]), { field: "cost" });
+  await assert.rejects(limiter.check([large, large]), { field: "cost" });
   const colons: CheckRequest[] = [
     { policy: "user", key: "a:b" },
     { policy: "user", key: "a" },
   ];
-  await limiter.checkEvery(colons);
+  await limiter.check(colons);
   assert.deepEqual([await left("user", "a:b"), await left("user", "a")], [4, 4]);
 });
 
@@ -115,16 +115,16 @@ test("requests of 0 units take nothing, and 1 to 256 requests are accepted", asy
     key: `e${index}`,
     cost: index % 2,
   }));
-  assert.equal((await limiter.checkEvery(requests)).allowed, true);
+  assert.equal((await limiter.check(requests)).allowed, true);
   assert.deepEqual([await left("endpoint", "e1"), await left("endpoint", "e2")], [49, 50]);
-  assert.equal((await limiter.checkEvery([user])).remaining, 4);
-  const zero = await limiter.checkEvery([
+  assert.equal((await limiter.check([user])).remaining, 4);
+  const zero = await limiter.check([
     { ...user, cost: 0 },
     { ...organisation, cost: 0 },
   ]);
   assert.deepEqual([zero.allowed, zero.remaining], [true, 4]);
   for (const list of [[], [...requests, user], Array.from({ length: 100_000 }, () => user)]) {
-    await assert.rejects(limiter.checkEvery(list), {
+    await assert.rejects(limiter.check(list), {
       code: "INVALID_REQUEST",
       field: "requests",
       message: `requests must be a list of 1 to 256 requests, got ${list.length}`,
@@ -135,27 +135,27 @@ test("requests of 0 units take nothing, and 1 to 256 requests are accepted", asy
 test("an unlimited key is ignored; if all keys are unlimited, the request is admitted", async () => {
   const { limiter, left } = create();
   const free = { policy: "lists", key: "free", cost: 1_000_000 };
-  const mixed = await limiter.checkEvery([free, user]);
+  const mixed = await limiter.check([free, user]);
   assert.deepEqual([mixed.allowed, mixed.policy, mixed.remaining], [true, "user", 4]);
-  const alone = await limiter.checkEvery([free, free]);
+  const alone = await limiter.check([free, free]);
   assert.deepEqual([alone.allowed, alone.limitName], [true, "unlimited"]);
-  assert.equal((await limiter.checkEvery([free, { ...user, cost: 5 }])).allowed, false);
+  assert.equal((await limiter.check([free, { ...user, cost: 5 }])).allowed, false);
   assert.equal(await left("user", "u"), 4);
 });
 
 test("a blocked key denies everything, unless its policy is a shadow, which is reported", async () => {
   const { limiter, left, told } = create();
-  const denied = await limiter.checkEvery([user, { policy: "lists", key: "bad" }, organisation]);
+  const denied = await limiter.check([user, { policy: "lists", key: "bad" }, organisation]);
   assert.deepEqual(
     [denied.allowed, denied.policy, denied.limitName, denied.retryAfterMs],
     [false, "lists", "blocked", null],
   );
   assert.deepEqual([await left("user", "u"), await left("organisation", "o")], [5, 8]);
   const marked = { policy: "marked", key: "bad" };
-  const admitted = await limiter.checkEvery([user, marked]);
+  const admitted = await limiter.check([user, marked]);
   assert.deepEqual([admitted.allowed, admitted.shadow], [true, true]);
-  assert.equal((await limiter.checkEvery([marked])).shadow, true);
-  assert.equal((await limiter.checkEvery([{ policy: "lists", key: "free" }, marked])).shadow, true);
+  assert.equal((await limiter.check([marked])).shadow, true);
+  assert.equal((await limiter.check([{ policy: "lists", key: "free" }, marked])).shadow, true);
   assert.equal(await left("user", "u"), 4);
   assert.equal(told.length, 4, "one decision each");
 });
@@ -163,11 +163,11 @@ test("a blocked key denies everything, unless its policy is a shadow, which is r
 test("a shadow policy denies nothing, and takes nothing if it would deny", async () => {
   const { limiter, left } = create();
   const trial = { policy: "trial", key: "t", cost: 2 };
-  assert.equal((await limiter.checkEvery([trial, user])).shadow, false);
-  const beyond = await limiter.checkEvery([trial, user]);
+  assert.equal((await limiter.check([trial, user])).shadow, false);
+  const beyond = await limiter.check([trial, user]);
   assert.deepEqual([beyond.allowed, beyond.shadow], [true, true]);
   assert.deepEqual([await left("trial", "t"), await left("user", "u")], [0, 3]);
-  const denied = await limiter.checkEvery([
+  const denied = await limiter.check([
     { policy: "trial", key: "other" },
     { ...user, cost: 4 },
   ]);
@@ -179,9 +179,9 @@ test("flags and delay combine those of all requests", async () => {
   const { limiter } = create();
   const plan = { policy: "plan", key: "p", cost: 4 };
   const queue = { policy: "queue", key: "q" };
-  const first = await limiter.checkEvery([plan, { ...queue, cost: 2 }]);
+  const first = await limiter.check([plan, { ...queue, cost: 2 }]);
   assert.deepEqual([first.soft, first.nearLimit, first.delayMs], [true, true, 0]);
-  const second = await limiter.checkEvery([queue, endpoint]);
+  const second = await limiter.check([queue, endpoint]);
   assert.deepEqual([second.soft, second.delayMs], [false, 2_000]);
 });
 
@@ -207,15 +207,15 @@ test("an invalid request is rejected with its index, before any units are taken"
     ],
   ];
   for (const [request, code, field, message = /./] of table) {
-    const call = limiter.checkEvery([user, request as CheckRequest]);
+    const call = limiter.check([user, request as CheckRequest]);
     await assert.rejects(call, { code, field, message });
   }
-  await assert.rejects(limiter.checkEvery("all" as never), { field: "requests" });
-  await assert.rejects(limiter.checkEvery([user], { id: "" }), { field: "id" });
-  await assert.rejects(limiter.checkEvery([user], { id: "x".repeat(129) }), { field: "id" });
+  await assert.rejects(limiter.check("all" as never), { field: "requests" });
+  await assert.rejects(limiter.check([user], { id: "" }), { field: "id" });
+  await assert.rejects(limiter.check([user], { id: "x".repeat(129) }), { field: "id" });
   assert.equal(await left("user", "u"), 5);
   const reason = new Error("gone");
   const signal = AbortSignal.abort(reason);
-  await assert.rejects(limiter.checkEvery([user], { signal }), reason);
+  await assert.rejects(limiter.check([user], { signal }), reason);
   assert.equal(await left("user", "u"), 5);
 });

@@ -46,16 +46,19 @@ test("every call counts a long key, alone and in every coordination", async () =
     const reservation = await limiter.reserve({ ...api, cost: 5 });
     assert.equal(reservation.key, api.key);
     assert.equal((await limiter.settle(reservation, 3)).remaining, 7);
-    await limiter.checkEvery([api, { ...api, key: token("b") }]);
+    await limiter.check([api, { ...api, key: token("b") }]);
     assert.deepEqual([await remaining(), await remaining(token("b"))], [6, 9]);
     assert.equal((await limiter.refund(api)).remaining, 7);
     assert.equal((await limiter.check(api)).key, countedKey(api.key));
     await limiter.reset(api);
     assert.equal(await remaining(), 10);
     if (options.store === undefined) continue;
-    const permit = await limiter.acquire({ policy: "job", key: api.key });
-    assert.equal((await limiter.acquire({ policy: "job", key: api.key })).allowed, false);
-    assert.deepEqual([await limiter.extend(permit), await limiter.release(permit)], [true, true]);
+    const permit = await limiter.reserve({ policy: "job", key: api.key });
+    assert.equal((await limiter.reserve({ policy: "job", key: api.key })).allowed, false);
+    assert.deepEqual(
+      [await limiter.extend(permit), (await limiter.settle(permit)).settled],
+      [true, true],
+    );
     await limiter.close();
   }
 });
@@ -71,9 +74,9 @@ test("overrides apply to long keys", async () => {
 
 const calls: Record<string, (limiter: Limiter, key: string) => Promise<unknown>> = {
   check: (limiter, key) => limiter.check({ policy: "api", key }),
-  "check with an id": (limiter, key) => limiter.check({ policy: "api", key, id: key }),
+  "check with an id": (limiter, key) => limiter.check({ policy: "api", key }, { id: key }),
   reserve: (limiter, key) => limiter.reserve({ policy: "api", key }),
-  refund: (limiter, key) => limiter.refund({ policy: "api", key, id: key }),
+  refund: (limiter, key) => limiter.refund({ policy: "api", key }, { id: key }),
   "a denial by a shared store": (limiter, key) =>
     limiter.check({ policy: "shared", key, cost: 11 }),
 };

@@ -107,7 +107,7 @@ test("checkEvery over limits with different windows takes units from the right k
   const request = (key: string, cost = 1) => ({ policy: "api", key, cost });
   await limiter.check(request("a"));
   clock.advanceMs(7_200_000);
-  assert.equal((await limiter.checkEvery([request("a", 5), request("vip")])).allowed, true);
+  assert.equal((await limiter.check([request("a", 5), request("vip")])).allowed, true);
   assert.equal((await limiter.peek(request("a"))).allowed, false);
   assert.equal((await limiter.peek(request("vip"))).remaining, 4);
   assert.equal(store.size, 2);

@@ -154,7 +154,7 @@ test("a blocked key has no time to retry if the limits after the block cannot ad
     const answers = [
       await check(key, cost),
       await limiter.peek(request),
-      await limiter.checkEvery([request, { policy: "api", key: "other" }]),
+      await limiter.check([request, { policy: "api", key: "other" }]),
       ...(cost === 0 ? [] : [await limiter.reserve(request)]),
     ];
     for (const answer of answers) {
@@ -163,7 +163,7 @@ test("a blocked key has no time to retry if the limits after the block cannot ad
     }
   }
   const every = (...parts: [key: string, cost: number][]) => {
-    return limiter.checkEvery(parts.map(([key, cost]) => ({ policy: "api", key, cost })));
+    return limiter.check(parts.map(([key, cost]) => ({ policy: "api", key, cost })));
   };
   assert.equal((await every(["late", 6], ["late", 5])).retryAfterMs, null, "they are one");
   const bound = await every(["late", 1], ["twice", 1]);
@@ -200,11 +200,11 @@ test("if the cost exceeds temporary limits, the time to retry is that of the nex
     const request = { policy: "api", key, cost };
     const answers = [
       await check(key, cost),
-      await limiter.check({ ...request, id: `r${cost}` }),
+      await limiter.check(request, { id: `r${cost}` }),
       await limiter.peek(request),
       (await limiter.checkAll([request]))[0]!,
       await limiter.reserve(request),
-      await limiter.checkEvery([request, { policy: "api", key: "other" }]),
+      await limiter.check([request, { policy: "api", key: "other" }]),
     ];
     for (const [at, answer] of answers.entries()) {
       const told = [answer.allowed, answer.retryAfterMs];
@@ -213,7 +213,7 @@ test("if the cost exceeds temporary limits, the time to retry is that of the nex
   }
   const every = async (...parts: [key: string, cost: number][]) => {
     const requests = parts.map(([key, cost]) => ({ policy: "api", key, cost }));
-    return (await limiter.checkEvery(requests)).retryAfterMs;
+    return (await limiter.check(requests)).retryAfterMs;
   };
   assert.equal(await every(["low", 4], ["twice", 4]), 4_000, "until all of them could be");
   assert.equal(await every(["low", 4], ["good", 4]), null);
@@ -234,7 +234,7 @@ test("a permit of a blocked key has no time to retry if there are never enough p
   const limits = [concurrency({ limit: 2, ttl: "10s" })];
   const { limiter } = createTestLimiter({ job: { limits, overrides } });
   const waitFor = async (key: string, cost: number) => {
-    return (await limiter.acquire({ policy: "job", key, cost })).retryAfterMs;
+    return (await limiter.reserve({ policy: "job", key, cost })).retryAfterMs;
   };
   for (const key of ["late", "few"]) {
     assert.deepEqual([await waitFor(key, 2), await waitFor(key, 3)], [1_000, null], key);
@@ -316,7 +316,7 @@ test("a policy and its overrides all have permits, or none has", async () => {
   }
   const overrides = [{ key: "big", limits: [concurrency({ limit: 4, ttl: "5s" })] }];
   const { limiter } = createTestLimiter({ job: { limits: [held], overrides } });
-  const acquire = (key: string) => limiter.acquire({ policy: "job", key, cost: 2 });
+  const acquire = (key: string) => limiter.reserve({ policy: "job", key, cost: 2 });
   assert.deepEqual([(await acquire("a")).ttlMs, (await acquire("big")).ttlMs], [10_000, 5_000]);
   assert.deepEqual([(await acquire("a")).allowed, (await acquire("big")).allowed], [false, true]);
 });

@@ -33,7 +33,7 @@ test("the limit that decides has the same numbers as the decision, also for logs
   ];
   const { limiter } = createTestLimiter({ jobs: { limits: jobs } });
   const job = { policy: "jobs", key: "a" };
-  await limiter.acquire({ ...job, cost: 2 });
+  await limiter.reserve({ ...job, cost: 2 });
   const { limits, limitName, limit, remaining, resetAfterMs } = await limiter.peek(job);
   assert.deepEqual(limits[0], { name: limitName, limit, remaining, resetAfterMs });
   assert.deepEqual(limits[1], { name: "held", limit: 5, remaining: 3, resetAfterMs: 10_000 });

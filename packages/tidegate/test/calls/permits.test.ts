@@ -25,37 +25,37 @@ function create(limit = 3, more: ReturnType<typeof fixedWindow>[] = []) {
 
 test("permits are held until they are released, each once", async () => {
   const { limiter, held } = create(2);
-  const first = await limiter.acquire(job);
+  const first = await limiter.reserve(job);
   assert.deepEqual(
     [first.allowed, first.cost, first.ttlMs, first.remaining, first.limitName],
     [true, 1, 10_000, 1, "job"],
   );
-  const second = await limiter.acquire(job);
+  const second = await limiter.reserve(job);
   assert.notEqual(first.id, second.id);
-  const denied = await limiter.acquire(job);
+  const denied = await limiter.reserve(job);
   assert.deepEqual([denied.allowed, denied.retryAfterMs], [false, 1_000]);
   assert.equal((await limiter.peek(job)).retryAfterMs, 10_000, "a peek has the end of the ttl");
-  assert.equal(await limiter.release(first), true);
-  assert.equal(await limiter.release(first), false, "it is held no more");
-  assert.equal(await limiter.release(denied), false, "it never was");
+  assert.equal((await limiter.settle(first)).settled, true);
+  assert.equal((await limiter.settle(first)).settled, false, "it is held no more");
+  assert.equal((await limiter.settle(denied)).settled, false, "it never was");
   assert.equal(await held(), 1);
-  assert.equal((await limiter.acquire(job)).allowed, true);
-  assert.equal(await limiter.release({ ...job, key: "other", id: second.id }), false);
+  assert.equal((await limiter.reserve(job)).allowed, true);
+  assert.equal((await limiter.settle({ ...job, key: "other", id: second.id })).settled, false);
   assert.equal(await held(), 2);
 });
 
 test("a permit expires with its ttl, unless it is extended", async () => {
   const { limiter, clock, held } = create(2);
-  const kept = await limiter.acquire(job);
-  const left = await limiter.acquire(job);
+  const kept = await limiter.reserve(job);
+  const left = await limiter.reserve(job);
   clock.advanceMs(9_999);
   assert.equal(await limiter.extend(kept), true);
-  const denied = await limiter.acquire(job);
+  const denied = await limiter.reserve(job);
   assert.deepEqual([denied.allowed, denied.retryAfterMs], [false, 1]);
   clock.advanceMs(1);
   assert.equal(await held(), 1, "the ttl of one has ended");
   assert.equal(await limiter.extend(left), false, "and begins no more");
-  assert.equal(await limiter.release(left), false);
+  assert.equal((await limiter.settle(left)).settled, false);
   clock.advanceMs(9_998);
   assert.equal(await held(), 1);
   clock.advanceMs(1);
@@ -65,16 +65,16 @@ test("a permit expires with its ttl, unless it is extended", async () => {
 
 test("a permit can take several units, but not 0", async () => {
   const { limiter, held } = create(5);
-  const three = await limiter.acquire({ ...job, cost: 3 });
+  const three = await limiter.reserve({ ...job, cost: 3 });
   assert.deepEqual([three.allowed, three.cost, three.remaining], [true, 3, 2]);
-  assert.equal((await limiter.acquire({ ...job, cost: 3 })).allowed, false);
-  assert.equal((await limiter.acquire({ ...job, cost: 2 })).allowed, true);
-  const never = await limiter.acquire({ ...job, cost: 6 });
+  assert.equal((await limiter.reserve({ ...job, cost: 3 })).allowed, false);
+  assert.equal((await limiter.reserve({ ...job, cost: 2 })).allowed, true);
+  const never = await limiter.reserve({ ...job, cost: 6 });
   assert.deepEqual([never.allowed, never.retryAfterMs], [false, null]);
   assert.equal(await limiter.extend(three), true);
-  assert.equal(await limiter.release(three), true);
+  assert.equal((await limiter.settle(three)).settled, true);
   assert.equal(await held(), 2);
-  await assert.rejects(limiter.acquire({ ...job, cost: 0 }), {
+  await assert.rejects(limiter.reserve({ ...job, cost: 0 }), {
     code: "INVALID_REQUEST",
     field: "cost",
     message: "cost must be at least 1 for a permit, got 0",
@@ -85,24 +85,24 @@ test("acquiring again under the same id holds one permit", async () => {
   const { limiter, held } = create(2);
   const request = { ...job, id: "worker-1" };
   for (let time = 0; time < 3; time += 1) {
-    const permit = await limiter.acquire(request);
+    const permit = await limiter.reserve(request);
     assert.deepEqual([permit.allowed, permit.id, permit.remaining], [true, "worker-1", 1]);
   }
-  await limiter.acquire(job);
-  assert.equal((await limiter.acquire(request)).allowed, true, "also where there is no room");
-  assert.equal(await limiter.release(request), true);
-  assert.equal(await limiter.release(request), false);
+  await limiter.reserve(job);
+  assert.equal((await limiter.reserve(request)).allowed, true, "also where there is no room");
+  assert.equal((await limiter.settle(request)).settled, true);
+  assert.equal((await limiter.settle(request)).settled, false);
   assert.equal(await held(), 1);
-  assert.equal((await limiter.acquire(request)).allowed, true, "free to be taken again");
+  assert.equal((await limiter.reserve(request)).allowed, true, "free to be taken again");
 });
 
 test("acquiring again under the same id returns the units and the rest of the ttl", async () => {
   const { limiter, clock, held } = create(5);
   const request = { ...job, id: "worker-1" };
-  const first = await limiter.acquire({ ...request, cost: 3 });
+  const first = await limiter.reserve({ ...request, cost: 3 });
   assert.deepEqual([first.cost, first.ttlMs], [3, 10_000]);
   const again = async (cost: number) => {
-    const permit = await limiter.acquire({ ...request, cost });
+    const permit = await limiter.reserve({ ...request, cost });
     return [permit.allowed, permit.cost, permit.ttlMs];
   };
   assert.deepEqual(await again(3), [true, 3, 10_000]);
@@ -134,7 +134,7 @@ test("with several concurrency limits, ttlMs is the shortest ttl", async () => {
   const { limiter, clock } = createTestLimiter({ job: { limits } });
   const request = { ...job, id: "a", cost: 2 };
   const answer = async () => {
-    const permit = await limiter.acquire(request);
+    const permit = await limiter.reserve(request);
     return [permit.cost, permit.ttlMs];
   };
   assert.deepEqual(await answer(), [2, 3_000]);
@@ -148,12 +148,12 @@ test("the other limits of the policy are charged as by a check, and not refunded
   const { limiter } = create(2, [fixedWindow({ limit: 3, window: "1h", name: "hourly" })]);
   const permits: Held[] = [];
   for (let count = 0; count < 3; count += 1) {
-    const permit = await limiter.acquire(job);
+    const permit = await limiter.reserve(job);
     assert.equal(permit.allowed, true);
-    await limiter.release(permit);
+    await limiter.settle(permit);
     permits.push(permit);
   }
-  const denied = await limiter.acquire(job);
+  const denied = await limiter.reserve(job);
   assert.deepEqual([denied.allowed, denied.limitName], [false, "hourly"]);
   assert.equal(denied.retryAfterMs, 3_600_000);
 });
@@ -165,7 +165,7 @@ test("policies with permits reject checks, and others reject permits: each error
     "acquire a permit instead, and release it afterwards";
   const refused = { code: "INVALID_REQUEST", field: "policy", message: acquireIt };
   await assert.rejects(limiter.check(job), refused);
-  await assert.rejects(limiter.check({ ...job, id: "1" }), refused);
+  await assert.rejects(limiter.check(job, { id: "1" }), refused);
   await assert.rejects(limiter.schedule(job), refused);
   await assert.rejects(limiter.reserve(job), refused);
   await assert.rejects(limiter.refund(job), refused);
@@ -173,14 +173,14 @@ test("policies with permits reject checks, and others reject permits: each error
   const inList = { ...refused, field: "requests[1].policy", message: `requests[1].${acquireIt}` };
   const api = { policy: "api", key: "a" };
   await assert.rejects(limiter.checkAll([api, job]), inList);
-  await assert.rejects(limiter.checkEvery([api, job]), inList);
+  await assert.rejects(limiter.check([api, job]), inList);
   const checkIt = {
     code: "INVALID_REQUEST",
     field: "policy",
     message: 'policy must have a concurrency limit, got "api"; use a check instead',
   };
-  await assert.rejects(limiter.acquire(api), checkIt);
-  await assert.rejects(limiter.release({ ...api, id: "1" }), checkIt);
+  await assert.rejects(limiter.reserve(api), checkIt);
+  await assert.rejects(limiter.settle({ ...api, id: "1" }), checkIt);
   await assert.rejects(limiter.extend({ ...api, id: "1" }), checkIt);
   await assert.rejects(
     limiter.withPermit(api, async () => 1),
@@ -207,10 +207,10 @@ test("an invalid reference to a permit is rejected by field", async () => {
       await assert.rejects(call, { code: "INVALID_REQUEST", field }, `${method}, ${field}`);
     }
   }
-  await assert.rejects(limiter.acquire({ ...job, id: "" }), { field: "id" });
+  await assert.rejects(limiter.reserve(job, { id: "" }), { field: "id" });
   const longest = { ...job, id: "\0\n\ud800".padEnd(128, "x") };
-  assert.equal((await limiter.acquire(longest)).id, longest.id);
-  assert.equal(await limiter.release(longest), true);
+  assert.equal((await limiter.reserve(longest)).id, longest.id);
+  assert.equal((await limiter.settle(longest)).settled, true);
 });
 
 test("unlimited and blocked keys hold no permits", async () => {
@@ -221,26 +221,32 @@ test("unlimited and blocked keys hold no permits", async () => {
   const limits = [concurrency({ limit: 1, ttl: "10s" })];
   const { limiter } = createTestLimiter({ job: { limits, overrides } });
   const free = await Promise.all(
-    Array.from({ length: 5 }, () => limiter.acquire({ policy: "job", key: "free" })),
+    Array.from({ length: 5 }, () => limiter.reserve({ policy: "job", key: "free" })),
   );
   for (const permit of free) {
     assert.deepEqual([permit.allowed, permit.ttlMs], [true, 0]);
-    assert.deepEqual([await limiter.extend(permit), await limiter.release(permit)], [true, true]);
+    assert.deepEqual(
+      [await limiter.extend(permit), (await limiter.settle(permit)).settled],
+      [true, true],
+    );
   }
-  const bad = await limiter.acquire({ policy: "job", key: "bad" });
+  const bad = await limiter.reserve({ policy: "job", key: "bad" });
   assert.deepEqual([bad.allowed, bad.limitName], [false, "blocked"]);
-  assert.deepEqual([await limiter.extend(bad), await limiter.release(bad)], [false, false]);
+  assert.deepEqual(
+    [await limiter.extend(bad), (await limiter.settle(bad)).settled],
+    [false, false],
+  );
 });
 
 test("changed limits and ttls apply to new permits", async () => {
   const { limiter, clock, held } = create(3);
-  const old = await limiter.acquire({ ...job, cost: 3 });
+  const old = await limiter.reserve({ ...job, cost: 3 });
   limiter.setPolicy("job", { limits: [concurrency({ limit: 1, ttl: "2s" })] });
-  const denied = await limiter.acquire(job);
+  const denied = await limiter.reserve(job);
   assert.deepEqual([denied.allowed, denied.remaining, denied.ttlMs], [false, 0, 0]);
   assert.deepEqual([denied.retryAfterMs, denied.resetAfterMs], [1_000, 10_000]);
-  assert.equal(await limiter.release(old), true);
-  const permit = await limiter.acquire(job);
+  assert.equal((await limiter.settle(old)).settled, true);
+  const permit = await limiter.reserve(job);
   assert.deepEqual([permit.allowed, permit.ttlMs], [true, 2_000]);
   clock.advanceMs(2_000);
   assert.equal(await held(), 2, "one remains of one");
@@ -248,23 +254,23 @@ test("changed limits and ttls apply to new permits", async () => {
 
 test("reset releases all permits", async () => {
   const { limiter, held } = create(2);
-  const permit = await limiter.acquire(job);
-  await limiter.acquire(job);
+  const permit = await limiter.reserve(job);
+  await limiter.reserve(job);
   await limiter.reset(job);
   assert.equal(await held(), 0);
-  assert.equal(await limiter.release(permit), false);
+  assert.equal((await limiter.settle(permit)).settled, false);
   assert.equal(await limiter.extend(permit), false);
 });
 
 test("a shadow policy grants more permits than its limit, and reports it", async () => {
   const limits = [concurrency({ limit: 1, ttl: "10s" })];
   const { limiter } = createTestLimiter({ job: { limits, shadow: true } });
-  const permit = await limiter.acquire(job);
-  const beyond = await limiter.acquire(job);
+  const permit = await limiter.reserve(job);
+  const beyond = await limiter.reserve(job);
   assert.deepEqual([beyond.allowed, beyond.shadow, permit.shadow], [true, true, false]);
   assert.deepEqual([beyond.ttlMs, permit.ttlMs], [0, 10_000]);
-  assert.equal(await limiter.release(beyond), false, "there is nothing to release");
-  assert.equal(await limiter.release(permit), true);
+  assert.equal((await limiter.settle(beyond)).settled, false, "there is nothing to release");
+  assert.equal((await limiter.settle(permit)).settled, true);
 });
 
 test("an aborted acquisition is released, unless the caller gave it an id", async () => {
@@ -275,7 +281,7 @@ test("an aborted acquisition is released, unless the caller gave it an id", asyn
   const giveUp = async (id?: string) => {
     const controller = new AbortController();
     const request = id === undefined ? job : { ...job, id };
-    const call = limiter.acquire(request, { signal: controller.signal });
+    const call = limiter.reserve(request, { signal: controller.signal });
     controller.abort(new Error("gone"));
     await assert.rejects(call, /gone/);
   };
@@ -283,7 +289,7 @@ test("an aborted acquisition is released, unless the caller gave it an id", asyn
   await limiter.ping();
   assert.equal((await limiter.peek(job)).allowed, true);
   await giveUp("mine");
-  assert.equal((await limiter.acquire({ ...job, id: "mine" })).allowed, true, "it may be repeated");
+  assert.equal((await limiter.reserve(job, { id: "mine" })).allowed, true, "it may be repeated");
   assert.equal((await limiter.peek(job)).allowed, false);
 });
 
@@ -297,41 +303,41 @@ test("keys that share a count get their permits back", async () => {
   const { clock, store } = createTinyStore();
   const limits = [concurrency({ limit: 1, ttl: "10s" }), slidingLog({ limit: 9, window: "1s" })];
   const { limiter } = createTestLimiter({ job: { limits } }, { clock, store });
-  const room = await limiter.acquire({ policy: "job", key: "first" });
-  const shared = await limiter.acquire({ policy: "job", key: "second" });
+  const room = await limiter.reserve({ policy: "job", key: "first" });
+  const shared = await limiter.reserve({ policy: "job", key: "second" });
   assert.deepEqual([room.allowed, shared.allowed, store.size], [true, true, 2]);
-  assert.equal((await limiter.acquire({ policy: "job", key: "k143076" })).allowed, false);
-  await limiter.release(room);
+  assert.equal((await limiter.reserve({ policy: "job", key: "k143076" })).allowed, false);
+  await limiter.settle(room);
   clock.advanceMs(1_000);
   assert.equal(
-    (await limiter.acquire({ policy: "job", key: "fourth" })).allowed,
+    (await limiter.reserve({ policy: "job", key: "fourth" })).allowed,
     true,
     "room again",
   );
   assert.equal(await limiter.extend(shared), true);
-  assert.equal(await limiter.release(shared), true);
-  assert.equal(await limiter.release(shared), false);
+  assert.equal((await limiter.settle(shared)).settled, true);
+  assert.equal((await limiter.settle(shared)).settled, false);
 });
 
 test("a permit of a key that shared a count is found by its id, even after the key has its own", async () => {
   const { clock, store } = createTinyStore();
   const limits = [concurrency({ limit: 2, ttl: "10s" })];
   const { limiter } = createTestLimiter({ job: { limits } }, { clock, store });
-  const room = await limiter.acquire({ policy: "job", key: "first" });
-  const acquire = (key: string) => limiter.acquire({ policy: "job", key, id: "run-1" });
+  const room = await limiter.reserve({ policy: "job", key: "first" });
+  const acquire = (key: string) => limiter.reserve({ policy: "job", key }, { id: "run-1" });
   const second = await acquire("second");
   assert.deepEqual([second.allowed, second.remaining, second.ttlMs], [true, 1, 10_000]);
   const third = await acquire("k143076");
   assert.deepEqual([third.allowed, third.remaining], [true, 0], "not that of another key");
-  assert.equal(await limiter.release(third), true);
+  assert.equal((await limiter.settle(third)).settled, true);
   clock.advanceMs(1_000);
   for (const released of [false, true]) {
-    if (released) await limiter.release(room);
+    if (released) (await limiter.settle(room)).settled;
     const again = await acquire("second");
     assert.deepEqual([again.allowed, again.ttlMs], [true, 9_000]);
   }
-  assert.equal(await limiter.release(second), true);
-  assert.equal(await limiter.release(second), false, "it was held once");
+  assert.equal((await limiter.settle(second)).settled, true);
+  assert.equal((await limiter.settle(second)).settled, false, "it was held once");
   const fresh = await acquire("second");
   assert.deepEqual([fresh.remaining, fresh.ttlMs, store.size], [1, 10_000, 1]);
 });
@@ -343,9 +349,9 @@ test("trap 40: only a denial for lack of permits has a short hint instead of its
     tokenBucket({ capacity: 1, refill: "1/m" }),
   ];
   limiter.setPolicy("job", { limits });
-  const permit = await limiter.acquire(job);
-  assert.equal((await limiter.acquire(job)).retryAfterMs, 1_000);
-  await limiter.release(permit);
-  assert.equal((await limiter.acquire(job)).retryAfterMs, 60_000);
-  assert.equal((await limiter.acquire({ ...job, cost: 2 })).retryAfterMs, null);
+  const permit = await limiter.reserve(job);
+  assert.equal((await limiter.reserve(job)).retryAfterMs, 1_000);
+  await limiter.settle(permit);
+  assert.equal((await limiter.reserve(job)).retryAfterMs, 60_000);
+  assert.equal((await limiter.reserve({ ...job, cost: 2 })).retryAfterMs, null);
 });

@@ -19,16 +19,16 @@ function callsOf(limiter: Limiter, options?: CallOptions): Record<string, () => 
   const held = { ...job, id: "1" };
   return {
     check: () => limiter.check(a, options),
-    "check with an id": () => limiter.check({ ...a, id: "1" }, options),
+    "check with an id": () => limiter.check(a, { id: "1", ...options }),
     checkAll: () => limiter.checkAll([a], options),
-    checkEvery: () => limiter.checkEvery([a], options),
+    checkEvery: () => limiter.check([a], options),
     peek: () => limiter.peek(a, options),
     schedule: () => limiter.schedule(a, options),
     reserve: () => limiter.reserve(a, options),
     settle: () => limiter.settle({ ...a, id: "1" }, 1, options),
     refund: () => limiter.refund(a, options),
-    acquire: () => limiter.acquire(job, options),
-    release: () => limiter.release(held, options),
+    acquire: () => limiter.reserve(job, options),
+    release: () => limiter.settle(held, undefined, options),
     extend: () => limiter.extend(held, options),
     withPermit: () => limiter.withPermit(job, async () => 1, options),
   };
@@ -81,14 +81,14 @@ test("every call rejects an invalid key, and accepts every valid one", async () 
     const inList = { ...refused, field: "requests[0].key", message: `requests[0].${message}` };
     await assert.rejects(limiter.check(request), refused);
     await assert.rejects(limiter.checkAll([request]), inList);
-    await assert.rejects(limiter.checkEvery([request]), inList);
+    await assert.rejects(limiter.check([request]), inList);
     await assert.rejects(limiter.peek(request), refused);
     await assert.rejects(limiter.schedule(request), refused);
     await assert.rejects(limiter.reserve(request), refused);
     await assert.rejects(limiter.settle({ ...request, id: "1" }, 1), refused);
     await assert.rejects(limiter.refund(request), refused);
-    await assert.rejects(limiter.acquire(held), refused);
-    await assert.rejects(limiter.release(held), refused);
+    await assert.rejects(limiter.reserve(held), refused);
+    await assert.rejects(limiter.settle(held), refused);
     await assert.rejects(limiter.extend(held), refused);
     await assert.rejects(limiter.reset(request), refused);
   }
@@ -96,11 +96,11 @@ test("every call rejects an invalid key, and accepts every valid one", async () 
     const request = { policy: "api", key, cost: 2 };
     const reservation = await limiter.reserve({ ...request, cost: 5 });
     await limiter.settle(reservation, 3);
-    await limiter.checkEvery([request]);
+    await limiter.check([request]);
     await limiter.refund({ ...request, cost: 1 });
     assert.equal((await limiter.peek({ ...request, cost: 0 })).remaining, 6, JSON.stringify(key));
-    const permit = await limiter.acquire({ policy: "job", key });
-    assert.deepEqual([permit.allowed, await limiter.release(permit)], [true, true]);
+    const permit = await limiter.reserve({ policy: "job", key });
+    assert.deepEqual([permit.allowed, (await limiter.settle(permit)).settled], [true, true]);
     await limiter.reset(request);
     assert.equal((await limiter.peek({ ...request, cost: 0 })).remaining, 10);
   }
@@ -119,12 +119,12 @@ test("costs, refunds and settlements are whole numbers of units", async () => {
   for (const cost of [-1, 1.5, Number.NaN, 1e15, "3", null] as never[]) {
     const refused = { code: "INVALID_REQUEST", field: "cost" };
     await assert.rejects(limiter.check({ ...a, cost }), refused);
-    await assert.rejects(limiter.check({ ...a, cost, id: "1" }), refused);
+    await assert.rejects(limiter.check({ ...a, cost }, { id: "1" }), refused);
     await assert.rejects(limiter.peek({ ...a, cost }), refused);
     await assert.rejects(limiter.schedule({ ...a, cost }), refused);
     await assert.rejects(limiter.reserve({ ...a, cost }), refused);
     await assert.rejects(limiter.refund({ ...a, cost }), refused);
-    await assert.rejects(limiter.acquire({ ...job, cost }), refused);
+    await assert.rejects(limiter.reserve({ ...job, cost }), refused);
   }
   assert.equal((await limiter.settle(reservation, 0)).remaining, 10);
 });

@@ -58,14 +58,14 @@ test("a repeated denial is denied again, even if there is room now", async () =>
   await limiter.reset(a);
   assert.deepEqual(await limiter.check(request), denied);
   assert.equal(await left(), 10);
-  assert.equal((await limiter.check({ ...request, id: "r2" })).allowed, true);
+  assert.equal((await limiter.check(request, { id: "r2" })).allowed, true);
 });
 
 test("an id belongs to one policy key, and can be any text", async () => {
   const { limiter, left } = create();
   const ids = ["1", "1 ", "\0", "\n", "\ud800", "a".repeat(128), "__proto__", "id:1"];
-  for (const id of ids) await limiter.check({ ...a, id });
-  for (const id of ids) await limiter.check({ ...a, id });
+  for (const id of ids) await limiter.check(a, { id });
+  for (const id of ids) await limiter.check(a, { id });
   assert.equal(await left(), 10 - ids.length);
   // Different policies, keys and ids that are equal when joined.
   for (const [key, id] of [
@@ -74,7 +74,7 @@ test("an id belongs to one policy key, and can be any text", async () => {
     ["k1", ":x"],
   ] as const) {
     for (const policy of ["api", "web"]) {
-      await limiter.check({ policy, key, id });
+      await limiter.check({ policy, key }, { id });
       assert.equal(await left({ policy, key }), 9, `${policy}, ${key}, ${id}`);
     }
   }
@@ -101,7 +101,7 @@ test("an id is remembered for a minute, or for the policy's idTtl", async () => 
 
 test("an id that is reused with another cost or other keys is rejected without a charge", async () => {
   const { limiter, left } = create();
-  await limiter.check({ ...a, cost: 2, id: "r1" });
+  await limiter.check({ ...a, cost: 2 }, { id: "r1" });
   const refused = {
     code: "INVALID_REQUEST",
     field: "id",
@@ -109,15 +109,15 @@ test("an id that is reused with another cost or other keys is rejected without a
       'id must be unique to one request, got "r1", which was used before with another cost or other keys',
   };
   const b = { policy: "web", key: "b" };
-  await assert.rejects(limiter.check({ ...a, cost: 3, id: "r1" }), refused);
-  await assert.rejects(limiter.check({ ...a, cost: 0, id: "r1" }), refused);
-  await assert.rejects(limiter.reserve({ ...a, cost: 3, id: "r1" }), refused);
-  await assert.rejects(limiter.refund({ ...a, cost: 2, id: "r1" }), refused);
-  await assert.rejects(limiter.checkEvery([{ ...a, cost: 2 }, b], { id: "r1" }), refused);
-  await limiter.checkEvery([a, b], { id: "r2" });
-  await assert.rejects(limiter.checkEvery([a, { ...b, cost: 2 }], { id: "r2" }), { field: "id" });
-  await assert.rejects(limiter.checkEvery([a, { ...b, key: "c" }], { id: "r2" }), { field: "id" });
-  await assert.rejects(limiter.check({ ...a, id: "r2" }), { field: "id" });
+  await assert.rejects(limiter.check({ ...a, cost: 3 }, { id: "r1" }), refused);
+  await assert.rejects(limiter.check({ ...a, cost: 0 }, { id: "r1" }), refused);
+  await assert.rejects(limiter.reserve({ ...a, cost: 3 }, { id: "r1" }), refused);
+  await assert.rejects(limiter.refund({ ...a, cost: 2 }, { id: "r1" }), refused);
+  await assert.rejects(limiter.check([{ ...a, cost: 2 }, b], { id: "r1" }), refused);
+  await limiter.check([a, b], { id: "r2" });
+  await assert.rejects(limiter.check([a, { ...b, cost: 2 }], { id: "r2" }), { field: "id" });
+  await assert.rejects(limiter.check([a, { ...b, key: "c" }], { id: "r2" }), { field: "id" });
+  await assert.rejects(limiter.check(a, { id: "r2" }), { field: "id" });
   assert.deepEqual([await left(), await left(b)], [7, 9]);
 });
 
@@ -133,12 +133,12 @@ test("the same keys in another order are the same request, until all policies ha
     return (await Promise.all(looks)).map((look) => look.remaining);
   };
   for (const order of [parts, [third, second, first], [second, third, first]]) {
-    assert.equal((await limiter.checkEvery(order, { id: "every" })).remaining, 8);
+    assert.equal((await limiter.check(order, { id: "every" })).remaining, 8);
     assert.deepEqual(await remaining(), [9, 8, 9]);
     clock.advanceMs(1_600);
   }
   clock.advanceMs(200);
-  await limiter.checkEvery([third, second, first], { id: "every" });
+  await limiter.check([third, second, first], { id: "every" });
   assert.deepEqual(await remaining(), [8, 6, 8], "forgotten after five seconds");
 });
 
@@ -150,12 +150,12 @@ test("an invalid id is rejected by name", async () => {
       field: "id",
       message: /^id must be a string of 1 to 128/,
     };
-    await assert.rejects(limiter.check({ ...a, id }), refused);
+    await assert.rejects(limiter.check(a, { id }), refused);
     await assert.rejects(limiter.schedule({ ...a, id }), refused);
-    await assert.rejects(limiter.reserve({ ...a, id }), refused);
-    await assert.rejects(limiter.refund({ ...a, id }), refused);
+    await assert.rejects(limiter.reserve(a, { id }), refused);
+    await assert.rejects(limiter.refund(a, { id }), refused);
     await assert.rejects(limiter.settle({ ...a, id }, 1), refused);
-    await assert.rejects(limiter.checkEvery([a], { id }), refused);
+    await assert.rejects(limiter.check([a], { id }), refused);
     await assert.rejects(limiter.checkAll([{ ...a, id }]), {
       ...refused,
       field: "requests[0].id",
@@ -178,7 +178,7 @@ test("reserve, refund and checkEvery can be repeated under their ids too", async
   for (let time = 0; time < 3; time += 1) assert.equal((await limiter.refund(refund)).remaining, 6);
   const every = [a, { policy: "web", key: "b" }];
   for (let time = 0; time < 3; time += 1) {
-    const decision = await limiter.checkEvery(every, { id: "every" });
+    const decision = await limiter.check(every, { id: "every" });
     assert.deepEqual([decision.allowed, decision.remaining], [true, 5]);
   }
   assert.deepEqual([await left(), await left(every[1])], [5, 9]);
@@ -194,7 +194,7 @@ test("batches support ids, and peeks take nothing and ignore ids", async () => {
   );
   assert.equal((await limiter.peek({ ...request, id: "r3" })).allowed, true);
   assert.equal((await limiter.peek({ ...request, cost: 9 })).allowed, false);
-  assert.equal((await limiter.check({ ...request, id: "r3" })).remaining, 4);
+  assert.equal((await limiter.check(request, { id: "r3" })).remaining, 4);
   assert.equal(await left(), 4);
 });
 

@@ -43,7 +43,7 @@ test("settling replaces the estimate with a smaller, equal or larger cost", asyn
       const { limiter, clock, left } = create(limit);
       await limiter.check({ ...a, cost: 10 });
       clock.advanceMs(1);
-      const reservation = await limiter.reserve({ ...a, cost: 40, ttl: "10m" });
+      const reservation = await limiter.reserve({ ...a, cost: 40 }, { ttl: "10m" });
       assert.equal(reservation.allowed, true);
       assert.deepEqual([reservation.cost, reservation.ttlMs], [40, 600_000]);
       assert.equal(await left(), 50);
@@ -60,8 +60,8 @@ test("settling replaces the estimate with a smaller, equal or larger cost", asyn
 
 test("a check with an id can be settled, and its units refunded", async () => {
   const { limiter, clock, left } = create(tokenBucket({ capacity: 10, refill: "10/s" }));
-  const first = await limiter.check({ ...a, cost: 5, id: "first" });
-  await limiter.checkEvery([{ ...a, cost: 5 }], { id: "second" });
+  const first = await limiter.check({ ...a, cost: 5 }, { id: "first" });
+  await limiter.check([{ ...a, cost: 5 }], { id: "second" });
   assert.deepEqual([first.allowed, await left()], [true, 0]);
   assert.equal((await limiter.settle({ ...a, id: "first" }, 0)).settled, true);
   clock.advanceMs(500);
@@ -90,8 +90,8 @@ test("settling again changes nothing, and reports that it is settled", async () 
 
 test("an unsettled reservation counts in full after its ttl", async () => {
   const { limiter, clock, left } = create(fixedWindow({ limit: 100, window: "1h" }));
-  const late = await limiter.reserve({ ...a, cost: 40, ttl: "1m" });
-  const soon = await limiter.reserve({ ...a, cost: 40, ttl: 60_001 });
+  const late = await limiter.reserve({ ...a, cost: 40 }, { ttl: "1m" });
+  const soon = await limiter.reserve({ ...a, cost: 40 }, { ttl: 60_001 });
   clock.advanceMs(60_000);
   const settlement = await limiter.settle(late, 0);
   assert.deepEqual([settlement.settled, settlement.remaining], [false, 20]);
@@ -111,7 +111,7 @@ test("the default ttl is a minute, and it can be up to a day", async () => {
     [60_000, 30_000, 5, 86_400_000],
   );
   for (const ttl of ["", "soon", "25h", 0, -5, 1.5, null, {}] as never[]) {
-    await assert.rejects(limiter.reserve({ ...a, ttl }), {
+    await assert.rejects(limiter.reserve(a, { ttl }), {
       code: "INVALID_REQUEST",
       field: "ttl",
       message: /^ttl must be a duration such as "30s", of at most 1d, got /,
@@ -137,7 +137,7 @@ test("unused units of a reservation do not return after its window", async () =>
     tokenBucket({ capacity: 100, refill: "100/m" }),
   ]) {
     const { limiter, clock, left } = create(limit);
-    const reservation = await limiter.reserve({ ...a, cost: 100, ttl: "10m" });
+    const reservation = await limiter.reserve({ ...a, cost: 100 }, { ttl: "10m" });
     clock.advanceMs(60_000);
     await limiter.check({ ...a, cost: 30 });
     const settlement = await limiter.settle(reservation, 20);
@@ -148,7 +148,7 @@ test("unused units of a reservation do not return after its window", async () =>
 
 test("a sliding window refunds the part of the previous window that still counts", async () => {
   const { limiter, clock, left } = create(slidingWindow({ limit: 100, window: "1m" }));
-  const reservation = await limiter.reserve({ ...a, cost: 80, ttl: "10m" });
+  const reservation = await limiter.reserve({ ...a, cost: 80 }, { ttl: "10m" });
   clock.advanceMs(90_000);
   await limiter.check({ ...a, cost: 10 });
   assert.equal(await left(), 50, "half of the 80 count");

@@ -93,11 +93,11 @@ test("limits are matched in order: added limits start unused, removed limits are
 
 test("held permits are kept, and do not count in other algorithms", async () => {
   const { limiter, left } = create({ limits: [concurrency({ limit: 5, ttl: "1m" })] });
-  const permit = await limiter.acquire({ ...a, cost: 3 });
+  const permit = await limiter.reserve({ ...a, cost: 3 });
   limiter.setPolicy("api", { limits: [concurrency({ limit: 4, ttl: "2m" })] });
   assert.equal(await left(), 1);
-  assert.equal(await limiter.release(permit), true);
-  await limiter.acquire({ ...a, cost: 4 });
+  assert.equal((await limiter.settle(permit)).settled, true);
+  await limiter.reserve({ ...a, cost: 4 });
   limiter.setPolicy("api", { limits: hour(10) });
   assert.equal((await limiter.check(a)).remaining, 9);
 });

@@ -59,7 +59,7 @@ test("returns the result of the callback, and releases the permit", async () => 
 
 test("a denial is a value, and the callback is not called", async () => {
   const { limiter } = create();
-  await limiter.acquire(job);
+  await limiter.reserve(job);
   const result: PermitResult<never> = await limiter.withPermit(job, () => assert.fail("begun"));
   assert.equal(result.allowed, false);
   assert.equal(result.permit.retryAfterMs, 1_000);
@@ -100,7 +100,7 @@ test("the permit is extended three times per ttl while the callback runs, and no
 test("a permit that was already held is first extended within the rest of its ttl", async () => {
   const { limiter, timer, isHeld, kinds } = create();
   const request = { ...job, id: "worker-1" };
-  await limiter.acquire(request);
+  await limiter.reserve(request);
   await timer.advanceMs(8_400);
   const work = createWork<string>();
   const call = limiter.withPermit(request, work.run);
@@ -215,7 +215,7 @@ test("a failed release hides neither the result nor the error", async () => {
 test("unlimited keys and shadow denials have no permit to extend or lose", async () => {
   const free = create();
   const shadow = create({ shadow: true });
-  await shadow.limiter.acquire(job);
+  await shadow.limiter.reserve(job);
   for (const [{ limiter, timer }, key] of [
     [free, "free"],
     [shadow, "j"],

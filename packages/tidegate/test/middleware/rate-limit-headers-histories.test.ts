@@ -125,8 +125,8 @@ class History {
       return [await this.limiter.settle(reservation, cost), 0];
     }
     const held = this.#held.pop();
-    if (call === "release" && held !== undefined) await this.limiter.release(held);
-    const permit = await this.limiter.acquire({ ...request, cost: Math.max(cost, 1) });
+    if (call === "release" && held !== undefined) (await this.limiter.settle(held)).settled;
+    const permit = await this.limiter.reserve({ ...request, cost: Math.max(cost, 1) });
     if (permit.allowed) this.#held.push(permit);
     return [permit, permit.cost];
   }

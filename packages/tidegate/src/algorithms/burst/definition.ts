@@ -24,7 +24,7 @@ export const BURST = {
     upTo: RATE,
     for: DURATION,
     name: NAME,
- unit: NAME,
+    unit: NAME,
   },
 };
 
@@ -56,7 +56,8 @@ export function burst(
   const capacity = Math.round(sustained);
   const peak = Math.max(1, Math.round(upToPerUs * second));
   const counted = unit === undefined ? {} : { unit };
-  const named = (suffix: string) => (name === undefined ? counted : { name: `${name}-${suffix}`, ...counted });
+  const named = (suffix: string) =>
+    name === undefined ? counted : { name: `${name}-${suffix}`, ...counted };
   return [
     tokenBucket({ capacity, refill: options.rate, ...named("rate") }),
     tokenBucket({ capacity: peak, refill: options.upTo, ...named("peak") }),

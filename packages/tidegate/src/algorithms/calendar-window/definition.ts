@@ -65,7 +65,7 @@ export const CALENDAR_WINDOW = defineAlgorithm({
       },
     },
     name: NAME,
- unit: NAME,
+    unit: NAME,
     soft: SOFT,
   },
   compile({ limit, per: period, startsOn: start, timeZone, name, soft }): CalendarWindowLimit {

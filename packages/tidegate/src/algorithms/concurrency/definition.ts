@@ -27,7 +27,7 @@ export const CONCURRENCY = defineAlgorithm({
     }),
     ttl: DURATION,
     name: NAME,
- unit: NAME,
+    unit: NAME,
   },
   compile({ limit, ttl: windowUs, name }): ConcurrencyLimit {
     return { algorithm: "concurrency", limit, windowUs, soft: false, name, rule: "cc", width: 4 };

@@ -35,7 +35,7 @@ export const LEAKY_BUCKET = defineAlgorithm({
       read: (field, value) => validateNumber(field, value, { ...QUEUE, whole: true }),
     },
     name: NAME,
- unit: NAME,
+    unit: NAME,
   },
   compile({ rate, queue, name }, written): LeakyBucketLimit {
     const bucket = bucketOf({ capacity: queue + 1, ...rate, name });

@@ -27,7 +27,7 @@ export const TOKEN_BUCKET = defineAlgorithm({
     capacity: unitsOption(),
     refill: RATE,
     name: NAME,
- unit: NAME,
+    unit: NAME,
     soft: SOFT,
   },
   compile({ capacity, refill, name, soft }, written): TokenBucketLimit {

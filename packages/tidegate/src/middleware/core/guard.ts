@@ -2,12 +2,12 @@
 
 import type { Decision } from "../../decision.ts";
 import { TidegateError } from "../../errors.ts";
-import type { Held, PolicyDescription } from "../../limiter.ts";
+import type { Cost, PolicyDescription } from "../../limiter.ts";
 import { invalid, show } from "../../options/problem.ts";
 import { validateCost } from "../../policy/request.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import { dateAfter } from "../../runtime/system-clock.ts";
-import { askAtOnce, askInTurn, createQuestion, type Question } from "./ask-limiter.ts";
+import { createQuestion, hold, type Question, requestsOf } from "./ask-limiter.ts";
 import { combineDescriptions, combineHeaders } from "./combined-headers.ts";
 import type { Exchange } from "./exchange.ts";
 import { reportCountedTwice, reportOnce, watchCreation } from "./misuse.ts";
@@ -20,7 +20,7 @@ import {
   validateSettings,
 } from "./options.ts";
 import { type RateLimitHeaders, rateLimitHeaders, retryHeaders } from "./rate-limit-headers.ts";
-import { refundIf } from "./refund-when.ts";
+import { wantsRefund } from "./refund-when.ts";
 import { type MiddlewareCheck, setVisit, type Visit, visitOf } from "./visit.ts";
 
 /** Translates the objects of one framework. */
@@ -69,11 +69,16 @@ export class Guard<Request extends object, Response> {
     this.#framework = framework;
     this.#options = { ...options };
     this.#watch = watchCreation(this.#settings.warn, framework.fingerprint);
-    const { limiter, policy, key, skip } = options;
+    const { limiter, policy, key, skip, refundWhen, plan, limits } = options;
     for (const name of typeof policy === "function" ? [] : policyList(policy))
       validatePolicy(options, name);
     const isSimple =
-      typeof policy === "string" && typeof key !== "object" && !skip && !options.refundWhen;
+      typeof policy === "string" &&
+      typeof key !== "object" &&
+      !skip &&
+      !refundWhen &&
+      !plan &&
+      !limits;
     this.decide =
       isSimple && !limiter.connecting
         ? this.#createFastPath(policy, key ?? framework.clientAddress)
@@ -93,11 +98,16 @@ export class Guard<Request extends object, Response> {
       try {
         const visit = this.#begin(request);
         const key = keyOf(request);
-        if (typeof key !== "string")
-          return this.#orFail(request, response, this.#count(request, response, [policy], [key]));
-        const question = createQuestion(limiter, policy, validateKey(key), this.#costOf(request));
+        const cost = typeof key === "string" ? this.#costOf(request) : undefined;
+        if (typeof key !== "string" || typeof cost !== "number")
+          return this.#orFail(
+            request,
+            response,
+            this.#count(request, response, [policy], [key], cost),
+          );
+        const question = createQuestion(limiter, { policy, key: validateKey(key), cost });
         const questions = [question];
-        const decision = question.call === "check" ? limiter.checkNow(question.request) : undefined;
+        const decision = question.isPlain ? limiter.checkNow(question.request) : undefined;
         if (decision === undefined)
           return this.#orFail(request, response, this.#decideLater(request, response, questions));
         if (visit.checks.length > 0) return this.#conclude(request, response, questions, decision);
@@ -132,7 +142,7 @@ export class Guard<Request extends object, Response> {
     const { limiter, skip, policy, key = clientAddress } = this.#options;
     if (await skip?.(request)) return "proceed";
     await limiter.connecting?.();
-    const policies = policyList(typeof policy === "function" ? policy(request) : policy);
+    const policies = policyList(typeof policy === "function" ? await policy(request) : policy);
     const keys =
       typeof key === "function"
         ? Array(policies.length).fill(key(request))
@@ -147,19 +157,31 @@ export class Guard<Request extends object, Response> {
     response: Response,
     policies: readonly string[],
     keys: readonly unknown[],
+    knownCost?: Later<Cost>,
   ): Promise<GuardResult> {
-    const found = (await Promise.all(keys)).map(validateKey);
-    const cost = this.#costOf(request);
-    const questions = policies.map((policy, index) =>
-      createQuestion(this.#options.limiter, policy, found[index]!, cost),
+    const { limiter, plan, limits } = this.#options;
+    // Both at once, so that no rejection lacks its handler.
+    const [given, found] = await Promise.all([knownCost, Promise.all(keys)]);
+    const valid = found.map(validateKey);
+    const cost = given ?? (await this.#costOf(request));
+    validateCost(cost);
+    const questions = policies.map(async (policy, index) =>
+      createQuestion(limiter, {
+        policy,
+        key: valid[index]!,
+        cost,
+        plan: (typeof plan === "function" ? await plan(request, policy) : plan) ?? undefined,
+        limits:
+          (typeof limits === "function" ? await limits(request, policy) : limits) ?? undefined,
+      }),
     );
-    return this.#decideLater(request, response, questions);
+    return this.#decideLater(request, response, await Promise.all(questions));
   }
 
-  #costOf(request: Request): number {
+  #costOf(request: Request): Later<Cost> {
     const { cost = 1 } = this.#options;
     const units = typeof cost === "function" ? cost(request) : cost;
-    validateCost(units);
+    if (!(units instanceof Object && "then" in units)) validateCost(units);
     return units;
   }
 
@@ -171,19 +193,16 @@ export class Guard<Request extends object, Response> {
     const { limiter, refundWhen } = this.#options;
     const framework = this.#framework;
     if (typeof refundWhen !== "function") {
-      return (
-        askAtOnce(limiter, questions) ??
-        askInTurn(limiter, questions, framework.exchange(request, response))
-      );
+      return questions.every(({ isPlain }) => isPlain)
+        ? limiter.check(requestsOf(questions))
+        : hold(limiter, questions, framework.exchange(request, response));
     }
-    for (const { description } of questions) validatePolicy(this.#options, description.name);
-    const exchange = framework.exchange(request, response);
     const wants = () => refundWhen(request, framework.outcome?.(response) ?? response);
     const report = (message: string) =>
       reportOnce(this.#settings.warn, "TIDEGATE_REFUND_WHEN", message);
-    const onCharged = (charges: readonly Held[]) =>
-      exchange.onceOver(() => refundIf(limiter, charges, wants, report));
-    return askInTurn(limiter, questions, exchange, onCharged);
+    return hold(limiter, questions, framework.exchange(request, response), () =>
+      wantsRefund(wants, report),
+    );
   }
 
   async #decideLater(
@@ -196,11 +215,8 @@ export class Guard<Request extends object, Response> {
     if (this.#options.limiter.connecting === undefined)
       return this.#conclude(request, response, asked, decision);
     // A client of the service receives the override of a key only with its decision. The override may have a queue.
-    const questions = asked.map(({ request: { policy, key, cost } }) =>
-      createQuestion(this.#options.limiter, policy, key, cost),
-    );
-    const queues = ({ call }: Question) => call === "schedule";
-    if (decision.delayMs > 0 && questions.some(queues) && !asked.some(queues)) {
+    const questions = asked.map((one) => createQuestion(this.#options.limiter, one.request));
+    if (decision.delayMs > 0 && !("id" in decision)) {
       const exchange = this.#framework.exchange(request, response);
       await new Promise<void>((resolve) => systemTimer.after(decision.delayMs, resolve));
       if (exchange.abandoned()) return "gone";
@@ -281,7 +297,7 @@ function formatHeaders(
 function countedByBoth(first: MiddlewareCheck, second: MiddlewareCheck): string | undefined {
   if (first.limiter !== second.limiter) return undefined;
   const charged = ({ questions }: MiddlewareCheck) =>
-    questions.map(({ request }) => request).filter(({ cost }) => cost > 0);
+    questions.map(({ request }) => request).filter(({ cost }) => cost !== 0);
   return charged(first).find((a) =>
     charged(second).some((b) => a.policy === b.policy && a.key === b.key),
   )?.policy;

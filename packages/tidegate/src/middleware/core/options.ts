@@ -1,11 +1,11 @@
 // The options of all middlewares. They are checked when a middleware is created, so that mistakes show at start.
 
-import { hasTrait } from "../../algorithms/algorithms.ts";
-import type { Limiter } from "../../limiter.ts";
+import type { Limit } from "../../algorithms/algorithms.ts";
+import type { Cost, Limiter } from "../../limiter.ts";
 import { DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "../../options/client-address.ts";
 import { MAX_UNITS, optionError, validateNumber, validateOptions } from "../../options/options.ts";
-import { type FieldName, invalid, show } from "../../options/problem.ts";
-import { MAX_EVERY } from "../../policy/request.ts";
+import { type FieldName, show } from "../../options/problem.ts";
+import { MAX_EVERY, validateCost } from "../../policy/request.ts";
 import { emitWarning, type Warning } from "../../runtime/warnings.ts";
 import { HEADER_VERSIONS, type HeaderVersion } from "./rate-limit-headers.ts";
 
@@ -13,6 +13,11 @@ import { HEADER_VERSIONS, type HeaderVersion } from "./rate-limit-headers.ts";
 export type KeyFunction<Request> = (
   request: Request,
 ) => string | undefined | Promise<string | undefined>;
+
+/** A value, or a function of the request that returns it, also in a promise. */
+export type ByRequest<Value, Arguments extends unknown[]> =
+  | Value
+  | ((...of: Arguments) => Value | Promise<Value>);
 
 /** Options of every middleware. `Name` is the union of the limiter's policy names. */
 export interface CommonOptions<Request, Name extends string = string> {
@@ -25,7 +30,7 @@ export interface CommonOptions<Request, Name extends string = string> {
   readonly policy:
     | NoInfer<Name>
     | readonly NoInfer<Name>[]
-    | ((request: Request) => string | readonly string[]);
+    | ((request: Request) => string | readonly string[] | Promise<string | readonly string[]>);
   /**
    * The caller to count: a function, or one for each policy, as in `{ user: (req) => req.user.id }`. Default, also for
    * the policies that such an object leaves out: the client's address.
@@ -33,8 +38,15 @@ export interface CommonOptions<Request, Name extends string = string> {
   readonly key?:
     | KeyFunction<Request>
     | { readonly [Policy in NoInfer<Name>]?: KeyFunction<Request> };
-  /** Units that the request costs, in each of its policies. Default 1. */
-  readonly cost?: number | ((request: Request) => number);
+  /** Units that the request costs, in each of its policies: a number, or one for each unit. Default 1. */
+  readonly cost?: ByRequest<Cost, [request: Request]>;
+  /** The caller's plan. A function is called for each policy. Default, also for null: the policy's own limits. */
+  readonly plan?: ByRequest<string | null | undefined, [request: Request, policy: string]>;
+  /** The caller's limits, in place of a plan. A function is called for each policy. */
+  readonly limits?: ByRequest<
+    readonly Limit[] | null | undefined,
+    [request: Request, policy: string]
+  >;
   /** If this returns true, the request is not counted and gets no headers. */
   readonly skip?: (request: Request) => boolean | Promise<boolean>;
   /** Length of the IPv6 prefix that counts as one client, 32 to 128 bits. Default 64. */
@@ -77,7 +89,7 @@ export interface MiddlewareSettings {
 }
 
 const CALLBACKS = ["skip", "onDenied", "refundWhen", "onWarning"];
-const COMMON = ["limiter", "policy", "key", "cost", "ipv6Prefix", ...CALLBACKS];
+const COMMON = ["limiter", "policy", "key", "cost", "plan", "limits", "ipv6Prefix", ...CALLBACKS];
 
 /**
  * Checks all options but `policy`.
@@ -94,8 +106,10 @@ export function validateSettings(
   if (typeof given?.check !== "function" || typeof given.describe !== "function") {
     throw optionError("limiter", "a limiter made by createLimiter()", limiter);
   }
-  if (typeof cost !== "function" && !(Number.isInteger(cost) && cost >= 0 && cost <= MAX_UNITS)) {
-    const expected = `a whole number from 0 to ${MAX_UNITS}, or a function that returns one`;
+  try {
+    if (typeof cost !== "function") validateCost(cost);
+  } catch {
+    const expected = `a whole number from 0 to ${MAX_UNITS}, one for each unit, or a function that returns either`;
     throw optionError("cost", expected, cost);
   }
   for (const field of [...CALLBACKS, "onError", "address"])
@@ -126,16 +140,12 @@ export function policyList(policy: string | readonly string[]): readonly string[
   throw optionError("policy", expected, policy);
 }
 
-/**
- * Rejects unknown policies, and `refundWhen` for policies with a concurrency limit. Their permits are released anyway,
- * and units taken from their other limits are not refunded.
- */
-export function validatePolicy({ limiter, refundWhen }: AnyOptions<never>, policy: string): void {
-  if (!hasTrait(limiter.describe(policy).limits, "holdsPermits") || refundWhen === undefined)
-    return;
-  const expected =
-    "left out for policies with a concurrency limit, whose permits are released when the response ends";
-  throw invalid({ path: ["refundWhen"], expected, got: `it with ${show(policy)}` });
+/** Rejects an unknown policy, and a fixed plan or fixed limits that it cannot use. */
+export function validatePolicy({ limiter, plan, limits }: AnyOptions<never>, policy: string): void {
+  limiter.describe(policy, undefined, {
+    plan: typeof plan === "function" ? undefined : (plan ?? undefined),
+    limits: typeof limits === "function" ? undefined : (limits ?? undefined),
+  });
 }
 
 function validateFunction(field: FieldName, value: unknown): void {

@@ -1,4 +1,4 @@
-// The limiter behind a drop-in store. The other library passes its numbers with each call, so they are `ownLimits`.
+// The limiter behind a drop-in store. The other library passes its numbers with each call, so they are its `limits`.
 
 import type { Limit } from "../../algorithms/algorithms.ts";
 import { windowFromFirstRequest } from "../../algorithms/fixed-window/definition.ts";
@@ -126,7 +126,7 @@ export class Counter {
       this.#limiter.setPolicy(policy, { ...this.#policy, blockFor: durationOf(blockMs) });
       this.#blockingPolicies.add(policy);
     }
-    return { policy, key: this.#keyOf(key), cost, ownLimits: this.#limits.get(numbers)! };
+    return { policy, key: this.#keyOf(key), cost, limits: this.#limits.get(numbers)! };
   }
 }
 

@@ -187,7 +187,7 @@ test("a request with the same id is charged and sent once", async () => {
   const cluster = await createCluster({ api: { limits: day(100) } });
   const { limiter } = cluster.nodes[0]!;
   for (let time = 0; time < 5; time += 1) {
-    const { allowed } = await limiter.check({ policy: "api", key: "k", cost: 7, id: "one" });
+    const { allowed } = await limiter.check({ policy: "api", key: "k", cost: 7 }, { id: "one" });
     assert.equal(allowed, true);
   }
   assert.deepEqual(await remaining(cluster, "api"), [93, 93, 93]);
@@ -199,12 +199,12 @@ test("several keys together: either all are charged on all nodes, or none", asyn
     { policy: "user", key: "u", cost: 4 },
     { policy: "org", key: "o", cost: 4 },
   ];
-  assert.equal((await cluster.nodes[0]!.limiter.checkEvery(both)).allowed, true);
+  assert.equal((await cluster.nodes[0]!.limiter.check(both)).allowed, true);
   // After this time the nodes expect no more demand from the first one.
   await cluster.pass(1_500);
-  assert.equal((await cluster.nodes[1]!.limiter.checkEvery(both)).allowed, true);
+  assert.equal((await cluster.nodes[1]!.limiter.check(both)).allowed, true);
   await cluster.pass(600);
-  assert.equal((await cluster.nodes[2]!.limiter.checkEvery(both)).allowed, false);
+  assert.equal((await cluster.nodes[2]!.limiter.check(both)).allowed, false);
   assert.deepEqual(await remaining(cluster, "user", "u"), [2, 2, 2]);
   assert.deepEqual(await remaining(cluster, "org", "o"), [7, 7, 7]);
 });

@@ -25,7 +25,7 @@ for (const [policy, source, allowed] of [
     await goAway();
     const ways = {
       together: (key: string) =>
-        limiter.checkEvery([policy, "own"].map((one) => ({ policy: one, key }))),
+        limiter.check([policy, "own"].map((one) => ({ policy: one, key }))),
       inTurn: (key: string) => {
         const questions = [policy, "own"].map((one) => createQuestion(limiter, one, key, 1));
         return askInTurn(limiter, questions, {} as never);

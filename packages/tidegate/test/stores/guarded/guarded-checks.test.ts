@@ -33,7 +33,7 @@ for (const policy of ANSWERS) {
     await settled();
     store.set("hung");
     let answered = 0;
-    const calls = [limiter.check(request), limiter.checkEvery([{ ...request, key: "l" }])];
+    const calls = [limiter.check(request), limiter.check([{ ...request, key: "l" }])];
     for (const call of calls) void call.then(() => (answered += 1));
     await timer.advanceMs(49);
     assert.equal(answered, 0);
@@ -55,9 +55,9 @@ for (const policy of ANSWERS) {
     assert.deepEqual(brief(await limiter.check(request)), EXPECTED[policy]);
     const [all] = await limiter.checkAll([{ ...request, key: "a" }]);
     assert.deepEqual(brief(all!), EXPECTED[policy]);
-    const named = await limiter.check({ ...request, key: "b", id: "i" });
+    const named = await limiter.check({ ...request, key: "b" }, { id: "i" });
     assert.deepEqual(brief(named), EXPECTED[policy]);
-    const every = await limiter.checkEvery([{ ...request, key: "c" }]);
+    const every = await limiter.check([{ ...request, key: "c" }]);
     assert.deepEqual(brief(every), EXPECTED[policy]);
     const reservation = await limiter.reserve({ ...request, key: "d" });
     assert.deepEqual(brief(reservation), EXPECTED[policy]);
@@ -188,12 +188,12 @@ test("a late admission is reported once; late denials and peeks are not", async 
   store.set("hung");
   const asked = [
     limiter.check({ policy: "allow", key: "k", cost: 2 }),
-    limiter.check({ policy: "allow", key: "k", id: "i" }),
+    limiter.check({ policy: "allow", key: "k" }, { id: "i" }),
     limiter.check({ policy: "allow", key: "full" }),
-    limiter.check({ policy: "allow", key: "full", id: "i" }),
+    limiter.check({ policy: "allow", key: "full" }, { id: "i" }),
     limiter.check({ policy: "allow", key: "k", cost: 0 }),
     limiter.check({ policy: "shadow", key: "full" }),
-    limiter.check({ policy: "shadow", key: "full", id: "i" }),
+    limiter.check({ policy: "shadow", key: "full" }, { id: "i" }),
     limiter.peek({ policy: "allow", key: "k" }),
   ];
   await expire();
@@ -261,9 +261,9 @@ test("a policy with another deadline has its own circuit", async () => {
 
 test("an invalid request that the store detects rejects, and opens no circuit", async () => {
   const { limiter, changes } = createGuardedLimiter();
-  await limiter.check({ policy: "deny", key: "k", id: "i" });
+  await limiter.check({ policy: "deny", key: "k" }, { id: "i" });
   for (let time = 0; time < 30; time += 1) {
-    await assert.rejects(limiter.check({ policy: "deny", key: "k", id: "i", cost: 2 }), {
+    await assert.rejects(limiter.check({ policy: "deny", key: "k", cost: 2 }, { id: "i" }), {
       code: "INVALID_REQUEST",
       field: "id",
     });

@@ -28,17 +28,17 @@ function askAll({ limiter }: GuardedLimiter) {
     const request = { policy, key: "k" };
     const calls: Promise<unknown>[] = [
       limiter.check(request),
-      limiter.check({ ...request, id: "i" }),
+      limiter.check(request, { id: "i" }),
       limiter.checkAll([request, { ...request, key: "l" }]),
-      limiter.checkEvery([request, { ...request, key: "l" }]),
+      limiter.check([request, { ...request, key: "l" }]),
       limiter.peek(request),
       limiter.schedule(request),
       limiter.reserve(request),
       limiter.settle({ ...request, id: "r" }, 1),
       limiter.refund(request),
       limiter.reset(request),
-      limiter.acquire({ policy: "job", key: "k" }),
-      limiter.release({ policy: "job", key: "k", id: "p" }),
+      limiter.reserve({ policy: "job", key: "k" }),
+      limiter.settle({ policy: "job", key: "k", id: "p" }),
       limiter.withPermit({ policy: "job", key: "l" }, async () => 1),
     ];
     for (const call of calls) count(call);
@@ -124,7 +124,7 @@ test("a checkEvery that refunds after close() settles, and leaves nothing behind
   await settled();
   await one.limiter.check({ policy: "allow", key: "b", cost: 10 });
   one.store.set("hung", "a");
-  const asked = one.limiter.checkEvery([
+  const asked = one.limiter.check([
     { policy: "local", key: "a" },
     { policy: "allow", key: "b" },
   ]);

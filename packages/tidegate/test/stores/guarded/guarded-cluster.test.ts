@@ -49,14 +49,14 @@ test("several keys on several nodes: units of one are refunded if another one de
   const left = async (policy: string, key: string) => {
     return (await limiter.peek(part(policy, key, 0))).remaining;
   };
-  const denied = await limiter.checkEvery([part("allow", "b", 4), part("deny", "a")]);
+  const denied = await limiter.check([part("allow", "b", 4), part("deny", "a")]);
   assert.deepEqual([denied.allowed, denied.source], [false, "fail-closed"]);
   assert.equal(await left("allow", "b"), 10);
   await limiter.check(part("allow", "c", 10));
-  const full = await limiter.checkEvery([part("local", "a", 4), part("allow", "c")]);
+  const full = await limiter.check([part("local", "a", 4), part("allow", "c")]);
   assert.deepEqual([full.allowed, full.policy], [false, "allow"]);
   assert.equal(await left("local", "a"), 5, "given back in memory");
-  const both = await limiter.checkEvery([part("local", "a", 4), part("allow", "b", 4)]);
+  const both = await limiter.check([part("local", "a", 4), part("allow", "b", 4)]);
   assert.equal(both.allowed, true);
   assert.deepEqual([await left("local", "a"), await left("allow", "b")], [1, 6]);
 });
@@ -65,7 +65,7 @@ test("a hanging node delays no caller beyond the deadline, even with keys of oth
   const { limiter, store, expire } = createGuardedLimiter(undefined, { cluster: true });
   await settled();
   store.set("hung", "a");
-  const every = limiter.checkEvery([part("allow", "a"), part("deny", "b")]);
+  const every = limiter.check([part("allow", "a"), part("deny", "b")]);
   const all = limiter.checkAll([part("local", "a"), part("allow", "b")]);
   assert.equal((await limiter.check(part("deny", "b"))).source, "store");
   await expire();

@@ -64,7 +64,7 @@ test("a block is answered from memory, and all the time while the store is away"
 test("calls with several parts and reservations are answered from memory too", async () => {
   const { limiter, asked } = await createDenied();
   const other = { policy: "deny", key: "other" };
-  assert.equal((await limiter.checkEvery([other, request])).source, "cache");
+  assert.equal((await limiter.check([other, request])).source, "cache");
   assert.equal((await limiter.reserve(request)).source, "cache");
   assert.equal((await limiter.checkAll([request]))[0]?.source, "cache");
   assert.equal((await limiter.schedule(request)).source, "cache");
@@ -76,9 +76,9 @@ test("peeks, costs of 0 and requests with an id always go to the store while it 
   const { limiter, asked } = await createDenied();
   assert.equal((await limiter.peek(request)).source, "store");
   assert.deepEqual(brief(await limiter.check({ ...request, cost: 0 })), [true, 0, 0, "store"]);
-  assert.equal((await limiter.check({ ...request, id: "i" })).source, "store");
-  assert.equal((await limiter.reserve({ ...request, id: "r" })).source, "store");
-  assert.equal((await limiter.checkEvery([request], { id: "e" })).source, "store");
+  assert.equal((await limiter.check(request, { id: "i" })).source, "store");
+  assert.equal((await limiter.reserve(request, { id: "r" })).source, "store");
+  assert.equal((await limiter.check([request], { id: "e" })).source, "store");
   assert.equal(asked(), 5);
 });
 
@@ -102,7 +102,7 @@ for (const [name, change] of Object.entries(CHANGES)) {
   test(`trap 6: ${name} drops cached denials, including those of requests in flight`, async () => {
     const { limiter, store, timer } = createGuardedLimiter();
     await settled();
-    await limiter.reserve({ ...request, cost: 10, id: "r" });
+    await limiter.reserve({ ...request, cost: 10 }, { id: "r" });
     await limiter.check(request);
     assert.equal((await limiter.check(request)).source, "cache");
     const other = limiter.check({ ...request, key: "l", cost: 11 });
@@ -112,7 +112,7 @@ for (const [name, change] of Object.entries(CHANGES)) {
     assert.equal((await limiter.check({ ...request, key: "l", cost: 11 })).source, "cache");
     await limiter.check({ ...request, cost: 10 });
     await limiter.reset(request);
-    await limiter.reserve({ ...request, cost: 10, id: "r2" });
+    await limiter.reserve({ ...request, cost: 10 }, { id: "r2" });
     await timer.advanceMs(2_000);
     store.set("hung");
     const asked = limiter.check({ ...request, cost: 10 });
@@ -165,7 +165,7 @@ test("before a circuit opens, a cached denial applies if the store does not answ
     const request = { policy, key: "k", cost: 2 };
     assert.equal((await limiter.check(request)).source, "cache", policy);
     assert.equal((await limiter.reserve(request)).source, "cache", policy);
-    const every = await limiter.checkEvery([request, { policy, key: "l" }]);
+    const every = await limiter.check([request, { policy, key: "l" }]);
     assert.deepEqual([every.allowed, every.source], [false, "cache"], policy);
   }
 });
@@ -206,14 +206,14 @@ test("of several cached denials, the longest wait is returned, and a permanent o
     [hour, minute],
     [{ policy: "free", key: "k" }, minute, hour],
   ]) {
-    const { policy, source, retryAfterMs } = await limiter.checkEvery(requests);
+    const { policy, source, retryAfterMs } = await limiter.check(requests);
     assert.deepEqual([policy, source, retryAfterMs], ["hour", "cache", HOUR_MS]);
   }
-  const never = await limiter.checkEvery([hour, { ...minute, cost: 2 }]);
+  const never = await limiter.check([hour, { ...minute, cost: 2 }]);
   assert.deepEqual([never.policy, never.source, never.retryAfterMs], ["minute", "cache", null]);
   assert.equal(store.calls.length, asked);
   // The cache cannot know that "free" never admits this cost. The cached denial of "hour" would hide that.
-  const unknown = await limiter.checkEvery([hour, { policy: "free", key: "k", cost: 2 }]);
+  const unknown = await limiter.check([hour, { policy: "free", key: "k", cost: 2 }]);
   assert.deepEqual([unknown.policy, unknown.source, unknown.retryAfterMs], ["free", "store", null]);
 });
 
@@ -222,7 +222,7 @@ test("only the part of a checkEvery that denied is cached", async () => {
   await settled();
   await limiter.check({ ...request, cost: 10 });
   const other = { policy: "deny", key: "k" };
-  assert.equal((await limiter.checkEvery([other, request])).policy, "allow");
+  assert.equal((await limiter.check([other, request])).policy, "allow");
   const asked = store.calls.length;
   assert.equal((await limiter.check(request)).source, "cache");
   assert.deepEqual(brief(await limiter.check(other)), [true, 9, 0, "store"]);
@@ -235,15 +235,15 @@ test("requests of shadow policies and for permits always go to the store", async
     job: { limits: [concurrency({ limit: 1, ttl: "1m" })] },
   });
   await limiter.check({ policy: "shadow", key: "k", cost: 10 });
-  const permit = await limiter.acquire({ policy: "job", key: "k" });
+  const permit = await limiter.reserve({ policy: "job", key: "k" });
   for (let time = 0; time < 3; time += 1) {
     const shadow = await limiter.check({ policy: "shadow", key: "k" });
     assert.deepEqual([shadow.allowed, shadow.shadow, shadow.source], [true, true, "store"]);
-    const denied = await limiter.acquire({ policy: "job", key: "k" });
+    const denied = await limiter.reserve({ policy: "job", key: "k" });
     assert.deepEqual([denied.allowed, denied.source], [false, "store"]);
   }
-  await limiter.release(permit);
-  assert.equal((await limiter.acquire({ policy: "job", key: "k" })).allowed, true);
+  await limiter.settle(permit);
+  assert.equal((await limiter.reserve({ policy: "job", key: "k" })).allowed, true);
   assert.equal(store.calls.length, 10);
 });
 

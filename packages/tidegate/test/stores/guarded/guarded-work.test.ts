@@ -20,7 +20,7 @@ const CHANGES: Record<string, (limiter: Limiter, answer: string) => Promise<unkn
   settle: (limiter, policy) => limiter.settle({ policy, key: "k", id: "unknown" }, 1),
   refund: (limiter, policy) => limiter.refund({ policy, key: "k" }),
   reset: (limiter, policy) => limiter.reset({ policy, key: "k" }),
-  release: (limiter, answer) => limiter.release({ policy: `job-${answer}`, key: "k", id: "p" }),
+  release: (limiter, answer) => limiter.settle({ policy: `job-${answer}`, key: "k", id: "p" }),
   extend: (limiter, answer) => limiter.extend({ policy: `job-${answer}`, key: "k", id: "p" }),
 };
 
@@ -126,26 +126,26 @@ test("local: permits are this node's share in memory, and are extended and relea
   await goAway();
   const request = { policy: "job-local", key: "k" };
   const [first, second, third] = await Promise.all([
-    limiter.acquire(request),
-    limiter.acquire(request),
-    limiter.acquire(request),
+    limiter.reserve(request),
+    limiter.reserve(request),
+    limiter.reserve(request),
   ]);
   assert.deepEqual([first.allowed, second.allowed, third.allowed], [true, true, false]);
   assert.deepEqual([first.source, first.ttlMs], ["fallback", 60_000]);
   assert.equal(await limiter.extend(first), true);
-  assert.equal(await limiter.release(first), true);
-  assert.equal((await limiter.acquire(request)).allowed, true);
+  assert.equal((await limiter.settle(first)).settled, true);
+  assert.equal((await limiter.reserve(request)).allowed, true);
   await comeBack();
-  assert.equal(await limiter.release(second), true);
-  assert.equal(await limiter.release(second), false, "the store does not know it either");
+  assert.equal((await limiter.settle(second)).settled, true);
+  assert.equal((await limiter.settle(second)).settled, false, "the store does not know it either");
 });
 
 test("allow and deny: an uncounted permit has no ttl, and a denial grants none", async () => {
   const { limiter, goAway } = createGuardedLimiter(WITH_JOBS);
   await goAway();
-  const open = await limiter.acquire({ policy: "job-allow", key: "k" });
+  const open = await limiter.reserve({ policy: "job-allow", key: "k" });
   assert.deepEqual([open.allowed, open.ttlMs, open.source], [true, 0, "fail-open"]);
-  const closed = await limiter.acquire({ policy: "job-deny", key: "k" });
+  const closed = await limiter.reserve({ policy: "job-deny", key: "k" });
   assert.deepEqual([closed.allowed, closed.source], [false, "fail-closed"]);
   const result = await limiter.withPermit({ policy: "job-allow", key: "k" }, async () => "done");
   assert.ok(result.allowed && result.value === "done");
@@ -171,8 +171,7 @@ test("several policies together: each uses its own failure policy, and one denia
   await settled();
   await goAway();
   const part = (policy: string, cost = 1) => ({ policy, key: "k", cost });
-  const every = async (...parts: ReturnType<typeof part>[]) =>
-    brief(await limiter.checkEvery(parts));
+  const every = async (...parts: ReturnType<typeof part>[]) => brief(await limiter.check(parts));
   assert.deepEqual(await every(part("allow"), part("local", 2)), [true, 3, 0, "fallback"]);
   assert.deepEqual(await every(part("local"), part("deny")), [false, 0, 50, "fail-closed"]);
   assert.deepEqual(await every(part("local"), part("allow", 11)), [false, 10, null, "fail-open"]);
@@ -190,16 +189,16 @@ test("units of a local policy are refunded if another policy denies", async () =
   await goAway();
   const part = (policy: string) => ({ policy, key: "k" });
   const left = async () => (await limiter.peek({ ...part("own"), cost: 0 })).remaining;
-  assert.equal((await limiter.checkEvery([part("own"), part("allow")])).allowed, true);
+  assert.equal((await limiter.check([part("own"), part("allow")])).allowed, true);
   assert.equal(await left(), 9);
-  assert.equal((await limiter.checkEvery([part("own"), part("deny")])).allowed, false);
+  assert.equal((await limiter.check([part("own"), part("deny")])).allowed, false);
   assert.equal(await left(), 9);
   await limiter.check({ ...part("own"), cost: 9 });
-  assert.equal((await limiter.checkEvery([part("own"), part("local")])).allowed, false);
+  assert.equal((await limiter.check([part("own"), part("local")])).allowed, false);
   const share = await limiter.peek({ ...part("local"), cost: 0 });
   assert.deepEqual([share.remaining, share.source], [5, "fallback"]);
   await comeBack();
-  assert.equal((await limiter.checkEvery([part("own"), part("local")])).allowed, false);
+  assert.equal((await limiter.check([part("own"), part("local")])).allowed, false);
   assert.equal((await limiter.peek({ ...part("local"), cost: 0 })).remaining, 10);
 });
 
@@ -208,7 +207,7 @@ test("a permit in memory is released if its caller has aborted", async () => {
   await settled();
   await goAway();
   const gone = new AbortController();
-  const asked = limiter.acquire({ policy: "job-local", key: "k" }, { signal: gone.signal });
+  const asked = limiter.reserve({ policy: "job-local", key: "k" }, { signal: gone.signal });
   gone.abort(new Error("gone"));
   await assert.rejects(asked, /gone/);
   await settled();
@@ -222,7 +221,7 @@ for (const answer of ANSWERS) {
     const request = { policy: `job-${answer}`, key: "k" };
     const held = async () => 4 - (await limiter.peek({ ...request, cost: 0 })).remaining;
     store.set("hung");
-    const nameless = limiter.acquire(request);
+    const nameless = limiter.reserve(request);
     await expire();
     assert.notEqual((await nameless).source, "store");
     store.set("up");
@@ -231,7 +230,7 @@ for (const answer of ANSWERS) {
     assert.deepEqual([await held(), late.length], [0, 1]);
     // Redis may have granted the permit already. It is still held once.
     store.set("hung");
-    const named = limiter.acquire({ ...request, id: "mine" });
+    const named = limiter.reserve(request, { id: "mine" });
     await expire();
     await named;
     store.set("up");
@@ -245,7 +244,7 @@ test("if a late permit cannot be released, no caller gets an error", async () =>
   const { limiter, store, expire, late } = createGuardedLimiter(WITH_JOBS);
   await settled();
   store.set("hung");
-  const asked = limiter.acquire({ policy: "job-deny", key: "k" });
+  const asked = limiter.reserve({ policy: "job-deny", key: "k" });
   await expire();
   await asked;
   store.set("down");

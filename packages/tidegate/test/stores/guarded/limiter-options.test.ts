@@ -24,7 +24,7 @@ test("if a shared store does not answer, the failure policy of the limiter's pol
   });
   const ask = async (policy: string) => {
     store.endings.push("lost");
-    return brief(await limiter.check({ policy, key: "k", id: `${policy}` }));
+    return brief(await limiter.check({ policy, key: "k" }, { id: `${policy}` }));
   };
   assert.deepEqual(await ask("standard"), [true, 10, 0, "fail-open"], "allow, left out");
   assert.deepEqual(await ask("deny"), [false, 0, 1_000, "fail-closed"]);
@@ -46,7 +46,7 @@ test("an error that is not the store's failure is passed to the caller", async (
   const store = createSharedStore(clock, { fail });
   const limiter = createLimiter({ store, clock, policies: { api: { limits } } });
   store.endings.push("lost");
-  await assert.rejects(limiter.check({ policy: "api", key: "k", id: "i" }), /id must be new/);
+  await assert.rejects(limiter.check({ policy: "api", key: "k" }, { id: "i" }), /id must be new/);
   await limiter.close();
 });
 
@@ -67,7 +67,7 @@ test("the deadline is the policy's, 50 ms by default; several policies use the s
     const { limiter, store, timer } = createGuardedLimiter(policies);
     store.set("hung");
     let answered = false;
-    const every = limiter.checkEvery(asked.map((policy) => ({ policy, key: "k" })));
+    const every = limiter.check(asked.map((policy) => ({ policy, key: "k" })));
     void every.then(() => (answered = true));
     await timer.advanceMs(deadlineMs - 1);
     assert.equal(answered, false, asked.join());

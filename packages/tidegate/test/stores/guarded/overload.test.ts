@@ -56,13 +56,13 @@ const tally = async (answers: readonly Promise<Decision>[]) => {
 let ids = 0;
 const CALLS: Record<string, (limiter: Limiter, request: CheckRequest) => Promise<Decision>> = {
   checks: (limiter, request) => limiter.check(request),
-  "checks with ids": (limiter, request) => limiter.check({ ...request, id: `${ids++}` }),
+  "checks with ids": (limiter, request) => limiter.check(request, { id: `${ids++}` }),
   "lists with a common key": (limiter, request) =>
-    limiter.checkEvery([{ policy: "all", key: "all" }, request]),
+    limiter.check([{ policy: "all", key: "all" }, request]),
   "lists with a new key each": (limiter, request) =>
-    limiter.checkEvery([{ policy: "all", key: `${ids++}` }, request]),
+    limiter.check([{ policy: "all", key: `${ids++}` }, request]),
   reservations: (limiter, request) => limiter.reserve(request),
-  permits: (limiter, request) => limiter.acquire({ ...request, policy: "jobs" }),
+  permits: (limiter, request) => limiter.reserve({ ...request, policy: "jobs" }),
 };
 
 for (const coordination of ["central", "hybrid"] as const) {
@@ -148,9 +148,7 @@ test("in a Cluster, the work for a waiting list grows with its keys, not with th
     return get.call(this, key);
   };
   try {
-    const list = limiter.checkEvery(
-      range(256).map((at) => ({ policy: "api", key: `listed${at}` })),
-    );
+    const list = limiter.check(range(256).map((at) => ({ policy: "api", key: `listed${at}` })));
     await advanceMs(50);
     assert.equal((await list).allowed, true);
   } finally {
@@ -166,8 +164,7 @@ test("blocks and cached denials answer at once while calls wait", async () => {
   await Promise.all(spent);
   for (const index of range(5_000)) check(`${index}`);
   assert.equal(calls.length, 4_000);
-  const every = (key: string) =>
-    limiter.checkEvery(["all", "api"].map((policy) => ({ policy, key })));
+  const every = (key: string) => limiter.check(["all", "api"].map((policy) => ({ policy, key })));
   const answers = ["ann", "bot"].flatMap((key) => [check(key), every(key)]);
   assert.deepEqual(await tally(answers), { "cache false": 2, "local false": 2 });
 });
@@ -243,11 +240,11 @@ test("a shadow policy admits the calls that are shed", async () => {
 test("a permit is released although its key is flooded", async () => {
   const { limiter, advanceMs } = createPaced();
   const request = { policy: "jobs", key: "flooder" };
-  const first = limiter.acquire(request);
+  const first = limiter.reserve(request);
   await advanceMs(1);
   const permit = await first;
-  for (const _ of range(5_000)) limiter.acquire(request);
-  const released = limiter.release(permit);
+  for (const _ of range(5_000)) limiter.reserve(request);
+  const released = limiter.settle(permit);
   await advanceMs(50);
   assert.equal(await released, true);
 });

@@ -16,8 +16,8 @@ const POLICY = {
 const TWO = { policy: "api", key: "two" };
 
 const ways: readonly (readonly [string, (limiter: Limiter) => unknown])[] = [
-  ["a check with an id", (limiter) => limiter.check({ ...TWO, id: "a" })],
-  ["a check of several keys", (limiter) => limiter.checkEvery([TWO, { ...TWO, key: "three" }])],
+  ["a check with an id", (limiter) => limiter.check(TWO, { id: "a" })],
+  ["a check of several keys", (limiter) => limiter.check([TWO, { ...TWO, key: "three" }])],
   ["a reservation", (limiter) => limiter.reserve(TWO)],
   ["a reset", (limiter) => limiter.reset(TWO)],
   [

@@ -139,7 +139,7 @@ test("checks that wait during a change of limits or a reset are answered", async
     const first = limiter.check(request);
     if (change === "reset") void limiter.reset(request);
     if (change === "reserve") void limiter.reserve(request);
-    if (change === "every") void limiter.checkEvery([request]);
+    if (change === "every") void limiter.check([request]);
     if (change === "setPolicy")
       limiter.setPolicy("api", { limits: [fixedWindow({ limit: 9, window: "1h" })] });
     const second = limiter.check(request);
@@ -229,7 +229,7 @@ test("reserve, settle, checkEvery and checks with an id use the store, after lea
   assert.equal((await check("k", 70)).allowed, true);
   await limiter.reset(request);
   await check("k");
-  const every = await limiter.checkEvery([
+  const every = await limiter.check([
     { ...request, cost: 99 },
     { policy: "api", key: "other", cost: 100 },
   ]);
@@ -237,7 +237,7 @@ test("reserve, settle, checkEvery and checks with an id use the store, after lea
   await limiter.reset(request);
   await check("k");
   for (const _time of [1, 2]) {
-    const named = await limiter.check({ ...request, cost: 99, id: "one" });
+    const named = await limiter.check({ ...request, cost: 99 }, { id: "one" });
     assert.deepEqual([named.allowed, named.remaining], [true, 0]);
   }
   await nodes.close();
@@ -249,7 +249,7 @@ test("other calls to the store do not make a node request leases earlier", async
   assert.equal(await nodes.admitted(101), 100);
   const { asked } = nodes;
   for (let time = 0; time < 20; time += 1) {
-    await nodes.limiter.checkEvery([request]);
+    await nodes.limiter.check([request]);
     assert.equal((await nodes.check("k")).allowed, false);
     await nodes.timer.advanceMs(10);
   }

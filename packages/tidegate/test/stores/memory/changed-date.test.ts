@@ -66,13 +66,13 @@ test("trap 15: a date set back does not empty a bucket", async () => {
 test("a permit lasts for its ttl after the date was changed", async () => {
   const { limiter, time } = create({ job: { limits: [concurrency({ limit: 1, ttl: "30s" })] } });
   const job = { policy: "job", key: "a" };
-  await limiter.acquire(job);
+  await limiter.reserve(job);
   for (const changedUs of [3_600 * SECOND_US, -3_600 * SECOND_US]) {
     time.changedUs = changedUs;
     assert.equal((await limiter.peek(job)).retryAfterMs, 30_000);
   }
   time.passedUs = 30 * SECOND_US;
-  assert.equal((await limiter.acquire(job)).allowed, true);
+  assert.equal((await limiter.reserve(job)).allowed, true);
 });
 
 test("a block lasts for its time after the date was changed", async () => {
@@ -94,7 +94,7 @@ test("a reservation gives back what has not come back by itself, after the date 
       api: { limits: [tokenBucket({ capacity: 100, refill: "1/s" })] },
     });
     const api = { policy: "api", key: "a" };
-    const reservation = await limiter.reserve({ ...api, cost: 50, ttl: "1d" });
+    const reservation = await limiter.reserve({ ...api, cost: 50 }, { ttl: "1d" });
     time.passedUs = 30 * SECOND_US;
     await limiter.check({ ...api, cost: 40 });
     time.changedUs = changedUs;
@@ -111,7 +111,7 @@ test("an id and a reservation last for their time after the date was changed", a
     const api = { policy: "api", key: "a" };
     const request = { ...api, cost: 10, id: "request" };
     await limiter.check(request);
-    const reservation = await limiter.reserve({ ...api, cost: 50, ttl: "1m" });
+    const reservation = await limiter.reserve({ ...api, cost: 50 }, { ttl: "1m" });
     time.changedUs = changedUs;
     time.passedUs = 59 * SECOND_US;
     assert.equal((await limiter.check(request)).remaining, 90, "the recorded answer");

@@ -111,10 +111,10 @@ test("trap 9: keys with held permits are kept, and keys without are dropped", as
     { job: { limits: [concurrency({ limit: 2, ttl: "10m" })] } },
     50 * PERMIT,
   );
-  const acquire = (key: string) => limiter.acquire({ policy: "job", key });
+  const acquire = (key: string) => limiter.reserve({ policy: "job", key });
   const held = await Promise.all(Array.from({ length: 40 }, (_, index) => acquire(`held${index}`)));
   for (let index = 0; index < 5_000; index += 1) {
-    await limiter.release(await acquire(`short${index}`));
+    await limiter.settle(await acquire(`short${index}`));
   }
   assert.ok(store.size <= 52, `${store.size} keys`);
   for (const permit of held) assert.equal(await limiter.extend(permit), true, permit.key);
@@ -124,8 +124,8 @@ test("trap 9: keys with held permits are kept, and keys without are dropped", as
     "ten have room, and the others share counts",
   );
   assert.ok(told.overflowed > 0);
-  for (const permit of held) assert.equal(await limiter.release(permit), true);
-  for (const permit of more) await limiter.release(permit);
+  for (const permit of held) assert.equal((await limiter.settle(permit)).settled, true);
+  for (const permit of more) (await limiter.settle(permit)).settled;
   clock.advanceMs(600_000);
   assert.equal((await acquire("late")).allowed, true, "room again");
 });
@@ -134,7 +134,7 @@ test("trap 8: keys that share a count and are denied take no room from others", 
   const policies = { user: { limits: hour(10) }, organisation: { limits: hour(5) } };
   const { limiter, store, told } = create(policies, 9_400);
   const every = (user: string, organisation: string) => {
-    return limiter.checkEvery([
+    return limiter.check([
       { policy: "user", key: user },
       { policy: "organisation", key: organisation },
     ]);
@@ -161,7 +161,7 @@ test("the keys of one checkEvery do not evict each other", async () => {
     const requests = ["user", "log"].flatMap((policy) => {
       return ["a", "b", "c"].map((key) => ({ policy, key, cost: 2 }));
     });
-    assert.equal((await limiter.checkEvery(requests)).allowed, true);
+    assert.equal((await limiter.check(requests)).allowed, true);
     assert.equal(store.size, 6, "the others share counts");
     for (const { policy, key } of requests.slice(0, own)) {
       const { remaining } = await limiter.peek({ policy, key, cost: 0 });
@@ -177,7 +177,7 @@ test("expired keys of both policies of a checkEvery are swept", async () => {
   };
   const { limiter, clock, store } = create(policies, 100_000_000);
   const every = (key: string) => {
-    return limiter.checkEvery([
+    return limiter.check([
       { policy: "user", key },
       { policy: "log", key },
     ]);
@@ -206,17 +206,17 @@ test("if there is no room, the oldest id is charged again, and the oldest reserv
   const { limiter } = create({ api: { limits: hour(1_000) } }, 2 * 10.5 * RECORD);
   const a = { policy: "api", key: "a" };
   const left = async () => (await limiter.peek({ ...a, cost: 0 })).remaining;
-  const reservation = await limiter.reserve({ ...a, cost: 50, id: "reservation" });
-  for (let index = 0; index < 9; index += 1) await limiter.check({ ...a, id: `${index}` });
-  await limiter.check({ ...a, id: "0" });
+  const reservation = await limiter.reserve({ ...a, cost: 50 }, { id: "reservation" });
+  for (let index = 0; index < 9; index += 1) await limiter.check(a, { id: `${index}` });
+  await limiter.check(a, { id: "0" });
   assert.equal(await left(), 941, "all ten are remembered");
-  await limiter.check({ ...a, id: "9" });
-  await limiter.check({ ...a, id: "0" });
+  await limiter.check(a, { id: "9" });
+  await limiter.check(a, { id: "0" });
   assert.equal(await left(), 940, "the reservation is the one that went");
   const settlement = await limiter.settle(reservation, 0);
   assert.deepEqual([settlement.settled, settlement.remaining], [false, 940]);
-  for (let index = 10; index < 20; index += 1) await limiter.check({ ...a, id: `${index}` });
-  await limiter.check({ ...a, id: "0" });
+  for (let index = 10; index < 20; index += 1) await limiter.check(a, { id: `${index}` });
+  await limiter.check(a, { id: "0" });
   assert.equal(await left(), 929, "and so has the first id by now");
 });
 
@@ -224,13 +224,13 @@ test("an id for several keys takes more room than one for a single key", async (
   const { limiter } = create({ api: { limits: hour(1_000) } }, 2 * 60 * RECORD);
   const requests = Array.from({ length: 64 }, (_, index) => ({ policy: "api", key: `k${index}` }));
   const a = { policy: "api", key: "a" };
-  for (let index = 0; index < 50; index += 1) await limiter.check({ ...a, id: `${index}` });
-  await limiter.checkEvery(requests, { id: "every" });
-  await limiter.checkEvery(requests, { id: "every" });
+  for (let index = 0; index < 50; index += 1) await limiter.check(a, { id: `${index}` });
+  await limiter.check(requests, { id: "every" });
+  await limiter.check(requests, { id: "every" });
   assert.equal((await limiter.peek({ ...requests[63]!, cost: 0 })).remaining, 999);
-  await limiter.check({ ...a, id: "49" });
+  await limiter.check(a, { id: "49" });
   assert.equal((await limiter.peek({ ...a, cost: 0 })).remaining, 950, "it is remembered");
-  await limiter.check({ ...a, id: "13" });
+  await limiter.check(a, { id: "13" });
   assert.equal((await limiter.peek({ ...a, cost: 0 })).remaining, 949, "it had to go");
 });
 
@@ -252,7 +252,7 @@ test("trap 8: request ids of long keys stay within the room of maxBytes", async 
   const before = heapUsed();
   for (let index = 0; index < 10_000; index += 1) {
     const text = `${index}`.padStart(128, "й");
-    await limiter.check({ policy: "api", key: text, id: text });
+    await limiter.check({ policy: "api", key: text }, { id: text });
   }
   const grown = heapUsed() - before;
   assert.ok(grown < 5_000_000, `${grown} bytes, where all ids are 25 MB`);
@@ -291,7 +291,7 @@ for (const areKeysKnown of [false, true]) {
     const { limiter, store } = create({ api: { limits: hour(10) } }, 100_000);
     const fill = async (limitsOf: (index: number) => PolicyOptions["limits"]) => {
       for (let index = 0; index < 1_000; index += 1)
-        await limiter.check({ policy: "api", key: `k${index}`, ownLimits: limitsOf(index) });
+        await limiter.check({ policy: "api", key: `k${index}`, limits: limitsOf(index) });
     };
     const plan = hour(20);
     if (areKeysKnown) await fill(() => plan);
@@ -305,9 +305,7 @@ for (const areKeysKnown of [false, true]) {
 test("checkEvery rejects different ownLimits for one count", async () => {
   const { limiter } = create({ api: { limits: hour(10) } }, 100_000);
   const check = (...limits: number[]) =>
-    limiter.checkEvery(
-      limits.map((limit) => ({ policy: "api", key: "a", ownLimits: hour(limit) })),
-    );
+    limiter.check(limits.map((limit) => ({ policy: "api", key: "a", limits: hour(limit) })));
   await assert.rejects(check(1, 100), { code: "INVALID_REQUEST", field: "ownLimits" });
   assert.equal((await check(5, 5)).remaining, 3);
 });
