@@ -135,9 +135,9 @@ function askOf(step: Step, index: number): Ask {
     case "undo":
       return (side) => side.giveBackTaken();
     case "whole":
-      return (side) => side.check(step);
+      return (side) => side.checkEvery(step);
     case "again":
-      return (side) => side.check();
+      return (side) => side.checkEvery();
     case "borrow":
       return (side) => side.borrow(step, index);
     case "restart":

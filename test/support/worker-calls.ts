@@ -1,25 +1,29 @@
 // Calls to the processes of a fleet, and their messages.
 
-import type { CheckRequest, Limiter, PermitResult } from "tidegate";
+import type {
+  CheckRequest,
+  Decision,
+  Held,
+  Limiter,
+  Reservation,
+  ReserveOptions,
+  Scheduled,
+} from "tidegate";
+
+/** A request with the options of its call, as over HTTP; or a list. */
+type Asked = (CheckRequest & ReserveOptions) | readonly CheckRequest[];
 
 /** Methods of a worker: those of its limiter, and work that runs until it is ended. */
-export interface WorkerCalls
-  extends Pick<
-    Limiter,
-    | "check"
-    | "checkEvery"
-    | "peek"
-    | "refund"
-    | "reserve"
-    | "settle"
-    | "acquire"
-    | "release"
-    | "extend"
-  > {
+export interface WorkerCalls extends Pick<Limiter, "peek" | "settle" | "extend"> {
+  check(asked: Asked, options?: ReserveOptions): Promise<Decision>;
+  reserve(asked: Asked, options?: ReserveOptions): Promise<Reservation>;
+  refund(asked: Asked): Promise<Decision>;
+  /** Settles, and returns whether the permit was held. */
+  release(held: Held): Promise<boolean>;
   /**
    * Runs work under a permit until endWork is called with its name, or the permit is lost. Resolves when it has ended.
    */
-  beginWork(request: CheckRequest, name: string): Promise<PermitResult<"done" | "lost">>;
+  beginWork(request: CheckRequest, name: string): Promise<Scheduled<"done" | "lost">>;
   /** Returns whether work of this name is running. */
   isWorking(name: string): Promise<boolean>;
   endWork(name: string): Promise<void>;

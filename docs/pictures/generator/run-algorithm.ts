@@ -54,13 +54,13 @@ export async function runAlgorithm(limit: Limit, startMs = START_MS): Promise<Ru
   let resetAfterMs = 0;
   for (; nowMs < SHOWN_MS; nowMs += STEP_MS) {
     while (working[0] !== undefined && working[0].untilMs <= nowMs) {
-      await limiter.release({ ...request, id: working.shift()!.id });
+      await limiter.settle({ ...request, id: working.shift()!.id });
     }
     while (due[0] === nowMs) {
       due.shift();
       const id = `permit-${answered.length}`;
       const decision = holds
-        ? await limiter.acquire({ ...request, id })
+        ? await limiter.reserve(request, { id })
         : await limiter.check(request);
       const { allowed, delayMs } = decision;
       answered.push({ atMs: nowMs, allowed, goesAtMs: nowMs + delayMs });

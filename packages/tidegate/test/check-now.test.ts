@@ -52,7 +52,6 @@ test("hybrid: checkNow spends a lease, and takes nothing without one", async () 
     [decision?.allowed, decision?.source, decision?.remaining],
     [true, "lease", 998],
   );
-  assert.equal(limiter.checkNow({ ...request, id: "1" }), undefined, "only the store knows the id");
   assert.equal(limiter.checkNow({ ...request, cost: 1_001 }), undefined);
   await nodes.close();
 });

@@ -7,7 +7,7 @@ import { ALGORITHMS, inEveryWorld } from "../traps/worlds.ts";
 
 const bucket = (capacity: number) => [tokenBucket({ capacity, refill: "1/d" })];
 const request = { policy: "api", key: "a" };
-const left = async (limiter: Limiter) => (await limiter.explain(request)).candidate?.remaining;
+const left = async (limiter: Limiter) => (await limiter.peek(request)).candidate?.remaining;
 
 inEveryWorld("candidates", (world) => {
   for (const { name, limitOf } of ALGORITHMS) {
@@ -23,7 +23,7 @@ inEveryWorld("candidates", (world) => {
             all.map((limiter) => limiter.check({ ...request, cost })),
           );
           assert.deepEqual(both, enforced);
-          assert.deepEqual((await all[0]!.explain(request)).candidate, await all[2]!.peek(request));
+          assert.deepEqual((await all[0]!.peek(request)).candidate, await all[2]!.peek(request));
           await world.pass(2_000);
         }
       }
@@ -62,7 +62,7 @@ inEveryWorld("candidates", (world) => {
     assert.equal(await left(limiter), 4);
     await limiter.settle(permit);
     assert.equal(await left(limiter), 5);
-    assert.partialDeepStrictEqual(await limiter.withPermit(request, () => left(limiter)), {
+    assert.partialDeepStrictEqual(await limiter.schedule(request, () => left(limiter)), {
       value: 4,
     });
   });
@@ -81,7 +81,7 @@ test("keys with an override have no candidate, and a policy takes its candidate 
   });
   for (const key of ["a", "vip1"]) await limiter.check({ policy: "api", key });
   assert.deepEqual(keys, ["a"]);
-  assert.equal((await limiter.explain({ policy: "api", key: "vip1" })).override, "vip*");
+  assert.equal((await limiter.peek({ policy: "api", key: "vip1" })).override, "vip*");
   await assert.rejects(limiter.check({ policy: "api~candidate" as string, key: "a" }), {
     code: "UNKNOWN_POLICY",
   });

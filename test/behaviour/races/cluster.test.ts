@@ -37,7 +37,7 @@ describe("checkEvery over the slots of a Cluster, in 8 processes at once", {
 
   /** Sends a group to two workers at once under one id. */
   function askTwice(place: number, entries: readonly Entry[], id: string) {
-    return askSeveral([place, place + 3], (at) => fleet.call(at, "checkEvery", entries, { id }));
+    return askSeveral([place, place + 3], (at) => fleet.call(at, "check", entries, { id }));
   }
 
   /**
@@ -53,7 +53,7 @@ describe("checkEvery over the slots of a Cluster, in 8 processes at once", {
       const id = `${round.seed}-${count}`;
       const entries = groupOf(random, `${round.seed}-${Math.floor(count / GROUPS_EACH)}`);
       const { allowed } = await askFor(ledger, entries, () => {
-        return repeated ? askTwice(place, entries, id) : fleet.call(place, "checkEvery", entries);
+        return repeated ? askTwice(place, entries, id) : fleet.call(place, "check", entries);
       });
       seen[allowed ? "allowed" : "denied"] += 1;
       if (random.below(10) > 0) return;

@@ -44,7 +44,7 @@ describe("plain checks beside groups, ids and refunds, in 8 processes at once", 
         [single, () => fleet.call(place, "check", single[0]!)],
         [single, () => fleet.call(place, "check", single[0]!)],
         [single, () => fleet.call(place, "check", { ...single[0]!, id })],
-        [entries, () => fleet.call(place, "checkEvery", entries)],
+        [entries, () => fleet.call(place, "check", entries)],
       ] as const;
       const [asked, call] = random.pick(kinds);
       const { allowed } = await askFor(ledger, asked, call);

@@ -45,7 +45,7 @@ describe("ttls of 8 processes", { skip: withoutRedis }, () => {
     const asked = { policy: "expiring", key, cost: LIMITS.expiring / 4 };
     const places = [0, 1, 2, 3];
     const beforeMs = await nowMs(redis.client);
-    const permits = await Promise.all(places.map((place) => fleet.call(place, "acquire", asked)));
+    const permits = await Promise.all(places.map((place) => fleet.call(place, "reserve", asked)));
     const afterMs = await nowMs(redis.client);
     assert.ok(permits.every(({ allowed }) => allowed));
     await Promise.all(places.map((place) => fleet.kill(place)));
@@ -53,7 +53,7 @@ describe("ttls of 8 processes", { skip: withoutRedis }, () => {
     const denials: { readonly askedMs: number; readonly retryAfterMs: number | null }[] = [];
     const admittedMs = await untilAdmitted(async () => {
       const askedMs = await nowMs(redis.client);
-      const { allowed, retryAfterMs } = await fleet.call(4, "acquire", all);
+      const { allowed, retryAfterMs } = await fleet.call(4, "reserve", all);
       if (!allowed) denials.push({ askedMs, retryAfterMs });
       return allowed;
     });
@@ -83,7 +83,7 @@ describe("ttls of 8 processes", { skip: withoutRedis }, () => {
     const begunMs = await nowMs(redis.client);
     const admittedOf = async () => {
       const others = Array.from({ length: FLEET_SIZE - 3 }, (_, index) => index + 3);
-      const asks = others.map((place) => fleet.call(place, "acquire", guarded));
+      const asks = others.map((place) => fleet.call(place, "reserve", guarded));
       return (await Promise.all(asks)).filter(({ allowed }) => allowed).length;
     };
     let admitted = 0;

@@ -44,7 +44,7 @@ describe("acquire and release, in 8 processes at once", { skip: onlyLong || with
         const asked = { policy: "expiring", key: random.pick(KEYS), cost: random.between(1, 3) };
         const { key, cost } = asked;
         const askedMs = performance.now();
-        const permit = await fleet.call(place, "acquire", asked);
+        const permit = await fleet.call(place, "reserve", asked);
         if (!permit.allowed) return;
         const hold = holds.get(key)!.begin(cost, askedMs);
         held += 1;
@@ -93,7 +93,7 @@ describe("acquire and release, in 8 processes at once", { skip: onlyLong || with
         const cost = random.between(1, 3);
         const asked = { policy: "held", key, cost, id: `${round.seed}-${count}` };
         const permit = await askFor(ledger, [asked], () => {
-          return insist(place, (at) => fleet.call(at, "acquire", asked));
+          return insist(place, (at) => fleet.call(at, "reserve", asked));
         });
         if (!permit.allowed) return;
         if (random.below(4) === 0) await readAccount(ledger, redis.client, asked);

@@ -48,12 +48,12 @@ describe("request ids, in 8 processes at once", { skip: onlyLong || withoutRedis
           return { policy, key, cost: random.between(0, 4) };
         });
         const [entry] = entries as [Entry];
-        const kind = random.pick(["check", "checkEvery", "reserve"] as const);
-        const asked = kind === "checkEvery" ? entries : [entry];
+        const kind = random.pick(["check", "list", "reserve"] as const);
+        const asked = kind === "list" ? entries : [entry];
         const { allowed } = await askFor(ledger, asked, () => {
           return askAlike(random, (place) => {
-            return kind === "checkEvery"
-              ? fleet.call(place, kind, entries, { id })
+            return kind === "list"
+              ? fleet.call(place, "check", entries, { id })
               : fleet.call(place, kind, { ...entry, id });
           });
         });

@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { flushCompileCache } from "node:module";
-import { createLimiter, TidegateError } from "tidegate";
+import { createLimiter, type ReserveOptions, TidegateError } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { eventually } from "../../support/eventually.ts";
 import { extendDeadlines, patient } from "../../support/patient.ts";
@@ -18,10 +18,31 @@ const limiter = createLimiter({
 /** Functions that end the running work, by its name. */
 const endings = new Map<string, () => void>();
 
+/** Moves the options out of a request. */
+function split<Name extends "check" | "reserve" | "refund">(name: Name): WorkerCalls[Name] {
+  const call = limiter[name] as (asked: unknown, options: unknown) => never;
+  return (asked: object, options?: object) => {
+    if (Array.isArray(asked)) return call(asked, options);
+    const { id, ttl, ...request } = asked as ReserveOptions;
+    return call(request, { id, ttl, ...options });
+  };
+}
+
+const settle: WorkerCalls["settle"] = async (...args) => {
+  const settlement = await limiter.settle(...args);
+  if (settlement.pending) throw new TidegateError("STORE_UNAVAILABLE", "the settlement is pending");
+  return settlement;
+};
+
 const calls: WorkerCalls = {
   ...limiter,
+  check: split("check"),
+  reserve: split("reserve"),
+  refund: split("refund"),
+  settle,
+  release: async (held) => (await settle(held)).settled,
   beginWork(request, name) {
-    return limiter.withPermit(request, async (_permit, signal) => {
+    return limiter.schedule(request, async (_permit, signal) => {
       const ended = new Promise<"done" | "lost">((resolve) => {
         endings.set(name, () => resolve("done"));
         signal.addEventListener("abort", () => resolve("lost"), { once: true });

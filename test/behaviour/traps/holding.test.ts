@@ -37,7 +37,7 @@ test("trap 14: while Redis hangs, calls for units and permits end by themselves 
       acquire: () => limiter.reserve(job, { id: "p" }),
       extend: () => limiter.extend(kept),
       release: () => limiter.settle(given),
-      withPermit: () => limiter.withPermit({ ...job, id: "w" }, async () => (worked += 1)),
+      schedule: () => limiter.schedule(job, async () => (worked += 1), { retry: false }),
     };
     process.kill(server.pid, "SIGSTOP");
     // Run all calls twice: first on the hanging connection, then without one. Redis resumes only after all have ended.

@@ -85,7 +85,7 @@ export function createChooser(standard: LimitSet, plans: Plans): (choice: LimitC
 function choiceOf(limits: readonly Limit[]): string {
   let text = "";
   try {
-    text = JSON.stringify(limits);
+    text = JSON.stringify(limits) ?? "";
   } catch {
     // The check below names the field.
   }

@@ -25,7 +25,7 @@ test("a literal works in a policy, an override, a candidate, ownLimits and setPo
   const api = { limits: of(1), candidate: of(2), overrides: [{ key: "vip", limits: of(3) }] };
   const limiter = createLimiter({ policies: { api }, defaultPolicy: "api", clock: manualClock() });
   assert.equal((await limiter.check({ key: "a" })).limit, 1);
-  assert.equal((await limiter.explain({ key: "a" })).candidate?.limit, 2);
+  assert.equal((await limiter.peek({ key: "a" })).candidate?.limit, 2);
   assert.equal((await limiter.check({ key: "vip" })).limit, 3);
   assert.equal((await limiter.check({ key: "a", limits: of(4) })).limit, 4);
   limiter.setPolicy("api", { limits: of(5) });

@@ -28,8 +28,8 @@ test("the excess is a debt, of at most the limit", async () => {
 test("a candidate is charged too", async () => {
   const { limiter, charge } = create({ candidate: upTo(4) });
   await charge(5);
-  const { decision, candidate } = await limiter.explain(request);
-  assert.deepEqual([decision.remaining, candidate?.remaining], [5, 0]);
+  const { remaining, candidate } = await limiter.peek(request);
+  assert.deepEqual([remaining, candidate?.remaining], [5, 0]);
 });
 
 test("an override and own limits apply, and a shadow policy takes nothing beyond its limit", async () => {

@@ -183,7 +183,7 @@ test("policies with permits reject checks, and others reject permits: each error
   await assert.rejects(limiter.settle({ ...api, id: "1" }), checkIt);
   await assert.rejects(limiter.extend({ ...api, id: "1" }), checkIt);
   await assert.rejects(
-    limiter.withPermit(api, async () => 1),
+    limiter.schedule(api, async () => 1),
     checkIt,
   );
   assert.equal((await limiter.peek(job)).allowed, true, "a look says whether there is one");

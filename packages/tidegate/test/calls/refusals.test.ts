@@ -23,14 +23,14 @@ function callsOf(limiter: Limiter, options?: CallOptions): Record<string, () => 
     checkAll: () => limiter.checkAll([a], options),
     checkEvery: () => limiter.check([a], options),
     peek: () => limiter.peek(a, options),
-    schedule: () => limiter.schedule(a, options),
+    schedule: () => limiter.schedule(a, undefined, options),
     reserve: () => limiter.reserve(a, options),
     settle: () => limiter.settle({ ...a, id: "1" }, 1, options),
     refund: () => limiter.refund(a, options),
     acquire: () => limiter.reserve(job, options),
     release: () => limiter.settle(held, undefined, options),
     extend: () => limiter.extend(held, options),
-    withPermit: () => limiter.withPermit(job, async () => 1, options),
+    withPermit: () => limiter.schedule(job, async () => 1, options),
   };
 }
 

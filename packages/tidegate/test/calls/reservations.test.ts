@@ -45,7 +45,7 @@ test("settling replaces the estimate with a smaller, equal or larger cost", asyn
       clock.advanceMs(1);
       const reservation = await limiter.reserve({ ...a, cost: 40 }, { ttl: "10m" });
       assert.equal(reservation.allowed, true);
-      assert.deepEqual([reservation.cost, reservation.ttlMs], [40, 600_000]);
+      assert.deepEqual([reservation.requests, reservation.ttlMs], [[{ ...a, cost: 40 }], 600_000]);
       assert.equal(await left(), 50);
       clock.advanceMs(1);
       await limiter.check({ ...a, cost: 10 });
@@ -104,7 +104,7 @@ test("an unsettled reservation counts in full after its ttl", async () => {
 test("the default ttl is a minute, and it can be up to a day", async () => {
   const { limiter } = create(fixedWindow({ limit: 100, window: "1h" }));
   const ttlMs = async (ttl?: string | number) => {
-    return (await limiter.reserve(ttl === undefined ? a : { ...a, ttl })).ttlMs;
+    return (await limiter.reserve(a, { ttl })).ttlMs;
   };
   assert.deepEqual(
     [await ttlMs(), await ttlMs("30s"), await ttlMs(5), await ttlMs("1d")],

@@ -1,195 +1,219 @@
-// schedule: waits for its turn in a queue, first come, first served.
+// schedule: waits for a turn under any limits, first come, first served.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type Decision, fixedWindow, type Limiter, leakyBucket } from "tidegate";
-import { Turns } from "../../src/calls/schedule.ts";
+import {
+  concurrency,
+  fixedWindow,
+  leakyBucket,
+  type PolicyOptions,
+  type Requests,
+  type ScheduleOptions,
+  tokenBucket,
+} from "tidegate";
+import { onlyLong } from "../../../../test/support/size.ts";
 import { createManualClock } from "../support/manual-clock.ts";
-import { createManualTimer, settled } from "../support/manual-timer.ts";
+import { settled } from "../support/manual-timer.ts";
+import { createSharedStore } from "../support/shared-store.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
 
-const q = { policy: "q", key: "k" };
+const queue = { policy: "queue", key: "k" };
+const bucket = { policy: "bucket", key: "k" };
+const slots = { policy: "slots", key: "k" };
 
-function create(queue = 5) {
-  const limits = [leakyBucket({ rate: "10/s", queue })];
-  return createTestLimiter({
-    q: { limits, overrides: [{ key: "bad", blocked: true }] },
-    plain: { limits: [fixedWindow({ limit: 1, window: "1h" })] },
+const POLICIES: Record<string, PolicyOptions> = {
+  queue: {
+    limits: [leakyBucket({ rate: "10/s", queue: 5 })],
+    overrides: [{ key: "bad", blocked: true }],
+  },
+  bucket: { limits: [tokenBucket({ capacity: 3, refill: "10/s" })] },
+  hour: { limits: [fixedWindow({ limit: 1, window: "1h" })] },
+  slots: { limits: [concurrency({ limit: 2, ttl: "1m" })] },
+  both: { limits: [concurrency({ limit: 5, ttl: "1m" }), leakyBucket({ rate: "1/s", queue: 10 })] },
+};
+
+/** Schedules work that lasts `workMs`, and records when it starts, in milliseconds. */
+function create({ isShared = false, workMs = 0 } = {}) {
+  const clock = createManualClock();
+  const store = isShared ? createSharedStore(clock) : undefined;
+  const own = createTestLimiter(POLICIES, { clock, store });
+  const startUs = clock.now();
+  const log: string[] = [];
+  const note = (text: string) => void log.push(`${text} ${(clock.now() - startUs) / 1_000}`);
+  const schedule = (names: string, requests: Requests, options?: ScheduleOptions) => {
+    for (const name of names) {
+      const work = () => {
+        note(name);
+        return workMs > 0 && new Promise<void>((resolve) => own.timer.after(workMs, resolve));
+      };
+      own.limiter.schedule(requests, work, options).then(
+        ({ allowed }) => allowed || note(`${name} denied`),
+        (error: Error) => note(`${name} ${error.message}`),
+      );
+    }
+  };
+  return { ...own, store, log, schedule };
+}
+
+for (const isShared of [false, true]) {
+  const place = isShared ? "in a shared store" : "in memory";
+
+  test(`a leaky bucket spaces the work, also beyond its queue, ${place}`, async () => {
+    const { timer, log, schedule } = create({ isShared });
+    schedule("abcdefgh", queue);
+    await timer.advanceMs(1_000);
+    assert.deepEqual(
+      log,
+      [..."abcdefgh"].map((name, index) => `${name} ${100 * index}`),
+    );
+    assert.equal(timer.size, 0);
+  });
+
+  test(`a small request does not overtake a large one; other keys do not wait, ${place}`, async () => {
+    const { timer, log, schedule } = create({ isShared });
+    schedule("ab", { ...bucket, cost: 2 });
+    schedule("c", { ...bucket, cost: 3 });
+    schedule("d", bucket);
+    schedule("e", { ...bucket, key: "other" });
+    await timer.advanceMs(1_000);
+    assert.deepEqual(log, ["a 0", "e 0", "b 100", "c 400", "d 500"]);
+  });
+
+  test(`work starts as soon as this limiter releases a permit, ${place}`, async () => {
+    const { timer, log, schedule } = create({ isShared, workMs: 1_234 });
+    schedule("abcde", slots);
+    await timer.advanceMs(5_000);
+    assert.deepEqual(log, ["a 0", "b 0", "c 1234", "d 1234", "e 2468"]);
+    assert.equal(timer.size, 0);
+  });
+
+  test(`a block also holds up the turn that was handed out, ${place}`, async () => {
+    const { limiter, timer, log, schedule } = create({ isShared });
+    schedule("abc", queue);
+    await timer.advanceMs(50);
+    await limiter.block(queue, "4s");
+    await timer.advanceMs(5_000);
+    assert.deepEqual(log, ["a 0", "b 4050", "c 4150"]);
   });
 }
 
-/** Schedules requests, and records the order and time of their departure, in milliseconds. */
-function createLog(limiter: Limiter, now: () => number) {
-  const startUs = now();
-  const gone: [name: string, atMs: number][] = [];
-  return {
-    gone,
-    schedule(name: string, request: Parameters<Limiter["schedule"]>[0] = q, signal?: AbortSignal) {
-      const call = limiter.schedule(request, signal === undefined ? {} : { signal });
-      call.then(
-        ({ allowed }) => gone.push([allowed ? name : `${name} denied`, (now() - startUs) / 1_000]),
-        (error: Error) => gone.push([`${name} ${error.message}`, (now() - startUs) / 1_000]),
-      );
-      return call;
-    },
-  };
-}
-
-test("admitted requests resolve in order, each after its delay", async () => {
-  const { limiter, clock, timer } = create();
-  const { gone, schedule } = createLog(limiter, clock.now);
-  const calls = ["a", "b", "c", "d"].map((name) => schedule(name));
-  await settled();
-  assert.deepEqual(gone, [["a", 0]], "the first at once");
-  await timer.advanceMs(99);
-  assert.equal(gone.length, 1);
-  await timer.advanceMs(300);
-  assert.deepEqual(gone, [
-    ["a", 0],
-    ["b", 100],
-    ["c", 200],
-    ["d", 300],
-  ]);
-  const decisions = await Promise.all(calls);
-  assert.deepEqual(
-    decisions.map(({ delayMs }) => delayMs),
-    [0, 100, 200, 300],
-  );
-  assert.equal(timer.size, 0);
+test("permits and a leaky bucket of one policy both apply", async () => {
+  const { timer, log, schedule } = create({ workMs: 60_000 });
+  schedule("abcdef", { policy: "both", key: "k" });
+  await timer.advanceMs(130_000);
+  assert.deepEqual(log, ["a 0", "b 1000", "c 2000", "d 3000", "e 4000", "f 60000"]);
 });
 
-test("a denial resolves at once, and so does an admission without a delay", async () => {
-  const { limiter, told } = create(1);
-  await limiter.schedule(q);
-  const waits = limiter.schedule(q);
-  const denied = await limiter.schedule(q);
-  assert.deepEqual([denied.allowed, denied.retryAfterMs], [false, 100]);
-  assert.equal((await limiter.schedule({ policy: "q", key: "bad" })).limitName, "blocked");
-  assert.equal((await limiter.schedule({ policy: "plain", key: "a" })).allowed, true);
-  assert.equal((await limiter.schedule({ policy: "plain", key: "a" })).allowed, false);
-  assert.equal(told.length, 6, "each is told when it is decided");
-  assert.equal(
-    await Promise.race([waits.then(() => "gone"), settled().then(() => "waits")]),
-    "waits",
-  );
-});
-
-test("requests with different costs keep their order; keys do not wait for each other", async () => {
-  const { limiter, clock, timer } = create();
-  const { gone, schedule } = createLog(limiter, clock.now);
-  schedule("a", { ...q, cost: 3 });
-  schedule("b", { ...q, cost: 2 });
-  schedule("c");
-  schedule("other", { ...q, key: "other" });
+test("a permit that another node releases is found within a second", async () => {
+  const { clock, store, timer, log, schedule } = create({ isShared: true });
+  const other = createTestLimiter(POLICIES, { clock, store }).limiter;
+  const held = await other.reserve({ ...slots, cost: 2 });
+  schedule("a", slots);
+  await timer.advanceMs(10_000);
+  await other.settle(held);
+  assert.deepEqual(log, []);
   await timer.advanceMs(1_000);
-  assert.deepEqual(gone, [
-    ["a", 0],
-    ["other", 0],
-    ["b", 300],
-    ["c", 500],
-  ]);
+  assert.equal(log.length, 1);
 });
 
-test("a request with a shorter delay overtakes no other, whatever the timers do", async () => {
-  const clock = createManualClock();
-  const timer = createManualTimer(clock);
-  const turns = new Turns(timer);
-  const gone: number[] = [];
-  const wait = (name: number, delayMs: number) => {
-    const decision = { allowed: true, policy: "q", key: "k", delayMs } as Decision;
-    turns.wait(decision, undefined).then(() => gone.push(name));
-  };
-  wait(1, 300);
-  wait(2, 100);
-  wait(3, 0);
-  wait(4, 400);
-  wait(5, 400);
-  assert.equal(turns.size, 5);
-  await timer.advanceMs(299);
-  assert.deepEqual(gone, []);
-  await timer.advanceMs(1);
-  assert.deepEqual(gone, [1, 2, 3]);
-  await timer.advanceMs(100);
-  assert.deepEqual(gone, [1, 2, 3, 4, 5]);
-  assert.equal(turns.size, 0, "nothing is kept");
-  wait(6, 0);
+test("only the first of a line asks the store", async () => {
+  const { timer, store, log, schedule } = create({ isShared: true });
+  schedule("x".repeat(1_000), { policy: "hour", key: "k" });
+  await timer.advanceMs(60_000);
+  assert.equal(log.length, 1);
+  assert.ok(store!.works.length < 12, `${store!.works.length} calls`);
+});
+
+test("an exhausted key does not hold up other lists that share a key with it", async () => {
+  const { timer, log, schedule } = create();
+  const listOf = (key: string) => [bucket, { policy: "hour", key }];
+  schedule("ab", listOf("ann"));
+  schedule("c", listOf("bob"));
+  await timer.advanceMs(3_600_000);
+  assert.deepEqual(log, ["a 0", "c 0", "b 3600000"]);
+});
+
+test("maxWait denies at once if the wait is known to be longer, and else when it ends", async () => {
+  const { timer, log, schedule } = create({ workMs: 1_000 });
+  schedule("ab", { policy: "hour", key: "k" }, { maxWait: "1m" });
+  schedule("cdef", slots, { maxWait: 300 });
+  await timer.advanceMs(5_000);
+  assert.deepEqual(log.sort(), ["a 0", "b denied 0", "c 0", "d 0", "e denied 300", "f denied 300"]);
+});
+
+test("a short maxWait ends behind a long one, and a turn that is too late is given back", async () => {
+  const { limiter, timer, log, schedule } = create();
+  schedule("ab", { policy: "hour", key: "k" });
+  schedule("c", { policy: "hour", key: "k" }, { maxWait: 250 });
+  schedule("de", queue, { maxWait: 50 });
   await settled();
-  assert.deepEqual(gone.at(-1), 6);
+  assert.equal((await limiter.peek(queue)).delayMs, 100);
+  await timer.advanceMs(1_000);
+  assert.deepEqual(log.sort(), ["a 0", "c denied 250", "d 0", "e denied 0"]);
 });
 
-test("an aborted signal ends the wait with its reason, and later requests do not move up too early", async () => {
-  const { limiter, clock, timer } = create();
-  const { gone, schedule } = createLog(limiter, clock.now);
+test("with a maxWait of 0, requests that fit are all admitted", async () => {
+  const { log, schedule } = create({ isShared: true });
+  schedule("abcde", bucket, { maxWait: 0 });
+  await settled();
+  assert.deepEqual(log.sort(), ["a 0", "b 0", "c 0", "d denied 0", "e denied 0"]);
+});
+
+test("a request that no wait would admit is denied at once", async () => {
+  const { log, schedule } = create();
+  schedule("a", { ...queue, key: "bad" });
+  schedule("b", { ...bucket, cost: 4 });
+  await settled();
+  assert.deepEqual(log, ["a denied 0", "b denied 0"]);
+});
+
+test("without retries, only the queue of a leaky bucket waits", async () => {
+  const { timer, log, schedule } = create();
+  schedule("abcdefg", queue, { retry: false });
+  await timer.advanceMs(1_000);
+  assert.deepEqual(log.sort(), ["a 0", "b 100", "c 200", "d 300", "e 400", "f 500", "g denied 0"]);
+});
+
+test("an abort ends the wait, with or without a turn, and the others move up", async () => {
+  const { timer, log, schedule } = create();
   const controller = new AbortController();
-  schedule("a");
-  schedule("b", q, controller.signal);
-  schedule("c");
+  schedule("a", queue);
+  schedule("bc", queue, { signal: controller.signal });
+  schedule("d", queue);
   await timer.advanceMs(50);
   controller.abort(new Error("gave up"));
-  await settled();
-  assert.deepEqual(gone, [
-    ["a", 0],
-    ["b gave up", 50],
-  ]);
-  assert.equal(timer.size, 1, "its timer is cancelled");
+  schedule("e", queue, { signal: controller.signal });
   await timer.advanceMs(1_000);
-  assert.deepEqual(gone.at(-1), ["c", 200], "the place that was given up stays taken");
-});
-
-test("requests that only waited for an aborted one resolve at once", async () => {
-  const clock = createManualClock();
-  const timer = createManualTimer(clock);
-  const turns = new Turns(timer);
-  const controller = new AbortController();
-  const decision = (delayMs: number) => {
-    return { allowed: true, policy: "q", key: "k", delayMs } as Decision;
-  };
-  const first = turns.wait(decision(1_000), controller.signal);
-  const second = turns.wait(decision(10), undefined);
-  await timer.advanceMs(10);
-  controller.abort(new Error("gave up"));
-  await assert.rejects(first, /gave up/);
-  assert.equal((await second).delayMs, 10);
-  assert.equal(turns.size, 0);
-});
-
-test("a signal that is already aborted takes no place in the queue", async () => {
-  const { limiter } = create();
-  const signal = AbortSignal.abort(new Error("gone"));
-  await assert.rejects(limiter.schedule(q, { signal }), /gone/);
-  assert.equal((await limiter.peek({ ...q, cost: 0 })).remaining, 6);
-  const turns = new Turns(createManualTimer(createManualClock()));
-  const decision = { allowed: true, policy: "q", key: "k", delayMs: 5 } as Decision;
-  await assert.rejects(turns.wait(decision, signal), /gone/);
-  assert.equal(turns.size, 0);
-});
-
-test("at most as many requests wait as the queue has room for, with one listener each", async () => {
-  const { limiter, timer } = create(99);
-  const controller = new AbortController();
-  const calls = Array.from({ length: 1_000 }, () => {
-    return limiter.schedule(q, { signal: controller.signal });
-  });
-  const ends = Promise.allSettled(calls);
-  await settled();
-  assert.equal(timer.size, 99);
-  controller.abort(new Error("all gone"));
-  const outcomes = await ends;
-  assert.equal(outcomes.filter(({ status }) => status === "rejected").length, 99);
+  assert.deepEqual(log.sort(), ["a 0", "b gave up 50", "c gave up 50", "d 100", "e gave up 50"]);
   assert.equal(timer.size, 0);
 });
 
-test("requests that wait when the limiter closes finish in their turn; later ones are rejected", async () => {
-  const { limiter, clock, timer } = create();
-  const { gone, schedule } = createLog(limiter, clock.now);
-  schedule("a");
-  schedule("b");
+test("when the limiter closes, a turn that was handed out is kept, and the other requests are rejected", async () => {
+  const { limiter, timer, log, schedule } = create();
+  schedule("ab", queue);
+  schedule("cde", { policy: "hour", key: "k" });
   await settled();
   await limiter.close();
-  await assert.rejects(limiter.schedule(q), { code: "LIMITER_CLOSED" });
   await timer.advanceMs(100);
-  assert.deepEqual(gone, [
-    ["a", 0],
-    ["b", 100],
-  ]);
+  const closed = "the limiter is closed 0";
+  assert.deepEqual(log.sort(), ["a 0", "b 100", "c 0", `d ${closed}`, `e ${closed}`]);
+  assert.equal(timer.size, 0);
+});
+
+test("beyond 50,000 waiting requests, one more is denied, but a key with room is served", {
+  skip: onlyLong,
+}, async () => {
+  const { limiter } = create();
+  const request = { policy: "hour", key: "k" };
+  await limiter.check(request);
+  const waiting = Promise.allSettled(
+    Array.from({ length: 50_000 }, () => limiter.schedule(request)),
+  );
+  assert.partialDeepStrictEqual(await limiter.schedule(request), {
+    allowed: false,
+    source: "overload",
+  });
+  assert.equal((await limiter.schedule(bucket)).allowed, true);
+  await limiter.close();
+  await waiting;
 });

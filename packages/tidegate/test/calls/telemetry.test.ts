@@ -47,7 +47,7 @@ test("every decision is reported once, as it was returned", async () => {
   await same(() => limiter.reserve(job));
   await same(() => limiter.reserve({ ...job, key: "other" }));
   const before = told.length;
-  await limiter.withPermit({ ...job, key: "third" }, async () => timer.advanceMs(30_000));
+  await limiter.schedule({ ...job, key: "third" }, async () => timer.advanceMs(30_000));
   assert.equal(told.length, before + 1);
   const list = await limiter.checkAll([a, { ...a, id: "1" }, { ...a, key: "bad" }]);
   assert.deepEqual(told.slice(before + 1), list);

@@ -128,7 +128,7 @@ class History {
     if (call === "release" && held !== undefined) (await this.limiter.settle(held)).settled;
     const permit = await this.limiter.reserve({ ...request, cost: Math.max(cost, 1) });
     if (permit.allowed) this.#held.push(permit);
-    return [permit, permit.cost];
+    return [permit, Math.max(cost, 1)];
   }
 
   look(key: string, cost: number): Promise<Decision> {

@@ -340,7 +340,7 @@ test("a reset of a blocked key applies to all nodes, and to the candidate", asyn
   await cluster.nodes[2]!.limiter.reset(request);
   await setOnAll(cluster, api);
   assert.deepEqual(await remaining(cluster, "api"), [10, 10, 10]);
-  assert.equal((await cluster.nodes[0]!.limiter.explain(request)).candidate?.remaining, 20);
+  assert.equal((await cluster.nodes[0]!.limiter.peek(request)).candidate?.remaining, 20);
 });
 
 test("a block keeps the counts of the override that it interrupts, until a reset", async () => {

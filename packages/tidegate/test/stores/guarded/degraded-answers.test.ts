@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow } from "tidegate";
-import { askInTurn, createQuestion } from "../../../src/middleware/core/ask-limiter.ts";
 import { denialProblem } from "../../../src/middleware/core/problem-details.ts";
 import { createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
 
@@ -26,10 +25,8 @@ for (const [policy, source, allowed] of [
     const ways = {
       together: (key: string) =>
         limiter.check([policy, "own"].map((one) => ({ policy: one, key }))),
-      inTurn: (key: string) => {
-        const questions = [policy, "own"].map((one) => createQuestion(limiter, one, key, 1));
-        return askInTurn(limiter, questions, {} as never);
-      },
+      reserve: (key: string) =>
+        limiter.reserve([policy, "own"].map((one) => ({ policy: one, key }))),
     };
     for (const [key, ask] of Object.entries(ways)) {
       const first = (await ask(key))!;

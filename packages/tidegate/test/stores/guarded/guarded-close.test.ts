@@ -39,7 +39,7 @@ function askAll({ limiter }: GuardedLimiter) {
       limiter.reset(request),
       limiter.reserve({ policy: "job", key: "k" }),
       limiter.settle({ policy: "job", key: "k", id: "p" }),
-      limiter.withPermit({ policy: "job", key: "l" }, async () => 1),
+      limiter.schedule({ policy: "job", key: "l" }, async () => 1),
     ];
     for (const call of calls) count(call);
   }

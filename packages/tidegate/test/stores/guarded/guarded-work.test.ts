@@ -147,7 +147,7 @@ test("allow and deny: an uncounted permit has no ttl, and a denial grants none",
   assert.deepEqual([open.allowed, open.ttlMs, open.source], [true, 0, "fail-open"]);
   const closed = await limiter.reserve({ policy: "job-deny", key: "k" });
   assert.deepEqual([closed.allowed, closed.source], [false, "fail-closed"]);
-  const result = await limiter.withPermit({ policy: "job-allow", key: "k" }, async () => "done");
+  const result = await limiter.schedule({ policy: "job-allow", key: "k" }, async () => "done");
   assert.ok(result.allowed && result.value === "done");
 });
 
@@ -156,7 +156,7 @@ test("a callback with an uncounted permit is not aborted for a lost permit", asy
   await goAway();
   const { promise, resolve } = Promise.withResolvers<void>();
   let lost: AbortSignal | undefined;
-  const working = limiter.withPermit({ policy: "job-allow", key: "k" }, (_permit, signal) => {
+  const working = limiter.schedule({ policy: "job-allow", key: "k" }, (_permit, signal) => {
     lost = signal;
     return promise;
   });

@@ -1,8 +1,8 @@
-// withPermit: holds a permit while the work runs, and aborts its signal if the permit is lost.
+// The work of schedule: its reservation is held while it runs, and its signal aborts if that is lost.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { concurrency, type PermitResult } from "tidegate";
+import { concurrency } from "tidegate";
 import { bareStore } from "../support/bare-store.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { settled } from "../support/manual-timer.ts";
@@ -47,7 +47,7 @@ function createWork<Value>() {
 
 test("returns the result of the callback, and releases the permit", async () => {
   const { limiter, isHeld, timer } = create();
-  const result = await limiter.withPermit(job, async (permit, signal) => {
+  const result = await limiter.schedule(job, async (permit, signal) => {
     assert.deepEqual([permit.allowed, permit.ttlMs, signal.aborted], [true, 9_000, false]);
     assert.equal(await isHeld(), true);
     return 42;
@@ -60,22 +60,21 @@ test("returns the result of the callback, and releases the permit", async () => 
 test("a denial is a value, and the callback is not called", async () => {
   const { limiter } = create();
   await limiter.reserve(job);
-  const result: PermitResult<never> = await limiter.withPermit(job, () => assert.fail("begun"));
-  assert.equal(result.allowed, false);
-  assert.equal(result.permit.retryAfterMs, 1_000);
+  const result = await limiter.schedule(job, () => assert.fail("begun"), { maxWait: 0 });
+  assert.deepEqual([result.allowed, result.retryAfterMs], [false, 1_000]);
 });
 
 test("if the callback throws, the permit is released and the error is passed on", async () => {
   const { limiter, isHeld, timer } = create();
   const error = new Error("broken");
   await assert.rejects(
-    limiter.withPermit(job, async () => {
+    limiter.schedule(job, async () => {
       throw error;
     }),
     error,
   );
   await assert.rejects(
-    limiter.withPermit(job, () => {
+    limiter.schedule(job, () => {
       throw error;
     }),
     error,
@@ -86,47 +85,41 @@ test("if the callback throws, the permit is released and the error is passed on"
 test("the permit is extended three times per ttl while the callback runs, and not afterwards", async () => {
   const { limiter, timer, isHeld, kinds } = create();
   const work = createWork<string>();
-  const call = limiter.withPermit(job, work.run);
+  const call = limiter.schedule(job, work.run);
   await timer.advanceMs(60_000);
   assert.deepEqual([work.aborted, await isHeld()], [false, true]);
   assert.equal(kinds(), `take${" extend".repeat(20)}`);
   work.resolve("done");
   assert.equal((await call).allowed, true);
   await timer.advanceMs(60_000);
-  assert.equal(kinds(), `take${" extend".repeat(20)} release`);
+  assert.equal(kinds(), `take${" extend".repeat(20)} settle`);
   assert.deepEqual([timer.size, await isHeld()], [0, false]);
 });
 
-test("a permit that was already held is first extended within the rest of its ttl", async () => {
-  const { limiter, timer, isHeld, kinds } = create();
-  const request = { ...job, id: "worker-1" };
-  await limiter.reserve(request);
-  await timer.advanceMs(8_400);
+test("work that settles by itself is neither extended nor settled again, and its signal stays quiet", async () => {
+  const { limiter, timer, kinds } = create();
   const work = createWork<string>();
-  const call = limiter.withPermit(request, work.run);
-  await timer.advanceMs(199);
-  assert.equal(kinds(), "take take");
-  await timer.advanceMs(1);
-  assert.equal(kinds(), "take take extend", "600 ms were left");
-  await timer.advanceMs(9_000);
-  assert.deepEqual([kinds(), work.aborted], [`take take${" extend".repeat(4)}`, false]);
-  assert.equal(await isHeld(), true);
+  const call = limiter.schedule(job, async (reservation, signal) => {
+    await limiter.settle(reservation);
+    return work.run(reservation, signal);
+  });
+  await timer.advanceMs(60_000);
   work.resolve("done");
-  assert.equal((await call).allowed, true);
-  assert.equal(await isHeld(), false);
+  await call;
+  assert.deepEqual([kinds(), work.aborted, timer.size], ["take settle", false, 0]);
 });
 
 test("if the permit is lost, the signal aborts and the extensions stop", async () => {
   const { limiter, timer, kinds } = create();
   const work = createWork<string>();
-  const call = limiter.withPermit(job, work.run);
+  const call = limiter.schedule(job, work.run);
   await settled();
   await limiter.reset(job);
   await timer.advanceMs(2_999);
   assert.equal(work.aborted, false);
   await timer.advanceMs(1);
   assert.equal(work.aborted, true);
-  assert.match(String(work.reason), /the permit "[^"]+" is not held any more/);
+  assert.match(String(work.reason), /the reservation "[^"]+" is not held any more/);
   await timer.advanceMs(60_000);
   assert.equal(kinds(), "take reset extend");
   work.resolve("ended anyhow");
@@ -136,7 +129,7 @@ test("if the permit is lost, the signal aborts and the extensions stop", async (
 test("one failed extension is harmless; if all fail, the signal aborts at the end of the ttl", async () => {
   const { limiter, timer, store } = create();
   const work = createWork<string>();
-  const call = limiter.withPermit(job, work.run);
+  const call = limiter.schedule(job, work.run);
   await settled();
   store.endings.push("lost");
   await timer.advanceMs(20_000);
@@ -155,7 +148,7 @@ test("a ttl starts when the call that extends it is sent", async () => {
   const work = createWork<string>();
   const gate = Promise.withResolvers<void>();
   const run = store.run.bind(store);
-  const call = limiter.withPermit(job, work.run);
+  const call = limiter.schedule(job, work.run);
   await settled();
   // Redis extends at once, but responds after five seconds. Later calls are lost.
   store.run = async (one) => {
@@ -180,7 +173,7 @@ test("the caller's signal is passed to the callback, and ends the call while it 
   const controller = new AbortController();
   const { signal } = controller;
   const work = createWork<string>();
-  const call = limiter.withPermit(job, work.run, { signal });
+  const call = limiter.schedule(job, work.run, { signal });
   await settled();
   controller.abort(new Error("stop"));
   assert.deepEqual([work.aborted, work.reason?.message], [true, "stop"]);
@@ -188,9 +181,9 @@ test("the caller's signal is passed to the callback, and ends the call while it 
   work.resolve("stopped");
   await call;
   assert.equal(await isHeld(), false);
-  await assert.rejects(limiter.withPermit(job, work.run, { signal }), /stop/);
+  await assert.rejects(limiter.schedule(job, work.run, { signal }), /stop/);
   const early = new AbortController();
-  const never = limiter.withPermit(job, () => assert.fail("begun"), { signal: early.signal });
+  const never = limiter.schedule(job, () => assert.fail("begun"), { signal: early.signal });
   early.abort(new Error("early"));
   await assert.rejects(never, /early/);
   await settled();
@@ -200,12 +193,12 @@ test("the caller's signal is passed to the callback, and ends the call while it 
 test("a failed release hides neither the result nor the error", async () => {
   const { limiter, store, isHeld, clock } = create();
   store.endings.push("ok", "lost", "ok", "lost");
-  const result = await limiter.withPermit(job, async () => "value");
+  const result = await limiter.schedule(job, async () => "value");
   assert.equal(result.allowed && result.value, "value");
-  assert.equal(await isHeld(), true, "until its ttl ends");
+  assert.equal(await isHeld(), true, "until the settlement is sent again");
   clock.advanceMs(9_000);
   await assert.rejects(
-    limiter.withPermit(job, async () => {
+    limiter.schedule(job, async () => {
       throw new Error("broken");
     }),
     /broken/,
@@ -221,7 +214,7 @@ test("unlimited keys and shadow denials have no permit to extend or lose", async
     [shadow, "j"],
   ] as const) {
     const work = createWork<string>();
-    const call = limiter.withPermit({ policy: "job", key }, work.run);
+    const call = limiter.schedule({ policy: "job", key }, work.run);
     await timer.advanceMs(100_000);
     assert.deepEqual([work.aborted, timer.size], [false, 0]);
     work.resolve("done");
@@ -231,11 +224,11 @@ test("unlimited keys and shadow denials have no permit to extend or lose", async
 
 test("an invalid callback is rejected before a permit is acquired", async () => {
   const { limiter, store } = create();
-  for (const work of [undefined, null, "work", {}] as never[]) {
-    await assert.rejects(limiter.withPermit(job, work), {
+  for (const work of [null, "work", {}] as never[]) {
+    await assert.rejects(limiter.schedule(job, work), {
       code: "INVALID_REQUEST",
       field: "work",
-      message: /^work must be a function that is given a permit, got /,
+      message: /^work must be a function, or undefined before the options, got /,
     });
   }
   assert.deepEqual(store.works, []);

@@ -36,7 +36,7 @@ describe("checkEvery, in 8 processes at once", { skip: withoutRedis }, () => {
       groups += 1;
       const entries = groupOf(random, `${round.seed}-${Math.floor(groups / GROUPS_EACH)}`);
       const { allowed } = await askFor(ledger, entries, () => {
-        return fleet.call(place, "checkEvery", entries);
+        return fleet.call(place, "check", entries);
       });
       if (allowed) admitted += 1;
       else denied += 1;

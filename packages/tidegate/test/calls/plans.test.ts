@@ -1,0 +1,134 @@
+// Plans, the limits of a request, and overrides on top of both.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import {
+  concurrency,
+  fixedWindow,
+  type KeyRequest,
+  type OverrideOptions,
+  tokenBucket,
+} from "tidegate";
+import { writtenLimits } from "tidegate/validation";
+import { createTestLimiter } from "../support/test-limiter.ts";
+
+const ann = { policy: "api", key: "ann" };
+const burst = (capacity: number) => tokenBucket({ name: "burst", capacity, refill: "10/s" });
+const daily = (limit: number) => fixedWindow({ name: "daily", limit, window: "1d" });
+const API = { limits: [daily(1_000), burst(300)], plans: { pro: [burst(400), daily(5_000)] } };
+
+function create(overrides: OverrideOptions[] = []) {
+  const own = createTestLimiter({ api: { ...API, overrides } });
+  const left = async (request: KeyRequest = ann) =>
+    (await own.limiter.peek(request)).limits
+      .map((one) => `${one.name} ${one.remaining}/${one.limit}`)
+      .join(", ");
+  return { ...own, left };
+}
+
+test("an upgrade keeps the count, and a look shows the plan of the last charge", async () => {
+  const { limiter, left } = create();
+  await limiter.check({ ...ann, cost: 200 });
+  await limiter.check({ ...ann, plan: "pro" });
+  assert.equal(await left(), "burst 199/400, daily 4799/5000");
+  assert.equal((await limiter.peek(ann)).plan, "pro");
+  await limiter.check({ ...ann, limits: [daily(300)] });
+  assert.equal(await left(), "daily 98/300");
+  assert.deepEqual((await limiter.peek(ann)).ownLimits, [daily(300)]);
+  await limiter.check(ann);
+  assert.equal(await left(), "daily 797/1000, burst 98/300");
+});
+
+test("a look falls back to the policy's limits if the plan is gone", async () => {
+  const { limiter, left } = create();
+  await limiter.check({ ...ann, plan: "pro" });
+  limiter.setPolicy("api", { limits: API.limits });
+  assert.equal(await left(), "daily 999/1000, burst 299/300");
+});
+
+test("an override replaces the limits that it names, and its undo hands out nothing", async () => {
+  const nameless = tokenBucket({ capacity: 500, refill: "50/s" });
+  const table: [Omit<OverrideOptions, "key">, string][] = [
+    [{ limits: [nameless] }, "daily 799/1000, burst 299/500"],
+    [{ limits: [daily(2_000)] }, "daily 1799/2000, burst 99/300"],
+    [{ limits: [burst(500)], only: true }, "burst 299/500"],
+    [{ limits: [concurrency({ limit: 2, ttl: "1m" })] }, "daily 799/1000, burst 99/300, api-3 2/2"],
+    [{ plan: "pro" }, "burst 199/400, daily 4799/5000"],
+    [{ plan: "pro", limits: [daily(9_000)] }, "burst 199/400, daily 8799/9000"],
+  ];
+  for (const [override, expected] of table) {
+    const { limiter, left } = create();
+    await limiter.check({ ...ann, cost: 200 });
+    limiter.setPolicy("api", { ...API, overrides: [{ key: "ann", ...override }] });
+    await limiter.check(ann);
+    assert.equal(await left(), expected);
+    limiter.setPolicy("api", API);
+    assert.match(await left(), /^daily (799|800)\/1000/);
+  }
+  assert.deepEqual(writtenLimits("api", API.limits, { key: "ann", limits: [nameless] }), [
+    daily(1_000),
+    { ...nameless, name: "burst" },
+  ]);
+});
+
+test("an override's limits lie over the request's plan; its plan replaces that", async () => {
+  const { left } = create([
+    { key: "ann", limits: [daily(7)] },
+    { key: "bob", plan: "pro" },
+  ]);
+  assert.equal(await left({ ...ann, plan: "pro" }), "burst 400/400, daily 7/7");
+  assert.equal(await left({ ...ann, limits: [burst(9)] }), "burst 9/9, daily 7/7");
+  assert.equal(
+    await left({ ...ann, key: "bob", limits: [burst(9)] }),
+    "burst 400/400, daily 5000/5000",
+  );
+});
+
+test("a reservation keeps its limits, permits included", async () => {
+  const { limiter, left } = create();
+  const request = {
+    ...ann,
+    cost: 5,
+    limits: [daily(10), concurrency({ name: "slots", limit: 5, ttl: "1m" })],
+  };
+  const reservation = await limiter.reserve(request);
+  assert.equal(await left(), "daily 5/10, slots 0/5");
+  await limiter.settle(reservation, 2);
+  assert.equal(await left(), "daily 8/10, slots 5/5");
+});
+
+test("equal lists of limits are compiled once", () => {
+  const { limiter } = create();
+  const describe = () => limiter.describe("api", "ann", { limits: [daily(5)] });
+  assert.equal(describe(), describe());
+});
+
+test("wrong plans and limits name their field", async () => {
+  const { limiter } = create();
+  const table: [object, RegExp][] = [
+    [{ plan: "prp" }, /^plan must be pro, got "prp"/],
+    [{ plan: "constructor" }, /^plan must be pro/],
+    [{ plan: "pro", limits: [daily(1)] }, /^plan must be left out if the request has limits/],
+    [{ limits: [{ ...daily(1), limit: -2 }] }, /^limits\[0\]\.limit must be/],
+    [{ limits: "many" }, /^limits must be a list/],
+    [{ limits: null }, /^limits must be a list/],
+    [{ limits: () => [] }, /^limits must be a list/],
+  ];
+  for (const [choice, message] of table)
+    await assert.rejects(limiter.check({ ...ann, ...choice }), {
+      code: "INVALID_REQUEST",
+      message,
+    });
+  await assert.rejects(limiter.check([ann, { ...ann, plan: "pro" }]), {
+    field: "requests[1].limits",
+  });
+  assert.throws(() => create([{ key: "ann", plan: "gold" }]), {
+    field: "policies.api.overrides[0].plan",
+  });
+  assert.throws(() => create([{ key: "ann", plan: "pro", only: true }]), {
+    field: "policies.api.overrides[0].only",
+  });
+  assert.throws(() => limiter.setPolicy("api", { ...API, plans: { "a b": API.limits } }), {
+    code: "INVALID_OPTION",
+  });
+});
