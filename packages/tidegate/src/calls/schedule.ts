@@ -1,9 +1,11 @@
 // Waits for a turn, runs the work and settles. It uses only the public calls, so the client of the service shares it.
 
+import { hasTrait } from "../algorithms/algorithms.ts";
 import { createBlocked, type Decision } from "../decision.ts";
 import type {
   CheckRequest,
   Held,
+  LimitDescription,
   Limiter,
   Requests,
   Reservation,
@@ -147,7 +149,9 @@ class Turns {
       const decision = await this.#ask(job, true);
       if (decision.allowed || decision.retryAfterMs === null) return decision;
       const index = indexOf(decision);
-      const isPermit = this.#isPermit(listOf(job.requests)[index]!, decision);
+      const isPermit = this.#limitsOf(listOf(job.requests)[index]!).some(
+        ({ name, algorithm }) => name === decision.limitName && algorithm === "concurrency",
+      );
       const leftMs = this.#leftMs(job);
       if (isPermit ? leftMs <= 0 : leftMs < decision.retryAfterMs) return decision;
       lines.stall(lines.join(waiter, waiter.names[index]!), decision.parts?.[index] ?? decision);
@@ -182,6 +186,8 @@ class Turns {
   /** Reserves, and waits for the delay. If the turn cannot be used, gives it back. */
   async #ask(job: Job, willRetry: boolean): Promise<Decision> {
     const { signal, ttl } = job.options;
+    const late = Number.isFinite(job.untilUs) ? await this.#findLate(job) : undefined;
+    if (late !== undefined) return late;
     const reservation = await this.#calls.reserve(
       job.requests,
       signal ? { ttl, signal } : { ttl },
@@ -196,6 +202,17 @@ class Turns {
     } finally {
       if (decision !== reservation) await this.#end(reservation, 0);
     }
+  }
+
+  /**
+   * Returns a denial if a leaky bucket's next turn is later than `maxWait`. It looks first, because a place in the
+   * queue cannot be given back: requests that took one in vain would keep it full.
+   */
+  async #findLate(job: Job): Promise<Decision | undefined> {
+    const queued = listOf(job.requests).filter((one) => hasTrait(this.#limitsOf(one), "delays"));
+    const looks = await Promise.all(queued.map((one) => this.#calls.peek(one)));
+    const late = looks.find(({ delayMs }) => delayMs > Math.max(this.#leftMs(job), 0));
+    return late && denialOf({ ...late, retryAfterMs: late.delayMs });
   }
 
   /** Returns the reservation after its delay, or a denial if that is too long or a key was blocked meanwhile. */
@@ -234,15 +251,12 @@ class Turns {
     return (untilUs - this.#clock.now()) / 1_000;
   }
 
-  #isPermit(request: CheckRequest, { policy, limitName }: Decision): boolean {
+  #limitsOf(request: CheckRequest): readonly LimitDescription[] {
     try {
-      const { limits } = this.#calls.describe(policy, request.key, request);
-      return limits.some(
-        ({ name, algorithm }) => name === limitName && algorithm === "concurrency",
-      );
+      return this.#calls.describe(request.policy!, request.key, request).limits;
     } catch {
-      // A client may not have the policy yet.
-      return false;
+      // A client may not have the policy yet. Other errors come from `reserve`.
+      return [];
     }
   }
 }

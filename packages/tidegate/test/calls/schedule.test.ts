@@ -97,6 +97,28 @@ for (const isShared of [false, true]) {
   });
 }
 
+test("workers that block their key after a 429 make at most one call each during the ban", async () => {
+  const { clock, store, timer } = create({ isShared: true });
+  const banUs = clock.now() + 1_000_000;
+  const isBanned = () => clock.now() >= banUs && clock.now() < banUs + 4_000_000;
+  const calls = { made: 0, banned: [0, 0, 0, 0] };
+  const workers = calls.banned.flatMap((_, index) => {
+    const { limiter } = createTestLimiter(POLICIES, { clock, store, timer });
+    const call = async () => {
+      const isRefused = isBanned();
+      await new Promise<void>((resolve) => timer.after(250, resolve));
+      calls.made += 1;
+      if (!isRefused) return;
+      calls.banned[index]! += 1;
+      await limiter.block(queue, "4s");
+    };
+    return Array.from({ length: 20 }, () => limiter.schedule(queue, call));
+  });
+  await timer.advanceMs(20_000);
+  await Promise.all(workers);
+  assert.deepEqual([calls.made, Math.max(...calls.banned)], [80, 1]);
+});
+
 test("permits and a leaky bucket of one policy both apply", async () => {
   const { timer, log, schedule } = create({ workMs: 60_000 });
   schedule("abcdef", { policy: "both", key: "k" });
@@ -141,7 +163,7 @@ test("maxWait denies at once if the wait is known to be longer, and else when it
   assert.deepEqual(log.sort(), ["a 0", "b denied 0", "c 0", "d 0", "e denied 300", "f denied 300"]);
 });
 
-test("a short maxWait ends behind a long one, and a turn that is too late is given back", async () => {
+test("a short maxWait ends behind a long one, and a turn that is too late is not taken", async () => {
   const { limiter, timer, log, schedule } = create();
   schedule("ab", { policy: "hour", key: "k" });
   schedule("c", { policy: "hour", key: "k" }, { maxWait: 250 });
@@ -184,7 +206,7 @@ test("an abort ends the wait, with or without a turn, and the others move up", a
   controller.abort(new Error("gave up"));
   schedule("e", queue, { signal: controller.signal });
   await timer.advanceMs(1_000);
-  assert.deepEqual(log.sort(), ["a 0", "b gave up 50", "c gave up 50", "d 100", "e gave up 50"]);
+  assert.deepEqual(log.sort(), ["a 0", "b gave up 50", "c gave up 50", "d 200", "e gave up 50"]);
   assert.equal(timer.size, 0);
 });
 
