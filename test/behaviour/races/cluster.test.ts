@@ -17,7 +17,7 @@ import { LIMITS, type PolicyName } from "./policies.ts";
 /** After this many groups the keys change to ones that have room. */
 const GROUPS_EACH = 500;
 
-describe("checkEvery over the slots of a Cluster, in 8 processes at once", {
+describe("lists over the slots of a Cluster, in 8 processes at once", {
   skip: onlyLong || withoutRedis,
 }, () => {
   let cluster: RedisCluster;

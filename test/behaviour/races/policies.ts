@@ -71,3 +71,22 @@ export const policies: Readonly<Record<PolicyName, PolicyOptions>> = {
   expiring: { limits: [concurrency({ limit: LIMITS.expiring, ttl: TTL_MS })] },
   guarded: { limits: [concurrency({ limit: LIMITS.guarded, ttl: TTL_MS })] },
 };
+
+/** Seven budgets of an AI gateway. */
+export const BUDGETS = {
+  "ai-user": {
+    limits: [
+      fixedWindow({ name: "requests", limit: 60, window: AGE }),
+      tokenBucket({ name: "input", unit: "input", capacity: 500, refill: `500/${AGE}` }),
+      slidingLog({ name: "output", unit: "output", limit: 800, window: AGE }),
+      slidingWindow({ name: "money", unit: "microdollars", limit: 2_000, window: AGE }),
+    ],
+  },
+  "ai-org": {
+    limits: [
+      fixedWindow({ name: "input", unit: "input", limit: 1_500, window: AGE }),
+      tokenBucket({ name: "money", unit: "microdollars", capacity: 6_000, refill: `6000/${AGE}` }),
+      concurrency({ name: "streams", limit: 60, ttl: "10m" }),
+    ],
+  },
+} satisfies Record<string, PolicyOptions>;

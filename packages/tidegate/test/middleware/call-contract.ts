@@ -145,10 +145,10 @@ export function testCalls(name: string, serve: ServeCalls): void {
       await gate.untilBegun(2);
       assert.equal(await status(), 429);
       leaving.disconnect();
-      await store.untilAsked("release", 1);
+      await store.untilAsked("settle", 1);
       assert.equal(await remaining(limiter, "exports"), 1);
       gate.open(1);
-      await store.untilAsked("release", 2);
+      await store.untilAsked("settle", 2);
     });
 
     it("refunds when the call has ended", async (t) => {

@@ -34,7 +34,7 @@ export function describeLists(serve: Serve): void {
       guards: [{ limiter, policy: () => ["api", "login"], key: byUser, refundWhen: () => true }],
     });
     await (await get(server)).text();
-    await store.untilAsked("settle", 2);
+    await store.untilAsked("settle", 1);
     assert.deepEqual([await remaining(limiter, "api"), await remaining(limiter, "login")], [3, 2]);
   });
 
@@ -52,7 +52,7 @@ export function describeLists(serve: Serve): void {
     gate.open(0);
     gate.open(1);
     await Promise.all(running);
-    await store.untilAsked("release", 2);
+    await store.untilAsked("settle", 2);
   });
 
   it("waits in the queue of a list, and takes no place if another policy denies", async () => {
@@ -65,6 +65,36 @@ export function describeLists(serve: Serve): void {
     assert.deepEqual([server.handled(), await remaining(limiter, "mail")], [1, 1]);
     await timer.advanceMs(1_000);
     assert.equal(((await (await second).json()) as Decision).delayMs, 1_000);
+  });
+
+  it("takes policy, plan, limits and cost from async functions, and sends the limits that applied", async () => {
+    const month = (limit: number) => [
+      fixedWindow({ name: "month", unit: "pages", limit, window: "30d" }),
+    ];
+    const { limiter } = createSetup(undefined, {
+      saas: { limits: month(10), plans: { pro: month(100) } },
+    });
+    const server = await serve({
+      guards: [
+        {
+          limiter,
+          key: byUser,
+          policy: async () => "saas",
+          plan: async (request) => request.header("x-plan"),
+          limits: async (request) => (request.header("x-own") ? month(50) : null),
+          cost: async () => ({ pages: 4 }),
+        },
+      ],
+    });
+    const quotaOf = async (headers: Record<string, string>) => {
+      const response = await get(server, headers);
+      const [, quota] = /q=(\d+)/.exec(response.headers.get("ratelimit-policy")!)!;
+      return [Number(quota), ((await response.json()) as Decision).remaining];
+    };
+    assert.deepEqual(await quotaOf({}), [10, 6]);
+    assert.deepEqual(await quotaOf({ "x-plan": "pro" }), [100, 92]);
+    assert.deepEqual(await quotaOf({ "x-own": "1" }), [50, 38]);
+    assert.equal((await get(server, { "x-plan": "gold" })).status, 500);
   });
 
   it("keeps a shadow policy of a list out of the headers", async () => {

@@ -43,13 +43,13 @@ export function describePermits(serve: Serve): void {
     assert.equal(response.status, 200);
     assert.equal(response.headers.get("ratelimit"), '"exports";r=1');
     await response.text();
-    await store.untilAsked("release", 1);
+    await store.untilAsked("settle", 1);
     const third = get(server);
     await gate.untilBegun(3);
     gate.open(1);
     gate.open(2);
     assert.deepEqual([(await second).status, (await third).status], [200, 200]);
-    await store.untilAsked("release", 3);
+    await store.untilAsked("settle", 3);
     assert.equal(await heldBy(limiter), 0);
   });
 
@@ -62,7 +62,7 @@ export function describePermits(serve: Serve): void {
     assert.equal(await heldBy(limiter), 1);
     abort.abort();
     await assert.rejects(leaving, { name: "AbortError" });
-    await store.untilAsked("release", 1);
+    await store.untilAsked("settle", 1);
     assert.equal(await heldBy(limiter), 0);
     // Let the handler of the disconnected client end.
     gate.open(0);
@@ -70,8 +70,8 @@ export function describePermits(serve: Serve): void {
     await gate.untilBegun(2);
     gate.open(1);
     await (await staying).text();
-    await store.untilAsked("release", 2);
-    assert.equal(store.count("release"), 2);
+    await store.untilAsked("settle", 2);
+    assert.equal(store.count("settle"), 2);
   });
 
   it("releases the permits of all requests of a closed connection", async () => {
@@ -81,7 +81,7 @@ export function describePermits(serve: Serve): void {
     await store.untilAsked("take", 3);
     await gate.untilBegun(2);
     connection.destroy();
-    await store.untilAsked("release", 2);
+    await store.untilAsked("settle", 2);
     assert.equal(await heldBy(limiter), 0);
   });
 
@@ -99,7 +99,7 @@ export function describePermits(serve: Serve): void {
     assert.equal(store.count("extend"), 30, "three times a ttl");
     gate.open(0);
     await (await long).text();
-    await store.untilAsked("release", 1);
+    await store.untilAsked("settle", 1);
     await timer.untilWaiting(0);
     assert.equal(await heldBy(limiter), 0);
   });
@@ -109,7 +109,7 @@ export function describePermits(serve: Serve): void {
     const response = await get(server);
     assert.equal(response.status, 500);
     assert.equal(((await response.json()) as { message: string }).message, "broken on purpose");
-    await store.untilAsked("release", 1);
+    await store.untilAsked("settle", 1);
     assert.equal(await heldBy(limiter), 0);
   });
 
@@ -122,7 +122,7 @@ export function describePermits(serve: Serve): void {
       ],
     });
     assert.equal((await get(server)).status, 429);
-    await store.untilAsked("release", 1);
+    await store.untilAsked("settle", 1);
     assert.equal(await heldBy(limiter), 0);
   });
 
@@ -137,7 +137,7 @@ export function describePermits(serve: Serve): void {
     await timer.untilWaiting(0);
     gate.open(0);
     assert.equal((await long).status, 200);
-    await store.untilAsked("release", 1);
+    await store.untilAsked("settle", 1);
   });
 
   it("neither calls the handler nor keeps the permit if the client disconnects before the permit arrives", async () => {
@@ -150,7 +150,7 @@ export function describePermits(serve: Serve): void {
     await assert.rejects(leaving, { name: "AbortError" });
     await server.untilClosed(1);
     goOn();
-    await store.untilAsked("release", 1);
+    await store.untilAsked("settle", 1);
     assert.equal(await heldBy(limiter), 0);
     assert.equal((await get(server)).status, 200);
     assert.equal(server.handled(), 1);
@@ -169,8 +169,8 @@ export function describePermits(serve: Serve): void {
     assert.equal(store.count("take"), 1);
     gate.open(0);
     await (await both).text();
-    await store.untilAsked("release", 1);
-    assert.equal(store.count("release"), 1);
+    await store.untilAsked("settle", 1);
+    assert.equal(store.count("settle"), 1);
   });
 
   it("charges the other limits of the policy, which can deny too", async () => {
@@ -184,7 +184,7 @@ export function describePermits(serve: Serve): void {
     });
     const server = await serve({ guards: [{ limiter, policy: "reports", key: byUser }] });
     await (await get(server)).text();
-    await store.untilAsked("release", 1);
+    await store.untilAsked("settle", 1);
     const denied = await get(server);
     assert.equal(denied.status, 429);
     assert.equal(

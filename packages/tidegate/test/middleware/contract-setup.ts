@@ -3,10 +3,12 @@
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import {
+  type Cost,
   concurrency,
   createLimiter,
   fixedWindow,
   type HeaderVersion,
+  type Limit,
   type Limiter,
   type LimiterOptions,
   leakyBucket,
@@ -33,14 +35,17 @@ export interface SeenResponse {
   readonly sent: boolean;
 }
 
+type Later<Value> = Value | Promise<Value>;
 type KeyOf = (request: SeenRequest) => string | undefined | Promise<string | undefined>;
 
 /** Options of one middleware, in the terms of the tests. */
 export interface GuardOptions {
   readonly limiter: Limiter;
-  readonly policy: string | string[] | ((request: SeenRequest) => string | string[]);
+  readonly policy: string | string[] | ((request: SeenRequest) => Later<string | string[]>);
   readonly key?: KeyOf | Record<string, KeyOf>;
-  readonly cost?: number | ((request: SeenRequest) => number);
+  readonly cost?: Cost | ((request: SeenRequest) => Later<Cost>);
+  readonly plan?: string | ((request: SeenRequest) => Later<string | undefined>);
+  readonly limits?: (request: SeenRequest) => Later<Limit[] | null>;
   readonly skip?: (request: SeenRequest) => boolean | Promise<boolean>;
   /** "answer": onDenied answers 418 with the limit's name; "pass": it lets the request go on; "throw": it throws. */
   readonly onDenied?: "answer" | "pass" | "throw";

@@ -89,7 +89,7 @@ describe("rateLimit on Fastify", () => {
     const app = Fastify();
     app.register(rateLimit({ limiter, policy: "exports" }));
     await app.get("/", ok).inject("/");
-    await store.untilAsked("release", 1);
+    await store.untilAsked("settle", 1);
   });
 
   it("rejects a wrong registration and a misspelt policy", () => {

@@ -42,7 +42,7 @@ describe("withRateLimit", () => {
     assert.equal(await remaining(limiter, "exports"), 1);
     await writer.close();
     assert.equal(await text, "report");
-    await store.untilAsked("release", 1);
+    await store.untilAsked("settle", 1);
   });
 
   it("releases the permit if the body is cancelled, fails, or is never read", async () => {
@@ -50,7 +50,7 @@ describe("withRateLimit", () => {
     await all[0].response.body!.getReader().cancel();
     await all[1].writer.abort(new Error("broken on purpose"));
     await assert.rejects(all[1].response.text(), /on purpose/);
-    for (const { store } of all) await store.untilAsked("release", 1);
+    for (const { store } of all) await store.untilAsked("settle", 1);
   });
 
   it("adds headers to an immutable response, also if one Request is sent twice", async () => {

@@ -143,7 +143,7 @@ describe("rateLimit on gRPC", () => {
     assert.equal(await new Promise((resolve) => first.once("data", resolve)), "exports");
     await assert.rejects(watch().toArray(), { code: status.RESOURCE_EXHAUSTED });
     first.cancel();
-    await store.untilAsked("release", 1);
+    await store.untilAsked("settle", 1);
   });
 
   it("removes the port of an IPv6 peer", () => {

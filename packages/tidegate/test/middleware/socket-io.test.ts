@@ -154,7 +154,7 @@ describe("Socket.IO", () => {
     io.on("connection", (socket) => socket.on("export", handler.resolve));
     await received(open().emit("export").emit("export"), "rate-limited");
     (await handler.promise)();
-    await store.untilAsked("release", 1);
+    await store.untilAsked("settle", 1);
   });
 
   it("releases the permit of a connection that a later middleware rejects", async (t) => {
@@ -164,7 +164,7 @@ describe("Socket.IO", () => {
       next(new Error("no login")),
     );
     open();
-    await store.untilAsked("release", 1);
+    await store.untilAsked("settle", 1);
   });
 
   it("names the remedy if limitMessages() is passed to io.use()", async (t) => {

@@ -1,0 +1,81 @@
+// Eight processes reserve seven budgets at once, in several units and with permits, and settle them. Some are killed
+// meanwhile, and others repeat their calls.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type Fleet, insist, startFleet } from "../../support/fleet.ts";
+import { type Round, race, runRounds } from "../../support/race.ts";
+import { startRedis, startRedisCluster, withoutRedis } from "../../support/redis-server.ts";
+import { onlyLong } from "../../support/size.ts";
+import { BUDGETS } from "./policies.ts";
+
+/** After this many reservations the keys change to ones that have room. */
+const RESERVATIONS_EACH = 400;
+
+type Usage = { input: number; output: number; microdollars: number };
+
+/** Returns the settled cost by policy and key, and how many reservations were denied. */
+async function raceBudgets(fleet: Fleet, round: Round) {
+  const sums = new Map<string, Usage & { requests: number }>();
+  let count = 0;
+  let denied = 0;
+  await race(fleet, round, async (random, place) => {
+    const id = `${round.seed}-${count++}`;
+    const org = `${round.seed}-${Math.floor(count / RESERVATIONS_EACH)}`;
+    const usage = ({ input, output, microdollars }: Usage) => ({
+      input: random.between(1, input),
+      output: random.between(1, output),
+      microdollars: random.between(1, microdollars),
+    });
+    const cost = usage({ input: 20, output: 40, microdollars: 100 });
+    const requests = [
+      { policy: "ai-user", key: `${org}-${random.below(4)}`, cost },
+      { policy: "ai-org", key: org, cost },
+    ];
+    const reservation = await insist(place, (at) =>
+      fleet.call(at, "reserve", requests, { id, ttl: "10m" }),
+    );
+    if (!reservation.allowed) return void (denied += 1);
+    const used = usage(cost);
+    // Two processes settle it at the same time.
+    const settle = (first: number) =>
+      insist(first, (at) => fleet.call(at, "settle", reservation, used));
+    for (const { settled } of await Promise.all([settle(place), settle(place + 3)]))
+      assert.ok(settled);
+    for (const { policy, key } of requests) {
+      const sum = sums.get(`${policy} ${key}`) ?? {
+        requests: 0,
+        input: 0,
+        output: 0,
+        microdollars: 0,
+      };
+      sum.requests += 1;
+      for (const unit of ["input", "output", "microdollars"] as const) sum[unit] += used[unit];
+      sums.set(`${policy} ${key}`, sum);
+    }
+  });
+  return { sums, denied };
+}
+
+for (const place of ["one Redis", "a Cluster"]) {
+  test(`no budget is over its limit, and each cost is charged once, to the unit, in ${place}`, {
+    skip: onlyLong || withoutRedis,
+  }, async (t) => {
+    const redis = place === "a Cluster" ? await startRedisCluster() : await startRedis();
+    const fleet = await startFleet(redis.url);
+    t.after(() => fleet.stop().then(() => redis.stop()));
+    await runRounds("nodes" in redis ? redis.nodes : [redis], 5_000, async (round) => {
+      const { sums, denied } = await raceBudgets(fleet, round);
+      assert.ok(denied > 0 && sums.size > 0, `${denied} denials, ${sums.size} keys`);
+      for (const [name, sum] of sums) {
+        const [policy, key] = name.split(" ") as [keyof typeof BUDGETS, string];
+        const { limits } = await fleet.call(0, "peek", { policy, key, cost: 0 });
+        assert.equal(limits.length, BUDGETS[policy].limits.length);
+        for (const { name: limitName, unit = "requests", limit, remaining } of limits) {
+          const expected = limitName === "streams" ? 0 : sum[unit as keyof typeof sum];
+          assert.equal(limit - remaining, expected, `${limitName} of ${name}`);
+        }
+      }
+    });
+  });
+}
