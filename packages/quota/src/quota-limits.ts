@@ -38,7 +38,7 @@ function bucketOf({ policies }: LimitSet): QuotaLimit {
   const rates = policies
     .flatMap(({ limits }) => limits)
     .filter(({ algorithm, soft }) => {
-      return !soft && algorithm !== "block" && algorithm !== "concurrency";
+      return !soft && algorithm !== "concurrency";
     });
   if (rates.length === 0) return UNLIMITED;
   const capacity = Math.min(...rates.map(({ limit }) => limit));

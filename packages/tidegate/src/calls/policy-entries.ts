@@ -1,6 +1,5 @@
 // The policies of a limiter, and the limits of each request: the policy's own, a plan, those of an override, or none.
 
-import type { CountingLimit } from "../algorithms/limits.ts";
 import { createBlocked, createUnlimited, type Decision } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
 import type {
@@ -304,7 +303,7 @@ function describe(set: LimitSet): PolicyDescription {
     const policy = set.policies.find((one) => one.unit === unit)!;
     const { algorithm, limit, windowUs, soft } = policy.limits[
       policy.limitNames.indexOf(name)
-    ] as CountingLimit;
+    ]!;
     const description = { name, algorithm, limit, windowMs: Math.ceil(windowUs / 1_000), soft };
     return Object.freeze(unit === undefined ? description : { ...description, unit });
   });

@@ -1,7 +1,7 @@
 // The limits that apply to a request: those of its policy, a plan or an override. Stores count one number for each key,
 // so the limits of each unit become a Policy of their own.
 
-import type { CountingLimit } from "../algorithms/limits.ts";
+import type { CompiledLimit } from "../algorithms/dispatch.ts";
 import type { Cost } from "../limiter.ts";
 import { isNever, type NamedLimits, type Policy, type PolicyBase, policyOf } from "./policy.ts";
 
@@ -54,7 +54,7 @@ export function couldAdmit({ policies }: LimitSet, cost: Cost): boolean {
 }
 
 /** Returns the limits of `set`, with each of `others` in place of its counterpart, or added. */
-export function replaceLimits(set: LimitSet, others: readonly CountingLimit[]): NamedLimits {
+export function replaceLimits(set: LimitSet, others: readonly CompiledLimit[]): NamedLimits {
   const limits = [...set.limits];
   const names = [...set.names];
   for (const [index, place] of placesOf(set, others).entries()) {
@@ -69,7 +69,7 @@ export function replaceLimits(set: LimitSet, others: readonly CountingLimit[]): 
 /** Returns, for each of `others`, the index of the limit that it replaces; -1 if it is added. */
 export function placesOf(
   { limits, names }: NamedLimits,
-  others: readonly CountingLimit[],
+  others: readonly CompiledLimit[],
 ): number[] {
   const places = others.map(({ name }) => names.indexOf(name!));
   for (const [index, limit] of others.entries())
@@ -79,8 +79,8 @@ export function placesOf(
 
 /** Returns the index of the limit with the same unit and the nearest window, or -1. Permits match only permits. */
 function nearest(
-  limits: readonly CountingLimit[],
-  { unit, algorithm, windowUs }: CountingLimit,
+  limits: readonly CompiledLimit[],
+  { unit, algorithm, windowUs }: CompiledLimit,
   taken: readonly number[],
 ): number {
   const distances = limits.map((old, index) => {
@@ -98,6 +98,6 @@ function nearest(
 export function hasOnlyPermits({ hasPermits, limits }: Policy): boolean {
   return (
     hasPermits &&
-    limits.every(({ algorithm }) => algorithm === "concurrency" || algorithm === "block")
+    limits.every(({ algorithm }) => algorithm === "concurrency")
   );
 }

@@ -2,8 +2,9 @@
 -- a differential test keeps them equal, so change both sides.
 
 local ceil, max, min, pack, unpackNumbers, match, sub, call, EXPIRY_SLACK_MS, LARGEST, now, reply, filled, policies,
-  takes, runKeys, readLeaseRequest, noteDemand, grantOf, historyEnd, NEVER, KINDS, MAX_NUMBERS, runChecks, drop,
-  startBlock, stateOf, placeOf, placeTaken, instantOf, addRefund, historyOf, refundsOf, writeAll = ...
+  takes, runKeys, readLeaseRequest, noteDemand, grantOf, historyEnd, NEVER, KINDS, MAX_NUMBERS, drop,
+  NO_EXTRAS, blockedFor, block, choose, noteOf, releaseAbsent, stateOf, lookAt, answerNote, runChecks,
+  placeOf, placeTaken, instantOf, addRefund, historyOf, refundsOf, writeAll = ...
 
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000
@@ -26,9 +27,9 @@ local function eachLimit(state, work)
   for i = 1, #state.limits do work(state.limits[i], kinds[i], ats[i], i) end
 end
 
--- Advances a key to now. Returns the longest wait of its hard limits for a cost, and the wait of each limit.
+-- Advances a key to now. Returns the longest wait of its hard limits and its block, and the wait of each limit.
 local function peek(state, cost)
-  local longest, waits, limits, s = 0, {}, state.limits, state.s
+  local longest, waits, limits, s = blockedFor(state), {}, state.limits, state.s
   local kinds, ats = state.policy.kinds, state.policy.ats
   for i = 1, #limits do
     kinds[i].advance(limits[i], s, ats[i])
@@ -52,6 +53,7 @@ local function take(state, cost, permit)
     taken[i] = ownUnits(limits[i], kinds[i], s, ats[i], cost)
     if taken[i] > 0 then kinds[i].take(limits[i], s, ats[i], taken[i], permit) end
   end
+  if cost > 0 then choose(state) end
   return taken
 end
 
@@ -86,8 +88,8 @@ end
 
 -- Appends a key's state to an answer. If units were taken, adds them and their marks.
 local function append(answer, state, taken, waits, units, refunds)
-  local limits, s, n = state.limits, state.s, #answer + 1
-  answer[n] = taken
+  local limits, s, n = state.limits, state.s, #answer + 2
+  answer[n - 1], answer[n] = taken, blockedFor(state)
   for i = 1, #limits do
     local kind, at = state.policy.kinds[i], state.policy.ats[i]
     for number = at, at + kind.width - 1 do
@@ -101,13 +103,14 @@ local function append(answer, state, taken, waits, units, refunds)
   end
 end
 
--- Answers with the state of all keys. A part is { entry, cost, whether its policy is in shadow mode }.
+-- Answers with the state of all keys, and changes nothing. A part is { entry, cost, whether it is in shadow mode }.
 local function peekAll(parts)
   local answer = { 0, now }
   for i = 1, #parts do
-    local state = stateOf(parts[i][1])
+    local state = lookAt(parts[i][1])
     local _, waits = peek(state, parts[i][2])
     append(answer, state, 0, waits)
+    answer.state = state
   end
   return answer
 end
@@ -139,6 +142,7 @@ local function changePermit(state, name, permit)
     kind.advance(limit, state.s, at)
     if kind[name](limit, state.s, at, permit) then found = true end
   end)
+  if name == 'release' and releaseAbsent(state, permit) then found = true end
   return found
 end
 
@@ -156,7 +160,11 @@ local function takeAll(parts, permit, receiptUs)
     end
     waits[i], each[i] = peek(state, cost)
     if waits[i] > 0 then
-      waits[i] = startBlock(state, waits[i], each[i])
+      -- A running block stays as it is. A cost above the limit starts none, because no wait would admit it.
+      if state.policy.blockUs > 0 and waits[i] < NEVER and blockedFor(state) == 0 then
+        block(state, state.policy.blockUs)
+        waits[i] = max(waits[i], state.policy.blockUs)
+      end
       if not isShadow then admitted, longest = false, max(longest or 0, waits[i]) end
     end
   end
@@ -204,7 +212,7 @@ local function lengthOf(parts)
   local length = 2
   for i = 1, #parts do
     local policy = parts[i][1].policy
-    length = length + 1 + policy.width + 3 * #policy.limits
+    length = length + 2 + policy.width + 3 * #policy.limits
   end
   return length
 end
@@ -218,7 +226,7 @@ local function recorded(record, parts, work)
   if not known then
     local answer, wait = work()
     if wait then ttlUs = min(ttlUs, 1000 * ceil(wait / 1000), DENIAL_US) end
-    local value = 'R' .. asked .. ' ' .. hash .. ' ' .. parts[1][1].policy.header .. pack('<d', now + ttlUs)
+    local value = 'R' .. asked .. ' ' .. hash .. ' ' .. parts[1][1].policy.rules .. '|' .. pack('<d', now + ttlUs)
     -- The answer to 256 parts may have more numbers than Lua can unpack at once.
     for first = 1, #answer, MAX_NUMBERS do
       local last = min(first + MAX_NUMBERS - 1, #answer)
@@ -247,7 +255,7 @@ end
 
 -- Builds the receipt from a recorded answer to one part. The rules must be the same.
 local function receiptOf(state, cost, answer)
-  local units, marks, position = {}, {}, 3
+  local units, marks, position = {}, {}, 4
   eachLimit(state, function(_, kind, _, i)
     position = position + kind.width + 3
     units[i], marks[i] = answer[position - 1], answer[position]
@@ -260,15 +268,16 @@ local function settle(entry, actual, key)
   -- Only an admitted take of one part can be settled. Its request is a plain number, and answer[3] is 1.
   local estimate = known and match(known.asked, '^%d+$')
   if not estimate or known.answer[3] ~= 1 then return false end
-  if known.mark == 'R' then
-    local state, cost = stateOf(entry), tonumber(estimate)
+  local cost = tonumber(estimate)
+  if known.mark == 'R' and actual ~= cost then
+    local state = stateOf(entry)
     -- Under other rules the marks have another meaning. Then the instant alone identifies the units.
     local isSame = known.rules == state.policy.rules and #known.answer == lengthOf({ { entry } })
     local receipt = isSame and receiptOf(state, cost, known.answer) or nil
     if actual > cost then charge(state, actual - cost) end
     if actual < cost then giveBack(state, cost - actual, known.answer[2], receipt) end
-    call('SET', key, 'S' .. sub(known.value, 2), 'KEEPTTL')
   end
+  if known.mark == 'R' then call('SET', key, 'S' .. sub(known.value, 2), 'KEEPTTL') end
   return true
 end
 
@@ -283,7 +292,7 @@ local function lease(state, text, owed, returned)
     if now - takenAt <= request.keepUs or not hasBucket(state) then giveBack(state, units, takenAt, receipt) end
   end
   if (owed or 0) > 0 then charge(state, owed) end
-  local room, kinds, ats = NEVER, state.policy.kinds, state.policy.ats
+  local room, kinds, ats = blockedFor(state) > 0 and 0 or NEVER, state.policy.kinds, state.policy.ats
   for i = 1, #limits do
     kinds[i].advance(limits[i], state.s, ats[i])
     room = min(room, limits[i].capacity - kinds[i].consumed(limits[i], state.s, ats[i]))
@@ -295,6 +304,7 @@ local function lease(state, text, owed, returned)
   local refunds = granted > 0 and history.refunds
   if granted > 0 then take(state, granted) end
   local answer = { 2 * granted + (refunds and 1 or 0) }
+  answer.note = noteOf(state)
   for i = 1, #limits do
     answer[#answer + 1] = state.s[ats[i]] - now
     for at = ats[i] + 1, ats[i] + kinds[i].width - 1 do answer[#answer + 1] = state.s[at] end
@@ -313,7 +323,7 @@ local function reset(state)
   end)
   -- Also if the key is missing: a full Redis accepts the write that follows.
   call('DEL', state.key)
-  state.isDeleted = true
+  state.isDeleted, state.extras = true, NO_EXTRAS
   local history = historyOf(state)
   history.resetAt, history.ends = now, max(history.ends, now + RECORD_US)
   return true
@@ -332,7 +342,15 @@ local COMMANDS = {
     charge(stateOf(entry), cost)
     return peekAll(parts)
   end,
-  p = function(entry, cost) return peekAll({ { entry, cost } }) end,
+  p = function(entry, cost)
+    local answer = peekAll({ { entry, cost } })
+    answer.note = noteOf(answer.state, true)
+    return answer
+  end,
+  b = function(entry, us)
+    block(stateOf(entry), us)
+    return standing(entry, true)
+  end,
   g = function(entry, units, takenAt, record, receipt, undone, deniedUs)
     if undone then undo(KEYS[undone], deniedUs) end
     return recorded(record, { { entry, units } }, function()
@@ -348,6 +366,7 @@ local COMMANDS = {
 }
 
 local function answerWith(answer)
+  answerNote(answer.note)
   for i = 1, #answer do reply[filled + i] = answer[i] end
   filled = filled + #answer
 end
@@ -364,7 +383,7 @@ runKeys(function(policy, key, value, text)
   if letter == 'l' then answerWith(lease(stateOf(entry), text))
   elseif letter == '[' then
     for _, command in ipairs(cjson.decode(text)) do answerWith(COMMANDS[command[1]](entry, unpack(command, 2))) end
-  elseif letter ~= '' then runChecks(stateOf(entry), text) end
+  elseif letter ~= '' then runChecks(entry, text) end
   if takes then entries[#entries + 1] = entry elseif entry.state then writeAll(entry.state) end
   return true
 end)
