@@ -3,7 +3,14 @@
 
 import { type CheckRequest, createLimiter, type Decision, type Limiter } from "tidegate";
 import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/policy.ts";
-import type { LeaseBack, Outcome, Part, Store } from "../../packages/tidegate/src/ports/store.ts";
+import {
+  type Command,
+  KEEP,
+  type LeaseBack,
+  type Outcome,
+  type Part,
+  type Store,
+} from "../../packages/tidegate/src/ports/store.ts";
 import { bareStore } from "../../packages/tidegate/test/support/bare-store.ts";
 import type { ManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
 import { withChoice } from "../../packages/tidegate/test/support/with-choice.ts";
@@ -175,6 +182,30 @@ function splitByKey(store: Store): Store {
     attach: (telemetry) => store.attach(telemetry),
     detach: (telemetry) => store.detach(telemetry),
   };
+}
+
+/**
+ * Returns a command for a list with a unit, under one of two ids. The parts and their costs vary little, so that some
+ * takes are retries. Settlements may have other parts than their take, in another order.
+ */
+export function listCommand(side: Side, step: Step, index: number): Command {
+  const { act, key, others, cost } = step;
+  const id = `p${step.id % 2}`;
+  const unit = { ...side.other, name: "api/tokens", identity: `${side.other.identity}/tokens` };
+  const parts = [...partsOf(side, step), { policy: unit, key, cost: others.length }];
+  if (act === "debt") return { kind: "take", parts, chargeDenied: true };
+  if (act === "hold") {
+    const few = parts.map((part, at) => ({
+      ...part,
+      cost: at === 0 ? Math.min(cost, 2) : 2 - (at % 3),
+    }));
+    const record = { id, ttlUs: 10_000_000 };
+    return { kind: "take", parts: few, record, permit: id, receiptUs: record.ttlUs };
+  }
+  if (index % 3 === 0) parts.reverse();
+  if (act === "prolong") return { kind: "extend", parts, id };
+  const kept = parts.map((part, at) => ((index + at) % 4 === 0 ? { ...part, cost: KEEP } : part));
+  return { kind: "settle", parts: kept, id };
 }
 
 /** Parts of different policy keys. */

@@ -10,7 +10,7 @@ import {
   type ManualClock,
 } from "../../packages/tidegate/test/support/manual-clock.ts";
 import type { History, Step } from "./histories.ts";
-import { Side } from "./history-side.ts";
+import { listCommand, Side } from "./history-side.ts";
 import { openManualRedis, setRedisClock } from "./manual-redis.ts";
 import type { RedisServer } from "./redis-server.ts";
 
@@ -77,7 +77,8 @@ async function answerOf(ask: Ask, side: Side): Promise<unknown> {
     if (answer === undefined) return undefined;
     if (!("decision" in (answer as object))) return { ...(answer as Decision), source: undefined };
     const { decision, done, receipts, held, lease } = answer as Outcome;
-    return { ...decision, source: undefined, done, receipts, held, lease };
+    const decisions = (answer as Outcome).decisions.map((one) => ({ ...one, source: undefined }));
+    return { ...decision, source: undefined, decisions, done, receipts, held, lease };
   } catch (error) {
     return (error as Error).message;
   }
@@ -90,8 +91,7 @@ function asksOf(step: Step, index: number): Ask[] {
   if (index % 4 === 0 && !["reset", "whole", "again"].includes(step.act)) {
     for (const { key, cost } of step.others) {
       asks.push(async ({ store, policies }) => {
-        const policy = policies[step.policy]!;
-        return policy.hasPermits ? undefined : store.decide(policy, key, cost, true);
+        return store.decide(policies[step.policy]!, key, cost, true);
       });
       asks.push(async ({ store, other }) => store.decide(other, key, cost, true));
     }
@@ -111,7 +111,7 @@ function askOf(step: Step, index: number): Ask {
     case "peek":
       return async ({ store, policies }) => {
         const policy = policies[step.policy]!;
-        if (step.act === "check" && id === 3 && !policy.hasPermits)
+        if (step.act === "check" && id === 3)
           return store.run({ kind: "take", parts: [{ policy, key, cost }], chargeDenied: true });
         return store.decide(policy, key, cost, step.act === "check");
       };
@@ -152,7 +152,7 @@ function askOf(step: Step, index: number): Ask {
         receiptUs: 10_000_000,
       }));
     case "settle":
-      return run((part) => ({ kind: "settle", part, id: `r${id}` }));
+      return run((part) => ({ kind: "settle", parts: [part], id: `r${id}` }));
     case "acquire":
       return run((part) => ({
         kind: "take",
@@ -161,8 +161,13 @@ function askOf(step: Step, index: number): Ask {
       }));
     case "release":
     case "extend": {
-      const kind = step.act;
-      return run((part) => ({ kind, part: { ...part, cost: 0 }, permit: `p${id}` }));
+      const kind = step.act === "release" ? "settle" : "extend";
+      return run((part) => ({ kind, parts: [part], id: `p${id}` }));
     }
+    case "hold":
+    case "end":
+    case "prolong":
+    case "debt":
+      return async (side) => side.store.run(listCommand(side, step, index));
   }
 }

@@ -113,7 +113,7 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
     for (const permit of ["a", "b"]) await run({ kind: "take", parts: [partOf(jobs, 2)], permit });
     await run({ kind: "take", parts: [partOf(other, 1)], permit: "c" });
     assert.deepEqual(await remainingOf(jobs), [1]);
-    assert.ok((await run({ kind: "release", part: partOf(other), permit: "a" })).done);
+    assert.ok((await run({ kind: "settle", parts: [partOf(other)], id: "a" })).done);
     assert.deepEqual(await remainingOf(jobs), [3]);
   });
 

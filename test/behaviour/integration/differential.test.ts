@@ -13,6 +13,7 @@ import {
   historyArbitrary,
 } from "../../support/histories.ts";
 import { holdEqual } from "../../support/hold-equal.ts";
+import { withLists } from "../../support/list-histories.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 import { onlyLong, sized } from "../../support/size.ts";
 
@@ -45,7 +46,9 @@ test("memory and Redis grant the same leases after many refunds", {
 test("memory and Redis keep the same counts, blocks and choices while limits change", {
   skip: withoutRedis,
 }, async (context) => {
-  await holdEqual(await startOwnRedis(context), CHANGING_LIMITS, { numRuns: sized(500, 20) });
+  await holdEqual(await startOwnRedis(context), withLists(CHANGING_LIMITS), {
+    numRuns: sized(500, 20),
+  });
 });
 
 for (const algorithm of ALGORITHMS) {
@@ -53,7 +56,7 @@ for (const algorithm of ALGORITHMS) {
     skip: withoutRedis,
   }, async (context) => {
     const server = await startOwnRedis(context);
-    const answers = await holdEqual(server, historyArbitrary(algorithm, true), {
+    const answers = await holdEqual(server, withLists(historyArbitrary(algorithm, true)), {
       numRuns: HISTORIES,
     });
     assert.ok(answers > HISTORIES, `${answers} answers were compared`);

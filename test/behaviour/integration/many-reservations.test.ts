@@ -49,9 +49,9 @@ test("memory and Redis give back the same for 300 reservations, more than are tr
     for (let index = 0; index < COUNT; index += 1) {
       clock.setUs(clock.now() + (index % 3) * 333);
       const id = ids[(index * 101) % COUNT]!;
-      await both({ kind: "settle", part: part(index % 3), id });
+      await both({ kind: "settle", parts: [part(index % 3)], id });
     }
-    const { remaining } = await both({ kind: "settle", part: part(0), id: "none" });
+    const { remaining } = await both({ kind: "settle", parts: [part(0)], id: "none" });
     // On average one unit of each reservation is in use, less the refill of a tenth of a second.
     assert.ok(remaining >= 700 && remaining <= 710, `${remaining} remain`);
   }

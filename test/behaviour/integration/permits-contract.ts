@@ -20,13 +20,13 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
 
   test("the permits of a removed limit return with its name", async () => {
     const { limiter, policy, request, left } = limiterOf([permitsNamed("jobs")]);
-    const old = await limiter.acquire(request);
+    const old = await limiter.reserve(request);
     for (const limits of [[log, permitsNamed()], [permitsNamed()], [permitsNamed("jobs")]]) {
       limiter.setPolicy(policy, { limits, deadline: "1s" });
-      await limiter.acquire({ ...request, cost: 6 });
+      await limiter.reserve({ ...request, cost: 6 });
     }
     assert.equal(await left(), 4);
-    assert.equal(await limiter.release(old), true);
+    assert.equal((await limiter.settle(old)).settled, true);
   });
 
   test("permits stay held if another concurrency limit is put before theirs", async () => {

@@ -1,8 +1,10 @@
 // peek, refund, reset and block: the calls for one key that decide no request.
 
 import type { Decision, LimitStatus } from "../decision.ts";
+import { TidegateError } from "../errors.ts";
 import type { CheckRequest, KeyRequest, KeyStatus, Limiter } from "../limiter.ts";
 import { readChoice } from "../policy/plans.ts";
+import type { Policy } from "../policy/policy.ts";
 import { requestError, validateId } from "../policy/request.ts";
 import type { Command, Look, Part } from "../ports/store.ts";
 import { abortable, type CallContext } from "./call-context.ts";
@@ -50,9 +52,9 @@ export function createKeyCalls(
     const units = new Map([...entry.units, ...policies.map((one) => [one.unit, one] as const)]);
     // A policy and its candidate know each other's units.
     const own = [...units.values()].filter(({ name }) => name.split("/")[0] === count);
-    await Promise.all(
-      own.map(async (policy) => entry.store.run(commandOf({ policy, key, cost: 0 }))),
-    );
+    const run = async (policy: Policy) => entry.store.run(commandOf({ policy, key, cost: 0 }));
+    if ((await Promise.all(own.map(run))).every(({ done }) => done)) return;
+    throw new TidegateError("STORE_UNAVAILABLE", "memory is full of limited keys; raise maxBytes");
   }
 
   return {

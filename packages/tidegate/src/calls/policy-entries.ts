@@ -301,9 +301,7 @@ function describe(set: LimitSet): PolicyDescription {
     const name = set.names[index]!;
     // A region has only its part of the limit.
     const policy = set.policies.find((one) => one.unit === unit)!;
-    const { algorithm, limit, windowUs, soft } = policy.limits[
-      policy.limitNames.indexOf(name)
-    ]!;
+    const { algorithm, limit, windowUs, soft } = policy.limits[policy.limitNames.indexOf(name)]!;
     const description = { name, algorithm, limit, windowMs: Math.ceil(windowUs / 1_000), soft };
     return Object.freeze(unit === undefined ? description : { ...description, unit });
   });

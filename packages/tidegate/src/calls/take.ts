@@ -81,7 +81,7 @@ export function runAll(
 
 export function noteDecisions(parts: Group, outcome: Outcome): Outcome {
   for (let index = 0; index < parts.length; index += 1)
-    parts[index]!.decision = outcome.decisions?.[index];
+    parts[index]!.decision = outcome.decisions[index];
   return outcome;
 }
 

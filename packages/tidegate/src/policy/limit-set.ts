@@ -96,8 +96,5 @@ function nearest(
 
 /** Whether a policy counts nothing but permits. */
 export function hasOnlyPermits({ hasPermits, limits }: Policy): boolean {
-  return (
-    hasPermits &&
-    limits.every(({ algorithm }) => algorithm === "concurrency")
-  );
+  return hasPermits && limits.every(({ algorithm }) => algorithm === "concurrency");
 }

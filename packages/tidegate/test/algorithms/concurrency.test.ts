@@ -129,7 +129,11 @@ function createHolders(limit: Limit) {
       return store.run({ kind: "take", parts: [part(cost)], permit: `p${id}` });
     },
     change: (kind: "release" | "extend", id: number) => {
-      return store.run({ kind, part: part(0), permit: `p${id}` });
+      return store.run({
+        kind: kind === "release" ? "settle" : kind,
+        parts: [part(0)],
+        id: `p${id}`,
+      });
     },
     look: (cost: number): Decision => store.decide(policy, "k", cost, false),
   };

@@ -80,7 +80,7 @@ test("units that have returned by themselves are not refunded again", async () =
   const gate = Promise.withResolvers<void>();
   const run = store.run.bind(store);
   store.run = async (work) => {
-    const { key } = work.kind === "take" ? work.parts[0]! : work.part;
+    const { key } = "parts" in work ? work.parts[0]! : work.part;
     if (key === "b") await gate.promise;
     return run(work);
   };
@@ -104,7 +104,7 @@ test("returned units are recorded for longer than an id", async () => {
   const gate = Promise.withResolvers<void>();
   const run = store.run.bind(store);
   store.run = async (work) => {
-    const { key } = work.kind === "take" ? work.parts[0]! : work.part;
+    const { key } = "parts" in work ? work.parts[0]! : work.part;
     if (key === "b") await gate.promise;
     return run(work);
   };
