@@ -35,7 +35,8 @@ async function raceBudgets(fleet: Fleet, round: Round) {
     const reservation = await insist(place, (at) =>
       fleet.call(at, "reserve", requests, { id, ttl: "10m" }),
     );
-    if (!reservation.allowed) return void (denied += 1);
+    if (!reservation.allowed) denied += 1;
+    if (!reservation.allowed) return;
     const used = usage(cost);
     // Two processes settle it at the same time.
     const settle = (first: number) =>

@@ -88,7 +88,7 @@ export function describeLists(serve: Serve): void {
     });
     const quotaOf = async (headers: Record<string, string>) => {
       const response = await get(server, headers);
-      const [, quota] = /q=(\d+)/.exec(response.headers.get("ratelimit-policy")!)!;
+      const [, quota] = /q=(\d+)/.exec(response.headers.get("ratelimit-policy") ?? "") ?? [];
       return [Number(quota), ((await response.json()) as Decision).remaining];
     };
     assert.deepEqual(await quotaOf({}), [10, 6]);
