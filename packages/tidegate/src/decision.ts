@@ -77,11 +77,18 @@ export interface Decision {
   readonly source: Source;
   /** Only from `peek`: the numbers of every limit of the policy. */
   readonly limits?: readonly LimitStatus[];
+  /**
+   * Only for a list: the own decision of each request, in their order. After a denial, those of the other requests may
+   * be undefined.
+   */
+  readonly parts?: readonly (Decision | undefined)[];
 }
 
 /** The numbers of one limit of a policy, all at the instant of the decision. */
 export interface LimitStatus {
   readonly name: string;
+  /** Absent if the limit has none. */
+  readonly unit?: string;
   /** Its capacity, count or permits, in units. */
   readonly limit: number;
   /** Units still available. */
@@ -192,12 +199,6 @@ export function withLimits(decision: Decision, policy: Policy, key: State, chose
     return { name: policy.limitNames[state.index]!, limit: limit.limit, remaining, resetAfterMs };
   });
   return { ...decision, limits, ...(chosen !== "" && policy.choice === "" && { chosen }) };
-}
-
-/** Returns a decision with `limits`. If it has none, they are the one limit that the decision describes. */
-export function ensureLimits(decision: Decision): Required<Decision> {
-  const { limitName: name, limit, remaining, resetAfterMs } = decision;
-  return { limits: [{ name, limit, remaining, resetAfterMs }], ...decision };
 }
 
 /** Creates the decision for an `unlimited` key. Nothing is counted. */

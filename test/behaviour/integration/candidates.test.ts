@@ -7,7 +7,7 @@ import { ALGORITHMS, inEveryWorld } from "../traps/worlds.ts";
 
 const bucket = (capacity: number) => [tokenBucket({ capacity, refill: "1/d" })];
 const request = { policy: "api", key: "a" };
-const left = async (limiter: Limiter) => (await limiter.explain(request)).candidate?.remaining;
+const left = async (limiter: Limiter) => (await limiter.peek(request)).candidate?.remaining;
 
 inEveryWorld("candidates", (world) => {
   for (const { name, limitOf } of ALGORITHMS) {
@@ -23,7 +23,7 @@ inEveryWorld("candidates", (world) => {
             all.map((limiter) => limiter.check({ ...request, cost })),
           );
           assert.deepEqual(both, enforced);
-          assert.deepEqual((await all[0]!.explain(request)).candidate, await all[2]!.peek(request));
+          assert.deepEqual((await all[0]!.peek(request)).candidate, await all[2]!.peek(request));
           await world.pass(2_000);
         }
       }
@@ -36,7 +36,7 @@ inEveryWorld("candidates", (world) => {
       small: { limits: bucket(1) },
     });
     context.after(() => limiter.close());
-    const every = () => limiter.checkEvery([request, { policy: "small", key: "a" }]);
+    const every = () => limiter.check([request, { policy: "small", key: "a" }]);
     const steps: [() => unknown, number][] = [
       [() => limiter.checkNow(request) ?? limiter.check(request), 49],
       [() => limiter.checkAll([request, request]), 47],
@@ -57,12 +57,12 @@ inEveryWorld("candidates", (world) => {
     const permits = (limit: number) => [concurrency({ limit, ttl: "1m" })];
     const limiter = world.open({ api: { limits: permits(1), candidate: permits(5) } });
     context.after(() => limiter.close());
-    const permit = await limiter.acquire(request);
-    assert.equal((await limiter.acquire(request)).allowed, false);
+    const permit = await limiter.reserve(request);
+    assert.equal((await limiter.reserve(request)).allowed, false);
     assert.equal(await left(limiter), 4);
-    await limiter.release(permit);
+    await limiter.settle(permit);
     assert.equal(await left(limiter), 5);
-    assert.partialDeepStrictEqual(await limiter.withPermit(request, () => left(limiter)), {
+    assert.partialDeepStrictEqual(await limiter.schedule(request, () => left(limiter)), {
       value: 4,
     });
   });
@@ -81,7 +81,7 @@ test("keys with an override have no candidate, and a policy takes its candidate 
   });
   for (const key of ["a", "vip1"]) await limiter.check({ policy: "api", key });
   assert.deepEqual(keys, ["a"]);
-  assert.equal((await limiter.explain({ policy: "api", key: "vip1" })).override, "vip*");
+  assert.equal((await limiter.peek({ policy: "api", key: "vip1" })).override, "vip*");
   await assert.rejects(limiter.check({ policy: "api~candidate" as string, key: "a" }), {
     code: "UNKNOWN_POLICY",
   });

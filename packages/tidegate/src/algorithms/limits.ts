@@ -52,5 +52,7 @@ function compileLimit(limit: Limit): CompiledLimit[] {
   const name = validateWord("algorithm", algorithm, NAMES);
   if (name === "burst") return burst(options as never).flatMap(compileLimit);
   const definition: Algorithm = DEFINITIONS[name];
-  return [Object.freeze(compileWith(definition, name, options)) as CompiledLimit];
+  const compiled = compileWith(definition, name, options) as CompiledLimit;
+  const { unit } = options;
+  return [Object.freeze(unit === undefined ? compiled : { ...compiled, unit })];
 }

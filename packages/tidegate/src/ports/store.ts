@@ -148,13 +148,13 @@ export type Command =
       /** If the id has a record, its answer is returned and nothing is taken. */
       readonly record?: RecordOptions | undefined;
       /** Id of the permit that concurrency limits grant. Without it, they must have room, but give nothing. */
-      readonly permit?: string;
+      readonly permit?: string | undefined;
       /** Whether the permit's id is new, so that no other caller can use it. */
-      readonly freshPermit?: boolean;
+      readonly freshPermit?: boolean | undefined;
       /** How long the receipts can be used to settle or to give back, in microseconds. Default: not at all. */
       readonly receiptUs?: number;
       /** Only without a record and a permit: if the take is denied, all costs are charged as a debt. */
-      readonly chargeDenied?: boolean;
+      readonly chargeDenied?: boolean | undefined;
       /**
        * Memory store only, by part: denies for at least this long, in microseconds, because the units left belong to
        * other nodes.
