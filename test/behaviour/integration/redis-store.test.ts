@@ -281,8 +281,8 @@ describe("Redis Cluster", { skip: withoutRedis }, () => {
     assert.equal((await limiter.check(keys.map(request), { id: "other" })).allowed, true);
     for (const key of keys) {
       await assert.rejects(limiter.check(request(key), { id: "other" }), { field: "id" });
-      assert.equal((await limiter.settle({ ...request(key), id: "other" }, 0)).settled, false);
       assert.ok((await left(key)) < 90);
+      assert.equal((await limiter.settle({ ...request(key), id: "other" }, 0)).settled, true);
     }
     await limiter.close();
   });

@@ -14,6 +14,7 @@ import {
   SPLIT_AGAIN,
   type TakeCommand,
 } from "../ports/store.ts";
+import { isPlainTake } from "../stores/request-identity.ts";
 import { type Eventual, onceThere } from "./call-context.ts";
 import type { CallPart } from "./parts.ts";
 
@@ -28,28 +29,33 @@ export function take(parts: CallPart[], options: TakeOptions): Eventual<Outcome[
   const { record, permit, freshPermit, chargeDenied } = options;
   // A record is stored with the first part. Sorting makes this the same part if a repeated call has another order.
   if (record !== undefined && !record.fresh) parts.sort(inOrder);
-  return inGroups(parts, (groups) => {
-    if (groups.length > 1) return takeGroups(parts, groups, options);
-    const receiptUs = record?.ttlUs ?? 0;
-    return runAll(groups, (own) => ({
-      kind: "take",
-      parts: own,
-      record,
-      permit,
-      freshPermit,
-      chargeDenied,
-      receiptUs,
-    }));
-  });
+  return inGroups(
+    parts,
+    (groups) => {
+      if (groups.length > 1) return takeGroups(parts, groups, options);
+      const receiptUs = record?.ttlUs ?? 0;
+      return runAll(groups, (own) => ({
+        kind: "take",
+        parts: own,
+        record,
+        permit,
+        freshPermit,
+        chargeDenied,
+        receiptUs,
+      }));
+    },
+    isPlainTake(options),
+  );
 }
 
 /** Divides parts into the groups that a store can change atomically, and again if it finds its shards only then. */
 export function inGroups(
   parts: Group,
   run: (groups: readonly Group[]) => Eventual<Outcome[]>,
+  isPlain = false,
 ): Eventual<Outcome[]> {
   if (parts.length === 0) return [];
-  const outcomes = run(groupsOf(parts));
+  const outcomes = run(groupsOf(parts, isPlain));
   if (parts.length === 1 || !("then" in outcomes)) return outcomes;
   return Promise.resolve(outcomes).catch((error) => {
     if (error !== SPLIT_AGAIN) throw error;
@@ -57,11 +63,11 @@ export function inGroups(
   });
 }
 
-export function groupsOf(parts: Group): readonly Group[] {
+export function groupsOf(parts: Group, isPlain = false): readonly Group[] {
   const { store } = parts[0]!;
   if (parts.length === 1) return [parts];
-  if (parts.every((part) => part.store === store)) return store.split(parts) as Group[];
-  return [...Map.groupBy(parts, (part) => part.store).values()].flatMap(groupsOf);
+  if (parts.every((part) => part.store === store)) return store.split(parts, isPlain) as Group[];
+  return [...Map.groupBy(parts, (part) => part.store).values()].flatMap((own) => groupsOf(own));
 }
 
 /** Runs a command for each group, and writes the decisions into the parts. */

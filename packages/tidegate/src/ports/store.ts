@@ -47,8 +47,11 @@ export interface Store {
    * request before.
    */
   run(command: Command): Outcome | Promise<Outcome>;
-  /** Groups parts that `run` can take atomically: one group, or in a sharded Redis one for each slot or key. */
-  split(parts: readonly Part[]): readonly (readonly Part[])[];
+  /**
+   * Groups parts that `run` can take atomically: one group, or in a sharded Redis one for each slot or key.
+   * @param isPlain whether they are for a take without options. Leases can decide that across slots.
+   */
+  split(parts: readonly Part[], isPlain?: boolean): readonly (readonly Part[])[];
   /**
    * Names the server that holds a key. Optional, for stores with several servers: each gets its own circuit breaker.
    */

@@ -2,7 +2,6 @@
 
 import type { TidegateError } from "../errors.ts";
 import { invalid, show } from "../options/problem.ts";
-import type { Policy } from "../policy/policy.ts";
 import type { Command, Part, TakeCommand } from "../ports/store.ts";
 
 /** Returns a text that identifies a request. The first policy and key are missing: they are in the record's name. */
@@ -37,9 +36,9 @@ export function partsOf(command: Command): readonly Part[] {
   return "parts" in command ? command.parts : [command.part];
 }
 
-/** Whether all limits are concurrency limits. A take of such parts needs no record. */
-export function hasOnlyPermits({ limits }: Policy): boolean {
-  return limits.every(({ algorithm }) => algorithm === "concurrency");
+/** Whether a take only decides: it keeps nothing for later, and charges no denial. */
+export function isPlainTake(take: Omit<TakeCommand, "kind" | "parts">): boolean {
+  return !(take.record || take.permit || take.receiptUs || take.chargeDenied);
 }
 
 /** Returns a text that identifies the limits of a request. If it has changed, a recorded answer needs new numbers. */

@@ -183,6 +183,15 @@ export class GuardedStore implements Store {
     return this.#answers.decide(policy, key, cost, true, circuit.untilProbeMs);
   }
 
+  /** Like decideAlone(), for a plain take. */
+  takeAlone(parts: readonly Part[], error?: Error): Outcome {
+    const take = { kind: "take", parts } as const;
+    if (error === OVERLOADED) return shedTake(take, this.#clock.now());
+    const circuit = this.#circuitOf(parts);
+    if (error !== undefined) circuit.report(error);
+    return this.#answers.take(take, circuit.untilProbeMs);
+  }
+
   /** Reports units that the store took after the deadline. */
   reportLate(decision: Decision): void {
     this.#options.telemetry?.answeredLate?.({ ...decision, policy: withoutUnit(decision.policy) });

@@ -2,14 +2,15 @@
 // One timer serves all leases.
 
 import type { Decision } from "../../decision.ts";
+import { OVERLOADED } from "../../errors.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Random } from "../../ports/random.ts";
-import type { Outcome } from "../../ports/store.ts";
+import type { Outcome, Part } from "../../ports/store.ts";
 import type { LeaseEvent, Telemetry } from "../../ports/telemetry.ts";
 import { type CallKind, Deadline, PendingCall, type Timing } from "../guarded/deadline.ts";
 import type { GuardedStore } from "../guarded/guarded-store.ts";
 import { withoutUnit } from "../request-identity.ts";
-import type { Lease, SentLeaseRequest, WaitingCheck } from "./lease.ts";
+import type { Lease, LeaseWaiter, SentLeaseRequest, WaitingCheck } from "./lease.ts";
 import { LeaseRequests } from "./lease-requests.ts";
 import { LeaseTable } from "./lease-table.ts";
 
@@ -100,19 +101,35 @@ export class LeaseKeeper {
    */
   wait(lease: Lease, cost: number): Decision | Promise<Decision> {
     const { policy, key } = lease;
+    const check = { policy, key, cost, requests: 0 };
+    if (this.#isAway(lease)) return this.#options.store.decideAlone(check);
+    const call = this.begin(this.#checks, check, check, policy.deadlineMs);
+    if (!call.isOver) this.enqueue(lease, call, policy.deadlineMs);
+    return call.answer;
+  }
+
+  /** Starts a call that waits for the lease of a part. It is shed at once if too many wait. */
+  begin<Request, Answer>(
+    kind: CallKind<Request, Answer>,
+    request: Request,
+    { policy, key }: Part,
+    deadlineMs: number,
+  ): PendingCall<Request, Answer> {
     const { store, telemetry } = this.#options;
     let waiting = 0;
     for (const { pending } of this.#deadlines.values()) waiting += pending;
-    const check = { policy, key, cost, requests: 0 };
-    if (this.#isAway(lease)) return store.decideAlone(check);
     const queue = store.queueOf(policy, key);
-    if (waiting >= MAX_WAITING) return store.decideAlone(check, queue.shed());
-    telemetry?.leaseAwaited?.(withoutUnit(policy.name));
-    const call = new PendingCall(this.#deadlineOf(policy), this.#checks, check, queue);
-    lease.wait(call);
-    if (lease.isRequested) this.#requests.hurry(policy.deadlineMs);
-    else this.#request(lease);
-    return call.answer;
+    const call = new PendingCall(this.#deadlineOf(deadlineMs), kind, request, queue);
+    if (waiting >= MAX_WAITING) call.giveUp(OVERLOADED, true);
+    else telemetry?.leaseAwaited?.(withoutUnit(policy.name));
+    return call;
+  }
+
+  /** Queues a waiter for the next grant, and requests that in time. */
+  enqueue(lease: Lease, waiter: LeaseWaiter, deadlineMs: number): void {
+    lease.wait(waiter);
+    if (!lease.isRequested) this.#request(lease);
+    this.#requests.hurry(deadlineMs);
   }
 
   readonly #checks: CallKind<WaitingCheck, Decision> = {
@@ -123,7 +140,7 @@ export class LeaseKeeper {
     },
   };
 
-  #deadlineOf({ deadlineMs }: Policy): Deadline {
+  #deadlineOf(deadlineMs: number): Deadline {
     let deadline = this.#deadlines.get(deadlineMs);
     if (deadline === undefined) {
       deadline = new Deadline(deadlineMs, this.#options);
@@ -263,12 +280,17 @@ export class LeaseKeeper {
     lease.receive(request, outcome, now, this.#options.random.next());
     // The grants of these checks expire before they arrive, so the store decides them itself.
     for (const check of lease.takeUnserved()) {
-      check.wait(this.#options.store.decide(lease.policy, lease.key, check.request.cost, true));
+      if ("retry" in check) {
+        if (!check.isOver) check.retry();
+      } else
+        check.wait(this.#options.store.decide(lease.policy, lease.key, check.request.cost, true));
     }
     if (lease.isDropped) lease.held.setAside();
     else if (lease.debtEndsAt > 0) this.#debts.add(lease);
     else this.#debts.delete(lease);
-    if (lease.isAwaited || (lease.isDropped && lease.hasReport(now))) this.#request(lease);
+    const isDue = lease.isAwaited || (lease.isDropped && lease.hasReport(now));
+    // A list may have requested it again.
+    if (isDue && !lease.isRequested) this.#request(lease);
   }
 
   #sweepLater(): void {

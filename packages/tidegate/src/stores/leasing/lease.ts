@@ -32,7 +32,7 @@ const BUSY_UNITS = 3;
 const JITTER = 0.25;
 
 /** Lease requests that a check waits for at most. After that the store decides it directly. */
-const MAX_REQUESTS = 2;
+export const MAX_REQUESTS = 2;
 
 /** A check that waits for a lease. */
 export interface WaitingCheck {
@@ -42,6 +42,16 @@ export interface WaitingCheck {
   /** Lease requests sent while it waited. */
   requests: number;
 }
+
+/** A part of a list that waits for a lease. It spends no units: the list is decided again after the grant. */
+export interface WaitingPart {
+  readonly request: Pick<WaitingCheck, "cost" | "requests">;
+  readonly isOver: boolean;
+  reject(error: unknown): void;
+  retry(): void;
+}
+
+export type LeaseWaiter = PendingCall<WaitingCheck, Decision> | WaitingPart;
 
 /** A lease request to the store. */
 export interface SentLeaseRequest {
@@ -57,7 +67,7 @@ export interface SentLeaseRequest {
 }
 
 /** Shared by all leases without waiting checks. Do not write to it. */
-const NO_CHECKS: PendingCall<WaitingCheck, Decision>[] = [];
+const NO_CHECKS: LeaseWaiter[] = [];
 
 export class Lease {
   readonly policy: Policy;
@@ -121,7 +131,7 @@ export class Lease {
   }
 
   /** Queues a check for the next grant. */
-  wait(check: PendingCall<WaitingCheck, Decision>): void {
+  wait(check: LeaseWaiter): void {
     if (this.#waiting.length === 0) this.#waiting = [check];
     else this.#waiting.push(check);
   }
@@ -278,7 +288,8 @@ export class Lease {
     for (const check of checks) {
       if (check.isOver) continue;
       const { cost } = check.request;
-      if (this.held.spend(cost, now)) check.resolve(this.admitted(now));
+      if ("retry" in check) check.retry();
+      else if (this.held.spend(cost, now)) check.resolve(this.admitted(now));
       else if (isShort) check.resolve(this.deny(cost, now)!);
       // The check arrived while the request was in flight, or the grant expired before it arrived.
       else this.wait(check);
@@ -286,7 +297,7 @@ export class Lease {
   }
 
   /** Removes and returns the checks that MAX_REQUESTS did not serve: windows are shorter than a round trip. */
-  takeUnserved(): readonly PendingCall<WaitingCheck, Decision>[] {
+  takeUnserved(): readonly LeaseWaiter[] {
     if (this.#waiting.length === 0) return this.#waiting;
     const unserved = this.#waiting.filter(({ request }) => request.requests >= MAX_REQUESTS);
     if (unserved.length > 0) {
@@ -296,7 +307,7 @@ export class Lease {
   }
 
   /** Handles a failed request. Its debt will be charged again. Removes and returns all waiting checks. */
-  fail({ ask }: SentLeaseRequest): readonly PendingCall<WaitingCheck, Decision>[] {
+  fail({ ask }: SentLeaseRequest): readonly LeaseWaiter[] {
     this.#debt.endReport(ask.owed, false);
     const checks = this.#waiting;
     this.#waiting = NO_CHECKS;

@@ -5,12 +5,13 @@
 import type { Decision } from "../../decision.ts";
 import { isNever, type Policy } from "../../policy/policy.ts";
 import type { Clock, SteadyClock } from "../../ports/clock.ts";
-import type { Command, Outcome, Part, Store } from "../../ports/store.ts";
+import type { Command, Outcome, Part, Store, TakeCommand } from "../../ports/store.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { GuardedStore } from "../guarded/guarded-store.ts";
-import { partsOf } from "../request-identity.ts";
+import { isPlainTake, partsOf } from "../request-identity.ts";
 import type { Lease } from "./lease.ts";
 import { LeaseKeeper, type LeaseKeeperOptions } from "./lease-keeper.ts";
+import { areLeasable, LeaseLists } from "./lease-lists.ts";
 import { Lending } from "./lending.ts";
 
 export interface LeasingStoreOptions extends LeaseKeeperOptions {
@@ -23,6 +24,7 @@ export class LeasingStore implements Store {
   readonly #clock: Clock;
   readonly #keeper: LeaseKeeper;
   readonly #lending: Lending;
+  readonly #lists: LeaseLists;
 
   constructor(options: LeasingStoreOptions) {
     const { store, clock } = options;
@@ -31,6 +33,15 @@ export class LeasingStore implements Store {
     this.#clock = { now: clock.steady.bind(clock) };
     this.#keeper = new LeaseKeeper({ ...options, clock: this.#clock });
     this.#lending = new Lending(store);
+    this.#lists = new LeaseLists({
+      store,
+      keeper: this.#keeper,
+      clock: this.#clock,
+      lends: (lease, cost, now) => this.#lends(lease, cost, now),
+      decide: (lease, cost, now, demand) =>
+        cost === 0 ? lease.overshoot(0, now) : this.#spend(lease, cost, now, demand),
+      askStore: (parts) => this.#take({ kind: "take", parts }),
+    });
   }
 
   use(policy: Policy): void {
@@ -53,21 +64,35 @@ export class LeasingStore implements Store {
     // An override may have limits that only the store can decide.
     if (!policy.leasable || cost === 0) return undefined;
     const now = this.#clock.now();
-    const lease = this.#keeper.leaseOf(policy, key, now);
-    const { held, demand } = lease;
-    if (!held.spend(cost, now)) return this.#decideBeyond(lease, cost, now);
-    demand.requested += cost;
+    return this.#spend(this.#keeper.leaseOf(policy, key, now), cost, now, cost);
+  }
+
+  /** @param demand units to add to the key's demand, if it decides. */
+  #spend(lease: Lease, cost: number, now: number, demand: number): Decision | undefined {
+    const { held } = lease;
+    if (!held.spend(cost, now)) return this.#decideBeyond(lease, cost, now, demand);
+    lease.demand.requested += demand;
     if (held.isLow(now) && lease.isBusy) this.#keeper.request(lease, now);
     return lease.admitted(now);
+  }
+
+  takeNow(parts: readonly Part[]): Outcome | undefined {
+    const result = areLeasable(parts) ? this.#lists.decide(parts, true) : undefined;
+    return Array.isArray(result) ? undefined : result;
+  }
+
+  #take(command: TakeCommand): Outcome | Promise<Outcome> {
+    const now = this.#clock.now();
+    // Sent first, because the store may need the units of these leases to admit the request.
+    for (const { policy, key } of command.parts) this.#giveBack(policy, key, now);
+    return this.#store.run(command);
   }
 
   async run(command: Command): Promise<Outcome> {
     if (command.kind === "reset" || command.kind === "block") return this.#endLease(command);
     if (command.kind === "take") {
-      const now = this.#clock.now();
-      // Sent first, because the store may need the units of these leases to admit the request.
-      for (const { policy, key } of command.parts) this.#giveBack(policy, key, now);
-      return this.#store.run(command);
+      const isLeased = isPlainTake(command) && areLeasable(command.parts);
+      return isLeased ? this.#lists.take(command.parts) : this.#take(command);
     }
     try {
       return await this.#store.run(command);
@@ -95,8 +120,8 @@ export class LeasingStore implements Store {
     }
   }
 
-  split(parts: readonly Part[]): readonly (readonly Part[])[] {
-    return this.#store.split(parts);
+  split(parts: readonly Part[], isPlain = false): readonly (readonly Part[])[] {
+    return isPlain && areLeasable(parts) ? [parts] : this.#store.split(parts);
   }
 
   ping(): void | Promise<void> {
@@ -135,16 +160,23 @@ export class LeasingStore implements Store {
   }
 
   /** Decides a cost that exceeds the held units. Undefined if only the store can. */
-  #decideBeyond(lease: Lease, cost: number, now: number): Decision | undefined {
-    const { policy, demand } = lease;
-    if (isNever(policy, cost)) return undefined;
-    const lends =
-      policy.maxOvershoot > 0 && this.#keeper.mayLend && this.#lending.allows(lease, cost, now);
-    const decision = lends ? lease.overshoot(cost, now) : lease.deny(cost, now);
+  #decideBeyond(lease: Lease, cost: number, now: number, demand: number): Decision | undefined {
+    if (isNever(lease.policy, cost)) return undefined;
+    const decision = this.#lends(lease, cost, now)
+      ? lease.overshoot(cost, now)
+      : lease.deny(cost, now);
     if (decision === undefined) return undefined;
-    demand.requested += cost;
+    lease.demand.requested += demand;
     this.#keeper.request(lease, now);
     return decision;
+  }
+
+  #lends(lease: Lease, cost: number, now: number): boolean {
+    return (
+      lease.policy.maxOvershoot > 0 &&
+      this.#keeper.mayLend &&
+      this.#lending.allows(lease, cost, now)
+    );
   }
 
   /** Requests units for a check, or lets the store decide it if a lease cannot. */

@@ -2,10 +2,11 @@
 
 import { createHash } from "node:crypto";
 import type { Decision } from "../../decision.ts";
+import { hasOnlyPermits } from "../../policy/limit-set.ts";
 import { memoize } from "../../policy/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Command, LeaseCommand, Outcome, Part, Thenable } from "../../ports/store.ts";
-import { askedOf, hasOnlyPermits, partsOf } from "../request-identity.ts";
+import { askedOf, isPlainTake, partsOf } from "../request-identity.ts";
 import { escapeText } from "./key.ts";
 
 /** A check or another command that waits for its answer. */
@@ -77,9 +78,9 @@ export function writeCommand(
 function argumentsOf(command: Command, recordOf: RecordNumbers): unknown[] {
   switch (command.kind) {
     case "take": {
-      const { permit = "", freshPermit = false, receiptUs = 0, record } = command;
+      const { permit = "", freshPermit = false, receiptUs = 0 } = command;
       if (command.chargeDenied) return ["c"];
-      if (permit === "" && receiptUs === 0 && record === undefined) return ["t"];
+      if (isPlainTake(command)) return ["t"];
       return ["t", escapeText(permit), freshPermit, receiptUs, ...writeRecord(command, recordOf)];
     }
     case "give": {

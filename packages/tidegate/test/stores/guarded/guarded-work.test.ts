@@ -252,3 +252,32 @@ test("if a late permit cannot be released, no caller gets an error", async () =>
   await settled();
   assert.deepEqual([late.length, store.calls.at(-1)], [1, "settle"]);
 });
+
+test("a late estimate is given back if the caller was denied, and stays if it was admitted", async () => {
+  const { limiter, store, expire } = createGuardedLimiter(WITH_JOBS);
+  await settled();
+  const requests = ["deny", "allow"].map((policy) => ({ policy, key: "k", cost: 3 }));
+  store.set("hung");
+  const asked = Promise.all(requests.map((request) => limiter.reserve(request)));
+  await expire();
+  await asked;
+  store.set("up");
+  store.thaw();
+  await settled();
+  const used = requests.map(async (request) => {
+    const { limit, remaining } = await limiter.peek({ ...request, cost: 0 });
+    return limit - remaining;
+  });
+  assert.deepEqual(await Promise.all(used), [0, 3]);
+});
+
+test("a list of local and other policies is settled in the fallback memory", async () => {
+  const { limiter, goAway } = createGuardedLimiter(WITH_JOBS);
+  await goAway();
+  const requests = ["allow", "local", "job-local"].map((policy) => ({ policy, key: "m", cost: 3 }));
+  const reservation = await limiter.reserve(requests);
+  assert.equal(await limiter.extend(reservation), true);
+  const { settled: isSettled, parts } = await limiter.settle(reservation, 1);
+  const used = parts!.map((one) => one!.limit - one!.remaining);
+  assert.deepEqual([isSettled, used], [true, [0, 1, 0]]);
+});

@@ -72,3 +72,11 @@ test("slots match the Cluster specification", () => {
   assert.equal(slotOf("x:{123456789}"), 0x31c3, "CRC16 XMODEM of 123456789");
   assert.equal(slotOf("{user1000}"), 3443);
 });
+
+test("all units of a policy key have their own names in one slot, also with a custom hash tag", () => {
+  for (const hashTag of [undefined, ({ policy }: { policy: string }) => policy]) {
+    const nameOf = createKeyNames("t", hashTag);
+    const names = ["api", "api/tokens", "api/money"].map((policy) => nameOf(policy, "k"));
+    assert.deepEqual([new Set(names).size, new Set(names.map(slotOf)).size], [3, 1]);
+  }
+});

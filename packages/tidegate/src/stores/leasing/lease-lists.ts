@@ -1,0 +1,147 @@
+// Decides a list of parts from leases, all or nothing. A list that lacks units waits for their leases, as a single
+// check does. It spends nothing until all parts have their units, so a denied list takes nothing.
+
+import type { Decision } from "../../decision.ts";
+import { isNever } from "../../policy/policy.ts";
+import type { Clock } from "../../ports/clock.ts";
+import { type Outcome, type Part, SPLIT_AGAIN } from "../../ports/store.ts";
+import type { CallKind, PendingCall } from "../guarded/deadline.ts";
+import { uncountedOutcome } from "../guarded/failure-answers.ts";
+import type { GuardedStore } from "../guarded/guarded-store.ts";
+import { withoutUnit } from "../request-identity.ts";
+import { type Lease, MAX_REQUESTS } from "./lease.ts";
+import type { LeaseKeeper } from "./lease-keeper.ts";
+
+export interface LeaseListsOptions {
+  readonly store: GuardedStore;
+  readonly keeper: LeaseKeeper;
+  readonly clock: Clock;
+  /** Whether a cost may be admitted without held units. */
+  lends(lease: Lease, cost: number, now: number): boolean;
+  /** Decides a cost from a lease, and adds `demand` to the demand of its key. */
+  decide(lease: Lease, cost: number, now: number, demand: number): Decision | undefined;
+  /** Returns the leases of the parts to the store, and lets the store decide. */
+  askStore(parts: readonly Part[]): Outcome | Promise<Outcome>;
+}
+
+/** Whether leases can decide a take of these parts. */
+export function areLeasable(parts: readonly Part[]): boolean {
+  return parts.every(({ policy, key, cost }) => {
+    if (!policy.leasable || isNever(policy, cost)) return false;
+    // A request of cost 0 is a look, which only the store can answer. A unit of cost 0 needs no answer.
+    const name = withoutUnit(policy.name);
+    const isOther = (one: Part) => one.key === key && withoutUnit(one.policy.name) === name;
+    return cost > 0 || parts.some((one) => one.cost > 0 && isOther(one));
+  });
+}
+
+export class LeaseLists {
+  readonly #options: LeaseListsOptions;
+
+  constructor(options: LeaseListsOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Decides a list if memory can. Otherwise it takes nothing, and returns the parts that lack units.
+   * @param isNew whether its demand has not been counted yet.
+   * @param alone decides the parts that lack units, if the store cannot.
+   */
+  decide(
+    parts: readonly Part[],
+    isNew: boolean,
+    alone?: (lacking: readonly Part[]) => Outcome,
+  ): Outcome | Part[] {
+    const { keeper, clock, lends, decide } = this.#options;
+    const now = clock.now();
+    const leases = parts.map(({ policy, key }) => keeper.leaseOf(policy, key, now));
+    const lacking: Part[] = [];
+    const denials = parts.map((part, index) => {
+      const lease = leases[index]!;
+      if (lease.held.unitsAt(now) >= part.cost || lends(lease, part.cost, now)) return undefined;
+      const denial = lease.deny(part.cost, now);
+      if (denial === undefined) lacking.push(part);
+      return denial?.allowed === false ? denial : undefined;
+    });
+    const own = ({ cost }: Part, index: number) => {
+      return decide(leases[index]!, cost, now, isNew ? cost : 0);
+    };
+    if (denials.some(Boolean))
+      return uncountedOutcome(
+        parts.map((part, index) => denials[index] && own(part, index)),
+        now,
+      );
+    if (lacking.length === 0) return uncountedOutcome(parts.map(own), now);
+    if (alone === undefined) return lacking;
+    const { decision, decisions } = alone(lacking);
+    const all = parts.map((part, index) => {
+      if (lacking.includes(part)) return decisions[lacking.indexOf(part)];
+      return decision.allowed ? own(part, index) : undefined;
+    });
+    return uncountedOutcome(all, now);
+  }
+
+  /** Decides a list, and waits for leases if necessary. */
+  take(parts: readonly Part[]): Outcome | Promise<Outcome> {
+    const { store, keeper, clock } = this.#options;
+    const lacking = this.decide(parts, true);
+    if (!Array.isArray(lacking)) return lacking;
+    const now = clock.now();
+    for (const { policy, key, cost } of parts)
+      keeper.leaseOf(policy, key, now).demand.requested += cost;
+    const first = lacking.find(({ policy, key }) => !store.isAway(policy, key));
+    if (first === undefined) return this.#decideAlone(parts);
+    const deadlineMs = Math.min(...parts.map(({ policy }) => policy.deadlineMs));
+    const call = keeper.begin(this.#lists, parts, first, deadlineMs);
+    if (!call.isOver) this.#wait(call, lacking, deadlineMs);
+    return call.answer;
+  }
+
+  #decideAlone(parts: readonly Part[], error?: Error): Outcome {
+    const alone = (lacking: readonly Part[]) => this.#options.store.takeAlone(lacking, error);
+    return this.decide(parts, false, alone) as Outcome;
+  }
+
+  readonly #lists: CallKind<readonly Part[], Outcome> = {
+    fallback: (parts, error) => this.#decideAlone(parts, error),
+    late: (_parts, { decision }) => {
+      if (decision.allowed && decision.source === "store") this.#options.store.reportLate(decision);
+    },
+  };
+
+  /** Makes a list wait for the leases that it lacks, and decides it again after each of their grants. */
+  #wait(call: PendingCall<readonly Part[], Outcome>, first: Part[], deadlineMs: number): void {
+    const { store, keeper, clock, askStore } = this.#options;
+    const parts = call.request;
+    const queued = new Set<Part>();
+    const requests = new Map(parts.map((part) => [part, { cost: part.cost, requests: 0 }]));
+    let isSent = false;
+    const proceed = (result: Outcome | Part[]) => {
+      if (!Array.isArray(result)) return call.resolve(result);
+      const open = result.filter(({ policy, key }) => !store.isAway(policy, key));
+      if (open.length === 0) return call.resolve(this.#decideAlone(parts));
+      const added = open.filter((part) => !queued.has(part));
+      // Grants expire before they arrive, or other requests spend them first.
+      isSent = added.some((part) => requests.get(part)!.requests >= MAX_REQUESTS);
+      if (isSent && store.split(parts).length > 1) call.reject(SPLIT_AGAIN);
+      else if (isSent) call.wait(askStore(parts));
+      else for (const part of added) enqueue(part);
+    };
+    const enqueue = (part: Part) => {
+      queued.add(part);
+      const waiter = {
+        request: requests.get(part)!,
+        get isOver() {
+          return call.isOver || isSent;
+        },
+        reject: (error: unknown) => isSent || call.reject(error),
+        retry: () => {
+          queued.delete(part);
+          proceed(this.decide(parts, false));
+        },
+      };
+      keeper.enqueue(keeper.leaseOf(part.policy, part.key, clock.now()), waiter, deadlineMs);
+    };
+    proceed(first);
+  }
+}
