@@ -137,7 +137,7 @@ export class Side {
     if (this.#whole === undefined) return undefined;
     const { policy, requests, inSlots } = this.#whole;
     const limiters = inSlots ? this.#node.inSlots : this.#node.limiters;
-    return limiters[policy]!.checkEvery(requests, { id: "r0" });
+    return limiters[policy]!.check(requests, { id: "r0" });
   }
 }
 

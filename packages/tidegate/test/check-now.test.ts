@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { concurrency, createLimiter, fixedWindow } from "tidegate";
+import { createLimiter, fixedWindow } from "tidegate";
 import { createHybridNodes } from "./stores/leasing/hybrid-nodes.ts";
 
 const LIMITS = [fixedWindow({ limit: 2, window: "1h" })];
@@ -21,21 +21,19 @@ test("checkNow decides at once in memory, like check", async () => {
   assert.deepEqual(decided, [true, true, false, true]);
 });
 
-test("checkNow repeats the answer to an id", () => {
+test("checkNow decides a list as one", () => {
   const limiter = createLimiter({ policies: { api: { limits: LIMITS } } });
-  const request = { policy: "api", key: "k", id: "1" };
-  assert.equal(limiter.checkNow(request)?.remaining, 1);
-  assert.equal(limiter.checkNow(request)?.remaining, 1);
+  const list = [1, 2].map((cost) => ({ policy: "api", key: `k${cost}`, cost }));
+  assert.deepEqual([limiter.checkNow(list)?.allowed, limiter.checkNow(list)?.allowed], [true, false]);
+  assert.equal(limiter.checkNow(list[0]!)?.allowed, true);
 });
 
 test("checkNow throws where check rejects", async () => {
-  const jobs = { limits: [concurrency({ limit: 1, ttl: "1s" })] };
-  const limiter = createLimiter({ policies: { api: { limits: LIMITS }, jobs } });
+  const limiter = createLimiter({ policies: { api: { limits: LIMITS } } });
   assert.throws(() => limiter.checkNow({ policy: "x" as string, key: "k" }), {
     code: "UNKNOWN_POLICY",
   });
   assert.throws(() => limiter.checkNow({ policy: "api", key: "" }), { field: "key" });
-  assert.throws(() => limiter.checkNow({ policy: "jobs", key: "k" }), /acquire a permit/);
   await limiter.close();
   assert.throws(() => limiter.checkNow({ policy: "api", key: "k" }), { code: "LIMITER_CLOSED" });
 });

@@ -1,8 +1,8 @@
-// Requests with `ownLimits`, and the decisions that checkEvery passes to `each`.
+// Requests with `limits` of their own, and the decisions of the parts of a list.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { concurrency, createLimiter, type Decision, fixedWindow, type Limiter } from "tidegate";
+import { type CheckRequest, createLimiter, fixedWindow, type Limiter } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { extendDeadlines, patient } from "../../support/patient.ts";
 import { startRedis, withoutRedis } from "../../support/redis-server.ts";
@@ -18,11 +18,11 @@ const [TWO, FIVE] = [limitsOf(2), limitsOf(5)];
 /** Returns the key, the result and the remaining units of each part. */
 async function parts(
   limiter: Limiter,
-  ...requests: Parameters<Limiter["check"]>[0][]
+  ...requests: CheckRequest[]
 ): Promise<string> {
-  const decisions: Decision[] = [];
-  await limiter.check(requests, { each: (decision) => decisions.push(decision) });
+  const { parts: decisions = [] } = await limiter.check(requests);
   return decisions
+    .filter((decision) => decision !== undefined)
     .map(({ key, allowed, remaining }) => `${key} ${allowed} ${remaining}`)
     .sort()
     .join(", ");
@@ -58,7 +58,7 @@ for (const coordination of ["local", "central", "hybrid"] as const) {
       "ann true 2, cat true 4",
     );
     assert.equal((await limiter.check({ ...large, key: "bot" })).allowed, false);
-    assert.equal(limiter.describe("api", "ann", FIVE).limits[0]!.limit, 5);
+    assert.equal(limiter.describe("api", "ann", { limits: FIVE }).limits[0]!.limit, 5);
   });
 }
 
@@ -75,14 +75,4 @@ test("each part has a decision while the store is down", async (context) => {
   ];
   assert.equal(await parts(limiter, ...requests), "a true 5, b true 0");
   assert.equal(await parts(limiter, ...requests), "a true 5, b false 0");
-});
-
-test("calls that cannot apply ownLimits or each reject them", async () => {
-  const jobs = { limits: [concurrency({ limit: 1, ttl: "1s" })] };
-  const limiter = createLimiter({ policies: { api, jobs } });
-  const request = { policy: "api", key: "ann", limits: TWO };
-  await assert.rejects(limiter.reserve(request), /left out for a reservation/);
-  await assert.rejects(limiter.reserve({ ...request, policy: "jobs" }), /without permits/);
-  await assert.rejects(limiter.check({ ...request, limits: [] }), /ownLimits must be a list/);
-  await assert.rejects(limiter.check([request], { id: "1", each() {} }), /left out if each is set/);
 });

@@ -1,5 +1,6 @@
 // The contract of every store for permits, through the calls of a limiter.
 
+import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { concurrency, slidingLog } from "tidegate";
@@ -55,7 +56,7 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
     assert.equal((await limiter.settle(three)).settled, true);
     for (const id of AWKWARD) {
       const permit = { ...request, id };
-      assert.equal((await limiter.reserve(permit)).allowed, true, JSON.stringify(id));
+      assert.equal((await limiter.reserve(...splitId(permit))).allowed, true, JSON.stringify(id));
       assert.deepEqual(
         [await limiter.extend(permit), await limiter.settle(permit), await limiter.settle(permit)],
         [true, true, false],
@@ -74,24 +75,24 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
     for (const [index, id] of AWKWARD.entries()) {
       const own = { ...request, key: `k${index}`, id };
       const cost = 1 + (index % 4);
-      const first = await limiter.reserve({ ...own, cost });
-      assert.deepEqual([first.cost, first.ttlMs], [cost, 3_600_000], JSON.stringify(id));
+      const first = await limiter.reserve(...splitId({ ...own, cost }));
+      assert.deepEqual([5 - first.remaining, first.ttlMs], [cost, 3_600_000], JSON.stringify(id));
       for (const asked of [cost, 1, 9]) {
-        const again = await limiter.reserve({ ...own, cost: asked });
-        assert.deepEqual([again.allowed, again.cost], [true, cost], JSON.stringify(id));
+        const again = await limiter.reserve(...splitId({ ...own, cost: asked }));
+        assert.deepEqual([again.allowed, 5 - again.remaining], [true, cost], JSON.stringify(id));
         assert.ok(again.ttlMs <= 3_600_000 && again.ttlMs > 3_000_000, `${again.ttlMs}`);
       }
       assert.equal(await left(own.key), 5 - cost);
     }
     const held = { ...request, id: "a" };
-    await limiter.reserve(held);
+    await limiter.reserve(...splitId(held));
     await eventually(async () => {
-      assert.ok((await limiter.reserve(held)).ttlMs < 3_600_000, "the ttl runs on");
+      assert.ok((await limiter.reserve(...splitId(held))).ttlMs < 3_600_000, "the ttl runs on");
     });
     limiter.setPolicy(policy, patiently({ limits: [concurrency({ limit: 5, ttl: "3h" })] }));
-    assert.ok((await limiter.reserve(held)).ttlMs <= 7_200_000, "the ttl of the time of its grant");
+    assert.ok((await limiter.reserve(...splitId(held))).ttlMs <= 7_200_000, "the ttl of the time of its grant");
     assert.equal(await limiter.extend(held), true);
-    assert.ok((await limiter.reserve(held)).ttlMs > 7_200_000, "a new permit has the new ttl");
+    assert.ok((await limiter.reserve(...splitId(held))).ttlMs > 7_200_000, "a new permit has the new ttl");
   });
 
   test("trap 10: a permit whose holder crashed returns when its ttl ends, also after an extension", async () => {

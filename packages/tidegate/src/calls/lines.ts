@@ -90,6 +90,6 @@ export class Lines {
   /** Lets the first of a line ask again; without a name, of all lines. */
   wake(name?: string): void {
     for (const line of name === undefined ? this.#lines.values() : [this.#lines.get(name)])
-      line?.waiters[0]!.wake();
+      line?.waiters[0]?.wake();
   }
 }

@@ -66,7 +66,14 @@ export class PartList {
     const { cost = 1, id } = request as CheckRequest & { id?: unknown };
     validateCost(cost);
     if (id !== undefined) throw requestError("id", "an option of the call, not of its request", id);
-    const target = this.#context.entries.target(entry, request, cost);
+    const { entries } = this.#context;
+    let target = entries.target(entry, request, cost);
+    // The time to retry after an override depends on the cost of all requests for the key.
+    if (target.override !== undefined && typeof cost === "number" && this.requests.length > 0) {
+      const same = this.requests.filter((one) => one.entry === entry && one.key === key);
+      const sum = same.reduce((units, one) => units + unitsOfRequest(one.request), cost);
+      if (sum > cost) target = entries.target(entry, request, sum);
+    }
     const resolved: Resolved = { request, entry, target, key, parts: [] };
     this.requests.push(resolved);
     if (target.fixed !== undefined && !hasParts) return;
@@ -127,7 +134,7 @@ export class PartList {
     if (decided === undefined && alsoCharged === undefined) return decision;
     let ownCost = 0;
     for (const { entry, key, request } of this.requests) {
-      const cost = typeof request.cost === "number" ? request.cost : 1;
+      const cost = unitsOfRequest(request);
       if (entry.name === decision.policy && key === decision.key) ownCost += cost;
       else if (decision.allowed) alsoCharged?.(entry.name, key, cost);
     }
@@ -140,6 +147,11 @@ export class PartList {
 const SEARCHED_REQUESTS = 8;
 /** The store's wait for a permit ends with a ttl. Most permits are released long before that. */
 const PERMIT_RETRY_MS = 1_000;
+
+/** Returns the cost of a request for limits without a unit. */
+function unitsOfRequest({ cost }: CheckRequest): number {
+  return typeof cost === "number" ? cost : 1;
+}
 
 function decisionOf({ entry, target, parts }: Resolved): Decision | undefined {
   if (target.fixed !== undefined) return target.fixed;

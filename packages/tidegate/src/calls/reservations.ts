@@ -53,7 +53,7 @@ export function createReservations(
         (least, { held }) => Math.min(least, held?.leftUs ?? least),
         permitTtlUs(holding),
       );
-      const permitTtlMs = Math.ceil(leftUs / 1_000);
+      const permitTtlMs = leftUs && Math.max(Math.floor(leftUs / 1_000), 1);
       const ttlMs = holding.length === 0 ? 0 : record === undefined ? permitTtlMs : ttlUs / 1_000;
       const reservation = {
         ...decision,

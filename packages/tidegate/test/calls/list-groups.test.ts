@@ -220,7 +220,7 @@ test("if one group rejects the id as reused, the units of the others are refunde
   const options = { id: "order-10" };
   const refused = { code: "INVALID_REQUEST", field: "id" };
   for (const earlier of [{ ...b, cost: 1 }, b]) {
-    await limiter.check({ ...earlier, ...options });
+    await limiter.check(earlier, options);
     const [left] = await lefts(earlier);
     const before = told.length;
     for (let time = 0; time < 3; time += 1) {
@@ -266,11 +266,12 @@ test("an id for several groups covers all of them together", async () => {
     await assert.rejects(limiter.check(others, options), refused, JSON.stringify(others));
   }
   for (const part of [node, a, b]) {
-    await assert.rejects(limiter.check({ ...part, ...options }), refused);
-    await assert.rejects(limiter.reserve({ ...part, ...options }), refused);
-    assert.equal((await limiter.settle({ ...part, ...options }, 0)).settled, false);
+    await assert.rejects(limiter.check(part, options), refused);
+    await assert.rejects(limiter.reserve(part, options), refused);
   }
   assert.deepEqual(await lefts(node, a, b, c), [3, 3, 3, 5]);
+  assert.equal((await limiter.settle({ requests: [b, node, a], ...options }, 0)).settled, true);
+  assert.deepEqual(await lefts(node, a, b), [5, 5, 5]);
 });
 
 test("an id whose units were refunded cannot be reused without a charge", async () => {

@@ -99,7 +99,7 @@ test("requests for the same key are merged, with the sum of their costs", async 
   assert.equal((await limiter.check([user, user])).allowed, false, "each would fit alone");
   assert.equal(await left("user", "u"), 1);
   const large = { ...user, cost: 6e14 };
-  await assert.rejects(limiter.check([large, large]), { field: "cost" });
+  await assert.rejects(limiter.check([large, large]), { field: "requests[1].cost" });
   const colons: CheckRequest[] = [
     { policy: "user", key: "a:b" },
     { policy: "user", key: "a" },
@@ -194,23 +194,17 @@ test("an invalid request is rejected with its index, before any units are taken"
     [{ policy: "users", key: "u" }, "UNKNOWN_POLICY", "requests[1].policy", /did you mean "user"/],
     [null, "INVALID_REQUEST", "requests[1]"],
     [
-      { policy: "job", key: "j" },
-      "INVALID_REQUEST",
-      "requests[1].policy",
-      /have no concurrency limit, got "job"; acquire a permit/,
-    ],
-    [
       { ...user, id: "1" },
       "INVALID_REQUEST",
       "requests[1].id",
-      /id must be left out: pass one id for all requests, as an option/,
+      /id must be an option of the call/,
     ],
   ];
   for (const [request, code, field, message = /./] of table) {
     const call = limiter.check([user, request as CheckRequest]);
     await assert.rejects(call, { code, field, message });
   }
-  await assert.rejects(limiter.check("all" as never), { field: "requests" });
+  await assert.rejects(limiter.check("all" as never), { field: "request" });
   await assert.rejects(limiter.check([user], { id: "" }), { field: "id" });
   await assert.rejects(limiter.check([user], { id: "x".repeat(129) }), { field: "id" });
   assert.equal(await left("user", "u"), 5);

@@ -44,7 +44,7 @@ test("every call counts a long key, alone and in every coordination", async () =
     const remaining = async (key = api.key) =>
       (await limiter.peek({ policy: "api", key })).remaining;
     const reservation = await limiter.reserve({ ...api, cost: 5 });
-    assert.equal(reservation.key, api.key);
+    assert.equal(reservation.key, countedKey(api.key));
     assert.equal((await limiter.settle(reservation, 3)).remaining, 7);
     await limiter.check([api, { ...api, key: token("b") }]);
     assert.deepEqual([await remaining(), await remaining(token("b"))], [6, 9]);

@@ -40,7 +40,7 @@ test("an override that changes at run time keeps the units in use, for all limit
   assert.equal((await check(0)).remaining, 10, "one with a log");
   change(...window(25), tokenBucket({ capacity: 9, refill: "1/h" }));
   const two = await check(0);
-  assert.deepEqual([two.limitName, two.remaining], ["api-1", 5], "the second limit is new");
+  assert.deepEqual([two.limitName, two.remaining], ["api", 5], "the second limit is new");
   limiter.setPolicy("api", { limits });
   assert.equal((await check(1)).allowed, false, "20 are more than 10");
 });

@@ -300,20 +300,8 @@ test("overrides can have other algorithms and another number of limits", async (
   assert.equal((await check("log")).allowed, true);
 });
 
-test("a policy and its overrides all have permits, or none has", async () => {
+test("an override has permits of its own", async () => {
   const held = concurrency({ limit: 2, ttl: "10s" });
-  const table: [limits: unknown, override: unknown, message: RegExp][] = [
-    [[held], window(5), /overrides\[0\]\.limits must be limits that include a concurrency limit/],
-    [window(5), [held], /overrides\[0\]\.limits must be limits without a concurrency limit/],
-  ];
-  for (const [limits, override, message] of table) {
-    const overrides = [{ key: "a", limits: override as never }];
-    assert.throws(() => createTestLimiter({ job: { limits: limits as never, overrides } }), {
-      code: "INVALID_OPTION",
-      field: "policies.job.overrides[0].limits",
-      message,
-    });
-  }
   const overrides = [{ key: "big", limits: [concurrency({ limit: 4, ttl: "5s" })] }];
   const { limiter } = createTestLimiter({ job: { limits: [held], overrides } });
   const acquire = (key: string) => limiter.reserve({ policy: "job", key, cost: 2 });
@@ -323,7 +311,7 @@ test("a policy and its overrides all have permits, or none has", async () => {
 
 test("describe() shows the limits of a key", () => {
   const overrides = [
-    { key: "vip", limits: [fixedWindow({ limit: 99, window: "1m", name: "gold" })] },
+    { key: "vip", limits: [fixedWindow({ limit: 99, window: "1m", name: "gold" })], only: true },
     { key: "free", unlimited: true },
     { key: "bad", blocked: true },
   ];

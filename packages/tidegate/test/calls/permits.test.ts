@@ -1,5 +1,6 @@
 // acquire, release and extend: the holders of units, and the end of their ttls.
 
+import { splitId } from "../support/split-id.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -27,8 +28,8 @@ test("permits are held until they are released, each once", async () => {
   const { limiter, held } = create(2);
   const first = await limiter.reserve(job);
   assert.deepEqual(
-    [first.allowed, first.cost, first.ttlMs, first.remaining, first.limitName],
-    [true, 1, 10_000, 1, "job"],
+    [first.allowed, first.permitTtlMs, first.ttlMs, first.remaining, first.limitName],
+    [true, 10_000, 10_000, 1, "job"],
   );
   const second = await limiter.reserve(job);
   assert.notEqual(first.id, second.id);
@@ -63,10 +64,10 @@ test("a permit expires with its ttl, unless it is extended", async () => {
   assert.equal(await limiter.extend(kept), false);
 });
 
-test("a permit can take several units, but not 0", async () => {
+test("a permit can take several units, or none", async () => {
   const { limiter, held } = create(5);
   const three = await limiter.reserve({ ...job, cost: 3 });
-  assert.deepEqual([three.allowed, three.cost, three.remaining], [true, 3, 2]);
+  assert.deepEqual([three.allowed, three.remaining], [true, 2]);
   assert.equal((await limiter.reserve({ ...job, cost: 3 })).allowed, false);
   assert.equal((await limiter.reserve({ ...job, cost: 2 })).allowed, true);
   const never = await limiter.reserve({ ...job, cost: 6 });
@@ -74,36 +75,32 @@ test("a permit can take several units, but not 0", async () => {
   assert.equal(await limiter.extend(three), true);
   assert.equal((await limiter.settle(three)).settled, true);
   assert.equal(await held(), 2);
-  await assert.rejects(limiter.reserve({ ...job, cost: 0 }), {
-    code: "INVALID_REQUEST",
-    field: "cost",
-    message: "cost must be at least 1 for a permit, got 0",
-  });
+  assert.equal((await limiter.reserve({ ...job, cost: 0 })).permitTtlMs, 0);
 });
 
 test("acquiring again under the same id holds one permit", async () => {
   const { limiter, held } = create(2);
   const request = { ...job, id: "worker-1" };
   for (let time = 0; time < 3; time += 1) {
-    const permit = await limiter.reserve(request);
+    const permit = await limiter.reserve(...splitId(request));
     assert.deepEqual([permit.allowed, permit.id, permit.remaining], [true, "worker-1", 1]);
   }
   await limiter.reserve(job);
-  assert.equal((await limiter.reserve(request)).allowed, true, "also where there is no room");
+  assert.equal((await limiter.reserve(...splitId(request))).allowed, true, "also where there is no room");
   assert.equal((await limiter.settle(request)).settled, true);
   assert.equal((await limiter.settle(request)).settled, false);
   assert.equal(await held(), 1);
-  assert.equal((await limiter.reserve(request)).allowed, true, "free to be taken again");
+  assert.equal((await limiter.reserve(...splitId(request))).allowed, true, "free to be taken again");
 });
 
 test("acquiring again under the same id returns the units and the rest of the ttl", async () => {
   const { limiter, clock, held } = create(5);
   const request = { ...job, id: "worker-1" };
-  const first = await limiter.reserve({ ...request, cost: 3 });
-  assert.deepEqual([first.cost, first.ttlMs], [3, 10_000]);
+  const first = await limiter.reserve(...splitId({ ...request, cost: 3 }));
+  assert.deepEqual([first.remaining, first.ttlMs], [2, 10_000]);
   const again = async (cost: number) => {
-    const permit = await limiter.reserve({ ...request, cost });
-    return [permit.allowed, permit.cost, permit.ttlMs];
+    const permit = await limiter.reserve(...splitId({ ...request, cost }));
+    return [permit.allowed, 5 - permit.remaining, permit.ttlMs];
   };
   assert.deepEqual(await again(3), [true, 3, 10_000]);
   clock.advanceMs(4_000);
@@ -134,8 +131,8 @@ test("with several concurrency limits, ttlMs is the shortest ttl", async () => {
   const { limiter, clock } = createTestLimiter({ job: { limits } });
   const request = { ...job, id: "a", cost: 2 };
   const answer = async () => {
-    const permit = await limiter.reserve(request);
-    return [permit.cost, permit.ttlMs];
+    const permit = await limiter.reserve(...splitId(request));
+    return [await limiter.peek(job).then(({ limits }) => 4 - limits[0]!.remaining), permit.ttlMs];
   };
   assert.deepEqual(await answer(), [2, 3_000]);
   clock.advanceMs(1_000);
@@ -158,36 +155,18 @@ test("the other limits of the policy are charged as by a check, and not refunded
   assert.equal(denied.retryAfterMs, 3_600_000);
 });
 
-test("policies with permits reject checks, and others reject permits: each error names the remedy", async () => {
-  const { limiter } = create(2, [fixedWindow({ limit: 3, window: "1h" })]);
-  const acquireIt =
-    'policy must have no concurrency limit, got "job"; ' +
-    "acquire a permit instead, and release it afterwards";
-  const refused = { code: "INVALID_REQUEST", field: "policy", message: acquireIt };
-  await assert.rejects(limiter.check(job), refused);
-  await assert.rejects(limiter.check(job, { id: "1" }), refused);
-  await assert.rejects(limiter.schedule(job), refused);
-  await assert.rejects(limiter.reserve(job), refused);
-  await assert.rejects(limiter.refund(job), refused);
-  await assert.rejects(limiter.settle({ ...job, id: "1" }, 1), refused);
-  const inList = { ...refused, field: "requests[1].policy", message: `requests[1].${acquireIt}` };
-  const api = { policy: "api", key: "a" };
-  await assert.rejects(limiter.checkAll([api, job]), inList);
-  await assert.rejects(limiter.check([api, job]), inList);
-  const checkIt = {
-    code: "INVALID_REQUEST",
-    field: "policy",
-    message: 'policy must have a concurrency limit, got "api"; use a check instead',
-  };
-  await assert.rejects(limiter.reserve(api), checkIt);
-  await assert.rejects(limiter.settle({ ...api, id: "1" }), checkIt);
-  await assert.rejects(limiter.extend({ ...api, id: "1" }), checkIt);
-  await assert.rejects(
-    limiter.schedule(api, async () => 1),
-    checkIt,
-  );
-  assert.equal((await limiter.peek(job)).allowed, true, "a look says whether there is one");
-  assert.equal((await limiter.peek(api)).remaining, 3, "nothing was taken");
+test("a check needs a free permit, and holds none; it charges the other limits", async () => {
+  const limits = [concurrency({ limit: 1, ttl: "10s" }), fixedWindow({ limit: 9, window: "1h" })];
+  const { limiter } = createTestLimiter({ job: { limits } });
+  const allowed = async () => [
+    (await limiter.check(job)).allowed,
+    (await limiter.check([job])).allowed,
+    limiter.checkNow(job)?.allowed,
+  ];
+  assert.deepEqual(await allowed(), [true, true, true]);
+  await limiter.reserve(job);
+  assert.deepEqual(await allowed(), [false, false, false]);
+  assert.equal((await limiter.peek(job)).limits[1]!.remaining, 5);
 });
 
 test("an invalid reference to a permit is rejected by field", async () => {
@@ -202,14 +181,14 @@ test("an invalid reference to a permit is rejected by field", async () => {
     [{ key: "j", id: "1" }, "policy"],
   ];
   for (const [held, field] of table) {
-    for (const method of ["release", "extend"] as const) {
+    for (const method of ["settle", "extend"] as const) {
       const call = limiter[method](held as Held);
       await assert.rejects(call, { code: "INVALID_REQUEST", field }, `${method}, ${field}`);
     }
   }
   await assert.rejects(limiter.reserve(job, { id: "" }), { field: "id" });
   const longest = { ...job, id: "\0\n\ud800".padEnd(128, "x") };
-  assert.equal((await limiter.reserve(longest)).id, longest.id);
+  assert.equal((await limiter.reserve(...splitId(longest))).id, longest.id);
   assert.equal((await limiter.settle(longest)).settled, true);
 });
 
@@ -280,8 +259,7 @@ test("an aborted acquisition is released, unless the caller gave it an id", asyn
   const { limiter } = createTestLimiter({ job: { limits } }, { clock, store });
   const giveUp = async (id?: string) => {
     const controller = new AbortController();
-    const request = id === undefined ? job : { ...job, id };
-    const call = limiter.reserve(request, { signal: controller.signal });
+    const call = limiter.reserve(job, { id, signal: controller.signal });
     controller.abort(new Error("gone"));
     await assert.rejects(call, /gone/);
   };
@@ -316,7 +294,7 @@ test("keys that share a count get their permits back", async () => {
   );
   assert.equal(await limiter.extend(shared), true);
   assert.equal((await limiter.settle(shared)).settled, true);
-  assert.equal((await limiter.settle(shared)).settled, false);
+  assert.equal(await limiter.extend(shared), false);
 });
 
 test("a permit of a key that shared a count is found by its id, even after the key has its own", async () => {

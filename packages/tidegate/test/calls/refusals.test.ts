@@ -109,11 +109,11 @@ test("every call rejects an invalid key, and accepts every valid one", async () 
 test("costs, refunds and settlements are whole numbers of units", async () => {
   const { limiter } = createTestLimiter(policies);
   const reservation = await limiter.reserve({ ...a, cost: 5 });
-  for (const actual of [-1, 1.5, Number.NaN, 1e15, "3", null, undefined] as never[]) {
+  for (const actual of [-1, 1.5, Number.NaN, 1e15, "3", null] as never[]) {
     await assert.rejects(limiter.settle(reservation, actual), {
       code: "INVALID_REQUEST",
-      field: "actual",
-      message: /^actual must be a whole number of units, got /,
+      field: "used",
+      message: /^used must be a whole number from 0 to /,
     });
   }
   for (const cost of [-1, 1.5, Number.NaN, 1e15, "3", null] as never[]) {

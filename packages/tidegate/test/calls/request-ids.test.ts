@@ -1,5 +1,6 @@
 // Request ids: the same id gets the same decision and is charged once, until it expires.
 
+import { splitId } from "../support/split-id.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -38,11 +39,11 @@ test("a repeated request gets the same answer and is charged once, for every alg
   for (const policy of ["api", "log", "bucket", "queue"]) {
     const request = { policy, key: "a", cost: 3, id: "r1" };
     await limiter.check({ policy, key: "a", cost: 2 });
-    const first = await limiter.check(request);
+    const first = await limiter.check(...splitId(request));
     clock.advanceMs(500);
     await limiter.check({ policy, key: "a" });
     for (let time = 0; time < 3; time += 1) {
-      assert.deepEqual(await limiter.check(request), first, policy);
+      assert.deepEqual(await limiter.check(...splitId(request)), first, policy);
     }
     assert.equal(first.delayMs, policy === "queue" ? 2_000 : 0);
     assert.equal(await left(request), 4, policy);
@@ -53,12 +54,12 @@ test("a repeated denial is denied again, even if there is room now", async () =>
   const { limiter, left } = create();
   await limiter.check({ ...a, cost: 9 });
   const request = { ...a, cost: 2, id: "r1" };
-  const denied = await limiter.check(request);
+  const denied = await limiter.check(...splitId(request));
   assert.equal(denied.allowed, false);
   await limiter.reset(a);
-  assert.deepEqual(await limiter.check(request), denied);
+  assert.deepEqual(await limiter.check(...splitId(request)), denied);
   assert.equal(await left(), 10);
-  assert.equal((await limiter.check(request, { id: "r2" })).allowed, true);
+  assert.equal((await limiter.check(...splitId({ ...request, id: "r2" }))).allowed, true);
 });
 
 test("an id belongs to one policy key, and can be any text", async () => {
@@ -88,13 +89,13 @@ test("an id is remembered for a minute, or for the policy's idTtl", async () => 
   ] as const) {
     const { limiter, clock, left } = create(settings);
     const request = { ...a, id: "r1" };
-    await limiter.check(request);
+    await limiter.check(...splitId(request));
     clock.setUs(clock.now() + 1_000 * ms - 1);
-    await limiter.check(request);
+    await limiter.check(...splitId(request));
     assert.equal(await left(), 9, `${ms} ms`);
     clock.setUs(clock.now() + 1);
-    await limiter.check(request);
-    await limiter.check(request);
+    await limiter.check(...splitId(request));
+    await limiter.check(...splitId(request));
     assert.equal(await left(), 8, "another request, and from then on remembered again");
   }
 });
@@ -163,18 +164,18 @@ test("an invalid id is rejected by name", async () => {
   }
 });
 
-test("reserve, refund and checkEvery can be repeated under their ids too", async () => {
+test("reserve, refund and lists can be repeated under their ids too", async () => {
   const { limiter, left } = create();
   const reserve = { ...a, cost: 4, id: "reserve" };
-  const first = await limiter.reserve(reserve);
-  assert.deepEqual(await limiter.reserve(reserve), first);
+  const first = await limiter.reserve(...splitId(reserve));
+  assert.deepEqual(await limiter.reserve(...splitId(reserve)), first);
   assert.equal(await left(), 6);
   await limiter.settle(first, 1);
-  assert.equal((await limiter.reserve(reserve)).allowed, true, "answered again, charged no more");
+  assert.equal((await limiter.reserve(...splitId(reserve))).allowed, true, "answered again, charged no more");
   assert.equal(await left(), 9);
   const refund = { ...a, cost: 1, id: "refund" };
   await limiter.check({ ...a, cost: 4 });
-  for (let time = 0; time < 3; time += 1) assert.equal((await limiter.refund(refund)).remaining, 6);
+  for (let time = 0; time < 3; time += 1) assert.equal((await limiter.refund(...splitId(refund))).remaining, 6);
   const every = [a, { policy: "web", key: "b" }];
   for (let time = 0; time < 3; time += 1) {
     const decision = await limiter.check(every, { id: "every" });
@@ -183,7 +184,7 @@ test("reserve, refund and checkEvery can be repeated under their ids too", async
   assert.deepEqual([await left(), await left(every[1])], [5, 9]);
 });
 
-test("batches support ids, and peeks take nothing and ignore ids", async () => {
+test("batches support ids, and peeks take nothing", async () => {
   const { limiter, left } = create();
   const request = { ...a, cost: 2, id: "r1" };
   const both = await limiter.checkAll([request, request, { ...request, id: "r2" }]);
@@ -191,9 +192,9 @@ test("batches support ids, and peeks take nothing and ignore ids", async () => {
     both.map(({ remaining }) => remaining),
     [8, 8, 6],
   );
-  assert.equal((await limiter.peek(request)).allowed, true);
-  assert.equal((await limiter.peek({ ...request, cost: 9 })).allowed, false);
-  assert.equal((await limiter.check(request, { id: "r3" })).remaining, 4);
+  assert.equal((await limiter.peek({ ...a, cost: 2 })).allowed, true);
+  assert.equal((await limiter.peek({ ...a, cost: 9 })).allowed, false);
+  assert.equal((await limiter.check(...splitId({ ...request, id: "r3" }))).remaining, 4);
   assert.equal(await left(), 4);
 });
 
@@ -216,15 +217,15 @@ test("after a change of limits, a repeated answer stays the same, with current n
   const { limiter } = create();
   const admitted = { ...a, cost: 6, id: "r1" };
   const denied = { ...a, cost: 6, id: "r2" };
-  await limiter.check(admitted);
-  await limiter.check(denied);
+  await limiter.check(...splitId(admitted));
+  await limiter.check(...splitId(denied));
   limiter.setPolicy("api", { limits: [fixedWindow({ limit: 100, window: "1h" })] });
-  const again = await limiter.check(admitted);
+  const again = await limiter.check(...splitId(admitted));
   assert.deepEqual([again.allowed, again.limit, again.remaining], [true, 100, 94]);
-  const still = await limiter.check(denied);
+  const still = await limiter.check(...splitId(denied));
   assert.deepEqual([still.allowed, still.limit, still.remaining], [false, 100, 94]);
   limiter.setPolicy("api", { limits: [fixedWindow({ limit: 3, window: "1h" })] });
-  const beyond = await limiter.check(admitted);
+  const beyond = await limiter.check(...splitId(admitted));
   assert.deepEqual([beyond.allowed, beyond.remaining, beyond.retryAfterMs], [true, 0, 0]);
 });
 
@@ -237,8 +238,8 @@ test("a repeated answer keeps the flags of shadow policies and soft limits", asy
   });
   for (const policy of ["soft", "shadow"] as const) {
     const request = { policy, key: "a", cost: 2, id: "r1" };
-    const first = await limiter.check(request);
+    const first = await limiter.check(...splitId(request));
     assert.deepEqual([first.allowed, first[policy]], [true, true]);
-    assert.deepEqual(await limiter.check(request), first);
+    assert.deepEqual(await limiter.check(...splitId(request)), first);
   }
 });

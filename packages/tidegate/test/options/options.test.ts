@@ -91,7 +91,7 @@ const table: Rejected[] = [
   [
     "options missing",
     () => tokenBucket(untyped(undefined)),
-    "tokenBucket must be an object with capacity, refill, name, soft, got nothing",
+    "tokenBucket must be an object with capacity, refill, name, unit, soft, got nothing",
   ],
   [
     "limit 0",
@@ -184,7 +184,7 @@ const table: Rejected[] = [
   [
     "policy option unknown",
     () => createLimiter({ policies: { api: { ...api, onFailure: "deny" } as never } }),
-    'unknown option "onFailure" of policies.api; known are limits, coordination, ' +
+    'unknown option "onFailure" of policies.api; known are limits, plans, coordination, ' +
       "overrides, nearLimit, shadow, blockFor, idTtl, deadline, onStoreFailure, syncInterval, leaseFraction, " +
       "maxOvershoot, partition, regions, candidate",
   ],

@@ -41,8 +41,8 @@ test("each region gets its part of the limits and of the limits in overrides", (
   };
   assert.deepEqual(parts("eu"), [75, 7]);
   assert.deepEqual(parts("us"), [25, 2]);
-  assert.deepEqual(parts("eu", "vip"), [6]);
-  assert.deepEqual(parts("us", "vip"), [2]);
+  assert.deepEqual(parts("eu", "vip"), [75, 6]);
+  assert.deepEqual(parts("us", "vip"), [25, 2]);
 });
 
 test("each region's bucket refills at exactly its part of the rate", () => {

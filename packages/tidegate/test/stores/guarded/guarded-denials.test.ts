@@ -1,5 +1,6 @@
 // Cached denials in a limiter: the calls that they save, and the events that end them.
 
+import { splitId } from "../../support/split-id.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { concurrency, fixedWindow, type Limiter } from "tidegate";
@@ -85,10 +86,10 @@ test("peeks, costs of 0 and requests with an id always go to the store while it 
 test("a repeated answer for an id is old, and is not cached as a denial", async () => {
   const { limiter, timer } = await createDenied();
   const named = { ...request, id: "i" };
-  await limiter.check(named);
+  await limiter.check(...splitId(named));
   await limiter.reset(request);
   await timer.advanceMs(1_000);
-  assert.deepEqual(brief(await limiter.check(named)), [false, 0, HOUR_MS, "store"]);
+  assert.deepEqual(brief(await limiter.check(...splitId(named))), [false, 0, HOUR_MS, "store"]);
   assert.deepEqual(brief(await limiter.check(request)), [true, 9, 0, "store"]);
 });
 
