@@ -24,7 +24,10 @@ test("checkNow decides at once in memory, like check", async () => {
 test("checkNow decides a list as one", () => {
   const limiter = createLimiter({ policies: { api: { limits: LIMITS } } });
   const list = [1, 2].map((cost) => ({ policy: "api", key: `k${cost}`, cost }));
-  assert.deepEqual([limiter.checkNow(list)?.allowed, limiter.checkNow(list)?.allowed], [true, false]);
+  assert.deepEqual(
+    [limiter.checkNow(list)?.allowed, limiter.checkNow(list)?.allowed],
+    [true, false],
+  );
   assert.equal(limiter.checkNow(list[0]!)?.allowed, true);
 });
 

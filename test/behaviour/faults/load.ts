@@ -4,6 +4,7 @@
 import type { Decision, Limiter } from "tidegate";
 import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy.ts";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
+import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
 import {
   HOT_KEY,
   type ModeReport,
@@ -121,7 +122,7 @@ export class Load {
     const askedAtMs = monotonicMs();
     let decision: Decision;
     try {
-      decision = await this.#limiter.check(request);
+      decision = await this.#limiter.check(...splitId(request));
     } catch (error) {
       report.answered += 1;
       report.rejected.push(String(error));

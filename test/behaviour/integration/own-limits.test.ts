@@ -16,10 +16,7 @@ const api = {
 const [TWO, FIVE] = [limitsOf(2), limitsOf(5)];
 
 /** Returns the key, the result and the remaining units of each part. */
-async function parts(
-  limiter: Limiter,
-  ...requests: CheckRequest[]
-): Promise<string> {
+async function parts(limiter: Limiter, ...requests: CheckRequest[]): Promise<string> {
   const { parts: decisions = [] } = await limiter.check(requests);
   return decisions
     .filter((decision) => decision !== undefined)

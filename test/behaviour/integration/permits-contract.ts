@@ -1,9 +1,9 @@
 // The contract of every store for permits, through the calls of a limiter.
 
-import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { concurrency, slidingLog } from "tidegate";
+import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
 import { eventually } from "../../support/eventually.ts";
 import { patiently } from "../../support/patient.ts";
 import { AGES, AWKWARD, limitsOf, type OpenLimiter, policiesOf } from "./contract-policies.ts";
@@ -90,9 +90,15 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
       assert.ok((await limiter.reserve(...splitId(held))).ttlMs < 3_600_000, "the ttl runs on");
     });
     limiter.setPolicy(policy, patiently({ limits: [concurrency({ limit: 5, ttl: "3h" })] }));
-    assert.ok((await limiter.reserve(...splitId(held))).ttlMs <= 7_200_000, "the ttl of the time of its grant");
+    assert.ok(
+      (await limiter.reserve(...splitId(held))).ttlMs <= 7_200_000,
+      "the ttl of the time of its grant",
+    );
     assert.equal(await limiter.extend(held), true);
-    assert.ok((await limiter.reserve(...splitId(held))).ttlMs > 7_200_000, "a new permit has the new ttl");
+    assert.ok(
+      (await limiter.reserve(...splitId(held))).ttlMs > 7_200_000,
+      "a new permit has the new ttl",
+    );
   });
 
   test("trap 10: a permit whose holder crashed returns when its ttl ends, also after an extension", async () => {

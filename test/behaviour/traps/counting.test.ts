@@ -30,11 +30,13 @@ inEveryWorld("counting", (world) => {
       );
       const named = texts.map((id) => ({ policy, key: id.slice(1) || "x", id: id.slice(0, 1) }));
       const requests = [...new Map(named.map((one) => [JSON.stringify(one), one])).values()];
-      const before = await Promise.all(requests.map((one) => limiter.peek({ ...one, cost: 0 })));
+      const before = await Promise.all(
+        requests.map(({ key }) => limiter.peek({ policy, key, cost: 0 })),
+      );
       await limiter.checkAll(requests);
       for (const [index, request] of requests.entries()) {
         const ids = requests.filter(({ key }) => key === request.key).length;
-        const { remaining } = await limiter.peek({ ...request, cost: 0 });
+        const { remaining } = await limiter.peek({ policy, key: request.key, cost: 0 });
         const expected = Math.max(before[index]!.remaining - ids, 0);
         assert.equal(remaining, expected, JSON.stringify(request));
       }

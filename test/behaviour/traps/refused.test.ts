@@ -16,6 +16,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { redisStore } from "tidegate/redis";
+import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
 import { ALGORITHMS, inEveryWorld } from "./worlds.ts";
 
 const limits = [fixedWindow({ limit: 5, window: "1h" })];
@@ -130,14 +131,14 @@ inEveryWorld("invalid and impossible requests", (world) => {
     for (const key of ["\0", "\n", "a\0b\r\nc", "\0".repeat(1_024)]) {
       const id = key.slice(0, 128);
       const request = { policy: "api", key, id };
-      assert.equal((await limiter.check(request)).remaining, 4);
-      assert.equal((await limiter.check(request)).remaining, 4);
+      assert.equal((await limiter.check(...splitId(request))).remaining, 4);
+      assert.equal((await limiter.check(...splitId(request))).remaining, 4);
       assert.equal((await limiter.check([{ policy: "api", key }])).remaining, 3);
       const permit = { policy: "job", key, id };
-      assert.equal((await limiter.reserve(permit)).allowed, true);
+      assert.equal((await limiter.reserve(...splitId(permit))).allowed, true);
       assert.equal((await limiter.settle(permit)).settled, true);
       await limiter.reset(request);
-      assert.equal((await limiter.peek(request)).remaining, 5);
+      assert.equal((await limiter.peek({ policy: "api", key })).remaining, 5);
     }
   });
 });

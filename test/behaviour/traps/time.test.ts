@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { concurrency, type Limit } from "tidegate";
+import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
 import { ALGORITHMS, inEveryWorld } from "./worlds.ts";
 
 const request = { policy: "api", key: "k" };
@@ -119,14 +120,14 @@ inEveryWorld("time", (world) => {
     const [{ limitOf }] = ALGORITHMS as [(typeof ALGORITHMS)[number]];
     const limiter = world.open({ api: { limits: [limitOf(5)] } });
     const named = { ...request, cost: 6, id: "r" };
-    assert.equal((await limiter.check(named)).retryAfterMs, null);
+    assert.equal((await limiter.check(...splitId(named))).retryAfterMs, null);
     limiter.setPolicy("api", { limits: [limitOf(10)] });
     await world.pass(1_000);
-    assert.equal((await limiter.check(named)).retryAfterMs, 9_000);
+    assert.equal((await limiter.check(...splitId(named))).retryAfterMs, 9_000);
     await world.pass(8_999);
-    assert.equal((await limiter.check(named)).retryAfterMs, 1);
+    assert.equal((await limiter.check(...splitId(named))).retryAfterMs, 1);
     await world.pass(1);
-    assert.equal((await limiter.check(named)).allowed, true);
+    assert.equal((await limiter.check(...splitId(named))).allowed, true);
   });
 
   test("trap 15: a clock step neither frees a permit early nor keeps it forever", async () => {

@@ -193,12 +193,7 @@ test("an invalid request is rejected with its index, before any units are taken"
     [{ ...user, cost: 0.5 }, "INVALID_REQUEST", "requests[1].cost"],
     [{ policy: "users", key: "u" }, "UNKNOWN_POLICY", "requests[1].policy", /did you mean "user"/],
     [null, "INVALID_REQUEST", "requests[1]"],
-    [
-      { ...user, id: "1" },
-      "INVALID_REQUEST",
-      "requests[1].id",
-      /id must be an option of the call/,
-    ],
+    [{ ...user, id: "1" }, "INVALID_REQUEST", "requests[1].id", /id must be an option of the call/],
   ];
   for (const [request, code, field, message = /./] of table) {
     const call = limiter.check([user, request as CheckRequest]);

@@ -1,6 +1,5 @@
 // acquire, release and extend: the holders of units, and the end of their ttls.
 
-import { splitId } from "../support/split-id.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -13,6 +12,7 @@ import {
 } from "tidegate";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSharedStore } from "../support/shared-store.ts";
+import { splitId } from "../support/split-id.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
 
 const job = { policy: "job", key: "j" };
@@ -86,11 +86,19 @@ test("acquiring again under the same id holds one permit", async () => {
     assert.deepEqual([permit.allowed, permit.id, permit.remaining], [true, "worker-1", 1]);
   }
   await limiter.reserve(job);
-  assert.equal((await limiter.reserve(...splitId(request))).allowed, true, "also where there is no room");
+  assert.equal(
+    (await limiter.reserve(...splitId(request))).allowed,
+    true,
+    "also where there is no room",
+  );
   assert.equal((await limiter.settle(request)).settled, true);
   assert.equal((await limiter.settle(request)).settled, false);
   assert.equal(await held(), 1);
-  assert.equal((await limiter.reserve(...splitId(request))).allowed, true, "free to be taken again");
+  assert.equal(
+    (await limiter.reserve(...splitId(request))).allowed,
+    true,
+    "free to be taken again",
+  );
 });
 
 test("acquiring again under the same id returns the units and the rest of the ttl", async () => {

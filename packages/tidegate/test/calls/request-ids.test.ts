@@ -1,6 +1,5 @@
 // Request ids: the same id gets the same decision and is charged once, until it expires.
 
-import { splitId } from "../support/split-id.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -12,6 +11,7 @@ import {
   tokenBucket,
 } from "tidegate";
 import { createManualClock } from "../support/manual-clock.ts";
+import { splitId } from "../support/split-id.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
 
 const a = { policy: "api", key: "a" };
@@ -171,11 +171,16 @@ test("reserve, refund and lists can be repeated under their ids too", async () =
   assert.deepEqual(await limiter.reserve(...splitId(reserve)), first);
   assert.equal(await left(), 6);
   await limiter.settle(first, 1);
-  assert.equal((await limiter.reserve(...splitId(reserve))).allowed, true, "answered again, charged no more");
+  assert.equal(
+    (await limiter.reserve(...splitId(reserve))).allowed,
+    true,
+    "answered again, charged no more",
+  );
   assert.equal(await left(), 9);
   const refund = { ...a, cost: 1, id: "refund" };
   await limiter.check({ ...a, cost: 4 });
-  for (let time = 0; time < 3; time += 1) assert.equal((await limiter.refund(...splitId(refund))).remaining, 6);
+  for (let time = 0; time < 3; time += 1)
+    assert.equal((await limiter.refund(...splitId(refund))).remaining, 6);
   const every = [a, { policy: "web", key: "b" }];
   for (let time = 0; time < 3; time += 1) {
     const decision = await limiter.check(every, { id: "every" });

@@ -44,7 +44,9 @@ function create({ isShared = false, workMs = 0 } = {}) {
     for (const name of names) {
       const work = () => {
         note(name);
-        return workMs > 0 ? new Promise<void>((resolve) => own.timer.after(workMs, resolve)) : undefined;
+        return workMs > 0
+          ? new Promise<void>((resolve) => own.timer.after(workMs, resolve))
+          : undefined;
       };
       own.limiter.schedule(requests, work, options).then(
         ({ allowed }) => allowed || note(`${name} denied`),

@@ -27,7 +27,9 @@ function create(options: Partial<PolicyOptions> = {}) {
   const clock = createManualClock();
   const store = createSharedStore(clock, { slots: true });
   const warnings: string[] = [];
-  const telemetry = { warned: ({ code }: Warning) => void (code === "TIDEGATE_STORE_FAILED" || warnings.push(code)) };
+  const telemetry = {
+    warned: ({ code }: Warning) => void (code === "TIDEGATE_STORE_FAILED" || warnings.push(code)),
+  };
   const policies = { ai: { limits, ...options }, jobs: { limits: [limits[3]!] } };
   return { ...createTestLimiter(policies, { clock, store, telemetry }), store, warnings };
 }

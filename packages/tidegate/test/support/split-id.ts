@@ -1,6 +1,9 @@
 import type { CheckRequest, IdOptions } from "tidegate";
 
 /** Returns the arguments of a call for a request that has its id, as `settle` and `checkAll` take it. */
-export function splitId<Request extends CheckRequest & Pick<IdOptions, "id">>({ id, ...request }: Request) {
+export function splitId<Request extends CheckRequest & Pick<IdOptions, "id">>({
+  id,
+  ...request
+}: Request) {
   return [request, { id }] as const;
 }

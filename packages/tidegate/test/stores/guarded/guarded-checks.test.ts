@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fixedWindow } from "tidegate";
 import { settled } from "../../support/manual-timer.ts";
+import { splitId } from "../../support/split-id.ts";
 import { ANSWERS, brief, createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
 
 /** Decision of each policy about one unit of an unused key, if two nodes share the store. */
@@ -214,13 +215,13 @@ test("an id that the failure policy answered is charged once when the request is
   await settled();
   store.set("hung");
   const request = { policy: "allow", key: "k", id: "i", cost: 4 };
-  const first = limiter.check(request);
+  const first = limiter.check(...splitId(request));
   await expire();
   assert.equal((await first).source, "fail-open");
   store.set("up");
   store.thaw();
   for (let time = 0; time < 3; time += 1) {
-    assert.deepEqual(brief(await limiter.check(request)), [true, 6, 0, "store"]);
+    assert.deepEqual(brief(await limiter.check(...splitId(request))), [true, 6, 0, "store"]);
   }
 });
 

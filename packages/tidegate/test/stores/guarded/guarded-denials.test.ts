@@ -1,11 +1,11 @@
 // Cached denials in a limiter: the calls that they save, and the events that end them.
 
-import { splitId } from "../../support/split-id.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { concurrency, fixedWindow, type Limiter } from "tidegate";
 import { onlyLong } from "../../../../../test/support/size.ts";
 import { settled } from "../../support/manual-timer.ts";
+import { splitId } from "../../support/split-id.ts";
 import { brief, createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
 
 const HOUR_MS = 3_600_000;

@@ -13,6 +13,7 @@ import {
   slidingLog,
   tokenBucket,
 } from "tidegate";
+import { splitId } from "../../support/split-id.ts";
 
 const START_US = Date.UTC(2026, 0, 1) * 1_000;
 const SECOND_US = 1_000_000;
@@ -110,15 +111,19 @@ test("an id and a reservation last for their time after the date was changed", a
     });
     const api = { policy: "api", key: "a" };
     const request = { ...api, cost: 10, id: "request" };
-    await limiter.check(request);
+    await limiter.check(...splitId(request));
     const reservation = await limiter.reserve({ ...api, cost: 50 }, { ttl: "1m" });
     time.changedUs = changedUs;
     time.passedUs = 59 * SECOND_US;
-    assert.equal((await limiter.check(request)).remaining, 90, "the recorded answer");
+    assert.equal((await limiter.check(...splitId(request))).remaining, 90, "the recorded answer");
     const { settled, remaining } = await limiter.settle(reservation, 20);
     assert.deepEqual([settled, remaining], [true, 70]);
     time.passedUs = 60 * SECOND_US;
-    assert.equal((await limiter.check(request)).remaining, 60, "the record has expired");
+    assert.equal(
+      (await limiter.check(...splitId(request))).remaining,
+      60,
+      "the record has expired",
+    );
   }
 });
 
