@@ -117,6 +117,36 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
     assert.deepEqual(await remainingOf(jobs), [3]);
   });
 
+  const reserve = (policy: typeof fast, cost: number, id = "r") => {
+    const record = { id, ttlUs: 3_600_000_000 };
+    return run({ kind: "take", parts: [partOf(policy, cost)], record, receiptUs: record.ttlUs });
+  };
+  const settle = (policy: typeof fast, cost: number, id = "r") => {
+    return run({ kind: "settle", parts: [partOf(policy, cost)], id });
+  };
+
+  test("a settlement after a change gives back to the limits that it was taken from", async () => {
+    const hourly = fixedWindow({ name: "hourly", limit: 500, window: "1h" });
+    const after = policyOf([hourly, daily, burst]);
+    await reserve(policyOf([burst, daily]), 200);
+    await check(after, 50);
+    await settle(after, 20);
+    assert.deepEqual(await remainingOf(after), [450, 930, 230]);
+  });
+
+  test("a receipt frees no later units after its bucket was absent", async () => {
+    const [before, between] = [policyOf([daily, burst]), policyOf([daily])];
+    await reserve(before, 200, "first");
+    await settle(before, 0, "first");
+    await reserve(before, 100);
+    await reserve(between, 2, "other");
+    await settle(between, 1, "other");
+    await pass(10_000);
+    await check(before, 300);
+    await settle(before, 0);
+    assert.equal((await remainingOf(before))[1], 0);
+  });
+
   test("a caller who varies limits cannot push a count out, before or after it", async () => {
     const vary = async (name: string) => {
       for (let days = 10; days < 50; days += 1)

@@ -11,7 +11,7 @@ import {
   type MergedCount,
   usedOf,
 } from "./extras.ts";
-import { freshState } from "./key-state.ts";
+import { freshState, type Receipt } from "./key-state.ts";
 import { continuedLimits, idsOf } from "./limit-base.ts";
 import { mapLimits, type State } from "./state.ts";
 
@@ -57,6 +57,26 @@ export function carryOver(
   });
   const absent = counts.filter((count) => !ids.includes(count.id) && endOf(count) > now);
   return { ...carried, extras: withAbsent(extras, absent, now) };
+}
+
+/**
+ * Converts a receipt of the limits `before` to the limits `after`. A limit that continues none of them gets nothing
+ * back. Under another rule a mark has no meaning, so the instant `takenAt` identifies the units.
+ */
+export function carryReceipt(
+  before: readonly CompiledLimit[],
+  { cost, units, marks }: Receipt,
+  after: readonly CompiledLimit[],
+  takenAt: number,
+): Receipt {
+  const continued = continuedLimits(before, after);
+  return {
+    cost,
+    units: continued.map((from) => units[from] ?? 0),
+    marks: continued.map((from, index) => {
+      return before[from]?.rule === after[index]!.rule ? marks[from]! : takenAt;
+    }),
+  };
 }
 
 /** Whether a limit has only got or lost its name. It then continues with a copy, so that it keeps its permits. */

@@ -19,13 +19,8 @@ export function createRefunds(): Refunds {
   return { passed: 0, places: [], sizes: [] };
 }
 
-function totalOf({ passed, sizes }: Refunds): number {
+export function totalOf({ passed, sizes }: Refunds): number {
   return sizes.reduce((sum, size) => sum + size, passed);
-}
-
-/** Returns the same total of refunds, without places. */
-export function mergedRefunds(refunds: Refunds): Refunds {
-  return { ...createRefunds(), passed: totalOf(refunds) };
 }
 
 /** Returns the current place of an instant. */
@@ -38,7 +33,8 @@ export function placeTaken(refunds: Refunds, instant: number): number {
   const place = placeOf(refunds, instant);
   const last = refunds.places.at(-1);
   // After a step back of the clock, a reset or a changed rate, all units return earlier than the refunds assume.
-  if (last !== undefined && last > place) Object.assign(refunds, mergedRefunds(refunds));
+  if (last !== undefined && last > place)
+    Object.assign(refunds, createRefunds(), { passed: totalOf(refunds) });
   return place;
 }
 

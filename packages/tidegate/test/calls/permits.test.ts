@@ -2,13 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import {
-  concurrency,
-  fixedWindow,
-  type Held,
-  memoryStore,
-  tokenBucket,
-} from "tidegate";
+import { concurrency, fixedWindow, type Held, memoryStore, tokenBucket } from "tidegate";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSharedStore } from "../support/shared-store.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";

@@ -2,7 +2,7 @@
 // leases are shared out, and the refunds: units given back to a token bucket. Lua twin: history.lua.
 
 import type { NodeDemand } from "../../algorithms/lease.ts";
-import { createRefunds, mergedRefunds, type Refunds } from "../../algorithms/refunds.ts";
+import { createRefunds, type Refunds, totalOf } from "../../algorithms/refunds.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { Records, type Remembered, recordName } from "./records.ts";
@@ -28,7 +28,7 @@ export class KeyHistories {
     this.#records = new Records(maxBytes, sweeps);
   }
 
-  /** Finds a key's history. Of one written under other rules, only the sums of the refunds are kept. */
+  /** Finds a key's history. Of one written under other rules, only a sum of the refunds is kept. */
   find(policy: Policy, key: string, now: number): KeyHistory | undefined {
     const found = this.#records.find(recordName(policy.name, key, ""), now);
     return found === undefined || found.rules === policy.rules ? found : carry(found, policy);
@@ -84,10 +84,11 @@ const NONE = {
   newer: undefined,
 };
 
-/** Adapts a history to other rules, with only the sums of its refunds. */
+/**
+ * Adapts a history to other rules. Any limit may continue any earlier one, so each gets the largest sum of refunds: a
+ * sum that is too small would let a receipt give back units that have returned already.
+ */
 function carry(history: KeyHistory, { rules, limits }: Policy): KeyHistory {
-  const refunds = limits.map((_limit, index) =>
-    mergedRefunds(history.refunds[index] ?? createRefunds()),
-  );
-  return { ...history, rules, refunds };
+  const passed = history.refunds.length === 0 ? 0 : Math.max(...history.refunds.map(totalOf));
+  return { ...history, rules, refunds: limits.map(() => ({ ...createRefunds(), passed })) };
 }

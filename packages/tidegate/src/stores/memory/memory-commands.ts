@@ -1,6 +1,7 @@
 // Runs all commands besides plain checks and leases, in memory. Twin of redis/lua/commands.lua: a differential test
 // keeps the two equal, so change both sides.
 
+import { carryReceipt } from "../../algorithms/changed-limits.ts";
 import { extrasOf } from "../../algorithms/extras.ts";
 import { extendPermit, releasePermit } from "../../algorithms/key-state.ts";
 import { type Decision, denialTtlUs, withLimits } from "../../decision.ts";
@@ -183,10 +184,13 @@ export class MemoryCommands {
       record.status = "settled";
       for (const [{ policy, cost, answer }, part] of pairs) {
         const excess = part.cost === KEEP ? 0 : part.cost - cost;
-        // Under other rules the marks have another meaning. Then the instant alone identifies the units.
-        const receipt = policy.rules === part.policy.rules ? answer.receipt : undefined;
         if (excess > 0) this.keys.charge(part, excess, now);
-        if (excess < 0) this.keys.give(part, { units: -excess, takenAt: record.at, receipt }, now);
+        if (excess >= 0) continue;
+        const receipt =
+          policy.rules === part.policy.rules
+            ? answer.receipt
+            : carryReceipt(policy.limits, answer.receipt!, part.policy.limits, record.at);
+        this.keys.give(part, { units: -excess, takenAt: record.at, receipt }, now);
       }
     }
     for (const part of command.parts) {

@@ -102,12 +102,12 @@ export class MemoryKeys {
     const { policy, key } = part;
     const history = this.histories.find(policy, key, now);
     const state = this.advance(part, now);
-    if (history !== undefined && returned.takenAt <= history.resetAt) return false;
+    const isValid = history === undefined || returned.takenAt > history.resetAt;
     const before = leftOf(policy.limits, state);
-    giveBack(policy.limits, state, returned, history?.refunds);
-    this.onCharge?.(policy, key, before - leftOf(policy.limits, state));
+    if (isValid) giveBack(policy.limits, state, returned, history?.refunds);
+    if (isValid) this.onCharge?.(policy, key, before - leftOf(policy.limits, state));
     if (history !== undefined) this.histories.remember(history, 0, now);
-    return true;
+    return isValid;
   }
 
   charge(part: Part, units: number, now: number): void {

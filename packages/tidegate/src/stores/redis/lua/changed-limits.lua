@@ -136,6 +136,29 @@ local function carryOver(state, position)
   return s, after
 end
 
+-- Returns the layout of earlier rules, as a policy has it, and their empty counts; nil if they are malformed.
+local function layoutOf(rules)
+  local counts = readCounts(rules .. '|' .. string.rep('\0', 8 * 64), 1, '')
+  local layout = { counts = counts, limits = {}, kinds = {}, ats = {}, width = 0 }
+  for i, count in ipairs(counts or {}) do
+    local limit = count.limit
+    count.index, layout.limits[i], layout.kinds[i] = i, limit, limit.kind and KINDS[limit.kind] or {}
+    layout.ats[i], layout.width = layout.width + 1, layout.width + limit.width
+  end
+  return counts and layout
+end
+
+-- Converts a receipt of an earlier layout to other limits, as giveBack() takes it.
+local function carryReceipt(layout, limits, cost, takenAt, marks, lacking)
+  local continued, newMarks, newLacking = continuedCounts(layout.counts, limits), {}, {}
+  for i, limit in ipairs(limits) do
+    local from = continued[i]
+    newMarks[i] = from and from.limit.rule == limit.rule and marks[from.index] or takenAt
+    newLacking[i] = not from and cost or lacking and lacking[from.index] or 0
+  end
+  return newMarks, newLacking
+end
+
 -- Releases a permit from the absent limits of a key. Returns whether any of them held it.
 local function releaseAbsent(state, permit)
   local found = false
@@ -151,4 +174,4 @@ local function releaseAbsent(state, permit)
   return found
 end
 
-return carryOver, releaseAbsent
+return carryOver, layoutOf, carryReceipt, releaseAbsent

@@ -5,7 +5,7 @@ local now, reply, filled, ceil, max, min, sub, call, policies, values, commands,
   grantOf, historyEnd, NEVER, KINDS, drop, NO_EXTRAS, absentOf, blockedFor, block, noteOf, releaseAbsent, stateOf,
   lookAt, answerNote, runChecks, placeTaken, historyOf, writeAll, TAKEN, HOLDS, isBucket, peek, takeFrom, charge,
   giveBack, keepRefunds, findPermit, changePermit, append, loadRecords, readRecord, partText, writeRecord, changeRecord,
-  readPart, receiptOf = ...
+  readPart, receiptOf, layoutOf, carryReceipt = ...
 
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000
@@ -179,9 +179,11 @@ local function settlePart(known, i, rules, cost, answer)
   if actual == cost or actual < 0 then return end
   local state = stateAt(i)
   if actual > cost then return charge(state, actual - cost) end
-  -- Under other rules the marks have another meaning. Then the instant alone identifies the units.
-  if rules ~= state.policy.rules then return giveBack(state, cost - actual, known.at) end
-  giveBack(state, cost - actual, known.at, receiptOf(state.policy, cost, answer))
+  local layout = rules == state.policy.rules and state.policy or layoutOf(rules)
+  if not layout then return end
+  local marks, lacking = receiptOf(layout, cost, answer)
+  if layout ~= state.policy then marks, lacking = carryReceipt(layout, state.limits, cost, known.at, marks, lacking) end
+  giveBack(state, cost - actual, known.at, marks, lacking)
 end
 
 -- Whether a key holds a permit, if only under limits that are not in force. Changes nothing.

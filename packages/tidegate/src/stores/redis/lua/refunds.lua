@@ -1,7 +1,7 @@
 -- Refunds: units given back to a token bucket while units taken later are in use. These later units then return
 -- earlier, and their marks must allow for it. Twin of algorithms/refunds.ts.
 
-local pack, sub, now, readHistory, idOf, historyText, readNumbers, writeState, writeExtras = ...
+local max, pack, sub, now, readHistory, idOf, historyText, readNumbers, writeState, writeExtras = ...
 
 -- Maximum of separate refunds per limit. Beyond that, the two nearest are merged.
 local MAX_REFUNDS = 64
@@ -56,25 +56,21 @@ local function addRefund(refunds, place, size)
 end
 
 -- Reads the refunds of a key by limit. Stored are the id of the rules, then for each limit the sum of old refunds, the
--- number of separate ones, and the place and size of each. A limit without readable refunds gets none. Of those written
--- under other rules, only the sums are kept.
+-- number of separate ones, and the place and size of each. A limit without readable refunds gets none. Under other
+-- rules each limit gets the largest sum; carry() in memory/key-histories.ts says why.
 local function readRefunds(state, at)
   local value = state.value
-  local isSame = sub(value, at, at + 7) == idOf(state.policy)
   local width = (#value - at - 7) / 8
-  local numbers, list, n = width > 0 and readNumbers(width, value, at + 8) or {}, {}, 1
-  for i = 1, #state.limits do
+  local numbers, list, n, most = width > 0 and readNumbers(width, value, at + 8) or {}, {}, 1, 0
+  while numbers[n + 1] and n + 1 + 2 * numbers[n + 1] <= width do
     local refunds, count = createRefunds(), numbers[n + 1]
-    list[i] = refunds
-    if count and n + 1 + 2 * count <= width then
-      refunds.passed = numbers[n]
-      for k = 1, count do refunds.places[k], refunds.sizes[k] = numbers[n + 2 * k], numbers[n + 2 * k + 1] end
-      n = n + 2 + 2 * count
-    else
-      numbers = {}
-    end
-    if not isSame then mergeAll(refunds) end
+    refunds.passed = numbers[n]
+    for k = 1, count do refunds.places[k], refunds.sizes[k] = numbers[n + 2 * k], numbers[n + 2 * k + 1] end
+    list[#list + 1], n, most = refunds, n + 2 + 2 * count, max(most, totalOf(refunds))
   end
+  if sub(value, at, at + 7) == idOf(state.policy) and #list == #state.limits then return list end
+  list = {}
+  for i = 1, #state.limits do list[i] = { passed = most, places = {}, sizes = {} } end
   return list
 end
 
