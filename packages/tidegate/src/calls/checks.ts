@@ -2,7 +2,6 @@
 
 import type { Decision } from "../decision.ts";
 import type { CheckOptions, CheckRequest, Limiter, Requests } from "../limiter.ts";
-import { hasOnlyPermits } from "../policy/limit-set.ts";
 import {
   requestError,
   validateId,
@@ -11,6 +10,7 @@ import {
   validateUnits,
   withoutId,
 } from "../policy/request.ts";
+import { hasOnlyPermits } from "../stores/request-identity.ts";
 import { type CallContext, type Eventual, onceThere, untilAborted } from "./call-context.ts";
 import { type CallPart, PartList } from "./parts.ts";
 import type { LimiterPolicy } from "./policy-entries.ts";
@@ -122,7 +122,7 @@ function listFor(context: CallContext, requests: Requests): PartList {
   const list = new PartList(context, requests);
   if (
     list.parts.length > 0 &&
-    list.parts.every(({ policy, cost }) => cost > 0 && hasOnlyPermits(policy))
+    list.parts.every(({ policy, cost }) => cost > 0 && policy.hasPermits && hasOnlyPermits(policy))
   ) {
     const message =
       `A check of policy ${list.requests[0]!.entry.name} limits nothing by itself: it has only concurrency limits, ` +

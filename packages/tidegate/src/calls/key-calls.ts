@@ -7,6 +7,7 @@ import { readChoice } from "../policy/plans.ts";
 import type { Policy } from "../policy/policy.ts";
 import { requestError, validateId } from "../policy/request.ts";
 import type { Command, Look, Part } from "../ports/store.ts";
+import { withoutUnit } from "../stores/request-identity.ts";
 import { abortable, type CallContext } from "./call-context.ts";
 import { type CallPart, PartList } from "./parts.ts";
 import { readTtl } from "./reservations.ts";
@@ -51,7 +52,7 @@ export function createKeyCalls(
     const { count, policies } = target.limits;
     const units = new Map([...entry.units, ...policies.map((one) => [one.unit, one] as const)]);
     // A policy and its candidate know each other's units.
-    const own = [...units.values()].filter(({ name }) => name.split("/")[0] === count);
+    const own = [...units.values()].filter(({ name }) => withoutUnit(name) === count);
     const run = async (policy: Policy) => entry.store.run(commandOf({ policy, key, cost: 0 }));
     if ((await Promise.all(own.map(run))).every(({ done }) => done)) return;
     throw new TidegateError("STORE_UNAVAILABLE", "memory is full of limited keys; raise maxBytes");

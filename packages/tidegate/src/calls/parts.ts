@@ -174,7 +174,10 @@ function combine(
   decisions: readonly (Decision | undefined)[],
   rank: (decision: Decision, index: number) => number,
 ): Decision {
-  const whole = combineDecisions(decisions.filter((one) => one !== undefined));
+  const known = decisions.filter((one) => one !== undefined);
+  // The smallest limit names an overload: more likely that of the caller than a limit for everybody.
+  if (known.some(({ source }) => source === "overload")) known.sort((a, b) => a.limit - b.limit);
+  const whole = combineDecisions(known);
   if (!whole.allowed) return whole;
   const ranks = decisions.map((one, index) =>
     one === undefined ? Number.POSITIVE_INFINITY : rank(one, index),

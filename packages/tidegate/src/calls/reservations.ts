@@ -12,7 +12,7 @@ import type {
   Settlement,
   Used,
 } from "../limiter.ts";
-import { costOf, hasOnlyPermits, unitsOf } from "../policy/limit-set.ts";
+import { costOf, unitsOf } from "../policy/limit-set.ts";
 import { recordUs } from "../policy/policy.ts";
 import {
   requestError,
@@ -24,7 +24,14 @@ import {
 } from "../policy/request.ts";
 import { KEEP, type Outcome } from "../ports/store.ts";
 import { createSystemId } from "../runtime/system.ts";
-import { abortable, type CallContext, type Eventual, onceThere } from "./call-context.ts";
+import { hasOnlyPermits } from "../stores/request-identity.ts";
+import {
+  abortable,
+  type CallContext,
+  type Eventual,
+  onceThere,
+  untilAborted,
+} from "./call-context.ts";
 import { type CallPart, PartList, type Resolved, refuseMisspelt } from "./parts.ts";
 import { groupsOf, inGroups, runAll, take } from "./take.ts";
 
@@ -55,17 +62,13 @@ export function createReservations(
       );
       const permitTtlMs = leftUs && Math.max(Math.floor(leftUs / 1_000), 1);
       const ttlMs = holding.length === 0 ? 0 : record === undefined ? permitTtlMs : ttlUs / 1_000;
-      const reservation = {
+      return {
         ...decision,
         id,
         requests: list.requests.map(({ request }) => request),
         ttlMs,
         permitTtlMs,
       };
-      // The caller never receives the new id, so only this call can end the reservation.
-      if (fresh && options?.signal?.aborted && ttlMs > 0)
-        calls.settle(reservation, 0).catch(() => undefined);
-      return reservation;
     });
   }
 
@@ -110,7 +113,18 @@ export function createReservations(
   }
 
   const calls: ReturnType<typeof createReservations> = {
-    reserve: (requests, options) => abortable(options?.signal, () => reserve(requests, options)),
+    reserve(requests, options) {
+      const { id, signal } = options ?? {};
+      if (signal === undefined || signal.aborted)
+        return abortable(signal, () => reserve(requests, options));
+      const reserved = abortable(undefined, () => reserve(requests, options));
+      return untilAborted(reserved, signal).catch((error) => {
+        // The caller never receives the new id, so only this call can end the reservation.
+        if (id === undefined)
+          reserved.then((held) => held.ttlMs > 0 && calls.settle(held, 0)).catch(() => undefined);
+        throw error;
+      });
+    },
     settle: (held, used, options) => abortable(options?.signal, () => settle(held, used)),
     extend: (held, options) => abortable(options?.signal, () => extend(held)),
   };

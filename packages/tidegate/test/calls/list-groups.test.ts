@@ -244,7 +244,7 @@ test("a reused id is reported before an unavailable group", async () => {
   for (const ending of ["lost", "late"] as const) {
     const { limiter, lefts, store } = create();
     const options = { id: "order-11" };
-    await limiter.check({ ...c, cost: 1, ...options });
+    await limiter.check({ ...c, cost: 1 }, options);
     store.endings.push(ending);
     await assert.rejects(limiter.check([a, b, c], options), { code: "INVALID_REQUEST" });
     assert.deepEqual(await lefts(a, b, c), [ending === "lost" ? 5 : 3, 5, 4]);
@@ -279,7 +279,7 @@ test("an id whose units were refunded cannot be reused without a charge", async 
   const options = { id: "order-13" };
   await drain("api", "b");
   assert.equal((await limiter.check([a, b], options)).allowed, false);
-  await assert.rejects(limiter.check({ ...a, ...options }), { code: "INVALID_REQUEST" });
+  await assert.rejects(limiter.check(a, options), { code: "INVALID_REQUEST" });
   assert.deepEqual(await lefts(a), [5]);
 });
 

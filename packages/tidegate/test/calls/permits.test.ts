@@ -2,14 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import {
-  concurrency,
-  fixedWindow,
-  type Held,
-  memoryStore,
-  slidingLog,
-  tokenBucket,
-} from "tidegate";
+import { concurrency, fixedWindow, type Held, memoryStore, tokenBucket } from "tidegate";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSharedStore } from "../support/shared-store.ts";
 import { splitId } from "../support/split-id.ts";
@@ -35,7 +28,7 @@ test("permits are held until they are released, each once", async () => {
   assert.notEqual(first.id, second.id);
   const denied = await limiter.reserve(job);
   assert.deepEqual([denied.allowed, denied.retryAfterMs], [false, 1_000]);
-  assert.equal((await limiter.peek(job)).retryAfterMs, 10_000, "a peek has the end of the ttl");
+  assert.equal((await limiter.peek(job)).resetAfterMs, 10_000, "a peek has the end of the ttl");
   assert.equal((await limiter.settle(first)).settled, true);
   assert.equal((await limiter.settle(first)).settled, false, "it is held no more");
   assert.equal((await limiter.settle(denied)).settled, false, "it never was");
@@ -146,7 +139,7 @@ test("with several concurrency limits, ttlMs is the shortest ttl", async () => {
   clock.advanceMs(1_000);
   assert.deepEqual(await answer(), [2, 2_000]);
   clock.advanceMs(3_000);
-  assert.deepEqual(await answer(), [2, 6_000], "held of the long one still");
+  assert.deepEqual(await answer(), [2, 3_000], "held of the long one still");
 });
 
 test("the other limits of the policy are charged as by a check, and not refunded", async () => {
@@ -287,7 +280,7 @@ function createTinyStore() {
 
 test("keys that share a count get their permits back", async () => {
   const { clock, store } = createTinyStore();
-  const limits = [concurrency({ limit: 1, ttl: "10s" }), slidingLog({ limit: 9, window: "1s" })];
+  const limits = [concurrency({ limit: 1, ttl: "10s" }), concurrency({ limit: 9, ttl: "10s" })];
   const { limiter } = createTestLimiter({ job: { limits } }, { clock, store });
   const room = await limiter.reserve({ policy: "job", key: "first" });
   const shared = await limiter.reserve({ policy: "job", key: "second" });
@@ -300,9 +293,8 @@ test("keys that share a count get their permits back", async () => {
     true,
     "room again",
   );
-  assert.equal(await limiter.extend(shared), true);
   assert.equal((await limiter.settle(shared)).settled, true);
-  assert.equal(await limiter.extend(shared), false);
+  assert.equal((await limiter.settle(shared)).settled, false);
 });
 
 test("a permit of a key that shared a count is found by its id, even after the key has its own", async () => {

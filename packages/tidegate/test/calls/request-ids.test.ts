@@ -46,7 +46,7 @@ test("a repeated request gets the same answer and is charged once, for every alg
       assert.deepEqual(await limiter.check(...splitId(request)), first, policy);
     }
     assert.equal(first.delayMs, policy === "queue" ? 2_000 : 0);
-    assert.equal(await left(request), 4, policy);
+    assert.equal(await left({ policy, key: "a" }), 4, policy);
   }
 });
 

@@ -29,7 +29,7 @@ export const NO_SLOT = 0;
 
 /** Size of a key in memory, in bytes, as measured: without its text, its numbers, its log and its permits. */
 const KEY_BYTES = 64;
-/** Size of a limit in a list, in bytes, as measured. With `ownLimits`, each key may have its own list. */
+/** Size of a limit in a list, in bytes, as measured. With own `limits`, each key may have its own list. */
 const LIMIT_BYTES = 400;
 
 /** The name of a count: a key, or a number if keys share the count for lack of room. */

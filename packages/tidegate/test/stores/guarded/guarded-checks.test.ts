@@ -62,7 +62,7 @@ for (const policy of ANSWERS) {
     assert.deepEqual(brief(every), EXPECTED[policy]);
     const reservation = await limiter.reserve({ ...request, key: "d" });
     assert.deepEqual(brief(reservation), EXPECTED[policy]);
-    const scheduled = await limiter.schedule({ ...request, key: "e" });
+    const scheduled = await limiter.schedule({ ...request, key: "e" }, undefined, { maxWait: 0 });
     assert.deepEqual(brief(scheduled), EXPECTED[policy]);
   });
 

@@ -68,7 +68,7 @@ test("calls with several parts and reservations are answered from memory too", a
   assert.equal((await limiter.check([other, request])).source, "cache");
   assert.equal((await limiter.reserve(request)).source, "cache");
   assert.equal((await limiter.checkAll([request]))[0]?.source, "cache");
-  assert.equal((await limiter.schedule(request)).source, "cache");
+  assert.equal((await limiter.schedule(request, undefined, { maxWait: 0 })).source, "cache");
   assert.equal(asked(), 0);
   assert.equal((await limiter.peek(other)).remaining, 10, "nothing was taken of the other");
 });
@@ -176,7 +176,7 @@ test("a refund that fails because the store is unavailable keeps the cached deni
   await goAway();
   const away = { code: "STORE_UNAVAILABLE" };
   await assert.rejects(limiter.refund(request), away);
-  await assert.rejects(limiter.settle({ ...request, id: "r" }, 1), away);
+  assert.equal((await limiter.settle({ ...request, id: "r" }, 1)).pending, true);
   await assert.rejects(limiter.reset(request), away);
   assert.equal((await limiter.check(request)).source, "cache");
 });

@@ -246,7 +246,7 @@ test("a permit is released although its key is flooded", async () => {
   for (const _ of range(5_000)) limiter.reserve(request);
   const released = limiter.settle(permit);
   await advanceMs(50);
-  assert.equal(await released, true);
+  assert.equal((await released).settled, true);
 });
 
 test("a cost that is reported afterwards is charged although its key is flooded", async () => {

@@ -19,7 +19,7 @@ import { createTestLimiter } from "../../support/test-limiter.ts";
 /** Sizes of a key with a log, of one with a permit, and of a recorded answer with a short key and id, in bytes. */
 const LOG = 500;
 const PERMIT = 570;
-const RECORD = 750;
+const RECORD = 264;
 
 /** A linear congruential generator, so that the sampled slots are the same in every run. */
 function createSeededRandom() {
@@ -221,7 +221,7 @@ test("if there is no room, the oldest id is charged again, and the oldest reserv
 });
 
 test("an id for several keys takes more room than one for a single key", async () => {
-  const { limiter } = create({ api: { limits: hour(1_000) } }, 2 * 60 * RECORD);
+  const { limiter } = create({ api: { limits: hour(1_000) } }, 2 * 70 * RECORD);
   const requests = Array.from({ length: 64 }, (_, index) => ({ policy: "api", key: `k${index}` }));
   const a = { policy: "api", key: "a" };
   for (let index = 0; index < 50; index += 1) await limiter.check(a, { id: `${index}` });
@@ -287,7 +287,7 @@ for (const limits of [
 }
 
 for (const areKeysKnown of [false, true]) {
-  test(`ownLimits of ${areKeysKnown ? "known" : "new"} keys count towards maxBytes`, async () => {
+  test(`own limits of ${areKeysKnown ? "known" : "new"} keys count towards maxBytes`, async () => {
     const { limiter, store } = create({ api: { limits: hour(10) } }, 100_000);
     const fill = async (limitsOf: (index: number) => PolicyOptions["limits"]) => {
       for (let index = 0; index < 1_000; index += 1)
@@ -302,10 +302,10 @@ for (const areKeysKnown of [false, true]) {
   });
 }
 
-test("checkEvery rejects different ownLimits for one count", async () => {
+test("a list rejects different limits for one count", async () => {
   const { limiter } = create({ api: { limits: hour(10) } }, 100_000);
   const check = (...limits: number[]) =>
     limiter.check(limits.map((limit) => ({ policy: "api", key: "a", limits: hour(limit) })));
-  await assert.rejects(check(1, 100), { code: "INVALID_REQUEST", field: "ownLimits" });
+  await assert.rejects(check(1, 100), { code: "INVALID_REQUEST", field: "requests[1].limits" });
   assert.equal((await check(5, 5)).remaining, 3);
 });

@@ -5,7 +5,7 @@ local now, reply, filled, ceil, max, min, sub, call, policies, values, commands,
   grantOf, historyEnd, NEVER, KINDS, drop, NO_EXTRAS, absentOf, blockedFor, block, noteOf, releaseAbsent, stateOf,
   lookAt, answerNote, runChecks, placeTaken, historyOf, writeAll, TAKEN, HOLDS, isBucket, peek, takeFrom, charge,
   giveBack, keepRefunds, findPermit, changePermit, append, loadRecords, readRecord, partText, writeRecord, changeRecord,
-  readPart, receiptOf = ...
+  readPart, receiptOf, layoutOf, carryReceipt = ...
 
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000
@@ -48,6 +48,7 @@ local function repeatAnswer(number, known, first, last, permit, asked, hash)
   if known.asked ~= asked then return push(2) end
   local isOver, answers, position, units, ends = known.status == 'U', {}, known.from, nil, NEVER
   for i = first, last, 3 do
+    if position >= known.to then break end
     local after, _, _, _, answer = readPart(number, position)
     position, answers[#answers + 1] = after, answer
     if permit ~= '' and answer[1] >= HOLDS and policyAt(i).hasPermits then
@@ -178,9 +179,11 @@ local function settlePart(known, i, rules, cost, answer)
   if actual == cost or actual < 0 then return end
   local state = stateAt(i)
   if actual > cost then return charge(state, actual - cost) end
-  -- Under other rules the marks have another meaning. Then the instant alone identifies the units.
-  if rules ~= state.policy.rules then return giveBack(state, cost - actual, known.at) end
-  giveBack(state, cost - actual, known.at, receiptOf(state.policy, cost, answer))
+  local layout = rules == state.policy.rules and state.policy or layoutOf(rules)
+  if not layout then return end
+  local marks, lacking = receiptOf(layout, cost, answer)
+  if layout ~= state.policy then marks, lacking = carryReceipt(layout, state.limits, cost, known.at, marks, lacking) end
+  giveBack(state, cost - actual, known.at, marks, lacking)
 end
 
 -- Whether a key holds a permit, if only under limits that are not in force. Changes nothing.
