@@ -40,7 +40,7 @@ export interface RedisStoreOptions {
   /** Prefix of all Redis keys; default "tidegate". */
   readonly prefix?: string | undefined;
   /**
-   * Returns the Cluster hash tag of a key. Keys with the same tag share a slot, and checkEvery() decides them in one
+   * Returns the Cluster hash tag of a key. Keys with the same tag share a slot, and a list of them is decided in one
    * atomic step. By default each policy key has its own tag. All nodes must use the same function. If you change it,
    * all counts start again at 0. For a key of more than 200 characters, it receives the hash that is counted instead.
    */

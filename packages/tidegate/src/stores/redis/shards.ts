@@ -76,7 +76,7 @@ export class Shards {
       const keepsTags = !(await this.#areApart((text) => `{ping}:${text}`));
       this.groupOf = keepsTags ? tagOf : (name) => name;
       const message =
-        "hashTag has no effect: the proxy in front of Redis ignores hash tags, so checkEvery() decides each key in a " +
+        "hashTag has no effect: the proxy in front of Redis ignores hash tags, so each key of a list is decided in a " +
         'step of its own. Set enable_hashtagging in Envoy, or hash_tag: "{}" in twemproxy.';
       if (sharesTags && !keepsTags) this.#warn({ code: "TIDEGATE_REDIS_IGNORES_TAGS", message });
     }
