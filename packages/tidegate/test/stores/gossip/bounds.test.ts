@@ -126,3 +126,11 @@ test("invalid options are rejected by name", () => {
     "the error does not contain the secret",
   );
 });
+
+test("a block is rejected, because it would hold on one node only", async () => {
+  const { store, policy } = createNode();
+  const block = () =>
+    store.run({ kind: "block", part: { policy, key: "a", cost: 0 }, forUs: 1_000 });
+  assert.throws(block, { code: "INVALID_REQUEST", message: /"gossip".*with an override/ });
+  await store.detach(undefined);
+});
