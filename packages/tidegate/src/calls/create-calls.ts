@@ -111,7 +111,10 @@ export function createCalls(
       ),
   } satisfies Omit<LimiterCalls, "schedule">;
   const describe = entries.describe.bind(entries);
-  const waiting = createSchedule({ ...calls, peek: own.peek, reserve, describe }, time);
+  const waiting = createSchedule(
+    { ...calls, peek: own.peek, reserve, describe, hasCandidates: () => entries.hasCandidates },
+    time,
+  );
   return {
     ...calls,
     schedule: waiting.schedule,

@@ -121,7 +121,9 @@ export function createReservations(
       return untilAborted(reserved, signal).catch((error) => {
         // The caller never receives the new id, so only this call can end the reservation.
         if (id === undefined)
-          reserved.then((held) => (held.ttlMs > 0 ? calls.settle(held, 0) : undefined)).catch(() => undefined);
+          reserved
+            .then((held) => (held.ttlMs > 0 ? calls.settle(held, 0) : undefined))
+            .catch(() => undefined);
         throw error;
       });
     },

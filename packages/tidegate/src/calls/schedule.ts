@@ -36,6 +36,8 @@ export interface ScheduleCalls extends Pick<Limiter, "peek" | "extend" | "settle
     options: ReserveOptions | undefined,
     willRetry: boolean,
   ): Promise<Reservation>;
+  /** A candidate may hold permits where the reservation has none. */
+  hasCandidates?(): boolean;
 }
 
 export interface ScheduleTime {
@@ -238,7 +240,9 @@ class Turns {
 
   /** Settles a reservation, unless its work has done that. A failure must not hide the result of the work. */
   async #end(reservation: Reservation, used?: 0): Promise<void> {
-    if (this.#stop(reservation.id) && reservation.ttlMs > 0)
+    const isOpen = this.#stop(reservation.id) && reservation.ttlMs > 0;
+    // Without permits, a settlement that keeps the estimate changes nothing.
+    if (isOpen && (used === 0 || reservation.permitTtlMs > 0 || this.#calls.hasCandidates?.()))
       await this.#calls.settle(reservation, used).catch(() => undefined);
   }
 

@@ -40,8 +40,12 @@ export function describeKeys(serve: Serve): void {
   for (const [what, limit, told] of kinds) {
     const own: OverrideOptions =
       limit.algorithm === "concurrency"
-        ? { key: "vip:*", limits: [concurrency({ limit: 9, ttl: "1s", name: "vip" })] }
-        : { key: "vip:*", limits: [fixedWindow({ limit: 9, window: "1h", name: "vip" })] };
+        ? { key: "vip:*", limits: [concurrency({ limit: 9, ttl: "1s", name: "vip" })], only: true }
+        : {
+            key: "vip:*",
+            limits: [fixedWindow({ limit: 9, window: "1h", name: "vip" })],
+            only: true,
+          };
     const toldOwn =
       limit.algorithm === "concurrency" ? '"vip";q=9;qu="concurrent-requests"' : '"vip";q=9;w=3600';
 

@@ -205,14 +205,15 @@ export function describeRefunds(serve: Serve): void {
     });
   }
 
-  it("passes on an error if refundWhen is used with a concurrency limit", async () => {
-    const { limiter } = createSetup();
-    const policy = () => "exports";
-    const server = await serve({ guards: [{ limiter, policy, key: byUser, refundWhen: failed }] });
-    const { code, field, message } = (await (await get(server)).json()) as Record<string, string>;
-    assert.deepEqual([code, field], ["INVALID_OPTION", "refundWhen"]);
-    assert.match(message!, /concurrency limit.*"exports"/);
-    assert.equal(server.handled(), 0);
+  it("refunds a request that also holds a permit, and releases that", async () => {
+    const { limiter, store } = createSetup();
+    const guard = { limiter, policy: ["exports", "api"], key: byUser, refundWhen: () => true };
+    await (await get(await serve({ guards: [guard] }))).text();
+    await store.untilAsked("settle", 1);
+    assert.deepEqual(
+      [await remaining(limiter, "exports"), await remaining(limiter, "api")],
+      [2, 3],
+    );
   });
 }
 

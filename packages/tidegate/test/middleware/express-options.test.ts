@@ -101,9 +101,9 @@ describe("rateLimit options", () => {
       { code: "INVALID_OPTION", field: "refundWhen", message: /a function, got "failed"/ },
     ],
     [
-      "a refundWhen for permits",
-      { limiter, policy: "exports", refundWhen: () => true },
-      { code: "INVALID_OPTION", field: "refundWhen", message: /concurrency limit.*"exports"/ },
+      "a plan that the policy lacks",
+      { limiter, policy: "api", plan: "pro" },
+      { code: "INVALID_REQUEST", field: "plan", message: /the policy has no plans/ },
     ],
     [
       "an unknown header version",

@@ -6,7 +6,7 @@ import { watchChanges } from "./until.ts";
 
 /** A timer that stands still until it is advanced. */
 export interface ManualTimer extends Timer {
-  /** Resolves when this many timers wait. */
+  /** Resolves when this many timers wait for a turn in a queue, which takes less than 5 s; for 0, when none is left. */
   untilWaiting(count: number): Promise<void>;
   /** Resolves when a timer is due within this time. */
   untilDueIn(milliseconds: number): Promise<void>;
@@ -32,7 +32,12 @@ export function createManualTimer(clock: ManualClock): ManualTimer {
         changes.tell();
       };
     },
-    untilWaiting: (count) => changes.until(() => waiting.size === count),
+    untilWaiting: (count) =>
+      changes.until(
+        () =>
+          [...waiting].filter(({ atUs }) => count === 0 || atUs < clock.now() + 5e6).length ===
+          count,
+      ),
     untilDueIn: (milliseconds) =>
       changes.until(() => nextBy(clock.now() + milliseconds * 1_000) !== undefined),
     async advanceMs(milliseconds) {

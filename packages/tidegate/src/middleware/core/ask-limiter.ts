@@ -65,10 +65,10 @@ export function hold(
       resolve(reservation);
       const isKept = isRefunded !== undefined || reservation.permitTtlMs > 0;
       if (!isKept || reservation.ttlMs === 0) return undefined;
-      return new Promise((settled) => {
-        // If this fails, the units stay charged, and the permits end with their ttl.
+      return new Promise((over) => {
+        // If this fails, the units stay charged.
         exchange.onceOver(() =>
-          limiter.settle(reservation, isRefunded?.() ? 0 : undefined).then(settled, settled),
+          over(isRefunded?.() && limiter.settle(reservation, 0).catch(() => undefined)),
         );
       });
     };

@@ -192,7 +192,7 @@ export class Guard<Request extends object, Response> {
   ): Promise<Decision | undefined> {
     const { limiter, refundWhen } = this.#options;
     const framework = this.#framework;
-    if (typeof refundWhen !== "function") {
+    if (typeof refundWhen !== "function" || questions[0]!.request.cost === 0) {
       return questions.every(({ isPlain }) => isPlain)
         ? limiter.check(requestsOf(questions))
         : hold(limiter, questions, framework.exchange(request, response));
