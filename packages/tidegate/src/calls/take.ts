@@ -121,7 +121,7 @@ async function takeGroups(
   const willRepeat = record?.fresh === false && refused === undefined;
   if (!chargeDenied && (isDenied || (failed !== undefined && !willRepeat))) {
     const deniedUs = Math.max(
-      ...whole.map(({ decision }) => (decision ? denialTtlUs(decision.retryAfterMs) : 0)),
+      ...whole.map(({ decision }) => denialTtlUs(decision?.retryAfterMs ?? null)),
     );
     const returns = groups.map((parts, index) =>
       giveBack(parts, outcomes[index], options, deniedUs),

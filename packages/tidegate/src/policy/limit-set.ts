@@ -93,8 +93,3 @@ function nearest(
   const least = Math.min(...distances);
   return Number.isFinite(least) ? distances.indexOf(least) : -1;
 }
-
-/** Whether a policy counts nothing but permits. */
-export function hasOnlyPermits({ hasPermits, limits }: Policy): boolean {
-  return hasPermits && limits.every(({ algorithm }) => algorithm === "concurrency");
-}

@@ -220,7 +220,7 @@ test("if one group rejects the id as reused, the units of the others are refunde
   const options = { id: "order-10" };
   const refused = { code: "INVALID_REQUEST", field: "id" };
   for (const earlier of [{ ...b, cost: 1 }, b]) {
-    await limiter.check({ ...earlier, ...options });
+    await limiter.check(earlier, options);
     const [left] = await lefts(earlier);
     const before = told.length;
     for (let time = 0; time < 3; time += 1) {
@@ -244,7 +244,7 @@ test("a reused id is reported before an unavailable group", async () => {
   for (const ending of ["lost", "late"] as const) {
     const { limiter, lefts, store } = create();
     const options = { id: "order-11" };
-    await limiter.check({ ...c, cost: 1, ...options });
+    await limiter.check({ ...c, cost: 1 }, options);
     store.endings.push(ending);
     await assert.rejects(limiter.check([a, b, c], options), { code: "INVALID_REQUEST" });
     assert.deepEqual(await lefts(a, b, c), [ending === "lost" ? 5 : 3, 5, 4]);
@@ -266,12 +266,12 @@ test("an id for several groups covers all of them together", async () => {
     await assert.rejects(limiter.check(others, options), refused, JSON.stringify(others));
   }
   for (const part of [node, a, b]) {
-    await assert.rejects(limiter.check({ ...part, ...options }), refused);
-    await assert.rejects(limiter.reserve({ ...part, ...options }), refused);
+    await assert.rejects(limiter.check(part, options), refused);
+    await assert.rejects(limiter.reserve(part, options), refused);
   }
   assert.deepEqual(await lefts(node, a, b, c), [3, 3, 3, 5]);
-  assert.equal((await limiter.settle({ ...a, ...options }, 0)).settled, true);
-  assert.deepEqual(await lefts(node, a, b, c), [3, 5, 3, 5]);
+  assert.equal((await limiter.settle({ requests: [b, node, a], ...options }, 0)).settled, true);
+  assert.deepEqual(await lefts(node, a, b), [5, 5, 5]);
 });
 
 test("an id whose units were refunded cannot be reused without a charge", async () => {
@@ -279,7 +279,7 @@ test("an id whose units were refunded cannot be reused without a charge", async 
   const options = { id: "order-13" };
   await drain("api", "b");
   assert.equal((await limiter.check([a, b], options)).allowed, false);
-  await assert.rejects(limiter.check({ ...a, ...options }), { code: "INVALID_REQUEST" });
+  await assert.rejects(limiter.check(a, options), { code: "INVALID_REQUEST" });
   assert.deepEqual(await lefts(a), [5]);
 });
 

@@ -287,7 +287,7 @@ for (const limits of [
 }
 
 for (const areKeysKnown of [false, true]) {
-  test(`ownLimits of ${areKeysKnown ? "known" : "new"} keys count towards maxBytes`, async () => {
+  test(`own limits of ${areKeysKnown ? "known" : "new"} keys count towards maxBytes`, async () => {
     const { limiter, store } = create({ api: { limits: hour(10) } }, 100_000);
     const fill = async (limitsOf: (index: number) => PolicyOptions["limits"]) => {
       for (let index = 0; index < 1_000; index += 1)
@@ -302,10 +302,10 @@ for (const areKeysKnown of [false, true]) {
   });
 }
 
-test("checkEvery rejects different ownLimits for one count", async () => {
+test("a list rejects different limits for one count", async () => {
   const { limiter } = create({ api: { limits: hour(10) } }, 100_000);
   const check = (...limits: number[]) =>
     limiter.check(limits.map((limit) => ({ policy: "api", key: "a", limits: hour(limit) })));
-  await assert.rejects(check(1, 100), { code: "INVALID_REQUEST", field: "ownLimits" });
+  await assert.rejects(check(1, 100), { code: "INVALID_REQUEST", field: "requests[1].limits" });
   assert.equal((await check(5, 5)).remaining, 3);
 });
