@@ -19,7 +19,13 @@ const lefts = ({ decisions }: Outcome) => decisions.map((one) => one?.remaining)
 
 inEveryStore("settle", ({ run, pass }) => {
   const reserve = (parts: Part[], id = "r") => {
-    return run({ kind: "take", parts, record: { id, ttlUs: TTL_US }, permit: id, receiptUs: TTL_US });
+    return run({
+      kind: "take",
+      parts,
+      record: { id, ttlUs: TTL_US },
+      permit: id,
+      receiptUs: TTL_US,
+    });
   };
   const settle = (parts: Part[], id = "r") => run({ kind: "settle", parts, id });
 
@@ -53,7 +59,10 @@ inEveryStore("settle", ({ run, pass }) => {
   });
 
   test("2,048 parts are taken and settled as one", async () => {
-    const parts = Array.from({ length: 2_048 }, (_, index) => ({ ...ALL[index % 3]!, key: `${index}` }));
+    const parts = Array.from({ length: 2_048 }, (_, index) => ({
+      ...ALL[index % 3]!,
+      key: `${index}`,
+    }));
     assert.equal((await reserve(parts)).done, true);
     const outcome = await settle(parts.map((part) => ({ ...part, cost: 1 })).reverse());
     assert.deepEqual(new Set(lefts(outcome)), new Set([2, 99, 49]));
@@ -66,13 +75,17 @@ inEveryStore("settle", ({ run, pass }) => {
     assert.deepEqual([again.done, again.held], [true, { units: 1, leftUs: 6_000_000 }]);
     await pass(6_000);
     const late = await reserve(ALL);
-    assert.deepEqual([late.done, late.decision.retryAfterMs, lefts(late)], [false, 20_000, [2, 60, 40]]);
+    assert.deepEqual(
+      [late.done, late.decision.retryAfterMs, lefts(late)],
+      [false, 20_000, [2, 60, 40]],
+    );
   });
 });
 
 inEveryStore("extend", ({ run, pass }) => {
   const record = { id: "r", ttlUs: TTL_US };
-  const reserve = (parts: Part[]) => run({ kind: "take", parts, record, permit: "r", receiptUs: TTL_US });
+  const reserve = (parts: Part[]) =>
+    run({ kind: "take", parts, record, permit: "r", receiptUs: TTL_US });
   const extend = async (parts: Part[]) => (await run({ kind: "extend", parts, id: "r" })).done;
 
   test("an extension keeps the record and the permit, until the settlement", async () => {

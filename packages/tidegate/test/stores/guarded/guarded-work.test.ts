@@ -273,7 +273,7 @@ test("a late estimate is given back if the caller was denied, and stays if it wa
 test("a list of local and other policies is settled in the fallback memory", async () => {
   const { limiter, goAway } = createGuardedLimiter(WITH_JOBS);
   await goAway();
-  const requests = ["allow", "local", "job-local"].map((policy) => ({ policy, key: "m", cost: 3 }));
+  const requests = ["allow", "local", "job-local"].map((policy) => ({ policy, key: "m", cost: 2 }));
   const reservation = await limiter.reserve(requests);
   assert.equal(await limiter.extend(reservation), true);
   const { settled: isSettled, parts } = await limiter.settle(reservation, 1);

@@ -218,7 +218,7 @@ test("after a refund, a settlement or a release, a denied key is requested at on
   await nodes.close();
 });
 
-test("reserve, settle, checkEvery and checks with an id use the store, after leases are returned", async () => {
+test("reserve, settle and checks with an id use the store, after leases are returned", async () => {
   const nodes = createHybridNodes([HOUR]);
   const { limiter, check } = nodes;
   await check("k", 10);
@@ -229,10 +229,13 @@ test("reserve, settle, checkEvery and checks with an id use the store, after lea
   assert.equal((await check("k", 70)).allowed, true);
   await limiter.reset(request);
   await check("k");
-  const every = await limiter.check([
-    { ...request, cost: 99 },
-    { policy: "api", key: "other", cost: 100 },
-  ]);
+  const every = await limiter.check(
+    [
+      { ...request, cost: 99 },
+      { policy: "api", key: "other", cost: 100 },
+    ],
+    { id: "list" },
+  );
   assert.deepEqual([every.allowed, every.source], [true, "store"]);
   await limiter.reset(request);
   await check("k");
@@ -249,7 +252,7 @@ test("other calls to the store do not make a node request leases earlier", async
   assert.equal(await nodes.admitted(101), 100);
   const { asked } = nodes;
   for (let time = 0; time < 20; time += 1) {
-    await nodes.limiter.check([request]);
+    await nodes.limiter.reserve(request);
     assert.equal((await nodes.check("k")).allowed, false);
     await nodes.timer.advanceMs(10);
   }
