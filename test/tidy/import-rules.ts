@@ -38,15 +38,21 @@ export const LAYERS: readonly Layer[] = [
   { files: ["limiter.ts"], may: CORE, packages: [] },
   { files: ["ports/"], may: CORE, packages: [] },
   { files: ["runtime/"], may: ["platform/", "options/", "ports/"], packages: ["node:"] },
-  { files: ["stores/request-identity.ts"], may: DOWN, packages: [] },
+  { files: ["stores/request-identity.ts", "stores/part-answer.ts"], may: DOWN, packages: [] },
   {
     files: ["stores/memory/"],
-    may: [...DOWN, "runtime/", "stores/request-identity.ts"],
+    may: [...DOWN, "runtime/", "stores/request-identity.ts", "stores/part-answer.ts"],
     packages: [],
   },
   {
     files: ["stores/redis/"],
-    may: [...DOWN, "runtime/", "stores/share-store.ts", "stores/request-identity.ts"],
+    may: [
+      ...DOWN,
+      "runtime/",
+      "stores/share-store.ts",
+      "stores/request-identity.ts",
+      "stores/part-answer.ts",
+    ],
     packages: ["node:", "ioredis"],
   },
   {

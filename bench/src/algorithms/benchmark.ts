@@ -6,17 +6,26 @@ import type { Benchmark, Effort } from "../benchmark.ts";
 import { measureInTurn } from "../process/contender.ts";
 import type { Goal, Section } from "../report/section.ts";
 import { median } from "../report/statistics.ts";
-import { ALGORITHMS, CALLS, PERMIT, RESERVATION, type Subject, THREE_KEYS } from "./subjects.ts";
+import {
+  ALGORITHMS,
+  CALLS,
+  PERMIT,
+  RESERVATION,
+  SEVEN_BUDGETS,
+  type Subject,
+  THREE_KEYS,
+} from "./subjects.ts";
 
 const FILE = new URL("./contender.ts", import.meta.url);
 const KEYS = "10000";
 const IN_FLIGHT = 256;
 
 /** Most processor time of a call, in checks. */
-const BUDGETS = [
+const BUDGETS: readonly { contender: string; memory?: number; redis: number }[] = [
   { contender: THREE_KEYS, memory: 4, redis: 4 },
   { contender: RESERVATION, memory: 7, redis: 5.5 },
   { contender: PERMIT, memory: 5, redis: 7 },
+  { contender: SEVEN_BUDGETS, redis: 18 },
 ];
 
 export const algorithmsBenchmark: Benchmark = {
@@ -32,10 +41,12 @@ export const callsBenchmark: Benchmark = {
   name: "calls",
   async run(effort) {
     const how =
-      "Each key has a token bucket, or a concurrency limit for permits. A pair of calls counts as one.";
+      "Each key has a token bucket, or a concurrency limit for permits. The seven budgets are one policy with " +
+      "four units. A pair of calls counts as one.";
     const [memory, redis] = await measureBoth({ title: "Calls", how, subjects: CALLS }, effort);
     const goals = (place: "memory" | "redis", name: string): Goal[] => {
-      return BUDGETS.map(({ contender, [place]: atMost }) => {
+      return BUDGETS.flatMap(({ contender, [place]: atMost }) => {
+        if (atMost === undefined) return [];
         return { title: `${contender} ÷ a check, in ${name}`, contender, atMost };
       });
     };

@@ -33,7 +33,17 @@ export const sizeBenchmark: Benchmark = {
         measurements: [...(await measureAll(KEYS)), await measureRow(FLEXIBLE, false, KEYS)],
         comparator: BUCKET,
         goals: [
-          { title: "an open reservation in memory", contender: OPEN_RESERVATION, atMost: 300 },
+          {
+            title: "an open reservation in memory, with its key",
+            contender: OPEN_RESERVATION,
+            atMost: 300,
+          },
+          {
+            title: "each further reservation of a key in memory",
+            contender: OPEN_RESERVATION,
+            column: EACH_MORE,
+            atMost: 300,
+          },
         ],
       };
       yield {

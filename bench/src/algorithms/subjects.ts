@@ -40,6 +40,7 @@ export const FLEXIBLE = "rate-limiter-flexible";
 export const THREE_KEYS = "three keys as one";
 export const RESERVATION = "reserve and settle";
 export const PERMIT = "permit and release";
+export const SEVEN_BUDGETS = "reserve and settle over seven budgets";
 export const OPEN_RESERVATION = "open reservation";
 
 const check = (limiter: Limiter, key: string) => limiter.check({ policy: "api", key });
@@ -91,6 +92,17 @@ export const HELD: readonly Held[] = [
 
 const QUICK_BUCKET = { limits: [tokenBucket({ capacity: 1_000_000, refill: "1000/s" })] };
 
+/** The budgets of an AI gateway: requests, tokens in and out, and money. */
+const BUDGETS = [
+  tokenBucket({ name: "requests", capacity: 1_000_000, refill: "1000/s" }),
+  fixedWindow({ name: "requests-daily", limit: MOST, window: "1d" }),
+  tokenBucket({ name: "input", unit: "input", capacity: MOST, refill: "100000/s" }),
+  tokenBucket({ name: "output", unit: "output", capacity: MOST, refill: "100000/s" }),
+  fixedWindow({ name: "output-daily", unit: "output", limit: MOST, window: "1d" }),
+  calendarWindow({ name: "daily", unit: "microdollars", limit: MOST, per: "day" }),
+  calendarWindow({ name: "monthly", unit: "microdollars", limit: MOST, per: "month" }),
+];
+
 /** The calls, a plain check first. A bucket is full again before its key's next turn, as for most real keys. */
 export const CALLS: readonly Subject[] = [
   { name: "a check", policies: { api: QUICK_BUCKET }, ask: check },
@@ -120,6 +132,16 @@ export const CALLS: readonly Subject[] = [
       return {
         allowed: (await limiter.settle(await limiter.reserve({ policy: "api", key }))).settled,
       };
+    },
+  },
+  {
+    name: SEVEN_BUDGETS,
+    policies: { api: { limits: BUDGETS } },
+    async ask(limiter, key) {
+      const cost = { input: 1_200, output: 1_000, microdollars: 830 };
+      const reservation = await limiter.reserve({ policy: "api", key, cost }, { ttl: "5s" });
+      const used = { input: 1_100, output: 640, microdollars: 510 };
+      return { allowed: (await limiter.settle(reservation, used)).settled };
     },
   },
 ];

@@ -6,11 +6,6 @@ import { judge, type Section } from "../report/section.ts";
 /** Goals that a run cannot measure, and the reasons. */
 const UNMEASURED = [
   [
-    "reserve and settle over seven budgets ÷ a check, in Redis",
-    "≤ 18 ×",
-    "not yet: `reserve` takes only one key",
-  ],
-  [
     "speed of a plain check and of unary gRPC ÷ an earlier commit",
     "≥ 0.95 ×",
     "for each change, by `npm run bench -- against`",

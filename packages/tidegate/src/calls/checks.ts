@@ -10,7 +10,7 @@ import {
   validateUnits,
   withoutId,
 } from "../policy/request.ts";
-import { hasOnlyPermits } from "../stores/request-identity.ts";
+import { hasOnlyPermits } from "../ports/parts.ts";
 import { type CallContext, type Eventual, onceThere, untilAborted } from "./call-context.ts";
 import { type CallPart, PartList } from "./parts.ts";
 import type { LimiterPolicy } from "./policy-entries.ts";

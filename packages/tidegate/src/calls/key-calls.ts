@@ -6,8 +6,8 @@ import type { CheckRequest, KeyRequest, KeyStatus, Limiter } from "../limiter.ts
 import { readChoice } from "../policy/plans.ts";
 import type { Policy } from "../policy/policy.ts";
 import { requestError, validateId } from "../policy/request.ts";
+import { withoutUnit } from "../ports/parts.ts";
 import type { Command, Look, Part } from "../ports/store.ts";
-import { withoutUnit } from "../stores/request-identity.ts";
 import { abortable, type CallContext } from "./call-context.ts";
 import { type CallPart, PartList } from "./parts.ts";
 import { readTtl } from "./reservations.ts";

@@ -26,8 +26,8 @@ import {
 } from "../policy/policy.ts";
 import { requestError } from "../policy/request.ts";
 import type { Clock } from "../ports/clock.ts";
+import { withoutUnit } from "../ports/parts.ts";
 import type { Store } from "../ports/store.ts";
-import { withoutUnit } from "../stores/request-identity.ts";
 
 /** A policy with its overrides and its store. It is also the target of requests that have its own limits. */
 export interface LimiterPolicy extends Target {

@@ -22,9 +22,9 @@ import {
   validateRequest,
   validateUnits,
 } from "../policy/request.ts";
+import { hasOnlyPermits } from "../ports/parts.ts";
 import { KEEP, type Outcome } from "../ports/store.ts";
 import { createSystemId } from "../runtime/system.ts";
-import { hasOnlyPermits } from "../stores/request-identity.ts";
 import {
   abortable,
   type CallContext,

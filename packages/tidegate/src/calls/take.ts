@@ -5,6 +5,7 @@
 import { type Decision, denialTtlUs, isCounted } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
 import { MAX_ID_LENGTH } from "../policy/request.ts";
+import { isPlainTake } from "../ports/parts.ts";
 import {
   type Command,
   KEEP,
@@ -14,7 +15,6 @@ import {
   SPLIT_AGAIN,
   type TakeCommand,
 } from "../ports/store.ts";
-import { isPlainTake } from "../stores/request-identity.ts";
 import { type Eventual, onceThere } from "./call-context.ts";
 import type { CallPart } from "./parts.ts";
 

@@ -2,7 +2,7 @@
 
 import type { TidegateError } from "../errors.ts";
 import { invalid, show } from "../options/problem.ts";
-import type { Command, Part, TakeCommand } from "../ports/store.ts";
+import type { Part, TakeCommand } from "../ports/store.ts";
 
 /** Returns a text that identifies a request. The first policy and key are missing: they are in the record's name. */
 export function askedOf(
@@ -18,27 +18,6 @@ export function askedOf(
 
 function textOf({ policy, key, cost }: Part): string {
   return `;${policy.name}:${key.length}:${key}:${cost}`;
-}
-
-/** Returns the name of a policy without its unit: "api" for "api/tokens". */
-export function withoutUnit(name: string): string {
-  const slash = name.indexOf("/");
-  return slash < 0 ? name : name.slice(0, slash);
-}
-
-/** Unique, because a policy's name has no colon. */
-export function nameOfPart({ policy, key }: Part): string {
-  return `${policy.name}:${key}`;
-}
-
-/** Returns the parts of a command. */
-export function partsOf(command: Command): readonly Part[] {
-  return "parts" in command ? command.parts : [command.part];
-}
-
-/** Whether a take only decides: it keeps nothing for later, and charges no denial. */
-export function isPlainTake(take: Omit<TakeCommand, "kind" | "parts">): boolean {
-  return !(take.record || take.permit || take.receiptUs || take.chargeDenied);
 }
 
 /** Returns a text that identifies the limits of a request. If it has changed, a recorded answer needs new numbers. */

@@ -8,6 +8,7 @@ import {
 } from "../../decision.ts";
 import { isNever, type Policy, shareOfPolicy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
+import { partsOf } from "../../ports/parts.ts";
 import type {
   Command,
   LeaseCommand,
@@ -16,7 +17,6 @@ import type {
   Store,
   TakeCommand,
 } from "../../ports/store.ts";
-import { partsOf } from "../request-identity.ts";
 
 /** Time to retry, if the next call to the store is not scheduled. */
 const RETRY_MS = 1_000;

@@ -7,6 +7,7 @@ import { isUnavailable, OVERLOADED, TidegateError } from "../../errors.ts";
 import { memoize } from "../../policy/memoize.ts";
 import { isNever, MAX_DEADLINE_MS, type Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
+import { nameOfPart, partsOf, withoutUnit } from "../../ports/parts.ts";
 import {
   type Command,
   KEEP,
@@ -18,7 +19,6 @@ import {
   type TakeCommand,
 } from "../../ports/store.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { nameOfPart, partsOf, withoutUnit } from "../request-identity.ts";
 import type { CallQueue, QueuedKind } from "./call-queue.ts";
 import { type Circuit, Circuits } from "./circuit.ts";
 import { DeadlineError, type TimedCall, withinDeadline } from "./deadline.ts";

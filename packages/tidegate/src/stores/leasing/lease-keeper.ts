@@ -4,12 +4,12 @@
 import type { Decision } from "../../decision.ts";
 import { OVERLOADED } from "../../errors.ts";
 import type { Policy } from "../../policy/policy.ts";
+import { withoutUnit } from "../../ports/parts.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Outcome, Part } from "../../ports/store.ts";
 import type { LeaseEvent, Telemetry } from "../../ports/telemetry.ts";
 import { type CallKind, Deadline, PendingCall, type Timing } from "../guarded/deadline.ts";
 import type { GuardedStore } from "../guarded/guarded-store.ts";
-import { withoutUnit } from "../request-identity.ts";
 import type { Lease, LeaseWaiter, SentLeaseRequest, WaitingCheck } from "./lease.ts";
 import { LeaseRequests } from "./lease-requests.ts";
 import { LeaseTable } from "./lease-table.ts";

@@ -4,11 +4,11 @@
 import type { Decision } from "../../decision.ts";
 import { isNever } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
+import { withoutUnit } from "../../ports/parts.ts";
 import { type Outcome, type Part, SPLIT_AGAIN } from "../../ports/store.ts";
 import type { CallKind, PendingCall } from "../guarded/deadline.ts";
 import { uncountedOutcome } from "../guarded/failure-answers.ts";
 import type { GuardedStore } from "../guarded/guarded-store.ts";
-import { withoutUnit } from "../request-identity.ts";
 import { type Lease, MAX_REQUESTS } from "./lease.ts";
 import type { LeaseKeeper } from "./lease-keeper.ts";
 

@@ -54,6 +54,7 @@ export class KeyTable {
   #entries: (KeyEntries | undefined)[] | undefined;
   /** Extras by slot; undefined until there are any. */
   #extras: (KeyExtras | undefined)[] | undefined;
+  readonly #choices = new Map<string, { readonly extras: KeyExtras; holders: number }>();
   /** Size of the entries and extras by slot, as counted in #usage. */
   readonly #entryBytes: number[] = [];
   readonly #usage: MemoryUsage;
@@ -163,12 +164,26 @@ export class KeyTable {
 
   #setExtras(slot: number, extras: KeyExtras | undefined): void {
     const isAny = extras !== undefined && (extras.choice || extras.blockUs || extras.absentUntil);
-    const own = isAny ? extras : undefined;
-    if (own === this.#extras?.[slot]) return;
+    const before = this.#extras?.[slot];
+    let own = isAny ? extras : undefined;
+    if (own === before) return;
+    if (before !== undefined && isChoiceOnly(before)) this.#shareChoice(before, -1);
+    if (own !== undefined && isChoiceOnly(own)) own = this.#shareChoice(own, 1);
     this.#mix();
     this.#extras ??= [];
     this.#extras[slot] = own;
     this.weigh(slot);
+  }
+
+  /** Keys whose only extra is the same choice share one object, whose size counts once. Returns that object. */
+  #shareChoice(extras: KeyExtras, change: 1 | -1): KeyExtras {
+    const shared = this.#choices.get(extras.choice) ?? { extras, holders: 0 };
+    if (shared.holders === 0 || shared.holders + change === 0)
+      this.#usage.bytes += change * bytesOfExtras(extras);
+    shared.holders += change;
+    if (shared.holders === 0) this.#choices.delete(extras.choice);
+    else this.#choices.set(extras.choice, shared);
+    return shared.extras;
   }
 
   #define(slot: number, limits: readonly CompiledLimit[]): void {
@@ -238,7 +253,7 @@ export class KeyTable {
   weigh(slot: number): void {
     if (this.#entries === undefined && this.#extras === undefined) return;
     const extras = this.#extras?.[slot];
-    let bytes = extras === undefined ? 0 : bytesOfExtras(extras);
+    let bytes = extras === undefined || isChoiceOnly(extras) ? 0 : bytesOfExtras(extras);
     for (const one of this.#entries?.[slot] ?? []) bytes += one?.bytes ?? 0;
     this.#usage.bytes += bytes - (this.#entryBytes[slot] ?? 0);
     this.#entryBytes[slot] = bytes;
@@ -297,7 +312,9 @@ export class KeyTable {
   victim(random: Random, now: number, kept?: ReadonlySet<number>): number | undefined {
     let victim: number | undefined;
     let least = Number.POSITIVE_INFINITY;
-    for (let sample = 0; sample < EVICTION_SAMPLES; sample += 1) {
+    // Most slots are free after large keys have replaced small ones.
+    const draws = EVICTION_SAMPLES * Math.min(this.#keys.length / (this.size + 1), 16);
+    for (let sample = 0; sample < draws; sample += 1) {
       const slot = 1 + Math.floor(random.next() * (this.#keys.length - 1));
       if (this.#keys[slot] === undefined || kept?.has(slot)) continue;
       const resetAfter = this.#resetAfter(slot, now);
@@ -354,6 +371,10 @@ export class KeyTable {
     this.#chunks.push(new Float64Array(CHUNK_SLOTS * this.#stride));
     this.#denied.push(new Uint8Array(CHUNK_SLOTS));
   }
+}
+
+function isChoiceOnly({ blockUs, absentUntil }: KeyExtras): boolean {
+  return blockUs === 0 && absentUntil === 0;
 }
 
 /** Whether the numbers of a state have the same meaning under both. */

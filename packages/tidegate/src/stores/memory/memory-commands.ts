@@ -6,8 +6,8 @@ import { extrasOf } from "../../algorithms/extras.ts";
 import { extendPermit, releasePermit } from "../../algorithms/key-state.ts";
 import { type Decision, denialTtlUs, withLimits } from "../../decision.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
-import { hasOnlyPermits } from "../../policy/limit-set.ts";
 import type { Policy } from "../../policy/policy.ts";
+import { hasOnlyPermits, nameOfPart } from "../../ports/parts.ts";
 import {
   type Command,
   type HeldCommand,
@@ -18,7 +18,7 @@ import {
   type TakeCommand,
 } from "../../ports/store.ts";
 import { outcomeOf, type PartAnswer, standingOf } from "../part-answer.ts";
-import { askedOf, limitsOf, nameOfPart, reusedId } from "../request-identity.ts";
+import { askedOf, limitsOf, reusedId } from "../request-identity.ts";
 import type { KeySpace } from "./key-space.ts";
 import { hasBucket, MemoryKeys } from "./memory-keys.ts";
 import { nameOfRecord, Recorded, type RecordedPart } from "./recorded-answers.ts";

@@ -25,14 +25,16 @@ import { isShared, type KeyPlace, type KeySpace, keep, permitName, stateAt } fro
 import type { KeyTable } from "./key-table.ts";
 
 /** The place of a part, found or created, and its answer. */
-interface Located extends Writable<PartAnswer> {
+interface Located extends PartAnswer {
+  wait: number;
   readonly waits: number[];
+  blockedUs: number;
+  receipt: PartAnswer["receipt"];
+  holdsPermit: boolean;
   readonly place: KeyPlace;
   /** Whether the key is new in the store. */
   readonly inserted: boolean;
 }
-
-type Writable<Type> = { -readonly [Name in keyof Type]: Type[Name] };
 
 export class MemoryKeys {
   readonly #keys: KeySpace;

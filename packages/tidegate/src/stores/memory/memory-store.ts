@@ -13,6 +13,7 @@ import {
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import type { Clock, SteadyClock } from "../../ports/clock.ts";
 import { Listeners } from "../../ports/listeners.ts";
+import { withoutUnit } from "../../ports/parts.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Command, Outcome, Part, Store } from "../../ports/store.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
@@ -20,7 +21,6 @@ import { validateClock, withSteady } from "../../runtime/steady-clock.ts";
 import { maxHeapBytes, systemRandom } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
-import { withoutUnit } from "../request-identity.ts";
 import { grantLease } from "./grant-lease.ts";
 import { KeySpace } from "./key-space.ts";
 import { MemoryCommands } from "./memory-commands.ts";

@@ -3,9 +3,9 @@
 
 import { ownCopy } from "../../policy/counted-key.ts";
 import type { Policy } from "../../policy/policy.ts";
+import { withoutUnit } from "../../ports/parts.ts";
 import type { Part } from "../../ports/store.ts";
 import { next, type PartAnswer, readPart, writePart } from "../part-answer.ts";
-import { withoutUnit } from "../request-identity.ts";
 import { recordName } from "./records.ts";
 
 /** "undone": its units were given back. The id then answers a denial. */

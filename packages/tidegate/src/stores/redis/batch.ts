@@ -8,9 +8,10 @@ import { createState } from "../../algorithms/state.ts";
 import { createDecision, type Decision, withLimits } from "../../decision.ts";
 import { memoize } from "../../policy/memoize.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
+import { partsOf, withoutUnit } from "../../ports/parts.ts";
 import { type Outcome, type Part, SPLIT_AGAIN } from "../../ports/store.ts";
 import type { NumberReader } from "../part-answer.ts";
-import { partsOf, reusedId, withoutUnit } from "../request-identity.ts";
+import { reusedId } from "../request-identity.ts";
 import { readAnswer, readNote } from "./answer.ts";
 import {
   idOf,

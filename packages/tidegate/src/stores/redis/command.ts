@@ -2,11 +2,11 @@
 
 import { createHash } from "node:crypto";
 import type { Decision } from "../../decision.ts";
-import { hasOnlyPermits } from "../../policy/limit-set.ts";
 import { memoize } from "../../policy/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
+import { hasOnlyPermits, isPlainTake, partsOf } from "../../ports/parts.ts";
 import type { Command, LeaseCommand, Outcome, Part, Thenable } from "../../ports/store.ts";
-import { askedOf, isPlainTake, partsOf } from "../request-identity.ts";
+import { askedOf } from "../request-identity.ts";
 import { escapeText } from "./key.ts";
 
 /** A check or another command that waits for its answer. */

@@ -7,6 +7,7 @@ import { messageOf, OVERLOADED, type TidegateError } from "../../errors.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { Listeners } from "../../ports/listeners.ts";
+import { partsOf } from "../../ports/parts.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";
 import {
   type Command,
@@ -19,7 +20,6 @@ import {
 import type { Telemetry, Warning } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import type { PauseWatch } from "../../runtime/pauses.ts";
-import { partsOf } from "../request-identity.ts";
 import { ANNOUNCE } from "./announce.ts";
 import { readReply } from "./answer.ts";
 import { ScriptBatch } from "./batch.ts";

@@ -2,7 +2,7 @@
 
 import { optionError } from "../../options/options.ts";
 import { countedKey, MAX_COUNTED } from "../../policy/counted-key.ts";
-import { withoutUnit } from "../request-identity.ts";
+import { withoutUnit } from "../../ports/parts.ts";
 
 /** Version of the stored format. Values of other versions are never read. */
 const KEY_VERSION = "v2";

@@ -1,0 +1,30 @@
+// Small questions about parts and commands, for the stores and for their callers.
+
+import type { Policy } from "../policy/policy.ts";
+import type { Command, Part, TakeCommand } from "./store.ts";
+
+/** Returns the name of a policy without its unit: "api" for "api/tokens". */
+export function withoutUnit(name: string): string {
+  const slash = name.indexOf("/");
+  return slash < 0 ? name : name.slice(0, slash);
+}
+
+/** Unique, because a policy's name has no colon. */
+export function nameOfPart({ policy, key }: Part): string {
+  return `${policy.name}:${key}`;
+}
+
+/** Returns the parts of a command. */
+export function partsOf(command: Command): readonly Part[] {
+  return "parts" in command ? command.parts : [command.part];
+}
+
+/** Whether a take only decides: it keeps nothing for later, and charges no denial. */
+export function isPlainTake(take: Omit<TakeCommand, "kind" | "parts">): boolean {
+  return !(take.record || take.permit || take.receiptUs || take.chargeDenied);
+}
+
+/** Whether all limits are concurrency limits. A take of such parts needs no record. */
+export function hasOnlyPermits({ hasPermits, limits }: Policy): boolean {
+  return hasPermits && limits.every(({ algorithm }) => algorithm === "concurrency");
+}
