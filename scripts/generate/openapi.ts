@@ -1,6 +1,6 @@
 // Writes the two OpenAPI documents from the routes of the service. The examples of responses are real ones.
 
-import { concurrency, createLimiter, manualClock, memoryStore, tokenBucket } from "tidegate";
+import { createLimiter, manualClock, memoryStore, tokenBucket } from "tidegate";
 import { limit } from "tidegate-schema";
 import type { GenericSchema } from "valibot";
 import { createCaller, RIGHTS } from "../../packages/server/src/access/caller.ts";
@@ -50,17 +50,15 @@ const HEADERS = {
 };
 
 const API = { policy: "api", key: "user:42" };
-const JOB = { policy: "jobs", key: "user:42", id: "job-7" };
+const HELD = { id: "call-7", requests: [{ ...API, cost: 20 }] };
 
 /** The example of a route that has none here is a check. They run in the order of the routes. */
 const EXAMPLES: Readonly<Record<string, Json>> = {
   "check-all": { requests: [API] },
-  "check-every": { requests: [API, { policy: "org", key: "org:7" }] },
   reserve: { ...API, cost: 20, id: "call-7", ttl: "30s" },
-  settle: { ...API, id: "call-7", actual: 12 },
-  acquire: JOB,
-  release: JOB,
-  extend: { ...JOB, id: "job-6" },
+  settle: { ...HELD, used: 12 },
+  extend: { ...HELD, id: "call-6" },
+  block: { policy: "api", key: "user:9", duration: "4s" },
   batch: { calls: [{ method: "check", body: API }] },
 };
 
@@ -80,6 +78,7 @@ class Components {
       required?: string[];
     };
     return Object.entries(properties).map(([name, { description, ...schema }]) => {
+      if (schema.title === "Cost") return { name, in: "query", description, content: json(this.#refer({ description, ...schema }) as Json) };
       return { name, in: "query", required: required.includes(name), description, schema };
     });
   }
@@ -126,10 +125,9 @@ function securityOf(right: string | undefined): Json[] {
 
 async function createExampleContext(): Promise<DoorContext> {
   const limits = [tokenBucket({ capacity: 100, refill: "10/s" })];
-  const jobs = { limits: [concurrency({ limit: 3, ttl: "30s" })] };
-  const policies = { api: { limits }, org: { limits }, jobs };
+  const policies = { api: { limits }, org: { limits } };
   const limiter = createLimiter({ policies, store: memoryStore({ clock: manualClock() }) });
-  await limiter.acquire({ ...JOB, policy: "jobs", id: "job-6" });
+  await limiter.reserve(HELD.requests, { id: "call-6" });
   const node = {
     control: { policies: { inForce: { policies } } },
     denialId: () => "urn:tidegate:denial:tgd_1",
@@ -153,12 +151,14 @@ async function operationOf(
   const examples: Json = { usual: { value: JSON.parse(answer.json) } };
   if (name === "check") {
     await ask({ ...example, key: "user:7", cost: 100 });
+    const requests = [API, { policy: "org", key: "org:7" }];
+    examples.list = { value: JSON.parse((await ask({ requests })).json) };
     examples.denied = { value: JSON.parse((await ask({ ...example, key: "user:7" })).json) };
   }
   const headers = Object.keys(HEADERS).map((one) => [one, { $ref: `#/components/headers/${one}` }]);
   const operation = {
     operationId: name.replace(/-(.)/, (_, letter: string) => letter.toUpperCase()),
-    tags: [right === "hold" ? "holding" : "decisions"],
+    tags: [right === "check" || right === undefined ? "decisions" : "holding"],
     summary,
     description,
     ...(query
@@ -215,7 +215,7 @@ export async function httpDocument(): Promise<Json> {
     servers: [{ url: "/" }],
     tags: [
       { name: "decisions", description: "Rate-limit decisions" },
-      { name: "holding", description: "Reservations, refunds and permits" },
+      { name: "holding", description: "Reservations, refunds, resets and blocks" },
       { name: "service", description: "The service itself" },
     ],
     paths,

@@ -29,9 +29,9 @@ export class UnavailableError extends TidegateError {
   }
 
   /** Sends a peek to the addresses that the batch has not tried. Returns undefined if none answers in time. */
-  async peek({ policy, key, cost }: CheckRequest): Promise<BatchAnswer | undefined> {
+  async peek({ policy, key, cost, plan, limits }: CheckRequest): Promise<BatchAnswer | undefined> {
     return this.#rest
-      ?.send({ method: "peek", body: { policy, key, cost } }, 1)
+      ?.send({ method: "peek", body: { policy, key, cost, plan, limits } }, 1)
       .catch(() => undefined);
   }
 }

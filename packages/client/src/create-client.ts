@@ -1,41 +1,55 @@
 // createClient(): a Limiter whose decisions come from a Tidegate service.
 
 import { type Limiter, TidegateError } from "tidegate";
-import { systemTimer } from "tidegate/internal";
+import { abortable, createSchedule, createSystemClock, systemTimer } from "tidegate/internal";
 import { createChecks } from "./checks.ts";
 import { type ClientOptions, readSettings } from "./client-options.ts";
-import { createHolds } from "./holds.ts";
 import { Remote } from "./remote.ts";
-import { deriveRemoteCalls } from "./remote-calls.ts";
+import { checkBody, durationBody, keyBody, withId } from "./request-bodies.ts";
+import { createReservations } from "./reservations.ts";
 
 /**
  * Creates a limiter that sends its calls to a Tidegate service. It connects at the first call. If the service does not
  * answer by the deadline, the policy's `onStoreFailure` decides.
  *
- * The service owns the policies: `setPolicy` and `deletePolicy` throw, and `reset` and `explain` need the right
- * `admin`. To have the compiler check policy names, list them: `createClient<"api" | "login">(…)`.
+ * The service owns the policies: `setPolicy` and `deletePolicy` throw. To have the compiler check policy names,
+ * list them: `createClient<"api" | "login">(…)`.
  * @throws TidegateError INVALID_OPTION naming the option and the expected value.
  */
 export function createClient<Name extends string = string>(options: ClientOptions): Limiter<Name> {
-  const remote = new Remote(readSettings(options));
+  const { timer = systemTimer } = options ?? {};
+  const remote = new Remote(readSettings(options), timer);
   const { mirror } = remote;
-  const { timer = systemTimer } = options;
-  const derived = deriveRemoteCalls(remote);
+  const calls = {
+    ...createChecks(remote),
+    ...createReservations(remote, (held) => waiting.settled(held)),
+    describe: remote.describe.bind(remote),
+  };
+  const waiting = createSchedule(calls, { timer, clock: createSystemClock() });
   return {
-    ...derived,
-    ...createChecks(remote, timer),
-    ...createHolds(remote, derived, timer),
-    async reset(request) {
-      await derived.reset(request);
-      if (remote.hasFallenBack) await mirror.limiter.reset(request).catch(() => undefined);
-    },
-    describe: (policy, key) => remote.describe(policy, key),
+    ...calls,
+    schedule: waiting.schedule,
+    refund: (request, options) =>
+      abortable(options?.signal, () => remote.call({ method: "refund", body: withId(checkBody(request), options?.id) })),
+    reset: (request, options) =>
+      abortable(options?.signal, async () => {
+        await remote.call({ method: "reset", body: keyBody(request) });
+        if (remote.hasFallenBack) await mirror.limiter.reset(request).catch(() => undefined);
+      }),
+    block: (request, duration, options) =>
+      abortable(options?.signal, async () => {
+        const body = { ...keyBody(request), duration: durationBody(duration) };
+        await remote.call({ method: "block", body });
+      }),
     connecting: () =>
       mirror.version === undefined ? remote.ping().catch(() => undefined) : undefined,
     setPolicy: refuseChange,
     deletePolicy: refuseChange,
     ping: () => remote.ping(),
-    close: () => remote.close(),
+    close() {
+      waiting.close();
+      return remote.close();
+    },
   };
 }
 

@@ -1,11 +1,14 @@
 // A store that decides as the library does while its shared store is unavailable: by `onStoreFailure`. And one that
 // denies the calls that are shed.
 
-import { memoryStore, type Store, TidegateError } from "tidegate";
+import { memoryStore, type Store } from "tidegate";
 import { createSystemClock, FailureAnswers, shedCheck } from "tidegate/internal";
 
-/** Created once: after an outage, each release of a permit asks this store first. */
-const NOT_HELD = new TidegateError("STORE_UNAVAILABLE", "the fallback does not hold these units");
+/**
+ * Created once: after an outage, each settlement asks this store first. It is no STORE_UNAVAILABLE, because the mirror
+ * must not send the settlement again.
+ */
+const NOT_HELD = new Error("the fallback does not hold these units");
 
 /** @param clients the number by which policies with "local" divide their limits. */
 export function createFallbackStore(clients: number): Store {

@@ -5,6 +5,8 @@ import {
   type CheckRequest,
   createLimiter,
   type Decision,
+  type KeyStatus,
+  type LimitChoice,
   type Limiter,
   type PolicyDescription,
   type PolicyOptions,
@@ -48,8 +50,8 @@ export class Mirror {
   /** Returns the denial of a request that was shed. Undefined if it needs none, as under a shadow policy. */
   async shed(request: CheckRequest): Promise<Decision | undefined> {
     if (this.#shedding === undefined) return undefined;
-    const { limits: _all, ...decision } = await this.#shedding.peek(request);
-    return decision.allowed ? undefined : decision;
+    const { policy, key, cost, plan, limits } = request;
+    return denialOf(await this.#shedding.peek({ policy, key, cost, plan, limits }));
   }
 
   /** Whether the client has no information about this policy, not even that it does not exist. */
@@ -71,11 +73,11 @@ export class Mirror {
   }
 
   /** See Limiter.describe(). */
-  describe(policy: string, key?: string): PolicyDescription {
+  describe(policy: string, key?: string, choice?: LimitChoice): PolicyDescription {
     if (this.lacks(policy)) return { name: policy, limits: [], shadow: false };
-    const common = this.limiter.describe(policy, key);
+    const common = this.limiter.describe(policy, key, choice);
     if (key === undefined || this.#overrides.size === 0) return common;
-    return this.#overrides.get(nameOf({ policy, key })) ?? common;
+    return this.#overrides.get(nameOf({ ...choice, policy, key })) ?? common;
   }
 
   /** Stores the overrides of an answer, and deletes those that have ended. */
@@ -111,6 +113,11 @@ export class Mirror {
   }
 }
 
-function nameOf({ policy, key }: CheckRequest): string {
-  return countedKey(JSON.stringify([policy, key]));
+function nameOf({ policy, key, plan, limits }: CheckRequest): string {
+  return countedKey(JSON.stringify([policy, key, plan, limits]));
+}
+
+/** Returns the decision of a peek if it is a denial. */
+export function denialOf({ limits, plan, choice, override, candidate, ...decision }: KeyStatus): Decision | undefined {
+  return decision.allowed ? undefined : decision;
 }

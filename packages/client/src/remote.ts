@@ -3,9 +3,13 @@
 import {
   type CheckRequest,
   type Decision,
+  type KeyStatus,
+  type LimitChoice,
   type Limiter,
   type PolicyDescription,
+  type Requests,
   type Telemetry,
+  type Timer,
   TidegateError,
 } from "tidegate";
 import {
@@ -15,20 +19,23 @@ import {
   emitWarning,
   isUnavailable,
   OVERLOADED,
+  Resender,
+  withDegraded,
 } from "tidegate/internal";
 import { countedKey } from "tidegate/validation";
 import { Batches, UnavailableError } from "./batches.ts";
 import type { ClientSettings } from "./client-options.ts";
 import { Endpoint } from "./endpoint.ts";
-import { Mirror } from "./mirror.ts";
+import { denialOf, Mirror } from "./mirror.ts";
 import { type BatchAnswer, isRefusal, type ServiceProblem } from "./protocol.ts";
 import { QueuedCalls } from "./queued-calls.ts";
+import { type RequestsBody, requestsOf } from "./request-bodies.ts";
 import { createTiming } from "./runtime/platform.ts";
 
 /** A call of the method with this name. */
 export interface RemoteCall {
   readonly method: keyof Limiter;
-  readonly body: CheckRequest | { readonly requests: readonly CheckRequest[] };
+  readonly body: RequestsBody;
 }
 
 /** By request: a denial because of overload, or the one that a peek at another address has found. */
@@ -55,6 +62,7 @@ const RETRY_MS = 1_000;
 export class Remote {
   readonly mirror: Mirror;
   readonly telemetry: Telemetry;
+  readonly resender: Resender;
   /** Whether the fallback has decided a call, and so may hold units. */
   hasFallenBack = false;
   readonly #settings: ClientSettings;
@@ -64,7 +72,7 @@ export class Remote {
   #refreshAtUs = 0;
   #closing: Promise<void> | undefined;
 
-  constructor(settings: ClientSettings) {
+  constructor(settings: ClientSettings, timer: Timer) {
     const timing = createTiming();
     // One for each address: after its first warning, it is silent until the outage ends.
     const createTelemetry = () =>
@@ -74,6 +82,7 @@ export class Remote {
     );
     this.#settings = settings;
     this.telemetry = createTelemetry();
+    this.resender = new Resender({ timer, clock: this.#clock, warn: (warning) => this.telemetry.warned?.(warning) });
     this.mirror = new Mirror(settings, this.telemetry);
     this.#batches = new Batches(endpoints, this.mirror, timing, settings.deadlineMs);
     this.#calls = new QueuedCalls(this.#batches, settings.deadlineMs, timing, this.telemetry);
@@ -84,12 +93,14 @@ export class Remote {
       throw new TidegateError("LIMITER_CLOSED", "the limiter is closed");
   }
 
-  async call<Result>(
-    call: RemoteCall,
-    { fallback, late }: CallHandlers<Result> = {},
-  ): Promise<Result> {
+  call<Result>(call: RemoteCall, handlers?: CallHandlers<Result>): Promise<Result> {
     this.requireOpen();
-    const requests = "requests" in call.body ? call.body.requests : [call.body];
+    return this.send(call, handlers);
+  }
+
+  /** Like `call`, but also while the client closes. */
+  async send<Result>(call: RemoteCall, { fallback, late }: CallHandlers<Result> = {}): Promise<Result> {
+    const requests = requestsOf(call.body);
     const receiveLate = late && (({ result }: BatchAnswer) => result && late(result as Result));
     let answer: BatchAnswer;
     try {
@@ -102,7 +113,38 @@ export class Remote {
     }
     if (answer.problem !== undefined) throw errorOf(answer.problem);
     this.mirror.remember(requests, answer);
+    const { parts } = Object(answer.result) as { parts?: (Decision | null | undefined)[] };
+    // JSON has null for undefined.
+    for (const [index, part] of parts?.entries() ?? []) parts![index] = part ?? undefined;
     return answer.result as Result;
+  }
+
+  /** Reports a decision with the cost of its own request. A cost by unit counts 1. */
+  reported<Result extends Decision>(decision: Result, body: RequestsBody): Result {
+    if (this.telemetry.decided === undefined) return decision;
+    const { cost } = requestsOf(body).find(({ policy = decision.policy }) => policy === decision.policy) ?? {};
+    this.telemetry.decided(decision, typeof cost === "number" ? cost : 1);
+    return decision;
+  }
+
+  /**
+   * Decides without the service.
+   * @param local decides the requests that are not denied already, and whose policies the mirror has.
+   */
+  async decideAlone<Result extends Decision>(
+    body: RequestsBody,
+    denials: RequestDenials,
+    local: (known: Requests) => Promise<Result>,
+  ): Promise<Result | Decision> {
+    const parts = requestsOf(body).map((one, index) => denials[index] ?? this.#decideUnknown(one));
+    if (!("requests" in body)) return parts[0] ?? local(body);
+    const known = body.requests.filter((_, index) => parts[index] === undefined);
+    const fixed = parts.filter((part) => part !== undefined);
+    const final = fixed.find(({ allowed }) => !allowed) ?? (known.length === 0 ? fixed[0] : undefined);
+    if (final !== undefined) return { ...final, parts };
+    const decision = await local(known);
+    const own = [...decision.parts!];
+    return { ...withDegraded(decision, fixed), parts: parts.map((part) => part ?? own.shift()) };
   }
 
   /** A call whose answer was lost is not sent again. A peek charges nothing, and still finds a key that is denied. */
@@ -111,21 +153,20 @@ export class Remote {
     const answer = error instanceof UnavailableError ? await error.peek(request) : undefined;
     if (answer?.result === undefined) return undefined;
     this.mirror.remember([request], answer);
-    const { limits: _all, ...decision } = answer.result as Decision;
-    return decision.allowed ? undefined : decision;
+    return denialOf(answer.result as KeyStatus);
   }
 
   /** Decides a request whose policy the client has never received. Returns undefined for any other request. */
-  decideUnknown({ policy = "", key, cost }: CheckRequest): Decision | undefined {
-    if (!this.mirror.lacks(policy)) return undefined;
-    const open: Decision = { ...createUnlimited(policy, countedKey(key)), source: "fail-open" };
-    if (this.#settings.onServiceFailure !== "deny" || cost === 0) return open;
+  #decideUnknown(request: CheckRequest): Decision | undefined {
+    if (!this.mirror.lacks(request.policy)) return undefined;
+    const open = failOpen(request);
+    if (this.#settings.onServiceFailure !== "deny" || request.cost === 0) return open;
     return { ...open, allowed: false, remaining: 0, retryAfterMs: RETRY_MS, source: "fail-closed" };
   }
 
-  describe(policy: string, key?: string): PolicyDescription {
+  describe(policy: string, key?: string, choice?: LimitChoice): PolicyDescription {
     try {
-      return this.mirror.describe(policy, key);
+      return this.mirror.describe(policy, key, choice);
     } catch (error) {
       // The policy may be new. A middleware makes no call for it, so no answer would bring the new catalog.
       if (this.#clock.steady() >= this.#refreshAtUs) {
@@ -142,9 +183,14 @@ export class Remote {
   }
 
   close(): Promise<void> {
-    this.#closing ??= this.#calls.close();
+    this.#closing ??= this.resender.close().then(() => this.#calls.close());
     return this.#closing;
   }
+}
+
+/** Admits a request without a count. */
+export function failOpen({ policy = "", key }: CheckRequest): Decision {
+  return { ...createUnlimited(policy, countedKey(key)), source: "fail-open" };
 }
 
 function errorOf({ status, detail, field }: ServiceProblem): TidegateError {

@@ -1,40 +1,76 @@
 // Checks requests as the library does, and keeps the fields that the service accepts.
 
-import type { CheckRequest, Held } from "tidegate";
-import {
-  validateCost,
-  validateId,
-  validateKey,
-  validateRequest,
-  validateRequests,
-} from "tidegate/internal";
+import type { CheckRequest, Held, KeyRequest, Requests } from "tidegate";
+import { listOf, validateCost, validateId, validateKey, validateRequest, validateRequests } from "tidegate/internal";
 import { requestError } from "tidegate/validation";
 import { MAX_REQUESTS } from "./protocol.ts";
 
+/** One request, or a list. */
+export type RequestsBody = CheckRequest | { readonly requests: readonly CheckRequest[] };
+
 /** @throws TidegateError INVALID_REQUEST, like all functions here. */
-export function checkBody(request: CheckRequest): CheckRequest {
+export function keyBody(request: KeyRequest): KeyRequest {
   validateRequest(request);
-  const { policy, key, cost, id, ownLimits } = request;
+  const { policy, key, plan, limits } = request;
   if (policy !== undefined && typeof policy !== "string")
     throw requestError("policy", "a policy's name", policy);
   validateKey(key);
-  if (cost !== undefined) validateCost(cost);
-  validateId(id);
-  if (ownLimits !== undefined)
-    throw requestError("ownLimits", "left out: the service sets the limits", ownLimits);
-  return { policy, key, cost, id };
+  return { policy, key, plan, limits };
 }
 
-export function checkBodies(requests: readonly CheckRequest[]): CheckRequest[] {
-  const bodies: CheckRequest[] = [];
-  validateRequests(requests, (request) => bodies.push(checkBody(request)));
-  if (bodies.length > MAX_REQUESTS)
-    throw requestError("requests", `at most ${MAX_REQUESTS}`, bodies.length);
-  return bodies;
+function costBody(request: CheckRequest): CheckRequest {
+  const { policy, key, plan, limits } = keyBody(request);
+  const { cost } = request;
+  if (cost !== undefined) validateCost(cost);
+  return { policy, key, cost, plan, limits };
+}
+
+export function checkBody(request: CheckRequest): CheckRequest {
+  const body = costBody(request);
+  const { id } = request as { id?: unknown };
+  if (id !== undefined) throw requestError("id", "an option of the call, not of its request", id);
+  return body;
+}
+
+export function requestsBody(requests: Requests): RequestsBody {
+  if (!Array.isArray(requests)) return checkBody(requests as CheckRequest);
+  return { requests: bodiesOf(listOf(requests), checkBody) };
+}
+
+/** For checkAll. */
+export function bodiesWithIds(requests: readonly (CheckRequest & { readonly id?: string | undefined })[]) {
+  const bodies = bodiesOf(requests, (request) => withId(costBody(request), request.id));
+  if (bodies.length <= MAX_REQUESTS) return bodies;
+  throw requestError("requests", `at most ${MAX_REQUESTS}`, bodies.length);
+}
+
+export function withId<Body>(body: Body, id: string | undefined): Body & { readonly id?: string | undefined } {
+  validateId(id);
+  return id === undefined ? (body as Body & {}) : { ...body, id };
 }
 
 export function heldBody(held: Held): Held {
-  const { policy, key, id } = checkBody(held);
-  if (id === undefined) throw requestError("id", "the id of the reservation or permit", id);
-  return { policy, key, id };
+  validateRequest(held);
+  const { id, ttlMs } = held;
+  if (id === undefined) throw requestError("id", "the id of the reservation", id);
+  validateId(id);
+  if (!("requests" in held)) return { ...costBody(held), id, ttlMs };
+  // The settlement of a single request has no `parts`.
+  const isSingle = held.requests?.length === 1 && "allowed" in held && !("parts" in held);
+  return { ...requestsBody(isSingle ? held.requests[0]! : held.requests), id, ttlMs };
+}
+
+/** The service takes no numbers: they could mean seconds or milliseconds. */
+export function durationBody(duration: string | number | undefined): string | undefined {
+  return typeof duration === "number" ? `${duration}ms` : duration;
+}
+
+export function requestsOf(body: RequestsBody): readonly CheckRequest[] {
+  return "requests" in body ? body.requests : [body];
+}
+
+function bodiesOf<Request, Body>(requests: readonly Request[], bodyOf: (request: Request) => Body): Body[] {
+  const bodies: Body[] = [];
+  validateRequests(requests, (request) => bodies.push(bodyOf(request)));
+  return bodies;
 }

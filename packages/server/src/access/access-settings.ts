@@ -22,9 +22,10 @@ import { hashToken } from "./token.ts";
 /** The variable with a token that has all rights. */
 export const ADMIN_TOKEN_VARIABLE = "TIDEGATE_ADMIN_TOKEN";
 
-/** The rights of anonymous callers if the file has no `access`. */
+/** The rights of anonymous callers if the file has no `access`. The others could lift a limit or lock a key out. */
 export const OPEN_GRANT: Grant = { rights: ["check", "hold"] };
 
+const ANONYMOUS_RIGHTS = RIGHTS.filter((right) => right !== "admin");
 const MIN_TOKEN = 16;
 const CALLER = "{ tokenVariable: SHOP_TOKEN, rights: [check] }";
 
@@ -70,7 +71,7 @@ const callerName = text(
 );
 
 const entries = {
-  anonymous: optional(section(grant(OPEN_GRANT.rights), "{ rights: [check, hold] }"), {
+  anonymous: optional(section(grant(ANONYMOUS_RIGHTS), "{ rights: [check, hold] }"), {
     description: "the rights of every caller, with or without credentials",
   }),
   callers: optional(named(callerName, caller, `{ shop: ${CALLER} }`), {

@@ -1,7 +1,13 @@
 // A caller and its rights. No right includes another.
 
-/** `check`: check and peek. `hold`: reserve, settle, refund and permits. `admin`: the admin API. */
-export const RIGHTS = ["check", "hold", "admin"] as const;
+/**
+ * - `check`: check and peek.
+ * - `hold`: reserve, settle, extend and refund.
+ * - `choose`: `plan` and `limits` in a request, beside the right of its call.
+ * - `reset`, `block`: these calls.
+ * - `admin`: the admin API.
+ */
+export const RIGHTS = ["check", "hold", "choose", "reset", "block", "admin"] as const;
 
 export type Right = (typeof RIGHTS)[number];
 
@@ -32,11 +38,11 @@ export function createCaller(name: string, grants: readonly Grant[]): Caller {
     const prefixes = patterns.filter((one) => one.endsWith("*")).map((one) => one.slice(0, -1));
     return { isAll: patterns.includes("*"), names: new Set(patterns), prefixes };
   };
-  const scopes = { check: scopeOf("check"), hold: scopeOf("hold"), admin: scopeOf("admin") };
+  const scopes = Object.fromEntries(RIGHTS.map((right) => [right, scopeOf(right)]));
   return {
     name,
     may(right, policy) {
-      const { isAll, names, prefixes } = scopes[right];
+      const { isAll, names, prefixes } = scopes[right]!;
       if (isAll || policy === undefined) return isAll;
       return names.has(policy) || prefixes.some((prefix) => policy.startsWith(prefix));
     },

@@ -1,6 +1,9 @@
 // Formats durations, shares and numbers for people.
 
-export { sayNumber } from "tidegate/validation";
+import type { Cost } from "tidegate";
+import { sayNumber } from "tidegate/validation";
+
+export { sayNumber };
 
 /**
  * Formats a duration: "812 ms", "12.3 s", "2 m 5 s". Rounds up, so that a caller who waits that long has waited enough.
@@ -35,4 +38,12 @@ export function sayPercent(share: number): string {
 export function sayFirst(names: readonly string[]): string {
   const shown = names.slice(0, 5).join(", ");
   return names.length > 5 ? `${shown} and ${names.length - 5} more` : shown;
+}
+
+/** Formats a cost: "5", or "1,200 tokens and 2 images". */
+export function sayCost(cost: Cost): string {
+  if (typeof cost === "number") return sayNumber(cost);
+  return Object.entries(cost)
+    .map(([unit, amount]) => `${sayNumber(amount)} ${unit}`)
+    .join(" and ");
 }

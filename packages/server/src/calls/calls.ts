@@ -1,58 +1,64 @@
 // The calls that the service offers, each with the right that it needs. A door adds only its codec.
 
-import type { CheckRequest, Limiter } from "tidegate";
+import type { CheckRequest, Decision, Held, KeyStatus, Limiter, PolicyDescription, Requests } from "tidegate";
+import { requestError } from "tidegate/validation";
 import type { GenericSchema } from "valibot";
 import type { Access } from "../access/access.ts";
 import type { Caller, Right } from "../access/caller.ts";
 import {
-  acquireRequest,
+  blockRequest,
+  type CallInput,
   checkAllRequest,
-  checkEveryRequest,
   checkRequest,
   heldRequest,
-  type ListRequest,
+  keyRequest,
+  plainRequest,
+  requestWithId,
   reserveRequest,
   settleRequest,
 } from "./requests.ts";
 
-export type CallInput = CheckRequest | ListRequest;
-
 export interface ServiceCall<Input extends CallInput, Result> {
   readonly right: Right;
   readonly input: GenericSchema<unknown, Input>;
-  run(limiter: Limiter, input: Input): Result;
+  run(limiter: Limiter, input: Input, caller: Caller): Result;
 }
 
 function call<Input extends CallInput, Result>(
   right: Right,
   input: GenericSchema<unknown, Input>,
-  run: (limiter: Limiter, input: Input) => Result,
+  run: (limiter: Limiter, input: Input, caller: Caller) => Result,
 ): ServiceCall<Input, Result> {
   return { right, input, run };
 }
 
 export const CALLS = {
-  check: call("check", checkRequest, (limiter, request) => limiter.check(request)),
+  check: call("check", checkRequest, (limiter, input) =>
+    limiter.check(oneOrList(input), input.id === undefined ? undefined : { id: input.id }),
+  ),
   checkAll: call("check", checkAllRequest, (limiter, { requests }) => limiter.checkAll(requests)),
-  checkEvery: call("check", checkEveryRequest, (limiter, { requests, ...options }) =>
-    limiter.checkEvery(requests, options),
+  peek: call("check", plainRequest, async (limiter, request, caller) =>
+    visibleTo(caller, await limiter.peek(request)),
   ),
-  peek: call("check", checkRequest, (limiter, request) => limiter.peek(request)),
-  reserve: call("hold", reserveRequest, (limiter, request) => limiter.reserve(request)),
-  settle: call("hold", settleRequest, (limiter, { actual, ...held }) =>
-    limiter.settle(held, actual),
+  reserve: call("hold", reserveRequest, (limiter, { ttl, ...input }) =>
+    limiter.reserve(oneOrList(input), { id: input.id, ttl }),
   ),
-  refund: call("hold", checkRequest, (limiter, request) => limiter.refund(request)),
-  acquire: call("hold", acquireRequest, (limiter, request) => limiter.acquire(request)),
-  release: call("hold", heldRequest, (limiter, permit) => limiter.release(permit)),
-  extend: call("hold", heldRequest, (limiter, permit) => limiter.extend(permit)),
-  explain: call("admin", checkRequest, (limiter, request) => limiter.explain(request)),
-  reset: call("admin", checkRequest, (limiter, request) => limiter.reset(request)),
+  settle: call("hold", settleRequest, (limiter, input) =>
+    limiter.settle(heldOf(input), Array.isArray(input.used) ? input.used.map(orUndefined) : input.used),
+  ),
+  extend: call("hold", heldRequest, (limiter, input) => limiter.extend(heldOf(input))),
+  refund: call("hold", requestWithId, (limiter, { id, ...request }) =>
+    limiter.refund(request, { id }),
+  ),
+  reset: call("reset", keyRequest, (limiter, request) => limiter.reset(request)),
+  block: call("block", blockRequest, (limiter, { duration, ...request }) =>
+    limiter.block(request, duration),
+  ),
 };
 
 /** A check without a promise. It returns undefined if memory cannot decide. */
-export const CHECK_NOW = call(CALLS.check.right, checkRequest, (limiter, request) =>
-  limiter.checkNow(request),
+export const CHECK_NOW = call(CALLS.check.right, checkRequest, (limiter, input) =>
+  input.id === undefined ? limiter.checkNow(oneOrList(input)) : undefined,
 );
 
 /** The parts of the service that a call needs. */
@@ -61,18 +67,67 @@ export interface CallParts {
   readonly access: Access;
 }
 
-/** @throws ProblemError, at once, if the caller lacks the right for one of the requests. */
+/** @throws ProblemError, at once, if the caller lacks a right for one of the requests. */
 export function runCall<Input extends CallInput, Result>(
   { limiter, access }: CallParts,
   caller: Caller,
   { right, run }: ServiceCall<Input, Result>,
   input: Input,
 ): Result {
-  if (!caller.may(right))
-    for (const { policy } of requestsOf(input)) access.require(caller, right, policy);
-  return run(limiter, input);
+  if (input.requests === undefined) requireRights(access, caller, right, input);
+  else for (const request of input.requests) requireRights(access, caller, right, request);
+  return run(limiter, input, caller);
 }
 
+function requireRights(access: Access, caller: Caller, right: Right, request: CallInput): void {
+  access.require(caller, right, request.policy);
+  if (request.plan !== undefined || request.limits !== undefined)
+    access.require(caller, "choose", request.policy);
+}
+
+/** Returns the requests of an input that the limiter has accepted. */
 export function requestsOf(input: CallInput): readonly CheckRequest[] {
-  return "requests" in input ? input.requests : [input];
+  return input.requests ?? [input as CheckRequest];
+}
+
+/** Describes the limits of a decision. A peek may have taken its plan or limits from the key's last charge. */
+export function describeDecision(
+  limiter: Limiter,
+  { policy, choice }: Decision & Pick<KeyStatus, "choice">,
+  request: CheckRequest,
+): PolicyDescription {
+  // The decision has the hash of a long key, and only the key itself finds an override.
+  return limiter.describe(policy, request.key, choice ?? request);
+}
+
+const REQUEST_FIELDS = Object.keys(plainRequest.entries) as (keyof CheckRequest)[];
+
+/** Returns the list of an input, or else its single request. The limiter rejects a request without a key. */
+function oneOrList(input: CallInput): Requests {
+  if (input.requests === undefined) return input.id === undefined ? (input as CheckRequest) : singleOf(input);
+  const stray = REQUEST_FIELDS.find((field) => input[field] !== undefined);
+  if (stray === undefined) return input.requests;
+  throw requestError(stray, "left out beside requests: each request has its own", input[stray]);
+}
+
+function singleOf({ policy, key, cost, plan, limits }: CallInput): CheckRequest {
+  return { policy, key: key!, cost, plan, limits };
+}
+
+/** Beside `requests`, the policy and key are those of the reservation's decision. They are ignored. */
+function heldOf(input: CallInput & Pick<Held, "id" | "ttlMs">): Held {
+  const { id, ttlMs, requests } = input;
+  return requests === undefined ? { ...singleOf(input), id, ttlMs } : { requests, id, ttlMs };
+}
+
+/** A list in JSON has null for undefined. */
+function orUndefined<Value>(value: Value | null): Value | undefined {
+  return value ?? undefined;
+}
+
+/** The pattern of an override may name other customers, so only admins see it, and the candidate. */
+function visibleTo(caller: Caller, status: KeyStatus): KeyStatus {
+  if (caller.may("admin", status.policy)) return status;
+  const { override, candidate, ...visible } = status;
+  return visible;
 }

@@ -1,16 +1,23 @@
 // The inputs of the calls. `readJson` checks the names and types of their fields, and the limiter their ranges.
 
-import { MAX_EVERY, MAX_ID_LENGTH, MAX_KEY_LENGTH, MAX_UNITS } from "tidegate/validation";
+import type { CheckRequest, Cost, Limit } from "tidegate";
+import { MAX_EVERY, MAX_ID_LENGTH, MAX_KEY_LENGTH, MAX_LIMITS, MAX_UNITS } from "tidegate/validation";
 import * as v from "valibot";
 import { about, resource } from "../base/json-schemas.ts";
 
 /** The most requests in one call of `checkAll`, or in one batch of calls. */
 export const MAX_BATCH = 1_000;
+/** Size of a call that has limits, a batch or a reservation. It has room for the longest key with escapes. */
+export const MAX_CALL_BYTES = 524_288;
+/** The most units of one cost, and options of one limit. */
+export const MAX_MEMBERS = 64;
+const DAY_MS = 86_400_000;
 
-function units(minimum: number, description: string) {
-  const range = { type: "integer", minimum, maximum: MAX_UNITS };
-  return about(v.number("a whole number"), { ...range, description });
-}
+/** The fields of one request, or a list of requests. */
+export type CallInput = { readonly [Field in keyof CheckRequest]?: CheckRequest[Field] | undefined } & {
+  readonly requests?: readonly CheckRequest[] | undefined;
+  readonly id?: string | undefined;
+};
 
 /** A list of at most `maxItems`. */
 export function boundedList<Item extends v.GenericSchema>(
@@ -18,65 +25,149 @@ export function boundedList<Item extends v.GenericSchema>(
   maxItems: number,
   noun: string,
 ) {
-  return about(v.array(item, `a list of at most ${maxItems} ${noun}`), { maxItems });
+  const list = about(v.array(item, `a list of at most ${maxItems} ${noun}`), { maxItems });
+  return list as v.GenericSchema<unknown, readonly v.InferOutput<Item>[]>;
 }
 
-const policy = v.optional(
-  about(
-    v.string("a policy's name"),
-    "If missing or unknown, the default policy of the service is used, if it has one",
-  ),
+function isMapOf(value: unknown, isMember: (member: unknown) => boolean): boolean {
+  if (typeof value !== "object" || value === null || Array.isArray(value)) return false;
+  const members = Object.values(value);
+  return members.length <= MAX_MEMBERS && members.every(isMember);
+}
+
+const isNumber = (value: unknown) => typeof value === "number";
+const isCost = (value: unknown) => isNumber(value) || isMapOf(value, isNumber);
+const isOption = (value: unknown) => typeof value !== "object";
+
+const AMOUNT = { type: "integer", minimum: 0, maximum: MAX_UNITS };
+const COST = 'a whole number, or one for each unit such as { "tokens": 1200 }';
+
+export const cost = about(v.custom<Cost>(isCost, COST), {
+  title: "Cost",
+  anyOf: [AMOUNT, { type: "object", additionalProperties: AMOUNT }],
+  description:
+    "A number counts for every limit; a request has 1 by default. An object has an amount for each unit: limits " +
+    "without a unit then count 1",
+});
+
+const limit = v.custom<Limit>(
+  (value) => isMapOf(value, isOption),
+  'a limit such as { "algorithm": "token-bucket", "capacity": 100, "refill": "10/s" }',
 );
+
+export const limits = boundedList(about(limit, { $ref: "#/$defs/Limit" }), MAX_LIMITS, "limits");
+
 const key = about(v.string("a string"), {
   minLength: 1,
   maxLength: MAX_KEY_LENGTH,
   description: "Key to count for, such as user:42",
 });
-const cost = v.optional(units(0, "Units of the request; 1 by default"));
 const id = about(v.string("a string"), {
   minLength: 1,
   maxLength: MAX_ID_LENGTH,
-  description: "Id of the request, reservation or permit. A retry with the same id is charged once",
+  description: "Id of the call or reservation. A retry with the same id is charged once",
 });
-const ttl = about(
-  v.string('a duration such as "30s"'),
-  "Time to settle the reservation, 1m by default; after that, the estimate stays charged",
-);
+const duration = (description: string) =>
+  about(v.string('a duration such as "30s"'), description) as v.GenericSchema<unknown, string | number>;
 
-export const plainRequest = resource("PlainRequest", { policy, key, cost });
-
-export const checkRequest = resource("CheckRequest", {
-  policy,
+export const keyRequest = resource("KeyRequest", {
+  policy: v.optional(
+    about(
+      v.string("a policy's name"),
+      "If missing or unknown, the default policy of the service is used, if it has one",
+    ),
+  ),
   key,
-  cost,
+  plan: v.optional(about(v.string("a plan's name"), "A plan of the policy. Needs the right choose")),
+  limits: v.optional(about(limits, "Limits instead of a plan. Needs the right choose")),
+});
+
+export const plainRequest = resource("PlainRequest", {
+  ...keyRequest.entries,
+  cost: v.optional(cost),
+});
+
+/** The fields of a request in a query string. A cost by unit is JSON. */
+export const requestQuery = v.omit(plainRequest, ["limits"]);
+
+export const requestWithId = resource("RequestWithId", {
+  ...plainRequest.entries,
   id: v.optional(id),
 });
 
 export const checkAllRequest = resource("CheckAllRequest", {
-  requests: boundedList(checkRequest, MAX_BATCH, "requests"),
+  requests: boundedList(requestWithId, MAX_BATCH, "requests"),
 });
 
-export const checkEveryRequest = resource("CheckEveryRequest", {
-  requests: about(boundedList(plainRequest, MAX_EVERY, "requests"), { minItems: 1 }),
-  id: v.optional(id),
+export const requests = about(boundedList(plainRequest, MAX_EVERY, "requests"), { minItems: 1 });
+
+const ONE_OR_LIST = "The fields of one request, with at least its key; or else `requests`";
+
+export const checkRequest = resource(
+  "CheckRequest",
+  { ...requestWithId.entries, key: v.optional(key), requests: v.optional(requests) },
+  ONE_OR_LIST,
+);
+
+export const reserveRequest = resource(
+  "ReserveRequest",
+  {
+    ...checkRequest.entries,
+    ttl: v.optional(
+      duration("Time to settle the reservation; by default the ttl of its concurrency limits, or else 1m"),
+    ),
+  },
+  ONE_OR_LIST,
+);
+
+export const blockRequest = resource("BlockRequest", {
+  ...keyRequest.entries,
+  duration: duration("How long the key is denied, at most 1d"),
 });
 
-export const reserveRequest = resource("ReserveRequest", {
-  ...checkRequest.entries,
-  ttl: v.optional(ttl as v.GenericSchema<unknown, string | number>),
+const isTtl = (value: unknown) => isNumber(value) && value >= 0 && value <= DAY_MS;
+
+export const ttlMs = about(v.custom<number>(isTtl, `a number from 0 to ${DAY_MS}`), {
+  ...AMOUNT,
+  maximum: DAY_MS,
+  description: "Milliseconds for which the reservation can be settled; 0 if it holds nothing",
 });
 
-export const acquireRequest = resource("AcquireRequest", {
-  ...checkRequest.entries,
-  cost: v.optional(units(1, "Number of permits; 1 by default")),
-});
+/** The other fields of a reservation, so that a caller can send it back as it is. */
+const ECHOED = (
+  "allowed limitName limit remaining retryAfterMs resetAfterMs delayMs soft nearLimit shadow source parts problem " + "permitTtlMs"
+).split(" ");
+const ignored = v.optional(about(v.unknown(), "Ignored"));
 
-export const heldRequest = resource("HeldRequest", { policy, key, id });
+const HELD = "The response of /v1/reserve; or its `id` with its `requests`, or with the fields of its only request";
 
-export const settleRequest = resource("SettleRequest", {
-  ...heldRequest.entries,
-  actual: units(0, "Units actually used"),
-});
+export const heldRequest = resource(
+  "HeldRequest",
+  {
+    ...checkRequest.entries,
+    id,
+    ttlMs: v.optional(ttlMs),
+    ...(Object.fromEntries(ECHOED.map((name) => [name, ignored])) as Record<never, never>),
+  },
+  HELD,
+);
 
-export type ListRequest = v.InferOutput<typeof checkEveryRequest>;
-export type SettleRequest = v.InferOutput<typeof settleRequest>;
+const isUsed = (value: unknown) =>
+  Array.isArray(value) ? value.length <= MAX_EVERY && value.every((one) => one === null || isCost(one)) : isCost(value);
+
+const costReference = { $ref: "#/components/schemas/Cost" };
+
+const used = about(
+  v.custom<Cost | (Cost | null)[]>(isUsed, `${COST}, or a list with one of these for each request`),
+  {
+    anyOf: [costReference, { type: "array", items: { anyOf: [costReference, { type: "null" }] } }],
+    description:
+      "The true cost of all requests, or a list with one for each. If it or a unit is missing or null, the estimate stays",
+  },
+);
+
+export const settleRequest = resource(
+  "SettleRequest",
+  { ...heldRequest.entries, used: v.optional(used) },
+  HELD,
+);

@@ -4,8 +4,9 @@ import type { Decision, LimitStatus, Source } from "tidegate";
 import * as v from "valibot";
 import { about, count, flag, listOf, resource, text } from "../base/json-schemas.ts";
 import { problemDetails } from "../base/problem.ts";
+import { requests, ttlMs } from "./requests.ts";
 
-type EntriesOf<T> = { readonly [Name in keyof T]-?: v.GenericSchema<unknown, T[Name]> };
+type EntriesOf<T> = { readonly [Name in keyof Required<T>]: v.GenericSchema<unknown, T[Name]> };
 
 /** A number for each source of decisions, for counters. */
 export const SOURCE_INDEX: Readonly<Record<Source, number>> = {
@@ -48,12 +49,13 @@ export const decisionEntries = {
       "not counted), fail-closed (denied) or fallback (this node's share of the limits). overload: denied, because " +
       "more calls arrived than the store can answer in time. Later versions may add values",
   ),
-} satisfies EntriesOf<Omit<Decision, "limits">>;
+} satisfies EntriesOf<Omit<Decision, "limits" | "parts">>;
 
 const { limit, remaining, resetAfterMs } = decisionEntries;
 
 export const limitStatus = resource("LimitStatus", {
   name: text(),
+  unit: v.optional(text()),
   limit,
   remaining,
   resetAfterMs,
@@ -67,20 +69,27 @@ const problem = v.optional(
       instance: text("The id of this denial, for `tidegate explain` and the dashboard"),
       "violated-policies": v.optional(listOf(text())),
     },
-    "Only in denials of check, check-every, reserve and acquire: problem details (RFC 9457) to pass on to the denied " +
+    "Only in denials of check and reserve: problem details (RFC 9457) to pass on to the denied " +
       "client. They do not show the key.",
+  ),
+);
+
+const parts = v.optional(
+  listOf(
+    v.nullable(resource("PartDecision", decisionEntries)),
+    "Only for a list: the own decision of each request, in their order. After a denial, the others may be null",
   ),
 );
 
 export const decision = resource(
   "Decision",
-  { ...decisionEntries, problem },
+  { ...decisionEntries, parts, problem },
   "All numbers come from one limit, read at one instant of one clock.",
 );
 
 export const decisions = resource("CheckAllResponse", { decisions: listOf(decision) });
 
-export const status = resource("Status", {
+const keyStatus = resource("KeyStatus", {
   ...decisionEntries,
   limits: listOf(
     limitStatus,
@@ -89,26 +98,31 @@ export const status = resource("Status", {
   ),
 });
 
-export const hold = resource(
-  "Hold",
-  {
-    ...decision.entries,
-    id: v.optional(text()),
-    cost: v.optional(count("Units taken as the estimate, or number of permits")),
-    ttlMs: v.optional(count("Milliseconds until it expires, unless it is settled or extended")),
-  },
-  "A decision and, if allowed, the reservation or the permit",
+export const status = resource("Status", {
+  ...keyStatus.entries,
+  plan: v.optional(text("The plan of these limits")),
+  override: v.optional(text("Only for admins: the key or pattern of the override that applies")),
+  candidate: v.optional(keyStatus),
+}, "Only admins receive `candidate`, the status under the candidate of the policy.");
+
+export const reservation = resource(
+  "Reservation",
+  { ...decision.entries, id: text(), requests, ttlMs,
+ permitTtlMs: count("Milliseconds until its first permit expires unless it is extended; 0 if it holds none") },
+  "A decision that can be sent back to /v1/settle and /v1/extend",
 );
 
 export const settlement = resource("Settlement", {
   ...decisionEntries,
+  parts,
   settled: flag(
     "False if the reservation does not exist, has expired or took nothing. An expired estimate stays charged",
   ),
+  pending: flag("Whether the store did not answer. The service then sends the settlement again, until the ttl ends"),
 });
 
-const wasHeld = flag("False if the permit was no longer held");
+export const extended = resource("Extended", {
+  extended: flag("False if the reservation was no longer held"),
+});
 
-export const released = resource("Released", { released: wasHeld });
-
-export const extended = resource("Extended", { extended: wasHeld });
+export const done = resource("Done", {});

@@ -17,3 +17,11 @@ export function wholeNumber(least: number, most: number): (text: string) => numb
     throw new InvalidArgumentError(`It must be a whole number from ${least} to ${most}.`);
   };
 }
+
+/** Reads "5", or "tokens=1200,images=1". */
+export function parseCost(text: string): number | Record<string, number> {
+  const amount = wholeNumber(0, MAX_UNITS);
+  if (!text.includes("=")) return amount(text);
+  const pairs = text.split(",").map((pair) => pair.trim().split("="));
+  return Object.fromEntries(pairs.map(([unit, units = ""]) => [unit, amount(units)]));
+}

@@ -5,7 +5,7 @@ import { Argument, Command, Option } from "commander";
 import { readVersion } from "../base/version.ts";
 import { addAdminCommands } from "./admin/admin-commands.ts";
 import { type Context, HELP_HINT, UsageError } from "./context.ts";
-import { collect, MAX_UNITS, wholeNumber } from "./option-values.ts";
+import { collect, MAX_UNITS, parseCost, wholeNumber } from "./option-values.ts";
 
 const EXAMPLES = `
 Examples:
@@ -116,9 +116,10 @@ function addCheck(program: Command, context: Context, done: (code: number) => vo
     .argument("[key]", "key to count for, such as user:42")
     .option(
       "--cost <units>",
-      "units to take (default: 1); with --every, from each key",
-      wholeNumber(0, MAX_UNITS),
+      "such as 5 or tokens=1200,images=1 (default: 1); with --every, for each key",
+      parseCost,
     )
+    .option("--plan <plan>", "a plan of the policy; needs the right choose")
     .option("--id <id>", "id of the request; a retry with the same id is charged once");
   for (const kind of kinds) {
     const others = kinds.filter((other) => other !== kind);

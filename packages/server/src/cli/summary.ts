@@ -91,10 +91,12 @@ export function sayPolicies(configuration: Configuration): string[] {
 function sayOwn(policy: PolicyOptions, isDefault: boolean): string {
   const { coordination, maxOvershoot = 0, shadow = false, blockFor, overrides = [] } = policy;
   const count = overrides.length;
+  const plans = Object.keys(policy.plans ?? {});
   const words = [
     ...(isDefault ? ["default"] : []),
     ...(coordination === undefined ? [] : [coordination]),
     ...(maxOvershoot > 0 ? [`up to ${sayPercent(maxOvershoot)} over`] : []),
+    ...(plans.length === 0 ? [] : [`plans: ${sayFirst(plans)}`]),
     ...(policy.candidate === undefined ? [] : ["with a candidate"]),
     ...(shadow ? ["shadow: never denies"] : []),
     ...(blockFor === undefined

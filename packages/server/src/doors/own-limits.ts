@@ -1,36 +1,19 @@
-// Caches the limits that callers choose. The limiter checks a list of `ownLimits` once, and then finds it by reference.
+// Limits that callers send in the formats of other servers: to CL.THROTTLE, and in the descriptors of Envoy.
 
-import type { CheckRequest, Limit, Limiter } from "tidegate";
-import { validateLimit } from "tidegate/validation";
-
-/** Beyond this number, the oldest list is dropped. That loses no count: the next request creates the list again. */
-const MAX_LISTS = 1_000;
-
-const lists = new Map<string, readonly Limit[]>();
+import type { CheckRequest, Limiter } from "tidegate";
 
 /**
- * Returns the same list for equal limits.
- * @throws TidegateError INVALID_OPTION if the limit is invalid.
+ * Whether the one limit of a request can deny it: the policy is no shadow, and no override has replaced that limit.
+ * @throws TidegateError if the limit is invalid, or the policy does not accept it.
  */
-export function ownLimitsOf(limit: Limit): readonly Limit[] {
-  const name = Object.values(limit).join(" ");
-  let limits = lists.get(name);
-  if (limits === undefined) {
-    limits = validateLimit(limit);
-    if (lists.size >= MAX_LISTS) lists.delete(lists.keys().next().value!);
-    lists.set(name, limits);
-  }
-  return limits;
-}
-
-/**
- * Whether the `ownLimits` of a request can deny it: the policy is no shadow, and the key has no override.
- * @throws TidegateError if the policy does not accept these limits.
- */
-export function enforcesOwnLimits(
+export function enforcesOwnLimit(
   limiter: Limiter,
-  { policy, key, ownLimits }: CheckRequest & { readonly policy: string },
+  request: CheckRequest & { readonly policy: string },
 ): boolean {
-  const own = limiter.describe(policy, undefined, ownLimits);
-  return !own.shadow && own === limiter.describe(policy, key, ownLimits);
+  const own = limiter.describe(request.policy, undefined, request);
+  if (own.shadow) return false;
+  const { algorithm, limit, windowMs } = own.limits[0]!;
+  return limiter
+    .describe(request.policy, request.key, request)
+    .limits.some((one) => one.algorithm === algorithm && one.limit === limit && one.windowMs === windowMs);
 }

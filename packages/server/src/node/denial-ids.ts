@@ -2,13 +2,13 @@
 // one, every node can read it, and the denied client cannot.
 
 import { createCipheriv, createDecipheriv, hash } from "node:crypto";
-import type { Decision } from "tidegate";
+import type { Cost, Decision } from "tidegate";
 import { toIso, toMs } from "../base/dates.ts";
 import { drawBytes } from "../base/random.ts";
 import type { Denial } from "./resources.ts";
 
 /** A denial with its request. */
-export type DeniedRequest = Denial & Pick<Decision, "policy" | "key"> & { readonly cost: number };
+export type DeniedRequest = Denial & Pick<Decision, "policy" | "key"> & { readonly cost: Cost; readonly plan?: string | null | undefined };
 
 const URN = "urn:tidegate:denial:";
 const PREFIX = "tgd_";
@@ -19,6 +19,7 @@ const FIELDS = [
   "policy",
   "key",
   "cost",
+  "plan",
   "limitName",
   "limit",
   "remaining",

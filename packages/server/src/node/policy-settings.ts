@@ -67,9 +67,9 @@ export function requirePolicy(
   return undefined;
 }
 
-/** Returns the limits of a policy and of all its overrides. */
-export function allLimitsOf({ limits, overrides = [] }: PolicyOptions): Limit[] {
-  return [...limits, ...overrides.flatMap((override) => override.limits ?? [])];
+/** Returns the limits of a policy, and of all its plans and overrides. */
+export function allLimitsOf({ limits, plans = {}, overrides = [] }: PolicyOptions): Limit[] {
+  return [...limits, ...Object.values(plans).flat(), ...overrides.flatMap((override) => override.limits ?? [])];
 }
 
 export const policyFeature = {
@@ -126,14 +126,20 @@ function warnAboutPolicy(
         `policies.${name}.overrides[${index}] has no effect, because it ended at ${until}`,
       );
   }
-  for (const [index, limit] of options.limits.entries()) {
+  warnAboutWindows(`policies.${name}.limits`, options.limits, loading);
+  for (const [plan, limits] of Object.entries(options.plans ?? {}))
+    warnAboutWindows(`policies.${name}.plans.${plan}`, limits, loading);
+}
+
+function warnAboutWindows(path: string, limits: readonly Limit[], loading: Loading): void {
+  for (const [index, limit] of limits.entries()) {
     if (limit.algorithm !== "fixed-window") continue;
     const days = parseDuration("window", limit.window) / 86_400_000;
     const [, , period, problem] =
       PERIODS.find(([least, most]) => days >= least && days <= most) ?? [];
     if (period === undefined) continue;
     loading.warnings.push(
-      `policies.${name}.limits[${index}].window: a fixed window of ${days}d ${problem}; ` +
+      `${path}[${index}].window: a fixed window of ${days}d ${problem}; ` +
         `for calendar ${period}s, write algorithm: calendar-window and per: ${period}`,
     );
   }

@@ -5,6 +5,7 @@ import { COORDINATIONS } from "tidegate/validation";
 import { limit, overrideEntries, policyEntries, section } from "tidegate-schema";
 import * as v from "valibot";
 import { about, count, flag, listOf, resource, text, time } from "../base/json-schemas.ts";
+import { cost } from "../calls/requests.ts";
 import { decisionEntries, limitStatus } from "../calls/results.ts";
 
 const circuit = v.strictObject({
@@ -110,6 +111,7 @@ const policyEntry = resource("Policy", {
   coordination: v.picklist(COORDINATIONS),
   definition: policyDefinition,
   summary: text('The limits in words: "100 at once, refilled at 10/s"'),
+  planSummaries: v.optional(about(v.record(text(), text()), "The same for each plan")),
   candidateSummary: v.optional(text()),
   rate,
   candidateRate: rate,
@@ -212,7 +214,8 @@ const denial = resource(
 export const explanation = resource("Explanation", {
   policy: text(),
   key: text(),
-  cost: count(),
+  cost,
+  plan: v.optional(text("The plan of these limits")),
   summary: text("The answer in one sentence"),
   ...outlook.entries,
   admittedAt: v.nullable(time("When the request is admitted; null if no wait helps")),

@@ -1,7 +1,7 @@
 // The node behind the doors: its limiter, its policies in force, its report, and its link to the other nodes.
 
 import { hostname } from "node:os";
-import type { Decision } from "tidegate";
+import type { CheckRequest, Decision } from "tidegate";
 import { countedKey } from "tidegate/validation";
 import type { ClaimLog } from "tidegate-quota";
 import { lastOf, nextTurn, type Timers } from "../base/timers.ts";
@@ -37,7 +37,7 @@ export interface ServiceNode extends WatchedLimiter {
   /** The log of claims on quotas. Its calls wait for `join`. */
   readonly claims: ClaimLog;
   /** Returns the id by which `explain` finds a denial. */
-  denialId(decision: Decision, cost: number): string;
+  denialId(decision: Decision, request: CheckRequest): string;
   /** Waits for the first ping of the store, and for the changes and counts of the other nodes. */
   ready(): Promise<boolean>;
 }
@@ -92,12 +92,13 @@ function createNode(options: NodeParts): ServiceNode {
     report,
     claims: async (text, after) => (await joined.promise).claims(text, after),
     otherReports: async () => cluster?.reports() ?? new Map(),
-    denialId(decision, cost) {
+    denialId(decision, { cost = 1, plan }) {
       const { revision } = control.policies;
       const denial = {
         ...decision,
         key: countedKey(decision.key),
         cost,
+        plan,
         at: timers.timestamp(),
         node: name,
         revision,

@@ -2,7 +2,7 @@
 
 import { type Command, Option } from "commander";
 import type { Context } from "../context.ts";
-import { collect, MAX_UNITS, wholeNumber } from "../option-values.ts";
+import { collect, MAX_UNITS, parseCost, wholeNumber } from "../option-values.ts";
 import type { AdminActions } from "./admin.ts";
 
 const LIMIT = 'such as "token-bucket capacity=100 refill=10/s"; repeat it for more';
@@ -28,7 +28,8 @@ export function addAdminCommands(
     .description(
       "Show why a key is denied or admitted, or look up the id of a denial. Takes nothing.",
     )
-    .option("--cost <units>", "units of the request (default: 1)", wholeNumber(0, MAX_UNITS));
+    .option("--cost <units>", "such as 5 or tokens=1200,images=1 (default: 1)", parseCost)
+    .option("--plan <plan>", "plan of the request (default: that of the key's last charge)");
   addPolicy(program, add);
   addOverride(program, add);
   withEnd(add(program, "block <policy> <key>", "block")).description(
@@ -68,9 +69,11 @@ function addOverride(program: Command, add: Add): void {
     "List the overrides and blocks in force.",
   );
   withEnd(add(override, "set <policy> <key>", "setOverride"))
-    .description("Set other limits for a key or pattern. Counts stay.")
-    .option("--limit <limit>", `a limit ${LIMIT}`, collect)
-    .addOption(new Option("--unlimited", "admit all requests").conflicts("limit"));
+    .description("Set other limits or a plan for a key or pattern. Counts stay.")
+    .option("--limit <limit>", `replaces the limit of the same name, or else the most similar one; ${LIMIT}`, collect)
+    .option("--plan <plan>", "a plan of the policy, whichever one the requests choose")
+    .addOption(new Option("--only", "no other limit than --limit stays in force").conflicts("plan"))
+    .addOption(new Option("--unlimited", "admit all requests").conflicts(["limit", "plan", "only"]));
   withRevision(add(override, "remove <policy> <key>", "removeOverride")).description(
     "Remove an override or a block.",
   );

@@ -13,10 +13,11 @@ import type {
 import { writeTable } from "../summary.ts";
 
 export function writeExplanation(explanation: Explanation): string {
-  const { summary, policy, key, override, candidate, denial, node, revision, fileHash } =
+  const { summary, policy, key, plan, override, candidate, denial, node, revision, fileHash } =
     explanation;
   return `${summary}\n\n${writeTable([
     ["Key", [`${quote(key)} in ${policy}`]],
+    ["Plan", plan === undefined ? [] : [plan]],
     ["Limits", sayLimits(explanation)],
     [
       "Override",
@@ -34,11 +35,12 @@ export function writeExplanation(explanation: Explanation): string {
 }
 
 export function writePolicies({ revision, policies }: PolicyList): string {
-  const rows = policies.map(({ name, summary, coordination, candidateSummary, origin }) => {
+  const rows = policies.map(({ name, summary, coordination, candidateSummary, planSummaries, origin }) => {
+    const plans = Object.entries(planSummaries ?? {}).map(([plan, limits]) => `plan ${plan}: ${limits}`);
     const candidate = candidateSummary === undefined ? [] : [`candidate: ${candidateSummary}`];
     return [
       name,
-      [`${summary} (${coordination})`, ...candidate, ...(origin ? [sayOrigin(origin)] : [])],
+      [`${summary} (${coordination})`, ...plans, ...candidate, ...(origin ? [sayOrigin(origin)] : [])],
     ] as const;
   });
   return `Policies at revision ${revision}:\n${writeTable(rows)}`;

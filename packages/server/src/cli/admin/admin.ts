@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
-import type { Limit } from "tidegate";
+import type { Cost, Limit } from "tidegate";
 import { messageOf, optionError, unknownName } from "tidegate/validation";
 import { parse } from "yaml";
 import type { ChangeEntry, ChangeList, Explanation, PolicyList } from "../../node/resources.ts";
@@ -27,7 +27,9 @@ interface AdminOptions {
   readonly reason?: string;
   readonly author?: string;
   readonly revision?: number;
-  readonly cost?: number;
+  readonly cost?: Cost;
+  readonly plan?: string;
+  readonly only?: boolean;
   readonly limit?: readonly string[];
   readonly candidate?: readonly string[] | false;
   readonly file?: string;
@@ -65,7 +67,9 @@ export class AdminActions {
     if (key === undefined && !policy.includes("tgd_"))
       throw new Error("pass a policy and a key, or the id of a denial");
     const query = new URLSearchParams(key === undefined ? { id: policy } : { policy, key });
-    if (this.#options.cost !== undefined) query.set("cost", String(this.#options.cost));
+    const { cost, plan } = this.#options;
+    if (cost !== undefined) query.set("cost", JSON.stringify(cost));
+    if (plan !== undefined) query.set("plan", plan);
     return this.#show(await this.#get<Explanation>(`/explain?${query}`), writeExplanation);
   }
 
@@ -111,9 +115,9 @@ export class AdminActions {
   }
 
   setOverride(policy: string, key: string): Promise<string> {
-    const { limit, unlimited } = this.#options;
-    if ((limit ?? unlimited) === undefined) throw new Error("pass --limit or --unlimited");
-    return this.#override(policy, { key, limits: limit?.map(parseLimit), unlimited });
+    const { limit, plan, only, unlimited } = this.#options;
+    if ((limit ?? plan ?? unlimited) === undefined) throw new Error("pass --limit, --plan or --unlimited");
+    return this.#override(policy, { key, limits: limit?.map(parseLimit), plan, only, unlimited });
   }
 
   block(policy: string, key: string): Promise<string> {

@@ -1,8 +1,8 @@
 // Converts the response of the service into the output and exit code of `tidegate check`.
 
-import type { Decision } from "tidegate";
+import type { Cost, Decision } from "tidegate";
 import { MAX_UNITS } from "tidegate/validation";
-import { sayDuration, sayNumber } from "../../base/words.ts";
+import { sayCost, sayDuration, sayNumber } from "../../base/words.ts";
 import { EXIT } from "../context.ts";
 import type { Paint } from "../paint.ts";
 import type { CheckQuestion } from "./check-question.ts";
@@ -31,7 +31,7 @@ function sayDecision({ kind, fields }: CheckQuestion, decision: Decision, paint:
     return { text: sayAllowed(`${would}allowed`, decision, kind, paint), code: EXIT.ok };
   }
   const denied = paint("red", `${would}denied`);
-  const { cost = 1 } = fields as { cost?: number };
+  const { cost = 1 } = fields as { cost?: Cost };
   return { text: sayDenied(denied, decision, cost, kind), code: EXIT.failed };
 }
 
@@ -61,7 +61,7 @@ function sayAllowed(
 function sayDenied(
   denied: string,
   decision: Decision,
-  cost: number,
+  cost: Cost,
   kind: CheckQuestion["kind"],
 ): string {
   const { retryAfterMs, resetAfterMs, limit } = decision;
@@ -69,11 +69,11 @@ function sayDenied(
   if (isBlocked(decision)) {
     const endMs = retryAfterMs ?? resetAfterMs;
     const end = endMs === 0 ? "" : ` for ${sayDuration(endMs)}`;
-    const above = `; after that, ${sayNumber(cost)} is above its limits`;
+    const above = `; after that, ${sayCost(cost)} is above its limits`;
     return `${denied}, the key is blocked${end}${retryAfterMs === null && endMs > 0 ? above : ""} (${of})`;
   }
   if (retryAfterMs === null) {
-    const above = `${sayNumber(cost)} is above the limit of ${sayNumber(limit)}`;
+    const above = `${sayCost(cost)} is above the limit of ${sayNumber(limit)}`;
     return `${denied}, and no wait helps: ${above} (${of})`;
   }
   const retry = `retry in ${sayDuration(retryAfterMs)}`;

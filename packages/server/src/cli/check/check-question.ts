@@ -1,12 +1,14 @@
 // Converts the options of `tidegate check` into one request to the service.
 
+import type { Cost } from "tidegate";
 import { UsageError } from "../context.ts";
 
 /** Options of `tidegate check`. At most one of them chooses the kind of request; the default is a check. */
 export interface CheckArguments {
   readonly policy?: string;
   readonly key?: string;
-  readonly cost?: number;
+  readonly cost?: Cost;
+  readonly plan?: string;
   readonly id?: string;
   readonly url: string;
   readonly json?: boolean;
@@ -16,7 +18,7 @@ export interface CheckArguments {
   readonly every?: readonly string[];
 }
 
-/** A request to the service. `fields` is the query of a GET, or the body of a POST. */
+/** A request to the service. `fields` is its body. */
 export interface CheckQuestion {
   readonly kind: "check" | "peek" | "every";
   readonly path: string;
@@ -27,15 +29,15 @@ export interface CheckQuestion {
 export function questionOf(options: CheckArguments): CheckQuestion {
   const wrong = wrongIn(options);
   if (wrong !== undefined) throw new UsageError(wrong);
-  const { policy, key, cost, id, peek, every } = options;
+  const { policy, key, cost, plan, id, peek, every } = options;
   if (every !== undefined) {
-    const requests = every.map((part) => requestOf(part, cost));
-    return { kind: "every", path: "/v1/check-every", fields: { requests, id } };
+    const requests = every.map((part) => ({ ...requestOf(part), cost, plan }));
+    return { kind: "every", path: "/v1/check", fields: { requests, id } };
   }
   // `tidegate check "" KEY` uses the default policy.
-  const fields = { policy: policy || undefined, key, cost, id };
+  const fields = { policy: policy || undefined, key, cost, plan, id };
   return peek
-    ? { kind: "peek", path: "/v1/status", fields }
+    ? { kind: "peek", path: "/v1/peek", fields }
     : { kind: "check", path: "/v1/check", fields };
 }
 
@@ -54,8 +56,8 @@ function wrongIn({ policy, key, id, peek, every }: CheckArguments): string | und
 }
 
 /** Parses "POLICY=KEY". Keys may contain "="; names of policies do not. */
-function requestOf(part: string, cost: number | undefined): object {
+function requestOf(part: string): object {
   const at = part.indexOf("=");
   const policy = part.slice(0, at) || undefined;
-  return { policy, key: part.slice(at + 1), cost };
+  return { policy, key: part.slice(at + 1) };
 }

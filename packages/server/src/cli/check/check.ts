@@ -5,7 +5,7 @@ import { askService, refusalError } from "../ask-service.ts";
 import type { Context } from "../context.ts";
 import { createPaint } from "../paint.ts";
 import { sayBody } from "./check-answer.ts";
-import { type CheckArguments, type CheckQuestion, questionOf } from "./check-question.ts";
+import { type CheckArguments, questionOf } from "./check-question.ts";
 
 /**
  * Sends the request. Returns 0 if it was allowed, and 1 if it was denied.
@@ -14,17 +14,10 @@ import { type CheckArguments, type CheckQuestion, questionOf } from "./check-que
 export async function check(options: CheckArguments, context: Context): Promise<number> {
   const { stdout, environment } = context;
   const question = questionOf(options);
-  const response = await send(context, options.url, question);
+  const response = await askService(context, options.url, question.path, { method: "POST", json: question.fields });
   const { ok, body, text } = response;
   const said = ok ? sayBody(question, body, createPaint(stdout, environment)) : undefined;
   if (said === undefined) throw refusalError(response);
   stdout.write(`${options.json ? text : said.text}\n`);
   return said.code;
-}
-
-function send(context: Context, url: string, { kind, path, fields }: CheckQuestion) {
-  if (kind !== "peek") return askService(context, url, path, { method: "POST", json: fields });
-  const pairs = Object.entries(fields).filter(([, value]) => value !== undefined);
-  const query = pairs.map(([name, value]) => `${name}=${encodeURIComponent(String(value))}`);
-  return askService(context, url, `${path}?${query.join("&")}`);
 }

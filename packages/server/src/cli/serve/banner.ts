@@ -1,7 +1,7 @@
 // The banner of `tidegate serve`: the addresses, the policies, and commands to paste that send a first request.
 
-import { formatPeerAddress, hasTrait } from "tidegate/validation";
-import { ANONYMOUS, createCaller, type Right } from "../../access/caller.ts";
+import { formatPeerAddress } from "tidegate/validation";
+import { ANONYMOUS, createCaller } from "../../access/caller.ts";
 import type { Configuration } from "../../configuration.ts";
 import type { Service } from "../../service.ts";
 import type { Paint } from "../paint.ts";
@@ -29,10 +29,10 @@ const MINIMAL_FILE = `
 export function writeBanner(facts: BannerFacts): string {
   const { addresses, configuration, file, paint } = facts;
   const { http, grpc, admin } = addresses;
-  const { policy, path, method } = exampleRequest(configuration);
+  const policy = "login" in configuration.policies ? "login" : Object.keys(configuration.policies)[0]!;
   const body = `{"policy":"${policy}","key":"user:42"}`;
   const scheme = configuration.tls.cert === undefined ? "http" : "https";
-  const flags = flagsOf(configuration, method === "Acquire" ? "hold" : "check", policy);
+  const flags = flagsOf(configuration, policy);
   const url = `${scheme}://${authority(http)}`;
   const away = facts.storeAnswers
     ? ""
@@ -53,8 +53,8 @@ export function writeBanner(facts: BannerFacts): string {
   ]);
   const plain = configuration.tls.cert ? "" : " -plaintext";
   const ask = [
-    `curl -sw '\\n'${flags} ${quoteHost(url)}${path} -H 'content-type: application/json' -d '${body}'`,
-    `grpcurl${plain}${flags} -d '${body}' ${quoteHost(authority(grpc))} tidegate.v1.RateLimiter/${method}`,
+    `curl -sw '\\n'${flags} ${quoteHost(url)}/v1/check -H 'content-type: application/json' -d '${body}'`,
+    `grpcurl${plain}${flags} -d '${body}' ${quoteHost(authority(grpc))} tidegate.v1.RateLimiter/CheckLimit`,
   ];
   const hint =
     file === undefined
@@ -69,26 +69,15 @@ export function writeBanner(facts: BannerFacts): string {
 }
 
 /** Returns the options of curl and grpcurl for credentials, with the variables that the commands of Tidegate read. */
-function flagsOf({ access, tls }: Configuration, right: Right, policy: string): string {
+function flagsOf({ access, tls }: Configuration, policy: string): string {
   const anonymous = createCaller(ANONYMOUS, access?.anonymous ? [access.anonymous] : []);
   const hasTokens = Object.values(access?.callers ?? {}).some((one) => one.tokenHash?.length);
   const needsCertificate = tls.clientCa && (tls.clientCertificate !== "optional" || !hasTokens);
   return [
     tls.cert ? ' --cacert "$TIDEGATE_CA"' : "",
     needsCertificate ? ' --cert "$TIDEGATE_CERT" --key "$TIDEGATE_KEY"' : "",
-    hasTokens && !anonymous.may(right, policy) ? ' -H "authorization: Bearer $TIDEGATE_TOKEN"' : "",
+    hasTokens && !anonymous.may("check", policy) ? ' -H "authorization: Bearer $TIDEGATE_TOKEN"' : "",
   ].join("");
-}
-
-/** Returns a request that works: a policy with a concurrency limit needs `acquire` instead of `check`. */
-function exampleRequest({ policies }: Configuration) {
-  const names = ["login", ...Object.keys(policies)];
-  const policy = names.find((name) => {
-    return name in policies && !hasTrait(policies[name]!.limits, "holdsPermits");
-  });
-  return policy === undefined
-    ? { policy: names[1]!, path: "/v1/acquire", method: "Acquire" }
-    : { policy, path: "/v1/check", method: "CheckLimit" };
 }
 
 /**

@@ -7,7 +7,7 @@ import { Document, isScalar, visit } from "yaml";
 import type { Caller } from "../../access/caller.ts";
 import { toMs } from "../../base/dates.ts";
 import { ProblemError } from "../../base/problem.ts";
-import { plainRequest } from "../../calls/requests.ts";
+import { requestQuery } from "../../calls/requests.ts";
 import { readQuery } from "../../net/http/read-json.ts";
 import type { ChangeLog } from "../../node/control/change-log.ts";
 import {
@@ -105,7 +105,7 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
   },
   "/policies/{policy}/overrides": {
     PUT: edit(
-      "Give a key either other limits, or no limit, or a block",
+      "Give a key other limits or a plan; or no limit, or a block",
       overrideRequest,
       setOverride,
     ),
@@ -174,14 +174,10 @@ async function getExplanation(call: AdminCall): Promise<Explanation> {
   const parameters = new URLSearchParams(query);
   const id = parameters.get("id");
   if (id === null) {
-    const {
-      policy = node.configuration.defaultPolicy,
-      key,
-      cost = 1,
-    } = readQuery(plainRequest, query);
+    const { policy = node.configuration.defaultPolicy, key, cost = 1, plan } = readQuery(requestQuery, query);
     if (policy === undefined) throw requestError("policy", "the name of a policy", policy);
     findPolicy(call, policy);
-    return explain(node, { policy, key, cost });
+    return explain(node, { policy, key, cost, plan });
   }
   if (parameters.size > 1) throw requestError("id", "the only parameter", [...parameters.keys()]);
   const denied = readDenialId(node.control.changes.log.secret, id);
@@ -190,9 +186,10 @@ async function getExplanation(call: AdminCall): Promise<Explanation> {
       "This id is incomplete, or from another service. Search by policy and key instead.";
     throw new ProblemError("not-found", detail, "id");
   }
-  const { policy, key, cost, ...denial } = denied;
-  findPolicy(call, policy);
-  return { ...(await explain(node, { policy, key, cost })), denial };
+  const { policy, key, cost, plan: chosen, ...denial } = denied;
+  // The plan may have been removed since.
+  const plan = Object.keys(findPolicy(call, policy).plans ?? {}).find((name) => name === chosen);
+  return { ...(await explain(node, { policy, key, cost, plan })), denial };
 }
 
 function listPolicies(call: AdminCall): PolicyList | string {

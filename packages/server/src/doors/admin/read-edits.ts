@@ -23,7 +23,7 @@ import * as v from "valibot";
 import { toIso, toMs } from "../../base/dates.ts";
 import { about } from "../../base/json-schemas.ts";
 import { ProblemError } from "../../base/problem.ts";
-import { plainRequest } from "../../calls/requests.ts";
+import { requestQuery } from "../../calls/requests.ts";
 import { policyDefinition } from "../../node/resources.ts";
 
 const MAX_PROBLEMS = 10;
@@ -70,7 +70,7 @@ export const overrideRequest = changeBody("OverrideRequest", {
 });
 
 export const explainQuery = v.strictObject({
-  ...v.partial(plainRequest).entries,
+  ...v.partial(requestQuery).entries,
   id: v.optional(about(v.string(), "The `instance` of a denial, instead of the other parameters")),
 });
 
@@ -97,7 +97,7 @@ export function readBody<S extends Schema>(schema: S, body: unknown, skipped = 0
 
 /** Checks an override together with its policy. */
 export function readOverride(
-  { limits }: PolicyOptions,
+  { limits, plans }: PolicyOptions,
   { for: durationMs, ...override }: OverrideOptions & { readonly for?: number },
   nowMs: number,
 ): OverrideOptions {
@@ -106,7 +106,7 @@ export function readOverride(
       throw requestError("until", "left out if there is for", override.until);
     override.until = toIso(nowMs + durationMs);
   }
-  readBody(policy, { limits, overrides: [override] }, 2);
+  readBody(policy, { limits, plans, overrides: [override] }, 2);
   if (toMs(override.until ?? nowMs + 1) <= nowMs)
     throw requestError("until", "in the future", override.until);
   return override;

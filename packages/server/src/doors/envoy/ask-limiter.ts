@@ -1,12 +1,13 @@
 // Asks the limiter about the descriptors of one request: first the refunds, then the peeks, then all checks as one.
 
 import type { CheckRequest, Decision, Limiter } from "tidegate";
-import { countedKey } from "tidegate/validation";
 
 /** One descriptor that has a policy, and later its answer. */
 export interface DescriptorCall {
   readonly kind: "check" | "peek" | "refund";
-  request: CheckRequest & { readonly policy: string; readonly cost: number };
+  request: CheckRequest & { readonly policy: string };
+  /** The hits of the request's cost. */
+  readonly hits: number;
   /** Undefined after a failed refund, and possibly if another descriptor was denied. */
   decision: Decision | undefined;
   isDenied: boolean;
@@ -46,7 +47,7 @@ export async function askLimiter(
   );
   if (alternatives.length > 1) await findExhausted(limiter, alternatives);
   const isOpen = ({ alternative }: DescriptorCall) => alternative !== "exhausted";
-  const isCharged = ({ request }: DescriptorCall) => chargeDenied && request.cost > 1;
+  const isCharged = ({ hits }: DescriptorCall) => chargeDenied && hits > 1;
   const refunds = ofKind("refund");
   if (refunds.length > 0) await askEach(refunds, limiter.refund).catch(refundFailed);
   const peeks = ofKind("peek").filter(isOpen);
@@ -58,19 +59,10 @@ export async function askLimiter(
   if (checks.length === 0) return;
   if (charged.some(({ isDenied }) => isDenied)) return void (await askEach(checks, limiter.peek));
   if (questions.some(({ isDenied }) => isDenied)) return;
-  // Unlike checkEvery, a single check can use a lease.
+  // A single request is faster than a list of one.
   if (checks.length === 1) return answer(checks[0]!, await limiter.check(checks[0]!.request));
-  const byKey = Map.groupBy(
-    checks,
-    ({ request }) => `${request.policy}:${countedKey(request.key)}`,
-  );
-  const each = (decision: Decision) => {
-    for (const check of byKey.get(`${decision.policy}:${decision.key}`) ?? [])
-      answer(check, decision);
-  };
-  const requests = checks.map(({ request }) => request);
-  const whole = await limiter.checkEvery(requests, { each });
-  if (!whole.allowed) each(whole);
+  const { parts } = await limiter.check(checks.map(({ request }) => request));
+  for (const [index, part] of parts!.entries()) if (part !== undefined) answer(checks[index]!, part);
 }
 
 async function findExhausted(

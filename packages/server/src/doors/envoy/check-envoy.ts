@@ -4,37 +4,36 @@ import { show } from "tidegate/validation";
 import type { Path } from "tidegate-schema";
 import type { Loading } from "../../config/loading.ts";
 import { type LimiterSettings, requirePolicy } from "../../node/policy-settings.ts";
+import type { ProxyUse } from "../proxy-policy.ts";
 import type { DescriptorRule, Domain, EnvoySettings } from "./envoy-settings.ts";
 import { isTokenBucket } from "./quota/quota-rules.ts";
 
 /** A setting of a domain that names a policy. */
-interface PolicyUse {
-  readonly path: Path;
+export interface PolicyUse extends ProxyUse {
+  readonly setting: "policy" | "overridePolicy" | "replaces";
   readonly policy: string;
-  /** Whether it is in `replaces`, so that the policy decides nothing there. */
-  readonly isReplaced?: boolean;
 }
 
 /** Returns all settings of a domain that name a policy. */
 export function policyUsesOf(name: string, domain: Domain): PolicyUse[] {
   const path = ["envoy", "domains", name];
   const policy = domain.overridePolicy;
-  const own = policy === undefined ? [] : [{ path: [...path, "overridePolicy"], policy }];
+  const own: PolicyUse[] = policy === undefined ? [] : [{ path, setting: "overridePolicy", policy }];
   return [...own, ...usesOfRules(domain.descriptors, path)];
 }
 
 function* usesOfRules(rules: readonly DescriptorRule[], start: Path): Generator<PolicyUse> {
-  for (const [index, { policy, replaces = [], descriptors = [] }] of rules.entries()) {
+  for (const [index, { policy, plan, unit, replaces = [], descriptors = [] }] of rules.entries()) {
     const path = [...start, "descriptors", index];
-    if (policy !== undefined) yield { path: [...path, "policy"], policy };
-    for (const policy of replaces) yield { path: [...path, "replaces"], policy, isReplaced: true };
+    if (policy !== undefined) yield { path, setting: "policy", policy, plan, unit };
+    for (const policy of replaces) yield { path, setting: "replaces", policy };
     yield* usesOfRules(descriptors, path);
   }
 }
 
 /** A policy of the file replaces an imported one of the same name. */
 export async function importFiles(
-  { envoy, policies }: EnvoySettings & LimiterSettings,
+  { envoy, policies, coordination }: EnvoySettings & LimiterSettings,
   loading: Loading,
 ) {
   const { files, fileDefaults, domains = {}, ...others } = envoy ?? {};
@@ -52,9 +51,14 @@ export async function importFiles(
   const added = [...imported.policies]
     .filter(([name]) => !Object.hasOwn(policies, name))
     .map(([name, options]) => [name, { ...fileDefaults, ...options }]);
+  // Gossip cannot count the limits that Envoy sends. If it sends one, the rules decide, with a warning.
+  const usable = Array.from(imported.domains, ([name, domain]) => {
+    const { overridePolicy, ...rules } = domain;
+    return [name, (policies[overridePolicy!]?.coordination ?? coordination) === "gossip" ? rules : domain];
+  });
   return {
     policies: { ...policies, ...Object.fromEntries(added) },
-    envoy: { ...others, domains: { ...domains, ...Object.fromEntries(imported.domains) } },
+    envoy: { ...others, domains: { ...domains, ...Object.fromEntries(usable) } },
   };
 }
 
@@ -64,8 +68,8 @@ export function checkEnvoy(settings: EnvoySettings & LimiterSettings, loading: L
     loading.report("envoy.fileDefaults", { wrong: "needs envoy.files", atKey: true });
   for (const [name, domain] of Object.entries(domains)) {
     const uses = policyUsesOf(name, domain);
-    for (const { path, policy } of uses) requirePolicy(settings, path, policy, loading);
-    const deciding = new Set(uses.filter((use) => !use.isReplaced).map((use) => use.policy));
+    for (const { path, setting, policy } of uses) requirePolicy(settings, [...path, setting], policy, loading);
+    const deciding = new Set(uses.filter((use) => use.setting !== "replaces").map((use) => use.policy));
     for (const policy of new Set(uses.map((use) => use.policy))) {
       if (deciding.has(policy)) continue;
       loading.unused.push(
@@ -78,7 +82,7 @@ export function checkEnvoy(settings: EnvoySettings & LimiterSettings, loading: L
     const options = requirePolicy(settings, path, policy, loading);
     if (options === undefined || isTokenBucket(options)) continue;
     loading.report(path, {
-      expected: "a policy with one token bucket that is not soft, also in each override",
+      expected: "a policy with one token bucket that is not soft and has no unit, also in each override",
       got: show(policy),
       remark: "for other limits, use a call per request (docs/envoy.md)",
     });

@@ -4,9 +4,9 @@ import { sayFirst } from "../../base/words.ts";
 import type { KeyForm } from "../../node/control/policy-rules.ts";
 import type { Door } from "../door.ts";
 import { joinedForm, type KeyPart, singleForm } from "../key-forms.ts";
-import { suitsProxy, unsuitedPolicy } from "../proxy-policy.ts";
-import { checkEnvoy, importFiles, policyUsesOf } from "./check-envoy.ts";
-import { type DescriptorRule, envoySchema } from "./envoy-settings.ts";
+import { proxyProblems } from "../proxy-policy.ts";
+import { checkEnvoy, importFiles, type PolicyUse, policyUsesOf } from "./check-envoy.ts";
+import { type DescriptorRule, type EnvoySection, envoySchema } from "./envoy-settings.ts";
 import { findQuotaWarnings, sayQuotas } from "./quota/quota-rules.ts";
 
 export const envoyDoor: Door<typeof envoySchema> = {
@@ -14,14 +14,7 @@ export const envoyDoor: Door<typeof envoySchema> = {
   complete: importFiles,
   check: checkEnvoy,
   warn: findQuotaWarnings,
-  validatePolicy({ name, options }, { envoy }) {
-    // First the cheap test: there may be thousands of rules.
-    if (suitsProxy(options)) return [];
-    return Object.entries(envoy?.domains ?? {})
-      .flatMap((domain) => policyUsesOf(...domain))
-      .filter(({ policy, isReplaced }) => policy === name && !isReplaced)
-      .map(({ path }) => unsuitedPolicy(path, name));
-  },
+  validatePolicy: (policy, { envoy }) => proxyProblems(policy, (envoy && usesOf(envoy).get(policy.name)) ?? []),
   describe(settings) {
     const names = Object.keys(settings.envoy?.domains ?? {});
     const Envoy =
@@ -55,6 +48,18 @@ export const envoyDoor: Door<typeof envoySchema> = {
     };
   },
 };
+
+const uses = new WeakMap<EnvoySection, ReadonlyMap<string, readonly PolicyUse[]>>();
+
+/** Returns the rules by the policy that decides them. Cached, because there may be thousands of each. */
+function usesOf(envoy: EnvoySection) {
+  if (!uses.has(envoy)) {
+    const all = Object.entries(envoy.domains).flatMap((domain) => policyUsesOf(...domain));
+    const deciding = all.filter(({ setting }) => setting !== "replaces");
+    uses.set(envoy, Map.groupBy(deciding, ({ policy }) => policy));
+  }
+  return uses.get(envoy)!;
+}
 
 function formsOfRules(
   source: string,

@@ -27,6 +27,11 @@ const QUOTA = "{ domain: edge, bucket: { name: api }, policy: api, key: user }";
 const ruleEntries = {
   ...matchEntries,
   policy: optional(policyReference, { description: "the policy", otherwise: "no limit" }),
+  plan: optional(text("a plan's name"), { description: "a plan of that policy", otherwise: "its `limits`" }),
+  unit: optional(text("the name of a unit"), {
+    description: "the unit that the hits count. Limits without a unit then count 1, and other units 0",
+    otherwise: "hits count for every limit",
+  }),
   shared: optional(looseFlag, { description: "`true`: all matching values have one count" }),
   ipv6Prefix: optional(
     checked(validateIpv6Prefix, { type: "integer", minimum: 32, maximum: 128 }),
@@ -63,11 +68,10 @@ const rules: Schema<readonly DescriptorRule[]> = ruleList(
     if (isExact && shared !== undefined) report({ path: ["shared"], wrong });
     else if (ipv6Prefix && (isExact || shared !== undefined))
       report({ path: ["ipv6Prefix"], wrong });
-    if (rule.alternative && policy === undefined && !isWrong(["policy"]))
-      report({
-        path: ["alternative"],
-        wrong: "has no effect on a rule without a policy: leave it out",
-      });
+    if (policy !== undefined || isWrong(["policy"])) return;
+    for (const option of ["alternative", "plan", "unit"] as const) {
+      if (rule[option]) report({ path: [option], wrong: "has no effect on a rule without a policy: leave it out" });
+    }
   }),
 );
 

@@ -2,10 +2,10 @@
 
 import type { Limit, Limiter } from "tidegate";
 import { messageOf, requestError } from "tidegate/validation";
-import { enforcesOwnLimits, ownLimitsOf } from "../own-limits.ts";
+import { enforcesOwnLimit } from "../own-limits.ts";
 import type { DescriptorCall } from "./ask-limiter.ts";
 import { keyOf } from "./descriptor-key.ts";
-import type { Domain } from "./envoy-settings.ts";
+import type { DescriptorRule, Domain } from "./envoy-settings.ts";
 import type { Descriptor, RateLimitRequest } from "./read-request.ts";
 import { findRule, type RuleTree } from "./rule-tree.ts";
 import { UNITS, windowOf } from "./units.ts";
@@ -40,12 +40,12 @@ export function questionsOf(
     const { policy, replaces = [], alternative } = found?.rule ?? {};
     replaced.push(...replaces);
     if (policy === undefined) return undefined;
-    const question = questionOf(descriptor, policy, found!.key);
+    const question = questionOf(descriptor, policy, found!.key, found!.rule);
     if (alternative === true) question.alternative = "open";
     return question;
   });
   useLowestOverrides(
-    questions.filter((one): one is DescriptorCall => one?.request.ownLimits !== undefined),
+    questions.filter((one): one is DescriptorCall => one?.request.limits !== undefined),
   );
   return questions.map((one) => (one && replaced.includes(one.request.policy) ? undefined : one));
 }
@@ -54,9 +54,9 @@ export function questionsOf(
 function useLowestOverrides(overrides: readonly DescriptorCall[]): void {
   if (overrides.length < 2) return;
   for (const same of Map.groupBy(overrides, ({ request }) => request.key).values()) {
-    const lists = same.map(({ request }) => request.ownLimits!);
-    const ownLimits = lists.reduce((a, b) => (unitsOf(a) <= unitsOf(b) ? a : b));
-    for (const one of same) one.request = { ...one.request, ownLimits };
+    const lists = same.map(({ request }) => request.limits!);
+    const limits = lists.reduce((a, b) => (unitsOf(a) <= unitsOf(b) ? a : b));
+    for (const one of same) one.request = { ...one.request, limits };
   }
 }
 
@@ -65,11 +65,17 @@ function unitsOf([window]: readonly Limit[]): number {
   return (window as Extract<Limit, { limit: number }>).limit;
 }
 
-function questionOf({ cost, isRefund }: Descriptor, policy: string, key: string): DescriptorCall {
+function questionOf(
+  { cost, isRefund }: Descriptor,
+  policy: string,
+  key: string,
+  { plan, unit }: Pick<DescriptorRule, "plan" | "unit"> = {},
+): DescriptorCall {
   const kind = isRefund ? "refund" : cost === 0 ? "peek" : "check";
   // A peek asks whether a unit is left.
-  const request = { policy, key, cost: kind === "peek" ? 1 : cost! };
-  return { kind, request, decision: undefined, isDenied: false, alternative: undefined };
+  const hits = kind === "peek" ? 1 : cost!;
+  const request = { policy, key, cost: unit === undefined ? hits : { [unit]: hits }, plan };
+  return { kind, request, hits, decision: undefined, isDenied: false, alternative: undefined };
 }
 
 /** @throws TidegateError if the domain or its policy accepts no overrides, or if the limit is invalid. */
@@ -91,9 +97,9 @@ function overrideOf(
   // With the window, so that equal entries can have one limit per second and another per day.
   const key = keyOf([...descriptor.entries.flatMap(({ key, value }) => [key, value]), window]);
   const question = questionOf(descriptor, overridePolicy, key);
-  const ownLimits = ownLimitsOf({ algorithm: "fixed-window", limit: requests || 1, window });
-  const request = { ...question.request, ownLimits };
-  const isEnforced = enforcesOwnLimits(limiter, request);
+  const limits: Limit[] = [{ algorithm: "fixed-window", limit: requests || 1, window }];
+  const request = { ...question.request, limits };
+  const isEnforced = enforcesOwnLimit(limiter, request);
   // The limiter has no limit of 0. A peek that is already denied never reaches it.
   if (requests === 0 && isEnforced && !descriptor.isRefund)
     return { ...question, kind: "peek", isDenied: true, hasNoUnits: true };

@@ -4,7 +4,7 @@
 import { MAX_EVERY, messageOf, requestError, show } from "tidegate/validation";
 import type { Caller } from "../../access/caller.ts";
 import { ProblemError } from "../../base/problem.ts";
-import { CALLS } from "../../calls/calls.ts";
+import { CALLS, describeDecision } from "../../calls/calls.ts";
 import { statusOf } from "../../net/http2/error-status.ts";
 import type { ServerCall } from "../../net/http2/method.ts";
 import { STATUS } from "../../net/http2/status.ts";
@@ -121,7 +121,7 @@ export class RateLimitService implements GrpcService {
     return {
       isDenied,
       decision,
-      description: limiter.describe(request.policy, request.key, request.ownLimits),
+      description: describeDecision(limiter, decision, request),
     };
   };
 }

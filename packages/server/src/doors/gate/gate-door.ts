@@ -4,7 +4,7 @@
 import { requirePolicy } from "../../node/policy-settings.ts";
 import type { Door } from "../door.ts";
 import { joinedForm } from "../key-forms.ts";
-import { suitsProxy, unsuitedPolicy } from "../proxy-policy.ts";
+import { proxyProblems } from "../proxy-policy.ts";
 import { GATE_PREFIX, gateSchema } from "./gate-settings.ts";
 
 export const gateDoor: Door<typeof gateSchema> = {
@@ -18,11 +18,9 @@ export const gateDoor: Door<typeof gateSchema> = {
         );
     }
   },
-  validatePolicy({ name, options }, { gates }) {
-    if (suitsProxy(options)) return [];
-    return Object.keys(gates)
-      .filter((gate) => gates[gate]!.policy === name)
-      .map((gate) => unsuitedPolicy(["gates", gate, "policy"], name));
+  validatePolicy(policy, { gates }) {
+    const own = Object.entries(gates).filter(([, gate]) => gate.policy === policy.name);
+    return proxyProblems(policy, own.map(([name, gate]) => ({ ...gate, path: ["gates", name] })));
   },
   keyForms: ({ gates }) =>
     Object.entries(gates).map(([name, { policy, key }]) =>
@@ -30,7 +28,10 @@ export const gateDoor: Door<typeof gateSchema> = {
     ),
   describe: ({ gates }) => ({
     Gates: Object.entries(gates).map(
-      ([name, { policy, key }]) => `${GATE_PREFIX}${name}: ${policy} by ${key.join(" and ")}`,
+      ([name, { policy, key, plan, planHeader }]) => {
+        const plans = [planHeader && `from ${planHeader}`, plan].filter(Boolean).join(", or else ");
+        return `${GATE_PREFIX}${name}: ${policy} by ${key.join(" and ")}${plans && `, plan ${plans}`}`;
+      },
     ),
   }),
   async open(context, { gates }) {

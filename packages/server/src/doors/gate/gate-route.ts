@@ -1,7 +1,7 @@
 // GET /gate/NAME: answers a proxy with a status, from the headers of a request alone.
 
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { type Decision, denialProblem, rateLimitHeaders } from "tidegate";
+import { type CheckRequest, type Decision, denialProblem, rateLimitHeaders } from "tidegate";
 import { show } from "tidegate/validation";
 import { TokenNeeded } from "../../access/access.ts";
 import { PROBLEM_TYPE, ProblemError } from "../../base/problem.ts";
@@ -26,9 +26,10 @@ export function createGateHandler(context: DoorContext, gateOf: GateLookup): Htt
     if (Number(headers["content-length"]) > 0 || headers["transfer-encoding"] !== undefined)
       response.setHeader("Connection", "close");
     const gate = authorizedGate(context, gateOf, request);
-    const key = gateKey(gate, headers);
+    const { policy, cost } = gate;
+    const asked = { policy, key: gateKey(gate, headers), cost, plan: planOf(context, gate, request) };
     const endSpan = tracing?.http(request.method!, `${GATE_PREFIX}{name}`, headers);
-    const decision = await answer(context, gate, key, response);
+    const decision = await answer(context, gate, asked, response);
     endSpan?.(response.statusCode, decision);
     observe(timers.now() - startedMs);
   });
@@ -58,19 +59,34 @@ function authorizedGate(
   }
 }
 
+/** If the header names no plan of the policy, the gate's own plan or the policy's limits still apply. */
+function planOf({ node }: DoorContext, { policy, plan, planHeader }: Gate, request: IncomingMessage): string | undefined {
+  if (planHeader === undefined) return plan;
+  const { policies, problems } = node.control;
+  const named = request.headers[planHeader.toLowerCase()]?.toString();
+  if (named && Object.hasOwn(policies.byName.get(policy)?.options.plans ?? {}, named)) return named;
+  if (named || plan === undefined) {
+    const path = pathOf(request);
+    const wrong = named ? `${show(named)} in ${planHeader}, which is no plan of ${policy}` : `no ${planHeader}`;
+    const instead = plan === undefined ? "the limits of the policy apply" : `the plan ${plan} applies`;
+    problems.recur("gate", `${path} ${Boolean(named)}`, `${path} received ${wrong}; ${instead}`);
+  }
+  return plan;
+}
+
 /** Sends the decision and returns it. */
 async function answer(
   { limiter, readiness, node }: DoorContext,
-  { policy, cost, deniedStatus = 429 }: Gate,
-  key: string,
+  { deniedStatus = 429 }: Gate,
+  request: CheckRequest,
   response: ServerResponse,
 ): Promise<Decision> {
-  const decision = await CALLS.check.run(limiter, { policy, key, cost });
-  const headers = rateLimitHeaders(decision, limiter.describe(decision.policy, key));
+  const decision = await limiter.check(request);
+  const headers = rateLimitHeaders(decision, limiter.describe(decision.policy, request.key, request));
   // Without a body, because nginx does not reuse a connection after a body that it has not read.
   if (decision.allowed) sendBody(response, readiness, 200, "", { ...headers });
   else {
-    const problem = { ...denialProblem(decision), instance: node.denialId(decision, cost) };
+    const problem = { ...denialProblem(decision), instance: node.denialId(decision, request) };
     const status = problem.status === 429 ? deniedStatus : problem.status;
     sendBody(response, readiness, status, JSON.stringify({ ...problem, status }), {
       ...headers,

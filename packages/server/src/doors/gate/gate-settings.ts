@@ -36,6 +36,13 @@ const gate = section(
     policy: described(policyReference, "the policy that decides"),
     key: described(key, "the parts of the key: `address`, `path`, `method` or `header:NAME`"),
     cost: optional(whole(1, MAX_UNITS), { default: 1, description: "units that a request takes" }),
+    plan: optional(text("a plan's name"), {
+      description: "the plan of requests for which `planHeader` names none",
+      otherwise: "the `limits` of the policy",
+    }),
+    planHeader: optional(text("the name of a header, such as X-Plan", /^[\w-]+$/), {
+      description: "a header with the name of a plan. The proxy must [set it itself](gates.md#choose-a-plan)",
+    }),
     deniedStatus: optional(whole(400, 599), {
       description: "status of a denial instead of 429, for a proxy that passes on only some",
     }),

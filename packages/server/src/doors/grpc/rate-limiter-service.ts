@@ -1,6 +1,7 @@
 // tidegate.v1.RateLimiter: decodes a request, calls the limiter, and encodes the response.
 
-import { CALLS, type CallInput, runCall, type ServiceCall } from "../../calls/calls.ts";
+import { CALLS, runCall, type ServiceCall } from "../../calls/calls.ts";
+import type { CallInput } from "../../calls/requests.ts";
 import { statusOf } from "../../net/http2/error-status.ts";
 import type { Method, ServerCall } from "../../net/http2/method.ts";
 import { STATUS } from "../../net/http2/status.ts";
@@ -9,35 +10,35 @@ import type { DoorContext, GrpcService } from "../door.ts";
 import {
   decodeBatchRequest,
   decodeCheckRequest,
-  decodeEveryRequest,
+  decodeKeyRequest,
   decodeHeldRequest,
   decodeReserveRequest,
-  decodeSettleRequest,
+  decodeRefundRequest,
   decodeStatusRequest,
 } from "./read-requests.ts";
 import {
   encodeDecision,
   encodeDecisions,
   encodeDone,
-  encodeHold,
+  encodeReservation,
   encodeOnlyDecision,
   encodeSettlement,
   encodeStatus,
 } from "./write-responses.ts";
 
 const SERVICE = "tidegate.v1.RateLimiter";
+const EMPTY = Buffer.alloc(0);
 
 const METHODS = {
   CheckLimit: method(decodeCheckRequest, CALLS.check, encodeDecision),
   GetStatus: method(decodeStatusRequest, CALLS.peek, encodeStatus),
   CheckLimits: method(decodeBatchRequest, CALLS.checkAll, encodeDecisions),
-  CheckEvery: method(decodeEveryRequest, CALLS.checkEvery, encodeOnlyDecision),
-  Reserve: method(decodeReserveRequest, CALLS.reserve, encodeHold),
-  Settle: method(decodeSettleRequest, CALLS.settle, encodeSettlement),
-  Refund: method(decodeCheckRequest, CALLS.refund, encodeOnlyDecision),
-  Acquire: method(decodeCheckRequest, CALLS.acquire, encodeHold),
-  Release: method(decodeHeldRequest, CALLS.release, encodeDone),
+  Reserve: method(decodeReserveRequest, CALLS.reserve, encodeReservation),
+  Settle: method(decodeHeldRequest, CALLS.settle, encodeSettlement),
   Extend: method(decodeHeldRequest, CALLS.extend, encodeDone),
+  Refund: method(decodeRefundRequest, CALLS.refund, encodeOnlyDecision),
+  Reset: method(decodeKeyRequest, CALLS.reset, () => EMPTY),
+  Block: method(decodeKeyRequest, CALLS.block, () => EMPTY),
 };
 
 export function createRateLimiterService(context: DoorContext): GrpcService {

@@ -2,140 +2,188 @@
 // schema at run time takes several times as long, and loads more slowly than the rest of the service. The proto file is
 // the contract; a property test compares this decoder with it. Each decoder throws WireError for an invalid message.
 
-import type { CheckRequest, Held, ReserveRequest } from "tidegate";
+import type { CheckRequest, Cost, Limit } from "tidegate";
 import { MAX_EVERY } from "tidegate/validation";
-import { type ListRequest, MAX_BATCH, type SettleRequest } from "../../calls/requests.ts";
-import { tag, WIRE, WireError, WireReader } from "../../net/protobuf/wire-reader.ts";
+import { type CallInput, limits, MAX_BATCH, MAX_CALL_BYTES, MAX_MEMBERS, ttlMs } from "../../calls/requests.ts";
+import { jsonOrText, readJson } from "../../net/http/read-json.ts";
+import { bytesTag, varintTag, WireError, WireReader } from "../../net/protobuf/wire-reader.ts";
 
-// All requests for a single key use the same number for the same field.
-const POLICY = tag(1, WIRE.bytes);
-const KEY = tag(2, WIRE.bytes);
-const COST = tag(3, WIRE.varint);
-const ID = tag(4, WIRE.bytes);
-const TTL_MS = tag(5, WIRE.varint);
-const ACTUAL = tag(6, WIRE.varint);
-// CheckLimitsRequest and CheckEveryRequest
-const ELEMENT = tag(1, WIRE.bytes);
-const EVERY_ID = tag(2, WIRE.bytes);
+/** All requests use the same number for the same field. */
+export const FIELD = {
+  policy: bytesTag(1),
+  key: bytesTag(2),
+  cost: varintTag(3),
+  id: bytesTag(4),
+  milliseconds: varintTag(5),
+  costByUnit: bytesTag(6),
+  plan: bytesTag(7),
+  limits: bytesTag(8),
+  requests: bytesTag(9),
+} as const;
+const { policy: POLICY, key: KEY, cost: COST, id: ID } = FIELD;
+// CheckLimitsRequest, SettleRequest and ExtendRequest, and the entries of a map
+const FIRST = bytesTag(1);
+const USED = bytesTag(2);
+const AMOUNT = varintTag(2);
 
-/** All fields of all requests. An absent field is undefined, except `policy` and `key`, which are empty. */
+/** All fields of all requests. An absent field is undefined, except `key`, which is empty. */
 interface RequestFields {
-  policy: string;
+  policy: string | undefined;
   key: string;
-  cost: number | undefined;
+  cost: Cost | undefined;
+  plan: string | undefined;
+  limits: readonly Limit[] | undefined;
   id: string | undefined;
-  ttlMs: number | undefined;
-  actual: number | undefined;
+  milliseconds: number | undefined;
+  requests: CheckRequest[] | undefined;
 }
 
-/** Reads a CheckLimitRequest, RefundRequest or AcquireRequest. */
-export function decodeCheckRequest(bytes: Buffer): CheckRequest {
-  return checkOf(readFields(new WireReader(bytes)));
+/** Reads a CheckLimitRequest. */
+export function decodeCheckRequest(bytes: Buffer): CallInput {
+  return inputOf(readFields(new WireReader(bytes)));
 }
 
-/** Reads a GetStatusRequest. It has no id, because repeating it takes nothing. */
+/** Reads a GetStatusRequest. */
 export function decodeStatusRequest(bytes: Buffer): CheckRequest {
-  return checkOf({ ...readFields(new WireReader(bytes)), id: undefined });
+  return requestOf(readFields(new WireReader(bytes)));
 }
 
 /** Reads a ReserveRequest. */
-export function decodeReserveRequest(bytes: Buffer): ReserveRequest {
+export function decodeReserveRequest(bytes: Buffer) {
   const fields = readFields(new WireReader(bytes));
-  return { ...checkOf(fields), ttl: fields.ttlMs };
+  return { ...inputOf(fields), ttl: fields.milliseconds };
 }
 
-/** Reads a SettleRequest. `actual` is required: a default of 0 would give the whole estimate back. */
-export function decodeSettleRequest(bytes: Buffer): SettleRequest {
+/** Reads a RefundRequest. */
+export function decodeRefundRequest(bytes: Buffer) {
   const fields = readFields(new WireReader(bytes));
-  const { actual } = fields;
-  if (actual === undefined) {
-    throw new WireError("actual must be the units actually used, got nothing");
-  }
-  return { ...heldOf(fields), actual };
+  return { ...requestOf(fields), id: fields.id };
 }
 
-/** Reads a ReleaseRequest or ExtendRequest. */
-export function decodeHeldRequest(bytes: Buffer): Held {
-  return heldOf(readFields(new WireReader(bytes)));
+/** Reads a ResetRequest or BlockRequest. The limiter rejects a block of 0 ms. */
+export function decodeKeyRequest(bytes: Buffer) {
+  const { policy, key, plan, limits, milliseconds = 0 } = readFields(new WireReader(bytes));
+  return { policy, key, plan, limits, duration: milliseconds };
+}
+
+/** Reads a SettleRequest or ExtendRequest. The limiter rejects an empty id or list. */
+export function decodeHeldRequest(bytes: Buffer) {
+  const reader = new WireReader(bytes);
+  let held: Partial<RequestFields> = {};
+  const used: (Cost | null)[] = [];
+  reader.readFields((field) => {
+    if (field === FIRST) held = readNested(reader, []);
+    if (field !== USED) return;
+    requireRoom("used", used, MAX_EVERY);
+    used.push(readNested(reader, ["used", used.length]).cost ?? null);
+  });
+  const { id = "", requests = [], milliseconds } = held;
+  return {
+    id,
+    requests,
+    ttlMs: milliseconds && readJson(ttlMs, milliseconds, ["ttlMs"]),
+    used: used.length > 1 ? used : (used[0] ?? undefined),
+  };
 }
 
 /** Reads a CheckLimitsRequest. It is rejected at the 1,001st request, without reading the rest. */
-export function decodeBatchRequest(bytes: Buffer): ListRequest {
-  return { requests: readElements(new WireReader(bytes), MAX_BATCH) };
-}
-
-/**
- * Reads a CheckEveryRequest. It is rejected at the 257th request, without reading the rest, and if a request has its
- * own id: all requests are charged together or not at all.
- */
-export function decodeEveryRequest(bytes: Buffer): ListRequest {
+export function decodeBatchRequest(bytes: Buffer) {
   const reader = new WireReader(bytes);
-  let id: string | undefined;
-  const requests = readElements(reader, MAX_EVERY, (field) => {
-    if (field === EVERY_ID) id = reader.string("id", "");
-  });
-  const named = requests.findIndex((request) => request.id !== undefined);
-  if (named === -1) return { requests, id };
-  throw new WireError(`requests[${named}].id must be left out: the whole call has one id`);
-}
-
-/** Reads a message with a list of requests. `readOther` reads all other fields. */
-function readElements(
-  reader: WireReader,
-  most: number,
-  readOther?: (field: number) => void,
-): CheckRequest[] {
-  const requests: CheckRequest[] = [];
-  let policy = "";
+  const requests: (CheckRequest & Pick<CallInput, "id">)[] = [];
   reader.readFields((field) => {
-    if (field !== ELEMENT) return readOther?.(field);
-    if (requests.length === most) throw new WireError(`requests must be at most ${most}, got more`);
-    const fields = readElement(reader, policy, requests.length);
-    policy = fields.policy;
-    requests.push(checkOf(fields));
+    if (field !== FIRST) return;
+    requireRoom("requests", requests, MAX_BATCH);
+    const fields = readNested(reader, ["requests", requests.length], requests.at(-1)?.policy);
+    const { policy, key, cost, plan, limits, id } = fields;
+    requests.push({ policy, key, cost, plan, limits, id });
   });
-  return requests;
+  return { requests };
 }
 
-function readElement(reader: WireReader, policy: string, index: number): RequestFields {
+/** The place of a nested message, for errors. */
+type Place = readonly [] | readonly [list: string, index: number];
+
+const TOP: Place = [];
+
+function readNested(reader: WireReader, place: Place, likelyPolicy?: string): RequestFields {
   const outerEnd = reader.end;
   reader.end = reader.lengthDelimitedEnd();
-  const fields = readFields(reader, `requests[${index}].`, policy);
+  const fields = readFields(reader, place, likelyPolicy);
   reader.end = outerEnd;
   return fields;
 }
 
 /**
  * Reads all fields up to the reader's end. If a field occurs twice, the last one counts.
- * @param path of the message, for errors.
  * @param likelyPolicy saves the creation of a string if the policy has this name.
  */
-function readFields(reader: WireReader, path = "", likelyPolicy = ""): RequestFields {
+function readFields(reader: WireReader, place = TOP, likelyPolicy = ""): RequestFields {
+  const path = place.length === 0 ? "" : `${place[0]}[${place[1]}].`;
   const fields: RequestFields = {
-    policy: "",
+    policy: undefined,
     key: "",
     cost: undefined,
+    plan: undefined,
+    limits: undefined,
     id: undefined,
-    ttlMs: undefined,
-    actual: undefined,
+    milliseconds: undefined,
+    requests: undefined,
   };
+  let units: [string, number][] | undefined;
+  let json = "";
   for (let field = reader.nextField(); field !== 0; field = reader.nextField()) {
-    if (field === POLICY) fields.policy = reader.string(`${path}policy`, likelyPolicy);
+    if (field === POLICY) fields.policy = reader.string(`${path}policy`, likelyPolicy) || undefined;
     else if (field === KEY) fields.key = reader.string(`${path}key`, "");
     else if (field === COST) fields.cost = reader.int64();
     else if (field === ID) fields.id = reader.string(`${path}id`, "");
-    else if (field === TTL_MS) fields.ttlMs = reader.int64();
-    else if (field === ACTUAL) fields.actual = reader.int64();
+    else if (field === FIELD.milliseconds) fields.milliseconds = reader.int64();
+    else if (field === FIELD.plan) fields.plan = reader.string(`${path}plan`, "") || undefined;
+    else if (field === FIELD.limits) json = reader.string(`${path}limits_json`, "");
+    else if (field === FIELD.costByUnit) units = withUnit(reader, path, units);
+    else if (field === FIELD.requests) fields.requests = withRequest(reader, path, fields.requests);
   }
+  if (json !== "") fields.limits = parseLimits(json, reader, place);
+  if (units === undefined) return fields;
+  if (fields.cost !== undefined) throw new WireError(`${path}cost must be left out beside cost_by_unit`);
+  fields.cost = Object.fromEntries(units);
   return fields;
 }
 
-/** Creates the request for the limiter. An empty policy counts as absent. */
-function checkOf({ policy, key, cost, id }: RequestFields): CheckRequest {
-  return { policy: policy || undefined, key, cost, id };
+function withUnit(reader: WireReader, path: string, units: [string, number][] = []) {
+  requireRoom(`${path}cost_by_unit`, units, MAX_MEMBERS);
+  const entry: [string, number] = ["", 0];
+  reader.readNested((field) => {
+    if (field === FIRST) entry[0] = reader.string(`${path}cost_by_unit`, "");
+    else if (field === AMOUNT) entry[1] = reader.int64();
+  });
+  units.push(entry);
+  return units;
 }
 
-/** Creates the reference to a reservation or permit. An absent id becomes empty, which the limiter rejects. */
-function heldOf({ policy, key, id = "" }: RequestFields): Held {
-  return { policy: policy || undefined, key, id };
+function withRequest(reader: WireReader, path: string, requests: CheckRequest[] = []) {
+  if (path !== "") throw new WireError(`${path}requests must be left out: a list has no lists`);
+  requireRoom("requests", requests, MAX_EVERY);
+  const fields = readNested(reader, ["requests", requests.length], requests.at(-1)?.policy);
+  requests.push(requestOf(fields));
+  return requests;
+}
+
+function requireRoom(field: string, list: readonly unknown[], most: number): void {
+  if (list.length === most) throw new WireError(`${field} must be at most ${most}, got more`);
+}
+
+/** @throws TidegateError INVALID_REQUEST if the JSON is no list of limits. */
+function parseLimits(json: string, { size }: WireReader, place: Place): readonly Limit[] {
+  if (size > MAX_CALL_BYTES)
+    throw new WireError(`a message with limits_json may have ${MAX_CALL_BYTES} bytes at most`);
+  return readJson(limits, jsonOrText(json), [...place, "limits"]);
+}
+
+function requestOf({ policy, key, cost, plan, limits }: RequestFields): CheckRequest {
+  return { policy, key, cost, plan, limits };
+}
+
+/** Beside a list, an empty key counts as absent. */
+function inputOf({ policy, key, cost, plan, limits, id, requests }: RequestFields): CallInput {
+  return { policy, key: requests && key === "" ? undefined : key, cost, plan, limits, id, requests };
 }

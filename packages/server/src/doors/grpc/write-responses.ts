@@ -1,9 +1,10 @@
 // Encodes the responses of tidegate.v1.RateLimiter by hand; read-requests.ts explains why. The proto file is the
 // contract; a property test compares this encoder with it.
 
-import type { Decision, Permit, Reservation, Settlement } from "tidegate";
+import type { CheckRequest, Decision, KeyStatus, Reservation, Settlement } from "tidegate";
 import { tag, WIRE } from "../../net/protobuf/wire-reader.ts";
 import { WireWriter } from "../../net/protobuf/wire-writer.ts";
+import { FIELD } from "./read-requests.ts";
 
 // CheckLimitResponse, and the same fields of GetStatusResponse
 const ALLOWED = tag(1, WIRE.varint);
@@ -19,27 +20,35 @@ const DELAY_MS = tag(10, WIRE.varint);
 const SOFT = tag(11, WIRE.varint);
 const NEAR_LIMIT = tag(12, WIRE.varint);
 const SHADOW = tag(13, WIRE.varint);
+const PARTS = tag(15, WIRE.bytes);
 // GetStatusResponse
 const LIMITS = tag(14, WIRE.bytes);
+const PLAN = tag(16, WIRE.bytes);
+const OVERRIDE = tag(17, WIRE.bytes);
+const CANDIDATE = tag(18, WIRE.bytes);
 // LimitStatus
 const STATUS_NAME = tag(1, WIRE.bytes);
 const STATUS_LIMIT = tag(2, WIRE.varint);
 const STATUS_REMAINING = tag(3, WIRE.varint);
 const STATUS_RESET_AFTER_MS = tag(4, WIRE.varint);
+const STATUS_UNIT = tag(5, WIRE.bytes);
 // All other responses with one or more decisions
 const DECISION = tag(1, WIRE.bytes);
-// ReserveResponse and AcquireResponse
-const ID = tag(2, WIRE.bytes);
-const COST = tag(3, WIRE.varint);
-const TTL_MS = tag(4, WIRE.varint);
+// ReserveResponse
+const RESERVATION = tag(2, WIRE.bytes);
+const PERMIT_TTL_MS = tag(3, WIRE.varint);
+// The entries of cost_by_unit
+const UNIT = tag(1, WIRE.bytes);
+const AMOUNT = tag(2, WIRE.varint);
 // SettleResponse
 const SETTLED = tag(2, WIRE.varint);
-// ReleaseResponse and ExtendResponse
+const PENDING = tag(3, WIRE.varint);
+// ExtendResponse
 const DONE = tag(1, WIRE.varint);
 
 /**
  * Maximum size of a response without its strings, in bytes. A decision has 13 tags, four bools, five numbers of up to
- * eight bytes, four string lengths, and its own length. Up to three fields follow: a string and two numbers.
+ * eight bytes, four string lengths, and its own length. The rest is for the fields that follow it.
  */
 const FIXED_BYTES = 128;
 
@@ -48,83 +57,117 @@ const writer = new WireWriter();
 /** Writes a CheckLimitResponse. */
 export function encodeDecision(decision: Decision): Buffer {
   writer.begin();
-  writer.reserve(sizeAtMost(decision));
   writeDecision(decision);
   return writer.finish();
 }
 
 /** Writes a GetStatusResponse. */
-export function encodeStatus(decision: Required<Decision>): Buffer {
+export function encodeStatus(status: KeyStatus): Buffer {
   writer.begin();
-  writer.reserve(sizeAtMost(decision));
-  writeDecision(decision);
-  for (const { name, limit, remaining, resetAfterMs } of decision.limits) {
-    writer.reserve(FIXED_BYTES + 3 * name.length);
-    const start = writer.startMessage(LIMITS);
+  writeStatus(status);
+  return writer.finish();
+}
+
+function writeStatus(status: KeyStatus): void {
+  const { limits, plan = "", override = "", candidate } = status;
+  writeDecision(status);
+  for (const { name, limit, remaining, resetAfterMs, unit = "" } of limits) {
+    const start = startMessage(LIMITS, name.length + unit.length);
     writer.string(STATUS_NAME, name);
     writer.int64(STATUS_LIMIT, limit);
     writer.int64(STATUS_REMAINING, remaining);
     writer.int64(STATUS_RESET_AFTER_MS, resetAfterMs);
+    writer.string(STATUS_UNIT, unit);
     writer.endMessage(start);
   }
-  return writer.finish();
+  reserve(plan.length + override.length);
+  writer.string(PLAN, plan);
+  writer.string(OVERRIDE, override);
+  if (candidate === undefined) return;
+  const start = startMessage(CANDIDATE);
+  writeStatus(candidate);
+  writer.endMessage(start);
 }
 
 /** Writes a CheckLimitsResponse. */
 export function encodeDecisions(decisions: readonly Decision[]): Buffer {
   writer.begin();
-  for (const decision of decisions) writeDecisionField(decision, 0);
+  for (const decision of decisions) writeDecisionField(DECISION, decision);
   return writer.finish();
 }
 
-/** Writes a CheckEveryResponse or RefundResponse. */
+/** Writes a RefundResponse. */
 export function encodeOnlyDecision(decision: Decision): Buffer {
   writer.begin();
-  writeDecisionField(decision, 0);
+  writeDecisionField(DECISION, decision);
   return writer.finish();
 }
 
 /** Writes a SettleResponse. */
 export function encodeSettlement(settlement: Settlement): Buffer {
   writer.begin();
-  writeDecisionField(settlement, 0);
+  writeDecisionField(DECISION, settlement);
   writer.bool(SETTLED, settlement.settled);
+  writer.bool(PENDING, settlement.pending);
   return writer.finish();
 }
 
-/** Writes a ReleaseResponse or ExtendResponse. */
+/** Writes an ExtendResponse. */
 export function encodeDone(done: boolean): Buffer {
   writer.begin();
   writer.bool(DONE, done);
   return writer.finish();
 }
 
-/** Writes a ReserveResponse or AcquireResponse. A denied one has only its decision, because nothing is held. */
-export function encodeHold(held: Permit | Reservation): Buffer {
+/** Writes a ReserveResponse. */
+export function encodeReservation(reservation: Reservation): Buffer {
   writer.begin();
-  writeDecisionField(held, held.id.length);
-  if (held.allowed) {
-    writer.string(ID, held.id);
-    writer.int64(COST, held.cost);
-    writer.int64(TTL_MS, held.ttlMs);
-  }
+  writeDecisionField(DECISION, reservation);
+  writer.int64(PERMIT_TTL_MS, reservation.permitTtlMs);
+  const start = startMessage(RESERVATION, reservation.id.length);
+  writer.string(FIELD.id, reservation.id);
+  writer.presentInt64(FIELD.milliseconds, reservation.ttlMs);
+  for (const request of reservation.requests) writeRequest(request);
+  writer.endMessage(start);
   return writer.finish();
 }
 
-/** @param moreUnits length of the strings that follow the decision, in UTF-16 code units. */
-function writeDecisionField(decision: Decision, moreUnits: number): void {
-  writer.reserve(sizeAtMost(decision) + 3 * moreUnits);
-  const start = writer.startMessage(DECISION);
-  writeDecision(decision);
+function writeRequest({ policy = "", key, cost, plan = "", limits }: CheckRequest): void {
+  const json = limits === undefined ? "" : JSON.stringify(limits);
+  const start = startMessage(FIELD.requests, policy.length + key.length + plan.length + json.length);
+  writer.string(FIELD.policy, policy);
+  writer.string(FIELD.key, key);
+  writer.string(FIELD.plan, plan);
+  writer.string(FIELD.limits, json);
+  if (typeof cost === "number") writer.presentInt64(FIELD.cost, cost);
+  for (const [unit, amount] of typeof cost === "object" ? Object.entries(cost) : []) {
+    const entry = startMessage(FIELD.costByUnit, unit.length);
+    writer.string(UNIT, unit);
+    writer.int64(AMOUNT, amount);
+    writer.endMessage(entry);
+  }
   writer.endMessage(start);
 }
 
-function sizeAtMost(decision: Decision): number {
-  const units = decision.policy.length + decision.key.length + decision.limitName.length;
-  return FIXED_BYTES + 3 * (units + decision.source.length);
+/** Without a decision, the message is empty. */
+function writeDecisionField(field: number, decision: Decision | undefined): void {
+  const start = startMessage(field);
+  if (decision !== undefined) writeDecision(decision);
+  writer.endMessage(start);
+}
+
+/** Makes room for fields whose strings have this many UTF-16 code units. */
+function reserve(units: number): void {
+  writer.reserve(FIXED_BYTES + 3 * units);
+}
+
+function startMessage(field: number, units = 0): number {
+  reserve(units);
+  return writer.startMessage(field);
 }
 
 function writeDecision(decision: Decision): void {
+  reserve(decision.policy.length + decision.key.length + decision.limitName.length + decision.source.length);
   writer.bool(ALLOWED, decision.allowed);
   writer.string(POLICY, decision.policy);
   writer.string(KEY, decision.key);
@@ -138,4 +181,5 @@ function writeDecision(decision: Decision): void {
   writer.bool(SOFT, decision.soft);
   writer.bool(NEAR_LIMIT, decision.nearLimit);
   writer.bool(SHADOW, decision.shadow);
+  if (decision.parts !== undefined) for (const part of decision.parts) writeDecisionField(PARTS, part);
 }

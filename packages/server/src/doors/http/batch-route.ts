@@ -6,16 +6,14 @@ import * as v from "valibot";
 import type { Caller } from "../../access/caller.ts";
 import { about, listOf, resource } from "../../base/json-schemas.ts";
 import { problemDetails, problemOf } from "../../base/problem.ts";
-import { CALLS, type CallInput, requestsOf, runCall, type ServiceCall } from "../../calls/calls.ts";
-import { boundedList, MAX_BATCH } from "../../calls/requests.ts";
+import { CALLS, requestsOf, runCall, type ServiceCall } from "../../calls/calls.ts";
+import { boundedList, type CallInput, MAX_BATCH, MAX_CALL_BYTES } from "../../calls/requests.ts";
 import { readJson } from "../../net/http/read-json.ts";
 import type { DoorContext } from "../door.ts";
 import { catalog, catalogOf } from "./catalog.ts";
 import type { LimiterRoute } from "./limiter-routes.ts";
 
 const MAX_CALLS = 100;
-/** Enough for the longest key, even if JSON escapes each character. */
-const MAX_BYTES = 524_288;
 
 const METHODS = new Map<string, ServiceCall<CallInput, Promise<unknown>>>(Object.entries(CALLS));
 
@@ -25,8 +23,7 @@ const batchItem = v.strictObject({
     v.custom<{ requests?: unknown } | null>((body) => typeof body === "object", "an object"),
     {
       type: "object",
-      description:
-        "The body of the method's own route. For peek, explain and reset: that of /v1/check.",
+      description: "The body of the method's own route",
     },
   ),
 });
@@ -57,10 +54,9 @@ export const BATCH_ROUTE: LimiterRoute = {
   summary: "Make several calls in one request",
   description:
     "The route of tidegate-client. The calls begin in order. Each needs the right of its own route, and succeeds or " +
-    `fails alone; reset and explain need the right admin. The body may have ${MAX_BYTES} bytes and ${MAX_BATCH} ` +
-    "requests in total.",
+    `fails alone. The body may have ${MAX_CALL_BYTES} bytes and ${MAX_BATCH} requests in total.`,
   body,
-  maxBytes: MAX_BYTES,
+  maxBytes: MAX_CALL_BYTES,
   response: resource("BatchResponse", {
     answers: listOf(batchAnswer),
     catalog: v.optional(catalog),
@@ -90,9 +86,9 @@ async function run(
     if (call === undefined) throw requestError("method", joinWords([...METHODS.keys()]), method);
     const input = readJson(call.input, body);
     const result = await runCall(context, caller, call, input);
-    const overrides = requestsOf(input).map(({ policy = "", key }) => {
-      const own = limiter.describe(policy, key);
-      return own === limiter.describe(own.name) ? null : own;
+    const overrides = requestsOf(input).map((request) => {
+      const own = limiter.describe(request.policy ?? "", request.key, request);
+      return own === limiter.describe(own.name, undefined, request) ? null : own;
     });
     return overrides.some((own) => own !== null) ? { result, overrides } : { result };
   } catch (error) {

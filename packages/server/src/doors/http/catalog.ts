@@ -47,6 +47,6 @@ function createCatalog({ policies, defaultPolicy, region }: PolicySet, caller: C
 }
 
 function define(policy: PolicyOptions) {
-  const { limits, shadow, nearLimit, blockFor, idTtl, onStoreFailure, regions } = policy;
-  return { limits, shadow, nearLimit, blockFor, idTtl, onStoreFailure, regions };
+  const { limits, plans, shadow, nearLimit, blockFor, idTtl, onStoreFailure, regions } = policy;
+  return { limits, plans, shadow, nearLimit, blockFor, idTtl, onStoreFailure, regions };
 }

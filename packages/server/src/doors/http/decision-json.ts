@@ -3,7 +3,7 @@
 import {
   type Decision,
   denialProblem,
-  type Permit,
+  type KeyStatus,
   type Reservation,
   type Settlement,
 } from "tidegate";
@@ -17,12 +17,11 @@ export function withProblem(json: string, denial: Decision, instance: string): s
   return `${json.slice(0, -1)},"problem":${JSON.stringify({ ...denialProblem(denial), instance })}}`;
 }
 
-/** Writes the response to GET /v1/status. Names of limits have no characters that JSON must escape. */
-export function statusJson(decision: Required<Decision>): string {
-  const limits = decision.limits.map(({ name, limit, remaining, resetAfterMs }) => {
-    return `{"name":"${name}","limit":${limit},"remaining":${remaining},"resetAfterMs":${resetAfterMs}}`;
-  });
-  return `{${fieldsOf(decision)},"limits":[${limits.join(",")}]}`;
+/** Writes the response to GET /v1/status and POST /v1/peek. */
+export function statusJson(status: KeyStatus): string {
+  const { limits, plan, override, candidate } = status;
+  const own = JSON.stringify({ limits, plan, override }).slice(1, -1);
+  return `{${fieldsOf(status)},${own}${candidate ? `,"candidate":${statusJson(candidate)}` : ""}}`;
 }
 
 /** Writes the response to POST /v1/check-all. */
@@ -32,24 +31,26 @@ export function decisionsJson(decisions: readonly Decision[]): string {
 
 /** Writes the response to POST /v1/settle. */
 export function settlementJson(settlement: Settlement): string {
-  return `{${fieldsOf(settlement)},"settled":${settlement.settled}}`;
+  return `{${fieldsOf(settlement)},"settled":${settlement.settled},"pending":${settlement.pending}}`;
 }
 
-/** Adds the id, the cost and the time limit. A denied request has none of them, because nothing is held. */
-export function holdJson(held: Permit | Reservation): string {
-  if (!held.allowed) return decisionJson(held);
-  return `{${fieldsOf(held)},"id":${JSON.stringify(held.id)},"cost":${held.cost},"ttlMs":${held.ttlMs}}`;
+/** Writes the response to POST /v1/reserve. */
+export function reservationJson(reservation: Reservation): string {
+  const { id, requests, ttlMs, permitTtlMs } = reservation;
+  return `{${fieldsOf(reservation)},${JSON.stringify({ id, requests, ttlMs, permitTtlMs }).slice(1)}`;
 }
 
 /** Only the key can contain characters that JSON must escape. Names are validated in the configuration. */
 function fieldsOf(decision: Decision): string {
-  return (
+  const fields =
     `"allowed":${decision.allowed},"policy":"${decision.policy}",` +
     `"key":${JSON.stringify(decision.key)},"limitName":"${decision.limitName}",` +
     `"limit":${decision.limit},"remaining":${decision.remaining},` +
     `"retryAfterMs":${decision.retryAfterMs},"resetAfterMs":${decision.resetAfterMs},` +
     `"delayMs":${decision.delayMs},"soft":${decision.soft},` +
     `"nearLimit":${decision.nearLimit},"shadow":${decision.shadow},` +
-    `"source":"${decision.source}"`
-  );
+    `"source":"${decision.source}"`;
+  if (decision.parts === undefined) return fields;
+  const parts = Array.from(decision.parts, (part) => (part ? decisionJson(part) : "null"));
+  return `${fields},"parts":[${parts.join(",")}]`;
 }

@@ -1,18 +1,18 @@
 // The routes under /v1: for each call its codec, and its entry in the OpenAPI document.
 
-import { type CheckRequest, type Decision, type Limiter, rateLimitHeaders } from "tidegate";
+import { type CheckRequest, type Decision, rateLimitHeaders } from "tidegate";
 import { countedKey } from "tidegate/validation";
 import type { GenericSchema } from "valibot";
 import type { Caller, Right } from "../../access/caller.ts";
-import { CALLS, type CallInput, runCall, type ServiceCall } from "../../calls/calls.ts";
-import { plainRequest } from "../../calls/requests.ts";
+import { CALLS, describeDecision, runCall, type ServiceCall } from "../../calls/calls.ts";
+import { type CallInput, MAX_CALL_BYTES, requestQuery } from "../../calls/requests.ts";
 import * as results from "../../calls/results.ts";
 import { readJson, readQuery } from "../../net/http/read-json.ts";
 import type { DoorContext } from "../door.ts";
 import {
   decisionJson,
   decisionsJson,
-  holdJson,
+  reservationJson,
   settlementJson,
   statusJson,
   withProblem,
@@ -47,8 +47,10 @@ export interface WrittenAnswer {
 /** By the last part of the path, which is also the `method` label of the metric. */
 export const LIMITER_ROUTES: Readonly<Record<string, LimiterRoute>> = {
   check: route(CALLS.check, decisionJson, results.decision, {
-    summary: "Decide one request, and take its cost if it is allowed",
-    description: "Returns 200 for allowed and for denied requests; see `allowed`.",
+    summary: "Decide one request, or a list as one, and take the cost if it is allowed",
+    description: 
+      "Returns 200 for allowed and for denied requests; see `allowed`. If one request of a list is denied, nothing " +
+      "is taken. The decision is that of the most restrictive request, and `parts` has each one.",
     takes: true,
   }),
   "check-all": route(CALLS.checkAll, decisionsJson, results.decisions, {
@@ -57,43 +59,42 @@ export const LIMITER_ROUTES: Readonly<Record<string, LimiterRoute>> = {
       "If one request is invalid, the whole call is rejected and nothing is taken. If an id belongs to an earlier, " +
       "different request, the call also fails, but the other requests are decided.",
   }),
-  "check-every": route(CALLS.checkEvery, decisionJson, results.decision, {
-    summary: "Decide several requests together: if one is denied, nothing is taken",
-    description: "Returns the decision of the most restrictive request; see its policy and key.",
-    takes: true,
+  peek: route(CALLS.peek, statusJson, results.status, {
+    summary: "Return the decision that a check would get now, and every limit; change nothing",
+    description: "Without `plan` and `limits`, those of the key's last charge apply.",
   }),
   status: route(CALLS.peek, statusJson, results.status, {
-    summary: "Return the decision that a check would get now, and every limit; take nothing",
-    query: plainRequest,
+    summary: "Like /v1/peek, for a request that fits into a query string",
+    query: requestQuery,
   }),
-  reserve: route(CALLS.reserve, holdJson, results.hold, {
-    summary: "Take an estimated cost, to be settled later",
+  reserve: route(CALLS.reserve, reservationJson, results.reservation, {
+    summary: "Take an estimated cost, and hold the permits of concurrency limits, until /v1/settle",
     description: "If a reservation is not settled within its ttl, the estimate stays charged.",
     takes: true,
   }),
   settle: route(CALLS.settle, settlementJson, results.settlement, {
-    summary: "Replace the estimate of a reservation with the actual cost",
+    summary: "Release the permits of a reservation, and replace its estimate with the true cost",
     description:
       "Gives back the unused units, or charges the excess. The excess can put the key into debt, up to its limit. " +
-      "Settling again changes nothing. Returns the current state of the key.",
+      "Settling again changes nothing. Returns the current state of the keys.",
+    maxBytes: MAX_CALL_BYTES,
+  }),
+  extend: route(CALLS.extend, (done) => `{"extended":${done}}`, results.extended, {
+    summary: "Restart the ttl of a reservation and of its permits",
+    maxBytes: MAX_CALL_BYTES,
   }),
   refund: route(CALLS.refund, decisionJson, results.decision, {
     summary: "Return units to a key: the latest first, and never more than were taken",
   }),
-  acquire: route(CALLS.acquire, holdJson, results.hold, {
-    summary: "Take a permit of a policy with a concurrency limit",
-    description: "The other limits of the policy are charged as in a check.",
-    takes: true,
+  reset: route(CALLS.reset, () => "{}", results.done, {
+    summary: "Clear the counts of a key, release its permits and end its block",
   }),
-  release: route(CALLS.release, (done) => `{"released":${done}}`, results.released, {
-    summary: "Release a permit",
-  }),
-  extend: route(CALLS.extend, (done) => `{"extended":${done}}`, results.extended, {
-    summary: "Restart the ttl of a permit",
+  block: route(CALLS.block, () => "{}", results.done, {
+    summary: "Deny a key on all nodes for a duration",
   }),
 };
 
-interface RouteOptions<Input> extends Pick<LimiterRoute, "summary" | "description"> {
+interface RouteOptions<Input> extends Pick<LimiterRoute, "summary" | "description" | "maxBytes"> {
   readonly query?: GenericSchema<unknown, Input>;
   /** Whether the call takes units. Its denials then have problem details. */
   readonly takes?: true;
@@ -116,11 +117,11 @@ function route<Input extends CallInput, Result>(
       const result = await runCall(context, caller, call, input);
       const json = write(result);
       if (!isDecision(result)) return { json, result };
-      const { key, cost = 1 } = requestOf(result, input);
-      const headers = headersOf(context.limiter, result, key);
+      const request = requestOf(result, input);
+      const headers = { ...rateLimitHeaders(result, describeDecision(context.limiter, result, request)) };
       if (result.allowed || !takes) return { json, headers, result };
       return {
-        json: withProblem(json, result, context.node.denialId(result, cost)),
+        json: withProblem(json, result, context.node.denialId(result, request)),
         headers,
         result,
       };
@@ -134,15 +135,10 @@ function isDecision(result: unknown): result is Decision {
 
 /** Finds the request that a decision belongs to. */
 function requestOf(decision: Decision, input: CallInput): CheckRequest {
-  if ("key" in input) return input;
+  if (input.requests === undefined) return input as CheckRequest;
   const counted = countedKey(decision.key);
   const own = input.requests.find(({ policy = decision.policy, key }) => {
     return policy === decision.policy && countedKey(key) === counted;
   });
-  return own ?? decision;
-}
-
-/** The decision has the hash of a long key, and only the key itself finds an override. */
-function headersOf(limiter: Limiter, decision: Decision, key: string): Record<string, string> {
-  return { ...rateLimitHeaders(decision, limiter.describe(decision.policy, key)) };
+  return own ?? { key: decision.key };
 }

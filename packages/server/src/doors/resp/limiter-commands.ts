@@ -2,17 +2,10 @@
 
 import type { CheckRequest, Decision } from "tidegate";
 import { requestError } from "tidegate/validation";
-import {
-  CALLS,
-  type CallInput,
-  type CallParts,
-  CHECK_NOW,
-  runCall,
-  type ServiceCall,
-} from "../../calls/calls.ts";
-import type { ListRequest } from "../../calls/requests.ts";
+import { CALLS, type CallParts, CHECK_NOW, runCall, type ServiceCall } from "../../calls/calls.ts";
+import type { CallInput } from "../../calls/requests.ts";
 import type { RespCommand } from "./command.ts";
-import { failure } from "./replies.ts";
+import { failure, OK } from "./replies.ts";
 
 /** The arguments of a command. `read` returns undefined if they do not match the usage. */
 interface Syntax<Input> {
@@ -24,7 +17,7 @@ interface Syntax<Input> {
 export function createLimiterCommands(context: CallParts): Record<string, RespCommand> {
   function command<Input extends CallInput>(
     { usage, read }: Syntax<Input>,
-    call: ServiceCall<Input, Promise<Decision>>,
+    call: ServiceCall<Input, Promise<unknown>>,
     /** Tried first: it needs no promise. */
     now?: ServiceCall<Input, Decision | undefined>,
   ): RespCommand {
@@ -33,52 +26,86 @@ export function createLimiterCommands(context: CallParts): Record<string, RespCo
       if (input === undefined) return failure(`ERR usage: ${parts[0]} ${usage}`);
       const caller = client.identify();
       const decision = now && runCall(context, caller, now, input);
-      return decision ? replyOf(decision) : runCall(context, caller, call, input).then(replyOf);
+      if (decision) return replyOf(decision);
+      return runCall(context, caller, call, input).then((result) => (result ? replyOf(result as Decision) : OK));
     };
   }
   return {
-    "TIDEGATE.CHECK": command(WITH_ID, CALLS.check, CHECK_NOW),
-    "TIDEGATE.CHECKEVERY": command(EVERY, CALLS.checkEvery),
+    "TIDEGATE.CHECK": command(LIST, CALLS.check, CHECK_NOW),
     "TIDEGATE.PEEK": command(PLAIN, CALLS.peek),
     "TIDEGATE.REFUND": command(WITH_ID, CALLS.refund),
+    "TIDEGATE.RESET": command(KEY, CALLS.reset),
+    "TIDEGATE.BLOCK": command(KEY_AND_DURATION, CALLS.block),
   };
 }
 
-const PLAIN: Syntax<CheckRequest> = {
-  usage: "policy key [cost]",
+const REQUEST = "policy key [cost | UNIT unit amount ...] [PLAN plan]";
+
+const LIST: Syntax<CallInput> = {
+  usage: `${REQUEST} [AND policy key ...] [ID id]`,
   read(parts) {
-    if (parts.length < 3 || parts.length > 4) return undefined;
-    const cost = parts.length === 4 ? wholeNumber("cost", parts[3]!) : 1;
-    return { policy: parts[1]!, key: parts[2]!, cost };
+    if (parts.length === 3) return { policy: parts[1]!, key: parts[2]! };
+    const rest = parts.slice(1);
+    const requests = [];
+    do {
+      const request = takeRequest(rest);
+      if (request === undefined) return undefined;
+      requests.push(request);
+    } while (takeWord(rest, "AND", 0));
+    return withId(requests.length === 1 ? requests[0] : { requests }, rest);
+  },
+};
+
+const PLAIN: Syntax<CheckRequest> = {
+  usage: REQUEST,
+  read([, ...rest]) {
+    const request = takeRequest(rest);
+    return rest.length === 0 ? request : undefined;
   },
 };
 
 const WITH_ID: Syntax<CheckRequest> = {
-  usage: `${PLAIN.usage} [ID id]`,
-  read(parts) {
-    if (parts.length < 5) return PLAIN.read(parts);
-    const request = PLAIN.read(parts.slice(0, -2));
-    return parts.at(-2)!.toUpperCase() === "ID"
-      ? request && { ...request, id: parts.at(-1)! }
-      : undefined;
-  },
+  usage: `${REQUEST} [ID id]`,
+  read: ([, ...rest]) => withId(takeRequest(rest), rest),
 };
 
-const EVERY: Syntax<ListRequest> = {
-  usage: "policy key cost [policy key cost ...] [ID id]",
-  read([, ...rest]) {
-    const requests = [];
-    while (rest.length >= 3)
-      requests.push({
-        policy: rest.shift()!,
-        key: rest.shift()!,
-        cost: wholeNumber("cost", rest.shift()!),
-      });
-    if (rest.length === 0) return { requests };
-    const [option, id] = rest;
-    return option!.toUpperCase() === "ID" && id !== undefined ? { requests, id } : undefined;
-  },
+const KEY: Syntax<CheckRequest> = {
+  usage: "policy key",
+  read: (parts) => (parts.length === 3 ? { policy: parts[1]!, key: parts[2]! } : undefined),
 };
+
+const KEY_AND_DURATION: Syntax<CheckRequest & { readonly duration: string | number }> = {
+  usage: "policy key duration",
+  read: (parts) =>
+    parts.length === 4 ? { policy: parts[1]!, key: parts[2]!, duration: parts[3]! } : undefined,
+};
+
+/** Removes the arguments of one request from the start of `rest`. */
+function takeRequest(rest: string[]): CheckRequest | undefined {
+  if (rest.length < 2) return undefined;
+  const policy = rest.shift()!;
+  const key = rest.shift()!;
+  const units: [string, number][] = [];
+  while (takeWord(rest, "UNIT", 2)) units.push([rest.shift()!, wholeNumber("amount", rest.shift()!)]);
+  let cost: CheckRequest["cost"];
+  if (units.length > 0) cost = Object.fromEntries(units);
+  else if (rest.length > 0 && !/^(UNIT|PLAN|AND|ID)$/i.test(rest[0]!))
+    cost = wholeNumber("cost", rest.shift()!);
+  return { policy, key, cost, plan: takeWord(rest, "PLAN", 1) ? rest.shift() : undefined };
+}
+
+/** Removes `word` from the start of `rest` if it is there, with at least `values` arguments after it. */
+function takeWord(rest: string[], word: string, values: number): boolean {
+  const isThere = rest.length > values && rest[0]!.toUpperCase() === word;
+  if (isThere) rest.shift();
+  return isThere;
+}
+
+/** Returns undefined if the last arguments are anything but an id. */
+function withId<Input>(input: Input | undefined, rest: string[]): Input | undefined {
+  if (rest.length === 0) return input;
+  return rest.length === 2 && takeWord(rest, "ID", 1) ? input && { ...input, id: rest[0] } : undefined;
+}
 
 function wholeNumber(field: string, text: string): number {
   if (/^\d{1,15}$/.test(text)) return Number(text);

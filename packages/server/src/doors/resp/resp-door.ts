@@ -1,6 +1,6 @@
 // The door of the Redis protocol (RESP).
 
-import { hasTrait, show } from "tidegate/validation";
+import { show } from "tidegate/validation";
 import { optional, section } from "tidegate-schema";
 import { port } from "../../net/listen-settings.ts";
 import { policyReference, requirePolicy } from "../../node/policy-settings.ts";
@@ -33,8 +33,7 @@ export const respDoor: Door<typeof schema> = {
     const refuse = (expected: string) => [{ path: THROTTLE, expected, got: show(name) }];
     if (!options) return refuse("kept in the policies until a restart");
     // CL.THROTTLE replaces the limits of the policy.
-    if (coordination === "gossip" || hasTrait(options.limits, "holdsPermits"))
-      return refuse("a policy without gossip and without a concurrency limit");
+    if (coordination === "gossip") return refuse("a policy without gossip");
     return [];
   },
   describe({ resp: { port, throttlePolicy } }, address = `port ${port}`) {

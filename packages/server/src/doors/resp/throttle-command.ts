@@ -1,10 +1,10 @@
 // CL.THROTTLE, with the arguments, replies and error texts of redis-cell 0.5.0 (github.com/brandur/redis-cell).
 
 import type { Decision, Limit } from "tidegate";
-import { MAX_UNITS, messageOf } from "tidegate/validation";
+import { MAX_UNITS, messageOf, validateLimit } from "tidegate/validation";
 import { ProblemError } from "../../base/problem.ts";
 import { CALLS, type CallParts, CHECK_NOW } from "../../calls/calls.ts";
-import { enforcesOwnLimits, ownLimitsOf } from "../own-limits.ts";
+import { enforcesOwnLimit } from "../own-limits.ts";
 import type { RespCommand } from "./command.ts";
 import { failure } from "./replies.ts";
 
@@ -33,23 +33,25 @@ export function createThrottleCommand(
     const quantity = Number(parts[5] ?? 1);
     if (count === 0 || seconds === 0) return cellError("Zero rates are not supported");
     const call = quantity < 0 ? CALLS.refund : CALLS.check;
-    access.require(client.identify(), call.right, policy);
+    const caller = client.identify();
+    // No right `choose`: the setting resp.throttlePolicy allows own limits for this policy.
+    access.require(caller, call.right, policy);
     const cost = Math.min(Math.abs(quantity), MAX_UNITS);
     if (capacity !== last.capacity || count !== last.count || seconds !== last.seconds)
       last = { capacity, count, seconds, limits: bucketOf(capacity || 1, count, seconds) };
-    const request = { policy, key, cost, ownLimits: last.limits };
+    const request = { policy, key, cost, limits: last.limits };
     // Callers write a limit of 0 as a max_burst of -1. No bucket is that small.
-    if (capacity === 0 && enforcesOwnLimits(limiter, request))
+    if (capacity === 0 && enforcesOwnLimit(limiter, request))
       return `*5\r\n:${quantity > 0 ? 1 : 0}\r\n:0\r\n:0\r\n:-1\r\n:0\r\n`;
     const reply = (decision: Decision) => throttleReply(decision, count / seconds);
-    const decision = call === CALLS.check && CHECK_NOW.run(limiter, request);
-    return decision ? reply(decision) : call.run(limiter, request).then(reply);
+    const decision = call === CALLS.check && CHECK_NOW.run(limiter, request, caller);
+    return decision ? reply(decision) : call.run(limiter, request, caller).then(reply);
   };
 }
 
 function bucketOf(capacity: number, count: number, seconds: number): readonly Limit[] {
   try {
-    return ownLimitsOf({ algorithm: "token-bucket", capacity, refill: `${count}/${seconds}s` });
+    return validateLimit({ algorithm: "token-bucket", capacity, refill: `${count}/${seconds}s` });
   } catch (error) {
     throw new ProblemError(
       "invalid-request",

@@ -15,10 +15,11 @@ interface Declared extends v.GenericSchema {
 
 /**
  * Returns `value` unchanged if the names and types of its fields are right.
+ * @param path of the value, if it is not the whole body.
  * @throws TidegateError INVALID_REQUEST with the path of the field.
  */
-export function readJson<T>(schema: v.GenericSchema<unknown, T>, value: unknown): T {
-  validate(schema, value, []);
+export function readJson<T>(schema: v.GenericSchema<unknown, T>, value: unknown, path: FieldPath = []): T {
+  validate(schema, value, path);
   return value as T;
 }
 
@@ -35,7 +36,10 @@ function validate(schema: Declared, value: unknown, path: FieldPath): void {
       const problem = unknownKey([...path, name.slice(0, 64)], Object.keys(entries), "field");
       throw invalid(problem, "INVALID_REQUEST");
     }
-    for (const name in entries) validate(entries[name]!, given[name], [...path, name]);
+    for (const name in entries) {
+      const entry = entries[name]!;
+      if (given[name] !== undefined || entry.wrapped === undefined) validate(entry, given[name], [...path, name]);
+    }
   } else if (item !== undefined) {
     if (!Array.isArray(value)) throw wrong(path, message, value);
     const { maxItems } = v.getMetadata(schema) as { maxItems: number };
@@ -50,6 +54,15 @@ function wrong(path: FieldPath, expected: string | undefined, value: unknown): E
   return new ProblemError("invalid-request", `The body must be ${expected}, got ${got}`);
 }
 
+/** Returns the value of a text in JSON. If it is none, returns the text, which readJson then rejects. */
+export function jsonOrText(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return text;
+  }
+}
+
 /** Reads a query string like a body. A field that occurs twice becomes a list, which is rejected as the wrong type. */
 export function readQuery<T>(schema: v.GenericSchema<unknown, T>, query: string): T {
   const entries = new Map(Object.entries((schema as Declared).entries!));
@@ -59,8 +72,8 @@ export function readQuery<T>(schema: v.GenericSchema<unknown, T>, query: string)
     try {
       const text = decodeURIComponent(rest.join("=").replaceAll("+", " "));
       const field = decodeURIComponent(name);
-      const isNumber = entries.get(field)?.wrapped?.type === "number" && /^\d{1,15}$/.test(text);
-      const value = isNumber ? Number(text) : text;
+      const type = entries.get(field)?.wrapped?.type;
+      const value = type === "custom" ? jsonOrText(text) : text;
       values.set(field, values.has(field) ? [values.get(field), value] : value);
     } catch {
       const field = entries.has(name) ? name : undefined;

@@ -20,6 +20,8 @@ const SHORT = 12;
 /** A cursor over one message. */
 export class WireReader {
   readonly #buffer: Buffer;
+  /** Of the whole message, in bytes. */
+  readonly size: number;
   position: number;
   end: number;
   /** The last tag, and the position of its value. */
@@ -28,6 +30,7 @@ export class WireReader {
 
   constructor(buffer: Buffer) {
     this.#buffer = buffer;
+    this.size = buffer.length;
     this.position = 0;
     this.end = buffer.length;
   }

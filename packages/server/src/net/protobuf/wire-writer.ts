@@ -32,7 +32,7 @@ export class WireWriter {
     this.#buffer = grown;
   }
 
-  /** Writes a bool field if it is true. All tags must fit into one byte: field number << 3 | wire type. */
+  /** Writes a bool field if it is true. A tag is field number << 3 | wire type. That of a number must be below 128. */
   bool(tag: number, value: boolean): void {
     if (!value) return;
     this.#byte(tag);
@@ -54,7 +54,7 @@ export class WireWriter {
   string(tag: number, text: string): void {
     const length = text.length;
     if (length === 0) return;
-    this.#byte(tag);
+    this.#tag(tag);
     if (length <= NATIVE_ABOVE && this.#shortAscii(text)) return;
     const bytes = Buffer.byteLength(text);
     this.#varint(bytes);
@@ -64,7 +64,7 @@ export class WireWriter {
 
   /** Starts a message field. Returns its start position for `endMessage`. */
   startMessage(tag: number): number {
-    this.#byte(tag);
+    this.#tag(tag);
     this.#byte(0);
     return this.#position;
   }
@@ -94,6 +94,11 @@ export class WireWriter {
     buffer[start] = text.length;
     this.#position = start + 1 + text.length;
     return true;
+  }
+
+  #tag(tag: number): void {
+    if (tag < 0x80) this.#byte(tag);
+    else this.#varint(tag);
   }
 
   #byte(value: number): void {

@@ -2,7 +2,7 @@
 // in words.
 
 import type { Limit, OverrideOptions, PolicyOptions } from "tidegate";
-import { describeLimit } from "tidegate/validation";
+import { compileLimits, compilePolicy, describeLimit, validateLimit } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
 import type { OverrideDefinition, PolicyDefinition } from "../resources.ts";
 
@@ -10,10 +10,11 @@ export function definePolicy({ overrides: _, ...definition }: PolicyOptions): Po
   return definition;
 }
 
-export function defineOverride({ limits, unlimited, until }: OverrideOptions): OverrideDefinition {
+export function defineOverride({ plan, limits, only, unlimited, until }: OverrideOptions): OverrideDefinition {
   // Absent, not undefined: the result is compared with definitions that were read from JSON.
   const end = until === undefined ? {} : { until: toIso(toMs(until)) };
-  if (limits !== undefined) return { limits, ...end };
+  if (plan !== undefined || limits !== undefined)
+    return { ...(plan && { plan }), ...(limits && { limits }), ...(only && { only }), ...end };
   return unlimited === true ? { unlimited, ...end } : { blocked: true, ...end };
 }
 
@@ -30,13 +31,49 @@ export function summarizeLimits(limits: readonly Limit[]): string {
   return limits.map(describeLimit).join("; ");
 }
 
-export function summarizePolicy({ limits, candidate, shadow }: PolicyOptions): string {
-  const tried = candidate === undefined ? "" : ` (candidate: ${summarizeLimits(candidate)})`;
-  return `${summarizeLimits(limits)}${shadow === true ? " (shadow)" : ""}${tried}`;
+export function summarizePolicy({ limits, plans = {}, candidate, shadow }: PolicyOptions): string {
+  const remarks = [
+    ...(shadow === true ? ["shadow"] : []),
+    ...Object.entries(plans).map(([plan, own]) => `plan ${plan}: ${summarizeLimits(own)}`),
+    ...(candidate === undefined ? [] : [`candidate: ${summarizeLimits(candidate)}`]),
+  ];
+  return [summarizeLimits(limits), ...remarks.map((remark) => `(${remark})`)].join(" ");
 }
 
-export function summarizeOverride({ limits, unlimited, until }: OverrideOptions): string {
-  const effect =
-    limits === undefined ? (unlimited === true ? "unlimited" : "blocked") : summarizeLimits(limits);
+/** @param policy undefined if it no longer exists. */
+export function summarizeOverride(override: OverrideOptions, policy: PolicyOptions | undefined): string {
+  const { until } = override;
+  const effect = sayEffect(override, policy);
   return until === undefined ? effect : `${effect} until ${toIso(toMs(until))}`;
+}
+
+function sayEffect({ plan, limits, only, unlimited }: OverrideOptions, policy: PolicyOptions | undefined): string {
+  if (limits === undefined) return plan !== undefined ? `plan ${plan}` : unlimited === true ? "unlimited" : "blocked";
+  const own = summarizeLimits(limits);
+  if (only) return `only ${own}`;
+  if (plan !== undefined) return `plan ${plan} with ${own}`;
+  // The limits that stay depend on the plan of each request.
+  if (policy?.plans !== undefined) return `${own} (the other limits stay)`;
+  const kept = policy ? replaceWritten(policy.limits, limits).filter(({ isKept }) => isKept) : [];
+  return kept.length === 0 ? own : `${own} (still in force: ${summarizeLimits(kept.map(({ limit }) => limit))})`;
+}
+
+/** Returns the limits in force, as they were written, after an override has replaced some of `base` by `others`. */
+export function replaceWritten(base: readonly Limit[], others: readonly Limit[]) {
+  const options = { limits: base, overrides: [{ key: "*", limits: others }] };
+  const compiled = compilePolicy("p", options, { coordination: "local", region: "" });
+  const [override] = compiled.overrides!.all;
+  const inForce = override?.kind === "limits" ? override.limits.limits : [];
+  const written = others.flatMap(validateLimit);
+  const identities = compileLimits(written).map(identityOf);
+  return inForce.map((limit, index) => {
+    const isKept = limit === compiled.limits.limits[index];
+    if (isKept) return { isKept, limit: base.flatMap(validateLimit)[index]! };
+    const { name } = limit;
+    return { isKept, limit: { ...written[identities.indexOf(identityOf(limit))]!, ...(name && { name }) } };
+  });
+}
+
+function identityOf({ algorithm, rule, limit, windowUs, unit, soft }: ReturnType<typeof compileLimits>[0]): string {
+  return [algorithm, rule, limit, windowUs, unit, soft].join();
 }

@@ -1,6 +1,7 @@
 // Turns the edit of an admin into the next log: checks that it overwrites nobody, and that the result works.
 
 import { isDeepStrictEqual } from "node:util";
+import type { PolicyOptions } from "tidegate";
 import { show } from "tidegate/validation";
 import { ProblemError } from "../../base/problem.ts";
 import { drawBytes } from "../../base/random.ts";
@@ -66,7 +67,7 @@ export function applyEdit(
   const draft = {
     id,
     ...fields,
-    summary: summarize(edit, written) + but,
+    summary: summarize(edit, written, policies.byName.get(edit.policy)?.options) + but,
     fileDigest: digestOf(written),
     before: wasSet ? last.after : written,
     after: value ?? written,
@@ -164,12 +165,12 @@ function subjectOf({ policy, key }: ChangeTarget): string {
   return key === undefined ? `The policy ${policy}` : `The override for ${show(key)} in ${policy}`;
 }
 
-function summarize({ key, value }: Edit, written: Change["after"]): string {
+function summarize({ key, value }: Edit, written: Change["after"], policy: PolicyOptions | undefined): string {
   const definition = value ?? written;
   if (definition === null) return "removed";
   const summary =
     key === undefined
       ? summarizePolicy(definition as PolicyDefinition)
-      : summarizeOverride({ key, ...(definition as OverrideDefinition) });
+      : summarizeOverride({ key, ...(definition as OverrideDefinition) }, policy);
   return value === null ? `as in the file: ${summary}` : summary;
 }

@@ -6,6 +6,7 @@ import type { Logger } from "../../telemetry/logger.ts";
 /** The dashboard folds all problems but the first. Those of Envoy go first, because they switch limits off. */
 export const TOPICS = [
   "envoy",
+  "gate",
   "file",
   "restart",
   "changes",

@@ -1,9 +1,10 @@
 // Explains why a key is admitted or denied. Takes nothing.
 
-import { type CoordinationName, type Decision, isCounted, type Limit } from "tidegate";
+import { type CoordinationName, type Cost, type Decision, isCounted, type KeyStatus, type Limit, type OverrideOptions, type PolicyOptions } from "tidegate";
 import { describeLimit, validateLimit } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
-import { sayDuration, sayNumber } from "../../base/words.ts";
+import { sayCost, sayDuration, sayNumber } from "../../base/words.ts";
+import { replaceWritten } from "../control/definitions.ts";
 import type { Explanation, Outlook, OverrideEntry } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { showOverride } from "./policy-list.ts";
@@ -11,33 +12,36 @@ import { showOverride } from "./policy-list.ts";
 /** @param request names a policy that exists. */
 export async function explain(
   node: ServiceNode,
-  request: Pick<Explanation, "policy" | "key" | "cost">,
+  request: Pick<Explanation, "policy" | "key" | "cost" | "plan">,
 ): Promise<Explanation> {
   const { policies } = node.control;
   const { revision, fileHash } = policies;
   const { options, changes } = policies.byName.get(request.policy)!;
-  const { decision, override: pattern, candidate } = await node.limiter.explain(request);
+  const decision = await node.limiter.peek(request);
+  const { override: pattern, candidate } = decision;
   const applied = options.overrides?.find(({ key }) => key === pattern);
   const override =
     applied &&
     showOverride(
       applied,
+      options,
       changes.find(({ key }) => key === pattern),
     );
-  const isFixed = applied !== undefined && applied.limits === undefined;
-  const limits = (applied?.limits ?? options.limits).flatMap(validateLimit);
+  const isFixed = Boolean(applied?.unlimited || applied?.blocked);
+  const limits = definitionsOf(decision, options, applied);
   const { retryAfterMs, source } = decision;
   const misfit = policies.findMisfit(request.policy, request.key, false);
   const note = misfit === undefined ? "" : ` This is no key of ${misfit}.`;
   return {
     ...request,
+    plan: decision.plan,
     summary: summarize(decision, request.cost, override) + note,
     ...outlookOf(decision, isFixed ? [] : limits),
     admittedAt: retryAfterMs === null ? null : toIso(toMs(node.timers.timestamp()) + retryAfterMs),
     definitions: limits,
     override,
     candidate:
-      candidate && isCounted(candidate) ? outlookOf(candidate, options.candidate!) : undefined,
+      candidate && isCounted(candidate) ? outlookOf(candidate, options.candidate!.flatMap(validateLimit)) : undefined,
     revision,
     fileHash,
     node: node.name,
@@ -48,7 +52,15 @@ export async function explain(
   };
 }
 
-function outlookOf(decision: Required<Decision>, limits: readonly Limit[]): Outlook {
+/** Returns the limits of a status as they were written, in its order. */
+function definitionsOf({ plan, choice }: KeyStatus, policy: PolicyOptions, override: OverrideOptions | undefined): Limit[] {
+  const { limits, only } = override ?? {};
+  const base = (plan === undefined ? choice?.limits : policy.plans?.[plan]) ?? policy.limits;
+  if (limits === undefined) return base.flatMap(validateLimit);
+  return only ? limits.flatMap(validateLimit) : replaceWritten(base, limits).map(({ limit }) => limit);
+}
+
+function outlookOf(decision: KeyStatus, limits: readonly Limit[]): Outlook {
   const { allowed, limitName, retryAfterMs } = decision;
   const isWhole = isCounted(decision) && decision.limits.length === limits.length;
   const states = isWhole ? decision.limits : [];
@@ -60,7 +72,7 @@ function outlookOf(decision: Required<Decision>, limits: readonly Limit[]): Outl
   };
 }
 
-function summarize(decision: Decision, cost: number, override: OverrideEntry | undefined): string {
+function summarize(decision: Decision, cost: Cost, override: OverrideEntry | undefined): string {
   const { allowed, shadow, retryAfterMs } = decision;
   const reason = reasonOf(decision, cost, override);
   if (allowed) return `Admitted${shadow ? " only because of shadow mode" : ""}: ${reason}.`;
@@ -72,15 +84,15 @@ function summarize(decision: Decision, cost: number, override: OverrideEntry | u
   return `Denied: ${reason}. ${wait}.`;
 }
 
-function reasonOf(decision: Decision, cost: number, override: OverrideEntry | undefined): string {
+function reasonOf(decision: Decision, cost: Cost, override: OverrideEntry | undefined): string {
   const { limitName, limit, remaining, soft } = decision;
   if (override?.blocked) return "an override blocks the key";
   if (override?.unlimited) return "an override makes the key unlimited";
   if (decision.source === "overload") return "this node has more calls than it can decide in time";
   if (!isCounted(decision)) return "the store does not answer, so onStoreFailure decides";
-  if (limit === 0) return "an earlier denial has blocked the key (blockFor)";
+  if (limit === 0) return "the key is blocked, by a call of block or by an earlier denial (blockFor)";
   const left = `the ${soft ? "soft " : ""}limit "${limitName}" has ${sayNumber(remaining)} of ${sayNumber(limit)} left`;
-  return cost === 1 ? left : `${left}, and the request costs ${sayNumber(cost)}`;
+  return cost === 1 ? left : `${left}, and the request costs ${sayCost(cost)}`;
 }
 
 function freshnessOf(

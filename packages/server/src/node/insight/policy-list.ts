@@ -1,6 +1,6 @@
 // The policies in force, as the admin API shows them.
 
-import type { Limit, OverrideOptions } from "tidegate";
+import type { Limit, OverrideOptions, PolicyOptions } from "tidegate";
 import { compileLimits, hasTrait } from "tidegate/validation";
 import { toMs } from "../../base/dates.ts";
 import type { Change } from "../control/change-log.ts";
@@ -15,28 +15,29 @@ import type { Origin, OverrideEntry, PolicyEntry } from "../resources.ts";
 
 export function showPolicy(policies: LivePolicies, name: string, nowMs: number): PolicyEntry {
   const { options, changes } = policies.byName.get(name)!;
-  const { limits, candidate, overrides = [] } = options;
+  const { limits, plans, candidate, overrides = [] } = options;
   const byKey = new Map(changes.map((change) => [change.key, change]));
   return {
     name,
     coordination: policies.coordinationOf(options),
     definition: definePolicy(options),
     summary: summarizeLimits(limits),
+    planSummaries: plans && Object.fromEntries(Object.entries(plans).map(([plan, own]) => [plan, summarizeLimits(own)])),
     candidateSummary: candidate && summarizeLimits(candidate),
     rate: rateOf(limits),
     candidateRate: candidate && rateOf(candidate),
     origin: originOf(byKey.get(undefined)),
     overrides: overrides
       .filter(({ until }) => until === undefined || toMs(until) > nowMs)
-      .map((override) => showOverride(override, byKey.get(override.key))),
+      .map((override) => showOverride(override, options, byKey.get(override.key))),
   };
 }
 
-export function showOverride(override: OverrideOptions, change: Change | undefined): OverrideEntry {
+export function showOverride(override: OverrideOptions, policy: PolicyOptions, change: Change | undefined): OverrideEntry {
   return {
     key: override.key,
     ...defineOverride(override),
-    summary: summarizeOverride(override),
+    summary: summarizeOverride(override, policy),
     origin: originOf(change),
   };
 }
@@ -47,10 +48,10 @@ function originOf(change: Change | undefined): Origin | undefined {
   return { id, revision, at, author, caller, reason };
 }
 
-/** Returns the units per second that the limits admit in the long run; undefined if none bounds them. */
+/** Returns the units per second that the limits without a unit admit in the long run; undefined if none bounds them. */
 function rateOf(limits: readonly Limit[]): number | undefined {
   const rates = compileLimits(limits).filter(
-    (limit) => !limit.soft && !hasTrait([limit], "holdsPermits"),
+    (limit) => !limit.soft && limit.unit === undefined && !hasTrait([limit], "holdsPermits"),
   );
   if (rates.length === 0) return undefined;
   return Math.min(...rates.map(({ limit, windowUs }) => (1_000_000 * limit) / windowUs));

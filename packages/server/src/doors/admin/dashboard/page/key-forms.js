@@ -23,7 +23,7 @@ import { useService } from "./service.js";
  * @property {boolean} [isBlock]
  */
 
-const EFFECTS = { limits: "Other limits", unlimited: "Unlimited", blocked: "Blocked" };
+const EFFECTS = { limits: "Other limits", plan: "A plan", unlimited: "Unlimited", blocked: "Blocked" };
 const DURATIONS = ["15 minutes", "1 hour", "1 day", "7 days", "30 days"];
 
 /** @param {Draft} draft @returns {Form} */
@@ -42,7 +42,10 @@ export function overrideForm(draft) {
       const end = fields.get("end");
       return {
         key: key ?? String(fields.get("key")).trim(),
-        [effect]: effect === "limits" ? readLimits(fields) : true,
+        ...(effect === "limits" && { limits: readLimits(fields) }),
+        ...(fields.get("plan") && { plan: fields.get("plan") }),
+        ...(fields.get("only") && { only: true }),
+        ...((effect === "unlimited" || effect === "blocked") && { [effect]: true }),
         ...(end !== "never" && { [end === existing?.until ? "until" : "for"]: end }),
       };
     },
@@ -53,9 +56,9 @@ export function overrideForm(draft) {
 function OverrideFields({ draft }) {
   const { existing, isBlock } = draft;
   const [key, setKey] = useState(draft.key ?? "");
-  const [effect, setEffect] = useState(
-    isBlock || existing?.blocked ? "blocked" : existing?.unlimited ? "unlimited" : "limits",
-  );
+  const [effect, setEffect] = useState(isBlock ? "blocked" : effectOf(existing));
+  const { definition } = useService().policies.find(({ name }) => name === draft.policy) ?? {};
+  const plans = Object.keys(definition?.plans ?? {});
   const [end, setEnd] = useState(existing ? (existing.until ?? "never") : "1 hour");
   const others = otherMatches(key.trim());
   const keyField = html`<label>Key, pattern or address range
@@ -64,7 +67,8 @@ function OverrideFields({ draft }) {
   const warning = html`<label class="notice warn choice">
     <input type="checkbox" required />This is more than one key. Apply the override to ${others}.
   </label>`;
-  const effects = Object.entries(EFFECTS).map(
+  const offered = Object.entries(EFFECTS).filter(([value]) => value !== "plan" || plans.length > 0);
+  const effects = offered.map(
     ([value, label]) => html`<label class="choice">
       <input type="radio" name="effect" value=${value} checked=${effect === value} onChange=${withValue(setEffect)} />
       ${label}
@@ -76,6 +80,8 @@ function OverrideFields({ draft }) {
     ${!existing && html`<${Replaced} policy=${draft.policy} value=${key} />`}
     ${!isBlock && html`<div class="choices" role="radiogroup" aria-label="Effect">${effects}</div>`}
     ${effect === "limits" && html`<${LimitFields} initial=${draft.limits} exceeded=${draft.exceeded} />`}
+    ${(effect === "limits" || effect === "plan") &&
+      html`<${OtherLimits} key=${effect} plans=${plans} existing=${existing} hasLimits=${effect === "limits"} />`}
     <label>Ends
       <select name="end" value=${end} onChange=${withValue(setEnd)}>
         ${existing?.until && html`<option value=${existing.until}>${localTime(existing.until)}</option>`}
@@ -83,6 +89,32 @@ function OverrideFields({ draft }) {
         <option>never</option>
       </select>
     </label>`;
+}
+
+/** @param {OverrideEntry | undefined} override */
+function effectOf(override) {
+  if (override?.blocked) return "blocked";
+  if (override?.unlimited) return "unlimited";
+  return override?.plan && !override.limits ? "plan" : "limits";
+}
+
+/**
+ * The plan of an override, and whether the limits that it does not replace stay in force.
+ * @param {{ plans: string[], existing: OverrideEntry | undefined, hasLimits: boolean }} props
+ */
+function OtherLimits({ plans, existing, hasLimits }) {
+  const [isOnly, setOnly] = useState(hasLimits && existing?.only === true);
+  const only = html`<label class="choice">
+    <input type="checkbox" name="only" checked=${isOnly} onChange=${() => setOnly(!isOnly)} />
+    Only these limits. Otherwise each replaces the limit of its name, and the others stay in force.
+  </label>`;
+  const plan = html`<label>Plan
+    <select name="plan">
+      ${hasLimits && html`<option value="">as each request chooses</option>`}
+      ${plans.map((name) => html`<option selected=${name === existing?.plan}>${name}</option>`)}
+    </select>
+  </label>`;
+  return html`${hasLimits && only}${!isOnly && plans.length > 0 && plan}`;
 }
 
 /** A key has one override, so a block for an hour ends a raise. @param {{ policy: string, value: string }} props */

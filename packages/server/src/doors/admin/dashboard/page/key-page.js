@@ -42,7 +42,7 @@ export function KeyPage({ query }) {
     <div class="split">
       <div class="stack">
         ${denial && html`<${PastDenial} denial=${denial} />`}
-        <${Card} title="Limits"><${Usage} outlook=${data} /><//>
+        <${Card} title="Limits" aside=${data.plan && `plan ${data.plan}`}><${Usage} outlook=${data} /><//>
         <${Override} explanation=${data} />
         ${candidate && html`<${Card} title="Candidate" aside=${candidateBadge}><${Usage} outlook=${candidate} /><//>`}
       </div>
@@ -117,7 +117,7 @@ function Source({ explanation }) {
     <${Facts} of=${{ Node: node, Source: source, Revision: revision, File: fileHash }} />
     <form class="line bottom" onSubmit=${withFields(submit)}>
       <label class="grow">Cost of the request
-        <input name="cost" type="number" min="0" required defaultValue=${cost} />
+        <input name="cost" required defaultValue=${JSON.stringify(cost)} title='A number, or JSON: {"tokens": 1200}' />
       </label>
       <button>Apply</button>
     </form>
