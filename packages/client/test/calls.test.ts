@@ -17,22 +17,23 @@ import {
 } from "tidegate";
 import { createClient } from "tidegate-client";
 import { eventually } from "../../../test/support/eventually.ts";
+import { RIGHTS } from "../../server/src/access/caller.ts";
 import { hashToken } from "../../server/src/access/token.ts";
 import type { Configuration } from "../../server/src/configuration.ts";
 import { TEST_CONFIGURATION } from "../../server/test/service-support.ts";
-import { API, connect, JOB, POLICIES, serve, socketPath, upTo } from "./support.ts";
+import { AI, API, connect, JOB, POLICIES, serve, socketPath, upTo } from "./support.ts";
 
 const access: Configuration["access"] = {
   callers: {
-    root: { rights: ["check", "hold", "admin"], tokenHash: [hashToken("root")] },
+    root: { rights: RIGHTS, tokenHash: [hashToken("root")] },
     shop: { rights: ["check"], policies: ["api"], tokenHash: [hashToken("shop")] },
   },
 };
 
 const LONGEST = { policy: "api", key: "vip-".padEnd(65_536, "\0") };
 const STEPS: readonly ((limiter: Limiter) => unknown)[] = [
-  (limiter) => limiter.check({ ...API, id: "once" }),
-  (limiter) => limiter.check({ ...API, id: "once" }),
+  (limiter) => limiter.check(API, { id: "once" }),
+  (limiter) => limiter.check(API, { id: "once" }),
   (limiter) => limiter.check({ ...API, cost: 5 }),
   (limiter) => limiter.check({ ...API, key: "\ud800\n€" }),
   (limiter) => limiter.check(LONGEST),
@@ -42,25 +43,37 @@ const STEPS: readonly ((limiter: Limiter) => unknown)[] = [
   (limiter) => limiter.checkAll([API, { ...API, key: "mallory" }]),
   (limiter) => limiter.describe("api", "mallory"),
   (limiter) => limiter.checkAll([]),
-  (limiter) => limiter.checkEvery([API, { ...API, policy: "strict" }], { id: "both" }),
-  (limiter) => limiter.checkEvery([API, { ...API, policy: "strict" }], { id: "both" }),
-  (limiter) => limiter.refund({ ...API, cost: 2 }),
-  async (limiter) => limiter.settle(await limiter.reserve({ ...API, cost: 3, ttl: 5_000 }), 1),
-  (limiter) => limiter.reserve({ ...API, cost: 4, ttl: "5s", id: "denied" }),
-  async (limiter) => (await limiter.explain({ ...API, key: "vip-1" })).override,
+  (limiter) => limiter.check([API, { ...API, policy: "strict" }], { id: "both" }),
+  (limiter) => limiter.check([API, { ...API, policy: "strict" }], { id: "both" }),
+  (limiter) => limiter.check([API, { ...API, key: "mallory" }]),
+  (limiter) => limiter.refund({ ...API, cost: 2 }, { id: "back" }),
+  async (limiter) => limiter.settle(await limiter.reserve({ ...API, cost: 3 }, { ttl: 5_000 }), 1),
+  async (limiter) => (await limiter.reserve({ ...API, cost: 4 }, { ttl: "5s", id: "denied" })).ttlMs,
+  (limiter) => limiter.peek({ ...API, key: "vip-1" }),
   (limiter) => limiter.reset(API),
-  (limiter) => limiter.schedule(API),
-  (limiter) => limiter.withPermit({ ...JOB, id: "a" }, () => limiter.acquire({ ...JOB, id: "b" })),
-  (limiter) => limiter.acquire({ ...JOB, id: "b" }),
-  (limiter) => limiter.extend({ ...JOB, id: "b" }),
-  (limiter) =>
-    Promise.all([limiter.release({ ...JOB, id: "a" }), limiter.release({ ...JOB, id: "b" })]),
+  async (limiter) => (await limiter.schedule(API)).remaining,
+  async (limiter) => (await limiter.schedule(JOB, async () => (await limiter.check(JOB)).allowed)).allowed,
+  async (limiter) => JSON.stringify(await limiter.reserve([AI, JOB], { id: "b" })),
+  (limiter) => limiter.extend({ requests: [AI, JOB], id: "b" }),
+  (limiter) => limiter.settle({ requests: [AI, JOB], id: "b" }, [{ tokens: 7 }, undefined]),
+  (limiter) => limiter.check({ ...AI, plan: "pro" }),
+  (limiter) => limiter.peek({ ...AI, cost: 0 }),
+  (limiter) => limiter.check({ ...AI, key: "vip", plan: "pro" }),
+  (limiter) => ["vip", "ada"].map((key) => limiter.describe("ai", key, { plan: "pro" })),
+  (limiter) => limiter.check({ ...API, key: "own", limits: upTo(2) }),
+  (limiter) => limiter.block(API, 4_000),
+  (limiter) => limiter.check(API),
 ];
 const MISTAKES: readonly ((limiter: Limiter) => Promise<unknown>)[] = [
   (limiter) => limiter.check({ ...API, policy: "apo" }),
   (limiter) => limiter.check({ ...API, cost: Number.NaN }),
   (limiter) => limiter.check({ key: "ada" }),
-  (limiter) => limiter.check(JOB),
+  (limiter) => limiter.check({ ...AI, plan: "por" }),
+  (limiter) => limiter.check({ ...AI, cost: { tokns: 1 } }),
+  (limiter) => limiter.check({ ...API, limits: [{ algorithm: "fixed-window" }] as never }),
+  (limiter) => limiter.check({ ...API, id: "inside" } as never),
+  (limiter) => limiter.check([]),
+  (limiter) => limiter.block(API, "2d"),
   (limiter) => limiter.checkAll([API, { ...API, key: "" }]),
   (limiter) => limiter.settle({ ...API, id: "a" }, -1),
   (limiter) => limiter.check(API, { signal: AbortSignal.abort() }),
@@ -93,7 +106,7 @@ for (const transport of ["node:http", "fetch", "a Unix socket"]) {
 test("the calls of a turn share a request, and a wrong one fails alone", async (t) => {
   const spy = t.mock.fn(fetch);
   const client = connect(t, { url: (await serve(t)).url, fetch: spy });
-  const all = await Promise.allSettled([client.check(API), client.check(JOB), client.acquire(JOB)]);
+  const all = await Promise.allSettled([client.check(API), client.check({ policy: "apo", key: "a" }), client.reserve(JOB)]);
   assert.deepEqual(
     all.map(({ status }) => status),
     ["fulfilled", "rejected", "fulfilled"],
@@ -148,18 +161,19 @@ test("trap 20: each call of a batch needs its own right", async (t) => {
   const client = connect(t, { url: (await serve(t, { access })).url, token: "shop" });
   await Promise.all([
     client.check(API),
-    assert.rejects(client.reset(API), /lacks the right "admin"/),
-    assert.rejects(client.explain(API), /lacks the right "admin"/),
+    assert.rejects(client.reset(API), /lacks the right "reset"/),
+    assert.rejects(client.block(API, "1s"), /lacks the right "block"/),
+    assert.rejects(client.check([API, { ...API, key: "b", limits: upTo(9) }]), /lacks the right "choose"/),
     assert.rejects(client.refund(API), /lacks the right "hold"/),
     assert.rejects(
-      client.checkEvery([API, { ...API, policy: "strict" }]),
+      client.check([API, { ...API, policy: "strict" }]),
       /lacks the right "check"/,
     ),
   ]);
   assert.throws(() => client.describe("strict"), { code: "UNKNOWN_POLICY" });
   await assert.rejects(
     connect(t, { url: (await serve(t)).url }).reset(API),
-    /needs the right "admin"/,
+    /needs the right "reset"/,
   );
 });
 
@@ -195,6 +209,5 @@ test("trap 11: the client rejects wrong options and calls that it cannot make", 
   }
   const client = createClient({ url });
   assert.throws(() => client.setPolicy("api", POLICIES.api), /admin API/);
-  await assert.rejects(client.check({ ...API, ownLimits: upTo(1) }), { field: "ownLimits" });
-  await assert.rejects(client.checkEvery([API], { each() {} }), { field: "each" });
+  await assert.rejects(client.check(API, { chargeDenied: true }), { field: "chargeDenied" });
 });

@@ -10,7 +10,8 @@ import type { CheckRequest, Limiter, Warning } from "tidegate";
 import { createClient } from "tidegate-client";
 import { eventually } from "../../../test/support/eventually.ts";
 import { startFaultProxy } from "../../../test/support/fault-proxy.ts";
-import { API, connect, JOB, POLICIES, serve, socketPath } from "./support.ts";
+import { createManualTimers } from "../../server/test/service-support.ts";
+import { AI, API, connect, JOB, POLICIES, serve, socketPath } from "./support.ts";
 
 const SHARED = { ...API, policy: "shared" };
 
@@ -43,7 +44,7 @@ test("onStoreFailure of each policy decides, with this client's share of the lim
   assert.equal(await decide(client, { ...API, policy: "strict" }), "fail-closed denies");
   assert.equal(await decide(client, { ...SHARED, cost: 2 }), "fallback admits");
   assert.equal(await decide(client, SHARED), "fallback denies");
-  assert.equal((await client.checkEvery([API, SHARED])).allowed, false);
+  assert.equal((await client.check([API, SHARED])).allowed, false);
   assert.equal(await decide(denying), "fail-closed denies");
   await assert.rejects(client.refund(API), { code: "STORE_UNAVAILABLE" });
   await assert.rejects(client.check({ ...API, policy: "apo" }), { code: "UNKNOWN_POLICY" });
@@ -54,8 +55,8 @@ test("a client that has never reached the service decides by its options", async
   const client = connect(t, { url, initialPolicies: { shared: POLICIES.shared } });
   assert.equal(await decide(client), "fail-open admits");
   assert.equal(await decide(client, { ...SHARED, cost: 4 }), "fallback admits");
-  assert.equal((await client.checkEvery([API, SHARED])).allowed, false);
-  assert.equal((await client.withPermit(JOB, async () => 1)).allowed, true);
+  assert.equal((await client.check([API, SHARED])).allowed, false);
+  assert.equal((await client.schedule(JOB, async () => 1)).allowed, true);
   assert.equal((await client.reserve(API)).source, "fail-open");
   assert.equal((await client.peek(API)).source, "fail-open");
   assert.equal(await decide(connect(t, { url, onServiceFailure: "deny" })), "fail-closed denies");
@@ -66,8 +67,8 @@ test("a list is degraded if the client lacks one of its policies", async (t) => 
   const initialPolicies = { api: POLICIES.api };
   const client = connect(t, { url: `unix:${socketPath(t)}`, initialPolicies });
   const blocked = { ...API, key: "mallory" };
-  assert.equal((await client.checkEvery([blocked])).source, "local");
-  const { allowed, source } = await client.checkEvery([blocked, SHARED]);
+  assert.equal((await client.check([blocked])).source, "local");
+  const { allowed, source } = await client.check([blocked, SHARED]);
   assert.deepEqual([allowed, source], [false, "fail-open"]);
 });
 
@@ -101,12 +102,54 @@ test("five failures stop the calls, until a probe succeeds", async (t) => {
 test("a permit returns to the side that granted it", async (t) => {
   const network = createNetwork();
   const client = connect(t, { url: (await serve(t)).url, fetch: network.fetch });
-  const remote = await client.acquire(JOB);
+  const remote = await client.reserve(JOB);
   network.isDown = true;
-  const local = await client.acquire(JOB);
+  const local = await client.reserve(JOB);
   assert.deepEqual([local.source, local.allowed], ["fallback", true]);
   network.isDown = false;
-  assert.deepEqual([await client.release(local), await client.release(remote)], [true, true]);
+  assert.deepEqual([(await client.settle(local)).settled, (await client.settle(remote)).settled], [true, true]);
+});
+
+test("the fallback counts plans and units, and settles its own reservations", async (t) => {
+  const { url, service } = await serve(t);
+  const client = connect(t, { url });
+  await client.ping();
+  await service.drain();
+  const reservation = await client.reserve([AI, SHARED]);
+  assert.deepEqual(reservation.parts!.map((part) => part!.source), ["fallback", "fallback"]);
+  assert.equal((await client.settle(reservation, [{ tokens: 90 }, undefined])).settled, true);
+  assert.equal(await decide(client, AI), "fallback denies");
+  assert.equal((await client.check({ ...AI, plan: "pro" })).remaining, 850);
+});
+
+test("a settlement is sent again until the service answers, and only the first one counts", async (t) => {
+  const network = createNetwork();
+  const timer = createManualTimers();
+  const { url } = await serve(t);
+  const [client, direct] = [connect(t, { url, fetch: network.fetch, timer }), connect(t, { url })];
+  const reservation = await client.reserve(AI);
+  network.isDown = true;
+  const { settled, pending } = await client.settle(reservation, { tokens: 10 });
+  assert.deepEqual([settled, pending], [false, true]);
+  assert.equal((await client.settle(await client.reserve(API))).pending, false, "it holds nothing");
+  network.isDown = false;
+  assert.equal((await client.settle(reservation, { tokens: 0 })).pending, true);
+  await eventually(async () => {
+    timer.advance(1_000);
+    assert.deepEqual((await direct.peek({ ...AI, cost: 0 })).limits.map(({ remaining }) => remaining), [90, 1]);
+  });
+});
+
+test("close() gives a pending settlement a last try", async (t) => {
+  const network = createNetwork();
+  const { url } = await serve(t);
+  const client = connect(t, { url, fetch: network.fetch, timer: createManualTimers() });
+  const reservation = await client.reserve(JOB);
+  network.isDown = true;
+  await client.settle(reservation);
+  network.isDown = false;
+  await client.close();
+  assert.equal(await decide(connect(t, { url }), JOB), "local admits");
 });
 
 test("a call that was not carried out goes to the next address", async (t) => {
@@ -146,7 +189,7 @@ test("after a lost answer, the next address still denies blocked and exhausted k
   // The circuit of a new client opens with its first failure.
   const client = () => connect(t, { url: [`http://127.0.0.1:${proxy.port}`, url] });
   const direct = connect(t, { url });
-  await Promise.all([direct.check({ ...API, cost: 4 }), direct.acquire(JOB)]);
+  await Promise.all([direct.check({ ...API, cost: 4 }), direct.reserve(JOB)]);
   const [blocked, fresh] = [
     { ...API, key: "mallory" },
     { ...API, key: "bob" },
@@ -154,9 +197,9 @@ test("after a lost answer, the next address still denies blocked and exhausted k
   for (const request of [blocked, API]) {
     for (const method of ["check", "peek", "reserve"] as const)
       assert.equal((await client()[method](request)).allowed, false, method);
-    assert.equal((await client().checkEvery([fresh, request])).allowed, false);
+    assert.equal((await client().check([fresh, request])).allowed, false);
   }
-  assert.equal((await client().acquire(JOB)).allowed, false);
+  assert.equal((await client().reserve(JOB)).allowed, false);
   const all = await client().checkAll([fresh, blocked]);
   assert.deepEqual(
     all.map(({ allowed, source }) => `${source} ${allowed}`),
@@ -173,22 +216,22 @@ test("trap 14: a call ends by its deadline, and a permit that arrives later is r
     deadline: "10ms",
     async fetch(_url, { body }) {
       sent.push(String(body));
-      return String(body).includes("acquire") ? answer : Response.json({ answers: [] });
+      return String(body).includes("reserve") ? answer : Response.json({ answers: [] });
     },
   });
   await eventually(() => client.ping());
-  assert.equal((await client.acquire(JOB)).source, "fail-open");
-  resolve(Response.json({ answers: [{ result: { ...JOB, allowed: true, id: "late" } }] }));
-  await eventually(() => assert.match(sent.join(), /"release".*"late"/));
+  assert.equal((await client.reserve(JOB)).source, "fail-open");
+  resolve(Response.json({ answers: [{ result: { ...JOB, allowed: true, id: "late", requests: [JOB], ttlMs: 1_000 } }] }));
+  await eventually(() => assert.match(sent.join(), /"settle".*"late"/));
 });
 
 test("the permit of an aborted call is released", async (t) => {
   const client = connect(t, { url: (await serve(t)).url });
   const caller = new AbortController();
-  const aborted = client.acquire(JOB, { signal: caller.signal });
+  const aborted = client.reserve(JOB, { signal: caller.signal });
   caller.abort();
   await assert.rejects(aborted, { name: "AbortError" });
-  await eventually(async () => assert.ok((await client.acquire(JOB)).allowed));
+  await eventually(async () => assert.ok((await client.reserve(JOB)).allowed));
 });
 
 test("trap 24: a wrong token causes a warning at the first call", async (t) => {

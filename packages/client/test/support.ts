@@ -13,6 +13,8 @@ import { startTestService } from "../../server/test/service-support.ts";
 /** Limits that regain no unit during a test. */
 export const upTo = (capacity: number) => [tokenBucket({ capacity, refill: "1/1d" })];
 
+const tokens = (capacity: number) => tokenBucket({ capacity, refill: "1/1d", name: "tokens", unit: "tokens" });
+
 export const POLICIES = {
   api: {
     limits: upTo(4),
@@ -21,12 +23,19 @@ export const POLICIES = {
       { key: "mallory", blocked: true },
     ],
   },
+  ai: {
+    limits: [tokens(100), concurrency({ limit: 1, ttl: "1h", name: "calls" })],
+    plans: { pro: [tokens(1_000)] },
+    overrides: [{ key: "vip", limits: [tokenBucket({ capacity: 9, refill: "1/1d", name: "extra" })] }],
+    onStoreFailure: "local",
+  },
   strict: { limits: upTo(4), onStoreFailure: "deny" },
   shared: { limits: upTo(4), onStoreFailure: "local" },
   jobs: { limits: [concurrency({ limit: 1, ttl: "1h" })], onStoreFailure: "local" },
 } satisfies Record<string, PolicyOptions>;
 
 export const API = { policy: "api", key: "ada" };
+export const AI = { policy: "ai", key: "ada", cost: { tokens: 60 } };
 export const JOB = { policy: "jobs", key: "ada" };
 
 export async function serve(

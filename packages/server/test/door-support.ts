@@ -3,6 +3,7 @@
 import type { TestContext } from "node:test";
 import type { Decision, Limiter, PolicyDescription } from "tidegate";
 import { Access } from "../src/access/access.ts";
+import { RIGHTS } from "../src/access/caller.ts";
 import { systemTimers } from "../src/base/timers.ts";
 import type { DoorContext } from "../src/doors/door.ts";
 import { startGrpcServer } from "../src/doors/grpc/grpc-server.ts";
@@ -11,6 +12,7 @@ import { ConnectionBudget } from "../src/net/connection-budget.ts";
 import type { PolicySet } from "../src/node/control/live-policies.ts";
 import type { ServiceNode } from "../src/node/service-node.ts";
 import { MetricRegistry } from "../src/telemetry/metric-registry.ts";
+import { withoutUndefined } from "./doors/grpc/without-undefined.ts";
 import {
   createGrpcClient,
   createHttpClient,
@@ -24,18 +26,17 @@ import {
 export type Asked =
   | "check"
   | "checkAll"
-  | "checkEvery"
   | "peek"
   | "reserve"
   | "settle"
   | "refund"
-  | "acquire"
-  | "release"
+  | "reset"
+  | "block"
   | "extend";
 
 /** A limiter that decides nothing. */
 export interface FakeLimiter extends Limiter {
-  /** All calls in order: the method and its arguments. */
+  /** All calls in order: the method and its arguments, without undefined ones and their undefined fields. */
   readonly calls: (readonly [Asked, ...unknown[]])[];
   /** Results by method. A method rejects if its result is an error. */
   readonly answers: Map<Asked, unknown>;
@@ -47,15 +48,13 @@ export function createFakeLimiter(): FakeLimiter {
   const calls: FakeLimiter["calls"] = [];
   const answers = new Map<Asked, unknown>([
     ["checkAll", [decision, decision]],
-    ["reserve", { ...decision, id: "r-1", cost: 5, ttlMs: 30_000 }],
-    ["settle", { ...decision, settled: true }],
-    ["acquire", { ...decision, id: "p-1", cost: 1, ttlMs: 10_000 }],
-    ["release", true],
+    ["reserve", { ...decision, id: "r-1", requests: [{ key: "a", cost: 5 }], ttlMs: 30_000, permitTtlMs: 10_000 }],
+    ["settle", { ...decision, settled: true, pending: false }],
     ["extend", true],
   ]);
   const method = (name: Asked) => {
     return async (...given: unknown[]): Promise<never> => {
-      calls.push([name, ...given]);
+      calls.push([name, ...withoutUndefined(given.filter((one) => one !== undefined))]);
       const answer = answers.get(name) ?? decision;
       if (answer instanceof Error) throw answer;
       return answer as never;
@@ -73,18 +72,14 @@ export function createFakeLimiter(): FakeLimiter {
     check: method("check"),
     checkNow: () => undefined,
     checkAll: method("checkAll"),
-    checkEvery: method("checkEvery"),
     peek: async (...given) => ({ limits, ...((await peek(...given)) as Decision) }),
     schedule: unused,
     reserve: method("reserve"),
     settle: method("settle"),
     refund: method("refund"),
-    acquire: method("acquire"),
-    release: method("release"),
     extend: method("extend"),
-    withPermit: unused,
-    reset: unused,
-    explain: unused,
+    reset: async (...given) => void (await method("reset")(...given)),
+    block: async (...given) => void (await method("block")(...given)),
     deletePolicy: unused,
     describe: (name) => ({ ...DESCRIPTION, name }),
     setPolicy: () => {
@@ -99,6 +94,11 @@ const DESCRIPTION: PolicyDescription = {
   name: "api",
   limits: [{ name: "api", algorithm: "token-bucket", limit: 100, windowMs: 10_000, soft: false }],
   shadow: false,
+};
+
+/** For `access.update`: gives anonymous callers every right that they can have. */
+export const ALL_RIGHTS = {
+  access: { callers: {}, anonymous: { rights: RIGHTS.filter((right) => right !== "admin") } },
 };
 
 /** Doors that listen on free ports. */

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { concurrency } from "tidegate";
 import { type Grant, RIGHTS } from "../../src/access/caller.ts";
 import { hashToken } from "../../src/access/token.ts";
 import type { Configuration } from "../../src/configuration.ts";
@@ -10,46 +9,53 @@ import { LIMITER_ROUTES } from "../../src/doors/http/limiter-routes.ts";
 import { POLICIES, PROTO_FILE, protobuf, startTestService } from "../service-support.ts";
 
 const rate = (team: string) => ({ policy: `${team}-api`, key: "k" });
-const jobs = (team: string) => ({ policy: `${team}-jobs`, key: "k", id: "permit" });
 const batch = (team: string) => ({ requests: [rate("a"), rate(team)] });
+const held = (team: string) => ({ ...batch(team), id: "r" });
 
 /** By route: the method of gRPC, the right, and a request for the policy of a team. */
 const CALLS = {
   check: ["CheckLimit", "check", rate],
   "check-all": ["CheckLimits", "check", batch],
-  "check-every": ["CheckEvery", "check", batch],
+  peek: ["GetStatus", "check", rate],
   status: ["GetStatus", "check", rate],
-  reserve: ["Reserve", "hold", rate],
-  settle: ["Settle", "hold", (team: string) => ({ ...rate(team), id: "r", actual: 1 })],
+  reserve: ["Reserve", "hold", batch],
+  settle: ["Settle", "hold", held],
+  extend: ["Extend", "hold", held],
   refund: ["Refund", "hold", rate],
-  acquire: ["Acquire", "hold", jobs],
-  release: ["Release", "hold", jobs],
-  extend: ["Extend", "hold", jobs],
+  reset: ["Reset", "reset", rate],
+  block: ["Block", "block", (team: string) => ({ ...rate(team), duration: "1ms" })],
 } as const;
 type Route = keyof typeof CALLS;
 
 /** The token of each caller is its name. */
 const GRANTS: Record<string, Grant> = {
   ...Object.fromEntries(RIGHTS.map((right) => [right, { rights: [right] }])),
+  "no-choice": { rights: RIGHTS.filter((right) => right !== "choose") },
   "team-a": { rights: RIGHTS, policies: ["a-*"] },
   "team-b": { rights: RIGHTS, policies: ["b-api"] },
 };
 const callers = Object.fromEntries(
   Object.entries(GRANTS).map(([name, grant]) => [name, { ...grant, tokenHash: [hashToken(name)] }]),
 );
-const permits = { limits: [concurrency({ limit: 100, ttl: "1h" })] };
-const policies = {
-  "a-api": POLICIES.api!,
-  "b-api": POLICIES.api!,
-  "a-jobs": permits,
-  "b-jobs": permits,
-};
+const api = { ...POLICIES.api!, plans: { pro: POLICIES.api!.limits } };
+const policies = { "a-api": api, "b-api": api };
 const HTTP_STATUS: Record<number, number> = { 5: 404, 7: 403, 16: 401 };
 
 interface Answer {
   readonly status: number;
   readonly detail?: string;
   readonly remaining?: number;
+}
+
+function inProto(fields: object): object {
+  const { limits, requests, duration } = fields as { limits?: object; requests?: object[]; duration?: string };
+  return { ...fields, limits_json: JSON.stringify(limits), requests: requests?.map(inProto), duration_ms: duration && 1 };
+}
+
+/** Adds a plan or limits to a request, or to the last one of a list. */
+function choosing(input: { readonly requests?: object[] } | object, choice: object): object {
+  if (!("requests" in input)) return { ...input, ...choice };
+  return { ...input, requests: [input.requests![0], { ...input.requests![1], key: "other", ...choice }] };
 }
 
 async function start(context: TestContext, door: string, overrides: Partial<Configuration> = {}) {
@@ -61,7 +67,7 @@ async function start(context: TestContext, door: string, overrides: Partial<Conf
   return async (token: string | undefined, route: Route, request: object): Promise<Answer> => {
     const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
     if (door === "gRPC") {
-      return grpc.call(CALLS[route][0], request, headers).then(
+      return grpc.call(CALLS[route][0], route === "settle" || route === "extend" ? { reservation: inProto(request) } : inProto(request), headers).then(
         (response) => ({ ...response, status: 200 }),
         ({ code, details }) => ({ status: HTTP_STATUS[code] ?? code, detail: details }),
       );
@@ -77,16 +83,14 @@ test("the table has every route and every method", () => {
   assert.deepEqual(Object.keys(CALLS), Object.keys(LIMITER_ROUTES));
   const { methods } = protobuf.loadSync(PROTO_FILE).lookupService("RateLimiter");
   assert.deepEqual(
-    Object.values(CALLS)
-      .map(([name]) => name)
-      .sort(),
+    [...new Set(Object.values(CALLS).map(([name]) => name))].sort(),
     Object.keys(methods).sort(),
   );
 });
 
 for (const door of ["HTTP", "gRPC"]) {
   for (const [route, [, needed, requestOf]] of Object.entries(CALLS)) {
-    test(`${door}: ${route} needs the right "${needed}" for its policy`, async (context) => {
+    test(`${door}: ${route} needs the right "${needed}" for its policy, and "choose" for other limits`, async (context) => {
       const send = await start(context, door);
       const rows = [
         ...RIGHTS.map((right) => [right, "a", right === needed ? 200 : 403] as const),
@@ -100,8 +104,32 @@ for (const door of ["HTTP", "gRPC"]) {
         const { status } = await send(token, route as Route, requestOf(team));
         assert.equal(status, expected, `${token} for team ${team}`);
       }
+      for (const choice of [{ plan: "pro" }, ...(route === "status" ? [] : [{ limits: api.limits }])]) {
+        const request = choosing(requestOf("a"), choice);
+        assert.equal((await send("team-a", route as Route, request)).status, 200);
+        assert.match((await send("no-choice", route as Route, request)).detail!, /lacks the right "choose"/);
+      }
     });
   }
+
+  test(`${door}: without access configuration, no caller can choose limits, reset or block`, async (context) => {
+    const send = await start(context, door, { access: undefined as never });
+    assert.equal((await send(undefined, "reserve", rate("a"))).status, 200);
+    assert.equal((await send(undefined, "check", { ...rate("a"), plan: "pro" })).status, 401);
+    for (const route of ["reset", "block"] as const)
+      assert.equal((await send(undefined, route, CALLS[route][2]("a"))).status, 401);
+  });
+
+  test(`${door}: only an admin of the policy sees the override and the candidate of a key`, async (context) => {
+    const tried = { ...api, candidate: api.limits, overrides: [{ key: "vip-*", plan: "pro" }] };
+    const send = await start(context, door, { policies: { "a-api": tried } });
+    const look = async (token: string, key: string) => {
+      const status = await send(token, "peek", { policy: "a-api", key });
+      return ["plan", "override", "candidate"].filter((field) => field in status).join();
+    };
+    assert.deepEqual([await look("team-a", "vip-1"), await look("team-a", "k")], ["plan,override", "candidate"]);
+    assert.deepEqual([await look("check", "vip-1"), await look("check", "k")], ["plan", ""]);
+  });
 
   test(`${door}: a rejected batch or refund changes no count`, async (context) => {
     const send = await start(context, door);
@@ -109,7 +137,7 @@ for (const door of ["HTTP", "gRPC"]) {
     await send("team-a", "refund", rate("b"));
     assert.equal((await send("team-b", "check", rate("b"))).remaining, 98);
     await send("team-a", "check-all", batch("b"));
-    await send("team-a", "check-every", batch("b"));
+    await send("team-a", "check", batch("b"));
     assert.equal((await send("team-a", "check", rate("a"))).remaining, 99);
   });
 
@@ -117,7 +145,7 @@ for (const door of ["HTTP", "gRPC"]) {
     const send = await start(context, door);
     const request = { ...rate("a"), id: "1" };
     assert.equal((await send("check", "check", request)).status, 200);
-    assert.equal((await send("check", "settle", { ...request, actual: 0 })).status, 403);
+    assert.equal((await send("check", "settle", { requests: [rate("a")], id: "1" })).status, 403);
   });
 
   test(`${door}: a missing or unknown name needs the right for the default policy`, async (context) => {

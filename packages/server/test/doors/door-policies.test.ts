@@ -36,6 +36,8 @@ for (const [name, sections] of Object.entries({
       assert.match((await put("api", { definition: { limits } })).text, /a proxy can neither/);
     const { text } = await put("api/overrides", { key: "ann", limits: QUEUE });
     assert.match(text, /a proxy can neither/);
+    const plans = { pro: PERMITS };
+    assert.match((await put("api", { definition: { limits: ONE, plans } })).text, /a proxy can neither/);
     assert.equal((await put("other", { definition: { limits: QUEUE } })).status, 200);
   });
 }
@@ -62,15 +64,16 @@ test("a policy that replaces one of envoy.files must suit a proxy", async (conte
 
 test("a change at run time cannot break CL.THROTTLE", async (context) => {
   const { put } = await serve(context, { ...PEERS, resp: { port: 8084, throttlePolicy: "api" } });
-  for (const definition of [{ limits: PERMITS }, { limits: ONE, coordination: "gossip" }])
-    assert.match((await put("api", { definition })).text, /resp.throttlePolicy must be/);
+  const definition = { limits: ONE, coordination: "gossip" };
+  assert.match((await put("api", { definition })).text, /resp.throttlePolicy must be/);
 });
 
-test("the rules decide after the overridePolicy has changed to gossip", async (context) => {
+test("the overridePolicy cannot change to gossip", async (context) => {
   const domain = edge({ overridePolicy: "api", descriptors: [{ key: "user", policy: "api" }] });
   const { put, ask } = await serve(context, { ...PEERS, ...domain });
-  await put("api", { definition: { limits: ONE, coordination: "gossip" } });
-  assert.match(await ask(override("ann", 5, { hitsAddend: { value: 2 } })), /^OVER_LIMIT/);
+  const { text } = await put("api", { definition: { limits: ONE, coordination: "gossip" } });
+  assert.match(text, /overridePolicy must be a policy without gossip/);
+  assert.equal(await ask(override("ann", 5, { hitsAddend: { value: 2 } })), "OK 3");
 });
 
 test("of two overrides for one count, the lower one applies", async (context) => {

@@ -10,7 +10,7 @@ import type { DoorContext, GrpcService } from "../door.ts";
 import {
   decodeBatchRequest,
   decodeCheckRequest,
-  decodeKeyRequest,
+  decodeBlockRequest,
   decodeHeldRequest,
   decodeReserveRequest,
   decodeRefundRequest,
@@ -37,8 +37,8 @@ const METHODS = {
   Settle: method(decodeHeldRequest, CALLS.settle, encodeSettlement),
   Extend: method(decodeHeldRequest, CALLS.extend, encodeDone),
   Refund: method(decodeRefundRequest, CALLS.refund, encodeOnlyDecision),
-  Reset: method(decodeKeyRequest, CALLS.reset, () => EMPTY),
-  Block: method(decodeKeyRequest, CALLS.block, () => EMPTY),
+  Reset: method(decodeStatusRequest, CALLS.reset, () => EMPTY),
+  Block: method(decodeBlockRequest, CALLS.block, () => EMPTY),
 };
 
 export function createRateLimiterService(context: DoorContext): GrpcService {

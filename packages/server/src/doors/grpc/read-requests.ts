@@ -43,7 +43,7 @@ export function decodeCheckRequest(bytes: Buffer): CallInput {
   return inputOf(readFields(new WireReader(bytes)));
 }
 
-/** Reads a GetStatusRequest. */
+/** Reads a GetStatusRequest or ResetRequest. */
 export function decodeStatusRequest(bytes: Buffer): CheckRequest {
   return requestOf(readFields(new WireReader(bytes)));
 }
@@ -60,8 +60,8 @@ export function decodeRefundRequest(bytes: Buffer) {
   return { ...requestOf(fields), id: fields.id };
 }
 
-/** Reads a ResetRequest or BlockRequest. The limiter rejects a block of 0 ms. */
-export function decodeKeyRequest(bytes: Buffer) {
+/** Reads a BlockRequest. The limiter rejects a duration of 0. */
+export function decodeBlockRequest(bytes: Buffer) {
   const { policy, key, plan, limits, milliseconds = 0 } = readFields(new WireReader(bytes));
   return { policy, key, plan, limits, duration: milliseconds };
 }
@@ -81,7 +81,7 @@ export function decodeHeldRequest(bytes: Buffer) {
   return {
     id,
     requests,
-    ttlMs: milliseconds && readJson(ttlMs, milliseconds, ["ttlMs"]),
+    ttlMs: milliseconds && readJson(ttlMs, milliseconds, ["ttl_ms"]),
     used: used.length > 1 ? used : (used[0] ?? undefined),
   };
 }

@@ -5,9 +5,8 @@ import { test } from "node:test";
 import { status } from "@grpc/grpc-js";
 import { TidegateError } from "tidegate";
 import { requestError } from "tidegate/validation";
-import { type Asked, countTimed, startDoors } from "../../door-support.ts";
+import { ALL_RIGHTS, type Asked, countTimed, startDoors } from "../../door-support.ts";
 import { decisionWith } from "../../service-support.ts";
-import { withoutUndefined } from "./without-undefined.ts";
 
 /** The fake limiter's decision in protobuf. Fields with default values are left out. */
 const DECISION = {
@@ -23,6 +22,11 @@ const DECISION = {
 };
 const LIMITS = [{ name: "api", limit: 100, remaining: 99, reset_after_ms: 100 }];
 const A = { policy: "api", key: "user:42" };
+const OWN = [{ algorithm: "concurrency", limit: 1, ttl: "1s" }];
+const HELD = { id: "r-1", requests: [{ key: "a", cost: 5 }] };
+const reservation = { ...HELD, ttl_ms: 30_000 };
+const RESERVED = { decision: DECISION, reservation, permit_ttl_ms: 10_000 };
+const SETTLED = { decision: DECISION, settled: true };
 
 const CALLS: readonly (readonly [
   method: string,
@@ -30,7 +34,7 @@ const CALLS: readonly (readonly [
   asked: readonly [Asked, ...unknown[]],
   answer: object,
 ])[] = [
-  ["CheckLimit", { ...A, id: "i" }, ["check", { ...A, id: "i" }], DECISION],
+  ["CheckLimit", { ...A, id: "i" }, ["check", A, { id: "i" }], DECISION],
   ["CheckLimit", { key: "a" }, ["check", { key: "a" }], DECISION],
   [
     "GetStatus",
@@ -45,72 +49,36 @@ const CALLS: readonly (readonly [
     { decisions: [DECISION, DECISION] },
   ],
   [
-    "CheckEvery",
-    { requests: [A, { policy: "org", key: "o", cost: 2 }] },
-    ["checkEvery", [A, { policy: "org", key: "o", cost: 2 }], {}],
-    { decision: DECISION },
+    "CheckLimit",
+    { requests: [{ ...A, plan: "pro" }, { key: "o", cost_by_unit: { tokens: 2 }, limits_json: JSON.stringify(OWN) }] },
+    ["check", [{ ...A, plan: "pro" }, { key: "o", cost: { tokens: 2 }, limits: OWN }]],
+    DECISION,
   ],
-  [
-    "CheckEvery",
-    { requests: [A], id: "all" },
-    ["checkEvery", [A], { id: "all" }],
-    { decision: DECISION },
-  ],
-  ["CheckEvery", {}, ["checkEvery", [], {}], { decision: DECISION }],
-  [
-    "Reserve",
-    { ...A, cost: 5, ttl_ms: 30_000, id: "mine" },
-    ["reserve", { ...A, cost: 5, ttl: 30_000, id: "mine" }],
-    { decision: DECISION, id: "r-1", cost: 5, ttl_ms: 30_000 },
-  ],
-  [
-    "Reserve",
-    { key: "a" },
-    ["reserve", { key: "a" }],
-    { decision: DECISION, id: "r-1", cost: 5, ttl_ms: 30_000 },
-  ],
-  [
-    "Settle",
-    { ...A, id: "r-1", actual: 3 },
-    ["settle", { ...A, id: "r-1" }, 3],
-    { decision: DECISION, settled: true },
-  ],
-  [
-    "Settle",
-    { key: "a", id: "r-1", actual: 0 },
-    ["settle", { key: "a", id: "r-1" }, 0],
-    { decision: DECISION, settled: true },
-  ],
-  [
-    "Refund",
-    { ...A, cost: 2, id: "i" },
-    ["refund", { ...A, cost: 2, id: "i" }],
-    { decision: DECISION },
-  ],
-  [
-    "Acquire",
-    { ...A, cost: 1, id: "p-1" },
-    ["acquire", { ...A, cost: 1, id: "p-1" }],
-    { decision: DECISION, id: "p-1", cost: 1, ttl_ms: 10_000 },
-  ],
-  ["Release", { ...A, id: "p-1" }, ["release", { ...A, id: "p-1" }], { released: true }],
-  ["Release", { key: "a" }, ["release", { key: "a", id: "" }], { released: true }],
-  ["Extend", { ...A, id: "p-1" }, ["extend", { ...A, id: "p-1" }], { extended: true }],
+  ["CheckLimit", { requests: [A], id: "all" }, ["check", [A], { id: "all" }], DECISION],
+  ["Reserve", { ...A, cost: 5, ttl_ms: 30_000, id: "mine" }, ["reserve", { ...A, cost: 5 }, { ttl: 30_000, id: "mine" }], RESERVED],
+  ["Reserve", { requests: [A] }, ["reserve", [A], {}], RESERVED],
+  ["Settle", { reservation, used: [{ cost: 0 }] }, ["settle", { ...HELD, ttlMs: 30_000 }, 0], SETTLED],
+  ["Settle", { reservation: HELD, used: [{}, { cost_by_unit: { tokens: 0 } }] }, ["settle", HELD, [undefined, { tokens: 0 }]], SETTLED],
+  ["Settle", { reservation: HELD }, ["settle", HELD], SETTLED],
+  ["Extend", { reservation: HELD }, ["extend", HELD], { extended: true }],
+  ["Refund", { ...A, cost: 2, id: "i" }, ["refund", { ...A, cost: 2 }, { id: "i" }], { decision: DECISION }],
+  ["Block", { ...A, duration_ms: 4_000 }, ["block", A, 4_000], {}],
+  ["Reset", A, ["reset", A], {}],
 ];
 
 for (const [method, request, asked, answer] of CALLS) {
   test(`${method} ${JSON.stringify(request)} calls ${asked[0]}`, async (context) => {
-    const { grpc, limiter } = await startDoors(context);
+    const { grpc, limiter, access } = await startDoors(context);
+    access.update(ALL_RIGHTS);
     assert.deepEqual(await grpc.call(method, request), answer);
-    assert.deepEqual(withoutUndefined(limiter.calls), [asked]);
+    assert.deepEqual(limiter.calls, [asked]);
   });
 }
 
-test("a denial is a normal response without the id of a reservation or permit", async (context) => {
+test("a denial is a normal response, with a reservation that holds nothing", async (context) => {
   const { grpc, limiter } = await startDoors(context);
   const denied = decisionWith({ allowed: false, remaining: 0, retryAfterMs: null });
-  limiter.answers.set("reserve", { ...denied, id: "asked-under", cost: 5, ttlMs: 30_000 });
-  limiter.answers.set("acquire", { ...denied, id: "asked-under", cost: 1, ttlMs: 10_000 });
+  limiter.answers.set("reserve", { ...denied, ...HELD, ttlMs: 0, permitTtlMs: 0 });
   const decision = {
     policy: "api",
     key: "user:42",
@@ -119,19 +87,15 @@ test("a denial is a normal response without the id of a reservation or permit", 
     reset_after_ms: 100,
     source: "local",
   };
-  assert.deepEqual(await grpc.call("Reserve", { ...A, id: "asked-under" }), { decision });
-  assert.deepEqual(await grpc.call("Acquire", A), { decision });
+  assert.deepEqual(await grpc.call("Reserve", A), { decision, reservation: { ...HELD, ttl_ms: 0 } });
 });
 
-test("an expired permit or reservation is a normal response", async (context) => {
+test("a pending settlement and an expired reservation are normal responses", async (context) => {
   const { grpc, limiter } = await startDoors(context);
-  limiter.answers.set("settle", { ...decisionWith(), settled: false });
-  limiter.answers.set("release", false);
+  limiter.answers.set("settle", { ...decisionWith(), settled: false, pending: true });
   limiter.answers.set("extend", false);
-  const held = { ...A, id: "gone" };
-  assert.deepEqual(await grpc.call("Settle", { ...held, actual: 1 }), { decision: DECISION });
-  assert.deepEqual(await grpc.call("Release", held), {});
-  assert.deepEqual(await grpc.call("Extend", held), {});
+  assert.deepEqual(await grpc.call("Settle", { reservation }), { decision: DECISION, pending: true });
+  assert.deepEqual(await grpc.call("Extend", { reservation }), {});
 });
 
 test("delay, soft, near limit and shadow are in every decision", async (context) => {
@@ -139,29 +103,28 @@ test("delay, soft, near limit and shadow are in every decision", async (context)
   const flags = { delayMs: 250, soft: true, nearLimit: true, shadow: true };
   const wire = { ...DECISION, delay_ms: 250, soft: true, near_limit: true, shadow: true };
   const decision = decisionWith(flags);
-  for (const method of ["check", "peek", "checkEvery", "refund"] as const) {
+  for (const method of ["check", "peek", "refund"] as const) {
     limiter.answers.set(method, decision);
   }
   limiter.answers.set("checkAll", [decision]);
   assert.deepEqual(await grpc.call("CheckLimit", A), wire);
   assert.deepEqual(await grpc.call("GetStatus", A), { ...wire, limits: LIMITS });
   assert.deepEqual(await grpc.call("CheckLimits", { requests: [A] }), { decisions: [wire] });
-  assert.deepEqual(await grpc.call("CheckEvery", { requests: [A] }), { decision: wire });
   assert.deepEqual(await grpc.call("Refund", A), { decision: wire });
 });
 
 const METHODS: readonly (readonly [string, Asked, object])[] = [
-  ["CheckEvery", "checkEvery", { requests: [A] }],
   ["Reserve", "reserve", A],
-  ["Settle", "settle", { ...A, id: "i", actual: 1 }],
+  ["Settle", "settle", { reservation }],
+  ["Extend", "extend", { reservation }],
   ["Refund", "refund", A],
-  ["Acquire", "acquire", A],
-  ["Release", "release", { ...A, id: "i" }],
-  ["Extend", "extend", { ...A, id: "i" }],
+  ["Reset", "reset", A],
+  ["Block", "block", A],
 ];
 
 test("errors have the same status for every method", async (context) => {
-  const { grpc, limiter, unexpected } = await startDoors(context);
+  const { grpc, limiter, unexpected, access } = await startDoors(context);
+  access.update(ALL_RIGHTS);
   const errors: readonly (readonly [Error, status, string])[] = [
     [
       new TidegateError("INVALID_REQUEST", 'id must be a string, got ""', { field: "id" }),
@@ -204,8 +167,15 @@ test("an unreadable message gets a reason and does not reach the limiter", async
   const more = Array.from({ length: 257 }, () => A);
   const code = status.INVALID_ARGUMENT;
   const cases: readonly (readonly [string, object, string])[] = [
-    ["CheckEvery", { requests: more }, "requests must be at most 256, got more"],
-    ["Settle", { ...A, id: "i" }, "actual must be the units actually used, got nothing"],
+    ["CheckLimit", { requests: more }, "requests must be at most 256, got more"],
+    ["Settle", { used: more }, "used must be at most 256, got more"],
+    ["Settle", { reservation: { ttl_ms: -1 } }, "ttl_ms must be a number from 0 to 86400000, got -1"],
+    ["CheckLimit", { cost_by_unit: { ...Array(65).fill(1) } }, "cost_by_unit must be at most 64, got more"],
+    ["CheckLimit", { cost: 1, cost_by_unit: { tokens: 1 } }, "cost must be left out beside cost_by_unit"],
+    ["CheckLimit", { key: "a", requests: [A] }, 'key must be left out beside requests: each request has its own, got "a"'],
+    ["CheckLimits", { requests: [{ requests: [A] }] }, "requests[0].requests must be left out: a list has no lists"],
+    ["CheckLimit", { requests: [{ limits_json: "[" }] }, 'requests[0].limits must be a list of at most 8 limits, got "["'],
+    ["CheckLimit", { limits_json: "[".repeat(600_000) }, "a message with limits_json may have 524288 bytes at most"],
   ];
   for (const [method, request, details] of cases) {
     await assert.rejects(grpc.call(method, request), { code, details });

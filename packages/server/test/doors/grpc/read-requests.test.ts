@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { TidegateError } from "tidegate";
 import { sized } from "../../../../../test/support/size.ts";
 import * as decoders from "../../../src/doors/grpc/read-requests.ts";
 import { WireError } from "../../../src/net/protobuf/wire-reader.ts";
@@ -9,13 +10,13 @@ import { withoutUndefined } from "./without-undefined.ts";
 
 type Decoded<T> = { readonly value: T } | { readonly wrong: string };
 
-/** Makes a decoder return its WireError. Any other error fails the test. */
+/** Makes a decoder return its error about the message. Any other error fails the test. */
 function caught<T>(read: (bytes: Buffer) => T): (bytes: Buffer) => Decoded<T> {
   return (bytes) => {
     try {
       return { value: withoutUndefined(read(bytes)) };
     } catch (error) {
-      if (error instanceof WireError) return { wrong: error.message };
+      if (error instanceof WireError || error instanceof TidegateError) return { wrong: error.message };
       throw error;
     }
   };
@@ -23,27 +24,25 @@ function caught<T>(read: (bytes: Buffer) => T): (bytes: Buffer) => Decoded<T> {
 
 const decodeBatchRequest = caught(decoders.decodeBatchRequest);
 const decodeCheckRequest = caught(decoders.decodeCheckRequest);
-const decodeEveryRequest = caught(decoders.decodeEveryRequest);
 const decodeHeldRequest = caught(decoders.decodeHeldRequest);
 const decodeReserveRequest = caught(decoders.decodeReserveRequest);
-const decodeSettleRequest = caught(decoders.decodeSettleRequest);
 const decodeStatusRequest = caught(decoders.decodeStatusRequest);
 
 const int64 = fc.oneof(
   fc.maxSafeInteger(),
   fc.constantFrom(0, -1, 1, 2 ** 31, 2 ** 32, -(2 ** 32), 2 ** 62, -(2 ** 63)),
 );
-const check = fc.record(
-  { policy: text(70), key: text(1_100), cost: int64, id: text(130) },
-  { requiredKeys: ["policy", "key"], noNullPrototype: true },
-);
-const unnamed = check.map(({ id: _, ...message }) => message);
-const reserve = fc.record(
-  { policy: text(70), key: text(1_100), cost: int64, id: text(130), ttl_ms: int64 },
-  { requiredKeys: ["policy", "key"], noNullPrototype: true },
-);
-const held = fc.record({ policy: text(70), key: text(1_100), id: text(130) });
-const settle = fc.record({ policy: text(70), key: text(1_100), id: text(130), actual: int64 });
+const record = (fields: Record<string, fc.Arbitrary<unknown>>) => fc.record(fields, { requiredKeys: [], noNullPrototype: true });
+const both = (a: fc.Arbitrary<Message>, b: fc.Arbitrary<Message>) => fc.tuple(a, b).map(([one, other]) => ({ ...one, ...other }));
+const LIMITS = JSON.stringify([{ algorithm: "fixed-window", limit: 5, window: "1s" }]);
+const units = fc.dictionary(fc.stringMatching(/^[a-z]{0,9}$/), int64, { minKeys: 1, maxKeys: 3, noNullPrototype: true });
+const cost = fc.oneof(record({ cost: int64 }), record({ cost_by_unit: units }));
+const keyed = record({ policy: text(70), key: text(1_100), plan: text(9), limits_json: fc.constantFrom("", LIMITS) });
+const unnamed = both(keyed, cost);
+const named = both(unnamed, record({ id: text(130) }));
+const requests = fc.array(unnamed, { minLength: 1, maxLength: 9 });
+const check = fc.oneof(named, record({ id: text(130), requests }));
+const reservation = record({ id: text(130), ttl_ms: fc.nat(86_400_000), requests });
 
 type Message = Readonly<Record<string, unknown>>;
 
@@ -51,72 +50,63 @@ interface Codec {
   readonly messages: readonly string[];
   readonly decode: (bytes: Buffer) => Decoded<unknown>;
   readonly given: fc.Arbitrary<Message>;
-  /** The limiter's expected argument for a message with any subset of its fields; undefined if it must be refused. */
+  /** The limiter's expected argument for a message with any subset of its fields. Throws if it may be refused. */
   readonly expected: (message: Message) => unknown;
 }
 
-/** A policy that is empty is not named; a key that is absent is empty. */
-function asked({ policy, key = "", ...rest }: Message): Message {
-  return policy === undefined || policy === "" ? { key, ...rest } : { policy, key, ...rest };
+/** An empty policy, plan or list of limits is absent. A key that is absent is empty, except beside a list. */
+function asked({ policy, key, plan, limits_json, cost_by_unit, requests, ...rest }: Message): Message {
+  const isWrong = (cost_by_unit && "cost" in rest) || (limits_json && limits_json !== LIMITS);
+  if (isWrong) throw new RangeError("the message may be rejected");
+  return withoutUndefined({
+    policy: policy || undefined,
+    key: key || (requests ? undefined : ""),
+    plan: plan || undefined,
+    limits: limits_json ? JSON.parse(LIMITS) : undefined,
+    cost: cost_by_unit,
+    requests: requests && askedAll(requests),
+    ...rest,
+  });
 }
 
 const askedAll = (requests: unknown = []) => (requests as Message[]).map(asked);
 
+function askedHeld({ reservation = {}, used = [] }: Message): Message {
+  const { id = "", ttl_ms = undefined, requests = [] } = reservation as Message;
+  if (Number(ttl_ms) < 0 || Number(ttl_ms) > 86_400_000) throw new RangeError("the message is rejected");
+  const costs = askedAll(used).map(({ cost }) => cost ?? null);
+  return withoutUndefined({ id, ttlMs: ttl_ms, requests: askedAll(requests), used: costs.length > 1 ? costs : (costs[0] ?? undefined) });
+}
+
 const CODECS: readonly Codec[] = [
+  { messages: ["CheckLimitRequest"], decode: decodeCheckRequest, given: check, expected: asked },
+  { messages: ["GetStatusRequest"], decode: decodeStatusRequest, given: unnamed, expected: asked },
+  { messages: ["ResetRequest"], decode: decodeStatusRequest, given: keyed, expected: asked },
+  { messages: ["RefundRequest"], decode: caught(decoders.decodeRefundRequest), given: named, expected: asked },
   {
-    messages: ["CheckLimitRequest", "RefundRequest", "AcquireRequest"],
-    decode: decodeCheckRequest,
-    given: check,
-    expected: asked,
-  },
-  {
-    messages: ["GetStatusRequest"],
-    decode: decodeStatusRequest,
-    given: unnamed,
-    expected: asked,
+    messages: ["BlockRequest"],
+    decode: caught(decoders.decodeBlockRequest),
+    given: both(keyed, record({ duration_ms: int64 })),
+    expected: ({ duration_ms = 0, ...message }) => asked({ ...message, duration: duration_ms }),
   },
   {
     messages: ["ReserveRequest"],
     decode: decodeReserveRequest,
-    given: reserve,
-    expected({ ttl_ms, ...message }) {
-      return ttl_ms === undefined ? asked(message) : { ...asked(message), ttl: ttl_ms };
-    },
+    given: both(check, record({ ttl_ms: int64 })),
+    expected: ({ ttl_ms, ...message }) => asked({ ...message, ttl: ttl_ms }),
   },
-  {
-    messages: ["ReleaseRequest", "ExtendRequest"],
-    decode: decodeHeldRequest,
-    given: held,
-    expected: (message) => asked({ id: "", ...message }),
-  },
+  { messages: ["ExtendRequest"], decode: decodeHeldRequest, given: record({ reservation }), expected: askedHeld },
   {
     messages: ["SettleRequest"],
-    decode: decodeSettleRequest,
-    given: settle,
-    expected({ actual, ...message }) {
-      if (actual === undefined) return undefined;
-      return { ...asked({ id: "", ...message }), actual };
-    },
+    decode: decodeHeldRequest,
+    given: record({ reservation, used: fc.array(cost, { maxLength: 3 }) }),
+    expected: askedHeld,
   },
   {
     messages: ["CheckLimitsRequest"],
     decode: decodeBatchRequest,
-    given: fc.record({ requests: fc.array(check, { maxLength: 20 }) }),
+    given: fc.record({ requests: fc.array(named, { maxLength: 20 }) }),
     expected: ({ requests }) => ({ requests: askedAll(requests) }),
-  },
-  {
-    messages: ["CheckEveryRequest"],
-    decode: decodeEveryRequest,
-    given: fc.record(
-      { requests: fc.array(unnamed, { maxLength: 20 }), id: text(130) },
-      { requiredKeys: ["requests"], noNullPrototype: true },
-    ),
-    expected({ requests, id }) {
-      const all = askedAll(requests);
-      return all.some((request) => "id" in request)
-        ? undefined
-        : { requests: all, ...(id !== undefined && { id }) };
-    },
   },
 ];
 
@@ -145,15 +135,25 @@ for (const codec of CODECS) {
           if ("wrong" in answer) assert.ok(answer.wrong.length > 0);
           const oracle = decodeCanonical(name, bytes);
           if (oracle === undefined) continue;
-          if (expected(oracle) === undefined) continue;
+          const value = orUndefined(() => expected(oracle));
+          if (value === undefined) continue;
           messagesRead += 1;
-          assert.deepEqual(answer, { value: expected(oracle) });
+          assert.deepEqual(answer, { value });
         }
       }),
       { numRuns: 2_000 },
     );
     assert.ok(messagesRead > 20, `only ${messagesRead} were messages`);
   });
+}
+
+function orUndefined(get: () => unknown): unknown {
+  try {
+    return get();
+  } catch (error) {
+    if (error instanceof RangeError) return undefined;
+    throw error;
+  }
 }
 
 function mutate(bytes: Buffer, [where, value, how]: readonly [number, number, string]): Buffer {
@@ -166,7 +166,7 @@ function mutate(bytes: Buffer, [where, value, how]: readonly [number, number, st
   return copy;
 }
 
-test("reading random bytes throws nothing but WireError", () => {
+test("reading random bytes throws nothing but errors about the message", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
       for (const codec of CODECS) {
@@ -186,9 +186,6 @@ test("an empty policy equals a missing one", () => {
     assert.deepEqual(decodeReserveRequest(encode("ReserveRequest", { ...message, ttl_ms: 5 })), {
       value: { key: "a", ttl: 5 },
     });
-    assert.deepEqual(decodeHeldRequest(encode("ReleaseRequest", { ...message, id: "i" })), {
-      value: { key: "a", id: "i" },
-    });
   }
   const requests = [
     { policy: "api", key: "a" },
@@ -200,26 +197,6 @@ test("an empty policy equals a missing one", () => {
   });
 });
 
-test("a settlement needs actual, even if it is 0", () => {
-  const reservation = { policy: "api", key: "a", id: "i" };
-  assert.deepEqual(decodeSettleRequest(encode("SettleRequest", reservation)), {
-    wrong: "actual must be the units actually used, got nothing",
-  });
-  assert.deepEqual(decodeSettleRequest(encode("SettleRequest", { ...reservation, actual: 0 })), {
-    value: { ...reservation, actual: 0 },
-  });
-});
-
-test("a call with several requests has one id", () => {
-  const requests = [
-    { policy: "api", key: "a" },
-    { policy: "api", key: "b", id: "own" },
-  ];
-  assert.deepEqual(decodeEveryRequest(encode("CheckEveryRequest", { requests, id: "all" })), {
-    wrong: "requests[1].id must be left out: the whole call has one id",
-  });
-});
-
 test("GetStatus ignores the id", () => {
   const bytes = encode("CheckLimitRequest", { policy: "api", key: "a", cost: 2, id: "i" });
   assert.deepEqual(decodeStatusRequest(bytes), { value: { policy: "api", key: "a", cost: 2 } });
@@ -228,9 +205,9 @@ test("GetStatus ignores the id", () => {
 test("unknown fields of every type are skipped", () => {
   const known = encode("CheckLimitRequest", { policy: "api", key: "a", cost: 3 });
   const unknown = [
-    ["varint", [0x38, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01]],
-    ["64 bits", [0x39, 1, 2, 3, 4, 5, 6, 7, 8]],
-    ["bytes", [0x3a, 2, 0xff, 0xfe]],
+    ["varint", [0x50, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01]],
+    ["64 bits", [0x51, 1, 2, 3, 4, 5, 6, 7, 8]],
+    ["bytes", [0x52, 2, 0xff, 0xfe]],
     ["a group in a group", [0x3b, 0x43, 0x08, 1, 0x44, 0x3c]],
     ["32 bits", [0x45, 1, 2, 3, 4]],
     ["a cost of another type", [0x1d, 1, 2, 3, 4]],
@@ -254,12 +231,12 @@ test("if a field appears twice, the last value counts, as in protobuf", () => {
 test("a truncated message is read like protobufjs, or rejected", () => {
   // protobufjs reads a string at the very end though it is cut off, if it is not in a message of its own.
   const requests = [{ policy: "api", key: "user:42", cost: 300 }, { key: "é€😀" }];
-  const bytes = encode("CheckEveryRequest", { requests });
+  const bytes = encode("CheckLimitRequest", { requests });
   let refused = 0;
   for (let length = 0; length < bytes.length; length += 1) {
     const cut = bytes.subarray(0, length);
-    const answer = decodeEveryRequest(cut);
-    assert.equal("value" in answer, isMessage("CheckEveryRequest", cut), `cut at ${length}`);
+    const answer = decodeCheckRequest(cut);
+    assert.equal("value" in answer, isMessage("CheckLimitRequest", cut), `cut at ${length}`);
     if ("wrong" in answer) refused += 1;
   }
   assert.ok(refused > 20);
@@ -286,13 +263,13 @@ test("errors name the problem", () => {
   const inBatch = Buffer.from([0x0a, 0, 0x0a, 3, 0x12, 1, 0xff]);
   const wrong = "requests[1].key must be a string in UTF-8";
   assert.deepEqual(decodeBatchRequest(inBatch), { wrong });
-  assert.deepEqual(decodeEveryRequest(inBatch), { wrong });
+  assert.deepEqual(decodeCheckRequest(Buffer.from([0x4a, 0, 0x4a, 3, 0x12, 1, 0xff])), { wrong });
 });
 
 test("the largest batch is read, and one more request is rejected", () => {
   for (const [name, read, most] of [
     ["CheckLimitsRequest", decodeBatchRequest, 1_000],
-    ["CheckEveryRequest", decodeEveryRequest, 256],
+    ["CheckLimitRequest", decodeCheckRequest, 256],
   ] as const) {
     const requests = Array.from({ length: most }, (_, index) => ({ policy: "a", key: `${index}` }));
     const bytes = encode(name, { requests });
@@ -301,7 +278,7 @@ test("the largest batch is read, and one more request is rejected", () => {
     assert.deepEqual(Array.isArray(value) ? value : (value as { requests: object }).requests, [
       ...requests,
     ]);
-    const more = Buffer.concat([bytes, Buffer.from([0x0a, 0])]);
+    const more = Buffer.concat([bytes, encode(name, { requests: [{}] })]);
     assert.deepEqual(read(more), { wrong: `requests must be at most ${most}, got more` });
   }
 });

@@ -1,19 +1,21 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import type { Decision, LimitStatus } from "tidegate";
+import { type Decision, fixedWindow, type LimitStatus } from "tidegate";
 import { sized } from "../../../../../test/support/size.ts";
+import { decodeHeldRequest } from "../../../src/doors/grpc/read-requests.ts";
 import {
   encodeDecision,
   encodeDecisions,
   encodeDone,
-  encodeHold,
   encodeOnlyDecision,
+  encodeReservation,
   encodeSettlement,
   encodeStatus,
 } from "../../../src/doors/grpc/write-responses.ts";
 import { decisionWith } from "../../service-support.ts";
-import { decode, text } from "./proto-oracle.ts";
+import { decode, encode, text } from "./proto-oracle.ts";
+import { withoutUndefined } from "./without-undefined.ts";
 
 const count = fc.oneof(
   fc.nat({ max: 300 }),
@@ -38,13 +40,13 @@ const decision: fc.Arbitrary<Decision> = fc.record(
   },
   { noNullPrototype: true },
 );
-const held = fc.record({ id: text(130), cost: fc.maxSafeNat(), ms: count });
 
 /** Returns a decision as the proto file defines it. */
 function onTheWire(given: Decision): object {
-  const { limitName, retryAfterMs, resetAfterMs, delayMs, nearLimit, ...same } = given;
+  const { parts = [], limitName, retryAfterMs, resetAfterMs, delayMs, nearLimit, ...same } = given;
   const message = {
     ...same,
+    parts: parts.map((part) => (part ? onTheWire(part) : decode("CheckLimitResponse", Buffer.alloc(0)))),
     limit_name: limitName,
     reset_after_ms: resetAfterMs,
     delay_ms: delayMs,
@@ -61,35 +63,29 @@ function read(name: string, bytes: Buffer): object {
 
 test("protobufjs reads a written decision", () => {
   fc.assert(
-    fc.property(decision, (given) => {
+    fc.property(decision, fc.array(fc.option(decision, { nil: undefined }), { maxLength: 3 }), (one, parts) => {
+      const given = { ...one, parts };
       const bytes = encodeDecision(given);
       assert.deepEqual({ ...decode("CheckLimitResponse", bytes) }, onTheWire(given));
-      for (const name of ["CheckEveryResponse", "RefundResponse"]) {
-        const expected = { decision: onTheWire(given) };
-        assert.deepEqual(read(name, encodeOnlyDecision(given)), expected);
-      }
+      assert.deepEqual(read("RefundResponse", encodeOnlyDecision(given)), { decision: onTheWire(given) });
     }),
     { numRuns: sized(500) },
   );
 });
 
 const limitStatus: fc.Arbitrary<LimitStatus> = fc.record(
-  { name: text(70), limit: count, remaining: count, resetAfterMs: count },
+  { name: text(70), unit: text(70), limit: count, remaining: count, resetAfterMs: count },
   { noNullPrototype: true },
 );
 
 test("protobufjs reads a written status with all its limits", () => {
   fc.assert(
-    fc.property(decision, fc.array(limitStatus, { maxLength: 8 }), (given, limits) => {
-      const { limits: read, ...rest } = decode(
-        "GetStatusResponse",
-        encodeStatus({ ...given, limits }),
-      );
-      assert.deepEqual(rest, onTheWire(given));
-      assert.deepEqual(
-        (read as object[]).map((one) => ({ ...one })),
-        limits.map(({ resetAfterMs, ...same }) => ({ ...same, reset_after_ms: resetAfterMs })),
-      );
+    fc.property(decision, fc.array(limitStatus, { maxLength: 8 }), text(70), text(300), (given, limits, plan, override) => {
+      const status = { ...given, limits, plan, override };
+      const { parts: _, ...own } = onTheWire(given) as { parts: unknown };
+      const written = limits.map(({ resetAfterMs, ...same }) => ({ ...same, reset_after_ms: resetAfterMs }));
+      const expected = { ...own, limits: written, plan, override, candidate: null };
+      assert.deepEqual(decode("GetStatusResponse", encodeStatus({ ...status, candidate: status })), { ...expected, candidate: expected });
     }),
     { numRuns: 200 },
   );
@@ -112,31 +108,35 @@ test("protobufjs reads written decisions, and messages share no bytes", () => {
   );
 });
 
-test("protobufjs reads written reservations and permits; denied ones have no id", () => {
+const request = fc.record(
+  {
+    key: text(1_100),
+    policy: fc.constant("api"),
+    plan: fc.constant("pro"),
+    cost: fc.oneof(count, fc.record({ tokens: count, images: count }, { noNullPrototype: true })),
+    limits: fc.constant([fixedWindow({ limit: 5, window: "1s" })]),
+  },
+  { requiredKeys: ["key"], noNullPrototype: true },
+);
+const held = fc.record({ id: text(130), ttlMs: fc.nat(86_400_000), requests: fc.array(request, { maxLength: 9 }) });
+
+test("a written reservation can be sent back to settle it", () => {
   fc.assert(
-    fc.property(decision, held, (given, { id, cost, ms }) => {
-      const named = given.allowed ? { id, cost } : { id: "", cost: 0 };
-      const heldMs = given.allowed ? ms : 0;
-      const expected = { decision: onTheWire(given), ...named };
-      const reservation = encodeHold({ ...given, id, cost, ttlMs: ms });
-      assert.deepEqual(read("ReserveResponse", reservation), { ...expected, ttl_ms: heldMs });
-      const permit = encodeHold({ ...given, id, cost, ttlMs: ms });
-      assert.deepEqual(read("AcquireResponse", permit), { ...expected, ttl_ms: heldMs });
+    fc.property(decision, held, count, (given, own, permitTtlMs) => {
+      const { reservation, ...rest } = decode("ReserveResponse", encodeReservation({ ...given, ...own, permitTtlMs }));
+      assert.deepEqual(rest, { decision: onTheWire(given), permit_ttl_ms: permitTtlMs });
+      assert.deepEqual(withoutUndefined(decodeHeldRequest(encode("SettleRequest", { reservation }))), { ...own });
     }),
     { numRuns: sized(500) },
   );
 });
 
-test("protobufjs reads written settlements, releases and extensions", () => {
+test("protobufjs reads written settlements and extensions", () => {
   fc.assert(
-    fc.property(decision, fc.boolean(), (given, done) => {
-      const expected = { decision: onTheWire(given), settled: done };
-      assert.deepEqual(
-        read("SettleResponse", encodeSettlement({ ...given, settled: done })),
-        expected,
-      );
-      assert.deepEqual({ ...decode("ReleaseResponse", encodeDone(done)) }, { released: done });
-      assert.deepEqual({ ...decode("ExtendResponse", encodeDone(done)) }, { extended: done });
+    fc.property(decision, fc.boolean(), fc.boolean(), (given, settled, pending) => {
+      const expected = { decision: onTheWire(given), settled, pending };
+      assert.deepEqual(read("SettleResponse", encodeSettlement({ ...given, settled, pending })), expected);
+      assert.deepEqual({ ...decode("ExtendResponse", encodeDone(settled)) }, { extended: settled });
     }),
   );
 });
@@ -165,9 +165,14 @@ test("a batch of 1,000 decisions with the longest keys is complete", () => {
 
 test("the buffer has room for the longest decision after any message", () => {
   const id = "\u{ffff}".repeat(128);
-  const expected = { decision: onTheWire(LARGEST), id, cost: 999_999_999_999_999, ttl_ms: MOST };
-  for (let times = 0; times < 20; times += 1) {
-    const bytes = encodeHold({ ...LARGEST, id, cost: 999_999_999_999_999, ttlMs: MOST });
-    assert.deepEqual(read("ReserveResponse", bytes), expected);
+  const requests = [{ key: LARGEST.key, cost: { [id]: MOST } }];
+  for (let parts = 0; parts < 20; parts += 1) {
+    const given = { ...LARGEST, parts: Array(parts).fill(LARGEST) };
+    const bytes = encodeReservation({ ...given, id, requests, ttlMs: MOST, permitTtlMs: MOST });
+    assert.deepEqual(decode("ReserveResponse", bytes), {
+      decision: onTheWire(given),
+      reservation: { id, ttl_ms: MOST, requests: [{ key: LARGEST.key, cost_by_unit: { [id]: MOST }, policy: "", plan: "", limits_json: "" }] },
+      permit_ttl_ms: MOST,
+    });
   }
 });

@@ -3,13 +3,17 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { denialProblem, TidegateError } from "tidegate";
-import { type Asked, countTimed, startDoors } from "../../door-support.ts";
+import { ALL_RIGHTS, type Asked, countTimed, startDoors } from "../../door-support.ts";
 import { decisionWith } from "../../service-support.ts";
 
 const A = { policy: "api", key: "user:42" };
 const FIELDS =
   '"allowed":true,"policy":"api","key":"user:42","limitName":"api","limit":100,"remaining":99,' +
   '"retryAfterMs":0,"resetAfterMs":100,"delayMs":0,"soft":false,"nearLimit":false,"shadow":false,"source":"local"';
+const CHOSEN = { key: "a", cost: { tokens: 5 }, limits: [{ algorithm: "concurrency", limit: 1, ttl: "1s" }] };
+const HELD = { id: "r-1", requests: [{ key: "a", cost: 5 }], ttlMs: 30_000 };
+const RESERVED = `{${FIELDS},${JSON.stringify({ ...HELD, permitTtlMs: 10_000 }).slice(1)}`;
+const SETTLED = `{${FIELDS},"settled":true,"pending":false}`;
 
 const CALLS: readonly (readonly [
   path: string,
@@ -17,7 +21,8 @@ const CALLS: readonly (readonly [
   asked: readonly [Asked, ...unknown[]],
   text: string,
 ])[] = [
-  ["check", { ...A, id: "i", cost: 0 }, ["check", { ...A, id: "i", cost: 0 }], `{${FIELDS}}`],
+  ["check", { ...A, id: "i", cost: 0 }, ["check", { ...A, cost: 0 }, { id: "i" }], `{${FIELDS}}`],
+  ["check", CHOSEN, ["check", CHOSEN], `{${FIELDS}}`],
   ["check", { key: "a" }, ["check", { key: "a" }], `{${FIELDS}}`],
   [
     "check-all",
@@ -25,54 +30,25 @@ const CALLS: readonly (readonly [
     ["checkAll", [{ key: "a", id: "i" }, A]],
     `{"decisions":[{${FIELDS}},{${FIELDS}}]}`,
   ],
-  [
-    "check-every",
-    { requests: [A, { key: "b", cost: 2 }] },
-    ["checkEvery", [A, { key: "b", cost: 2 }], {}],
-    `{${FIELDS}}`,
-  ],
-  ["check-every", { requests: [A], id: "all" }, ["checkEvery", [A], { id: "all" }], `{${FIELDS}}`],
-  ["check-every", { requests: [] }, ["checkEvery", [], {}], `{${FIELDS}}`],
-  [
-    "reserve",
-    { ...A, cost: 5, ttl: "30s", id: "mine" },
-    ["reserve", { ...A, cost: 5, ttl: "30s", id: "mine" }],
-    `{${FIELDS},"id":"r-1","cost":5,"ttlMs":30000}`,
-  ],
-  [
-    "reserve",
-    { key: "a" },
-    ["reserve", { key: "a" }],
-    `{${FIELDS},"id":"r-1","cost":5,"ttlMs":30000}`,
-  ],
-  [
-    "settle",
-    { ...A, id: "r-1", actual: 3 },
-    ["settle", { ...A, id: "r-1" }, 3],
-    `{${FIELDS},"settled":true}`,
-  ],
-  [
-    "settle",
-    { key: "a", id: "r-1", actual: 0 },
-    ["settle", { key: "a", id: "r-1" }, 0],
-    `{${FIELDS},"settled":true}`,
-  ],
-  ["refund", { ...A, cost: 2, id: "i" }, ["refund", { ...A, cost: 2, id: "i" }], `{${FIELDS}}`],
-  [
-    "acquire",
-    { key: "a", id: "p-1" },
-    ["acquire", { key: "a", id: "p-1" }],
-    `{${FIELDS},"id":"p-1","cost":1,"ttlMs":10000}`,
-  ],
-  ["release", { ...A, id: "p-1" }, ["release", { ...A, id: "p-1" }], '{"released":true}'],
-  ["extend", { key: "a", id: "p-1" }, ["extend", { key: "a", id: "p-1" }], '{"extended":true}'],
+  ["check", { requests: [A, CHOSEN] }, ["check", [A, CHOSEN]], `{${FIELDS}}`],
+  ["check", { requests: [A], id: "all" }, ["check", [A], { id: "all" }], `{${FIELDS}}`],
+  ["reserve", { ...A, cost: 5, ttl: "30s", id: "mine" }, ["reserve", { ...A, cost: 5 }, { ttl: "30s", id: "mine" }], RESERVED],
+  ["reserve", { requests: [{ ...A, plan: "pro" }] }, ["reserve", [{ ...A, plan: "pro" }], {}], RESERVED],
+  ["settle", { ...JSON.parse(RESERVED), used: { tokens: 3 } }, ["settle", HELD, { tokens: 3 }], SETTLED],
+  ["settle", { ...HELD, used: [0, null] }, ["settle", HELD, [0, undefined]], SETTLED],
+  ["settle", { key: "a", id: "r-1" }, ["settle", { key: "a", id: "r-1" }], SETTLED],
+  ["extend", JSON.parse(RESERVED), ["extend", HELD], '{"extended":true}'],
+  ["refund", { ...A, cost: 2, id: "i" }, ["refund", { ...A, cost: 2 }, { id: "i" }], `{${FIELDS}}`],
+  ["reset", A, ["reset", A], "{}"],
+  ["block", { ...A, duration: "4s" }, ["block", A, "4s"], "{}"],
 ];
 
-const DECISIONS = ["check", "check-every", "reserve", "settle", "refund", "acquire"];
+const DECISIONS = ["check", "reserve", "settle", "refund"];
 
 for (const [path, body, asked, text] of CALLS) {
   test(`POST /v1/${path} ${JSON.stringify(body)} calls ${asked[0]}`, async (context) => {
-    const { http, limiter } = await startDoors(context);
+    const { http, limiter, access } = await startDoors(context);
+    access.update(ALL_RIGHTS);
     const answer = await http("POST", `/v1/${path}`, body);
     assert.deepEqual([answer.status, answer.text], [200, text]);
     assert.deepEqual(limiter.calls, [asked]);
@@ -90,31 +66,31 @@ test("GET /v1/status uses the default policy if none is named", async (context) 
   assert.deepEqual(limiter.calls, [["peek", { key: "a", cost: 2 }]]);
 });
 
-test("a denial is a 200 with Retry-After, without the id of a reservation or permit", async (context) => {
+test("a denial is a 200 with Retry-After and problem details", async (context) => {
   const { http, limiter } = await startDoors(context);
   const denied = decisionWith({ allowed: false, remaining: 0, retryAfterMs: 2_000 });
-  limiter.answers.set("reserve", { ...denied, id: "asked-under", cost: 5, ttlMs: 30_000 });
-  limiter.answers.set("acquire", { ...denied, id: "asked-under", cost: 1, ttlMs: 10_000 });
-  limiter.answers.set("checkEvery", denied);
-  const bodies = { reserve: A, acquire: A, "check-every": { requests: [A] } };
-  for (const [path, body] of Object.entries(bodies)) {
-    const answer = await http("POST", `/v1/${path}`, body);
+  const answers = {
+    reserve: { ...denied, ...HELD, ttlMs: 0, permitTtlMs: 0 },
+    check: { ...denied, parts: [denied, null] },
+  };
+  limiter.answers.set("reserve", answers.reserve);
+  limiter.answers.set("check", { ...denied, parts: [denied, undefined] });
+  for (const [path, expected] of Object.entries(answers)) {
+    const answer = await http("POST", `/v1/${path}`, { requests: [A, { key: "b" }] });
     assert.equal(answer.status, 200);
     const problem = { ...denialProblem(denied), instance: "urn:tidegate:denial:tgd_1" };
-    assert.deepEqual(answer.json, { ...denied, problem }, path);
+    assert.deepEqual(answer.json, { ...expected, problem }, path);
     assert.equal(answer.headers["retry-after"], "2", path);
   }
 });
 
-test("an expired permit or reservation is a 200", async (context) => {
+test("a pending settlement and an expired reservation are a 200", async (context) => {
   const { http, limiter } = await startDoors(context);
-  limiter.answers.set("settle", { ...decisionWith(), settled: false });
-  limiter.answers.set("release", false);
+  limiter.answers.set("settle", { ...decisionWith(), settled: false, pending: true });
   limiter.answers.set("extend", false);
   const held = { ...A, id: "gone" };
   const post = async (path: string, body: object) => (await http("POST", path, body)).text;
-  assert.equal(await post("/v1/settle", { ...held, actual: 1 }), `{${FIELDS},"settled":false}`);
-  assert.equal(await post("/v1/release", held), '{"released":false}');
+  assert.equal(await post("/v1/settle", { ...held, used: 1 }), `{${FIELDS},"settled":false,"pending":true}`);
   assert.equal(await post("/v1/extend", held), '{"extended":false}');
 });
 
@@ -122,7 +98,7 @@ test("every field of a decision is written, and ids are returned unchanged", asy
   const { http, limiter } = await startDoors(context);
   const flags = { delayMs: 250, soft: true, nearLimit: true, shadow: true };
   const id = 'a"b\\c\u0000é😀';
-  const reservation = { ...decisionWith(flags), id, cost: 1, ttlMs: 1 };
+  const reservation = { ...decisionWith(flags), id, requests: [A], ttlMs: 1, permitTtlMs: 0 };
   limiter.answers.set("reserve", reservation);
   const answer = await http("POST", "/v1/reserve", { ...A, id });
   assert.deepEqual(answer.json, reservation);
@@ -130,7 +106,7 @@ test("every field of a decision is written, and ids are returned unchanged", asy
     answer.text,
     /"resetAfterMs":100,"delayMs":250,"soft":true,"nearLimit":true,"shadow":true,"source":"local","id":/,
   );
-  assert.deepEqual(limiter.calls, [["reserve", { ...A, id }]]);
+  assert.deepEqual(limiter.calls, [["reserve", A, { id }]]);
 });
 
 const many = (count: number) => Array.from({ length: count }, () => A);
@@ -138,28 +114,31 @@ const many = (count: number) => Array.from({ length: count }, () => A);
 const WRONG: readonly (readonly [string, unknown, string | undefined, RegExp])[] = [
   ["check", { policy: null, key: "a" }, "policy", /a policy's name, got null/],
   ["check", { ...A, id: 5 }, "id", /a string, got 5/],
-  ["check", { ...A, ttl: "1s" }, "ttl", /unknown field "ttl"; known are policy, key, cost, id$/],
+  ["check", { ...A, ttl: "1s" }, "ttl", /unknown field "ttl"; known are policy, key, plan, limits, cost, id, requests$/],
   ["check-all", { requests: [A], id: "i" }, "id", /unknown field/],
-  ["check-every", A, "policy", /unknown field "policy"; known are requests, id/],
-  ["check-every", {}, "requests", /a list of at most 256 requests, got nothing/],
-  ["check-every", { requests: many(257) }, "requests", /at most 256, got 257/],
-  ["check-every", { requests: [A, 1] }, "requests[1]", /an object with policy, key, .* got 1/],
-  ["check-every", { requests: [A], id: {} }, "id", /a string, got \{\}/],
-  ["check-every", { requests: [{ ...A, id: "i" }] }, "requests[0].id", /unknown field/],
+  ["check", { ...A, requests: [A] }, "policy", /left out beside requests/],
+  ["check", { requests: many(257) }, "requests", /at most 256, got 257/],
+  ["check", { requests: [A, 1] }, "requests[1]", /an object with policy, key, .* got 1/],
+  ["check", { requests: [A], id: {} }, "id", /a string, got \{\}/],
+  ["check", { requests: [{ ...A, id: "i" }] }, "requests[0].id", /unknown field/],
+  ["check", { ...A, cost: [1] }, "cost", /a whole number, or one for each unit/],
+  ["check", { ...A, cost: { tokens: "5" } }, "cost", /a whole number, or one for each unit/],
+  ["check", { ...A, cost: { ...Array(65).fill(1) } }, "cost", /a whole number, or one for each unit/],
+  ["check", { ...A, plan: 1 }, "plan", /a plan's name, got 1/],
+  ["check", { ...A, limits: Array(9).fill({}) }, "limits", /at most 8, got 9/],
+  ["check", { ...A, limits: [{ limit: [[]] }] }, "limits[0]", /a limit such as/],
   ["reserve", { ...A, ttl: 30 }, "ttl", /a duration such as "30s", got 30/],
-  ["reserve", { ...A, cost: "5" }, "cost", /a whole number, got "5"/],
-  ["reserve", { ...A, actual: 5 }, "actual", /unknown field/],
-  ["settle", { ...A, actual: 1 }, "id", /a string, got nothing/],
-  ["settle", { ...A, id: "i" }, "actual", /a whole number, got nothing/],
-  ["settle", { ...A, id: "i", actual: null }, "actual", /a whole number, got null/],
-  ["settle", { ...A, id: "i", actual: 1, cost: 1 }, "cost", /unknown field/],
-  ["settle", { id: "i", actual: 1 }, "key", /a string, got nothing/],
-  ["refund", { ...A, actual: 1 }, "actual", /unknown field/],
-  ["acquire", { ...A, ttl: "1s" }, "ttl", /unknown field/],
-  ["release", A, "id", /a string, got nothing/],
-  ["release", { ...A, id: "i", cost: 1 }, "cost", /unknown field/],
+  ["reserve", { ...A, cost: "5" }, "cost", /a whole number, .* got "5"/],
+  ["reserve", { ...A, used: 5 }, "used", /unknown field/],
+  ["settle", { ...A, used: 1 }, "id", /a string, got nothing/],
+  ["settle", { ...HELD, used: null }, "used", /a whole number, .* got null/],
+  ["settle", { ...HELD, actual: 1 }, "actual", /unknown field/],
+  ["settle", { ...HELD, ttlMs: 1e9 }, "ttlMs", /from 0 to 86400000/],
+  ["refund", { requests: [A] }, "requests", /unknown field/],
+  ["reset", { ...A, cost: 1 }, "cost", /unknown field/],
+  ["block", { ...A, duration: 4 }, "duration", /a duration such as "30s", got 4/],
   ["extend", { ...A, id: null }, "id", /a string, got null/],
-  ["extend", [], undefined, /must be an object with policy, key, id, got \[\]/],
+  ["extend", [], undefined, /must be an object with policy, key, .* got \[\]/],
 ];
 
 test("an invalid request gets a problem that names the field and does not reach the limiter", async (context) => {
@@ -176,17 +155,18 @@ test("an invalid request gets a problem that names the field and does not reach 
 });
 
 const METHODS: readonly (readonly [string, Asked, object])[] = [
-  ["check-every", "checkEvery", { requests: [A] }],
+  ["peek", "peek", A],
   ["reserve", "reserve", A],
-  ["settle", "settle", { ...A, id: "i", actual: 1 }],
+  ["settle", "settle", HELD],
+  ["extend", "extend", HELD],
   ["refund", "refund", A],
-  ["acquire", "acquire", A],
-  ["release", "release", { ...A, id: "i" }],
-  ["extend", "extend", { ...A, id: "i" }],
+  ["reset", "reset", A],
+  ["block", "block", { ...A, duration: "1s" }],
 ];
 
 test("errors have the same problem document on every route", async (context) => {
-  const { http, limiter, unexpected } = await startDoors(context);
+  const { http, limiter, unexpected, access } = await startDoors(context);
+  access.update(ALL_RIGHTS);
   const request = (message: string) => new TidegateError("INVALID_REQUEST", message);
   const errors: readonly (readonly [Error, number, string])[] = [
     [request("ttl must be a duration, got -1"), 400, "invalid-request"],

@@ -2,10 +2,9 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { Ajv2020, type ValidateFunction } from "ajv/dist/2020.js";
-import { concurrency } from "tidegate";
 import { MAX_EVERY } from "tidegate/validation";
 import { MAX_BATCH } from "../../../src/calls/requests.ts";
-import { startDoors } from "../../door-support.ts";
+import { ALL_RIGHTS, startDoors } from "../../door-support.ts";
 import { gossipWith } from "../../node/peers/support.ts";
 import {
   createManualTimers,
@@ -60,7 +59,7 @@ test("the service has each route of the document, with its method", async (conte
 
 test("the document has the limits of the service", () => {
   const most = (name: string) => openApi.components.schemas[name]!.properties.requests!.maxItems;
-  assert.deepEqual([most("CheckAllRequest"), most("CheckEveryRequest")], [MAX_BATCH, MAX_EVERY]);
+  assert.deepEqual([most("CheckAllRequest"), most("CheckRequest")], [MAX_BATCH, MAX_EVERY]);
 });
 
 test("every reference resolves, and every example matches its schema", () => {
@@ -83,17 +82,6 @@ test("every reference resolves, and every example matches its schema", () => {
   }
   for (const response of Object.values(openApi.components.responses)) check(response.content);
   assert.ok(examples > 20);
-});
-
-test("a permit costs at least 1, in the document and in the service", async (context) => {
-  const policies = { jobs: { limits: [concurrency({ limit: 1, ttl: "1m" })] } };
-  const { http } = await startTestService(context, { policies });
-  const asked = { policy: "jobs", key: "a", cost: 0 };
-  assert.equal(validator("/components/schemas/AcquireRequest")(asked), false);
-  const { status, json } = await http("POST", "/v1/acquire", asked);
-  assert.equal(status, 400);
-  const { detail } = json as { detail: string };
-  assert.equal(detail, "cost must be at least 1 for a permit, got 0");
 });
 
 test("real responses match the schemas", async (context) => {
@@ -135,17 +123,19 @@ test("the readiness of a service with gossip matches its schema", async (context
   assertDocumented("GET", "/readyz", await http("GET", "/readyz"));
 });
 
-test("reservations and permits match the schemas, allowed or denied", async (context) => {
-  const { http, limiter } = await startDoors(context);
+test("all calls match the schemas, allowed or denied", async (context) => {
+  const { http, limiter, access } = await startDoors(context);
+  access.update(ALL_RIGHTS);
   const held = { key: "user:42", id: "i" };
   const calls: readonly (readonly [string, object])[] = [
     ["/v1/check", { ...held, cost: 2 }],
-    ["/v1/check-every", { requests: [{ key: "user:42", cost: 2 }], id: "i" }],
+    ["/v1/check", { requests: [{ key: "user:42", cost: { tokens: 2 }, plan: "pro" }], id: "i" }],
+    ["/v1/peek", { key: "a", limits: [{ algorithm: "concurrency", limit: 1, ttl: "1s" }] }],
     ["/v1/reserve", { ...held, ttl: "30s" }],
-    ["/v1/settle", { ...held, actual: 0 }],
+    ["/v1/settle", { ...((await http("POST", "/v1/reserve", held)).json as object), used: [{ tokens: 1 }, null] }],
     ["/v1/refund", held],
-    ["/v1/acquire", held],
-    ["/v1/release", held],
+    ["/v1/reset", { key: "a" }],
+    ["/v1/block", { key: "a", duration: "4s" }],
     ["/v1/extend", held],
   ];
   const answerAll = async () => {
@@ -160,13 +150,10 @@ test("reservations and permits match the schemas, allowed or denied", async (con
   };
   await answerAll();
   const denied = decisionWith({ allowed: false, retryAfterMs: null });
-  for (const method of ["check", "checkEvery", "refund"] as const) {
-    limiter.answers.set(method, denied);
-  }
-  limiter.answers.set("reserve", { ...denied, id: "i", cost: 1, ttlMs: 1 });
-  limiter.answers.set("acquire", { ...denied, id: "i", cost: 1, ttlMs: 1 });
-  limiter.answers.set("settle", { ...decisionWith(), settled: false });
-  limiter.answers.set("release", false);
+  limiter.answers.set("check", { ...denied, parts: [denied, undefined] });
+  limiter.answers.set("refund", denied);
+  limiter.answers.set("reserve", { ...denied, id: "i", requests: [{ key: "a" }], ttlMs: 0, permitTtlMs: 0 });
+  limiter.answers.set("settle", { ...decisionWith(), settled: false, pending: true });
   limiter.answers.set("extend", false);
   await answerAll();
   for (const [path] of calls) {
