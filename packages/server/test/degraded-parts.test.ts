@@ -13,7 +13,7 @@ test("a local policy beside a central one on a dead Redis is fail-open, and the 
     policies: { api: POLICIES.api!, own: { limits, coordination: "local" } },
   });
   const requests = ["own", "api"].map((policy) => ({ policy, key: "a" }));
-  const { text } = await http("POST", "/v1/check-every", { requests });
+  const { text } = await http("POST", "/v1/check", { requests });
   assert.match(text, /"remaining":4,.*"source":"fail-open"/);
   const metrics = await createHttpClient(service.addresses.admin.port)("GET", "/metrics");
   assert.match(metrics.text, /^rate_limiter_degraded_total\{policy="own",mode="allow"\} 1$/m);

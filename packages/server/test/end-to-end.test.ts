@@ -171,38 +171,38 @@ for (const source of ["local", "store"] as const) {
       const { post, grpc } = await start(context);
       const api = { policy: "api", key: "a" };
       const reservation = await post("reserve", { ...api, cost: 8, ttl: "30s" });
-      assert.deepEqual([reservation.cost, reservation.ttlMs], [8, 30_000]);
-      const settled = await grpc.call("Settle", { ...api, id: reservation.id, actual: 3 });
+      assert.deepEqual([reservation.requests, reservation.ttlMs], [[{ ...api, cost: 8 }], 30_000]);
+      const settled = await grpc.call("Settle", { reservation, used: [{ cost: 3 }] });
       assert.equal(settled.settled, true);
       assert.equal((settled.decision as { remaining: number }).remaining, 7);
-      const again = await post("settle", { ...api, id: reservation.id, actual: 3 });
+      const again = await post("settle", { ...reservation, used: 1 });
       assert.equal(again.remaining, 7, "settling again changes nothing");
       const refunded = await post("refund", { ...api, cost: 100 });
       assert.equal(refunded.remaining, 10, "never more than were taken");
       const denied = await grpc.call("Reserve", { ...api, cost: 11 });
-      assert.deepEqual(Object.keys(denied), ["decision"]);
+      assert.equal((await grpc.call("Settle", { ...denied, used: [{ cost: 5 }] })).settled, undefined);
 
       const jobs = { policy: "jobs", key: "a" };
-      const permit = await grpc.call("Acquire", jobs);
-      assert.equal(permit.ttl_ms, 3_600_000);
-      await grpc.call("Acquire", jobs);
-      const full = await post("acquire", jobs);
-      assert.deepEqual([full.allowed, "id" in full], [false, false]);
-      assert.equal((await post("extend", { ...jobs, id: permit.id })).extended, true);
-      assert.equal((await post("release", { ...jobs, id: permit.id })).released, true);
-      assert.deepEqual(await grpc.call("Release", { ...jobs, id: permit.id }), {});
-      assert.equal((await post("acquire", jobs)).allowed, true);
+      const permit = await grpc.call("Reserve", { requests: [jobs, api] });
+      assert.equal(permit.permit_ttl_ms, 3_600_000);
+      await grpc.call("Reserve", jobs);
+      const full = await post("reserve", jobs);
+      assert.deepEqual([full.allowed, full.ttlMs], [false, 0]);
+      const held = { requests: [jobs, api], id: (permit.reservation as { id: string }).id };
+      assert.equal((await post("extend", held)).extended, true);
+      assert.equal((await grpc.call("Settle", permit)).settled, true);
+      assert.equal((await post("reserve", jobs)).allowed, true);
     });
 
-    test("check-every covers several policies and keys", async (context) => {
+    test("a list covers several policies and keys", async (context) => {
       const { post, grpc } = await start(context);
       const requests = [
         { policy: "api", key: "a", cost: 4 },
         { policy: "softly", key: "b", cost: 2 },
       ];
-      assert.equal((await post("check-every", { requests })).allowed, true);
-      const denied = await grpc.call("CheckEvery", { requests });
-      const { decision } = denied as { decision: Record<string, unknown> };
+      assert.equal((await post("check", { requests })).allowed, true);
+      const decision = await grpc.call("CheckLimit", { requests });
+      assert.equal((decision.parts as { limit_name: string }[])[1]!.limit_name, "hard");
       assert.deepEqual(
         [decision.policy, decision.key, decision.limit_name],
         ["softly", "b", "hard"],
@@ -215,20 +215,19 @@ for (const source of ["local", "store"] as const) {
       const { http, grpc } = await start(context);
       const api = { policy: "api", key: "a" };
       const cases: readonly (readonly [string, object, string])[] = [
-        ["check", { policy: "jobs", key: "a" }, "policy"],
-        ["acquire", api, "policy"],
+        ["check", { policy: "api" }, "key"],
         ["check", { ...api, id: "" }, "id"],
         ["check", { ...api, id: "i".repeat(129) }, "id"],
         ["reserve", { ...api, ttl: "2d" }, "ttl"],
         ["reserve", { ...api, ttl: "soon" }, "ttl"],
-        ["settle", { ...api, id: "", actual: 1 }, "id"],
-        ["settle", { ...api, id: "i", actual: -1 }, "actual"],
-        ["settle", { ...api, id: "i", actual: 1e15 }, "actual"],
+        ["settle", { ...api, id: "", used: 1 }, "id"],
+        ["settle", { ...api, id: "i", used: -1 }, "used"],
+        ["settle", { ...api, id: "i", used: 1e15 }, "used"],
         ["refund", { ...api, cost: -1 }, "cost"],
-        ["release", { policy: "jobs", key: "", id: "i" }, "key"],
+        ["settle", { policy: "jobs", key: "", id: "i" }, "key"],
         ["extend", { policy: "jobs", key: "a", id: "" }, "id"],
-        ["check-every", { requests: [] }, "requests"],
-        ["check-every", { requests: [api, { ...api, cost: -1 }] }, "requests[1].cost"],
+        ["check", { requests: [] }, "requests"],
+        ["check", { requests: [api, { ...api, cost: -1 }] }, "requests[1].cost"],
       ];
       for (const [path, body, field] of cases) {
         const answer = await http("POST", `/v1/${path}`, body);
@@ -242,7 +241,7 @@ for (const source of ["local", "store"] as const) {
         details: /^ttl_ms must be a duration/,
       });
       await assert.rejects(grpc.call("Extend", api), { code: 3, details: /^id must be/ });
-      await assert.rejects(grpc.call("CheckEvery", {}), { code: 3, details: /^requests must be/ });
+      await assert.rejects(grpc.call("Settle", { reservation: { id: "i" } }), { code: 3, details: /^requests must be/ });
     });
   });
 }

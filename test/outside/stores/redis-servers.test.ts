@@ -60,7 +60,7 @@ async function assertExact(context: TestContext, options: RedisStoreOptions): Pr
       limiter.check({ policy: "bucket", key }),
       limiter.check({ policy: "log", key, id: `${round}` }),
       limiter.check({ policy: "leased", key }),
-      limiter.checkEvery([
+      limiter.check([
         { policy: "pair", key },
         { policy: "window", key },
       ]),
@@ -148,7 +148,7 @@ for (const proxy of [envoy, twemproxy]) {
     const url = await startProgram(context, proxy(ports(), false));
     const limiter = open(context, { url, prefix: `burst-${proxy.name}` });
     const lists = Array.from({ length: 1_000 }, (_, index) =>
-      limiter.checkEvery([
+      limiter.check([
         { policy: "pair", key: KEYS[index % KEYS.length]! },
         { policy: "window", key: "common" },
       ]),

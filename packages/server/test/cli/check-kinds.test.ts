@@ -28,7 +28,7 @@ const QUESTIONS: readonly (readonly [
   [
     ["--every", "api=user:42", "--every", "=a=b", "--cost", "2", "--id", "all"],
     [
-      "checkEvery",
+      "check",
       [
         { ...A, cost: 2 },
         { key: "a=b", cost: 2 },
@@ -158,7 +158,7 @@ const ANSWERS: readonly (readonly [
   ],
   [
     ["--every", "api=a", "--every", "org=org:7"],
-    "checkEvery",
+    "check",
     decisionWith({ ...denied, policy: "org", key: "org:7", limitName: "hour" }),
     1,
     "denied, retry in 2 s (org for org:7, hour: 0 of 100 remaining)",

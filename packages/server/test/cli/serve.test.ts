@@ -138,7 +138,7 @@ test("a command whose result cannot be written fails", { skip: !existsSync(FULL)
   assert.equal(child.exitCode ?? (await once(child, "exit"))[0], 2);
 });
 
-test("check-every works from the command line", {
+test("check --every works from the command line", {
   skip: onlyLong,
 }, async (t) => {
   const { url } = await serve(t);

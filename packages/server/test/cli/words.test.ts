@@ -138,13 +138,9 @@ test("the banner has commands with a real policy and the real ports", async () =
   assert.doesNotMatch(banner, /write them to tidegate\.yaml/);
 });
 
-test("the banner acquires if the policy has a concurrency limit, and checks otherwise", async () => {
-  const jobs = "jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] }";
-  const other = "other: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] }";
-  const both = await bannerOf(`policies: { ${jobs}, ${other} }\n`);
-  assert.match(both, /\/v1\/check .*"policy":"other".*\n.*"policy":"other".*\/CheckLimit\n/);
-  const alone = await bannerOf(`policies: { ${jobs} }\n`);
-  assert.match(alone, /\/v1\/acquire .*"policy":"jobs".*\n.*"policy":"jobs".*\/Acquire\n/);
+test("the banner checks a policy of the file", async () => {
+  const banner = await bannerOf("policies: { jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] } }\n");
+  assert.match(banner, /\/v1\/check .*"policy":"jobs".*\n.*"policy":"jobs".*\/CheckLimit\n/);
 });
 
 test("the banner replaces 0.0.0.0 and :: with an address to call", async () => {

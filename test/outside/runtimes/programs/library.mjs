@@ -22,7 +22,7 @@ export async function useLibrary() {
   return {
     settled: await limiter.settle(await limiter.reserve({ policy: "month", key, cost: 4 }), 2),
     queued: await Promise.all([1, 2, 3].map(() => limiter.schedule({ policy: "mail", key }))),
-    secondPermit: (await limiter.withPermit(job, () => limiter.acquire(job))).value.allowed,
+    secondPermit: (await limiter.schedule(job, () => limiter.reserve(job))).value.allowed,
     newYearsDay: Math.round((Date.now() + resetAfterMs) / 86_400_000),
   };
 }

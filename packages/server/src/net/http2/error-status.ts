@@ -18,7 +18,7 @@ export function statusOf(error: unknown, unexpected: (error: unknown) => void): 
   return { code: STATUS[PROBLEMS[kind][1]], details: message };
 }
 
-/** Replaces the limiter's field name `ttl` by the `ttl_ms` of the proto file. */
+/** Replaces the limiter's names of durations by those of the proto file, such as `ttl_ms`. */
 function protoPath(path: FieldPath): FieldPath {
-  return path[0] === "ttl" ? ["ttl_ms"] : path;
+  return path[0] === "ttl" || path[0] === "duration" ? [`${path[0]}_ms`] : path;
 }

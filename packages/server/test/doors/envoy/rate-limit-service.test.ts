@@ -9,7 +9,6 @@ import { onlyLong, sized } from "../../../../../test/support/size.ts";
 import { hashToken } from "../../../src/access/token.ts";
 import { keyOf, toBytes } from "../../../src/doors/envoy/descriptor-key.ts";
 import { createRuleTree, findRule } from "../../../src/doors/envoy/rule-tree.ts";
-import { ownLimitsOf } from "../../../src/doors/own-limits.ts";
 import { createHttpClient } from "../../service-support.ts";
 import { descriptor, requestOf, serveFiles } from "./support.ts";
 
@@ -240,12 +239,4 @@ test("a pattern matches the same values as a regular expression", () => {
     return (found !== undefined) === new RegExp(`^${pattern.replaceAll("*", ".*")}$`).test(value);
   });
   fc.assert(property, { numRuns: sized(3_000) });
-});
-
-test("the cache of limits that callers choose is bounded", () => {
-  const listOf = (index: number) =>
-    ownLimitsOf({ algorithm: "fixed-window", limit: 1 + index, window: "7s" });
-  const lists = Array.from({ length: 1_001 }, (_, index) => listOf(index));
-  assert.equal(listOf(1), lists[1]);
-  assert.notEqual(listOf(0), lists[0]);
 });

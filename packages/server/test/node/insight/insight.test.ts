@@ -23,7 +23,7 @@ test("keys leave the lists after a minute, and the series after 15", async (cont
   const timers = createManualTimers();
   const node = await startNode(context, {}, { timers });
   for (const cost of [70, 70]) await node.check("a", cost);
-  await node.http("POST", "/v1/check-every", {
+  await node.http("POST", "/v1/check", {
     requests: [
       { policy: "api", key: "b", cost: 5 },
       { policy: "login", key: "c" },
