@@ -58,7 +58,7 @@ async function assertExact(context: TestContext, options: RedisStoreOptions): Pr
     const keys = [...KEYS.slice(round), ...KEYS.slice(0, round)];
     const calls = keys.flatMap((key) => [
       limiter.check({ policy: "bucket", key }),
-      limiter.check({ policy: "log", key, id: `${round}` }),
+      limiter.check({ policy: "log", key }, { id: `${round}` }),
       limiter.check({ policy: "leased", key }),
       limiter.check([
         { policy: "pair", key },
@@ -75,14 +75,14 @@ async function assertExact(context: TestContext, options: RedisStoreOptions): Pr
 
   const reservation = await limiter.reserve({ policy: "log", key: "a", cost: 9 });
   assert.equal((await limiter.settle(reservation, 4)).remaining, 6);
-  const permit = await limiter.acquire({ policy: "jobs", key: "a", cost: 2 });
+  const permit = await limiter.reserve({ policy: "jobs", key: "a", cost: 2 });
   // A limit that gets a name gets another Redis key for its entries.
   const log = slidingLog({ limit: 10, window: "1d", name: "named" });
   const jobs = concurrency({ limit: 2, ttl: "1h", name: "named" });
   limiter.setPolicy("log", { ...policies.log, limits: [log] });
   limiter.setPolicy("jobs", { ...policies.jobs, limits: [jobs] });
   assert.equal((await limiter.refund({ policy: "log", key: "a", cost: 3 })).remaining, 9);
-  assert.equal(await limiter.release(permit), true);
+  assert.equal((await limiter.settle(permit)).settled, true);
   await limiter.close();
   return limiter.warnings.map(({ code }) => code);
 }
