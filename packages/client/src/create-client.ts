@@ -22,7 +22,7 @@ export function createClient<Name extends string = string>(options: ClientOption
   const { mirror } = remote;
   const calls = {
     ...createChecks(remote),
-    ...createReservations(remote, (held) => waiting.settled(held)),
+    ...createReservations(remote, (held, result) => waiting.settling(held, result)),
     describe: remote.describe.bind(remote),
   };
   const waiting = createSchedule(calls, { timer, clock: createSystemClock() });
@@ -34,12 +34,12 @@ export function createClient<Name extends string = string>(options: ClientOption
     reset: (request, options) =>
       abortable(options?.signal, async () => {
         await remote.call({ method: "reset", body: keyBody(request) });
-        if (remote.hasFallenBack) await mirror.limiter.reset(request).catch(() => undefined);
+        await inMirror(() => mirror.limiter.reset(request));
       }),
     block: (request, duration, options) =>
       abortable(options?.signal, async () => {
         const body = { ...keyBody(request), duration: durationBody(duration) };
-        await remote.call({ method: "block", body });
+        await remote.call({ method: "block", body }).finally(() => inMirror(() => mirror.limiter.block(request, duration)));
       }),
     connecting: () =>
       mirror.version === undefined ? remote.ping().catch(() => undefined) : undefined,
@@ -47,10 +47,20 @@ export function createClient<Name extends string = string>(options: ClientOption
     deletePolicy: refuseChange,
     ping: () => remote.ping(),
     close() {
+      const closed = remote.close();
       waiting.close();
-      return remote.close();
+      return closed;
     },
   };
+}
+
+/** Repeats a change for the fallback, which rejects it if it has no counts of that policy. */
+async function inMirror(change: () => Promise<void>): Promise<void> {
+  try {
+    await change();
+  } catch {
+    // The caller gets the result of the service.
+  }
 }
 
 function refuseChange(): never {

@@ -118,6 +118,6 @@ function nameOf({ policy, key, plan, limits }: CheckRequest): string {
 }
 
 /** Returns the decision of a peek if it is a denial. */
-export function denialOf({ limits, plan, choice, override, candidate, ...decision }: KeyStatus): Decision | undefined {
+export function denialOf({ limits, plan, ownLimits, override, candidate, ...decision }: KeyStatus): Decision | undefined {
   return decision.allowed ? undefined : decision;
 }

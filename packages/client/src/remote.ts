@@ -29,7 +29,7 @@ import { Endpoint } from "./endpoint.ts";
 import { denialOf, Mirror } from "./mirror.ts";
 import { type BatchAnswer, isRefusal, type ServiceProblem } from "./protocol.ts";
 import { QueuedCalls } from "./queued-calls.ts";
-import { type RequestsBody, requestsOf } from "./request-bodies.ts";
+import { type RequestsBody, listIn } from "./request-bodies.ts";
 import { createTiming } from "./runtime/platform.ts";
 
 /** A call of the method with this name. */
@@ -100,7 +100,7 @@ export class Remote {
 
   /** Like `call`, but also while the client closes. */
   async send<Result>(call: RemoteCall, { fallback, late }: CallHandlers<Result> = {}): Promise<Result> {
-    const requests = requestsOf(call.body);
+    const requests = listIn(call.body);
     const receiveLate = late && (({ result }: BatchAnswer) => result && late(result as Result));
     let answer: BatchAnswer;
     try {
@@ -122,7 +122,7 @@ export class Remote {
   /** Reports a decision with the cost of its own request. A cost by unit counts 1. */
   reported<Result extends Decision>(decision: Result, body: RequestsBody): Result {
     if (this.telemetry.decided === undefined) return decision;
-    const { cost } = requestsOf(body).find(({ policy = decision.policy }) => policy === decision.policy) ?? {};
+    const { cost } = listIn(body).find(({ policy = decision.policy }) => policy === decision.policy) ?? {};
     this.telemetry.decided(decision, typeof cost === "number" ? cost : 1);
     return decision;
   }
@@ -136,7 +136,7 @@ export class Remote {
     denials: RequestDenials,
     local: (known: Requests) => Promise<Result>,
   ): Promise<Result | Decision> {
-    const parts = requestsOf(body).map((one, index) => denials[index] ?? this.#decideUnknown(one));
+    const parts = listIn(body).map((one, index) => denials[index] ?? this.#decideUnknown(one));
     if (!("requests" in body)) return parts[0] ?? local(body);
     const known = body.requests.filter((_, index) => parts[index] === undefined);
     const fixed = parts.filter((part) => part !== undefined);

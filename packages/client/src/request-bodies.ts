@@ -1,7 +1,7 @@
 // Checks requests as the library does, and keeps the fields that the service accepts.
 
 import type { CheckRequest, Held, KeyRequest, Requests } from "tidegate";
-import { listOf, validateCost, validateId, validateKey, validateRequest, validateRequests } from "tidegate/internal";
+import { listOf, requestsOf, validateCost, validateId, validateKey, validateRequest, validateRequests } from "tidegate/internal";
 import { requestError } from "tidegate/validation";
 import { MAX_REQUESTS } from "./protocol.ts";
 
@@ -54,10 +54,7 @@ export function heldBody(held: Held): Held {
   const { id, ttlMs } = held;
   if (id === undefined) throw requestError("id", "the id of the reservation", id);
   validateId(id);
-  if (!("requests" in held)) return { ...costBody(held), id, ttlMs };
-  // The settlement of a single request has no `parts`.
-  const isSingle = held.requests?.length === 1 && "allowed" in held && !("parts" in held);
-  return { ...requestsBody(isSingle ? held.requests[0]! : held.requests), id, ttlMs };
+  return { ...requestsBody(requestsOf(held)), id, ttlMs };
 }
 
 /** The service takes no numbers: they could mean seconds or milliseconds. */
@@ -65,7 +62,7 @@ export function durationBody(duration: string | number | undefined): string | un
   return typeof duration === "number" ? `${duration}ms` : duration;
 }
 
-export function requestsOf(body: RequestsBody): readonly CheckRequest[] {
+export function listIn(body: RequestsBody): readonly CheckRequest[] {
   return "requests" in body ? body.requests : [body];
 }
 

@@ -3,11 +3,10 @@
 import type { Held, Limiter, Reservation, Settlement, Used } from "tidegate";
 import { abortable, createSystemId, isUnavailable, validateCost } from "tidegate/internal";
 import { failOpen, type Remote, type RequestDenials } from "./remote.ts";
-import { durationBody, heldBody, requestsBody, requestsOf, withId } from "./request-bodies.ts";
+import { durationBody, heldBody, requestsBody, listIn, withId } from "./request-bodies.ts";
 import { IS_PROCESS } from "./runtime/platform.ts";
 
-/** @param settled is called after each settlement. */
-export function createReservations(remote: Remote, settled: (held: Held) => void) {
+export function createReservations(remote: Remote, settling: (held: Held, result: Promise<Settlement>) => Promise<Settlement>) {
   const { mirror, resender } = remote;
 
   /** Changes a reservation in the fallback. Returns undefined if the fallback has not granted it. */
@@ -25,7 +24,7 @@ export function createReservations(remote: Remote, settled: (held: Held) => void
     // JSON would turn NaN into null, which keeps the estimate.
     for (const cost of [used].flat()) if (cost !== undefined) validateCost(cost, "used");
     const call = { method: "settle", body: { ...held, used } } as const;
-    const unsent = (pending: boolean) => ({ ...failOpen(requestsOf(held)[0]!), settled: false, pending });
+    const unsent = (pending: boolean) => ({ ...failOpen(listIn(held)[0]!), settled: false, pending });
     const local = await inFallback((limiter) => limiter.settle(held, used));
     if (local !== undefined) return local;
     // The first settlement counts, also if it has not arrived yet.
@@ -48,7 +47,7 @@ export function createReservations(remote: Remote, settled: (held: Held) => void
           ttlMs: 0,
           permitTtlMs: 0,
           ...(await remote.decideAlone(asked, denials, (known) => mirror.limiter.reserve(known, { id, ttl }))),
-          requests: requestsOf(asked),
+          requests: listIn(asked),
         });
         // The caller never receives the new id of a late or aborted reservation, so only this call can end it.
         const end = (reservation: Reservation, used?: number) => {
@@ -60,11 +59,7 @@ export function createReservations(remote: Remote, settled: (held: Held) => void
         return remote.reported(reservation, asked);
       }),
     settle: (held, used, options) =>
-      abortable(options?.signal, async () => {
-        const settlement = await settle(held, used);
-        settled(held);
-        return settlement;
-      }),
+      settling(held, abortable(options?.signal, () => settle(held, used))),
     extend: (held, options) =>
       abortable(options?.signal, async () => {
         const body = heldBody(held);

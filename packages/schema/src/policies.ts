@@ -1,21 +1,22 @@
 // The schemas of an override and of a policy. The library checks their values. Checks that depend on the coordination
 // or the region are in `checkPolicy`.
 
-import { fixedWindow, type OverrideOptions, type Policy, type PolicyOptions } from "tidegate";
+import { fixedWindow, type OverrideOptions, type PolicyOptions } from "tidegate";
 import {
   COORDINATIONS,
   canonicalKey,
   compilePolicy,
-  createOverrides,
+  type CompiledPolicy,
   createPolicy,
   FAILURE_ANSWERS,
-  hasTrait,
   MAX_KEY_LENGTH,
   NAME_PATTERN,
   optionError,
   PARTITIONS,
+  readPolicy,
   show,
   validateName,
+  validateOverride,
 } from "tidegate/validation";
 import { described, list, named, optional, section } from "./collections.ts";
 import { asWritten, LIMIT_EXAMPLE, limits } from "./limits.ts";
@@ -23,7 +24,6 @@ import { attempt, type ReportProblem, refine, type Schema } from "./parse.ts";
 import { checked, checkedText, flag, text, whole, withUnit, word } from "./values.ts";
 
 const SOME_LIMITS = [fixedWindow({ limit: 1, window: "1s" })];
-const SOME_POLICY = createPolicy("p", { limits: SOME_LIMITS });
 const OVERRIDE_EXAMPLE = '{ key: "user:vip-*", unlimited: true }';
 const FRACTION = { type: "number", minimum: 0, maximum: 1 };
 
@@ -32,10 +32,6 @@ function option<Name extends keyof PolicyOptions>(name: Name) {
   return asWritten<NonNullable<PolicyOptions[Name]>>((_, value) =>
     createPolicy("p", { limits: SOME_LIMITS, [name]: value }),
   );
-}
-
-function validateOverride(options: object, policy = SOME_POLICY): void {
-  createOverrides(policy, [options as OverrideOptions], {}, "");
 }
 
 /** Reports problems of the library without the start of their paths, such as `policies.p`. */
@@ -51,7 +47,7 @@ function without(
 function validateUntil(field: string, until: unknown): string {
   let isValid = typeof until === "string";
   attempt(
-    () => validateOverride({ key: "*", blocked: true, until }),
+    () => validateOverride([], { key: "*", blocked: true, until: until as string }),
     () => (isValid = false),
   );
   if (isValid) return until as string;
@@ -62,16 +58,19 @@ function validateUntil(field: string, until: unknown): string {
 export const overrideEntries = {
   key: described(
     checkedText(
-      asWritten<string>((_, key) => validateOverride({ key, blocked: true })),
+      asWritten<string>((_, key) => validateOverride([], { key: key as string, blocked: true })),
       { minLength: 1, maxLength: MAX_KEY_LENGTH },
     ),
     'a key; a pattern such as `"user:vip-*"`, `"*@example.com"`, `"*"`; or an address range such as `10.0.0.0/8`, ' +
       '`"2001:db8::/32"`. Write quotes if YAML would read the text differently; `42` and `0123` need none',
   ),
-  limits: optional(limits, {
-    description:
-      "1 to 8 limits instead of those of the policy. They must include `concurrency` if the policy does, and only then",
+  plan: optional(text("a plan's name"), {
+    description: "a [plan](#plans) of the policy, whichever plan or limits the request has",
   }),
+  limits: optional(limits, {
+    description: "1 to 8 limits. Each replaces one limit of the key, or is added; the others stay in force",
+  }),
+  only: optional(flag, { description: "`true`: no other limit than `limits` stays in force" }),
   unlimited: optional(flag, { description: "`true`: always admitted, and not counted" }),
   blocked: optional(flag, { description: "`true`: always denied" }),
   until: optional(checkedText(validateUntil, { asWritten: false }), {
@@ -85,9 +84,7 @@ export const overrideEntries = {
 export const override: Schema<OverrideOptions> = refine(
   section(overrideEntries, OVERRIDE_EXAMPLE),
   (value, report) => {
-    const held = value.limits?.find((limit) => hasTrait([limit], "holdsPermits"));
-    const similar = held && createPolicy("p", { limits: [held] });
-    attempt(() => validateOverride(value, similar), without(4, report));
+    attempt(() => validateOverride([], value), report);
   },
 );
 
@@ -104,9 +101,17 @@ const overrides = refine(
   },
 );
 
+/** The name of a new policy or plan. */
+export const policyName: Schema<string> = checkedText(validateName, {
+  pattern: NAME_PATTERN.source,
+});
+
 /** The entries of a policy. Their values stay as they are written, and the library fills in the defaults. */
 export const policyEntries = {
   limits: described(limits, "a list of 1 to 8 limits"),
+  plans: optional(named(policyName, limits, `{ pro: [${LIMIT_EXAMPLE}] }`), {
+    description: "[other lists of limits](#plans) by name, which a request or an override chooses",
+  }),
   coordination: optional(word(COORDINATIONS), {
     description: "`local`, `central`, `hybrid` or `gossip`, for this policy alone",
     otherwise: "that of the file",
@@ -174,12 +179,11 @@ export const policyEntries = {
 /** A policy with its overrides. */
 export const policy: Schema<PolicyOptions> = refine(
   section(policyEntries, `{ limits: [${LIMIT_EXAMPLE}] }`),
-  ({ limits, overrides = [] }, report) => {
-    const own = attempt(() => createPolicy("p", { limits }), without(2, report));
-    for (const [index, one] of overrides.entries()) {
-      if (own === undefined || one.limits === undefined) continue;
-      attempt(() => validateOverride(one, own), without(4, report, ["overrides", index]));
-    }
+  ({ limits, plans = {}, overrides = [] }, report, isWrong) => {
+    const read = (own: OverrideOptions[], start?: readonly [string, number]) =>
+      attempt(() => readPolicy("p", { limits, plans, overrides: own }, ""), without(start ? 4 : 2, report, start));
+    if (read([]) === undefined || isWrong(["plans"])) return;
+    for (const [index, one] of overrides.entries()) if (one.plan ?? one.limits) read([one], ["overrides", index]);
   },
 );
 
@@ -192,9 +196,9 @@ export function checkPolicy(
   options: PolicyOptions,
   node: Parameters<typeof compilePolicy>[2],
   report: ReportProblem,
-): Policy | undefined {
+): CompiledPolicy | undefined {
   return attempt(
-    () => compilePolicy(name, options, node).policy,
+    () => compilePolicy(name, options, node),
     (problem) => {
       report(problem);
       const { [problem.path[2] as "shadow"]: wrong, ...others } = options;
@@ -202,8 +206,3 @@ export function checkPolicy(
     },
   );
 }
-
-/** The name of a new policy. */
-export const policyName: Schema<string> = checkedText(validateName, {
-  pattern: NAME_PATTERN.source,
-});

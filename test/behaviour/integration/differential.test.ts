@@ -6,8 +6,14 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
 import type { AlgorithmName } from "tidegate";
-import { ALGORITHMS, BUSY_LEASES, historyArbitrary } from "../../support/histories.ts";
+import {
+  ALGORITHMS,
+  BUSY_LEASES,
+  CHANGING_LIMITS,
+  historyArbitrary,
+} from "../../support/histories.ts";
 import { holdEqual } from "../../support/hold-equal.ts";
+import { withLists } from "../../support/list-histories.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 import { onlyLong, sized } from "../../support/size.ts";
 
@@ -37,12 +43,20 @@ test("memory and Redis grant the same leases after many refunds", {
   await holdEqual(await startOwnRedis(context), BUSY_LEASES, { numRuns: sized(300) });
 });
 
+test("memory and Redis keep the same counts, blocks and choices while limits change", {
+  skip: withoutRedis,
+}, async (context) => {
+  await holdEqual(await startOwnRedis(context), withLists(CHANGING_LIMITS), {
+    numRuns: sized(500, 20),
+  });
+});
+
 for (const algorithm of ALGORITHMS) {
   test(`memory and Redis return the same decisions, field by field: ${algorithm}`, {
     skip: withoutRedis,
   }, async (context) => {
     const server = await startOwnRedis(context);
-    const answers = await holdEqual(server, historyArbitrary(algorithm, true), {
+    const answers = await holdEqual(server, withLists(historyArbitrary(algorithm, true)), {
       numRuns: HISTORIES,
     });
     assert.ok(answers > HISTORIES, `${answers} answers were compared`);

@@ -93,11 +93,17 @@ export function requestsOf(input: CallInput): readonly CheckRequest[] {
 /** Describes the limits of a decision. A peek may have taken its plan or limits from the key's last charge. */
 export function describeDecision(
   limiter: Limiter,
-  { policy, choice }: Decision & Pick<KeyStatus, "choice">,
+  { policy, plan, ownLimits }: Decision & Pick<KeyStatus, "plan" | "ownLimits">,
   request: CheckRequest,
 ): PolicyDescription {
+  const choice = ownLimits ? { limits: ownLimits } : plan === undefined ? request : { plan };
   // The decision has the hash of a long key, and only the key itself finds an override.
-  return limiter.describe(policy, request.key, choice ?? request);
+  try {
+    return limiter.describe(policy, request.key, choice);
+  } catch {
+    // A reload has removed the plan, or it is that of an override, which no request may choose under gossip.
+    return limiter.describe(policy, request.key);
+  }
 }
 
 const REQUEST_FIELDS = Object.keys(plainRequest.entries) as (keyof CheckRequest)[];

@@ -15,7 +15,7 @@ import { decideWholeTokenBucket } from "./token-bucket/arithmetic.ts";
 
 /** Whether `decide` supports a limit: it must be hard and have plain numbers as its state. */
 export function isPlain(limit: CompiledLimit): boolean {
-  return !limit.soft && !hasEntries(limit) && limit.algorithm !== "block";
+  return !limit.soft && !hasEntries(limit);
 }
 
 /**
@@ -62,7 +62,7 @@ export function peek(
   limits: readonly CompiledLimit[],
   key: State,
   cost: number,
-  waits?: Float64Array,
+  waits?: Float64Array | number[],
 ): number {
   let longest = 0;
   for (let index = 0; index < limits.length; index += 1) {

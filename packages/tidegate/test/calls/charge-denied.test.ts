@@ -28,14 +28,14 @@ test("the excess is a debt, of at most the limit", async () => {
 test("a candidate is charged too", async () => {
   const { limiter, charge } = create({ candidate: upTo(4) });
   await charge(5);
-  const { decision, candidate } = await limiter.explain(request);
-  assert.deepEqual([decision.remaining, candidate?.remaining], [5, 0]);
+  const { remaining, candidate } = await limiter.peek(request);
+  assert.deepEqual([remaining, candidate?.remaining], [5, 0]);
 });
 
 test("an override and own limits apply, and a shadow policy takes nothing beyond its limit", async () => {
   const { charge } = create({ overrides: [{ key: "bot", blocked: true }] });
   assert.equal((await charge(5, { key: "bot" })).limit, 0);
-  const own = await charge(5, { ownLimits: upTo(3) });
+  const own = await charge(5, { limits: upTo(3) });
   assert.deepEqual([own.allowed, own.limit, own.remaining], [false, 3, 0]);
   const shadow = await create({ shadow: true }).charge(11);
   assert.deepEqual([shadow.allowed, shadow.shadow, shadow.remaining], [true, true, 10]);

@@ -78,7 +78,7 @@ test("a change between any two algorithms keeps the units in use", async () => {
   }
 });
 
-test("limits are matched in order: added limits start unused, removed limits are dropped", async () => {
+test("limits are matched in order: added limits start unused, removed limits keep their count", async () => {
   const { limiter, left } = create();
   await limiter.check({ ...a, cost: 4 });
   limiter.setPolicy("api", { limits: [...hour(10), slidingLog({ limit: 7, window: "1h" })] });
@@ -88,16 +88,16 @@ test("limits are matched in order: added limits start unused, removed limits are
   assert.equal(await left(), 4);
   limiter.setPolicy("api", { limits: [...hour(10), slidingLog({ limit: 3, window: "1h" })] });
   const { limitName, remaining } = await limiter.peek({ ...a, cost: 0 });
-  assert.deepEqual([limitName, remaining], ["api-2", 3], "the log is new again");
+  assert.deepEqual([limitName, remaining], ["api-2", 1], "the log has its two units");
 });
 
 test("held permits are kept, and do not count in other algorithms", async () => {
   const { limiter, left } = create({ limits: [concurrency({ limit: 5, ttl: "1m" })] });
-  const permit = await limiter.acquire({ ...a, cost: 3 });
+  const permit = await limiter.reserve({ ...a, cost: 3 });
   limiter.setPolicy("api", { limits: [concurrency({ limit: 4, ttl: "2m" })] });
   assert.equal(await left(), 1);
-  assert.equal(await limiter.release(permit), true);
-  await limiter.acquire({ ...a, cost: 4 });
+  assert.equal((await limiter.settle(permit)).settled, true);
+  await limiter.reserve({ ...a, cost: 4 });
   limiter.setPolicy("api", { limits: hour(10) });
   assert.equal((await limiter.check(a)).remaining, 9);
 });

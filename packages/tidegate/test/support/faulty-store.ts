@@ -91,10 +91,14 @@ export function createFaultyStore(clock: ManualClock, { cluster = false } = {}):
       return call(what, key[0]!, () => told(memory.decide(policy, key, cost, consume)));
     },
     run(work) {
-      const { key } = work.kind === "take" ? work.parts[0]! : work.part;
+      const { key } = "parts" in work ? work.parts[0]! : work.part;
       return call(work.kind, key[0]!, () => {
         const outcome = memory.run(work);
-        return { ...outcome, decision: told(outcome.decision) };
+        return {
+          ...outcome,
+          decision: told(outcome.decision),
+          decisions: outcome.decisions.map((one) => told(one!)),
+        };
       });
     },
     split: (parts) => (cluster ? [...Map.groupBy(parts, ({ key }) => key[0]).values()] : [parts]),

@@ -41,7 +41,11 @@ export function createSharedStore(
       if (ending === "lost") throw fail();
       const outcome = memory.run(work);
       if (ending === "late") throw fail();
-      return { ...outcome, decision: told(outcome.decision) };
+      return {
+        ...outcome,
+        decision: told(outcome.decision),
+        decisions: outcome.decisions.map((one) => told(one!)),
+      };
     },
     split(parts) {
       if (!slots) return [parts];

@@ -80,7 +80,7 @@ export function checkEnvoy(settings: EnvoySettings & LimiterSettings, loading: L
   for (const [index, { policy }] of quotas.entries()) {
     const path = ["envoy", "quotas", index, "policy"];
     const options = requirePolicy(settings, path, policy, loading);
-    if (options === undefined || isTokenBucket(options)) continue;
+    if (options === undefined || isTokenBucket(policy, options)) continue;
     loading.report(path, {
       expected: "a policy with one token bucket that is not soft and has no unit, also in each override",
       got: show(policy),

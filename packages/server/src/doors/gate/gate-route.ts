@@ -5,7 +5,7 @@ import { type CheckRequest, type Decision, denialProblem, rateLimitHeaders } fro
 import { show } from "tidegate/validation";
 import { TokenNeeded } from "../../access/access.ts";
 import { PROBLEM_TYPE, ProblemError } from "../../base/problem.ts";
-import { CALLS } from "../../calls/calls.ts";
+import { CALLS, describeDecision } from "../../calls/calls.ts";
 import { sendBody } from "../../net/http/answer.ts";
 import { get, type HttpHandler, pathOf } from "../../net/http/router.ts";
 import type { DoorContext } from "../door.ts";
@@ -82,7 +82,7 @@ async function answer(
   response: ServerResponse,
 ): Promise<Decision> {
   const decision = await limiter.check(request);
-  const headers = rateLimitHeaders(decision, limiter.describe(decision.policy, request.key, request));
+  const headers = rateLimitHeaders(decision, describeDecision(limiter, decision, request));
   // Without a body, because nginx does not reuse a connection after a body that it has not read.
   if (decision.allowed) sendBody(response, readiness, 200, "", { ...headers });
   else {

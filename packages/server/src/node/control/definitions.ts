@@ -2,7 +2,7 @@
 // in words.
 
 import type { Limit, OverrideOptions, PolicyOptions } from "tidegate";
-import { compileLimits, compilePolicy, describeLimit, validateLimit } from "tidegate/validation";
+import { describeLimit, validateLimit, writtenLimits } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
 import type { OverrideDefinition, PolicyDefinition } from "../resources.ts";
 
@@ -41,39 +41,21 @@ export function summarizePolicy({ limits, plans = {}, candidate, shadow }: Polic
 }
 
 /** @param policy undefined if it no longer exists. */
-export function summarizeOverride(override: OverrideOptions, policy: PolicyOptions | undefined): string {
+export function summarizeOverride(override: OverrideOptions, name: string, policy: PolicyOptions | undefined): string {
   const { until } = override;
-  const effect = sayEffect(override, policy);
+  const effect = sayEffect(override, name, policy);
   return until === undefined ? effect : `${effect} until ${toIso(toMs(until))}`;
 }
 
-function sayEffect({ plan, limits, only, unlimited }: OverrideOptions, policy: PolicyOptions | undefined): string {
+function sayEffect(override: OverrideOptions, name: string, policy: PolicyOptions | undefined): string {
+  const { plan, limits, only, unlimited } = override;
   if (limits === undefined) return plan !== undefined ? `plan ${plan}` : unlimited === true ? "unlimited" : "blocked";
   const own = summarizeLimits(limits);
   if (only) return `only ${own}`;
   if (plan !== undefined) return `plan ${plan} with ${own}`;
   // The limits that stay depend on the plan of each request.
   if (policy?.plans !== undefined) return `${own} (the other limits stay)`;
-  const kept = policy ? replaceWritten(policy.limits, limits).filter(({ isKept }) => isKept) : [];
-  return kept.length === 0 ? own : `${own} (still in force: ${summarizeLimits(kept.map(({ limit }) => limit))})`;
-}
-
-/** Returns the limits in force, as they were written, after an override has replaced some of `base` by `others`. */
-export function replaceWritten(base: readonly Limit[], others: readonly Limit[]) {
-  const options = { limits: base, overrides: [{ key: "*", limits: others }] };
-  const compiled = compilePolicy("p", options, { coordination: "local", region: "" });
-  const [override] = compiled.overrides!.all;
-  const inForce = override?.kind === "limits" ? override.limits.limits : [];
-  const written = others.flatMap(validateLimit);
-  const identities = compileLimits(written).map(identityOf);
-  return inForce.map((limit, index) => {
-    const isKept = limit === compiled.limits.limits[index];
-    if (isKept) return { isKept, limit: base.flatMap(validateLimit)[index]! };
-    const { name } = limit;
-    return { isKept, limit: { ...written[identities.indexOf(identityOf(limit))]!, ...(name && { name }) } };
-  });
-}
-
-function identityOf({ algorithm, rule, limit, windowUs, unit, soft }: ReturnType<typeof compileLimits>[0]): string {
-  return [algorithm, rule, limit, windowUs, unit, soft].join();
+  const below = policy?.limits.flatMap(validateLimit) ?? [];
+  const kept = writtenLimits(name, below, override).filter((limit) => below.includes(limit));
+  return kept.length === 0 ? own : `${own} (still in force: ${summarizeLimits(kept)})`;
 }

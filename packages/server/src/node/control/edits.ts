@@ -165,12 +165,12 @@ function subjectOf({ policy, key }: ChangeTarget): string {
   return key === undefined ? `The policy ${policy}` : `The override for ${show(key)} in ${policy}`;
 }
 
-function summarize({ key, value }: Edit, written: Change["after"], policy: PolicyOptions | undefined): string {
+function summarize({ policy: name, key, value }: Edit, written: Change["after"], policy: PolicyOptions | undefined): string {
   const definition = value ?? written;
   if (definition === null) return "removed";
   const summary =
     key === undefined
       ? summarizePolicy(definition as PolicyDefinition)
-      : summarizeOverride({ key, ...(definition as OverrideDefinition) }, policy);
+      : summarizeOverride({ key, ...(definition as OverrideDefinition) }, name, policy);
   return value === null ? `as in the file: ${summary}` : summary;
 }

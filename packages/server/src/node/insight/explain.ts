@@ -1,10 +1,9 @@
 // Explains why a key is admitted or denied. Takes nothing.
 
-import { type CoordinationName, type Cost, type Decision, isCounted, type KeyStatus, type Limit, type OverrideOptions, type PolicyOptions } from "tidegate";
-import { describeLimit, validateLimit } from "tidegate/validation";
+import { type CoordinationName, type Cost, type Decision, isCounted, type KeyStatus, type Limit } from "tidegate";
+import { describeLimit, validateLimit, writtenLimits } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
 import { sayCost, sayDuration, sayNumber } from "../../base/words.ts";
-import { replaceWritten } from "../control/definitions.ts";
 import type { Explanation, Outlook, OverrideEntry } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { showOverride } from "./policy-list.ts";
@@ -18,23 +17,24 @@ export async function explain(
   const { revision, fileHash } = policies;
   const { options, changes } = policies.byName.get(request.policy)!;
   const decision = await node.limiter.peek(request);
-  const { override: pattern, candidate } = decision;
+  const { override: pattern, plan, ownLimits, candidate } = decision;
   const applied = options.overrides?.find(({ key }) => key === pattern);
   const override =
     applied &&
     showOverride(
       applied,
-      options,
+      { name: request.policy, options },
       changes.find(({ key }) => key === pattern),
     );
   const isFixed = Boolean(applied?.unlimited || applied?.blocked);
-  const limits = definitionsOf(decision, options, applied);
+  const below = (plan === undefined ? ownLimits : options.plans?.[plan]) ?? options.limits;
+  const limits = writtenLimits(request.policy, below, applied ?? { key: request.key });
   const { retryAfterMs, source } = decision;
   const misfit = policies.findMisfit(request.policy, request.key, false);
   const note = misfit === undefined ? "" : ` This is no key of ${misfit}.`;
   return {
     ...request,
-    plan: decision.plan,
+    plan,
     summary: summarize(decision, request.cost, override) + note,
     ...outlookOf(decision, isFixed ? [] : limits),
     admittedAt: retryAfterMs === null ? null : toIso(toMs(node.timers.timestamp()) + retryAfterMs),
@@ -50,14 +50,6 @@ export async function explain(
       ? "The override decides; no count is needed."
       : freshnessOf(node, decision, policies.coordinationOf(options)),
   };
-}
-
-/** Returns the limits of a status as they were written, in its order. */
-function definitionsOf({ plan, choice }: KeyStatus, policy: PolicyOptions, override: OverrideOptions | undefined): Limit[] {
-  const { limits, only } = override ?? {};
-  const base = (plan === undefined ? choice?.limits : policy.plans?.[plan]) ?? policy.limits;
-  if (limits === undefined) return base.flatMap(validateLimit);
-  return only ? limits.flatMap(validateLimit) : replaceWritten(base, limits).map(({ limit }) => limit);
 }
 
 function outlookOf(decision: KeyStatus, limits: readonly Limit[]): Outlook {

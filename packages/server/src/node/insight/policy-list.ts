@@ -29,15 +29,15 @@ export function showPolicy(policies: LivePolicies, name: string, nowMs: number):
     origin: originOf(byKey.get(undefined)),
     overrides: overrides
       .filter(({ until }) => until === undefined || toMs(until) > nowMs)
-      .map((override) => showOverride(override, options, byKey.get(override.key))),
+      .map((override) => showOverride(override, { name, options }, byKey.get(override.key))),
   };
 }
 
-export function showOverride(override: OverrideOptions, policy: PolicyOptions, change: Change | undefined): OverrideEntry {
+export function showOverride(override: OverrideOptions, { name, options }: { readonly name: string; readonly options: PolicyOptions }, change: Change | undefined): OverrideEntry {
   return {
     key: override.key,
     ...defineOverride(override),
-    summary: summarizeOverride(override, policy),
+    summary: summarizeOverride(override, name, options),
     origin: originOf(change),
   };
 }

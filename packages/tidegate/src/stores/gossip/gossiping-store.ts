@@ -2,6 +2,7 @@
 // theirs. docs/coordination/gossip.md describes the protocol and its cost.
 
 import type { Decision } from "../../decision.ts";
+import { invalid, show } from "../../options/problem.ts";
 import { isHash } from "../../policy/counted-key.ts";
 import { isNever, type Policy, shareOfPolicy } from "../../policy/policy.ts";
 import type { GossipContext } from "../../ports/gossip-context.ts";
@@ -62,7 +63,7 @@ export class GossipingStore implements Store {
     const { transport, intervalMs, regionIntervalMs, maxMessageBytes } = gossip;
     this.#options = options;
     this.#store = store;
-    store.commands.onCharge = (policy, key, units) => this.#addCharge(policy, key, units);
+    store.commands.keys.onCharge = (policy, key, units) => this.#addCharge(policy, key, units);
     this.#keys = new CountedKeys(options.maxKeys);
     const cluster = createClusterView();
     const intervalUs = 1_000 * intervalMs;
@@ -138,6 +139,14 @@ export class GossipingStore implements Store {
 
   run(command: Command): Outcome {
     if (command.kind === "take") return this.#take(command);
+    if (command.kind === "block") {
+      const wrong = 'has the coordination "gossip", which cannot block a key on all nodes';
+      const remedy = "block the key with an override";
+      throw invalid(
+        { path: ["policy"], wrong, got: show(command.part.policy.name), remedy },
+        "INVALID_REQUEST",
+      );
+    }
     const outcome = this.#store.run(command);
     if (command.kind === "reset") {
       const { policy, key } = command.part;
@@ -148,16 +157,15 @@ export class GossipingStore implements Store {
   }
 
   #take(command: TakeCommand): Outcome {
-    let deniedUs = 0;
-    const parts = command.parts.map((part) => {
+    const deniedUs = command.parts.map(() => 0);
+    const parts = command.parts.map((part, index) => {
       const { policy, key, cost } = part;
       if (cost === 0) return part;
       const counted = this.#findOrAddKey(policy, key);
       if (counted === undefined) return { ...part, policy: this.#equalShareOf(policy) };
       counted.requested += cost;
-      if (!this.#canSpend(counted, policy, cost)) {
-        deniedUs = Math.max(deniedUs, this.#estimateWaitUs(counted, cost));
-      }
+      if (!this.#canSpend(counted, policy, cost))
+        deniedUs[index] = this.#estimateWaitUs(counted, cost);
       return part;
     });
     return this.#store.run({ ...command, parts, deniedUs });
@@ -187,9 +195,10 @@ export class GossipingStore implements Store {
   /** Decides a request that takes nothing. */
   #peek(policy: Policy, key: string, cost: number, consume: boolean): Decision {
     const counted = this.#keys.find(policy.name, key);
-    if (counted !== undefined && counted.policy !== policy) this.#setPolicy(counted, policy);
+    // A look must not convert the key. Under other limits it has no allowance yet, so the counts alone decide.
+    if (counted?.policy !== policy) return this.#store.decide(policy, key, cost, consume);
     // This also gives back units that were charged for a node that is reachable again, so it comes before the look.
-    const isCovered = counted === undefined || this.#canSpend(counted, policy, Math.max(cost, 1));
+    const isCovered = this.#canSpend(counted, policy, Math.max(cost, 1));
     const decision = this.#store.decide(policy, key, cost, consume);
     if (isCovered || !decision.allowed || cost === 0 || decision.shadow) return decision;
     const own = ownUnits(counted);

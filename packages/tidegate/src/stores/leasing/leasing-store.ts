@@ -8,6 +8,7 @@ import type { Clock, SteadyClock } from "../../ports/clock.ts";
 import type { Command, Outcome, Part, Store } from "../../ports/store.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { GuardedStore } from "../guarded/guarded-store.ts";
+import { partsOf } from "../request-identity.ts";
 import type { Lease } from "./lease.ts";
 import { LeaseKeeper, type LeaseKeeperOptions } from "./lease-keeper.ts";
 import { Lending } from "./lending.ts";
@@ -61,7 +62,7 @@ export class LeasingStore implements Store {
   }
 
   async run(command: Command): Promise<Outcome> {
-    if (command.kind === "reset") return this.#reset(command);
+    if (command.kind === "reset" || command.kind === "block") return this.#endLease(command);
     if (command.kind === "take") {
       const now = this.#clock.now();
       // Sent first, because the store may need the units of these leases to admit the request.
@@ -72,21 +73,25 @@ export class LeasingStore implements Store {
       return await this.#store.run(command);
     } finally {
       // The units that came back may admit a request that was denied before.
-      const { policy, key } = command.part;
-      this.#keeper.find(policy.name, key)?.endBackOff();
+      for (const { policy, key } of partsOf(command))
+        this.#keeper.find(policy.name, key)?.endBackOff();
     }
   }
 
-  async #reset(command: Extract<Command, { kind: "reset" }>): Promise<Outcome> {
+  /** Gives up the lease of a key. A reset clears its units; after a block, they go back to the store. */
+  async #endLease(command: Extract<Command, { kind: "reset" | "block" }>): Promise<Outcome> {
     const { policy, key } = command.part;
+    // Without a lease, this node would lend units of the blocked key.
+    if (command.kind === "block" && policy.leasable)
+      this.#keeper.leaseOf(policy, key, this.#clock.now());
     const end = this.#keeper.beginReset(policy.name, key);
-    let isDone = false;
+    let isCleared = false;
     try {
       const outcome = await this.#store.run(command);
-      isDone = true;
+      isCleared = command.kind === "reset";
       return outcome;
     } finally {
-      end(isDone);
+      end(isCleared);
     }
   }
 
@@ -113,10 +118,12 @@ export class LeasingStore implements Store {
    * counted as taken.
    */
   async #peek(policy: Policy, key: string, cost: number, consume: boolean): Promise<Decision> {
-    const held = this.#keeper.find(policy.name, key)?.held.unitsAt(this.#clock.now()) ?? 0;
+    const lease = this.#keeper.find(policy.name, key);
+    // A lease under other rules may have been debited from other counts.
+    const held = lease?.policy.rules === policy.rules ? lease.held.unitsAt(this.#clock.now()) : 0;
     const missing = isNever(policy, cost) ? cost : Math.max(cost - held, 0);
     const decision = await this.#store.decide(policy, key, missing, consume);
-    if (held === 0 || decision.source !== "store") return decision;
+    if (held === 0 || decision.source !== "store" || decision.limit === 0) return decision;
     const whole = addHeld(decision, held);
     if (whole.limits === undefined) return whole;
     return { ...whole, limits: whole.limits.map((limit) => addHeld(limit, held)) };

@@ -20,6 +20,7 @@ import { validateClock, withSteady } from "../../runtime/steady-clock.ts";
 import { maxHeapBytes, systemRandom } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
+import { withoutUnit } from "../request-identity.ts";
 import { grantLease } from "./grant-lease.ts";
 import { KeySpace } from "./key-space.ts";
 import { MemoryCommands } from "./memory-commands.ts";
@@ -108,9 +109,9 @@ export class InMemory implements MemoryStore {
     this.#sweepSlots = sweepSlots;
     this.keys = new KeySpace(maxBytes, random, sweepSlots, {
       evicted: (policy) => {
-        for (const telemetry of this.#listeners.all) telemetry.evicted?.(policy);
+        for (const telemetry of this.#listeners.all) telemetry.evicted?.(withoutUnit(policy));
       },
-      overflowed: (policy) => this.#overflowed(policy),
+      overflowed: (policy) => this.#overflowed(withoutUnit(policy)),
     });
     this.commands = new MemoryCommands(this.keys, maxBytes, sweepSlots > 0);
   }
@@ -146,17 +147,22 @@ export class InMemory implements MemoryStore {
 
   decide(policy: Policy, key: string, cost: number, consume: boolean): Decision {
     const now = this.now();
-    // The general path, in algorithms/key-state.ts, also answers peeks, soft limits, logs and permits.
-    if (!policy.plain || !consume) return this.commands.decide(policy, key, cost, consume, now);
+    // The general path, in algorithms/key-state.ts, also answers looks, blocks, soft limits, logs and permits.
+    if (!policy.plain || !consume || cost === 0)
+      return this.commands.decide(policy, key, cost, consume, now);
     const keys = this.keys;
     const table = policy === keys.lastPolicy ? keys.lastTable! : keys.tableOf(policy);
-    const slot = table.find(key);
+    const slot = table.find(key) ?? this.#moveKey(policy, key, now);
     if (slot === undefined) return this.#decideNew(policy, key, cost, now);
-    if (table.mixed && table.adopt(slot, policy.limits, now))
-      keys.trim(policy, [{ place: { table, slot } }], now);
+    if (table.mixed) {
+      if (table.adopt(slot, policy.limits, now))
+        keys.trim(policy, [{ place: { table, slot } }], now);
+      if (table.isBlocked(slot)) return this.commands.decide(policy, key, cost, true, now);
+    }
     const state = table.stateOf(slot, now);
     const wait = decide(policy.limits, state, cost, true);
-    if (cost > 0 && wait !== Number.POSITIVE_INFINITY) table.markDenied(slot, wait > 0);
+    if (wait !== Number.POSITIVE_INFINITY) table.markDenied(slot, wait > 0);
+    if (wait === 0 && (table.mixed || policy.choice !== "")) table.choose(slot, policy.choice);
     const decision = createDecision(policy, key, state, {
       cost,
       wait,
@@ -173,7 +179,7 @@ export class InMemory implements MemoryStore {
     const now = this.now();
     if (command.kind !== "lease") return this.commands.run(command, now);
     this.keys.sweep(command.part.policy, now);
-    return this.#grant!(this.commands, command, now);
+    return this.#grant!(this.commands.keys, command, now);
   }
 
   split(parts: readonly Part[]): readonly (readonly Part[])[] {
@@ -190,18 +196,24 @@ export class InMemory implements MemoryStore {
     this.#listeners.remove(telemetry);
   }
 
+  /** Returns the slot of a key that was in a table of another width; undefined if the key is new. */
+  #moveKey(policy: Policy, key: string, now: number): number | undefined {
+    const place = this.keys.find(policy, key, now);
+    if (place !== undefined) this.keys.trim(policy, [{ place }], now);
+    return place?.slot;
+  }
+
   /** Decides for a key without a slot. The key gets one only if there is something to store. */
   #decideNew(policy: Policy, key: string, cost: number, now: number): Decision {
     const keys = this.keys;
-    const carried = keys.takeCarried(policy, key, now);
     const shared = keys.makeRoom(policy, now) ? undefined : keys.share(policy, key, now);
     const state =
-      shared?.table.stateOf(shared.slot, now) ?? carried ?? createState(this.#scratch.fill(0), now);
+      shared?.table.stateOf(shared.slot, now) ?? createState(this.#scratch.fill(0), now);
     const wait = decide(policy.limits, state, cost, true);
-    const isUsed = carried !== undefined || (wait === 0 && cost > 0);
-    const place = shared ?? (isUsed ? keys.insert(policy, key, state) : undefined);
-    if (cost > 0 && wait !== Number.POSITIVE_INFINITY)
-      place?.table.markDenied(place.slot, wait > 0);
+    if (shared === undefined && wait === 0) {
+      const { table, slot } = keys.insert(policy, key, state);
+      table.choose(slot, policy.choice);
+    }
     return createDecision(policy, key, state, { cost, wait, taken: true, source: "local" });
   }
 }

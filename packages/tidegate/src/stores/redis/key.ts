@@ -1,8 +1,8 @@
 // Names of keys in Redis, and their Cluster slots. Two different policy keys never share a name.
 
-import type { LimitBase } from "../../algorithms/limit-base.ts";
 import { optionError } from "../../options/options.ts";
 import { countedKey, MAX_COUNTED } from "../../policy/counted-key.ts";
+import { withoutUnit } from "../request-identity.ts";
 
 /** Version of the stored format. Values of other versions are never read. */
 const KEY_VERSION = "v2";
@@ -14,7 +14,7 @@ const TO_ESCAPE = /[%}]|[\ud800-\udbff][\udc00-\udfff]|[\ud800-\udfff]/g;
  * Returns the Redis key of a policy key, such as `tidegate:v2:{api:user%25}`. The braces hold the Cluster hash tag, so
  * everything stored for one policy key is in one slot. `%` and `}` are escaped, and so are lone surrogates, which UTF-8
  * would all encode alike. A key of more than 200 characters is stored as its hash, `{api:sha256:…}`. The first colon in
- * the braces ends the policy's name, which has none.
+ * the braces ends the policy's name, which has none. A unit follows the braces: `{api:user}/tokens`.
  */
 export function redisKey(prefix: string, policy: string, key: string): string {
   return createKeyNames(prefix, undefined)(policy, key);
@@ -32,29 +32,18 @@ export type HashTag = (request: { readonly policy: string; readonly key: string 
  */
 export function createKeyNames(prefix: string, hashTag: HashTag | undefined): KeyNames {
   const start = `${prefix}:${KEY_VERSION}`;
-  return (policy, key) => {
+  return (withUnit, key) => {
+    const policy = withoutUnit(withUnit);
+    const unit = withUnit.slice(policy.length);
     const name = key.length > MAX_COUNTED || NEEDS_ESCAPE.test(key) ? nameOf(key) : key;
-    if (hashTag === undefined) return `${start}:{${policy}:${name}}`;
+    if (hashTag === undefined) return `${start}:{${policy}:${name}}${unit}`;
     const tag: unknown = hashTag({ policy, key });
     // Redis ignores an empty tag.
     if (typeof tag !== "string" || tag === "") {
       throw optionError("hashTag", "a function that returns a non-empty string", tag);
     }
-    return `${start}:{${nameOf(tag)}}:{${policy}:${name}}`;
+    return `${start}:{${nameOf(tag)}}:{${policy}:${name}}${unit}`;
   };
-}
-
-/**
- * Returns the Redis key for the log or the permits of a limit: by its name, or else by its rule, with a number if
- * limits before it have the same rule.
- */
-export function entriesKey(name: string, limits: readonly LimitBase[], index: number): string {
-  const limit = limits[index]!;
-  if (limit.name !== undefined) return `${name}:${limit.name}`;
-  const same = limits.slice(0, index).filter((one) => {
-    return one.name === undefined && one.rule === limit.rule;
-  });
-  return `${name}:${limit.rule}${same.length > 0 ? `#${same.length + 1}` : ""}`;
 }
 
 /** Returns the Redis key of the record for a request id. It is in the slot of its policy key. */

@@ -1,7 +1,7 @@
 // The rules of `envoy.quotas`, which give Envoy's buckets a policy and a key.
 
-import type { PolicyOptions } from "tidegate";
-import { createPolicy } from "tidegate/validation";
+import type { Limit, PolicyOptions } from "tidegate";
+import { createPolicy, writtenLimits } from "tidegate/validation";
 import { sayNumber } from "../../../base/words.ts";
 import type { LimiterSettings } from "../../../node/policy-settings.ts";
 import type { EnvoySettings, QuotaRule } from "../envoy-settings.ts";
@@ -51,13 +51,15 @@ export function findQuotaWarnings(settings: Quotas): string[] {
 }
 
 /** Whether Envoy can enforce the limits of a policy, and those of its overrides, as they are. */
-export function isTokenBucket({ limits, overrides = [] }: PolicyOptions): boolean {
-  return [limits, ...overrides.map((one) => one.limits ?? [])].every((list) => {
-    return (
-      list.length <= 1 && list.every((limit) => limit.algorithm === "token-bucket" && !limit.soft)
-    );
+export function isTokenBucket(name: string, { limits, plans, overrides = [] }: PolicyOptions): boolean {
+  const others = overrides.map((one) => writtenLimits(name, (one.plan && plans?.[one.plan]) || limits, one));
+  return [limits, ...others].every((list) => {
+    const [{ algorithm, soft, unit }] = list as [TokenBucket];
+    return list.length === 1 && algorithm === "token-bucket" && !soft && unit === undefined;
   });
 }
+
+type TokenBucket = Extract<Limit, { algorithm: "token-bucket" }>;
 
 function policiesOf({ envoy, policies, region = "" }: Quotas) {
   return Array.from(new Set(envoy?.quotas?.map(({ policy }) => policy)), (name) => {

@@ -1,0 +1,27 @@
+// Turns histories into histories of lists with units. The arbitraries stay as they are, and so do their stored seeds.
+
+import fc from "fast-check";
+import type { Act, History } from "./histories.ts";
+
+const FOR_LISTS: Partial<Record<Act, Act>> = {
+  reserve: "hold",
+  every: "hold",
+  whole: "hold",
+  acquire: "hold",
+  settle: "end",
+  release: "end",
+  extend: "prolong",
+  undo: "prolong",
+  named: "debt",
+};
+
+/** Returns the histories, half of them with lists in place of most single reservations and permits. */
+export function withLists(histories: fc.Arbitrary<History>): fc.Arbitrary<History> {
+  const lists = histories.map((history) => ({
+    ...history,
+    steps: history.steps.map((step, index) => {
+      return index % 5 === 4 ? step : { ...step, act: FOR_LISTS[step.act] ?? step.act };
+    }),
+  }));
+  return fc.oneof(histories, lists);
+}
