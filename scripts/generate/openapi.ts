@@ -78,7 +78,13 @@ class Components {
       required?: string[];
     };
     return Object.entries(properties).map(([name, { description, ...schema }]) => {
-      if (schema.title === "Cost") return { name, in: "query", description, content: json(this.#refer({ description, ...schema }) as Json) };
+      if (schema.title === "Cost")
+        return {
+          name,
+          in: "query",
+          description,
+          content: json(this.#refer({ description, ...schema }) as Json),
+        };
       return { name, in: "query", required: required.includes(name), description, schema };
     });
   }
@@ -132,7 +138,7 @@ async function createExampleContext(): Promise<DoorContext> {
     control: { policies: { inForce: { policies } } },
     denialId: () => "urn:tidegate:denial:tgd_1",
   };
-  return { limiter, node } as unknown as DoorContext;
+  return { limiter, node, access: { require() {} } } as unknown as DoorContext;
 }
 
 async function operationOf(

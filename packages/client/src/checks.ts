@@ -4,7 +4,13 @@ import type { Decision, Limiter } from "tidegate";
 import { abortable } from "tidegate/internal";
 import { requestError } from "tidegate/validation";
 import type { Remote, RequestDenials } from "./remote.ts";
-import { bodiesWithIds, checkBody, type RequestsBody, requestsBody, withId } from "./request-bodies.ts";
+import {
+  bodiesWithIds,
+  checkBody,
+  type RequestsBody,
+  requestsBody,
+  withId,
+} from "./request-bodies.ts";
 
 export function createChecks(remote: Remote) {
   const { mirror } = remote;
@@ -14,7 +20,8 @@ export function createChecks(remote: Remote) {
     check: (requests, options) =>
       abortable(options?.signal, async () => {
         const asked = requestsBody(requests);
-        if (options?.chargeDenied) throw requestError("chargeDenied", "left out for a client", true);
+        if (options?.chargeDenied)
+          throw requestError("chargeDenied", "left out for a client", true);
         const fallback = (denials: RequestDenials) => checkAlone(asked, options?.id, denials);
         const call = { method: "check", body: withId(asked, options?.id) } as const;
         return remote.reported(await remote.call<Decision>(call, { fallback }), asked);
@@ -28,8 +35,13 @@ export function createChecks(remote: Remote) {
       abortable(options?.signal, async () => {
         const requests = bodiesWithIds(all);
         const fallback = (denials: RequestDenials) =>
-          Promise.all(requests.map(({ id, ...one }, index) => checkAlone(one, id, [denials[index]])));
-        const decisions = await remote.call({ method: "checkAll", body: { requests } }, { fallback });
+          Promise.all(
+            requests.map(({ id, ...one }, index) => checkAlone(one, id, [denials[index]])),
+          );
+        const decisions = await remote.call(
+          { method: "checkAll", body: { requests } },
+          { fallback },
+        );
         return decisions.map((decision, index) => remote.reported(decision, requests[index]!));
       }),
     peek: (request, options) =>

@@ -30,7 +30,9 @@ export function createClient<Name extends string = string>(options: ClientOption
     ...calls,
     schedule: waiting.schedule,
     refund: (request, options) =>
-      abortable(options?.signal, () => remote.call({ method: "refund", body: withId(checkBody(request), options?.id) })),
+      abortable(options?.signal, () =>
+        remote.call({ method: "refund", body: withId(checkBody(request), options?.id) }),
+      ),
     reset: (request, options) =>
       abortable(options?.signal, async () => {
         await remote.call({ method: "reset", body: keyBody(request) });
@@ -39,7 +41,9 @@ export function createClient<Name extends string = string>(options: ClientOption
     block: (request, duration, options) =>
       abortable(options?.signal, async () => {
         const body = { ...keyBody(request), duration: durationBody(duration) };
-        await remote.call({ method: "block", body }).finally(() => inMirror(() => mirror.limiter.block(request, duration)));
+        await remote
+          .call({ method: "block", body })
+          .finally(() => inMirror(() => mirror.limiter.block(request, duration)));
       }),
     connecting: () =>
       mirror.version === undefined ? remote.ping().catch(() => undefined) : undefined,

@@ -9,8 +9,8 @@ import {
   type PolicyDescription,
   type Requests,
   type Telemetry,
-  type Timer,
   TidegateError,
+  type Timer,
 } from "tidegate";
 import {
   createSystemClock,
@@ -29,7 +29,7 @@ import { Endpoint } from "./endpoint.ts";
 import { denialOf, Mirror } from "./mirror.ts";
 import { type BatchAnswer, isRefusal, type ServiceProblem } from "./protocol.ts";
 import { QueuedCalls } from "./queued-calls.ts";
-import { type RequestsBody, listIn } from "./request-bodies.ts";
+import { listIn, type RequestsBody } from "./request-bodies.ts";
 import { createTiming } from "./runtime/platform.ts";
 
 /** A call of the method with this name. */
@@ -82,7 +82,11 @@ export class Remote {
     );
     this.#settings = settings;
     this.telemetry = createTelemetry();
-    this.resender = new Resender({ timer, clock: this.#clock, warn: (warning) => this.telemetry.warned?.(warning) });
+    this.resender = new Resender({
+      timer,
+      clock: this.#clock,
+      warn: (warning) => this.telemetry.warned?.(warning),
+    });
     this.mirror = new Mirror(settings, this.telemetry);
     this.#batches = new Batches(endpoints, this.mirror, timing, settings.deadlineMs);
     this.#calls = new QueuedCalls(this.#batches, settings.deadlineMs, timing, this.telemetry);
@@ -99,7 +103,10 @@ export class Remote {
   }
 
   /** Like `call`, but also while the client closes. */
-  async send<Result>(call: RemoteCall, { fallback, late }: CallHandlers<Result> = {}): Promise<Result> {
+  async send<Result>(
+    call: RemoteCall,
+    { fallback, late }: CallHandlers<Result> = {},
+  ): Promise<Result> {
     const requests = listIn(call.body);
     const receiveLate = late && (({ result }: BatchAnswer) => result && late(result as Result));
     let answer: BatchAnswer;
@@ -122,7 +129,8 @@ export class Remote {
   /** Reports a decision with the cost of its own request. A cost by unit counts 1. */
   reported<Result extends Decision>(decision: Result, body: RequestsBody): Result {
     if (this.telemetry.decided === undefined) return decision;
-    const { cost } = listIn(body).find(({ policy = decision.policy }) => policy === decision.policy) ?? {};
+    const { cost } =
+      listIn(body).find(({ policy = decision.policy }) => policy === decision.policy) ?? {};
     this.telemetry.decided(decision, typeof cost === "number" ? cost : 1);
     return decision;
   }
@@ -140,7 +148,8 @@ export class Remote {
     if (!("requests" in body)) return parts[0] ?? local(body);
     const known = body.requests.filter((_, index) => parts[index] === undefined);
     const fixed = parts.filter((part) => part !== undefined);
-    const final = fixed.find(({ allowed }) => !allowed) ?? (known.length === 0 ? fixed[0] : undefined);
+    const final =
+      fixed.find(({ allowed }) => !allowed) ?? (known.length === 0 ? fixed[0] : undefined);
     if (final !== undefined) return { ...final, parts };
     const decision = await local(known);
     const own = [...decision.parts!];

@@ -1,7 +1,15 @@
 // Checks requests as the library does, and keeps the fields that the service accepts.
 
 import type { CheckRequest, Held, KeyRequest, Requests } from "tidegate";
-import { listOf, requestsOf, validateCost, validateId, validateKey, validateRequest, validateRequests } from "tidegate/internal";
+import {
+  listOf,
+  requestsOf,
+  validateCost,
+  validateId,
+  validateKey,
+  validateRequest,
+  validateRequests,
+} from "tidegate/internal";
 import { requestError } from "tidegate/validation";
 import { MAX_REQUESTS } from "./protocol.ts";
 
@@ -38,13 +46,18 @@ export function requestsBody(requests: Requests): RequestsBody {
 }
 
 /** For checkAll. */
-export function bodiesWithIds(requests: readonly (CheckRequest & { readonly id?: string | undefined })[]) {
+export function bodiesWithIds(
+  requests: readonly (CheckRequest & { readonly id?: string | undefined })[],
+) {
   const bodies = bodiesOf(requests, (request) => withId(costBody(request), request.id));
   if (bodies.length <= MAX_REQUESTS) return bodies;
   throw requestError("requests", `at most ${MAX_REQUESTS}`, bodies.length);
 }
 
-export function withId<Body>(body: Body, id: string | undefined): Body & { readonly id?: string | undefined } {
+export function withId<Body>(
+  body: Body,
+  id: string | undefined,
+): Body & { readonly id?: string | undefined } {
   validateId(id);
   return id === undefined ? (body as Body & {}) : { ...body, id };
 }
@@ -66,7 +79,10 @@ export function listIn(body: RequestsBody): readonly CheckRequest[] {
   return "requests" in body ? body.requests : [body];
 }
 
-function bodiesOf<Request, Body>(requests: readonly Request[], bodyOf: (request: Request) => Body): Body[] {
+function bodiesOf<Request, Body>(
+  requests: readonly Request[],
+  bodyOf: (request: Request) => Body,
+): Body[] {
   const bodies: Body[] = [];
   validateRequests(requests, (request) => bodies.push(bodyOf(request)));
   return bodies;

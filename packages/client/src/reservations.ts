@@ -3,14 +3,19 @@
 import type { Held, Limiter, Reservation, Settlement, Used } from "tidegate";
 import { abortable, createSystemId, isUnavailable, validateCost } from "tidegate/internal";
 import { failOpen, type Remote, type RequestDenials } from "./remote.ts";
-import { durationBody, heldBody, requestsBody, listIn, withId } from "./request-bodies.ts";
+import { durationBody, heldBody, listIn, requestsBody, withId } from "./request-bodies.ts";
 import { IS_PROCESS } from "./runtime/platform.ts";
 
-export function createReservations(remote: Remote, settling: (held: Held, result: Promise<Settlement>) => Promise<Settlement>) {
+export function createReservations(
+  remote: Remote,
+  settling: (held: Held, result: Promise<Settlement>) => Promise<Settlement>,
+) {
   const { mirror, resender } = remote;
 
   /** Changes a reservation in the fallback. Returns undefined if the fallback has not granted it. */
-  async function inFallback<Result>(change: (local: Limiter) => Promise<Result>): Promise<Result | undefined> {
+  async function inFallback<Result>(
+    change: (local: Limiter) => Promise<Result>,
+  ): Promise<Result | undefined> {
     remote.requireOpen();
     try {
       return remote.hasFallenBack ? await change(mirror.limiter) : undefined;
@@ -24,7 +29,11 @@ export function createReservations(remote: Remote, settling: (held: Held, result
     // JSON would turn NaN into null, which keeps the estimate.
     for (const cost of [used].flat()) if (cost !== undefined) validateCost(cost, "used");
     const call = { method: "settle", body: { ...held, used } } as const;
-    const unsent = (pending: boolean) => ({ ...failOpen(listIn(held)[0]!), settled: false, pending });
+    const unsent = (pending: boolean) => ({
+      ...failOpen(listIn(held)[0]!),
+      settled: false,
+      pending,
+    });
     const local = await inFallback((limiter) => limiter.settle(held, used));
     if (local !== undefined) return local;
     // The first settlement counts, also if it has not arrived yet.
@@ -46,12 +55,15 @@ export function createReservations(remote: Remote, settling: (held: Held, result
           id: id ?? createSystemId(),
           ttlMs: 0,
           permitTtlMs: 0,
-          ...(await remote.decideAlone(asked, denials, (known) => mirror.limiter.reserve(known, { id, ttl }))),
+          ...(await remote.decideAlone(asked, denials, (known) =>
+            mirror.limiter.reserve(known, { id, ttl }),
+          )),
           requests: listIn(asked),
         });
         // The caller never receives the new id of a late or aborted reservation, so only this call can end it.
         const end = (reservation: Reservation, used?: number) => {
-          if (id === undefined && reservation.ttlMs > 0) calls.settle(reservation, used).catch(() => undefined);
+          if (id === undefined && reservation.ttlMs > 0)
+            calls.settle(reservation, used).catch(() => undefined);
         };
         const body = { ...withId(asked, id), ttl: durationBody(ttl) };
         const reservation = await remote.call({ method: "reserve", body }, { fallback, late: end });
@@ -59,11 +71,17 @@ export function createReservations(remote: Remote, settling: (held: Held, result
         return remote.reported(reservation, asked);
       }),
     settle: (held, used, options) =>
-      settling(held, abortable(options?.signal, () => settle(held, used))),
+      settling(
+        held,
+        abortable(options?.signal, () => settle(held, used)),
+      ),
     extend: (held, options) =>
       abortable(options?.signal, async () => {
         const body = heldBody(held);
-        return (await inFallback((local) => local.extend(body))) ?? remote.send({ method: "extend", body });
+        return (
+          (await inFallback((local) => local.extend(body))) ??
+          remote.send({ method: "extend", body })
+        );
       }),
   };
   return calls;

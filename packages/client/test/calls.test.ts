@@ -48,11 +48,13 @@ const STEPS: readonly ((limiter: Limiter) => unknown)[] = [
   (limiter) => limiter.check([API, { ...API, key: "mallory" }]),
   (limiter) => limiter.refund({ ...API, cost: 2 }, { id: "back" }),
   async (limiter) => limiter.settle(await limiter.reserve({ ...API, cost: 3 }, { ttl: 5_000 }), 1),
-  async (limiter) => (await limiter.reserve({ ...API, cost: 4 }, { ttl: "5s", id: "denied" })).ttlMs,
+  async (limiter) =>
+    (await limiter.reserve({ ...API, cost: 4 }, { ttl: "5s", id: "denied" })).ttlMs,
   (limiter) => limiter.peek({ ...API, key: "vip-1" }),
   (limiter) => limiter.reset(API),
   async (limiter) => (await limiter.schedule(API)).remaining,
-  async (limiter) => (await limiter.schedule(JOB, async () => (await limiter.check(JOB)).allowed)).allowed,
+  async (limiter) =>
+    (await limiter.schedule(JOB, async () => (await limiter.check(JOB)).allowed)).allowed,
   async (limiter) => JSON.stringify(await limiter.reserve([AI, JOB], { id: "b" })),
   (limiter) => limiter.extend({ requests: [AI, JOB], id: "b" }),
   (limiter) => limiter.settle({ requests: [AI, JOB], id: "b" }, [{ tokens: 7 }, undefined]),
@@ -106,7 +108,11 @@ for (const transport of ["node:http", "fetch", "a Unix socket"]) {
 test("the calls of a turn share a request, and a wrong one fails alone", async (t) => {
   const spy = t.mock.fn(fetch);
   const client = connect(t, { url: (await serve(t)).url, fetch: spy });
-  const all = await Promise.allSettled([client.check(API), client.check({ policy: "apo", key: "a" }), client.reserve(JOB)]);
+  const all = await Promise.allSettled([
+    client.check(API),
+    client.check({ policy: "apo", key: "a" }),
+    client.reserve(JOB),
+  ]);
   assert.deepEqual(
     all.map(({ status }) => status),
     ["fulfilled", "rejected", "fulfilled"],
@@ -163,12 +169,12 @@ test("trap 20: each call of a batch needs its own right", async (t) => {
     client.check(API),
     assert.rejects(client.reset(API), /lacks the right "reset"/),
     assert.rejects(client.block(API, "1s"), /lacks the right "block"/),
-    assert.rejects(client.check([API, { ...API, key: "b", limits: upTo(9) }]), /lacks the right "choose"/),
-    assert.rejects(client.refund(API), /lacks the right "hold"/),
     assert.rejects(
-      client.check([API, { ...API, policy: "strict" }]),
-      /lacks the right "check"/,
+      client.check([API, { ...API, key: "b", limits: upTo(9) }]),
+      /lacks the right "choose"/,
     ),
+    assert.rejects(client.refund(API), /lacks the right "hold"/),
+    assert.rejects(client.check([API, { ...API, policy: "strict" }]), /lacks the right "check"/),
   ]);
   assert.throws(() => client.describe("strict"), { code: "UNKNOWN_POLICY" });
   await assert.rejects(

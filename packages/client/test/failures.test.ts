@@ -107,7 +107,10 @@ test("a permit returns to the side that granted it", async (t) => {
   const local = await client.reserve(JOB);
   assert.deepEqual([local.source, local.allowed], ["fallback", true]);
   network.isDown = false;
-  assert.deepEqual([(await client.settle(local)).settled, (await client.settle(remote)).settled], [true, true]);
+  assert.deepEqual(
+    [(await client.settle(local)).settled, (await client.settle(remote)).settled],
+    [true, true],
+  );
 });
 
 test("the fallback counts plans and units, and settles its own reservations", async (t) => {
@@ -116,7 +119,10 @@ test("the fallback counts plans and units, and settles its own reservations", as
   await client.ping();
   await service.drain();
   const reservation = await client.reserve([AI, SHARED]);
-  assert.deepEqual(reservation.parts!.map((part) => part!.source), ["fallback", "fallback"]);
+  assert.deepEqual(
+    reservation.parts!.map((part) => part!.source),
+    ["fallback", "fallback"],
+  );
   assert.equal((await client.settle(reservation, [{ tokens: 90 }, undefined])).settled, true);
   assert.equal(await decide(client, AI), "fallback denies");
   assert.equal((await client.check({ ...AI, plan: "pro" })).remaining, 850);
@@ -136,7 +142,10 @@ test("a settlement is sent again until the service answers, and only the first o
   assert.equal((await client.settle(reservation, { tokens: 0 })).pending, true);
   await eventually(async () => {
     timer.advance(1_000);
-    assert.deepEqual((await direct.peek({ ...AI, cost: 0 })).limits.map(({ remaining }) => remaining), [90, 1]);
+    assert.deepEqual(
+      (await direct.peek({ ...AI, cost: 0 })).limits.map(({ remaining }) => remaining),
+      [90, 1],
+    );
   });
 });
 
@@ -221,7 +230,11 @@ test("trap 14: a call ends by its deadline, and a permit that arrives later is r
   });
   await eventually(() => client.ping());
   assert.equal((await client.reserve(JOB)).source, "fail-open");
-  resolve(Response.json({ answers: [{ result: { ...JOB, allowed: true, id: "late", requests: [JOB], ttlMs: 1_000 } }] }));
+  resolve(
+    Response.json({
+      answers: [{ result: { ...JOB, allowed: true, id: "late", requests: [JOB], ttlMs: 1_000 } }],
+    }),
+  );
   await eventually(() => assert.match(sent.join(), /"settle".*"late"/));
 });
 

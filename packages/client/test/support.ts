@@ -13,7 +13,8 @@ import { startTestService } from "../../server/test/service-support.ts";
 /** Limits that regain no unit during a test. */
 export const upTo = (capacity: number) => [tokenBucket({ capacity, refill: "1/1d" })];
 
-const tokens = (capacity: number) => tokenBucket({ capacity, refill: "1/1d", name: "tokens", unit: "tokens" });
+const tokens = (capacity: number) =>
+  tokenBucket({ capacity, refill: "1/1d", name: "tokens", unit: "tokens" });
 
 export const POLICIES = {
   api: {
@@ -26,7 +27,9 @@ export const POLICIES = {
   ai: {
     limits: [tokens(100), concurrency({ limit: 1, ttl: "1h", name: "calls" })],
     plans: { pro: [tokens(1_000)] },
-    overrides: [{ key: "vip", limits: [tokenBucket({ capacity: 9, refill: "1/1d", name: "extra" })] }],
+    overrides: [
+      { key: "vip", limits: [tokenBucket({ capacity: 9, refill: "1/1d", name: "extra" })] },
+    ],
     onStoreFailure: "local",
   },
   strict: { limits: upTo(4), onStoreFailure: "deny" },

@@ -4,9 +4,9 @@
 import { fixedWindow, type OverrideOptions, type PolicyOptions } from "tidegate";
 import {
   COORDINATIONS,
+  type CompiledPolicy,
   canonicalKey,
   compilePolicy,
-  type CompiledPolicy,
   createPolicy,
   FAILURE_ANSWERS,
   MAX_KEY_LENGTH,
@@ -68,7 +68,8 @@ export const overrideEntries = {
     description: "a [plan](#plans) of the policy, whichever plan or limits the request has",
   }),
   limits: optional(limits, {
-    description: "1 to 8 limits. Each replaces one limit of the key, or is added; the others stay in force",
+    description:
+      "1 to 8 limits. Each replaces one limit of the key, or is added; the others stay in force",
   }),
   only: optional(flag, { description: "`true`: no other limit than `limits` stays in force" }),
   unlimited: optional(flag, { description: "`true`: always admitted, and not counted" }),
@@ -181,9 +182,13 @@ export const policy: Schema<PolicyOptions> = refine(
   section(policyEntries, `{ limits: [${LIMIT_EXAMPLE}] }`),
   ({ limits, plans = {}, overrides = [] }, report, isWrong) => {
     const read = (own: OverrideOptions[], start?: readonly [string, number]) =>
-      attempt(() => readPolicy("p", { limits, plans, overrides: own }, ""), without(start ? 4 : 2, report, start));
+      attempt(
+        () => readPolicy("p", { limits, plans, overrides: own }, ""),
+        without(start ? 4 : 2, report, start),
+      );
     if (read([]) === undefined || isWrong(["plans"])) return;
-    for (const [index, one] of overrides.entries()) if (one.plan ?? one.limits) read([one], ["overrides", index]);
+    for (const [index, one] of overrides.entries())
+      if (one.plan ?? one.limits) read([one], ["overrides", index]);
   },
 );
 

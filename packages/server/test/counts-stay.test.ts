@@ -29,12 +29,18 @@ async function start(context: TestContext) {
 test("no look frees a caller of CL.THROTTLE, and each shows the limit of its last charge", async (context) => {
   const { send, run, http, grpc, clock } = await start(context);
   for (let count = 0; count < 5; count += 1) await send("CL.THROTTLE bob 2 1 86400");
-  assert.match(await run("explain", "cell", "bob"), /^Denied: .*0 of 3 left.*\(3 at once, refilled at 1\/d\)/s);
+  assert.match(
+    await run("explain", "cell", "bob"),
+    /^Denied: .*0 of 3 left.*\(3 at once, refilled at 1\/d\)/s,
+  );
   const { json, headers } = await http("GET", "/v1/status?policy=cell&key=bob");
-  assert.deepEqual([(json as { limit: number }).limit, headers["ratelimit-policy"]], [3, '"cell";q=3;w=259200']);
+  assert.deepEqual(
+    [(json as { limit: number }).limit, headers["ratelimit-policy"]],
+    [3, '"cell";q=3;w=259200'],
+  );
   assert.equal((await grpc.call("GetStatus", { policy: "cell", key: "bob" })).limit, 3);
   assert.match(await send("TIDEGATE.PEEK cell bob"), /^0,3,0,/);
-  clock.advance(5_000);
+  clock.advanceMs(5_000);
   assert.match(await send("CL.THROTTLE bob 2 1 86400"), /^1,3,0,/);
 });
 
@@ -43,11 +49,19 @@ for (const only of [[], ["--only"]]) {
     const { send, run } = await start(context);
     await send("TIDEGATE.CHECK api ann 200");
     const limit = ["--limit", "token-bucket capacity=500 refill=50/s", ...only];
-    const { id, summary } = JSON.parse(await run("override", "set", "api", "ann", ...limit, "--reason", "r", "--json"));
+    const { id, summary } = JSON.parse(
+      await run("override", "set", "api", "ann", ...limit, "--reason", "r", "--json"),
+    );
     const own = "500 at once, refilled at 50/s";
-    assert.equal(summary, only.length > 0 ? `only ${own}` : `${own} (still in force: 1,000 per 36500d)`);
+    assert.equal(
+      summary,
+      only.length > 0 ? `only ${own}` : `${own} (still in force: 1,000 per 36500d)`,
+    );
     assert.match(await send("TIDEGATE.CHECK api ann"), /^1,500,/);
     await run("undo", id, "--reason", "r");
-    assert.match(await run("explain", "api", "ann"), RegExp(`daily: ${799 + only.length} of 1,000 left`));
+    assert.match(
+      await run("explain", "api", "ann"),
+      RegExp(`daily: ${799 + only.length} of 1,000 left`),
+    );
   });
 }

@@ -48,7 +48,16 @@ export function createFakeLimiter(): FakeLimiter {
   const calls: FakeLimiter["calls"] = [];
   const answers = new Map<Asked, unknown>([
     ["checkAll", [decision, decision]],
-    ["reserve", { ...decision, id: "r-1", requests: [{ key: "a", cost: 5 }], ttlMs: 30_000, permitTtlMs: 10_000 }],
+    [
+      "reserve",
+      {
+        ...decision,
+        id: "r-1",
+        requests: [{ key: "a", cost: 5 }],
+        ttlMs: 30_000,
+        permitTtlMs: 10_000,
+      },
+    ],
     ["settle", { ...decision, settled: true, pending: false }],
     ["extend", true],
   ]);

@@ -180,7 +180,10 @@ for (const source of ["local", "store"] as const) {
       const refunded = await post("refund", { ...api, cost: 100 });
       assert.equal(refunded.remaining, 10, "never more than were taken");
       const denied = await grpc.call("Reserve", { ...api, cost: 11 });
-      assert.equal((await grpc.call("Settle", { ...denied, used: [{ cost: 5 }] })).settled, undefined);
+      assert.equal(
+        (await grpc.call("Settle", { ...denied, used: [{ cost: 5 }] })).settled,
+        undefined,
+      );
 
       const jobs = { policy: "jobs", key: "a" };
       const permit = await grpc.call("Reserve", { requests: [jobs, api] });
@@ -241,7 +244,10 @@ for (const source of ["local", "store"] as const) {
         details: /^ttl_ms must be a duration/,
       });
       await assert.rejects(grpc.call("Extend", api), { code: 3, details: /^id must be/ });
-      await assert.rejects(grpc.call("Settle", { reservation: { id: "i" } }), { code: 3, details: /^requests must be/ });
+      await assert.rejects(grpc.call("Settle", { reservation: { id: "i" } }), {
+        code: 3,
+        details: /^requests must be/,
+      });
     });
   });
 }

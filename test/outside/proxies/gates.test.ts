@@ -254,11 +254,21 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
     assert.match(denied.headers.get("ratelimit")!, /^"visitors";r=0;t=\d+$/);
     assert.match(await denied.text(), name === "nginx" ? /Too Many Requests/ : /quota-exceeded/);
 
-    const planOf = (limit: number) => `[{ algorithm: fixed-window, name: visitors, limit: ${limit}, window: 1d }]`;
+    const planOf = (limit: number) =>
+      `[{ algorithm: fixed-window, name: visitors, limit: ${limit}, window: 1d }]`;
     const plans = `  visitors:\n    plans: { free: ${planOf(2)}, pro: ${planOf(9)} }\n`;
-    await gate.reload(YAML.replace("  visitors:\n", plans).replace("key: address", "key: address, cost: 3, planHeader: X-Plan"));
+    await gate.reload(
+      YAML.replace("  visitors:\n", plans).replace(
+        "key: address",
+        "key: address, cost: 3, planHeader: X-Plan",
+      ),
+    );
     const forged = await fetch(url, { headers: { "X-Plan": "pro" } });
-    assert.match(forged.headers.get("ratelimit-policy")!, /q=2;/, "a client cannot choose its plan");
+    assert.match(
+      forged.headers.get("ratelimit-policy")!,
+      /q=2;/,
+      "a client cannot choose its plan",
+    );
 
     await gate.reload(YAML.replace("web:", "other:"));
     assert.equal(

@@ -1,6 +1,14 @@
 // The calls that the service offers, each with the right that it needs. A door adds only its codec.
 
-import type { CheckRequest, Decision, Held, KeyStatus, Limiter, PolicyDescription, Requests } from "tidegate";
+import type {
+  CheckRequest,
+  Decision,
+  Held,
+  KeyStatus,
+  Limiter,
+  PolicyDescription,
+  Requests,
+} from "tidegate";
 import { requestError } from "tidegate/validation";
 import type { GenericSchema } from "valibot";
 import type { Access } from "../access/access.ts";
@@ -44,7 +52,10 @@ export const CALLS = {
     limiter.reserve(oneOrList(input), { id: input.id, ttl }),
   ),
   settle: call("hold", settleRequest, (limiter, input) =>
-    limiter.settle(heldOf(input), Array.isArray(input.used) ? input.used.map(orUndefined) : input.used),
+    limiter.settle(
+      heldOf(input),
+      Array.isArray(input.used) ? input.used.map(orUndefined) : input.used,
+    ),
   ),
   extend: call("hold", heldRequest, (limiter, input) => limiter.extend(heldOf(input))),
   refund: call("hold", requestWithId, (limiter, { id, ...request }) =>
@@ -110,7 +121,8 @@ const REQUEST_FIELDS = Object.keys(plainRequest.entries) as (keyof CheckRequest)
 
 /** Returns the list of an input, or else its single request. The limiter rejects a request without a key. */
 function oneOrList(input: CallInput): Requests {
-  if (input.requests === undefined) return input.id === undefined ? (input as CheckRequest) : singleOf(input);
+  if (input.requests === undefined)
+    return input.id === undefined ? (input as CheckRequest) : singleOf(input);
   const stray = REQUEST_FIELDS.find((field) => input[field] !== undefined);
   if (stray === undefined) return input.requests;
   throw requestError(stray, "left out beside requests: each request has its own", input[stray]);

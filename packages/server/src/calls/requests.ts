@@ -1,7 +1,13 @@
 // The inputs of the calls. `readJson` checks the names and types of their fields, and the limiter their ranges.
 
 import type { CheckRequest, Cost, Limit } from "tidegate";
-import { MAX_EVERY, MAX_ID_LENGTH, MAX_KEY_LENGTH, MAX_LIMITS, MAX_UNITS } from "tidegate/validation";
+import {
+  MAX_EVERY,
+  MAX_ID_LENGTH,
+  MAX_KEY_LENGTH,
+  MAX_LIMITS,
+  MAX_UNITS,
+} from "tidegate/validation";
 import * as v from "valibot";
 import { about, resource } from "../base/json-schemas.ts";
 
@@ -14,7 +20,9 @@ export const MAX_MEMBERS = 64;
 const DAY_MS = 86_400_000;
 
 /** The fields of one request, or a list of requests. */
-export type CallInput = { readonly [Field in keyof CheckRequest]?: CheckRequest[Field] | undefined } & {
+export type CallInput = {
+  readonly [Field in keyof CheckRequest]?: CheckRequest[Field] | undefined;
+} & {
   readonly requests?: readonly CheckRequest[] | undefined;
   readonly id?: string | undefined;
 };
@@ -68,7 +76,10 @@ const id = about(v.string("a string"), {
   description: "Id of the call or reservation. A retry with the same id is charged once",
 });
 const duration = (description: string) =>
-  about(v.string('a duration such as "30s"'), description) as v.GenericSchema<unknown, string | number>;
+  about(v.string('a duration such as "30s"'), description) as v.GenericSchema<
+    unknown,
+    string | number
+  >;
 
 export const keyRequest = resource("KeyRequest", {
   policy: v.optional(
@@ -78,7 +89,9 @@ export const keyRequest = resource("KeyRequest", {
     ),
   ),
   key,
-  plan: v.optional(about(v.string("a plan's name"), "A plan of the policy. Needs the right choose")),
+  plan: v.optional(
+    about(v.string("a plan's name"), "A plan of the policy. Needs the right choose"),
+  ),
   limits: v.optional(about(limits, "Limits instead of a plan. Needs the right choose")),
 });
 
@@ -114,7 +127,9 @@ export const reserveRequest = resource(
   {
     ...checkRequest.entries,
     ttl: v.optional(
-      duration("Time to settle the reservation; by default the ttl of its concurrency limits, or else 1m"),
+      duration(
+        "Time to settle the reservation; by default the ttl of its concurrency limits, or else 1m",
+      ),
     ),
   },
   ONE_OR_LIST,
@@ -135,11 +150,13 @@ export const ttlMs = about(v.custom<number>(isTtl, `a number from 0 to ${DAY_MS}
 
 /** The other fields of a reservation, so that a caller can send it back as it is. */
 const ECHOED = (
-  "allowed limitName limit remaining retryAfterMs resetAfterMs delayMs soft nearLimit shadow source parts problem " + "permitTtlMs"
+  "allowed limitName limit remaining retryAfterMs resetAfterMs delayMs soft nearLimit shadow source parts problem " +
+  "permitTtlMs"
 ).split(" ");
 const ignored = v.optional(about(v.unknown(), "Ignored"));
 
-const HELD = "The response of /v1/reserve; or its `id` with its `requests`, or with the fields of its only request";
+const HELD =
+  "The response of /v1/reserve; or its `id` with its `requests`, or with the fields of its only request";
 
 export const heldRequest = resource(
   "HeldRequest",
@@ -153,7 +170,9 @@ export const heldRequest = resource(
 );
 
 const isUsed = (value: unknown) =>
-  Array.isArray(value) ? value.length <= MAX_EVERY && value.every((one) => one === null || isCost(one)) : isCost(value);
+  Array.isArray(value)
+    ? value.length <= MAX_EVERY && value.every((one) => one === null || isCost(one))
+    : isCost(value);
 
 const costReference = { $ref: "#/components/schemas/Cost" };
 

@@ -98,17 +98,28 @@ const keyStatus = resource("KeyStatus", {
   ),
 });
 
-export const status = resource("Status", {
-  ...keyStatus.entries,
-  plan: v.optional(text("The plan of these limits")),
-  override: v.optional(text("Only for admins: the key or pattern of the override that applies")),
-  candidate: v.optional(keyStatus),
-}, "Only admins receive `candidate`, the status under the candidate of the policy.");
+export const status = resource(
+  "Status",
+  {
+    ...keyStatus.entries,
+    plan: v.optional(text("The plan of these limits")),
+    override: v.optional(text("Only for admins: the key or pattern of the override that applies")),
+    candidate: v.optional(keyStatus),
+  },
+  "Only admins receive `candidate`, the status under the candidate of the policy.",
+);
 
 export const reservation = resource(
   "Reservation",
-  { ...decision.entries, id: text(), requests, ttlMs,
- permitTtlMs: count("Milliseconds until its first permit expires unless it is extended; 0 if it holds none") },
+  {
+    ...decision.entries,
+    id: text(),
+    requests,
+    ttlMs,
+    permitTtlMs: count(
+      "Milliseconds until its first permit expires unless it is extended; 0 if it holds none",
+    ),
+  },
   "A decision that can be sent back to /v1/settle and /v1/extend",
 );
 
@@ -118,7 +129,9 @@ export const settlement = resource("Settlement", {
   settled: flag(
     "False if the reservation does not exist, has expired or took nothing. An expired estimate stays charged",
   ),
-  pending: flag("Whether the store did not answer. The service then sends the settlement again, until the ttl ends"),
+  pending: flag(
+    "Whether the store did not answer. The service then sends the settlement again, until the ttl ends",
+  ),
 });
 
 export const extended = resource("Extended", {

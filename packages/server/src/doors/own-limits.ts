@@ -15,5 +15,7 @@ export function enforcesOwnLimit(
   const { algorithm, limit, windowMs } = own.limits[0]!;
   return limiter
     .describe(request.policy, request.key, request)
-    .limits.some((one) => one.algorithm === algorithm && one.limit === limit && one.windowMs === windowMs);
+    .limits.some(
+      (one) => one.algorithm === algorithm && one.limit === limit && one.windowMs === windowMs,
+    );
 }

@@ -28,13 +28,24 @@ export function proxyProblems(
   const problems: FieldProblem[] = [];
   for (const { path, setting = "policy", plan, planHeader, unit } of uses) {
     const report = (field: string, expected: string, value: string, known: string[] = []) =>
-      problems.push({ path: [...path, field], expected, got: show(value), remedy: didYouMean(value, known) });
+      problems.push({
+        path: [...path, field],
+        expected,
+        got: show(value),
+        remedy: didYouMean(value, known),
+      });
     if (!isSuited) report(setting, SUITED, name);
     if (setting === "overridePolicy" && coordination === "gossip")
-      report(setting, "a policy without gossip, which cannot count the limits that Envoy sends", name);
+      report(
+        setting,
+        "a policy without gossip, which cannot count the limits that Envoy sends",
+        name,
+      );
     if (plan !== undefined && coordination === "gossip") report("plan", NO_GOSSIP, plan);
-    else if (plan !== undefined && !plans.includes(plan)) report("plan", `a plan of the policy ${name}`, plan, plans);
-    if (planHeader !== undefined && coordination === "gossip") report("planHeader", NO_GOSSIP, planHeader);
+    else if (plan !== undefined && !plans.includes(plan))
+      report("plan", `a plan of the policy ${name}`, plan, plans);
+    if (planHeader !== undefined && coordination === "gossip")
+      report("planHeader", NO_GOSSIP, planHeader);
     else if (planHeader !== undefined && plans.length === 0)
       report("planHeader", `left out, because the policy ${name} has no plans`, planHeader);
     if (unit !== undefined && !units.includes(unit))

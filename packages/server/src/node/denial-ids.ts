@@ -8,7 +8,11 @@ import { drawBytes } from "../base/random.ts";
 import type { Denial } from "./resources.ts";
 
 /** A denial with its request. */
-export type DeniedRequest = Denial & Pick<Decision, "policy" | "key"> & { readonly cost: Cost; readonly plan?: string | null | undefined };
+export type DeniedRequest = Denial &
+  Pick<Decision, "policy" | "key"> & {
+    readonly cost: Cost;
+    readonly plan?: string | null | undefined;
+  };
 
 const URN = "urn:tidegate:denial:";
 const PREFIX = "tgd_";

@@ -69,7 +69,11 @@ export function requirePolicy(
 
 /** Returns the limits of a policy, and of all its plans and overrides. */
 export function allLimitsOf({ limits, plans = {}, overrides = [] }: PolicyOptions): Limit[] {
-  return [...limits, ...Object.values(plans).flat(), ...overrides.flatMap((override) => override.limits ?? [])];
+  return [
+    ...limits,
+    ...Object.values(plans).flat(),
+    ...overrides.flatMap((override) => override.limits ?? []),
+  ];
 }
 
 export const policyFeature = {

@@ -48,14 +48,26 @@ interface Answer {
 }
 
 function inProto(fields: object): object {
-  const { limits, requests, duration } = fields as { limits?: object; requests?: object[]; duration?: string };
-  return { ...fields, limits_json: JSON.stringify(limits), requests: requests?.map(inProto), duration_ms: duration && 1 };
+  const { limits, requests, duration } = fields as {
+    limits?: object;
+    requests?: object[];
+    duration?: string;
+  };
+  return {
+    ...fields,
+    limits_json: JSON.stringify(limits),
+    requests: requests?.map(inProto),
+    duration_ms: duration && 1,
+  };
 }
 
 /** Adds a plan or limits to a request, or to the last one of a list. */
 function choosing(input: { readonly requests?: object[] } | object, choice: object): object {
   if (!("requests" in input)) return { ...input, ...choice };
-  return { ...input, requests: [input.requests![0], { ...input.requests![1], key: "other", ...choice }] };
+  return {
+    ...input,
+    requests: [input.requests![0], { ...input.requests![1], key: "other", ...choice }],
+  };
 }
 
 async function start(context: TestContext, door: string, overrides: Partial<Configuration> = {}) {
@@ -67,10 +79,18 @@ async function start(context: TestContext, door: string, overrides: Partial<Conf
   return async (token: string | undefined, route: Route, request: object): Promise<Answer> => {
     const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
     if (door === "gRPC") {
-      return grpc.call(CALLS[route][0], route === "settle" || route === "extend" ? { reservation: inProto(request) } : inProto(request), headers).then(
-        (response) => ({ ...response, status: 200 }),
-        ({ code, details }) => ({ status: HTTP_STATUS[code] ?? code, detail: details }),
-      );
+      return grpc
+        .call(
+          CALLS[route][0],
+          route === "settle" || route === "extend"
+            ? { reservation: inProto(request) }
+            : inProto(request),
+          headers,
+        )
+        .then(
+          (response) => ({ ...response, status: 200 }),
+          ({ code, details }) => ({ status: HTTP_STATUS[code] ?? code, detail: details }),
+        );
     }
     const { status, json } = await (route === "status"
       ? http("GET", `/v1/status?${new URLSearchParams({ ...request })}`, undefined, { headers })
@@ -104,10 +124,16 @@ for (const door of ["HTTP", "gRPC"]) {
         const { status } = await send(token, route as Route, requestOf(team));
         assert.equal(status, expected, `${token} for team ${team}`);
       }
-      for (const choice of [{ plan: "pro" }, ...(route === "status" ? [] : [{ limits: api.limits }])]) {
+      for (const choice of [
+        { plan: "pro" },
+        ...(route === "status" ? [] : [{ limits: api.limits }]),
+      ]) {
         const request = choosing(requestOf("a"), choice);
         assert.equal((await send("team-a", route as Route, request)).status, 200);
-        assert.match((await send("no-choice", route as Route, request)).detail!, /lacks the right "choose"/);
+        assert.match(
+          (await send("no-choice", route as Route, request)).detail!,
+          /lacks the right "choose"/,
+        );
       }
     });
   }
@@ -127,7 +153,10 @@ for (const door of ["HTTP", "gRPC"]) {
       const status = await send(token, "peek", { policy: "a-api", key });
       return ["plan", "override", "candidate"].filter((field) => field in status).join();
     };
-    assert.deepEqual([await look("team-a", "vip-1"), await look("team-a", "k")], ["plan,override", "candidate"]);
+    assert.deepEqual(
+      [await look("team-a", "vip-1"), await look("team-a", "k")],
+      ["plan,override", "candidate"],
+    );
     assert.deepEqual([await look("check", "vip-1"), await look("check", "k")], ["plan", ""]);
   });
 

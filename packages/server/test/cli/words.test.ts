@@ -139,7 +139,9 @@ test("the banner has commands with a real policy and the real ports", async () =
 });
 
 test("the banner checks a policy of the file", async () => {
-  const banner = await bannerOf("policies: { jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] } }\n");
+  const banner = await bannerOf(
+    "policies: { jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] } }\n",
+  );
   assert.match(banner, /\/v1\/check .*"policy":"jobs".*\n.*"policy":"jobs".*\/CheckLimit\n/);
 });
 

@@ -37,7 +37,10 @@ for (const [name, sections] of Object.entries({
     const { text } = await put("api/overrides", { key: "ann", limits: QUEUE });
     assert.match(text, /a proxy can neither/);
     const plans = { pro: PERMITS };
-    assert.match((await put("api", { definition: { limits: ONE, plans } })).text, /a proxy can neither/);
+    assert.match(
+      (await put("api", { definition: { limits: ONE, plans } })).text,
+      /a proxy can neither/,
+    );
     assert.equal((await put("other", { definition: { limits: QUEUE } })).status, 200);
   });
 }

@@ -72,7 +72,12 @@ test("a gate still limits if its header is missing or wrong, and reports that", 
     return /q=(\d+)/.exec(String(headers["ratelimit-policy"]))![1];
   };
   assert.deepEqual(
-    [await limitOf("app"), await limitOf("app", "constructor"), await limitOf("web"), await limitOf("web", "free, pro")],
+    [
+      await limitOf("app"),
+      await limitOf("app", "constructor"),
+      await limitOf("web"),
+      await limitOf("web", "free, pro"),
+    ],
     ["3", "3", "2", "2"],
   );
   assert.deepEqual((await admin.status()).nodes[0]!.problems, [
@@ -96,7 +101,9 @@ test("a rule of Envoy chooses a plan, and the unit of its hits", async (context)
 
 test("the Redis protocol takes plans and units, and resets and blocks", async (context) => {
   const { configuration } = await serve(context);
-  const call = (await startResp(context, { policies: configuration.policies, access: ACCESS })).open();
+  const call = (
+    await startResp(context, { policies: configuration.policies, access: ACCESS })
+  ).open();
   for (const [line, reply] of [
     ["CHECK api a UNIT tokens 150", /^0,100,100,-1,.*tokens$/],
     ["CHECK api a UNIT tokens 150 PLAN free AND api b UNIT tokens 1", /^1,/],
@@ -113,7 +120,8 @@ test("the Redis protocol takes plans and units, and resets and blocks", async (c
 test("tidegate check takes a plan and a cost by unit", async (context) => {
   const { service } = await serve(context, { access: ACCESS });
   const url = `http://127.0.0.1:${service.addresses.http.port}`;
-  const check = (plan: string) => runHere(["check", "api", "a", "--cost", "tokens=900", "--plan", plan, "--url", url]);
+  const check = (plan: string) =>
+    runHere(["check", "api", "a", "--cost", "tokens=900", "--plan", plan, "--url", url]);
   assert.match((await check("free")).stdout, /900 tokens is above the limit of 200/);
   assert.match((await check("pro")).stdout, /^allowed, 100 of 1,000 remaining/);
 });
@@ -127,12 +135,18 @@ test("the admin commands set and show plans, and the limits that an override lea
     ["explain api a --cost tokens=1001", /costs 1,001 tokens.*Plan +pro/s],
     ["override set api b --plan por --reason r", /plan must be .*did you mean "pro"/],
     [`override set api b ${limit}`, /: 50 per 1h \(the other limits stay\)\n/],
-    ["explain api b --plan free", /calls: 50 of 50 left \(50 per 1h\)\n +tokens: 200 of 200 left \(200 per/],
+    [
+      "explain api b --plan free",
+      /calls: 50 of 50 left \(50 per 1h\)\n +tokens: 200 of 200 left \(200 per/,
+    ],
     [`override set api c --only ${limit}`, /: only 50 per 1h\n/],
     ["explain api c", /calls: 50 of 50 left \(50 per 1h\)\n +Override/],
     [`override set api d --plan pro ${limit}`, /: plan pro with 50 per 1h\n/],
     ["policy export", /plans:\n +free:.*key: a, plan: pro.*key: c.*only: true/s],
-    ["policy set api --limit fixed-window,limit=1,window=1h --reason r", /1 per 1h \(plan free: 3 per/],
+    [
+      "policy set api --limit fixed-window,limit=1,window=1h --reason r",
+      /1 per 1h \(plan free: 3 per/,
+    ],
   ] as const)
     assert.match(await run(line), output, line);
 });
@@ -140,12 +154,23 @@ test("the admin commands set and show plans, and the limits that an override lea
 test("a change cannot remove a plan that an override, a gate or a rule uses", async (context) => {
   const { free, pro } = API.plans;
   for (const [sections, problem] of [
-    [{ gates: { web: { ...GATE, plan: "pro" } } }, /gates.web.plan must be a plan of the policy api/],
+    [
+      { gates: { web: { ...GATE, plan: "pro" } } },
+      /gates.web.plan must be a plan of the policy api/,
+    ],
     [edge(rule("a", { plan: "pro" })), /descriptors\[0\].plan must be a plan of the policy api/],
-    [{ policies: { api: { ...API, overrides: [{ key: "a", plan: "pro" }] } } }, /overrides\[0\].plan must be/],
+    [
+      { policies: { api: { ...API, overrides: [{ key: "a", plan: "pro" }] } } },
+      /overrides\[0\].plan must be/,
+    ],
   ] as const) {
     const { admin } = await serve(context, sections);
-    const change = (plans: object) => admin.call("PUT", "/policies/api", JSON.parse(JSON.stringify({ definition: { ...API, plans } })));
+    const change = (plans: object) =>
+      admin.call(
+        "PUT",
+        "/policies/api",
+        JSON.parse(JSON.stringify({ definition: { ...API, plans } })),
+      );
     await assert.rejects(change({ free }), problem);
     await change({ pro });
   }
@@ -156,21 +181,45 @@ test("a reload that removes the plan of an override made at run time reports it"
   const { id } = await admin.override({ key: "a", plan: "pro" });
   const api = { limits: configuration.policies.api!.limits };
   service.reload({ configuration: { ...configuration, policies: { api } } });
-  assert.match((await admin.status()).nodes[0]!.problems.join(), RegExp(`change ${id} is not in force.*plan`));
+  assert.match(
+    (await admin.status()).nodes[0]!.problems.join(),
+    RegExp(`change ${id} is not in force.*plan`),
+  );
 });
 
-const GOSSIP = { coordination: "gossip", peers: { members: ["127.0.0.1:1"], secret: "a-secret-for-this-test" } };
+const GOSSIP = {
+  coordination: "gossip",
+  peers: { members: ["127.0.0.1:1"], secret: "a-secret-for-this-test" },
+};
 
 for (const [sections, problem] of [
-  [{ gates: { web: { ...GATE, plan: "por" } } }, /gates.web.plan must be a plan .*did you mean "pro"/],
-  [{ gates: { web: GATE }, policies: { api: { limits: API.limits } } }, /planHeader must be left out, because/],
+  [
+    { gates: { web: { ...GATE, plan: "por" } } },
+    /gates.web.plan must be a plan .*did you mean "pro"/,
+  ],
+  [
+    { gates: { web: GATE }, policies: { api: { limits: API.limits } } },
+    /planHeader must be left out, because/,
+  ],
   [{ gates: { web: GATE }, ...GOSSIP }, /planHeader must be left out for a policy with gossip/],
-  [{ ...edge(rule("a", { plan: "pro" })), ...GOSSIP }, /plan must be left out for a policy with gossip/],
-  [{ envoy: { domains: { edge: { overridePolicy: "api" } } }, ...GOSSIP }, /overridePolicy must be a policy without gossip/],
+  [
+    { ...edge(rule("a", { plan: "pro" })), ...GOSSIP },
+    /plan must be left out for a policy with gossip/,
+  ],
+  [
+    { envoy: { domains: { edge: { overridePolicy: "api" } } }, ...GOSSIP },
+    /overridePolicy must be a policy without gossip/,
+  ],
   [edge(rule("a", { unit: "token" })), /unit must be the unit of a limit .*did you mean "tokens"/],
   [edge({ key: "a", plan: "pro" }), /plan has no effect on a rule without a policy/],
-  [{ policies: { api: { ...API, overrides: [{ key: "a", plan: "x" }] } } }, /:\d+: policies.api.overrides\[0\].plan must be/],
-  [{ policies: { api: { ...API, plans: { pro: [] } } } }, /policies.api.plans.pro must be a list of 1 to 8/],
+  [
+    { policies: { api: { ...API, overrides: [{ key: "a", plan: "x" }] } } },
+    /:\d+: policies.api.overrides\[0\].plan must be/,
+  ],
+  [
+    { policies: { api: { ...API, plans: { pro: [] } } } },
+    /policies.api.plans.pro must be a list of 1 to 8/,
+  ],
 ] as const) {
   test(`the file is refused: ${problem.source}`, async () => {
     const problems = await problemsOf(JSON.stringify({ policies: { api: API }, ...sections }));

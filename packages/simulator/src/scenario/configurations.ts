@@ -49,7 +49,7 @@ const ownEntries = {
   envoys: optional<Schema<EnvoysOptions>>(section(envoysEntries, "{ count: 5 }")),
 };
 
-const { overrides, shadow, blockFor, candidate, ...simulated } = policyEntries;
+const { plans, overrides, shadow, blockFor, candidate, ...simulated } = policyEntries;
 
 /** The policy to simulate. `coordination` defaults to "central". @interface */
 export type ConfigurationOptions = Pick<PolicyOptions, keyof typeof simulated> &
@@ -84,8 +84,10 @@ export function completeConfiguration(
     checkPolicy(POLICY, own, { coordination, region }, (problem) =>
       report({ ...problem, path: problem.path.slice(["policies", POLICY].length) }),
     );
-  const policy = compile(undivided, "");
+  const [policy] = compile(undivided, "")?.limits.policies ?? [];
   if (policy === undefined) return undefined;
+  if (options.limits.some(({ unit }) => unit !== undefined))
+    report({ path: ["limits"], wrong: "must have no unit: a simulated request has one cost" });
   const divided = regions && { limits: options.limits, coordination, regions };
   for (const region of new Set(frame.regions))
     if (divided && compile(divided, region) === undefined) break;

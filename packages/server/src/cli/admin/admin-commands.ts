@@ -70,10 +70,16 @@ function addOverride(program: Command, add: Add): void {
   );
   withEnd(add(override, "set <policy> <key>", "setOverride"))
     .description("Set other limits or a plan for a key or pattern. Counts stay.")
-    .option("--limit <limit>", `replaces the limit of the same name, or else the most similar one; ${LIMIT}`, collect)
+    .option(
+      "--limit <limit>",
+      `replaces the limit of the same name, or else the most similar one; ${LIMIT}`,
+      collect,
+    )
     .option("--plan <plan>", "a plan of the policy, whichever one the requests choose")
     .addOption(new Option("--only", "no other limit than --limit stays in force").conflicts("plan"))
-    .addOption(new Option("--unlimited", "admit all requests").conflicts(["limit", "plan", "only"]));
+    .addOption(
+      new Option("--unlimited", "admit all requests").conflicts(["limit", "plan", "only"]),
+    );
   withRevision(add(override, "remove <policy> <key>", "removeOverride")).description(
     "Remove an override or a block.",
   );

@@ -35,14 +35,23 @@ export function writeExplanation(explanation: Explanation): string {
 }
 
 export function writePolicies({ revision, policies }: PolicyList): string {
-  const rows = policies.map(({ name, summary, coordination, candidateSummary, planSummaries, origin }) => {
-    const plans = Object.entries(planSummaries ?? {}).map(([plan, limits]) => `plan ${plan}: ${limits}`);
-    const candidate = candidateSummary === undefined ? [] : [`candidate: ${candidateSummary}`];
-    return [
-      name,
-      [`${summary} (${coordination})`, ...plans, ...candidate, ...(origin ? [sayOrigin(origin)] : [])],
-    ] as const;
-  });
+  const rows = policies.map(
+    ({ name, summary, coordination, candidateSummary, planSummaries, origin }) => {
+      const plans = Object.entries(planSummaries ?? {}).map(
+        ([plan, limits]) => `plan ${plan}: ${limits}`,
+      );
+      const candidate = candidateSummary === undefined ? [] : [`candidate: ${candidateSummary}`];
+      return [
+        name,
+        [
+          `${summary} (${coordination})`,
+          ...plans,
+          ...candidate,
+          ...(origin ? [sayOrigin(origin)] : []),
+        ],
+      ] as const;
+    },
+  );
   return `Policies at revision ${revision}:\n${writeTable(rows)}`;
 }
 

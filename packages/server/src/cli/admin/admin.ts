@@ -116,7 +116,8 @@ export class AdminActions {
 
   setOverride(policy: string, key: string): Promise<string> {
     const { limit, plan, only, unlimited } = this.#options;
-    if ((limit ?? plan ?? unlimited) === undefined) throw new Error("pass --limit, --plan or --unlimited");
+    if ((limit ?? plan ?? unlimited) === undefined)
+      throw new Error("pass --limit, --plan or --unlimited");
     return this.#override(policy, { key, limits: limit?.map(parseLimit), plan, only, unlimited });
   }
 

@@ -14,7 +14,10 @@ import { type CheckArguments, questionOf } from "./check-question.ts";
 export async function check(options: CheckArguments, context: Context): Promise<number> {
   const { stdout, environment } = context;
   const question = questionOf(options);
-  const response = await askService(context, options.url, question.path, { method: "POST", json: question.fields });
+  const response = await askService(context, options.url, question.path, {
+    method: "POST",
+    json: question.fields,
+  });
   const { ok, body, text } = response;
   const said = ok ? sayBody(question, body, createPaint(stdout, environment)) : undefined;
   if (said === undefined) throw refusalError(response);

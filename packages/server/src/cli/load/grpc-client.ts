@@ -68,7 +68,7 @@ function encodeCheck({ policy = "", key, cost }: CheckRequest): Buffer {
   writer.begin();
   writer.string(POLICY, policy);
   writer.string(KEY, key);
-  if (cost !== undefined) writer.presentInt64(COST, cost);
+  if (typeof cost === "number") writer.presentInt64(COST, cost);
   return prefixed(writer.finish());
 }
 

@@ -29,7 +29,8 @@ const MINIMAL_FILE = `
 export function writeBanner(facts: BannerFacts): string {
   const { addresses, configuration, file, paint } = facts;
   const { http, grpc, admin } = addresses;
-  const policy = "login" in configuration.policies ? "login" : Object.keys(configuration.policies)[0]!;
+  const policy =
+    "login" in configuration.policies ? "login" : Object.keys(configuration.policies)[0]!;
   const body = `{"policy":"${policy}","key":"user:42"}`;
   const scheme = configuration.tls.cert === undefined ? "http" : "https";
   const flags = flagsOf(configuration, policy);
@@ -76,7 +77,9 @@ function flagsOf({ access, tls }: Configuration, policy: string): string {
   return [
     tls.cert ? ' --cacert "$TIDEGATE_CA"' : "",
     needsCertificate ? ' --cert "$TIDEGATE_CERT" --key "$TIDEGATE_KEY"' : "",
-    hasTokens && !anonymous.may("check", policy) ? ' -H "authorization: Bearer $TIDEGATE_TOKEN"' : "",
+    hasTokens && !anonymous.may("check", policy)
+      ? ' -H "authorization: Bearer $TIDEGATE_TOKEN"'
+      : "",
   ].join("");
 }
 

@@ -174,7 +174,12 @@ async function getExplanation(call: AdminCall): Promise<Explanation> {
   const parameters = new URLSearchParams(query);
   const id = parameters.get("id");
   if (id === null) {
-    const { policy = node.configuration.defaultPolicy, key, cost = 1, plan } = readQuery(requestQuery, query);
+    const {
+      policy = node.configuration.defaultPolicy,
+      key,
+      cost = 1,
+      plan,
+    } = readQuery(requestQuery, query);
     if (policy === undefined) throw requestError("policy", "the name of a policy", policy);
     findPolicy(call, policy);
     return explain(node, { policy, key, cost, plan });

@@ -62,7 +62,8 @@ export async function askLimiter(
   // A single request is faster than a list of one.
   if (checks.length === 1) return answer(checks[0]!, await limiter.check(checks[0]!.request));
   const { parts } = await limiter.check(checks.map(({ request }) => request));
-  for (const [index, part] of parts!.entries()) if (part !== undefined) answer(checks[index]!, part);
+  for (const [index, part] of parts!.entries())
+    if (part !== undefined) answer(checks[index]!, part);
 }
 
 async function findExhausted(

@@ -18,7 +18,8 @@ export interface PolicyUse extends ProxyUse {
 export function policyUsesOf(name: string, domain: Domain): PolicyUse[] {
   const path = ["envoy", "domains", name];
   const policy = domain.overridePolicy;
-  const own: PolicyUse[] = policy === undefined ? [] : [{ path, setting: "overridePolicy", policy }];
+  const own: PolicyUse[] =
+    policy === undefined ? [] : [{ path, setting: "overridePolicy", policy }];
   return [...own, ...usesOfRules(domain.descriptors, path)];
 }
 
@@ -54,7 +55,10 @@ export async function importFiles(
   // Gossip cannot count the limits that Envoy sends. If it sends one, the rules decide, with a warning.
   const usable = Array.from(imported.domains, ([name, domain]) => {
     const { overridePolicy, ...rules } = domain;
-    return [name, (policies[overridePolicy!]?.coordination ?? coordination) === "gossip" ? rules : domain];
+    return [
+      name,
+      (policies[overridePolicy!]?.coordination ?? coordination) === "gossip" ? rules : domain,
+    ];
   });
   return {
     policies: { ...policies, ...Object.fromEntries(added) },
@@ -68,8 +72,11 @@ export function checkEnvoy(settings: EnvoySettings & LimiterSettings, loading: L
     loading.report("envoy.fileDefaults", { wrong: "needs envoy.files", atKey: true });
   for (const [name, domain] of Object.entries(domains)) {
     const uses = policyUsesOf(name, domain);
-    for (const { path, setting, policy } of uses) requirePolicy(settings, [...path, setting], policy, loading);
-    const deciding = new Set(uses.filter((use) => use.setting !== "replaces").map((use) => use.policy));
+    for (const { path, setting, policy } of uses)
+      requirePolicy(settings, [...path, setting], policy, loading);
+    const deciding = new Set(
+      uses.filter((use) => use.setting !== "replaces").map((use) => use.policy),
+    );
     for (const policy of new Set(uses.map((use) => use.policy))) {
       if (deciding.has(policy)) continue;
       loading.unused.push(
@@ -82,7 +89,8 @@ export function checkEnvoy(settings: EnvoySettings & LimiterSettings, loading: L
     const options = requirePolicy(settings, path, policy, loading);
     if (options === undefined || isTokenBucket(policy, options)) continue;
     loading.report(path, {
-      expected: "a policy with one token bucket that is not soft and has no unit, also in each override",
+      expected:
+        "a policy with one token bucket that is not soft and has no unit, also in each override",
       got: show(policy),
       remark: "for other limits, use a call per request (docs/envoy.md)",
     });

@@ -14,7 +14,8 @@ export const envoyDoor: Door<typeof envoySchema> = {
   complete: importFiles,
   check: checkEnvoy,
   warn: findQuotaWarnings,
-  validatePolicy: (policy, { envoy }) => proxyProblems(policy, (envoy && usesOf(envoy).get(policy.name)) ?? []),
+  validatePolicy: (policy, { envoy }) =>
+    proxyProblems(policy, (envoy && usesOf(envoy).get(policy.name)) ?? []),
   describe(settings) {
     const names = Object.keys(settings.envoy?.domains ?? {});
     const Envoy =
@@ -56,7 +57,10 @@ function usesOf(envoy: EnvoySection) {
   if (!uses.has(envoy)) {
     const all = Object.entries(envoy.domains).flatMap((domain) => policyUsesOf(...domain));
     const deciding = all.filter(({ setting }) => setting !== "replaces");
-    uses.set(envoy, Map.groupBy(deciding, ({ policy }) => policy));
+    uses.set(
+      envoy,
+      Map.groupBy(deciding, ({ policy }) => policy),
+    );
   }
   return uses.get(envoy)!;
 }

@@ -27,9 +27,13 @@ const QUOTA = "{ domain: edge, bucket: { name: api }, policy: api, key: user }";
 const ruleEntries = {
   ...matchEntries,
   policy: optional(policyReference, { description: "the policy", otherwise: "no limit" }),
-  plan: optional(text("a plan's name"), { description: "a plan of that policy", otherwise: "its `limits`" }),
+  plan: optional(text("a plan's name"), {
+    description: "a plan of that policy",
+    otherwise: "its `limits`",
+  }),
   unit: optional(text("the name of a unit"), {
-    description: "the unit that the hits count. Limits without a unit then count 1, and other units 0",
+    description:
+      "the unit that the hits count. Limits without a unit then count 1, and other units 0",
     otherwise: "hits count for every limit",
   }),
   shared: optional(looseFlag, { description: "`true`: all matching values have one count" }),
@@ -70,7 +74,8 @@ const rules: Schema<readonly DescriptorRule[]> = ruleList(
       report({ path: ["ipv6Prefix"], wrong });
     if (policy !== undefined || isWrong(["policy"])) return;
     for (const option of ["alternative", "plan", "unit"] as const) {
-      if (rule[option]) report({ path: [option], wrong: "has no effect on a rule without a policy: leave it out" });
+      if (rule[option])
+        report({ path: [option], wrong: "has no effect on a rule without a policy: leave it out" });
     }
   }),
 );

@@ -20,19 +20,20 @@ export const gateDoor: Door<typeof gateSchema> = {
   },
   validatePolicy(policy, { gates }) {
     const own = Object.entries(gates).filter(([, gate]) => gate.policy === policy.name);
-    return proxyProblems(policy, own.map(([name, gate]) => ({ ...gate, path: ["gates", name] })));
+    return proxyProblems(
+      policy,
+      own.map(([name, gate]) => ({ ...gate, path: ["gates", name] })),
+    );
   },
   keyForms: ({ gates }) =>
     Object.entries(gates).map(([name, { policy, key }]) =>
       joinedForm(`gates.${name}`, policy, key),
     ),
   describe: ({ gates }) => ({
-    Gates: Object.entries(gates).map(
-      ([name, { policy, key, plan, planHeader }]) => {
-        const plans = [planHeader && `from ${planHeader}`, plan].filter(Boolean).join(", or else ");
-        return `${GATE_PREFIX}${name}: ${policy} by ${key.join(" and ")}${plans && `, plan ${plans}`}`;
-      },
-    ),
+    Gates: Object.entries(gates).map(([name, { policy, key, plan, planHeader }]) => {
+      const plans = [planHeader && `from ${planHeader}`, plan].filter(Boolean).join(", or else ");
+      return `${GATE_PREFIX}${name}: ${policy} by ${key.join(" and ")}${plans && `, plan ${plans}`}`;
+    }),
   }),
   async open(context, { gates }) {
     const { createGateHandler } = await import("./gate-route.ts");

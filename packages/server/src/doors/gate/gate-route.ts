@@ -27,7 +27,12 @@ export function createGateHandler(context: DoorContext, gateOf: GateLookup): Htt
       response.setHeader("Connection", "close");
     const gate = authorizedGate(context, gateOf, request);
     const { policy, cost } = gate;
-    const asked = { policy, key: gateKey(gate, headers), cost, plan: planOf(context, gate, request) };
+    const asked = {
+      policy,
+      key: gateKey(gate, headers),
+      cost,
+      plan: planOf(context, gate, request),
+    };
     const endSpan = tracing?.http(request.method!, `${GATE_PREFIX}{name}`, headers);
     const decision = await answer(context, gate, asked, response);
     endSpan?.(response.statusCode, decision);
@@ -60,15 +65,22 @@ function authorizedGate(
 }
 
 /** If the header names no plan of the policy, the gate's own plan or the policy's limits still apply. */
-function planOf({ node }: DoorContext, { policy, plan, planHeader }: Gate, request: IncomingMessage): string | undefined {
+function planOf(
+  { node }: DoorContext,
+  { policy, plan, planHeader }: Gate,
+  request: IncomingMessage,
+): string | undefined {
   if (planHeader === undefined) return plan;
   const { policies, problems } = node.control;
   const named = request.headers[planHeader.toLowerCase()]?.toString();
   if (named && Object.hasOwn(policies.byName.get(policy)?.options.plans ?? {}, named)) return named;
   if (named || plan === undefined) {
     const path = pathOf(request);
-    const wrong = named ? `${show(named)} in ${planHeader}, which is no plan of ${policy}` : `no ${planHeader}`;
-    const instead = plan === undefined ? "the limits of the policy apply" : `the plan ${plan} applies`;
+    const wrong = named
+      ? `${show(named)} in ${planHeader}, which is no plan of ${policy}`
+      : `no ${planHeader}`;
+    const instead =
+      plan === undefined ? "the limits of the policy apply" : `the plan ${plan} applies`;
     problems.recur("gate", `${path} ${Boolean(named)}`, `${path} received ${wrong}; ${instead}`);
   }
   return plan;

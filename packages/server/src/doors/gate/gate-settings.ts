@@ -41,7 +41,8 @@ const gate = section(
       otherwise: "the `limits` of the policy",
     }),
     planHeader: optional(text("the name of a header, such as X-Plan", /^[\w-]+$/), {
-      description: "a header with the name of a plan. The proxy must [set it itself](gates.md#choose-a-plan)",
+      description:
+        "a header with the name of a plan. The proxy must [set it itself](gates.md#choose-a-plan)",
     }),
     deniedStatus: optional(whole(400, 599), {
       description: "status of a denial instead of 429, for a proxy that passes on only some",

@@ -9,19 +9,19 @@ import type { EndSpan } from "../../telemetry/tracing.ts";
 import type { DoorContext, GrpcService } from "../door.ts";
 import {
   decodeBatchRequest,
-  decodeCheckRequest,
   decodeBlockRequest,
+  decodeCheckRequest,
   decodeHeldRequest,
-  decodeReserveRequest,
   decodeRefundRequest,
+  decodeReserveRequest,
   decodeStatusRequest,
 } from "./read-requests.ts";
 import {
   encodeDecision,
   encodeDecisions,
   encodeDone,
-  encodeReservation,
   encodeOnlyDecision,
+  encodeReservation,
   encodeSettlement,
   encodeStatus,
 } from "./write-responses.ts";
@@ -48,7 +48,7 @@ export function createRateLimiterService(context: DoorContext): GrpcService {
 }
 
 function method<Input extends CallInput, Result>(
-  decode: (bytes: Buffer) => Input,
+  decode: (bytes: Buffer) => NoInfer<Input>,
   serviceCall: ServiceCall<Input, Promise<Result>>,
   encode: (result: Result) => Buffer,
 ) {

@@ -4,7 +4,14 @@
 
 import type { CheckRequest, Cost, Limit } from "tidegate";
 import { MAX_EVERY } from "tidegate/validation";
-import { type CallInput, limits, MAX_BATCH, MAX_CALL_BYTES, MAX_MEMBERS, ttlMs } from "../../calls/requests.ts";
+import {
+  type CallInput,
+  limits,
+  MAX_BATCH,
+  MAX_CALL_BYTES,
+  MAX_MEMBERS,
+  ttlMs,
+} from "../../calls/requests.ts";
 import { jsonOrText, readJson } from "../../net/http/read-json.ts";
 import { bytesTag, varintTag, WireError, WireReader } from "../../net/protobuf/wire-reader.ts";
 
@@ -144,7 +151,8 @@ function readFields(reader: WireReader, place = TOP, likelyPolicy = ""): Request
   }
   if (json !== "") fields.limits = parseLimits(json, reader, place);
   if (units === undefined) return fields;
-  if (fields.cost !== undefined) throw new WireError(`${path}cost must be left out beside cost_by_unit`);
+  if (fields.cost !== undefined)
+    throw new WireError(`${path}cost must be left out beside cost_by_unit`);
   fields.cost = Object.fromEntries(units);
   return fields;
 }
@@ -185,5 +193,13 @@ function requestOf({ policy, key, cost, plan, limits }: RequestFields): CheckReq
 
 /** Beside a list, an empty key counts as absent. */
 function inputOf({ policy, key, cost, plan, limits, id, requests }: RequestFields): CallInput {
-  return { policy, key: requests && key === "" ? undefined : key, cost, plan, limits, id, requests };
+  return {
+    policy,
+    key: requests && key === "" ? undefined : key,
+    cost,
+    plan,
+    limits,
+    id,
+    requests,
+  };
 }

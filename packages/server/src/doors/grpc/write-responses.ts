@@ -134,7 +134,10 @@ export function encodeReservation(reservation: Reservation): Buffer {
 
 function writeRequest({ policy = "", key, cost, plan = "", limits }: CheckRequest): void {
   const json = limits === undefined ? "" : JSON.stringify(limits);
-  const start = startMessage(FIELD.requests, policy.length + key.length + plan.length + json.length);
+  const start = startMessage(
+    FIELD.requests,
+    policy.length + key.length + plan.length + json.length,
+  );
   writer.string(FIELD.policy, policy);
   writer.string(FIELD.key, key);
   writer.string(FIELD.plan, plan);
@@ -167,7 +170,12 @@ function startMessage(field: number, units = 0): number {
 }
 
 function writeDecision(decision: Decision): void {
-  reserve(decision.policy.length + decision.key.length + decision.limitName.length + decision.source.length);
+  reserve(
+    decision.policy.length +
+      decision.key.length +
+      decision.limitName.length +
+      decision.source.length,
+  );
   writer.bool(ALLOWED, decision.allowed);
   writer.string(POLICY, decision.policy);
   writer.string(KEY, decision.key);
@@ -181,5 +189,6 @@ function writeDecision(decision: Decision): void {
   writer.bool(SOFT, decision.soft);
   writer.bool(NEAR_LIMIT, decision.nearLimit);
   writer.bool(SHADOW, decision.shadow);
-  if (decision.parts !== undefined) for (const part of decision.parts) writeDecisionField(PARTS, part);
+  if (decision.parts !== undefined)
+    for (const part of decision.parts) writeDecisionField(PARTS, part);
 }

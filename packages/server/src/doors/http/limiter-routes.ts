@@ -48,7 +48,7 @@ export interface WrittenAnswer {
 export const LIMITER_ROUTES: Readonly<Record<string, LimiterRoute>> = {
   check: route(CALLS.check, decisionJson, results.decision, {
     summary: "Decide one request, or a list as one, and take the cost if it is allowed",
-    description: 
+    description:
       "Returns 200 for allowed and for denied requests; see `allowed`. If one request of a list is denied, nothing " +
       "is taken. The decision is that of the most restrictive request, and `parts` has each one.",
     takes: true,
@@ -118,7 +118,9 @@ function route<Input extends CallInput, Result>(
       const json = write(result);
       if (!isDecision(result)) return { json, result };
       const request = requestOf(result, input);
-      const headers = { ...rateLimitHeaders(result, describeDecision(context.limiter, result, request)) };
+      const headers = {
+        ...rateLimitHeaders(result, describeDecision(context.limiter, result, request)),
+      };
       if (result.allowed || !takes) return { json, headers, result };
       return {
         json: withProblem(json, result, context.node.denialId(result, request)),

@@ -27,7 +27,9 @@ export function createLimiterCommands(context: CallParts): Record<string, RespCo
       const caller = client.identify();
       const decision = now && runCall(context, caller, now, input);
       if (decision) return replyOf(decision);
-      return runCall(context, caller, call, input).then((result) => (result ? replyOf(result as Decision) : OK));
+      return runCall(context, caller, call, input).then((result) =>
+        result ? replyOf(result as Decision) : OK,
+      );
     };
   }
   return {
@@ -86,7 +88,8 @@ function takeRequest(rest: string[]): CheckRequest | undefined {
   const policy = rest.shift()!;
   const key = rest.shift()!;
   const units: [string, number][] = [];
-  while (takeWord(rest, "UNIT", 2)) units.push([rest.shift()!, wholeNumber("amount", rest.shift()!)]);
+  while (takeWord(rest, "UNIT", 2))
+    units.push([rest.shift()!, wholeNumber("amount", rest.shift()!)]);
   let cost: CheckRequest["cost"];
   if (units.length > 0) cost = Object.fromEntries(units);
   else if (rest.length > 0 && !/^(UNIT|PLAN|AND|ID)$/i.test(rest[0]!))
@@ -104,7 +107,9 @@ function takeWord(rest: string[], word: string, values: number): boolean {
 /** Returns undefined if the last arguments are anything but an id. */
 function withId<Input>(input: Input | undefined, rest: string[]): Input | undefined {
   if (rest.length === 0) return input;
-  return rest.length === 2 && takeWord(rest, "ID", 1) ? input && { ...input, id: rest[0] } : undefined;
+  return rest.length === 2 && takeWord(rest, "ID", 1)
+    ? input && { ...input, id: rest[0] }
+    : undefined;
 }
 
 function wholeNumber(field: string, text: string): number {

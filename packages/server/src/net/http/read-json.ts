@@ -18,7 +18,11 @@ interface Declared extends v.GenericSchema {
  * @param path of the value, if it is not the whole body.
  * @throws TidegateError INVALID_REQUEST with the path of the field.
  */
-export function readJson<T>(schema: v.GenericSchema<unknown, T>, value: unknown, path: FieldPath = []): T {
+export function readJson<T>(
+  schema: v.GenericSchema<unknown, T>,
+  value: unknown,
+  path: FieldPath = [],
+): T {
   validate(schema, value, path);
   return value as T;
 }
@@ -38,7 +42,8 @@ function validate(schema: Declared, value: unknown, path: FieldPath): void {
     }
     for (const name in entries) {
       const entry = entries[name]!;
-      if (given[name] !== undefined || entry.wrapped === undefined) validate(entry, given[name], [...path, name]);
+      if (given[name] !== undefined || entry.wrapped === undefined)
+        validate(entry, given[name], [...path, name]);
     }
   } else if (item !== undefined) {
     if (!Array.isArray(value)) throw wrong(path, message, value);

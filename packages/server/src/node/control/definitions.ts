@@ -10,7 +10,13 @@ export function definePolicy({ overrides: _, ...definition }: PolicyOptions): Po
   return definition;
 }
 
-export function defineOverride({ plan, limits, only, unlimited, until }: OverrideOptions): OverrideDefinition {
+export function defineOverride({
+  plan,
+  limits,
+  only,
+  unlimited,
+  until,
+}: OverrideOptions): OverrideDefinition {
   // Absent, not undefined: the result is compared with definitions that were read from JSON.
   const end = until === undefined ? {} : { until: toIso(toMs(until)) };
   if (plan !== undefined || limits !== undefined)
@@ -41,15 +47,24 @@ export function summarizePolicy({ limits, plans = {}, candidate, shadow }: Polic
 }
 
 /** @param policy undefined if it no longer exists. */
-export function summarizeOverride(override: OverrideOptions, name: string, policy: PolicyOptions | undefined): string {
+export function summarizeOverride(
+  override: OverrideOptions,
+  name: string,
+  policy: PolicyOptions | undefined,
+): string {
   const { until } = override;
   const effect = sayEffect(override, name, policy);
   return until === undefined ? effect : `${effect} until ${toIso(toMs(until))}`;
 }
 
-function sayEffect(override: OverrideOptions, name: string, policy: PolicyOptions | undefined): string {
+function sayEffect(
+  override: OverrideOptions,
+  name: string,
+  policy: PolicyOptions | undefined,
+): string {
   const { plan, limits, only, unlimited } = override;
-  if (limits === undefined) return plan !== undefined ? `plan ${plan}` : unlimited === true ? "unlimited" : "blocked";
+  if (limits === undefined)
+    return plan !== undefined ? `plan ${plan}` : unlimited === true ? "unlimited" : "blocked";
   const own = summarizeLimits(limits);
   if (only) return `only ${own}`;
   if (plan !== undefined) return `plan ${plan} with ${own}`;

@@ -165,7 +165,11 @@ function subjectOf({ policy, key }: ChangeTarget): string {
   return key === undefined ? `The policy ${policy}` : `The override for ${show(key)} in ${policy}`;
 }
 
-function summarize({ policy: name, key, value }: Edit, written: Change["after"], policy: PolicyOptions | undefined): string {
+function summarize(
+  { policy: name, key, value }: Edit,
+  written: Change["after"],
+  policy: PolicyOptions | undefined,
+): string {
   const definition = value ?? written;
   if (definition === null) return "removed";
   const summary =

@@ -1,6 +1,13 @@
 // Explains why a key is admitted or denied. Takes nothing.
 
-import { type CoordinationName, type Cost, type Decision, isCounted, type KeyStatus, type Limit } from "tidegate";
+import {
+  type CoordinationName,
+  type Cost,
+  type Decision,
+  isCounted,
+  type KeyStatus,
+  type Limit,
+} from "tidegate";
 import { describeLimit, validateLimit, writtenLimits } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
 import { sayCost, sayDuration, sayNumber } from "../../base/words.ts";
@@ -41,7 +48,9 @@ export async function explain(
     definitions: limits,
     override,
     candidate:
-      candidate && isCounted(candidate) ? outlookOf(candidate, options.candidate!.flatMap(validateLimit)) : undefined,
+      candidate && isCounted(candidate)
+        ? outlookOf(candidate, options.candidate!.flatMap(validateLimit))
+        : undefined,
     revision,
     fileHash,
     node: node.name,
@@ -82,7 +91,8 @@ function reasonOf(decision: Decision, cost: Cost, override: OverrideEntry | unde
   if (override?.unlimited) return "an override makes the key unlimited";
   if (decision.source === "overload") return "this node has more calls than it can decide in time";
   if (!isCounted(decision)) return "the store does not answer, so onStoreFailure decides";
-  if (limit === 0) return "the key is blocked, by a call of block or by an earlier denial (blockFor)";
+  if (limit === 0)
+    return "the key is blocked, by a call of block or by an earlier denial (blockFor)";
   const left = `the ${soft ? "soft " : ""}limit "${limitName}" has ${sayNumber(remaining)} of ${sayNumber(limit)} left`;
   return cost === 1 ? left : `${left}, and the request costs ${sayCost(cost)}`;
 }

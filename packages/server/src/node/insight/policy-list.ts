@@ -22,7 +22,9 @@ export function showPolicy(policies: LivePolicies, name: string, nowMs: number):
     coordination: policies.coordinationOf(options),
     definition: definePolicy(options),
     summary: summarizeLimits(limits),
-    planSummaries: plans && Object.fromEntries(Object.entries(plans).map(([plan, own]) => [plan, summarizeLimits(own)])),
+    planSummaries:
+      plans &&
+      Object.fromEntries(Object.entries(plans).map(([plan, own]) => [plan, summarizeLimits(own)])),
     candidateSummary: candidate && summarizeLimits(candidate),
     rate: rateOf(limits),
     candidateRate: candidate && rateOf(candidate),
@@ -33,7 +35,11 @@ export function showPolicy(policies: LivePolicies, name: string, nowMs: number):
   };
 }
 
-export function showOverride(override: OverrideOptions, { name, options }: { readonly name: string; readonly options: PolicyOptions }, change: Change | undefined): OverrideEntry {
+export function showOverride(
+  override: OverrideOptions,
+  { name, options }: { readonly name: string; readonly options: PolicyOptions },
+  change: Change | undefined,
+): OverrideEntry {
   return {
     key: override.key,
     ...defineOverride(override),

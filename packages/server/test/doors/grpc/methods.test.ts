@@ -50,18 +50,49 @@ const CALLS: readonly (readonly [
   ],
   [
     "CheckLimit",
-    { requests: [{ ...A, plan: "pro" }, { key: "o", cost_by_unit: { tokens: 2 }, limits_json: JSON.stringify(OWN) }] },
-    ["check", [{ ...A, plan: "pro" }, { key: "o", cost: { tokens: 2 }, limits: OWN }]],
+    {
+      requests: [
+        { ...A, plan: "pro" },
+        { key: "o", cost_by_unit: { tokens: 2 }, limits_json: JSON.stringify(OWN) },
+      ],
+    },
+    [
+      "check",
+      [
+        { ...A, plan: "pro" },
+        { key: "o", cost: { tokens: 2 }, limits: OWN },
+      ],
+    ],
     DECISION,
   ],
   ["CheckLimit", { requests: [A], id: "all" }, ["check", [A], { id: "all" }], DECISION],
-  ["Reserve", { ...A, cost: 5, ttl_ms: 30_000, id: "mine" }, ["reserve", { ...A, cost: 5 }, { ttl: 30_000, id: "mine" }], RESERVED],
+  [
+    "Reserve",
+    { ...A, cost: 5, ttl_ms: 30_000, id: "mine" },
+    ["reserve", { ...A, cost: 5 }, { ttl: 30_000, id: "mine" }],
+    RESERVED,
+  ],
   ["Reserve", { requests: [A] }, ["reserve", [A], {}], RESERVED],
-  ["Settle", { reservation, used: [{ cost: 0 }] }, ["settle", { ...HELD, ttlMs: 30_000 }, 0], SETTLED],
-  ["Settle", { reservation: HELD, used: [{}, { cost_by_unit: { tokens: 0 } }] }, ["settle", HELD, [undefined, { tokens: 0 }]], SETTLED],
+  [
+    "Settle",
+    { reservation, used: [{ cost: 0 }] },
+    ["settle", { ...HELD, ttlMs: 30_000 }, 0],
+    SETTLED,
+  ],
+  [
+    "Settle",
+    { reservation: HELD, used: [{}, { cost_by_unit: { tokens: 0 } }] },
+    ["settle", HELD, [undefined, { tokens: 0 }]],
+    SETTLED,
+  ],
   ["Settle", { reservation: HELD }, ["settle", HELD], SETTLED],
   ["Extend", { reservation: HELD }, ["extend", HELD], { extended: true }],
-  ["Refund", { ...A, cost: 2, id: "i" }, ["refund", { ...A, cost: 2 }, { id: "i" }], { decision: DECISION }],
+  [
+    "Refund",
+    { ...A, cost: 2, id: "i" },
+    ["refund", { ...A, cost: 2 }, { id: "i" }],
+    { decision: DECISION },
+  ],
   ["Block", { ...A, duration_ms: 4_000 }, ["block", A, 4_000], {}],
   ["Reset", A, ["reset", A], {}],
 ];
@@ -87,14 +118,20 @@ test("a denial is a normal response, with a reservation that holds nothing", asy
     reset_after_ms: 100,
     source: "local",
   };
-  assert.deepEqual(await grpc.call("Reserve", A), { decision, reservation: { ...HELD, ttl_ms: 0 } });
+  assert.deepEqual(await grpc.call("Reserve", A), {
+    decision,
+    reservation: { ...HELD, ttl_ms: 0 },
+  });
 });
 
 test("a pending settlement and an expired reservation are normal responses", async (context) => {
   const { grpc, limiter } = await startDoors(context);
   limiter.answers.set("settle", { ...decisionWith(), settled: false, pending: true });
   limiter.answers.set("extend", false);
-  assert.deepEqual(await grpc.call("Settle", { reservation }), { decision: DECISION, pending: true });
+  assert.deepEqual(await grpc.call("Settle", { reservation }), {
+    decision: DECISION,
+    pending: true,
+  });
   assert.deepEqual(await grpc.call("Extend", { reservation }), {});
 });
 
@@ -169,13 +206,41 @@ test("an unreadable message gets a reason and does not reach the limiter", async
   const cases: readonly (readonly [string, object, string])[] = [
     ["CheckLimit", { requests: more }, "requests must be at most 256, got more"],
     ["Settle", { used: more }, "used must be at most 256, got more"],
-    ["Settle", { reservation: { ttl_ms: -1 } }, "ttl_ms must be a number from 0 to 86400000, got -1"],
-    ["CheckLimit", { cost_by_unit: { ...Array(65).fill(1) } }, "cost_by_unit must be at most 64, got more"],
-    ["CheckLimit", { cost: 1, cost_by_unit: { tokens: 1 } }, "cost must be left out beside cost_by_unit"],
-    ["CheckLimit", { key: "a", requests: [A] }, 'key must be left out beside requests: each request has its own, got "a"'],
-    ["CheckLimits", { requests: [{ requests: [A] }] }, "requests[0].requests must be left out: a list has no lists"],
-    ["CheckLimit", { requests: [{ limits_json: "[" }] }, 'requests[0].limits must be a list of at most 8 limits, got "["'],
-    ["CheckLimit", { limits_json: "[".repeat(600_000) }, "a message with limits_json may have 524288 bytes at most"],
+    [
+      "Settle",
+      { reservation: { ttl_ms: -1 } },
+      "ttl_ms must be a number from 0 to 86400000, got -1",
+    ],
+    [
+      "CheckLimit",
+      { cost_by_unit: { ...Array(65).fill(1) } },
+      "cost_by_unit must be at most 64, got more",
+    ],
+    [
+      "CheckLimit",
+      { cost: 1, cost_by_unit: { tokens: 1 } },
+      "cost must be left out beside cost_by_unit",
+    ],
+    [
+      "CheckLimit",
+      { key: "a", requests: [A] },
+      'key must be left out beside requests: each request has its own, got "a"',
+    ],
+    [
+      "CheckLimits",
+      { requests: [{ requests: [A] }] },
+      "requests[0].requests must be left out: a list has no lists",
+    ],
+    [
+      "CheckLimit",
+      { requests: [{ limits_json: "[" }] },
+      'requests[0].limits must be a list of at most 8 limits, got "["',
+    ],
+    [
+      "CheckLimit",
+      { limits_json: "[".repeat(600_000) },
+      "a message with limits_json may have 524288 bytes at most",
+    ],
   ];
   for (const [method, request, details] of cases) {
     await assert.rejects(grpc.call(method, request), { code, details });

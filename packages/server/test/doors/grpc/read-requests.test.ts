@@ -16,7 +16,8 @@ function caught<T>(read: (bytes: Buffer) => T): (bytes: Buffer) => Decoded<T> {
     try {
       return { value: withoutUndefined(read(bytes)) };
     } catch (error) {
-      if (error instanceof WireError || error instanceof TidegateError) return { wrong: error.message };
+      if (error instanceof WireError || error instanceof TidegateError)
+        return { wrong: error.message };
       throw error;
     }
   };
@@ -32,12 +33,23 @@ const int64 = fc.oneof(
   fc.maxSafeInteger(),
   fc.constantFrom(0, -1, 1, 2 ** 31, 2 ** 32, -(2 ** 32), 2 ** 62, -(2 ** 63)),
 );
-const record = (fields: Record<string, fc.Arbitrary<unknown>>) => fc.record(fields, { requiredKeys: [], noNullPrototype: true });
-const both = (a: fc.Arbitrary<Message>, b: fc.Arbitrary<Message>) => fc.tuple(a, b).map(([one, other]) => ({ ...one, ...other }));
+const record = (fields: Record<string, fc.Arbitrary<unknown>>) =>
+  fc.record(fields, { requiredKeys: [], noNullPrototype: true });
+const both = (a: fc.Arbitrary<Message>, b: fc.Arbitrary<Message>) =>
+  fc.tuple(a, b).map(([one, other]) => ({ ...one, ...other }));
 const LIMITS = JSON.stringify([{ algorithm: "fixed-window", limit: 5, window: "1s" }]);
-const units = fc.dictionary(fc.stringMatching(/^[a-z]{0,9}$/), int64, { minKeys: 1, maxKeys: 3, noNullPrototype: true });
+const units = fc.dictionary(fc.stringMatching(/^[a-z]{0,9}$/), int64, {
+  minKeys: 1,
+  maxKeys: 3,
+  noNullPrototype: true,
+});
 const cost = fc.oneof(record({ cost: int64 }), record({ cost_by_unit: units }));
-const keyed = record({ policy: text(70), key: text(1_100), plan: text(9), limits_json: fc.constantFrom("", LIMITS) });
+const keyed = record({
+  policy: text(70),
+  key: text(1_100),
+  plan: text(9),
+  limits_json: fc.constantFrom("", LIMITS),
+});
 const unnamed = both(keyed, cost);
 const named = both(unnamed, record({ id: text(130) }));
 const requests = fc.array(unnamed, { minLength: 1, maxLength: 9 });
@@ -55,7 +67,15 @@ interface Codec {
 }
 
 /** An empty policy, plan or list of limits is absent. A key that is absent is empty, except beside a list. */
-function asked({ policy, key, plan, limits_json, cost_by_unit, requests, ...rest }: Message): Message {
+function asked({
+  policy,
+  key,
+  plan,
+  limits_json,
+  cost_by_unit,
+  requests,
+  ...rest
+}: Message): Message {
   const isWrong = (cost_by_unit && "cost" in rest) || (limits_json && limits_json !== LIMITS);
   if (isWrong) throw new RangeError("the message may be rejected");
   return withoutUndefined({
@@ -73,16 +93,27 @@ const askedAll = (requests: unknown = []) => (requests as Message[]).map(asked);
 
 function askedHeld({ reservation = {}, used = [] }: Message): Message {
   const { id = "", ttl_ms = undefined, requests = [] } = reservation as Message;
-  if (Number(ttl_ms) < 0 || Number(ttl_ms) > 86_400_000) throw new RangeError("the message is rejected");
+  if (Number(ttl_ms) < 0 || Number(ttl_ms) > 86_400_000)
+    throw new RangeError("the message is rejected");
   const costs = askedAll(used).map(({ cost }) => cost ?? null);
-  return withoutUndefined({ id, ttlMs: ttl_ms, requests: askedAll(requests), used: costs.length > 1 ? costs : (costs[0] ?? undefined) });
+  return withoutUndefined({
+    id,
+    ttlMs: ttl_ms,
+    requests: askedAll(requests),
+    used: costs.length > 1 ? costs : (costs[0] ?? undefined),
+  });
 }
 
 const CODECS: readonly Codec[] = [
   { messages: ["CheckLimitRequest"], decode: decodeCheckRequest, given: check, expected: asked },
   { messages: ["GetStatusRequest"], decode: decodeStatusRequest, given: unnamed, expected: asked },
   { messages: ["ResetRequest"], decode: decodeStatusRequest, given: keyed, expected: asked },
-  { messages: ["RefundRequest"], decode: caught(decoders.decodeRefundRequest), given: named, expected: asked },
+  {
+    messages: ["RefundRequest"],
+    decode: caught(decoders.decodeRefundRequest),
+    given: named,
+    expected: asked,
+  },
   {
     messages: ["BlockRequest"],
     decode: caught(decoders.decodeBlockRequest),
@@ -95,7 +126,12 @@ const CODECS: readonly Codec[] = [
     given: both(check, record({ ttl_ms: int64 })),
     expected: ({ ttl_ms, ...message }) => asked({ ...message, ttl: ttl_ms }),
   },
-  { messages: ["ExtendRequest"], decode: decodeHeldRequest, given: record({ reservation }), expected: askedHeld },
+  {
+    messages: ["ExtendRequest"],
+    decode: decodeHeldRequest,
+    given: record({ reservation }),
+    expected: askedHeld,
+  },
   {
     messages: ["SettleRequest"],
     decode: decodeHeldRequest,

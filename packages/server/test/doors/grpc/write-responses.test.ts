@@ -46,7 +46,9 @@ function onTheWire(given: Decision): object {
   const { parts = [], limitName, retryAfterMs, resetAfterMs, delayMs, nearLimit, ...same } = given;
   const message = {
     ...same,
-    parts: parts.map((part) => (part ? onTheWire(part) : decode("CheckLimitResponse", Buffer.alloc(0)))),
+    parts: parts.map((part) =>
+      part ? onTheWire(part) : decode("CheckLimitResponse", Buffer.alloc(0)),
+    ),
     limit_name: limitName,
     reset_after_ms: resetAfterMs,
     delay_ms: delayMs,
@@ -63,12 +65,18 @@ function read(name: string, bytes: Buffer): object {
 
 test("protobufjs reads a written decision", () => {
   fc.assert(
-    fc.property(decision, fc.array(fc.option(decision, { nil: undefined }), { maxLength: 3 }), (one, parts) => {
-      const given = { ...one, parts };
-      const bytes = encodeDecision(given);
-      assert.deepEqual({ ...decode("CheckLimitResponse", bytes) }, onTheWire(given));
-      assert.deepEqual(read("RefundResponse", encodeOnlyDecision(given)), { decision: onTheWire(given) });
-    }),
+    fc.property(
+      decision,
+      fc.array(fc.option(decision, { nil: undefined }), { maxLength: 3 }),
+      (one, parts) => {
+        const given = { ...one, parts };
+        const bytes = encodeDecision(given);
+        assert.deepEqual({ ...decode("CheckLimitResponse", bytes) }, onTheWire(given));
+        assert.deepEqual(read("RefundResponse", encodeOnlyDecision(given)), {
+          decision: onTheWire(given),
+        });
+      },
+    ),
     { numRuns: sized(500) },
   );
 });
@@ -80,13 +88,25 @@ const limitStatus: fc.Arbitrary<LimitStatus> = fc.record(
 
 test("protobufjs reads a written status with all its limits", () => {
   fc.assert(
-    fc.property(decision, fc.array(limitStatus, { maxLength: 8 }), text(70), text(300), (given, limits, plan, override) => {
-      const status = { ...given, limits, plan, override };
-      const { parts: _, ...own } = onTheWire(given) as { parts: unknown };
-      const written = limits.map(({ resetAfterMs, ...same }) => ({ ...same, reset_after_ms: resetAfterMs }));
-      const expected = { ...own, limits: written, plan, override, candidate: null };
-      assert.deepEqual(decode("GetStatusResponse", encodeStatus({ ...status, candidate: status })), { ...expected, candidate: expected });
-    }),
+    fc.property(
+      decision,
+      fc.array(limitStatus, { maxLength: 8 }),
+      text(70),
+      text(300),
+      (given, limits, plan, override) => {
+        const status = { ...given, limits, plan, override };
+        const { parts: _, ...own } = onTheWire(given) as { parts: unknown };
+        const written = limits.map(({ resetAfterMs, ...same }) => ({
+          ...same,
+          reset_after_ms: resetAfterMs,
+        }));
+        const expected = { ...own, limits: written, plan, override, candidate: null };
+        assert.deepEqual(
+          decode("GetStatusResponse", encodeStatus({ ...status, candidate: status })),
+          { ...expected, candidate: expected },
+        );
+      },
+    ),
     { numRuns: 200 },
   );
 });
@@ -118,14 +138,24 @@ const request = fc.record(
   },
   { requiredKeys: ["key"], noNullPrototype: true },
 );
-const held = fc.record({ id: text(130), ttlMs: fc.nat(86_400_000), requests: fc.array(request, { maxLength: 9 }) });
+const held = fc.record({
+  id: text(130),
+  ttlMs: fc.nat(86_400_000),
+  requests: fc.array(request, { maxLength: 9 }),
+});
 
 test("a written reservation can be sent back to settle it", () => {
   fc.assert(
     fc.property(decision, held, count, (given, own, permitTtlMs) => {
-      const { reservation, ...rest } = decode("ReserveResponse", encodeReservation({ ...given, ...own, permitTtlMs }));
+      const { reservation, ...rest } = decode(
+        "ReserveResponse",
+        encodeReservation({ ...given, ...own, permitTtlMs }),
+      );
       assert.deepEqual(rest, { decision: onTheWire(given), permit_ttl_ms: permitTtlMs });
-      assert.deepEqual(withoutUndefined(decodeHeldRequest(encode("SettleRequest", { reservation }))), { ...own });
+      assert.deepEqual(
+        withoutUndefined(decodeHeldRequest(encode("SettleRequest", { reservation }))),
+        { ...own },
+      );
     }),
     { numRuns: sized(500) },
   );
@@ -135,7 +165,10 @@ test("protobufjs reads written settlements and extensions", () => {
   fc.assert(
     fc.property(decision, fc.boolean(), fc.boolean(), (given, settled, pending) => {
       const expected = { decision: onTheWire(given), settled, pending };
-      assert.deepEqual(read("SettleResponse", encodeSettlement({ ...given, settled, pending })), expected);
+      assert.deepEqual(
+        read("SettleResponse", encodeSettlement({ ...given, settled, pending })),
+        expected,
+      );
       assert.deepEqual({ ...decode("ExtendResponse", encodeDone(settled)) }, { extended: settled });
     }),
   );
@@ -171,7 +204,13 @@ test("the buffer has room for the longest decision after any message", () => {
     const bytes = encodeReservation({ ...given, id, requests, ttlMs: MOST, permitTtlMs: MOST });
     assert.deepEqual(decode("ReserveResponse", bytes), {
       decision: onTheWire(given),
-      reservation: { id, ttl_ms: MOST, requests: [{ key: LARGEST.key, cost_by_unit: { [id]: MOST }, policy: "", plan: "", limits_json: "" }] },
+      reservation: {
+        id,
+        ttl_ms: MOST,
+        requests: [
+          { key: LARGEST.key, cost_by_unit: { [id]: MOST }, policy: "", plan: "", limits_json: "" },
+        ],
+      },
       permit_ttl_ms: MOST,
     });
   }

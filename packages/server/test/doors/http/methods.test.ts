@@ -10,7 +10,11 @@ const A = { policy: "api", key: "user:42" };
 const FIELDS =
   '"allowed":true,"policy":"api","key":"user:42","limitName":"api","limit":100,"remaining":99,' +
   '"retryAfterMs":0,"resetAfterMs":100,"delayMs":0,"soft":false,"nearLimit":false,"shadow":false,"source":"local"';
-const CHOSEN = { key: "a", cost: { tokens: 5 }, limits: [{ algorithm: "concurrency", limit: 1, ttl: "1s" }] };
+const CHOSEN = {
+  key: "a",
+  cost: { tokens: 5 },
+  limits: [{ algorithm: "concurrency", limit: 1, ttl: "1s" }],
+};
 const HELD = { id: "r-1", requests: [{ key: "a", cost: 5 }], ttlMs: 30_000 };
 const RESERVED = `{${FIELDS},${JSON.stringify({ ...HELD, permitTtlMs: 10_000 }).slice(1)}`;
 const SETTLED = `{${FIELDS},"settled":true,"pending":false}`;
@@ -32,9 +36,24 @@ const CALLS: readonly (readonly [
   ],
   ["check", { requests: [A, CHOSEN] }, ["check", [A, CHOSEN]], `{${FIELDS}}`],
   ["check", { requests: [A], id: "all" }, ["check", [A], { id: "all" }], `{${FIELDS}}`],
-  ["reserve", { ...A, cost: 5, ttl: "30s", id: "mine" }, ["reserve", { ...A, cost: 5 }, { ttl: "30s", id: "mine" }], RESERVED],
-  ["reserve", { requests: [{ ...A, plan: "pro" }] }, ["reserve", [{ ...A, plan: "pro" }], {}], RESERVED],
-  ["settle", { ...JSON.parse(RESERVED), used: { tokens: 3 } }, ["settle", HELD, { tokens: 3 }], SETTLED],
+  [
+    "reserve",
+    { ...A, cost: 5, ttl: "30s", id: "mine" },
+    ["reserve", { ...A, cost: 5 }, { ttl: "30s", id: "mine" }],
+    RESERVED,
+  ],
+  [
+    "reserve",
+    { requests: [{ ...A, plan: "pro" }] },
+    ["reserve", [{ ...A, plan: "pro" }], {}],
+    RESERVED,
+  ],
+  [
+    "settle",
+    { ...JSON.parse(RESERVED), used: { tokens: 3 } },
+    ["settle", HELD, { tokens: 3 }],
+    SETTLED,
+  ],
   ["settle", { ...HELD, used: [0, null] }, ["settle", HELD, [0, undefined]], SETTLED],
   ["settle", { key: "a", id: "r-1" }, ["settle", { key: "a", id: "r-1" }], SETTLED],
   ["extend", JSON.parse(RESERVED), ["extend", HELD], '{"extended":true}'],
@@ -90,7 +109,10 @@ test("a pending settlement and an expired reservation are a 200", async (context
   limiter.answers.set("extend", false);
   const held = { ...A, id: "gone" };
   const post = async (path: string, body: object) => (await http("POST", path, body)).text;
-  assert.equal(await post("/v1/settle", { ...held, used: 1 }), `{${FIELDS},"settled":false,"pending":true}`);
+  assert.equal(
+    await post("/v1/settle", { ...held, used: 1 }),
+    `{${FIELDS},"settled":false,"pending":true}`,
+  );
   assert.equal(await post("/v1/extend", held), '{"extended":false}');
 });
 
@@ -114,7 +136,12 @@ const many = (count: number) => Array.from({ length: count }, () => A);
 const WRONG: readonly (readonly [string, unknown, string | undefined, RegExp])[] = [
   ["check", { policy: null, key: "a" }, "policy", /a policy's name, got null/],
   ["check", { ...A, id: 5 }, "id", /a string, got 5/],
-  ["check", { ...A, ttl: "1s" }, "ttl", /unknown field "ttl"; known are policy, key, plan, limits, cost, id, requests$/],
+  [
+    "check",
+    { ...A, ttl: "1s" },
+    "ttl",
+    /unknown field "ttl"; known are policy, key, plan, limits, cost, id, requests$/,
+  ],
   ["check-all", { requests: [A], id: "i" }, "id", /unknown field/],
   ["check", { ...A, requests: [A] }, "policy", /left out beside requests/],
   ["check", { requests: many(257) }, "requests", /at most 256, got 257/],
@@ -123,7 +150,12 @@ const WRONG: readonly (readonly [string, unknown, string | undefined, RegExp])[]
   ["check", { requests: [{ ...A, id: "i" }] }, "requests[0].id", /unknown field/],
   ["check", { ...A, cost: [1] }, "cost", /a whole number, or one for each unit/],
   ["check", { ...A, cost: { tokens: "5" } }, "cost", /a whole number, or one for each unit/],
-  ["check", { ...A, cost: { ...Array(65).fill(1) } }, "cost", /a whole number, or one for each unit/],
+  [
+    "check",
+    { ...A, cost: { ...Array(65).fill(1) } },
+    "cost",
+    /a whole number, or one for each unit/,
+  ],
   ["check", { ...A, plan: 1 }, "plan", /a plan's name, got 1/],
   ["check", { ...A, limits: Array(9).fill({}) }, "limits", /at most 8, got 9/],
   ["check", { ...A, limits: [{ limit: [[]] }] }, "limits[0]", /a limit such as/],

@@ -132,7 +132,13 @@ test("all calls match the schemas, allowed or denied", async (context) => {
     ["/v1/check", { requests: [{ key: "user:42", cost: { tokens: 2 }, plan: "pro" }], id: "i" }],
     ["/v1/peek", { key: "a", limits: [{ algorithm: "concurrency", limit: 1, ttl: "1s" }] }],
     ["/v1/reserve", { ...held, ttl: "30s" }],
-    ["/v1/settle", { ...((await http("POST", "/v1/reserve", held)).json as object), used: [{ tokens: 1 }, null] }],
+    [
+      "/v1/settle",
+      {
+        ...((await http("POST", "/v1/reserve", held)).json as object),
+        used: [{ tokens: 1 }, null],
+      },
+    ],
     ["/v1/refund", held],
     ["/v1/reset", { key: "a" }],
     ["/v1/block", { key: "a", duration: "4s" }],
@@ -152,7 +158,13 @@ test("all calls match the schemas, allowed or denied", async (context) => {
   const denied = decisionWith({ allowed: false, retryAfterMs: null });
   limiter.answers.set("check", { ...denied, parts: [denied, undefined] });
   limiter.answers.set("refund", denied);
-  limiter.answers.set("reserve", { ...denied, id: "i", requests: [{ key: "a" }], ttlMs: 0, permitTtlMs: 0 });
+  limiter.answers.set("reserve", {
+    ...denied,
+    id: "i",
+    requests: [{ key: "a" }],
+    ttlMs: 0,
+    permitTtlMs: 0,
+  });
   limiter.answers.set("settle", { ...decisionWith(), settled: false, pending: true });
   limiter.answers.set("extend", false);
   await answerAll();

@@ -51,8 +51,13 @@ export function findQuotaWarnings(settings: Quotas): string[] {
 }
 
 /** Whether Envoy can enforce the limits of a policy, and those of its overrides, as they are. */
-export function isTokenBucket(name: string, { limits, plans, overrides = [] }: PolicyOptions): boolean {
-  const others = overrides.map((one) => writtenLimits(name, (one.plan && plans?.[one.plan]) || limits, one));
+export function isTokenBucket(
+  name: string,
+  { limits, plans, overrides = [] }: PolicyOptions,
+): boolean {
+  const others = overrides.map((one) =>
+    writtenLimits(name, (one.plan && plans?.[one.plan]) || limits, one),
+  );
   return [limits, ...others].every((list) => {
     const [{ algorithm, soft, unit }] = list as [TokenBucket];
     return list.length === 1 && algorithm === "token-bucket" && !soft && unit === undefined;

@@ -23,7 +23,12 @@ import { useService } from "./service.js";
  * @property {boolean} [isBlock]
  */
 
-const EFFECTS = { limits: "Other limits", plan: "A plan", unlimited: "Unlimited", blocked: "Blocked" };
+const EFFECTS = {
+  limits: "Other limits",
+  plan: "A plan",
+  unlimited: "Unlimited",
+  blocked: "Blocked",
+};
 const DURATIONS = ["15 minutes", "1 hour", "1 day", "7 days", "30 days"];
 
 /** @param {Draft} draft @returns {Form} */
@@ -80,8 +85,10 @@ function OverrideFields({ draft }) {
     ${!existing && html`<${Replaced} policy=${draft.policy} value=${key} />`}
     ${!isBlock && html`<div class="choices" role="radiogroup" aria-label="Effect">${effects}</div>`}
     ${effect === "limits" && html`<${LimitFields} initial=${draft.limits} exceeded=${draft.exceeded} />`}
-    ${(effect === "limits" || effect === "plan") &&
-      html`<${OtherLimits} key=${effect} plans=${plans} existing=${existing} hasLimits=${effect === "limits"} />`}
+    ${
+      (effect === "limits" || effect === "plan") &&
+      html`<${OtherLimits} key=${effect} plans=${plans} existing=${existing} hasLimits=${effect === "limits"} />`
+    }
     <label>Ends
       <select name="end" value=${end} onChange=${withValue(setEnd)}>
         ${existing?.until && html`<option value=${existing.until}>${localTime(existing.until)}</option>`}

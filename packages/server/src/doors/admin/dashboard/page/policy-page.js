@@ -48,7 +48,10 @@ function Limits({ policy }) {
   const { edit, revert } = policyForms(policy, revision);
   const buttons = html`${policy.origin && html`<button onClick=${() => open(revert)}>Revert to file</button>`}
     <button onClick=${() => open(edit)}>Edit limits</button>`;
-  const plans = Object.entries(policy.planSummaries ?? {}).map(([plan, limits]) => [`Plan ${plan}`, limits]);
+  const plans = Object.entries(policy.planSummaries ?? {}).map(([plan, limits]) => [
+    `Plan ${plan}`,
+    limits,
+  ]);
   return html`<${Card} title="Limits" aside=${buttons}>
     <div><p class="lead">${policy.summary}</p><${Byline} origin=${policy.origin} /></div>
     ${policy.planSummaries && html`<${Facts} of=${Object.fromEntries(plans)} />`}
