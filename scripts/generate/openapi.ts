@@ -79,12 +79,7 @@ class Components {
     };
     return Object.entries(properties).map(([name, { description, ...schema }]) => {
       if (schema.title === "Cost")
-        return {
-          name,
-          in: "query",
-          description,
-          content: json(this.#refer({ description, ...schema }) as Json),
-        };
+        return { name, in: "query", content: json({ $ref: "#/components/schemas/Cost" }) };
       return { name, in: "query", required: required.includes(name), description, schema };
     });
   }
