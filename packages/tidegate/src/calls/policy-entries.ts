@@ -27,6 +27,7 @@ import {
 import { requestError } from "../policy/request.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Store } from "../ports/store.ts";
+import { withoutUnit } from "../stores/request-identity.ts";
 
 /** A policy with its overrides and its store. It is also the target of requests that have its own limits. */
 export interface LimiterPolicy extends Target {
@@ -155,7 +156,7 @@ export class PolicyEntries {
 
   /** Whether the policy of a Policy.name has overrides. */
   hasOverrides(count: string): boolean {
-    return this.#entries.get(count.split("/")[0]!)?.overrides !== undefined;
+    return this.#entries.get(withoutUnit(count))?.overrides !== undefined;
   }
 
   /**

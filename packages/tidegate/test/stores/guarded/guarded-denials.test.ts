@@ -5,6 +5,7 @@ import { test } from "node:test";
 import { concurrency, fixedWindow, type Limiter } from "tidegate";
 import { onlyLong } from "../../../../../test/support/size.ts";
 import { settled } from "../../support/manual-timer.ts";
+import { splitId } from "../../support/split-id.ts";
 import { brief, createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
 
 const HOUR_MS = 3_600_000;
@@ -67,7 +68,7 @@ test("calls with several parts and reservations are answered from memory too", a
   assert.equal((await limiter.check([other, request])).source, "cache");
   assert.equal((await limiter.reserve(request)).source, "cache");
   assert.equal((await limiter.checkAll([request]))[0]?.source, "cache");
-  assert.equal((await limiter.schedule(request)).source, "cache");
+  assert.equal((await limiter.schedule(request, undefined, { maxWait: 0 })).source, "cache");
   assert.equal(asked(), 0);
   assert.equal((await limiter.peek(other)).remaining, 10, "nothing was taken of the other");
 });
@@ -85,10 +86,10 @@ test("peeks, costs of 0 and requests with an id always go to the store while it 
 test("a repeated answer for an id is old, and is not cached as a denial", async () => {
   const { limiter, timer } = await createDenied();
   const named = { ...request, id: "i" };
-  await limiter.check(named);
+  await limiter.check(...splitId(named));
   await limiter.reset(request);
   await timer.advanceMs(1_000);
-  assert.deepEqual(brief(await limiter.check(named)), [false, 0, HOUR_MS, "store"]);
+  assert.deepEqual(brief(await limiter.check(...splitId(named))), [false, 0, HOUR_MS, "store"]);
   assert.deepEqual(brief(await limiter.check(request)), [true, 9, 0, "store"]);
 });
 
@@ -175,7 +176,7 @@ test("a refund that fails because the store is unavailable keeps the cached deni
   await goAway();
   const away = { code: "STORE_UNAVAILABLE" };
   await assert.rejects(limiter.refund(request), away);
-  await assert.rejects(limiter.settle({ ...request, id: "r" }, 1), away);
+  assert.equal((await limiter.settle({ ...request, id: "r" }, 1)).pending, true);
   await assert.rejects(limiter.reset(request), away);
   assert.equal((await limiter.check(request)).source, "cache");
 });

@@ -17,10 +17,9 @@ const WITH_JOBS = {
 
 /** Calls for which no failure policy can decide. */
 const CHANGES: Record<string, (limiter: Limiter, answer: string) => Promise<unknown>> = {
-  settle: (limiter, policy) => limiter.settle({ policy, key: "k", id: "unknown" }, 1),
   refund: (limiter, policy) => limiter.refund({ policy, key: "k" }),
+  block: (limiter, policy) => limiter.block({ policy, key: "k" }, "1s"),
   reset: (limiter, policy) => limiter.reset({ policy, key: "k" }),
-  release: (limiter, answer) => limiter.settle({ policy: `job-${answer}`, key: "k", id: "p" }),
   extend: (limiter, answer) => limiter.extend({ policy: `job-${answer}`, key: "k", id: "p" }),
 };
 
@@ -86,15 +85,15 @@ test("local: a reservation made in memory is settled there, during and after the
   assert.deepEqual([unknown.settled, unknown.source], [false, "store"]);
 });
 
-test("local: a reservation in the store is settled there, and rejects during the outage", async () => {
-  const { limiter, goAway, comeBack } = createGuardedLimiter();
+test("local: a reservation in the store is settled there, after the outage", async () => {
+  const { limiter, timer, goAway, comeBack } = createGuardedLimiter();
   await settled();
   const reservation = await limiter.reserve({ policy: "local", key: "k", cost: 8 });
   await goAway();
-  await assert.rejects(limiter.settle(reservation, 2), AWAY);
+  assert.equal((await limiter.settle(reservation, 2)).pending, true);
   await comeBack();
-  const settlement = await limiter.settle(reservation, 2);
-  assert.deepEqual([settlement.settled, settlement.remaining], [true, 8]);
+  await timer.advanceMs(500);
+  assert.equal((await limiter.peek({ policy: "local", key: "k" })).remaining, 8);
 });
 
 test("local: a failed reset keeps the counts in memory, and a successful one drops them", async () => {
