@@ -21,6 +21,7 @@ policies:
       - key: "vip:*"
         limits:
           - { algorithm: sliding-log, limit: 100, window: 1h, name: vip }
+        only: true
       - { key: root, unlimited: true }
       - { key: mallory, blocked: true }
       - { key: eve, blocked: true, until: 2000-01-01T00:00:00Z }
@@ -170,7 +171,7 @@ for (const source of ["local", "store"] as const) {
     test("reservations and permits work across HTTP and gRPC", async (context) => {
       const { post, grpc } = await start(context);
       const api = { policy: "api", key: "a" };
-      const reservation = await post("reserve", { ...api, cost: 8, ttl: "30s" });
+      const { headers: _, ...reservation } = await post("reserve", { ...api, cost: 8, ttl: "30s" });
       assert.deepEqual([reservation.requests, reservation.ttlMs], [[{ ...api, cost: 8 }], 30_000]);
       const settled = await grpc.call("Settle", { reservation, used: [{ cost: 3 }] });
       assert.equal(settled.settled, true);

@@ -101,7 +101,7 @@ export const plainRequest = resource("PlainRequest", {
 });
 
 /** The fields of a request in a query string. A cost by unit is JSON. */
-export const requestQuery = v.omit(plainRequest, ["limits"]);
+export const requestQuery = v.strictObject(v.omit(plainRequest, ["limits"]).entries);
 
 export const requestWithId = resource("RequestWithId", {
   ...plainRequest.entries,

@@ -133,7 +133,7 @@ test("the admin commands set and show plans, and the limits that an override lea
     ["policy list", /100 per 36500d \(tokens\).*plan free: 3 per.*plan pro: 10 per/s],
     ["override set api a --plan pro --reason r", /"a" in api: plan pro\n/],
     ["explain api a --cost tokens=1001", /costs 1,001 tokens.*Plan +pro/s],
-    ["override set api b --plan por --reason r", /plan must be .*did you mean "pro"/],
+    ["override set api b --plan por --reason r", /plan must be .*did you mean pro/],
     [`override set api b ${limit}`, /: 50 per 1h \(the other limits stay\)\n/],
     [
       "explain api b --plan free",
@@ -195,7 +195,7 @@ const GOSSIP = {
 for (const [sections, problem] of [
   [
     { gates: { web: { ...GATE, plan: "por" } } },
-    /gates.web.plan must be a plan .*did you mean "pro"/,
+    /gates.web.plan must be a plan .*did you mean pro/,
   ],
   [
     { gates: { web: GATE }, policies: { api: { limits: API.limits } } },
@@ -210,7 +210,7 @@ for (const [sections, problem] of [
     { envoy: { domains: { edge: { overridePolicy: "api" } } }, ...GOSSIP },
     /overridePolicy must be a policy without gossip/,
   ],
-  [edge(rule("a", { unit: "token" })), /unit must be the unit of a limit .*did you mean "tokens"/],
+  [edge(rule("a", { unit: "token" })), /unit must be the unit of a limit .*did you mean tokens/],
   [edge({ key: "a", plan: "pro" }), /plan has no effect on a rule without a policy/],
   [
     { policies: { api: { ...API, overrides: [{ key: "a", plan: "x" }] } } },

@@ -100,10 +100,10 @@ test("a long key is blocked and reset by the hash that lists show", async (conte
 
 test("a wrong change names its field, and is not recorded", async (context) => {
   const node = await startNode(context);
-  const permits = [{ algorithm: "concurrency", limit: 1, ttl: "1s" }];
   const overrides: [object, RegExp][] = [
     [{ limits: bucket(-5) }, /400 limits\[0\].capacity must be .* got -5/],
-    [{ limits: permits }, /400 limits must be limits without a concurrency limit/],
+    [{ plan: "pro" }, /400 plan must be left out: the policy has no plans/],
+    [{ unlimited: true, only: true }, /400 only must be left out/],
     [{}, /400 The body must be .* exactly one of/],
     [{ blocked: true, key: "*a*" }, /400 key must be/],
     [{ blocked: true, for: "soon" }, /400 for must be/],
@@ -115,7 +115,7 @@ test("a wrong change names its field, and is not recorded", async (context) => {
     await assert.rejects(node.override({ key: "a", ...fields }), error);
   const policies: [object, RegExp][] = [
     [{ coordination: "hybrid" }, /400 .*coordination .*restart it with a Redis/],
-    [{ candidate: permits }, /400 policies.api.candidate must be/],
+    [{ plans: { pro: bucket(0) } }, /400 definition.plans.pro\[0\].capacity must be/],
     [{ overrides: [] }, /400 definition.overrides must be left out/],
     [{ partition: "share" }, /400 .*partition must be left out/],
   ];

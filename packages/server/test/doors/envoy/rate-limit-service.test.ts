@@ -130,11 +130,14 @@ test("trap 40: a denial that no wait helps has no short reset, and tells the cli
   }
 });
 
-test("with gossip, the rule decides instead of an override", async (context) => {
+test("with gossip, the rule of an imported file decides instead of an override", async (context) => {
   const peers = "peers: { members: [127.0.0.1:1], port: 0, secret: a-secret-for-this-test }";
-  const yaml = `${YAML.replace("plans: {", "plans: { coordination: gossip,")}      overridePolicy: plans\n${peers}`;
-  const { ask } = await serveFiles(context, { "tidegate.yaml": yaml });
-  assert.equal(await ask(override(5), "team=a"), "OK 2, OK 9");
+  const { ask, log } = await serveFiles(context, {
+    "tidegate.yaml": `coordination: gossip\nenvoy: { files: edge.yaml }\n${peers}`,
+    "edge.yaml": "{ domain: edge, descriptors: [{ key: user, rate_limit: { unit: year, requests_per_unit: 3 } }] }",
+  });
+  assert.equal(await ask(override(5)), "OK 2");
+  assert.match(JSON.stringify(log.lines), /ignored a limit override/);
 });
 
 test("a status has a calendar month as MONTH, and at most 32 bits", async (context) => {
@@ -163,7 +166,7 @@ test("misses are answered, counted and logged", async (context) => {
 test("the policy answers if the store is down", async (context) => {
   const { ask } = await serve(context, "store: redis://127.0.0.1:1");
   assert.equal(await ask("user=ann", refund("team=a")), "OK 3, OK");
-  assert.equal(await ask("user=ann", "team=a"), "OK, OVER_LIMIT 0");
+  assert.equal(await ask("user=ann", "team=a"), "OK 3, OVER_LIMIT 0");
 });
 
 test("256 descriptors are decided as one, and a request with more is denied", async (context) => {

@@ -253,7 +253,8 @@ test("an unreadable message gets a reason and does not reach the limiter", async
 });
 
 test("durations are recorded for each method", async (context) => {
-  const { grpc, metrics } = await startDoors(context);
+  const { grpc, metrics, access } = await startDoors(context);
+  access.update(ALL_RIGHTS);
   for (const [method, , request] of METHODS) await grpc.call(method, request);
   assert.deepEqual(await countTimed(metrics, "grpc"), [
     ["CheckLimit", 0],

@@ -81,6 +81,7 @@ for (const version of ["v1", "v1alpha"] as const) {
         [11, "soft", false],
         [12, "near_limit", false],
         [13, "shadow", false],
+        [15, "parts", false],
       ],
     );
     const status = messageOf(limiter!, "GetStatusResponse").field;
