@@ -279,7 +279,7 @@ const WRONG: readonly (readonly [
     400,
     "invalid-request",
     "cost",
-    /"1.5"/,
+    /got 1.5/,
   ],
   ["GET", "/v1/status?policy=api&key=a&cost=", undefined, 400, "invalid-request", "cost", /got ""/],
   [
