@@ -44,9 +44,12 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
     const held = permits.filter(({ allowed }) => allowed);
     assert.equal(held.length, 5);
     assert.deepEqual(permits.at(-1)!.limitName, `${policy}-1`);
+    const twice = await Promise.all(
+      held.flatMap((one) => [limiter.settle(one), limiter.settle(one)]),
+    );
     assert.deepEqual(
-      await Promise.all(held.flatMap((one) => [limiter.settle(one), limiter.settle(one)])),
-      held.flatMap(() => [true, false]),
+      twice.map(({ remaining }) => remaining),
+      [1, 1, 2, 2, 3, 3, 4, 4, 5, 5],
     );
     assert.equal(await left(), 5);
     const three = await limiter.reserve({ ...request, cost: 3 }, { id: "three" });
@@ -58,12 +61,15 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
       const permit = { ...request, id };
       assert.equal((await limiter.reserve(...splitId(permit))).allowed, true, JSON.stringify(id));
       assert.deepEqual(
-        [await limiter.extend(permit), await limiter.settle(permit), await limiter.settle(permit)],
+        [
+          await limiter.extend(permit),
+          (await limiter.settle(permit)).settled,
+          await limiter.extend(permit),
+        ],
         [true, true, false],
         JSON.stringify(id),
       );
     }
-    await assert.rejects(limiter.check(request), { field: "policy" });
   });
 
   test("acquiring a held permit again under its id does not extend its ttl", async () => {

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { concurrency, fixedWindow, slidingLog, tokenBucket } from "tidegate";
+import { concurrency, fixedWindow, type Held, slidingLog, tokenBucket } from "tidegate";
 import { numbersOf } from "../../../packages/tidegate/test/support/numbers-of.ts";
 import { ALGORITHMS, inEveryWorld } from "./worlds.ts";
 
@@ -154,6 +154,12 @@ inEveryWorld("counting", (world) => {
       lost = false;
       return call();
     };
+    const settle = async (held: Held, used?: number) => {
+      lost = true;
+      for (const _ of [1, 2]) assert.equal((await limiter.settle(held, used)).pending, true);
+      lost = false;
+      return limiter.settle(held, used);
+    };
     for (const policy of ["api", "log"]) {
       const request = { policy, key: "k", cost: 10 };
       const left = async () => (await limiter.peek({ ...request, cost: 0 })).remaining;
@@ -162,13 +168,13 @@ inEveryWorld("counting", (world) => {
       assert.equal((await repeat(() => limiter.check(every, { id: "e" }))).remaining, 80);
       const reservation = await repeat(() => limiter.reserve(request, { id: "r" }));
       assert.equal(await left(), 70);
-      assert.equal((await repeat(() => limiter.settle(reservation, 4))).remaining, 76);
+      assert.equal((await settle(reservation, 4)).remaining, 76);
       assert.equal((await repeat(() => limiter.refund(request, { id: "b" }))).remaining, 86);
     }
     const permit = await repeat(() => limiter.reserve({ policy: "job", key: "k" }, { id: "p" }));
     assert.equal((await limiter.peek({ policy: "job", key: "k" })).remaining, 1);
     await repeat(() => limiter.extend(permit));
-    assert.equal(await repeat(() => limiter.settle(permit)), false, "it is released already");
+    assert.equal((await settle(permit)).settled, false, "it is released already");
     assert.equal((await limiter.peek({ policy: "job", key: "k" })).remaining, 2);
   });
 

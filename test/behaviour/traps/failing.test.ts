@@ -10,6 +10,7 @@ import {
   createGuardedLimiter,
 } from "../../../packages/tidegate/test/stores/guarded/guarded-limiter.ts";
 import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
+import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
 import { eventually } from "../../support/eventually.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 import { onlyLong } from "../../support/size.ts";
@@ -136,11 +137,11 @@ describe("a Redis that is stopped", { skip: withoutRedis }, () => {
     for (const request of requests) {
       for (let time = 0; time < 3; time += 1) {
         await eventually(async () => {
-          const { source, remaining } = await limiter.check(request);
+          const { source, remaining } = await limiter.check(...splitId(request));
           assert.deepEqual([source, remaining], ["store", 90], request.policy);
         });
       }
-      assert.equal(await eventually(() => left(limiter, request)), 90);
+      assert.equal(await eventually(() => left(limiter, splitId(request)[0])), 90);
     }
     await limiter.close();
     await server.stop();

@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { concurrency, createLimiter, fixedWindow } from "tidegate";
+import { concurrency, createLimiter, fixedWindow, type Settlement, TidegateError } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts";
 import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
@@ -31,13 +31,16 @@ test("trap 14: while Redis hangs, calls for units and permits end by themselves 
     const reservation = await limiter.reserve({ ...request, cost: 10 }, { ttl: "1h" });
     const [kept, given] = await Promise.all([limiter.reserve(job), limiter.reserve(job)]);
     let worked = 0;
+    const orReject = ({ pending }: Settlement) => {
+      if (pending) throw new TidegateError("STORE_UNAVAILABLE", "the settlement is pending");
+    };
     const calls = {
       reserve: () => limiter.reserve({ ...request, cost: 3 }, { id: "r", ttl: "1h" }),
-      settle: () => limiter.settle(reservation, 4),
+      settle: () => limiter.settle(reservation, 4).then(orReject),
       refund: () => limiter.refund({ ...request, cost: 0 }, { id: "b" }),
       acquire: () => limiter.reserve(job, { id: "p" }),
       extend: () => limiter.extend(kept),
-      release: () => limiter.settle(given),
+      release: () => limiter.settle(given).then(orReject),
       schedule: () => limiter.schedule(job, async () => (worked += 1), { retry: false }),
     };
     process.kill(server.pid, "SIGSTOP");
@@ -98,7 +101,7 @@ inEveryWorld("holding", (world) => {
       lost = true;
       for (let time = 0; time < 3; time += 1) {
         for (const reservation of reservations) {
-          await assert.rejects(limiter.settle(reservation, 1_000_000), { transient: true });
+          assert.equal((await limiter.settle(reservation, 1_000_000)).pending, true);
         }
       }
       lost = false;

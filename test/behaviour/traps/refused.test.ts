@@ -137,7 +137,7 @@ inEveryWorld("invalid and impossible requests", (world) => {
       const permit = { policy: "job", key, id };
       assert.equal((await limiter.reserve(...splitId(permit))).allowed, true);
       assert.equal((await limiter.settle(permit)).settled, true);
-      await limiter.reset(request);
+      await limiter.reset({ policy: "api", key });
       assert.equal((await limiter.peek({ policy: "api", key })).remaining, 5);
     }
   });

@@ -78,15 +78,18 @@ inEveryWorld("time", (world) => {
         for (const cost of [2, 300]) {
           await limiter.reset(request);
           await limiter.check({ ...request, cost: 600 });
-          const named = { ...request, cost, id: `${ask.name}-${cost}`, ttl: "1d" };
-          const denied = await ask(named);
+          const named = [
+            { ...request, cost },
+            { id: `${ask.name}-${cost}`, ttl: "1d" },
+          ] as const;
+          const denied = await ask(...named);
           assert.equal(denied.allowed, false);
           await world.pass(denied.retryAfterMs! - 1);
-          assert.equal((await ask(named)).allowed, false, "1 ms before");
+          assert.equal((await ask(...named)).allowed, false, "1 ms before");
           await world.pass(1);
-          const admitted = await ask(named);
+          const admitted = await ask(...named);
           assert.equal(admitted.allowed, true, "exactly then");
-          assert.deepEqual(await ask(named), admitted, "charged once");
+          assert.deepEqual(await ask(...named), admitted, "charged once");
         }
       }
     });

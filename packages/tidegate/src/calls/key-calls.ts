@@ -40,6 +40,9 @@ export function createKeyCalls(
     const limits = parts.length === 0 ? [statusOf(decision)] : parts.flatMap(limitsOf);
     limits.sort((a, b) => names.indexOf(a.name) - names.indexOf(b.name));
     const status: Writable<KeyStatus> = { ...decision, limits };
+    // A look has the time until enough permits expire, where a check has only a hint.
+    const bound = looks.find(({ limitName }) => limitName === decision.limitName);
+    status.retryAfterMs &&= bound?.retryAfterMs ?? decision.retryAfterMs;
     if (target.override !== undefined) status.override = target.override;
     if (plan !== undefined && target.fixed === undefined) status.plan = plan;
     if (request.limits !== undefined) status.ownLimits = request.limits;

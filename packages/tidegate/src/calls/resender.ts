@@ -1,7 +1,7 @@
 // Sends settlements again that found the store, or the service, unavailable. That is safe because they are idempotent.
 
 import { isUnavailable } from "../errors.ts";
-import type { Held } from "../limiter.ts";
+import type { Held, Settlement } from "../limiter.ts";
 import { listOf, requestsOf } from "../policy/request.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Warning } from "../ports/telemetry.ts";
@@ -30,7 +30,7 @@ export interface ResenderOptions {
 }
 
 interface Unsent {
-  readonly send: () => Promise<unknown>;
+  readonly send: () => Promise<Settlement>;
   readonly untilUs: number;
   readonly bytes: number;
 }
@@ -47,13 +47,28 @@ export class Resender {
     this.#options = options;
   }
 
+  /**
+   * Sends the settlement of this reservation that waits, because the first one counts. Returns undefined if there is
+   * none.
+   */
+  sendNow(held: Held): Promise<Settlement> | undefined {
+    const name = this.#unsent.size === 0 ? "" : nameOf(held);
+    return this.#unsent
+      .get(name)
+      ?.send()
+      .then((settlement) => {
+        this.#remove(name);
+        return settlement;
+      });
+  }
+
   /** Whether a settlement of this reservation waits. */
   has(held: Held): boolean {
     return this.#unsent.size > 0 && this.#unsent.has(nameOf(held));
   }
 
   /** Repeats `send` until it no longer fails with STORE_UNAVAILABLE. Returns false if there is no room for it. */
-  add(held: Held, send: () => Promise<unknown>): boolean {
+  add(held: Held, send: () => Promise<Settlement>): boolean {
     if (this.has(held)) return true;
     const name = nameOf(held);
     const bytes = 4 * name.length + REQUEST_BYTES * listOf(requestsOf(held)).length;
@@ -100,10 +115,14 @@ export class Resender {
         () => true,
         (error) => !isUnavailable(error),
       ));
-    if (!this.#unsent.delete(name)) return true;
-    if (isOver) this.#bytes -= unsent.bytes;
-    else this.#unsent.set(name, unsent);
+    if (isOver) this.#remove(name);
+    else if (this.#unsent.delete(name)) this.#unsent.set(name, unsent);
     return isOver;
+  }
+
+  #remove(name: string): void {
+    this.#bytes -= this.#unsent.get(name)?.bytes ?? 0;
+    this.#unsent.delete(name);
   }
 }
 

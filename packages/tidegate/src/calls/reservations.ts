@@ -76,23 +76,20 @@ export function createReservations(
     const list = heldList(context, held);
     const { parts } = list;
     applyUsed(list, used);
-    const send = () => change("settle", parts, held.id);
-    const settled = (outcomes: Outcome[]) => ({
-      ...list.decision(),
-      settled: outcomes.some(({ done }) => done) || isUnlimited(list),
-      pending: false,
-    });
-    const pending = () => {
+    const send = () =>
+      onceThere(change("settle", parts, held.id), (outcomes) => ({
+        ...list.decision(),
+        settled: outcomes.some(({ done }) => done) || isUnlimited(list),
+        pending: false,
+      }));
+    const settlement = context.resender.sendNow(held) ?? send();
+    if (!("then" in settlement)) return settlement;
+    return settlement.catch((error) => {
+      const pending = held.ttlMs !== 0;
+      if (!isUnavailable(error) || (pending && !context.resender.add(held, async () => send())))
+        throw error;
       for (const part of parts) part.decision = createFailOpen(part.policy, part.key, 0, 0);
-      return { ...list.decision(), settled: false, pending: true };
-    };
-    // The first settlement counts, also if it has not arrived yet.
-    if (context.resender.has(held)) return pending();
-    const outcomes = send();
-    if (!("then" in outcomes)) return settled(outcomes);
-    return Promise.resolve(outcomes).then(settled, (error) => {
-      if (!isUnavailable(error) || !context.resender.add(held, async () => send())) throw error;
-      return pending();
+      return { ...list.decision(), settled: false, pending };
     });
   }
 

@@ -28,7 +28,7 @@ test("permits are held until they are released, each once", async () => {
   assert.notEqual(first.id, second.id);
   const denied = await limiter.reserve(job);
   assert.deepEqual([denied.allowed, denied.retryAfterMs], [false, 1_000]);
-  assert.equal((await limiter.peek(job)).resetAfterMs, 10_000, "a peek has the end of the ttl");
+  assert.equal((await limiter.peek(job)).retryAfterMs, 10_000, "a peek has the end of the ttl");
   assert.equal((await limiter.settle(first)).settled, true);
   assert.equal((await limiter.settle(first)).settled, false, "it is held no more");
   assert.equal((await limiter.settle(denied)).settled, false, "it never was");

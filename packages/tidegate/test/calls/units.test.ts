@@ -148,7 +148,7 @@ for (const ending of ["lost", "late"] as const) {
   test(`a settlement that is ${ending} is sent again, and charged once`, async () => {
     const { limiter, store, timer, warnings } = create();
     const reservation = await limiter.reserve({ ...ai, cost });
-    store.endings.push(ending, ending);
+    store.endings.push(ending, ending, ending);
     assert.partialDeepStrictEqual(await limiter.settle(reservation, { tokens: 1_500 }), {
       settled: false,
       pending: true,

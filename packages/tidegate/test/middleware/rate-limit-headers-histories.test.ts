@@ -102,8 +102,7 @@ class History {
     const clock = { now: () => this.nowUs };
     this.#holds = policy.limits.some(({ algorithm }) => algorithm === "concurrency");
     const overrides = [
-      // An override has permits if and only if its policy has.
-      { key: "vip", limits: this.#holds ? policy.limits : vip },
+      { key: "vip", limits: this.#holds ? policy.limits : vip, only: true },
       { key: "free", unlimited: true },
       { key: "bad", blocked: true },
       { key: "out", blocked: true, until: START_US / 1_000 + 45_678 },
@@ -125,7 +124,7 @@ class History {
       return [await this.limiter.settle(reservation, cost), 0];
     }
     const held = this.#held.pop();
-    if (call === "release" && held !== undefined) (await this.limiter.settle(held)).settled;
+    if (call === "release" && held !== undefined) await this.limiter.settle(held);
     const permit = await this.limiter.reserve({ ...request, cost: Math.max(cost, 1) });
     if (permit.allowed) this.#held.push(permit);
     return [permit, Math.max(cost, 1)];

@@ -70,7 +70,7 @@ test("a permit lasts for its ttl after the date was changed", async () => {
   await limiter.reserve(job);
   for (const changedUs of [3_600 * SECOND_US, -3_600 * SECOND_US]) {
     time.changedUs = changedUs;
-    assert.equal((await limiter.peek(job)).resetAfterMs, 30_000);
+    assert.equal((await limiter.peek(job)).retryAfterMs, 30_000);
   }
   time.passedUs = 30 * SECOND_US;
   assert.equal((await limiter.reserve(job)).allowed, true);
