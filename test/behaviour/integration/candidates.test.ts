@@ -38,7 +38,7 @@ inEveryWorld("candidates", (world) => {
     context.after(() => limiter.close());
     const every = () => limiter.check([request, { policy: "small", key: "a" }]);
     const steps: [() => unknown, number][] = [
-      [() => limiter.checkNow(request) ?? limiter.check(request), 49],
+      [() => limiter.check(request), 49],
       [() => limiter.checkAll([request, request]), 47],
       [every, 46],
       [every, 46],
@@ -89,4 +89,14 @@ test("keys with an override have no candidate, and a policy takes its candidate 
   await assert.rejects(limiter.check(request), { code: "UNKNOWN_POLICY" });
   limiter.setPolicy("api", { limits: bucket(9) });
   assert.equal(await left(limiter), undefined);
+});
+
+test("checkNow counts for the candidate, and a list without permits holds those of a candidate", async () => {
+  const candidate = [...bucket(50), concurrency({ limit: 2, ttl: "1h" })];
+  const limiter = createLimiter({ policies: { api: { limits: bucket(100), candidate } } });
+  const lefts = async () =>
+    (await limiter.peek(request)).candidate?.limits.map(({ remaining }) => remaining);
+  limiter.checkNow(request);
+  assert.partialDeepStrictEqual(await limiter.schedule([request], lefts), { value: [48, 1] });
+  assert.deepEqual(await lefts(), [48, 2]);
 });
