@@ -32,7 +32,7 @@ export interface ClientOptions {
   readonly telemetry?: Pick<Telemetry, "decided" | "circuitChanged" | "shed" | "warned">;
   /** Sends the requests, for example with a client certificate or through a proxy. Not for Unix sockets. */
   readonly fetch?: (url: string, init: RequestInit) => Promise<Response>;
-  /** Timer for the waits and extensions of schedule(), and for settlements that are sent again. Deadlines always run on real time. */
+  /** Timer for schedule() and for pending settlements. Deadlines always run on real time. */
   readonly timer?: Timer;
 }
 

@@ -64,7 +64,7 @@ export class Remote {
   readonly telemetry: Telemetry;
   readonly resender: Resender;
   /** Whether the fallback has decided a call, and so may hold units. */
-  hasFallenBack = false;
+  #hasFallenBack = false;
   readonly #settings: ClientSettings;
   readonly #batches: Batches;
   readonly #calls: QueuedCalls;
@@ -115,7 +115,7 @@ export class Remote {
       if (isRefusal(answer.problem)) throw errorOf(answer.problem!);
     } catch (error) {
       if (fallback === undefined || !isUnavailable(error)) throw error;
-      this.hasFallenBack = true;
+      this.#hasFallenBack = true;
       return fallback(await Promise.all(requests.map((one) => this.#findDenial(one, error))));
     }
     if (answer.problem !== undefined) throw errorOf(answer.problem);
@@ -124,6 +124,18 @@ export class Remote {
     // JSON has null for undefined.
     for (const [index, part] of parts?.entries() ?? []) parts![index] = part ?? undefined;
     return answer.result as Result;
+  }
+
+  /** Changes a reservation in the fallback. Returns undefined if the fallback has not granted it. */
+  async inFallback<Result>(
+    change: (local: Limiter) => Promise<Result>,
+  ): Promise<Result | undefined> {
+    this.requireOpen();
+    try {
+      return this.#hasFallenBack ? await change(this.mirror.limiter) : undefined;
+    } catch {
+      return undefined;
+    }
   }
 
   /** Reports a decision with the cost of its own request. A cost by unit counts 1. */

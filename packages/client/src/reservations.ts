@@ -1,52 +1,16 @@
 // reserve, settle and extend over the network.
 
-import type { Held, Limiter, Reservation, Settlement, Used } from "tidegate";
-import { abortable, createSystemId, isUnavailable, validateCost } from "tidegate/internal";
-import { failOpen, type Remote, type RequestDenials } from "./remote.ts";
+import type { Held, Limiter, Reservation, Settlement } from "tidegate";
+import { abortable, createSystemId } from "tidegate/internal";
+import type { Remote, RequestDenials } from "./remote.ts";
 import { durationBody, heldBody, listIn, requestsBody, withId } from "./request-bodies.ts";
-import { IS_PROCESS } from "./runtime/platform.ts";
+import { settle } from "./settle.ts";
 
 export function createReservations(
   remote: Remote,
   settling: (held: Held, result: Promise<Settlement>) => Promise<Settlement>,
 ) {
-  const { mirror, resender } = remote;
-
-  /** Changes a reservation in the fallback. Returns undefined if the fallback has not granted it. */
-  async function inFallback<Result>(
-    change: (local: Limiter) => Promise<Result>,
-  ): Promise<Result | undefined> {
-    remote.requireOpen();
-    try {
-      return remote.hasFallenBack ? await change(mirror.limiter) : undefined;
-    } catch {
-      return undefined;
-    }
-  }
-
-  async function settle(reservation: Held, used: Used): Promise<Settlement> {
-    const held = heldBody(reservation);
-    // JSON would turn NaN into null, which keeps the estimate.
-    for (const cost of [used].flat()) if (cost !== undefined) validateCost(cost, "used");
-    const call = { method: "settle", body: { ...held, used } } as const;
-    const unsent = (pending: boolean) => ({
-      ...failOpen(listIn(held)[0]!),
-      settled: false,
-      pending,
-    });
-    const local = await inFallback((limiter) => limiter.settle(held, used));
-    if (local !== undefined) return local;
-    // The first settlement counts, also if it has not arrived yet.
-    if (resender.has(held)) return unsent(true);
-    return remote.send<Settlement>(call).catch((error) => {
-      if (!isUnavailable(error)) throw error;
-      if (held.ttlMs === 0) return unsent(false);
-      // An edge runtime cancels the timers of a request when its response is sent.
-      if (IS_PROCESS && resender.add(held, () => remote.send(call))) return unsent(true);
-      throw error;
-    });
-  }
-
+  const { mirror } = remote;
   const calls: Pick<Limiter, "reserve" | "settle" | "extend"> = {
     reserve: (requests, { id, ttl, signal } = {}) =>
       abortable(signal, async () => {
@@ -73,13 +37,13 @@ export function createReservations(
     settle: (held, used, options) =>
       settling(
         held,
-        abortable(options?.signal, () => settle(held, used)),
+        abortable(options?.signal, () => settle(remote, held, used)),
       ),
     extend: (held, options) =>
       abortable(options?.signal, async () => {
         const body = heldBody(held);
         return (
-          (await inFallback((local) => local.extend(body))) ??
+          (await remote.inFallback((local) => local.extend(body))) ??
           remote.send({ method: "extend", body })
         );
       }),

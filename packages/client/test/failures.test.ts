@@ -138,8 +138,8 @@ test("a settlement is sent again until the service answers, and only the first o
   const { settled, pending } = await client.settle(reservation, { tokens: 10 });
   assert.deepEqual([settled, pending], [false, true]);
   assert.equal((await client.settle(await client.reserve(API))).pending, false, "it holds nothing");
-  network.isDown = false;
   assert.equal((await client.settle(reservation, { tokens: 0 })).pending, true);
+  network.isDown = false;
   await eventually(async () => {
     timer.advance(1_000);
     assert.deepEqual(

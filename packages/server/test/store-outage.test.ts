@@ -93,8 +93,9 @@ describe("store outage", { skip: withoutRedis }, () => {
     });
     assert.deepEqual([away.status, away.ready, away.store], [200, true, "unavailable"]);
     assert.equal(away.circuits.length, 1);
-    const settle = { policy: "api", key: "a", id: "i", actual: 1 };
-    assert.equal((await http("POST", "/v1/settle", settle)).status, 503);
+    const settle = { policy: "api", key: "a", id: "i", used: 1 };
+    assert.match((await http("POST", "/v1/settle", settle)).text, /"settled":false,"pending":true/);
+    assert.equal((await http("POST", "/v1/refund", { policy: "api", key: "a" })).status, 503);
     const degraded: (number | undefined)[] = [];
     for (const [index, mode] of ["allow", "deny", "local"].entries()) {
       const series = `rate_limiter_degraded_total{policy="${POLICIES[index]}",mode="${mode}"}`;

@@ -181,7 +181,7 @@ const used = about(
   {
     anyOf: [costReference, { type: "array", items: { anyOf: [costReference, { type: "null" }] } }],
     description:
-      "The true cost of all requests, or a list with one for each. If it or a unit is missing or null, the estimate stays",
+      "The true cost of all requests, or a list with one for each. Null or a missing unit keeps the estimate",
   },
 );
 

@@ -110,7 +110,7 @@ test("the table has every route and every method", () => {
 
 for (const door of ["HTTP", "gRPC"]) {
   for (const [route, [, needed, requestOf]] of Object.entries(CALLS)) {
-    test(`${door}: ${route} needs the right "${needed}" for its policy, and "choose" for other limits`, async (context) => {
+    test(`${door}: ${route} needs "${needed}" for its policy, and "choose" for a plan`, async (context) => {
       const send = await start(context, door);
       const rows = [
         ...RIGHTS.map((right) => [right, "a", right === needed ? 200 : 403] as const),

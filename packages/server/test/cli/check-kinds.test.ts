@@ -17,7 +17,7 @@ const QUESTIONS: readonly (readonly [
   said: string,
 ])[] = [
   [[...NAMED, "--cost", "0"], ["check", { ...A, cost: 0 }], `allowed, ${LEFT}`],
-  [[...NAMED, "--id", "a b"], ["check", { ...A, id: "a b" }], `allowed, ${LEFT}`],
+  [[...NAMED, "--id", "a b"], ["check", A, { id: "a b" }], `allowed, ${LEFT}`],
   [["", "user:42"], ["check", { key: "user:42" }], `allowed, ${LEFT}`],
   [
     ["api", "é&=?#%", "--peek", "--cost", "2"],

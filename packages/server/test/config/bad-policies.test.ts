@@ -10,7 +10,7 @@ const NAME = '1 to 64 letters, digits, ".", "_" or "-", starting with a letter o
 const SHARE = 'a share such as "80%" or 0.8, above 0 and up to 1';
 const INSTANT = 'a time with its offset, such as "2027-01-31T12:00:00Z"';
 const O = "policies.api.overrides";
-const EFFECT = "an override with exactly one of limits, unlimited: true and blocked: true";
+const EFFECT = "an override with exactly one of plan or limits, unlimited: true and blocked: true";
 
 /** A policy with overrides. The first is in line 5, and its fields begin in column 9. */
 const overrides = (...lines: readonly string[]) => {
@@ -65,7 +65,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "unsupported option",
     policy(`{ priority: 1, limits: [${LIMIT}] }`),
-    '1:20: unknown key "priority" of policies.api; known are limits, coordination, nearLimit, shadow, blockFor, ' +
+    '1:20: unknown key "priority" of policies.api; known are limits, plans, coordination, nearLimit, shadow, blockFor, ' +
       "idTtl, overrides, deadline, onStoreFailure, syncInterval, leaseFraction, maxOvershoot, partition, regions, " +
       "candidate",
   ],
@@ -250,10 +250,9 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     `5:27: ${O}[0].limits must have unique names, got "b" twice`,
   ],
   [
-    "concurrency limit only in an override",
-    overrides("{ key: a, limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] }"),
-    `5:27: ${O}[0].limits must be limits without a concurrency limit, like the policy's, ` +
-      'got [{"algorithm":"concurrency","limit":1,"ttl":"1s"}]',
+    "override with only, but without limits",
+    overrides("{ key: a, only: true, blocked: true }"),
+    `5:25: ${O}[0].only must be left out unless there are limits and no plan, got true`,
   ],
   [
     "two overrides with one key",

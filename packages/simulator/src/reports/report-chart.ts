@@ -62,7 +62,7 @@ export function drawChart(
 }
 
 /** Rates for each interval, in units per second. */
-interface Lines {
+interface ChartLines {
   readonly asked: readonly number[];
   readonly admitted: readonly number[];
   readonly ideal: readonly number[];
@@ -73,7 +73,7 @@ interface Lines {
 function linesOfTime(
   { intervalMs, units, admittedUnits, idealUnits }: ConfigurationReport["timeline"],
   durationMs: number,
-): Lines {
+): ChartLines {
   return {
     asked: ratesOf(units, intervalMs, durationMs),
     admitted: ratesOf(admittedUnits, intervalMs, durationMs),
@@ -90,7 +90,7 @@ function ratesOf(counts: readonly number[], intervalMs: number, durationMs: numb
 }
 
 function drawLines(
-  { asked, admitted, ideal, beginMs }: Lines,
+  { asked, admitted, ideal, beginMs }: ChartLines,
   x: (ms: number) => number,
   y: (rate: number) => number,
 ): string[] {
@@ -119,7 +119,11 @@ function drawLines(
 }
 
 /** Writes the highest requested rate as text if it does not fit into the chart; otherwise returns "". */
-function drawBeyond({ asked, beginMs }: Lines, highest: number, { right, top, x }: Plot): string {
+function drawBeyond(
+  { asked, beginMs }: ChartLines,
+  highest: number,
+  { right, top, x }: Plot,
+): string {
   const first = asked.findIndex((rate) => rate > highest);
   if (first < 0) return "";
   const words = `↑ requested: up to ${sayRate(Math.max(...asked))}/s`;
@@ -130,7 +134,7 @@ function drawBeyond({ asked, beginMs }: Lines, highest: number, { right, top, x 
 }
 
 /** Draws an invisible area over each interval, with its rates as a tooltip. */
-function drawFigures({ asked, admitted, ideal, beginMs }: Lines, { top, x }: Plot): string[] {
+function drawFigures({ asked, admitted, ideal, beginMs }: ChartLines, { top, x }: Plot): string[] {
   return admitted.map((rate, at) => {
     const from = x(beginMs(at));
     const place = `x="${from}" y="${top}" width="${round(x(beginMs(at + 1)) - from)}"`;

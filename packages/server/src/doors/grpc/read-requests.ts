@@ -108,11 +108,11 @@ export function decodeBatchRequest(bytes: Buffer) {
 }
 
 /** The place of a nested message, for errors. */
-type Place = readonly [] | readonly [list: string, index: number];
+type ListPlace = readonly [] | readonly [list: string, index: number];
 
-const TOP: Place = [];
+const TOP: ListPlace = [];
 
-function readNested(reader: WireReader, place: Place, likelyPolicy?: string): RequestFields {
+function readNested(reader: WireReader, place: ListPlace, likelyPolicy?: string): RequestFields {
   const outerEnd = reader.end;
   reader.end = reader.lengthDelimitedEnd();
   const fields = readFields(reader, place, likelyPolicy);
@@ -181,7 +181,7 @@ function requireRoom(field: string, list: readonly unknown[], most: number): voi
 }
 
 /** @throws TidegateError INVALID_REQUEST if the JSON is no list of limits. */
-function parseLimits(json: string, { size }: WireReader, place: Place): readonly Limit[] {
+function parseLimits(json: string, { size }: WireReader, place: ListPlace): readonly Limit[] {
   if (size > MAX_CALL_BYTES)
     throw new WireError(`a message with limits_json may have ${MAX_CALL_BYTES} bytes at most`);
   return readJson(limits, jsonOrText(json), [...place, "limits"]);

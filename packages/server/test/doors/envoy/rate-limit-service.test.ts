@@ -134,7 +134,8 @@ test("with gossip, the rule of an imported file decides instead of an override",
   const peers = "peers: { members: [127.0.0.1:1], port: 0, secret: a-secret-for-this-test }";
   const { ask, log } = await serveFiles(context, {
     "tidegate.yaml": `coordination: gossip\nenvoy: { files: edge.yaml }\n${peers}`,
-    "edge.yaml": "{ domain: edge, descriptors: [{ key: user, rate_limit: { unit: year, requests_per_unit: 3 } }] }",
+    "edge.yaml":
+      "{ domain: edge, descriptors: [{ key: user, rate_limit: { unit: year, requests_per_unit: 3 } }] }",
   });
   assert.equal(await ask(override(5)), "OK 2");
   assert.match(JSON.stringify(log.lines), /ignored a limit override/);

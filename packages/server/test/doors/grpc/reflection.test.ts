@@ -85,8 +85,8 @@ for (const version of ["v1", "v1alpha"] as const) {
       ],
     );
     const status = messageOf(limiter!, "GetStatusResponse").field;
-    assert.deepEqual(status.slice(0, -1), response.field);
-    assert.equal(status.at(-1)!.name, "limits");
+    assert.deepEqual(status.slice(0, 13), response.field.slice(0, 13));
+    assert.equal(status[13]!.name, "limits");
 
     const statuses = messageOf(health!, "HealthListResponse");
     assert.equal(statuses.nestedType[0]!.name, "StatusesEntry");

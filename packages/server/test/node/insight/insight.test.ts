@@ -82,7 +82,7 @@ test("explain has the limits of a key that a denial has blocked", async (context
   });
   for (const cost of [70, 70]) await node.check("a", cost);
   const { summary, limits } = await node.explain({ policy: "api", key: "a" });
-  assert.match(summary, /^Denied: an earlier denial has blocked the key/);
+  assert.match(summary, /^Denied: the key is blocked, .* by an earlier denial/);
   assert.equal(limits[0]!.remaining, 30);
 });
 

@@ -6,13 +6,13 @@ import { by, type Metric } from "../../../telemetry/exposition.ts";
 import type { DoorContext } from "../../door.ts";
 
 type ProblemKind = "rejected" | "invalid" | "unmatched" | "full" | "log";
-type Requests = { allowed: number; denied: number };
+type RequestCounts = { allowed: number; denied: number };
 
 export class QuotaTelemetry {
   readonly messages = { received: 0, sent: 0 };
   readonly stop: () => void;
   readonly #context: DoorContext;
-  #requests = new Map<string, Requests>();
+  #requests = new Map<string, RequestCounts>();
   #overflows = 0;
 
   constructor(context: DoorContext, node: () => QuotaNode | undefined) {
@@ -27,7 +27,7 @@ export class QuotaTelemetry {
     );
   }
 
-  count(policy: string, { allowed, denied }: Requests): void {
+  count(policy: string, { allowed, denied }: RequestCounts): void {
     const total = this.#requests.get(policy)!;
     total.allowed += allowed;
     total.denied += denied;
