@@ -12,10 +12,11 @@ export async function settle(remote: Remote, reservation: Held, used: Used): Pro
   for (const cost of [used].flat()) if (cost !== undefined) validateCost(cost, "used");
   const local = await remote.inFallback((limiter) => limiter.settle(held, used));
   if (local !== undefined) return local;
-  const send = () => remote.send<Settlement>({ method: "settle", body: { ...held, used } });
+  const body = { ...held, used };
+  const send = () => remote.send<Settlement>({ method: "settle", body });
   try {
     // The first settlement counts, also if it has not arrived yet.
-    return await (remote.resender.sendNow<Settlement>(held) ?? send());
+    return await (remote.resender.sendNow(held) ?? send());
   } catch (error) {
     if (!isUnavailable(error)) throw error;
     const pending = held.ttlMs !== 0;

@@ -62,15 +62,10 @@ export class Resender {
       });
   }
 
-  /** Whether a settlement of this reservation waits. */
-  has(held: Held): boolean {
-    return this.#unsent.size > 0 && this.#unsent.has(nameOf(held));
-  }
-
   /** Repeats `send` until it no longer fails with STORE_UNAVAILABLE. Returns false if there is no room for it. */
   add(held: Held, send: () => Promise<Settlement>): boolean {
-    if (this.has(held)) return true;
     const name = nameOf(held);
+    if (this.#unsent.has(name)) return true;
     const bytes = 4 * name.length + REQUEST_BYTES * listOf(requestsOf(held)).length;
     if (this.#isClosed || this.#bytes + bytes > MAX_BYTES) return false;
     const untilUs = this.#options.clock.now() + 1_000 * (held.ttlMs || DEFAULT_TTL_MS);
