@@ -23,7 +23,7 @@ test("keys leave the lists after a minute, and the series after 15", async (cont
   const timers = createManualTimers();
   const node = await startNode(context, {}, { timers });
   for (const cost of [70, 70]) await node.check("a", cost);
-  await node.http("POST", "/v1/check-every", {
+  await node.http("POST", "/v1/check", {
     requests: [
       { policy: "api", key: "b", cost: 5 },
       { policy: "login", key: "c" },
@@ -82,7 +82,7 @@ test("explain has the limits of a key that a denial has blocked", async (context
   });
   for (const cost of [70, 70]) await node.check("a", cost);
   const { summary, limits } = await node.explain({ policy: "api", key: "a" });
-  assert.match(summary, /^Denied: an earlier denial has blocked the key/);
+  assert.match(summary, /^Denied: the key is blocked, .* by an earlier denial/);
   assert.equal(limits[0]!.remaining, 30);
 });
 
