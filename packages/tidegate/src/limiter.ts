@@ -1,8 +1,18 @@
-// The Limiter interface and its requests and results. createLimiter() returns one; middlewares depend on nothing else.
+// The Limiter interface and its options and results. createLimiter() returns one; middlewares depend on nothing else.
 
 import type { AlgorithmName, Limit } from "./algorithms/algorithms.ts";
 import type { Decision, LimitStatus } from "./decision.ts";
 import type { PolicyOptions } from "./policy/policy.ts";
+import type {
+  CheckRequest,
+  Cost,
+  Held,
+  KeyRequest,
+  LimitChoice,
+  Requests,
+} from "./policy/request.ts";
+
+export type { CheckRequest, Cost, Held, KeyRequest, LimitChoice, Requests };
 
 /**
  * A policy name that the compiler checks against `Name`: "apo" for "api" does not compile. A plain `string` is checked
@@ -11,45 +21,6 @@ import type { PolicyOptions } from "./policy/policy.ts";
 export type PolicyName<Name extends string, Given extends string> =
   | Name
   | (string extends Given ? Given : never);
-
-/**
- * An amount, in whole numbers up to 999,999,999,999,999. A number counts for every limit. An object, such as
- * `{ tokens: 1200 }`, counts for the limits that have these units.
- */
-export type Cost = number | Readonly<Record<string, number>>;
-
-/** Other limits than the policy's own. Counts follow the names of the limits. Rejected for coordination "gossip". */
-export interface LimitChoice {
-  /** One of the policy's `plans`, unless an override chooses another one. */
-  readonly plan?: string | undefined;
-  /** Limits in place of a plan, as from a database. An override still replaces those that it names. */
-  readonly limits?: readonly Limit[] | undefined;
-}
-
-/** A key of a policy. */
-export interface KeyRequest<Name extends string = string> extends LimitChoice {
-  /** Default: the limiter's `defaultPolicy`, which also decides requests that name an unknown policy. */
-  readonly policy?: Name | undefined;
-  /**
-   * The caller that is counted, such as a user, an API key or an address: 1 to 65,536 characters. A key of more than
-   * 200 characters is counted by its hash.
-   */
-  readonly key: string;
-}
-
-/** A request for units of a policy, counted for one key. */
-export interface CheckRequest<Name extends string = string> extends KeyRequest<Name> {
-  /**
-   * Units to take; default 1. With an object, limits without a unit count 1, and a unit that is left out counts 0. A
-   * cost of 0 takes nothing. Only a blocked key is denied it.
-   */
-  readonly cost?: Cost | undefined;
-}
-
-/** One request, or 1 to 256 that are decided as one: if one is denied, nothing is taken from any. */
-export type Requests<Name extends string = string> =
-  | CheckRequest<Name>
-  | readonly CheckRequest<Name>[];
 
 /** One limit of a policy, for headers and status pages. */
 export interface LimitDescription {
@@ -141,12 +112,6 @@ export interface Reservation extends Decision {
   /** Milliseconds until its first permit expires unless it is extended; 0 if it holds none. */
   readonly permitTtlMs: number;
 }
-
-/** Identifies a reservation: its id, with its request or its requests. Every Reservation is a Held. */
-export type Held = { readonly id: string; readonly ttlMs?: number | undefined } & (
-  | CheckRequest
-  | { readonly requests: readonly CheckRequest[] }
-);
 
 /**
  * The true cost of a reservation: one for all its requests, or a list with one for each. Undefined, and a unit that is

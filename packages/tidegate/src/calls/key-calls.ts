@@ -15,57 +15,11 @@ import { readTtl } from "./reservations.ts";
 export function createKeyCalls(
   context: CallContext,
 ): Pick<Limiter, "peek" | "refund" | "reset" | "block"> {
-  function listOfOne(request: KeyRequest, hasParts = false): PartList {
-    if (!Array.isArray(request)) return new PartList(context, request, hasParts);
-    throw requestError("request", "an object with policy and key", request);
-  }
-
-  async function peek(request: CheckRequest): Promise<KeyStatus> {
-    const list = listOfOne(request);
-    const { parts } = list;
-    const looks: Look[] = await Promise.all(
-      parts.map(({ store, policy, key, cost }) => store.decide(policy, key, cost, false)),
-    );
-    const chosen = looks.find((look) => look.chosen !== undefined)?.chosen;
-    const { target } = list.requests[0]!;
-    if (chosen !== undefined && request.plan === undefined && request.limits === undefined) {
-      // The plan may no longer exist.
-      const status = await peek({ ...request, ...readChoice(chosen) }).catch(() => undefined);
-      if (status !== undefined) return status;
-    }
-    for (const [index, { chosen: _, ...decision }] of looks.entries())
-      parts[index]!.decision = decision;
-    const decision = list.decision();
-    const { names, plan } = target.limits;
-    const limits = parts.length === 0 ? [statusOf(decision)] : parts.flatMap(limitsOf);
-    limits.sort((a, b) => names.indexOf(a.name) - names.indexOf(b.name));
-    const status: Writable<KeyStatus> = { ...decision, limits };
-    // A look has the time until enough permits expire, where a check has only a hint.
-    const bound = looks.find(({ limitName }) => limitName === decision.limitName);
-    status.retryAfterMs &&= bound?.retryAfterMs ?? decision.retryAfterMs;
-    if (target.override !== undefined) status.override = target.override;
-    if (plan !== undefined && target.fixed === undefined) status.plan = plan;
-    if (request.limits !== undefined) status.ownLimits = request.limits;
-    return status;
-  }
-
-  /** Runs a command for each unit of a key, whichever limits are in force. */
-  async function changeKey(request: KeyRequest, commandOf: (part: Part) => Command): Promise<void> {
-    const { entry, key, target } = listOfOne(request, true).requests[0]!;
-    const { count, policies } = target.limits;
-    const units = new Map([...entry.units, ...policies.map((one) => [one.unit, one] as const)]);
-    // A policy and its candidate know each other's units.
-    const own = [...units.values()].filter(({ name }) => withoutUnit(name) === count);
-    const run = async (policy: Policy) => entry.store.run(commandOf({ policy, key, cost: 0 }));
-    if ((await Promise.all(own.map(run))).every(({ done }) => done)) return;
-    throw new TidegateError("STORE_UNAVAILABLE", "memory is full of limited keys; raise maxBytes");
-  }
-
   return {
-    peek: (request, options) => abortable(options?.signal, () => peek(request)),
+    peek: (request, options) => abortable(options?.signal, () => peek(context, request)),
     refund: (request, options) =>
       abortable(options?.signal, async () => {
-        const list = listOfOne(request);
+        const list = listOfOne(context, request);
         const id = options?.id;
         validateId(id);
         const give = async (part: CallPart) => {
@@ -87,16 +41,68 @@ export function createKeyCalls(
         return list.decision();
       }),
     reset: (request, options) =>
-      abortable(options?.signal, () => changeKey(request, (part) => ({ kind: "reset", part }))),
+      abortable(options?.signal, () =>
+        changeKey(context, request, (part) => ({ kind: "reset", part })),
+      ),
     block: (request, duration, options) =>
       abortable(options?.signal, () => {
         const forUs = readTtl(duration ?? null, 0, "duration");
-        return changeKey(request, (part) => ({ kind: "block", part, forUs }));
+        return changeKey(context, request, (part) => ({ kind: "block", part, forUs }));
       }),
   };
 }
 
-type Writable<Value> = { -readonly [Name in keyof Value]: Value[Name] };
+function listOfOne(context: CallContext, request: KeyRequest, hasParts = false): PartList {
+  if (!Array.isArray(request)) return new PartList(context, request, hasParts);
+  throw requestError("request", "an object with policy and key", request);
+}
+
+async function peek(context: CallContext, request: CheckRequest): Promise<KeyStatus> {
+  const list = listOfOne(context, request);
+  const { parts } = list;
+  const looks: Look[] = await Promise.all(
+    parts.map(({ store, policy, key, cost }) => store.decide(policy, key, cost, false)),
+  );
+  const chosen = looks.find((look) => look.chosen !== undefined)?.chosen;
+  const { target } = list.requests[0]!;
+  if (chosen !== undefined && request.plan === undefined && request.limits === undefined) {
+    // The plan may no longer exist.
+    const status = await peek(context, { ...request, ...readChoice(chosen) }).catch(
+      () => undefined,
+    );
+    if (status !== undefined) return status;
+  }
+  for (const [index, { chosen: _, ...decision }] of looks.entries())
+    parts[index]!.decision = decision;
+  const decision = list.decision();
+  const { names, plan } = target.limits;
+  const limits = parts.length === 0 ? [statusOf(decision)] : parts.flatMap(limitsOf);
+  limits.sort((a, b) => names.indexOf(a.name) - names.indexOf(b.name));
+  const status: { -readonly [Name in keyof KeyStatus]: KeyStatus[Name] } = { ...decision, limits };
+  // A look has the time until enough permits expire, where a check has only a hint.
+  const bound = looks.find(({ limitName }) => limitName === decision.limitName);
+  status.retryAfterMs &&= bound?.retryAfterMs ?? decision.retryAfterMs;
+  if (target.override !== undefined) status.override = target.override;
+  if (plan !== undefined && target.fixed === undefined) status.plan = plan;
+  if (request.limits !== undefined) status.ownLimits = request.limits;
+  return status;
+}
+
+/** Runs a command for each unit of a key, whichever limits are in force. */
+async function changeKey(
+  context: CallContext,
+  request: KeyRequest,
+  commandOf: (part: Part) => Command,
+): Promise<void> {
+  const { entry, key, target } = listOfOne(context, request, true).requests[0]!;
+  const { count, policies } = target.limits;
+  const units = new Map([...entry.units, ...policies.map((one) => [one.unit, one] as const)]);
+  // A policy and its candidate know each other's units.
+  const own = [...units.values()].filter(({ name }) => withoutUnit(name) === count);
+  const run = async (policy: Policy) => entry.store.run(commandOf({ policy, key, cost: 0 }));
+  if ((await Promise.all(own.map(run))).every(({ done }) => done)) return;
+  throw new TidegateError("STORE_UNAVAILABLE", "memory is full of limited keys; raise maxBytes");
+}
 
 /** If the store does not answer, a decision has no `limits`. */
 function limitsOf({ policy: { unit }, decision }: CallPart): readonly LimitStatus[] {

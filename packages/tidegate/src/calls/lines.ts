@@ -6,8 +6,9 @@ import type { Timer } from "../ports/timer.ts";
 
 export interface Line {
   readonly name: string;
-  /** In the order of their arrival. */
-  readonly waiters: Waiter[];
+  /** The ends of a linked list, in the order of arrival. An array would take quadratic time for a long line. */
+  first: Waiter | undefined;
+  last: Waiter | undefined;
   /** Why the first one waits; undefined while it asks the limiter. */
   denial: Decision | undefined;
   /** Waiters whose time is over. They still get their turn unless the line must wait. */
@@ -19,6 +20,8 @@ export class Waiter {
   readonly names: readonly string[];
   readonly arrival: number;
   line: Line | undefined;
+  before: Waiter | undefined;
+  after: Waiter | undefined;
   /** Whether `wake` was called since the last pause. */
   isWoken = false;
   #resume: (() => void) | undefined;
@@ -46,7 +49,7 @@ export class Waiter {
   }
 }
 
-export class Lines {
+export class WaitingLines {
   readonly #lines = new Map<string, Line>();
   /** Number of waiters in all lines. */
   size = 0;
@@ -54,16 +57,25 @@ export class Lines {
   /** Returns the line of one of the waiter's keys, if it has a waiter that came earlier. */
   ahead({ names, arrival }: Waiter): Line | undefined {
     const lines = names.map((name) => this.#lines.get(name));
-    return lines.find((line) => line !== undefined && line.waiters[0]!.arrival < arrival);
+    return lines.find((line) => line !== undefined && line.first!.arrival < arrival);
   }
 
   /** Moves a waiter to its place in a line. */
   join(waiter: Waiter, name: string): Line {
     if (waiter.line?.name === name) return waiter.line;
     this.leave(waiter);
-    const line = this.#lines.get(name) ?? { name, waiters: [], denial: undefined, overdue: [] };
-    const place = line.waiters.findLastIndex(({ arrival }) => arrival < waiter.arrival) + 1;
-    line.waiters.splice(place, 0, waiter);
+    const line = this.#lines.get(name) ?? {
+      name,
+      first: undefined,
+      last: undefined,
+      denial: undefined,
+      overdue: [],
+    };
+    let before = line.last;
+    while (before !== undefined && before.arrival > waiter.arrival) before = before.before;
+    const after = before === undefined ? line.first : before.after;
+    link(line, before, waiter);
+    link(line, waiter, after);
     this.#lines.set(name, line);
     this.size += 1;
     waiter.line = line;
@@ -71,14 +83,13 @@ export class Lines {
   }
 
   leave(waiter: Waiter): void {
-    const { line } = waiter;
+    const { line, before, after } = waiter;
     if (line === undefined) return;
-    const place = line.waiters.indexOf(waiter);
-    line.waiters.splice(place, 1);
+    link(line, before, after);
     waiter.line = undefined;
     this.size -= 1;
-    if (line.waiters.length === 0) this.#lines.delete(line.name);
-    else if (place === 0) line.waiters[0]!.wake();
+    if (line.first === undefined) this.#lines.delete(line.name);
+    else if (before === undefined) line.first.wake();
   }
 
   /** Notes that a line must wait, which ends the wait of those that are overdue. */
@@ -90,6 +101,14 @@ export class Lines {
   /** Lets the first of a line ask again; without a name, of all lines. */
   wake(name?: string): void {
     for (const line of name === undefined ? this.#lines.values() : [this.#lines.get(name)])
-      line?.waiters[0]?.wake();
+      line?.first?.wake();
   }
+}
+
+/** Makes two waiters neighbours. Undefined stands for an end of the line. */
+function link(line: Line, before: Waiter | undefined, after: Waiter | undefined): void {
+  if (before === undefined) line.first = after;
+  else before.after = after;
+  if (after === undefined) line.last = before;
+  else after.before = before;
 }

@@ -19,8 +19,8 @@ const REQUEST_BYTES = 2_500;
 const LOST: Warning = {
   code: "TIDEGATE_SETTLEMENT_LOST",
   message:
-    "A settlement was lost, because the store was unavailable until its ttl ended or the limiter closed. The estimate " +
-    "stays charged. Give reservations a longer ttl.",
+    "A settlement was lost, because the store was unavailable until its ttl ended or the limiter closed. " +
+    "The estimate stays charged. Give reservations a longer ttl.",
 };
 
 export interface ResenderOptions {

@@ -26,7 +26,7 @@ import type { Clock } from "../ports/clock.ts";
 import type { Timer } from "../ports/timer.ts";
 import { untilAborted } from "./call-context.ts";
 import { keep } from "./keep.ts";
-import { Lines, Waiter } from "./lines.ts";
+import { Waiter, WaitingLines } from "./lines.ts";
 import { readTtl } from "./reservations.ts";
 
 export interface ScheduleCalls extends Pick<Limiter, "peek" | "extend" | "settle" | "describe"> {
@@ -80,7 +80,7 @@ class Turns {
   readonly #calls: ScheduleCalls;
   readonly #timer: Timer;
   readonly #clock: Clock;
-  readonly #lines = new Lines();
+  readonly #lines = new WaitingLines();
   /** By id: stops the extensions of a reservation that is not settled yet. */
   readonly #kept = new Map<string, () => void>();
   #arrivals = 0;

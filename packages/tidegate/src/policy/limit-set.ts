@@ -2,8 +2,8 @@
 // so the limits of each unit become a Policy of their own.
 
 import type { CompiledLimit } from "../algorithms/dispatch.ts";
-import type { Cost } from "../limiter.ts";
 import { isNever, type NamedLimits, type Policy, type PolicyBase, policyOf } from "./policy.ts";
+import type { Cost } from "./request.ts";
 
 /** The origin of a list of limits. */
 export interface LimitOrigin {

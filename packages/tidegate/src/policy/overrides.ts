@@ -3,7 +3,6 @@
 
 import type { Limit } from "../algorithms/algorithms.ts";
 import { compileLimits, MAX_LIMITS, validateLimit } from "../algorithms/limits.ts";
-import type { Cost } from "../limiter.ts";
 import { optionError, validateFlag, validateName, validateOptions } from "../options/options.ts";
 import { type FieldName, pathOf } from "../options/problem.ts";
 import { KeyPatterns } from "./key-patterns.ts";
@@ -11,6 +10,7 @@ import { couldAdmit, createLimitSet, type LimitSet, placesOf, replaceLimits } fr
 import { memoize } from "./memoize.ts";
 import { findPlan, type Plans } from "./plans.ts";
 import { type OverrideOptions, readLimits } from "./policy.ts";
+import type { Cost } from "./request.ts";
 
 /** The effect of an override on a key: other limits, or a fixed decision. */
 export type Override = { readonly key: string; readonly untilUs: number } & (

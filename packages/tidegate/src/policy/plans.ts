@@ -3,12 +3,12 @@
 import type { Limit } from "../algorithms/algorithms.ts";
 import { compileLimits } from "../algorithms/limits.ts";
 import { type ErrorCode, TidegateError } from "../errors.ts";
-import type { LimitChoice } from "../limiter.ts";
 import { didYouMean, joinWords, optionError, validateName } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, show } from "../options/problem.ts";
 import { createLimitSet, type LimitSet } from "./limit-set.ts";
 import { memoize } from "./memoize.ts";
 import { type PolicyOptions, readLimits } from "./policy.ts";
+import type { LimitChoice } from "./request.ts";
 import { requestError } from "./request.ts";
 
 /** The limits of each plan, as a request chooses them and as an override assigns them. */

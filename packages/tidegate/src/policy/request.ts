@@ -1,11 +1,56 @@
-// Validates requests. Each check is a small function that creates its error elsewhere, so that the engine can inline it
-// into the path of a decision.
+// Requests, and their validation. Each check is a small function that creates its error elsewhere, so that the engine
+// can inline it into the path of a decision.
 
+import type { Limit } from "../algorithms/algorithms.ts";
 import type { TidegateError } from "../errors.ts";
-import type { CheckRequest, Held, Requests } from "../limiter.ts";
 import { MAX_UNITS } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, show, withPath } from "../options/problem.ts";
 import { countedKey, MAX_COUNTED } from "./counted-key.ts";
+
+/**
+ * An amount, in whole numbers up to 999,999,999,999,999. A number counts for every limit. An object, such as
+ * `{ tokens: 1200 }`, counts for the limits that have these units.
+ */
+export type Cost = number | Readonly<Record<string, number>>;
+
+/** Other limits than the policy's own. Counts follow the names of the limits. Rejected for coordination "gossip". */
+export interface LimitChoice {
+  /** One of the policy's `plans`, unless an override chooses another one. */
+  readonly plan?: string | undefined;
+  /** Limits in place of a plan, as from a database. An override still replaces those that it names. */
+  readonly limits?: readonly Limit[] | undefined;
+}
+
+/** A key of a policy. */
+export interface KeyRequest<Name extends string = string> extends LimitChoice {
+  /** Default: the limiter's `defaultPolicy`, which also decides requests that name an unknown policy. */
+  readonly policy?: Name | undefined;
+  /**
+   * The caller that is counted, such as a user, an API key or an address: 1 to 65,536 characters. A key of more than
+   * 200 characters is counted by its hash.
+   */
+  readonly key: string;
+}
+
+/** A request for units of a policy, counted for one key. */
+export interface CheckRequest<Name extends string = string> extends KeyRequest<Name> {
+  /**
+   * Units to take; default 1. With an object, limits without a unit count 1, and a unit that is left out counts 0. A
+   * cost of 0 takes nothing. Only a blocked key is denied it.
+   */
+  readonly cost?: Cost | undefined;
+}
+
+/** One request, or 1 to 256 that are decided as one: if one is denied, nothing is taken from any. */
+export type Requests<Name extends string = string> =
+  | CheckRequest<Name>
+  | readonly CheckRequest<Name>[];
+
+/** Identifies a reservation: its id, with its request or its requests. Every Reservation is a Held. */
+export type Held = { readonly id: string; readonly ttlMs?: number | undefined } & (
+  | CheckRequest
+  | { readonly requests: readonly CheckRequest[] }
+);
 
 /** The most requests that are decided as one. Envoy Gateway allows 256 rules on a route. */
 export const MAX_EVERY = 256;

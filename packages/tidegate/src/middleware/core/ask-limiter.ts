@@ -1,5 +1,5 @@
-// Decides a request with the call that its policies need: `check`, or `schedule` for a queue, a permit or a refund. It is
-// independent of the framework, and leaves the response to its caller.
+// Decides a request with the call that its policies need: `check`, or `schedule` for a queue, a permit or a refund.
+// It is independent of the framework, and leaves the response to its caller.
 
 import { hasTrait } from "../../algorithms/algorithms.ts";
 import type { Decision } from "../../decision.ts";
