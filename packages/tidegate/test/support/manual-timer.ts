@@ -5,6 +5,8 @@ import type { ManualClock } from "./manual-clock.ts";
 export interface ManualTimer extends Timer {
   /** Advances the clock, and runs the timers that are due, each at its time and with all of its effects. */
   advanceMs(milliseconds: number): Promise<void>;
+  /** Advances the clock to the next timer, if there is one, and runs it. */
+  advanceToNext(): Promise<void>;
   /** Number of waiting timers. */
   readonly size: number;
 }
@@ -14,8 +16,11 @@ interface Due {
   readonly work: () => void;
 }
 
-/** Creates a timer that moves `clock`. */
-export function createManualTimer(clock: ManualClock): ManualTimer {
+/**
+ * Creates a timer that moves `clock`.
+ * @param idle waits for the effects of a timer.
+ */
+export function createManualTimer(clock: ManualClock, idle = settled): ManualTimer {
   const waiting = new Set<Due>();
   const nextBefore = (endUs: number) => {
     let next: Due | undefined;
@@ -32,14 +37,18 @@ export function createManualTimer(clock: ManualClock): ManualTimer {
     },
     async advanceMs(milliseconds) {
       const endUs = clock.now() + milliseconds * 1_000;
-      await settled();
+      await idle();
       for (let due = nextBefore(endUs); due !== undefined; due = nextBefore(endUs)) {
         waiting.delete(due);
         clock.setUs(Math.max(clock.now(), due.atUs));
         due.work();
-        await settled();
+        await idle();
       }
       clock.setUs(endUs);
+    },
+    advanceToNext() {
+      const atUs = nextBefore(Number.POSITIVE_INFINITY)?.atUs ?? 0;
+      return this.advanceMs(Math.ceil(Math.max(atUs - clock.now(), 0) / 1_000));
     },
     get size() {
       return waiting.size;

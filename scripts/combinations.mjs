@@ -1,0 +1,6 @@
+// `npm run combinations -- HISTORIES [WORLD] [FROM_SEED]`: holds this many random histories of features, calls and
+// doors against a model, for example 100000. A failure prints the command to replay it.
+
+import { runWithRedis } from "./testing/run-with-redis.mjs";
+
+runWithRedis("test/behaviour/combinations/main.ts", "The histories");

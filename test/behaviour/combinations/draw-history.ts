@@ -1,0 +1,182 @@
+// Random histories: calls, changes of policies, looks and pauses. A history depends only on its seed and its
+// coordination, never on an answer.
+
+import type {
+  CheckRequest,
+  CoordinationName,
+  Cost,
+  Limit,
+  OverrideOptions,
+  PolicyOptions,
+} from "tidegate";
+import { createSeededRandom } from "../../support/seeded-random.ts";
+import {
+  drawOverride,
+  drawOwnLimits,
+  drawPolicy,
+  type Features,
+  KEYS,
+  oneIn,
+} from "./draw-policy.ts";
+
+/** A midnight in the future, because the admin API refuses an override that has ended by the real clock. */
+export const START_MS = Date.UTC(2100, 2, 1);
+const STEPS = 50;
+
+export type Request = CheckRequest & { readonly policy: string };
+export type Policies = Readonly<Record<string, PolicyOptions>>;
+
+export type Ask =
+  /** `obeys`: after a denial, the caller waits as told and asks again. */
+  | { kind: "check" | "reserve"; requests: Request[]; id?: string; obeys: boolean }
+  | { kind: "schedule"; requests: Request[]; used: Cost | undefined };
+
+/** `options` is the policy afterwards. A service gets "reload" from its file, and the others from its admin API. */
+export interface Change {
+  readonly kind: "reload" | "change" | "undo";
+  readonly policy: string;
+  readonly options: PolicyOptions;
+  /** Set if a change is only this override. */
+  readonly override?: OverrideOptions;
+}
+
+export type Action =
+  | Ask
+  | Change
+  /** `back` selects an earlier call with an id: 0 is the latest. */
+  | { kind: "settle"; back: number; used: Cost | undefined }
+  | { kind: "extend" | "repeat"; back: number }
+  | { kind: "refund" | "reset" | "block" | "peek" | "check nothing"; request: Request }
+  | { kind: "pause"; ms: number };
+
+/** `door` selects one of the nodes or doors that can express the step. */
+export type Step = Action & { readonly door: number };
+
+export interface History {
+  readonly policies: Policies;
+  readonly steps: readonly Step[];
+  readonly changesRules: boolean;
+}
+
+export function drawHistory(seed: number, coordination: CoordinationName): History {
+  const random = createSeededRandom(seed);
+  const features: Features = {
+    random,
+    coordination,
+    changesRules: random.below(4) === 0,
+    hasUnits: random.below(3) > 0,
+    hasBlockFor: random.below(4) === 0 && ["local", "central"].includes(coordination),
+    hasShadow: random.below(4) === 0,
+  };
+  const drawer = new Drawer(features);
+  const policies = { ...drawer.policies };
+  const steps = Array.from({ length: STEPS }, () => ({ ...drawer.next(), door: random.below(60) }));
+  // The last looks find wrong counts that no decision has shown.
+  for (const policy of Object.keys(policies))
+    for (const key of KEYS) steps.push({ kind: "peek", request: { policy, key }, door: 0 });
+  return { policies, steps, changesRules: features.changesRules };
+}
+
+class Drawer {
+  readonly policies: Record<string, PolicyOptions>;
+  readonly #features: Features;
+  readonly #ownLimits: Record<string, Limit[][]>;
+  #nowMs = START_MS;
+  #ids = 0;
+  /** Undoes the change that is in force. */
+  #undo: Change | undefined;
+
+  constructor(features: Features) {
+    this.#features = features;
+    const each = <Value>(draw: (name: string) => Value) => ({ api: draw("api"), web: draw("web") });
+    this.policies = each((name) => drawPolicy(features, name, START_MS));
+    this.#ownLimits = each((name) => [0, 1].map(() => drawOwnLimits(features, name)));
+  }
+
+  next(): Action {
+    const { random, coordination } = this.#features;
+    const back = random.pick([0, 0, 0, 1, 2]);
+    const used = () => (oneIn(this.#features, 4) ? undefined : this.#cost());
+    const choices: [weight: number, draw: () => Action][] = [
+      [12, () => this.#ask("check")],
+      [6, () => this.#ask("reserve")],
+      [2, () => ({ kind: "schedule", requests: this.#requests(), used: used() })],
+      [6, () => ({ kind: "settle", back, used: used() })],
+      [3, () => ({ kind: random.pick(["extend", "repeat"] as const), back })],
+      [8, () => ({ kind: "peek", request: this.#request() })],
+      [1, () => ({ kind: "check nothing", request: { ...this.#request(), cost: 0 } })],
+      [1, () => ({ kind: "refund", request: this.#request() })],
+      [1, () => ({ kind: "reset", request: this.#key() })],
+      [coordination === "gossip" ? 0 : 1, () => ({ kind: "block", request: this.#key() })],
+      [5, () => this.#change()],
+      [4, () => this.#pause()],
+    ];
+    return random.pick(choices.flatMap(([weight, draw]) => Array<typeof draw>(weight).fill(draw)))();
+  }
+
+  #ask(kind: "check" | "reserve"): Action {
+    const id = oneIn(this.#features, 4) ? { id: `id-${this.#ids++}` } : {};
+    return { kind, requests: this.#requests(), obeys: oneIn(this.#features, 3), ...id };
+  }
+
+  #pause(): Action {
+    const ms = this.#features.random.pick([300, 1_000, 4_000, 11_000]);
+    this.#nowMs += ms;
+    return { kind: "pause", ms };
+  }
+
+  #change(): Change {
+    const features = this.#features;
+    const change = this.#undo ?? this.#newChange(features.random.pick(["api", "api", "web"]));
+    const { kind, policy, options } = change;
+    const before = this.policies[policy]!;
+    this.#undo = kind === "change" ? { kind: "undo", policy, options: before } : undefined;
+    this.policies[policy] = options;
+    return change;
+  }
+
+  #newChange(policy: string): Change {
+    const features = this.#features;
+    const before = this.policies[policy]!;
+    const options = drawPolicy(features, policy, this.#nowMs);
+    if (oneIn(features, 3)) return { kind: "reload", policy, options };
+    if (oneIn(features, 2))
+      return { kind: "change", policy, options: { ...options, overrides: before.overrides! } };
+    const override = drawOverride(features, policy, features.random.pick(KEYS), this.#nowMs);
+    const overrides = [...before.overrides!.filter(({ key }) => key !== override.key), override];
+    return { kind: "change", policy, options: { ...before, overrides }, override };
+  }
+
+  /** Requests for the same policy and key must choose the same limits. */
+  #requests(): Request[] {
+    const requests: Request[] = [];
+    for (let left = this.#features.random.pick([1, 1, 1, 2, 3]); left > 0; left -= 1) {
+      const one = this.#request();
+      const same = requests.find(({ policy, key }) => policy === one.policy && key === one.key);
+      requests.push({ ...(same ?? one), cost: one.cost! });
+    }
+    return requests;
+  }
+
+  #key(): Request {
+    const { random } = this.#features;
+    return { policy: random.pick(["api", "api", "web"]), key: random.pick(["ann", ...KEYS]) };
+  }
+
+  #request(): Request {
+    const { random, coordination } = this.#features;
+    const request = { ...this.#key(), cost: this.#cost() };
+    if (coordination === "gossip" || oneIn(this.#features, 2)) return request;
+    const { policy } = request;
+    return oneIn(this.#features, 3)
+      ? { ...request, limits: random.pick(this.#ownLimits[policy]!) }
+      : { ...request, plan: random.pick(Object.keys(this.policies[policy]!.plans!)) };
+  }
+
+  #cost(): Cost {
+    const { random, hasUnits } = this.#features;
+    if (!hasUnits || oneIn(this.#features, 4)) return random.pick([1, 1, 1, 1, 2, 2, 3, 0, 7]);
+    const tokens = random.between(0, 25);
+    return oneIn(this.#features, 3) ? { tokens } : { tokens, cents: random.between(0, 20) };
+  }
+}

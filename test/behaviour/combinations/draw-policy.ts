@@ -1,0 +1,106 @@
+// Random policies in which features meet. The names of their limits are few, so that plans, overrides and reloads
+// share counts.
+
+import type { CoordinationName, Limit, OverrideOptions, PolicyOptions } from "tidegate";
+import type { SeededRandom } from "../../support/seeded-random.ts";
+
+export const KEYS = ["ann", "bob"];
+
+/** The features of one history. Each history has only some, so that the rare meetings are reached too. */
+export interface Features {
+  readonly random: SeededRandom;
+  readonly coordination: CoordinationName;
+  /** Whether a name has several rules, or a limit has no name. The model then knows only the least use. */
+  readonly changesRules: boolean;
+  readonly hasUnits: boolean;
+  readonly hasBlockFor: boolean;
+  readonly hasShadow: boolean;
+}
+
+/** No unit of "daily", "month" or "money" returns during a history. */
+const LIMITS = {
+  burst: (limit) => ({ algorithm: "fixed-window", limit, window: "10s" }),
+  daily: (size) => ({ algorithm: "token-bucket", capacity: 3 * size, refill: "1/d" }),
+  log: (limit) => ({ algorithm: "sliding-log", limit, window: "7s" }),
+  jobs: (limit) => ({ algorithm: "concurrency", limit, ttl: "15s" }),
+  tokens: (size) => ({ algorithm: "fixed-window", limit: 10 * size, window: "20s", unit: "tokens" }),
+  month: (size) => ({ algorithm: "calendar-window", limit: 30 * size, per: "month", unit: "tokens" }),
+  money: (size) => ({ algorithm: "sliding-window", limit: 20 * size, window: "1d", unit: "cents" }),
+} satisfies Record<string, (size: number) => Limit>;
+
+type Name = keyof typeof LIMITS;
+
+const OTHER_RULES: Partial<Record<Name, (size: number) => Limit>> = {
+  burst: (capacity) => ({ algorithm: "token-bucket", capacity, refill: "1/s" }),
+  daily: LIMITS.burst,
+  month: LIMITS.tokens,
+};
+
+export const oneIn = ({ random }: Pick<Features, "random">, count: number) =>
+  random.below(count) === 0;
+
+/** @param isOwn whether they are the policy's own limits or its candidate, which "hybrid" must be able to lease. */
+export function drawLimits(features: Features, policy: string, isOwn = false): Limit[] {
+  const { random, coordination, changesRules } = features;
+  const isLeased = coordination === "gossip" || (coordination === "hybrid" && isOwn);
+  const names: Name[] = ["burst", "daily"];
+  if (!isLeased) names.push("log");
+  // A proxy cannot use a policy with permits.
+  if (!isLeased && policy !== "web") names.push("jobs");
+  const first = features.hasBlockFor ? [random.pick(names)] : [];
+  if (features.hasUnits) names.push("tokens", "month", "money");
+  const others = Array.from({ length: random.between(1, 3) }, () => random.pick(names));
+  return Array.from(new Set([...first, ...others]), (name) => {
+    const create = (changesRules && oneIn(features, 3) && OTHER_RULES[name]) || LIMITS[name];
+    const isSoft = !isLeased && name !== "jobs" && oneIn(features, 8);
+    return { ...create(random.between(2, 6)), name, ...(isSoft && { soft: true }) } as Limit;
+  });
+}
+
+/** Limits that a request brings along. One without a name is what CL.THROTTLE sends. */
+export function drawOwnLimits(features: Features, policy: string): Limit[] {
+  if (!features.changesRules || oneIn(features, 2)) return drawLimits(features, policy);
+  return [features.random.pick([LIMITS.daily, OTHER_RULES.burst!])(2)];
+}
+
+/** @param nowMs about the time at which the override begins. */
+export function drawOverride(
+  features: Features,
+  policy: string,
+  key: string,
+  nowMs: number,
+): OverrideOptions {
+  const { random } = features;
+  const limits = drawLimits(features, policy);
+  const effect = random.pick([
+    { limits },
+    { limits },
+    { limits, only: true },
+    { limits, only: true },
+    { plan: "pro" },
+    { plan: "pro", limits },
+    { unlimited: true },
+    { blocked: true },
+  ]);
+  const until = new Date(nowMs + 1_000 * random.between(1, 20)).toISOString();
+  return { key, ...effect, ...(oneIn(features, 3) && { until }) };
+}
+
+export function drawPolicy(features: Features, name: string, nowMs: number): PolicyOptions {
+  const { random, hasUnits } = features;
+  const all: Name[] = hasUnits ? ["daily", "month", "money"] : ["daily"];
+  const keys = ["ann", "b*", "*"].filter(() => oneIn(features, 7));
+  return {
+    limits: drawLimits(features, name, true),
+    plans: {
+      pro: drawLimits(features, name),
+      // `block` and `reset` reach the units that the policy names.
+      all: all.map((one) => ({ ...LIMITS[one](9), name: one })),
+      ...(oneIn(features, 2) && { trial: drawLimits(features, name) }),
+    },
+    overrides: keys.map((key) => drawOverride(features, name, key, nowMs)),
+    ...(name === "api" && oneIn(features, 3) && { candidate: drawLimits(features, name, true) }),
+    ...(features.hasShadow && oneIn(features, 2) && { shadow: true }),
+    ...(features.hasBlockFor && !oneIn(features, 4) && { blockFor: random.pick(["3s", "12s"]) }),
+  };
+}

@@ -1,0 +1,128 @@
+// Worlds of one or several limiters on a manual clock, for each coordination.
+
+import { type CoordinationName, createLimiter, manualClock, type Store } from "tidegate";
+import { gossip, type Transport } from "tidegate/gossip";
+import { shareStore } from "tidegate/redis";
+import type { ManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
+import { createManualTimer, settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
+import { createSharedStore } from "../../../packages/tidegate/test/support/shared-store.ts";
+import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
+import type { RedisServer } from "../../support/redis-server.ts";
+import { chance, createSeededRandom } from "../../support/seeded-random.ts";
+import { START_MS } from "./draw-history.ts";
+import type { WorldKind } from "./world.ts";
+
+/** A store, and a function that waits until it has answered every call. */
+interface Backend {
+  readonly store: Store | undefined;
+  readonly idle: () => Promise<void>;
+}
+
+export const inMemory = async (): Promise<Backend> => ({ store: undefined, idle: settled });
+
+/** Each key has a slot of its own, as in a Cluster. */
+export const inSlots = async (clock: ManualClock): Promise<Backend> => ({
+  store: createSharedStore(clock, { slots: true }),
+  idle: settled,
+});
+
+export function inRedis(server: () => RedisServer) {
+  return async (clock: ManualClock): Promise<Backend> => {
+    await server().client.flushdb();
+    const redis = openManualRedis(server(), clock, "tidegate");
+    const inFlight = new Set<Promise<unknown>>();
+    let redisUs = 0;
+    const send = <Result>(call: () => Result) => {
+      // The connection keeps the order, so the script reads this time.
+      if (redisUs !== clock.now()) setRedisClock(server(), clock.now());
+      redisUs = clock.now();
+      const answer = Promise.resolve(call());
+      const done: Promise<unknown> = Promise.allSettled([answer]).then(() => inFlight.delete(done));
+      inFlight.add(done);
+      return answer;
+    };
+    const store = shareStore<Store>({
+      decide: (...args) => send(() => redis.decide(...args)),
+      run: (command) => send(() => redis.run(command)),
+      split: (parts) => [parts],
+      ping() {},
+      attach() {},
+      detach() {},
+    });
+    async function idle() {
+      do {
+        await Promise.all(inFlight);
+        await settled();
+        await settled();
+      } while (inFlight.size > 0);
+    }
+    return { store, idle };
+  };
+}
+
+/** Returns a transport for each address. A message arrives at once, but after the call that sent it. */
+function connect(addresses: readonly string[]): Transport[] {
+  const receivers = new Map<string, (message: Uint8Array) => unknown>();
+  return addresses.map((address) => ({
+    address,
+    open: (receive) => void receivers.set(address, receive),
+    send(to, message) {
+      const copy = message.slice();
+      queueMicrotask(() => receivers.get(to)?.(copy));
+    },
+    members: () => addresses,
+    close: () => void receivers.delete(address),
+  }));
+}
+
+export function libraryWorld(
+  coordination: CoordinationName,
+  nodes: number,
+  openBackend: (clock: ManualClock) => Promise<Backend>,
+): WorldKind {
+  async function open(...[policies, seed]: Parameters<WorldKind["open"]>) {
+    const clock = manualClock(1_000 * START_MS);
+    const { store, idle } = await openBackend(clock);
+    const timer = createManualTimer(clock, idle);
+    const names = Array.from({ length: nodes }, (_, index) => `node-${index + 1}`);
+    const limiters = connect(names).map((transport, index) => {
+      const random = createSeededRandom(seed + index);
+      return createLimiter({
+        policies,
+        coordination,
+        store,
+        clock,
+        timer,
+        random: { next: () => chance(random) },
+        telemetry: { warned() {} },
+        gossip: coordination === "gossip" ? gossip({ transport, interval: "250ms" }) : undefined,
+      });
+    });
+    async function finish<Result>(call: Promise<Result>): Promise<Result> {
+      let isDone = false;
+      Promise.allSettled([call]).then(() => {
+        isDone = true;
+      });
+      for (let timers = 0; timers < 10_000; timers += 1) {
+        await idle();
+        if (isDone) return call;
+        await timer.advanceToNext();
+      }
+      throw new Error("the call never ends");
+    }
+    await finish(Promise.all(limiters.map((limiter) => limiter.ping())));
+    return {
+      doors: limiters.map((limiter, index) => ({ ...limiter, name: names[index]! })),
+      nowMs: () => clock.now() / 1_000,
+      pass: timer.advanceMs,
+      finish,
+      async change({ policy, options }) {
+        for (const limiter of limiters) limiter.setPolicy(policy, options);
+      },
+      async close() {
+        await finish(Promise.all(limiters.map((limiter) => limiter.close())));
+      },
+    } satisfies Awaited<ReturnType<WorldKind["open"]>>;
+  }
+  return { coordination, canWait: true, open };
+}

@@ -1,0 +1,62 @@
+// One key of the model. Every count is a list of charges, whatever its algorithm is.
+
+import type { ModelLimit } from "./model-limits.ts";
+
+export interface Charge {
+  readonly limit: ModelLimit;
+  units: number;
+  endMs: number;
+}
+
+export class ModelKey {
+  charges: Charge[] = [];
+  blockedUntilMs = 0;
+  /** The plan or own limits that the last charge of each unit may have had. */
+  readonly choices = new Map<string, string[]>();
+  refunds = 0;
+
+  #live({ id }: ModelLimit, nowMs: number): Charge[] {
+    return this.charges.filter(({ limit, endMs }) => limit.id === id && endMs > nowMs);
+  }
+
+  used(limit: ModelLimit, nowMs: number): number {
+    return this.#live(limit, nowMs).reduce((sum, { units }) => sum + units, 0);
+  }
+
+  left(limit: ModelLimit, nowMs: number): number {
+    return Math.max(limit.size - this.used(limit, nowMs), 0);
+  }
+
+  /** Returns the milliseconds until a limit has room for a cost; Infinity for never. */
+  wait(limit: ModelLimit, cost: number, nowMs: number): number {
+    if (cost > limit.size) return Number.POSITIVE_INFINITY;
+    if (cost === 0) return 0;
+    const instants = [nowMs, ...this.#live(limit, nowMs).map(({ endMs }) => endMs)];
+    return Math.min(...instants.filter((atMs) => this.left(limit, atMs) >= cost)) - nowMs;
+  }
+
+  /** A soft limit gives what it has left. A hard one may go into debt by its size. */
+  charge(limit: ModelLimit, cost: number, nowMs: number): Charge {
+    const room = (limit.isSoft ? 1 : 2) * limit.size - this.used(limit, nowMs);
+    const charge = { limit, units: Math.min(cost, Math.max(room, 0)), endMs: limit.endOf(nowMs) };
+    this.charges.push(charge);
+    return charge;
+  }
+
+  /** Gives back the units that were taken last. */
+  refund(limit: ModelLimit, cost: number, nowMs: number): void {
+    this.refunds += 1;
+    let left = limit.isPermit ? 0 : cost;
+    for (const charge of this.#live(limit, nowMs).reverse()) {
+      const units = Math.min(left, charge.units);
+      charge.units -= units;
+      left -= units;
+    }
+  }
+
+  reset(): void {
+    for (const charge of this.charges) charge.endMs = 0;
+    this.blockedUntilMs = 0;
+    this.choices.clear();
+  }
+}

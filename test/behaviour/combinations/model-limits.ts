@@ -1,0 +1,69 @@
+// The model's answer to "which limits apply to this request?", written from docs/policies.md.
+
+import type { Cost, Limit, OverrideOptions, PolicyOptions } from "tidegate";
+import type { Request } from "./draw-history.ts";
+
+export interface ModelLimit {
+  /** Limits with the same id share a count. */
+  readonly id: string;
+  readonly name: string | undefined;
+  /** "" for none. */
+  readonly unit: string;
+  readonly size: number;
+  readonly isSoft: boolean;
+  readonly isPermit: boolean;
+  /** Returns when a unit that is taken now returns. */
+  endOf(nowMs: number): number;
+}
+
+/** Later than any history ends. */
+export const FAR_MS = Date.UTC(2200, 0);
+
+export function msOf(duration: unknown): number {
+  return duration === undefined ? 0 : 1_000 * Number.parseInt(String(duration), 10);
+}
+
+function readLimit(written: Limit): ModelLimit {
+  const { limit, capacity, soft, ...rule } = written as Limit & Record<string, unknown>;
+  const { algorithm, name, unit = "", window, ttl, refill } = rule as Record<string, string>;
+  return {
+    id: JSON.stringify(rule),
+    name,
+    unit,
+    size: Number(limit ?? capacity),
+    isSoft: soft === true,
+    isPermit: algorithm === "concurrency",
+    endOf(nowMs) {
+      if (algorithm === "fixed-window") return nowMs - (nowMs % msOf(window)) + msOf(window);
+      if (algorithm === "sliding-log" || algorithm === "concurrency")
+        return nowMs + msOf(window ?? ttl);
+      // The fast bucket occurs only if the model is a lower bound.
+      return refill === "1/s" ? nowMs : FAR_MS;
+    },
+  };
+}
+
+/** The limits of a request. For an unlimited or blocked key, they are those without the override. */
+export function limitsOf(
+  policy: PolicyOptions,
+  request: Request,
+  nowMs: number,
+): { limits: ModelLimit[]; override: OverrideOptions | undefined } {
+  const override = [request.key, `${request.key[0]}*`, "*"]
+    .flatMap((pattern) => policy.overrides?.find(({ key }) => key === pattern) ?? [])
+    .find(({ until }) => until === undefined || nowMs < Date.parse(String(until)));
+  const planOf = (plan: string | undefined) => policy.plans?.[plan ?? ""];
+  const below = planOf(override?.plan) ?? request.limits ?? planOf(request.plan) ?? policy.limits;
+  const own = override?.limits ?? [];
+  const kept = override?.only ? [] : below.filter((one) => own.every(({ name }) => name !== one.name));
+  return { limits: [...kept, ...own].map(readLimit), override };
+}
+
+/** Returns the amount that a cost names for a unit. */
+export function amountOf(cost: Cost | undefined, unit: string): number | undefined {
+  return typeof cost === "object" ? cost[unit] : cost;
+}
+
+export function costOf({ cost }: Request, unit: string): number {
+  return amountOf(cost, unit) ?? (unit === "" ? 1 : 0);
+}

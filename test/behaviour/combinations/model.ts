@@ -1,0 +1,261 @@
+// A simple model of a limiter, written from docs/calls.md. It shares no code with the limiter. It follows the answers
+// that it is given, and throws if one breaks a promise.
+
+import assert from "node:assert/strict";
+import type { Cost, Decision, KeyStatus, PolicyOptions } from "tidegate";
+import type { Policies, Request } from "./draw-history.ts";
+import { type Charge, ModelKey } from "./model-key.ts";
+import { amountOf, costOf, FAR_MS, limitsOf, type ModelLimit, msOf } from "./model-limits.ts";
+
+/** The fields of an answer that a door shows. */
+export type Answer = Pick<Decision, "allowed"> & Partial<KeyStatus>;
+
+/** The requests of a call for one policy and key. */
+export interface Target extends ReturnType<typeof limitsOf> {
+  readonly requests: Request[];
+  readonly policy: PolicyOptions;
+  readonly key: ModelKey;
+}
+
+/** The effect of an admitted call. */
+export interface Hold {
+  readonly requests: readonly Request[];
+  readonly taken: readonly (Target & { charges: Charge[]; refunds: number })[];
+  readonly ttlMs: number;
+  endMs: number;
+  isSettled: boolean;
+}
+
+const sum = (numbers: number[]) => numbers.reduce((a, b) => a + b, 0);
+const costIn = ({ requests }: Target, unit: string) => sum(requests.map((one) => costOf(one, unit)));
+const isFixed = ({ override }: Target) => Boolean(override?.blocked || override?.unlimited);
+const choiceOf = ({ plan, limits }: Pick<Request, "plan" | "limits">) =>
+  plan ?? JSON.stringify(limits?.map((one) => Object.entries(one).sort())) ?? "";
+
+export class Model {
+  readonly policies: Record<string, PolicyOptions>;
+  /** If false, the limiter may count more than the model, and only admissions are judged. */
+  readonly isExact: boolean;
+  readonly #now: () => number;
+  readonly #keys = new Map<string, ModelKey>();
+
+  constructor(policies: Policies, isExact: boolean, now: () => number) {
+    this.policies = { ...policies };
+    this.isExact = isExact;
+    this.#now = now;
+  }
+
+  targetsOf(all: readonly Request[]): Target[] {
+    return Array.from(Map.groupBy(all, ({ policy, key }) => `${policy} ${key}`)).map(
+      ([name, requests]) => {
+        const policy = this.policies[requests[0]!.policy]!;
+        const key = this.#keys.get(name) ?? new ModelKey();
+        this.#keys.set(name, key);
+        return { requests, policy, key, ...limitsOf(policy, requests[0]!, this.#now()) };
+      },
+    );
+  }
+
+  /** Returns the milliseconds until the limits and the block of a key admit its requests. */
+  #wait(target: Target): number {
+    const { key, limits, override } = target;
+    if (isFixed(target)) return override?.blocked ? Number.POSITIVE_INFINITY : 0;
+    const hard = limits.filter(({ isSoft }) => !isSoft);
+    const waits = hard.map((limit) => key.wait(limit, costIn(target, limit.unit), this.#now()));
+    return Math.max(0, key.blockedUntilMs - this.#now(), ...waits);
+  }
+
+  #waitOfAll(targets: readonly Target[]): number {
+    return Math.max(0, ...targets.map((one) => (one.policy.shadow ? 0 : this.#wait(one))));
+  }
+
+  /** Whether the time to retry of a denial is exact. That of a permit is a hint, and an override may end before it. */
+  isWaitExact(requests: readonly Request[]): boolean {
+    return this.targetsOf(requests).every(
+      ({ limits, override }) =>
+        !override?.blocked && !override?.until && !limits.some(({ isPermit }) => isPermit),
+    );
+  }
+
+  #judge(requests: readonly Request[], answer: Answer): void {
+    const targets = this.targetsOf(requests);
+    const wait = this.#waitOfAll(targets);
+    if (answer.allowed) assert.equal(wait, 0, "admitted beyond a limit or during a block");
+    if (!this.isExact) return;
+    if (!answer.allowed) assert.ok(wait > 0, "denied although every limit has room");
+    if (answer.allowed && answer.shadow !== undefined) {
+      const isDenied = targets.some((one) => this.#wait(one) > 0);
+      assert.equal(answer.shadow, isDenied, "the flag shadow");
+    }
+    const { retryAfterMs: told, source } = answer;
+    if (told === undefined || source === "cache" || !this.isWaitExact(requests)) return;
+    if (wait === Number.POSITIVE_INFINITY) assert.equal(told, null, "no wait helps");
+    else if (this.#now() + wait === FAR_MS) assert.ok(told! > 3_600_000, "the wait is hours");
+    else assert.equal(told, wait, "the time to retry");
+  }
+
+  /**
+   * Judges the answer to a call, and charges it. Without an answer, the model decides.
+   * @param ttlMs how long the call can be settled.
+   */
+  take(
+    requests: readonly Request[],
+    answer: Answer | undefined,
+    { ttlMs = 0, holdsPermits = false, startsBlocks = true },
+  ): Hold | undefined {
+    const targets = this.targetsOf(requests);
+    const isAsked = !targets.some(({ override, policy }) => override?.blocked && !policy.shadow);
+    if (isAsked && startsBlocks && this.isExact) for (const one of targets) this.#startBlock(one);
+    if (answer !== undefined) this.#judge(requests, answer);
+    const allowed = answer?.allowed ?? this.#waitOfAll(targets) === 0;
+    const taken = targets.flatMap((target) => {
+      if (isFixed(target)) return [];
+      const isTaken = allowed && this.#fits(target, requests, answer);
+      // Across slots, a list that is denied may have been charged and given back.
+      if (isTaken || targets.length > 1) this.#choose(target, isTaken);
+      if (!isTaken) return [];
+      const charges = target.limits
+        .filter(({ isPermit, isSoft }) => (isPermit ? holdsPermits : this.isExact || !isSoft))
+        .map((limit) => target.key.charge(limit, costIn(target, limit.unit), this.#now()));
+      return { ...target, charges, refunds: target.key.refunds };
+    });
+    if (!allowed) return undefined;
+    // A reservation of permits alone has no estimate to correct.
+    const counted = targets.filter((one) => !isFixed(one)).flatMap(({ limits }) => limits);
+    const ownMs = holdsPermits && counted.every(({ isPermit }) => isPermit) ? 0 : ttlMs;
+    return { requests, taken, ttlMs: ownMs, endMs: this.#now() + ownMs, isSettled: false };
+  }
+
+  /** Whether a target of an admitted call is charged. Beyond its limits, a shadow policy takes nothing. */
+  #fits(target: Target, requests: readonly Request[], answer: Answer | undefined): boolean {
+    if (this.isExact || !target.policy.shadow) return this.#wait(target) === 0;
+    const own = answer?.parts?.[requests.indexOf(target.requests[0]!)] ?? answer;
+    return own?.shadow === false;
+  }
+
+  #startBlock(target: Target): void {
+    const { key, policy } = target;
+    const wait = this.#wait(target);
+    if (wait > 0 && wait < Number.POSITIVE_INFINITY && key.blockedUntilMs <= this.#now())
+      key.blockedUntilMs = this.#now() + msOf(policy.blockFor);
+  }
+
+  #choose(target: Target, isSure: boolean): void {
+    const { key, override, requests } = target;
+    const choice = override?.plan || override?.only ? "" : choiceOf(requests[0]!);
+    for (const { unit } of target.limits.filter((limit) => costIn(target, limit.unit) > 0))
+      key.choices.set(unit, isSure ? [choice] : [...(key.choices.get(unit) ?? [""]), choice]);
+  }
+
+  /** Returns whether there was an estimate to settle. */
+  settle(hold: Hold, used: Cost | undefined): boolean {
+    const isAlive = this.#now() < hold.endMs;
+    for (const before of hold.isSettled ? [] : hold.taken) {
+      const { key, requests, charges } = before;
+      for (const charge of charges) if (charge.limit.isPermit) charge.endMs = 0;
+      const { limits } = this.targetsOf(requests)[0]!;
+      const amountIn = (unit: string) => requests.length * (amountOf(used, unit) ?? Number.NaN);
+      // An absent limit keeps the estimate. Under changed rules, another limit may stand for it.
+      for (const charge of isAlive ? charges : []) {
+        const { id, unit } = charge.limit;
+        const isInForce = limits.some((one) => (this.isExact ? one.id === id : one.unit === unit));
+        if (isInForce && amountIn(unit) < charge.units) charge.units = amountIn(unit);
+      }
+      for (const limit of isAlive ? limits : []) {
+        const excess = amountIn(limit.unit) - costIn(before, limit.unit);
+        const isCounted = !limit.isPermit && (this.isExact || !limit.isSoft);
+        if (excess > 0 && isCounted && before.limits.some(({ unit }) => unit === limit.unit))
+          key.charge(limit, excess, this.#now());
+      }
+    }
+    hold.isSettled = true;
+    return isAlive && hold.taken.length > 0;
+  }
+
+  /** Returns whether it is still held; undefined if the docs leave that open. */
+  extend(hold: Hold): boolean | undefined {
+    const nowMs = this.#now();
+    const targets = this.targetsOf(hold.requests);
+    if (targets.some(({ override, policy }) => override?.blocked && !policy.shadow)) return false;
+    if (targets.every(isFixed)) return true;
+    const isAlive = nowMs < hold.endMs && !hold.isSettled;
+    if (isAlive) hold.endMs = nowMs + hold.ttlMs;
+    const permits = hold.taken.flatMap(({ charges, requests }) => {
+      const { limits } = this.targetsOf(requests)[0]!;
+      return charges.filter(
+        ({ limit, units }) => limit.isPermit && units > 0 && limits.some(({ id }) => id === limit.id),
+      );
+    });
+    for (const permit of permits) if (permit.endMs > nowMs) permit.endMs = permit.limit.endOf(nowMs);
+    const needed = hold.taken.filter(({ policy }) => !policy.shadow);
+    const hasCost = (one: Target) => one.limits.some(({ unit }) => costIn(one, unit) > 0);
+    if (!this.isUnchanged(hold) || !needed.some(hasCost)) return undefined;
+    const isHeld = permits.every(({ endMs }) => endMs > nowMs) && (isAlive || hold.ttlMs === 0);
+    return isHeld || needed.length === hold.taken.length ? isHeld : undefined;
+  }
+
+  /** Whether every key of a call was charged or is in shadow mode, and still has the same policy and override. */
+  isUnchanged({ requests, taken }: Hold): boolean {
+    return this.targetsOf(requests).every(({ key, policy, override }) => {
+      const before = taken.find((one) => one.key === key);
+      if (before === undefined) return policy.shadow === true;
+      return before.policy === policy && before.override === override;
+    });
+  }
+
+  /** Whether each limit has the units of a refund in use. */
+  hasUsed(request: Request): boolean {
+    const { key, limits } = this.targetsOf([request])[0]!;
+    return limits.every((limit) => key.used(limit, this.#now()) >= costOf(request, limit.unit));
+  }
+
+  refund(request: Request): void {
+    const target = this.targetsOf([request])[0]!;
+    for (const limit of isFixed(target) ? [] : target.limits)
+      target.key.refund(limit, costOf(request, limit.unit), this.#now());
+  }
+
+  reset(request: Request): void {
+    this.targetsOf([request])[0]!.key.reset();
+  }
+
+  block(request: Request, forMs: number): void {
+    const { key } = this.targetsOf([request])[0]!;
+    key.blockedUntilMs = Math.max(key.blockedUntilMs, this.#now() + forMs);
+  }
+
+  /** Judges a look. Returns the request with the plan or limits that the look has used. */
+  look(asked: Request, status: Answer): Request {
+    const request = choiceOf(asked) === "" ? this.#withLastChoice(asked, status) : asked;
+    this.#judge([request], status);
+    const target = this.targetsOf([request])[0]!;
+    if (isFixed(target) || status.limits === undefined) return request;
+    assert.equal(status.limits.length, target.limits.length, "the number of limits in force");
+    for (const limit of target.limits) this.#judgeLimit(target.key, limit, status);
+    return request;
+  }
+
+  #judgeLimit(key: ModelKey, limit: ModelLimit, { limits }: Answer): void {
+    const shown = limits!.find(({ name }) => name === limit.name);
+    if (limit.name === undefined) return;
+    assert.equal(shown?.limit, limit.size, `the size of ${limit.name}`);
+    const left = key.left(limit, this.#now());
+    const message = `${limit.name} has ${shown.remaining} units left, and in the model ${left}`;
+    assert.ok(this.isExact ? shown.remaining === left : shown.remaining <= left, message);
+  }
+
+  #withLastChoice(request: Request, { plan, ownLimits: limits }: Answer): Request {
+    const { key, override, policy } = this.targetsOf([request])[0]!;
+    const choice = choiceOf({ plan, limits });
+    const known = [...key.choices.values()].flat();
+    // A key loses its choice if its counts expire, and a reload may remove a plan.
+    const isKept = ({ limit, units, endMs }: Charge) =>
+      units > 0 && endMs > this.#now() && key.choices.has(limit.unit);
+    const mayLack = !key.charges.some(isKept) || (known.includes("trial") && !policy.plans?.trial);
+    if (this.isExact && override === undefined) {
+      const isRight = known.includes(choice) || (choice === "" && mayLack);
+      assert.ok(isRight, `the look shows "${choice}", but the last charge had "${known}"`);
+    }
+    return limits === undefined ? { ...request, plan } : { ...request, limits };
+  }
+}

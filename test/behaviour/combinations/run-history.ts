@@ -1,0 +1,263 @@
+// Runs a history in a world, and holds every answer against the model.
+
+import assert from "node:assert/strict";
+import type { Cost, Held } from "tidegate";
+import { type Ask, drawHistory, type History, type Request, type Step } from "./draw-history.ts";
+import { type Answer, type Hold, Model } from "./model.ts";
+import type { Door, World, WorldKind } from "./world.ts";
+
+const RESERVE_MS = 20_000;
+const ID_MS = 60_000;
+const BLOCK_MS = 4_000;
+const MAX_WAIT_MS = 30_000;
+/** After this time, no node has an older cached denial or lease, and gossip has reached all. */
+const CALM_MS = { local: 0, central: 1_000, hybrid: 3_000, gossip: 1_000 };
+/** Tries of a caller whose waits are estimates. */
+const MAX_TRIES = 12;
+
+/** An admitted call with an id. */
+interface Open {
+  readonly ask: Ask;
+  readonly held: Held;
+  readonly hold: Hold;
+  readonly tried: Hold | undefined;
+}
+
+/** Returns undefined if the history keeps all promises; otherwise its steps, the fault and the command to replay it. */
+export async function findFault(name: string, kind: WorldKind, seed: number) {
+  const history = drawHistory(seed, kind.coordination);
+  const lines = [JSON.stringify(history.policies)];
+  const run = async (steps: readonly Step[]) => {
+    const world = await kind.open(history.policies, seed);
+    const runner = new Runner(world, kind, history, lines);
+    try {
+      for (const step of steps) await runner.run(step);
+      return runner;
+    } finally {
+      await world.close();
+    }
+  };
+  try {
+    const { answers, isExact } = await run(history.steps);
+    // An exact model notices a look that writes. Otherwise, the same history without its looks does.
+    if (isExact) return undefined;
+    lines.push("Again, without the looks:");
+    const unseen = await run(history.steps.filter((step) => !isLook(step)));
+    const at = answers.findIndex((answer, index) => answer !== unseen.answers[index]);
+    assert.ok(at < 0, `a look changed an answer from ${unseen.answers[at]} to ${answers[at]}`);
+    return undefined;
+  } catch (error) {
+    const replay = `Replay: npm run combinations -- 1 ${name} ${seed}`;
+    return [...lines, String(error).replaceAll(/\s+/g, " "), replay].join("\n");
+  }
+}
+
+const isLook = ({ kind }: Step) => kind === "peek" || kind === "check nothing";
+const oneOrList = (requests: Request[]) => (requests.length === 1 ? requests[0]! : requests);
+
+class Runner {
+  /** The decisions of all calls but looks. */
+  readonly answers: string[] = [];
+  readonly isExact: boolean;
+  readonly #world: World;
+  readonly #kind: WorldKind;
+  readonly #lines: string[];
+  readonly #model: Model;
+  /** A candidate is a policy of its own. Its decisions are hidden, so only an exact model can follow them. */
+  readonly #candidates: Model;
+  readonly #open: Open[] = [];
+  #door = 0;
+
+  constructor(world: World, kind: WorldKind, history: History, lines: string[]) {
+    this.#world = world;
+    this.#kind = kind;
+    this.#lines = lines;
+    this.isExact = !history.changesRules && ["local", "central"].includes(kind.coordination);
+    this.#model = new Model(history.policies, this.isExact, world.nowMs);
+    this.#candidates = new Model({}, true, world.nowMs);
+    this.#setCandidate();
+  }
+
+  async run(step: Step): Promise<void> {
+    // A reset separates the units before it from those after it by their time.
+    if (!isLook(step)) await this.#world.pass(1);
+    const { door, ...action } = step;
+    this.#door = door;
+    this.#lines.push(`${this.#world.nowMs() % 86_400_000} ms: ${JSON.stringify(action)}`);
+    if (step.kind === "pause") return this.#world.pass(step.ms);
+    if (step.kind === "schedule") await this.#schedule(step);
+    else if ("requests" in step) await this.#ask(step);
+    else if ("options" in step) {
+      await this.#world.change(step);
+      this.#model.policies[step.policy] = step.options;
+      this.#setCandidate();
+    } else if ("back" in step) await this.#useHeld(step);
+    else if (isLook(step)) return this.#look(step.kind, step.request);
+    else await this.#changeKey(step.kind, step.request);
+    const { coordination } = this.#kind;
+    if (coordination === "gossip" || !["check", "reserve", "repeat"].includes(step.kind))
+      await this.#world.pass(CALM_MS[coordination]);
+  }
+
+  #setCandidate(): void {
+    const { candidate, blockFor } = this.#model.policies.api!;
+    if (candidate === undefined || !this.isExact) delete this.#candidates.policies.api;
+    else this.#candidates.policies.api = { limits: candidate, ...(blockFor && { blockFor }) };
+  }
+
+  /** Returns the requests that the candidate counts. */
+  #tried(requests: readonly Request[]): Request[] {
+    return requests.filter(
+      (one) =>
+        one.policy in this.#candidates.policies &&
+        (one.plan ?? one.limits ?? this.#model.targetsOf([one])[0]!.override) === undefined,
+    );
+  }
+
+  /** Makes a call through one of the doors that can express it. */
+  async #call<Name extends Exclude<keyof Door, "name" | "can">, Result>(
+    name: Name,
+    { requests, id }: { requests: readonly Request[]; id?: string | undefined },
+    call: (method: NonNullable<Door[Name]>) => Promise<Result>,
+  ): Promise<Result> {
+    const doors = this.#world.doors.filter((one) => one[name] && one.can?.(requests, id) !== false);
+    const door = doors[this.#door++ % doors.length]!;
+    const result = await this.#world.finish(call(door[name]!));
+    this.#lines.push(`  ${door.name}: ${JSON.stringify(result, SHOWN)}`);
+    return result;
+  }
+
+  async #decide(ask: Ask & { kind: "check" | "reserve" }) {
+    const { kind, requests, id } = ask;
+    // A cached denial of one key keeps the store from seeing, and blocking, the others.
+    if (requests.length > 1 && Object.values(this.#model.policies).some((one) => one.blockFor))
+      await this.#world.pass(CALM_MS[this.#kind.coordination]);
+    const asked = oneOrList(requests);
+    const answer: Answer & Partial<Held> = await (kind === "check"
+      ? this.#call(kind, ask, (check) => check(asked, { id }))
+      : this.#call(kind, ask, (reserve) => reserve(asked, { id, ttl: RESERVE_MS })));
+    this.answers.push(JSON.stringify([ask, answer.allowed, answer.remaining, answer.retryAfterMs]));
+    return answer;
+  }
+
+  async #ask(ask: Ask & { kind: "check" | "reserve" }): Promise<void> {
+    const { kind, requests } = ask;
+    const ttlMs = kind === "reserve" ? RESERVE_MS : ID_MS;
+    for (let tries = 1, isDue = false; ; tries += 1) {
+      const answer = await this.#decide(ask);
+      const open = this.#take(ask, answer, { ttlMs, holdsPermits: kind === "reserve" });
+      const id = answer.id ?? ask.id;
+      if (open !== undefined && id !== undefined)
+        this.#open.push({ ...open, held: { id, requests, ttlMs: answer.ttlMs } });
+      const waitMs = answer.retryAfterMs ?? Number.POSITIVE_INFINITY;
+      if (answer.allowed) return;
+      assert.ok(!isDue, "denied after waiting as told");
+      if (!ask.obeys || waitMs > MAX_WAIT_MS || !this.#model.isWaitExact(requests)) return;
+      assert.ok(tries < MAX_TRIES, `denied ${tries} times after waiting as told`);
+      isDue = answer.source !== "cache" && ["local", "central"].includes(this.#kind.coordination);
+      await this.#world.pass(waitMs);
+    }
+  }
+
+  #take(ask: Ask, answer: Answer, options: Parameters<Model["take"]>[2]) {
+    const hold = this.#model.take(ask.requests, answer, options);
+    // The candidate also counts requests that its own policy denies, unless they wait for another try.
+    const denier = answer.policy ?? ask.requests[0]!.policy;
+    const isTried = answer.allowed || (denier === "api" && options.startsBlocks !== false);
+    const own = { ...options, startsBlocks: true };
+    const tried = this.#candidates.take(isTried ? this.#tried(ask.requests) : [], undefined, own);
+    if (hold !== undefined) return { ask, hold, tried };
+    if (tried !== undefined && options.holdsPermits) this.#candidates.settle(tried, undefined);
+    return undefined;
+  }
+
+  async #schedule(ask: Ask & { kind: "schedule" }): Promise<void> {
+    const retry = this.#kind.canWait;
+    const options = { ttlMs: RESERVE_MS, holdsPermits: true, startsBlocks: !retry };
+    const door = this.#world.doors.filter((one) => one.schedule);
+    const { schedule, settle, name } = door[this.#door % door.length]!;
+    const work = async (reservation: Answer & Held) => {
+      this.#lines.push(`  ${name} at ${this.#world.nowMs() % 86_400_000}: runs the work`);
+      const open = this.#take(ask, reservation, options)!;
+      if (ask.used !== undefined) await settle!(reservation, ask.used);
+      this.#settle(open, ask.used);
+    };
+    const result = await this.#world.finish(
+      schedule!(oneOrList(ask.requests), work, { retry, maxWait: "12s", ttl: RESERVE_MS }),
+    );
+    this.#lines.push(`  ${name}: ${JSON.stringify(result, SHOWN)}`);
+    if (!result.allowed) this.#take(ask, result, options);
+  }
+
+  #settle({ hold, tried }: Omit<Open, "held">, used: Cost | undefined): boolean {
+    if (this.#hasCandidate(tried)) this.#candidates.settle(tried, used);
+    return this.#model.settle(hold, used);
+  }
+
+  /** Whether a call has charged a candidate that no reload has removed since. */
+  #hasCandidate(tried: Hold | undefined): tried is Hold {
+    return tried !== undefined && "api" in this.#candidates.policies;
+  }
+
+  async #useHeld(step: Step & { back: number }): Promise<void> {
+    const open = this.#open.at(-1 - step.back);
+    if (open === undefined) return;
+    const { ask, held, hold, tried } = open;
+    const call = { requests: hold.requests, id: held.id };
+    if (step.kind === "settle") {
+      // The units of a refund may have been those of this call, so its settlement has no certain effect.
+      const isRefunded = [...hold.taken, ...(tried?.taken ?? [])].some(
+        ({ key, refunds }) => key.refunds !== refunds,
+      );
+      const used = isRefunded ? undefined : step.used;
+      const { settled } = await this.#call("settle", call, (settle) => settle(held, used));
+      if (this.#settle(open, used)) assert.ok(settled, "the settlement was lost");
+    } else if (step.kind === "extend") {
+      const isHeld = await this.#call("extend", call, (extend) => extend(held));
+      if (this.#hasCandidate(tried)) this.#candidates.extend(tried);
+      const expected = this.#model.extend(hold);
+      if (this.isExact && expected !== undefined) assert.equal(isHeld, expected, "extend");
+    } else if (ask.kind === "check" && this.#isRecorded(open)) {
+      assert.ok((await this.#decide(ask)).allowed, "a repetition got another decision");
+    }
+  }
+
+  #isRecorded({ hold, tried }: Open): boolean {
+    const isSame = hold.taken.length === this.#model.targetsOf(hold.requests).length;
+    const isAlive = this.#world.nowMs() + CALM_MS.central < hold.endMs;
+    return isSame && isAlive && tried !== undefined && this.#model.isUnchanged(hold);
+  }
+
+  async #look(kind: string, request: Request): Promise<void> {
+    const call = { requests: [request] };
+    if (kind === "check nothing") {
+      const answer = await this.#call("check", call, (check) => check(request, {}));
+      this.#model.take([request], answer, {});
+      return;
+    }
+    const status = await this.#call("peek", call, (peek) => peek(request));
+    const [tried] = this.#tried([this.#model.look(request, status)]);
+    if (tried && status.candidate) this.#candidates.look(tried, status.candidate);
+  }
+
+  async #changeKey(kind: string, request: Request): Promise<void> {
+    const call = { requests: [request] };
+    const models = [this.#model];
+    if (request.policy in this.#candidates.policies) models.push(this.#candidates);
+    if (kind === "reset") {
+      await this.#call(kind, call, (reset) => reset(request));
+      for (const model of models) model.reset(request);
+    } else if (kind === "block") {
+      await this.#call(kind, call, (block) => block(request, BLOCK_MS));
+      for (const model of models) model.block(request, BLOCK_MS);
+      // A refund of more than was taken would return the units of leases.
+    } else if (this.isExact || this.#model.hasUsed(request)) {
+      await this.#call("refund", call, (refund) => refund(request));
+      this.#model.refund(request);
+      for (const tried of this.#tried([request])) this.#candidates.refund(tried);
+    }
+  }
+}
+
+/** The fields of an answer in the report of a fault. */
+const SHOWN = "allowed shadow limitName remaining retryAfterMs source settled plan limits name candidate parts".split(" ");

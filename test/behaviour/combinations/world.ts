@@ -1,0 +1,40 @@
+// A world runs a history: nodes of the library, or a service with its doors.
+
+import type { CoordinationName, Cost, Held, Limiter, Reservation } from "tidegate";
+import type { Change, Policies, Request } from "./draw-history.ts";
+import type { Answer } from "./model.ts";
+
+/** A way to make calls. A limiter is one. */
+export interface Door extends Partial<Pick<Limiter, "schedule">> {
+  readonly name: string;
+  /** Whether it can express a call that it has. Default: yes. */
+  can?(requests: readonly Request[], id: string | undefined): boolean;
+  check?(requests: Request | Request[], options: { id?: string | undefined }): Promise<Answer>;
+  peek?(request: Request): Promise<Answer>;
+  reserve?(
+    requests: Request | Request[],
+    options: { id?: string | undefined; ttl: number },
+  ): Promise<Answer & Pick<Reservation, "id" | "ttlMs">>;
+  settle?(held: Held, used: Cost | undefined): Promise<{ readonly settled: boolean }>;
+  extend?(held: Held): Promise<boolean>;
+  refund?(request: Request): Promise<unknown>;
+  reset?(request: Request): Promise<unknown>;
+  block?(request: Request, forMs: number): Promise<unknown>;
+}
+
+export interface World {
+  readonly doors: readonly Door[];
+  nowMs(): number;
+  pass(ms: number): Promise<void>;
+  /** Waits for a call and for its work in the background. Time passes if the call waits for it. */
+  finish<Result>(call: Promise<Result>): Promise<Result>;
+  change(change: Change): Promise<void>;
+  close(): Promise<void>;
+}
+
+export interface WorldKind {
+  readonly coordination: CoordinationName;
+  /** Whether `schedule` can wait on the world's clock. */
+  readonly canWait: boolean;
+  open(policies: Policies, seed: number): Promise<World>;
+}

@@ -1,0 +1,17 @@
+// All worlds, by the name that `npm run combinations` takes.
+
+import type { RedisServer } from "../../support/redis-server.ts";
+import { inMemory, inRedis, inSlots, libraryWorld } from "./library-worlds.ts";
+import type { WorldKind } from "./world.ts";
+
+/** @param server is called only by the worlds with "redis" in their name. */
+export function createWorlds(server: () => RedisServer): Record<string, WorldKind> {
+  return {
+    local: libraryWorld("local", 1, inMemory),
+    "central-slots": libraryWorld("central", 2, inSlots),
+    "central-redis": libraryWorld("central", 2, inRedis(server)),
+    "hybrid-slots": libraryWorld("hybrid", 3, inSlots),
+    "hybrid-redis": libraryWorld("hybrid", 2, inRedis(server)),
+    gossip: libraryWorld("gossip", 3, inMemory),
+  };
+}
