@@ -47,10 +47,9 @@ export function drawLimits(features: Features, policy: string, isOwn = false): L
   if (!isLeased) names.push("log");
   // A proxy cannot use a policy with permits.
   if (!isLeased && policy !== "web") names.push("jobs");
-  const first = features.hasBlockFor ? [random.pick(names)] : [];
   if (features.hasUnits) names.push("tokens", "month", "money");
-  const others = Array.from({ length: random.between(1, 3) }, () => random.pick(names));
-  return Array.from(new Set([...first, ...others]), (name) => {
+  const drawn = Array.from({ length: random.between(1, 3) }, () => random.pick(names));
+  return Array.from(new Set(drawn), (name) => {
     const create = (changesRules && oneIn(features, 3) && OTHER_RULES[name]) || LIMITS[name];
     const isSoft = !isLeased && name !== "jobs" && oneIn(features, 8);
     return { ...create(random.between(2, 6)), name, ...(isSoft && { soft: true }) } as Limit;

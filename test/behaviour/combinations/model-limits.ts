@@ -64,6 +64,6 @@ export function amountOf(cost: Cost | undefined, unit: string): number | undefin
   return typeof cost === "object" ? cost[unit] : cost;
 }
 
-export function costOf({ cost }: Request, unit: string): number {
+export function costOf({ cost = 1 }: Request, unit: string): number {
   return amountOf(cost, unit) ?? (unit === "" ? 1 : 0);
 }

@@ -121,9 +121,15 @@ export class Model {
     });
     if (!allowed) return undefined;
     // A reservation of permits alone has no estimate to correct.
-    const counted = targets.filter((one) => !isFixed(one)).flatMap(({ limits }) => limits);
-    const ownMs = holdsPermits && counted.every(({ isPermit }) => isPermit) ? 0 : ttlMs;
+    const hasOnlyPermits = (one: Target) =>
+      isFixed(one) || (one.limits.every(({ isPermit }) => isPermit) && !this.#hasOtherUnits(one));
+    const ownMs = holdsPermits && targets.every(hasOnlyPermits) ? 0 : ttlMs;
     return { requests, taken, ttlMs: ownMs, endMs: this.#now() + ownMs, isSettled: false };
+  }
+
+  /** Under `blockFor`, a call takes all units of the policy. */
+  #hasOtherUnits({ policy }: Target): boolean {
+    return policy.blockFor !== undefined && policy.plans!.all!.length > 1;
   }
 
   /** Whether a target of an admitted call is charged. Beyond its limits, a shadow policy takes nothing. */
@@ -162,10 +168,12 @@ export class Model {
         if (isInForce && amountIn(unit) < charge.units) charge.units = amountIn(unit);
       }
       for (const limit of isAlive ? limits : []) {
-        const excess = amountIn(limit.unit) - costIn(before, limit.unit);
+        // A unit that was added since is not charged. Under `blockFor`, it was taken with a cost of 0.
+        const wasTaken = before.limits.some(({ unit }) => unit === limit.unit);
+        if (!wasTaken && !before.policy.blockFor) continue;
+        const excess = amountIn(limit.unit) - (wasTaken ? costIn(before, limit.unit) : 0);
         const isCounted = !limit.isPermit && (this.isExact || !limit.isSoft);
-        if (excess > 0 && isCounted && before.limits.some(({ unit }) => unit === limit.unit))
-          key.charge(limit, excess, this.#now());
+        if (excess > 0 && isCounted) key.charge(limit, excess, this.#now());
       }
     }
     hold.isSettled = true;

@@ -91,7 +91,11 @@ export class Candidates {
 
   async changeHeld(name: "settle" | "extend", held: Held, used?: Used): Promise<void> {
     const requests = listOf(requestsOf(held));
-    const isTried = (_: unknown, index: number) => this.#entries.hasCandidate(requests[index]!);
+    // An override may have begun since the candidate was charged.
+    const isTried = (_: unknown, index: number) => {
+      const { policy, plan, limits } = requests[index]!;
+      return (plan ?? limits) === undefined && this.#entries.candidateOf(this.#entries.find(policy));
+    };
     const tried = {
       id: held.id,
       requests: requests.filter(isTried),

@@ -129,7 +129,7 @@ function listFor(context: CallContext, requests: Requests): PartList {
       "and a check holds no permit. Use schedule(), or reserve() and settle().";
     context.warn({ code: "TIDEGATE_NO_PERMIT_HELD", message });
   }
-  return list;
+  return list.joinBlocks();
 }
 
 function decideList(list: PartList, options: CheckOptions | undefined): Eventual<Decision> {

@@ -21,7 +21,7 @@ export function createCalls(
   );
   const reserve: ScheduleCalls["reserve"] = (requests, options, willRetry) =>
     tried.after(
-      own.reserve(requests, options),
+      own.reserve(requests, options, willRetry),
       (held) => (held.allowed || !willRetry) && tried.reserve(requests, held, options),
     );
   const calls: Omit<LimiterCalls, "schedule"> = {

@@ -4,9 +4,7 @@ import type { Decision, LimitStatus } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
 import type { CheckRequest, KeyRequest, KeyStatus, Limiter } from "../limiter.ts";
 import { readChoice } from "../policy/plans.ts";
-import type { Policy } from "../policy/policy.ts";
 import { requestError, validateId } from "../policy/request.ts";
-import { withoutUnit } from "../ports/parts.ts";
 import type { Command, Look, Part } from "../ports/store.ts";
 import { abortable, type CallContext } from "./call-context.ts";
 import { type CallPart, PartList } from "./parts.ts";
@@ -59,13 +57,11 @@ function listOfOne(context: CallContext, request: KeyRequest, hasParts = false):
 
 async function peek(context: CallContext, request: CheckRequest): Promise<KeyStatus> {
   const list = listOfOne(context, request);
-  const { parts } = list;
-  const looks: Look[] = await Promise.all(
-    parts.map(({ store, policy, key, cost }) => store.decide(policy, key, cost, false)),
-  );
-  const chosen = looks.find((look) => look.chosen !== undefined)?.chosen;
-  const { target } = list.requests[0]!;
-  if (chosen !== undefined && request.plan === undefined && request.limits === undefined) {
+  const { target, parts } = list.requests[0]!;
+  const looks = await lookAt(parts);
+  const isOpen = parts.length > 0 && request.plan === undefined && request.limits === undefined;
+  const chosen = isOpen ? await findChoice(list, looks) : undefined;
+  if (chosen !== undefined) {
     // The plan may no longer exist.
     const status = await peek(context, { ...request, ...readChoice(chosen) }).catch(
       () => undefined,
@@ -88,19 +84,31 @@ async function peek(context: CallContext, request: CheckRequest): Promise<KeySta
   return status;
 }
 
+function lookAt(parts: readonly CallPart[]): Promise<Look[]> {
+  return Promise.all(
+    parts.map(({ store, policy, key, cost }) => store.decide(policy, key, cost, false)),
+  );
+}
+
+/** Returns the choice of a key's last charge. If the limits of `looks` are unused, other units may have it. */
+async function findChoice(list: PartList, looks: Look[]): Promise<string | undefined> {
+  const choiceIn = (some: Look[]) => some.find(({ chosen }) => chosen !== undefined)?.chosen;
+  const isUsed = looks.some(({ limits }) => limits?.some((one) => one.remaining < one.limit));
+  if (!isUsed) list.addOtherUnits(list.requests[0]!, 0);
+  return choiceIn(looks) ?? choiceIn(await lookAt(list.parts.slice(looks.length)));
+}
+
 /** Runs a command for each unit of a key, whichever limits are in force. */
 async function changeKey(
   context: CallContext,
   request: KeyRequest,
   commandOf: (part: Part) => Command,
 ): Promise<void> {
-  const { entry, key, target } = listOfOne(context, request, true).requests[0]!;
-  const { count, policies } = target.limits;
-  const units = new Map([...entry.units, ...policies.map((one) => [one.unit, one] as const)]);
-  // A policy and its candidate know each other's units.
-  const own = [...units.values()].filter(({ name }) => withoutUnit(name) === count);
-  const run = async (policy: Policy) => entry.store.run(commandOf({ policy, key, cost: 0 }));
-  if ((await Promise.all(own.map(run))).every(({ done }) => done)) return;
+  const list = listOfOne(context, request, true);
+  list.addOtherUnits(list.requests[0]!, 0);
+  const run = async ({ store, policy, key }: CallPart) =>
+    store.run(commandOf({ policy, key, cost: 0 }));
+  if ((await Promise.all(list.parts.map(run))).every(({ done }) => done)) return;
   throw new TidegateError("STORE_UNAVAILABLE", "memory is full of limited keys; raise maxBytes");
 }
 

@@ -15,12 +15,14 @@ import {
   validateRequests,
   validateUnits,
 } from "../policy/request.ts";
+import { withoutUnit } from "../ports/parts.ts";
 import type { Part, Store } from "../ports/store.ts";
 import type { CallContext } from "./call-context.ts";
 import { isShadow, type LimiterPolicy, type Target } from "./policy-entries.ts";
 
 /** A part with its store and, later, its decision. Requests for the same policy and key share it. */
 export interface CallPart extends Part {
+  policy: Policy;
   readonly store: Store;
   cost: number;
   decision: Decision | undefined;
@@ -84,6 +86,25 @@ export class PartList {
       validateUnits(part.cost);
       resolved.parts.push(part);
     }
+  }
+
+  /**
+   * Adds a part for each unit that a request's policy has, but its limits lack. The key may have counts, permits or a
+   * block there.
+   */
+  addOtherUnits({ entry, key, parts }: Resolved, cost: number): void {
+    for (const policy of entry.units.values()) {
+      if (parts.some((part) => part.policy.unit === policy.unit)) continue;
+      // A policy and its candidate know each other's units.
+      if (withoutUnit(policy.name) === entry.limits.count)
+        this.#partOf(policy, key, entry.store).cost = cost;
+    }
+  }
+
+  /** Under `blockFor`, a take has all units of its keys, so that no other plan escapes a block. */
+  joinBlocks(): this {
+    for (const one of this.requests) if (one.parts[0]?.policy.blockUs) this.addOtherUnits(one, 0);
+    return this;
   }
 
   #partOf(policy: Policy, key: string, store: Store): CallPart {
@@ -166,7 +187,7 @@ function decisionOf({ entry, target, parts }: Resolved): Decision | undefined {
 function combineUnits(parts: readonly CallPart[]): Decision | undefined {
   const decisions = parts.map(withRetryHint);
   const isKnown = !decisions.includes(undefined) || decisions.some((one) => one?.allowed === false);
-  return isKnown ? combine(decisions, ({ remaining, limit }) => remaining / limit) : undefined;
+  return isKnown ? combine(decisions, ({ remaining, limit }) => remaining / (limit || 1)) : undefined;
 }
 
 /** Combines decisions. If all admit, the numbers are those of the lowest rank. */

@@ -16,7 +16,7 @@ import { countedKey } from "../policy/counted-key.ts";
 import { couldAdmit, type LimitSet } from "../policy/limit-set.ts";
 import { memoize } from "../policy/memoize.ts";
 import { limitsWith, type Overrides } from "../policy/overrides.ts";
-import { createChooser } from "../policy/plans.ts";
+import { createChooser, type Plans } from "../policy/plans.ts";
 import {
   CANDIDATE,
   COORDINATIONS,
@@ -36,8 +36,9 @@ export interface LimiterPolicy extends Target {
   readonly direct: Policy | undefined;
   readonly overrides: Overrides | undefined;
   readonly store: Store;
-  /** For each unit of the policy, its plans, its overrides and its candidate: some limits that count it. */
+  /** For each unit of the policy, its plans, its overrides and its candidate, now or earlier: limits that count it. */
   readonly units: ReadonlyMap<string | undefined, Policy>;
+  readonly plans: Plans;
   /** @throws TidegateError INVALID_REQUEST */
   readonly choose: (choice: LimitChoice) => LimitSet;
 }
@@ -94,15 +95,12 @@ export class PolicyEntries {
     for (const one of overrides?.all ?? []) if (one.kind === "limits") sets.push(one.limits);
     const choose = coordination === "gossip" ? refuseChoice : createChooser(limits, plans);
     const tried = candidate === undefined ? [] : [candidate];
-    const entry = createEntry(limits, overrides, {
-      store,
-      choose,
-      units: unitsIn([...sets, ...tried]),
-    });
-    this.#entries.set(name, entry);
-    // Its own limits first, as a reset must clear them. The others tell a known unit from a misspelt one.
-    const units = candidate && unitsIn([candidate, ...sets]);
-    this.#changed(name, units && createEntry(candidate!, undefined, { store, choose, units }));
+    const entryOf = (own: LimitSet[], others: LimitSet[], before?: LimiterPolicy) => {
+      const units = unitsIn(own, before?.store === store ? before.units.values() : [], others);
+      return createEntry(own[0]!, own === sets ? overrides : undefined, { store, choose, units, plans });
+    };
+    this.#entries.set(name, entryOf(sets, tried, this.#entries.get(name)));
+    this.#changed(name, candidate && entryOf(tried, sets, this.#candidates.get(name + CANDIDATE)));
   }
 
   /** See Limiter.deletePolicy(). */
@@ -241,12 +239,14 @@ export class PolicyEntries {
 function createEntry(
   limits: LimitSet,
   overrides: Overrides | undefined,
-  { store, choose, units }: Pick<LimiterPolicy, "store" | "choose" | "units">,
+  { store, choose, units, plans }: Pick<LimiterPolicy, "store" | "choose" | "units" | "plans">,
 ): LimiterPolicy {
   for (const policy of limits.policies) store.use?.(policy);
   const isDirect =
     overrides === undefined &&
-    limits.policies.every((one) => one.unit === undefined && !one.hasPermits);
+    limits.policies.every(
+      (one) => one.unit === undefined && !one.hasPermits && (one.blockUs === 0 || units.size === 1),
+    );
   const direct = isDirect ? limits.policies[0] : undefined;
   const { name } = limits.base;
   return {
@@ -259,15 +259,20 @@ function createEntry(
     overrides,
     store,
     units,
+    plans,
     choose,
   };
 }
 
-/** Returns the first policy for each unit. */
-function unitsIn(sets: readonly LimitSet[]): LimiterPolicy["units"] {
+/**
+ * Returns the first policy for each unit. Keys may still have counts of the `earlier` ones. The `others` only tell a
+ * known unit from a misspelt one.
+ */
+function unitsIn(own: LimitSet[], earlier: Iterable<Policy>, others: LimitSet[]) {
   const units = new Map<string | undefined, Policy>();
-  for (const { policies } of sets)
-    for (const policy of policies) if (!units.has(policy.unit)) units.set(policy.unit, policy);
+  const of = (sets: LimitSet[]) => sets.flatMap(({ policies }) => policies);
+  for (const policy of [...of(own), ...earlier, ...of(others)])
+    if (!units.has(policy.unit)) units.set(policy.unit, policy);
   return units;
 }
 

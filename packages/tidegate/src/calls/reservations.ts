@@ -3,6 +3,7 @@
 import { createFailOpen, isCounted } from "../decision.ts";
 import { isUnavailable } from "../errors.ts";
 import type {
+  CheckRequest,
   Cost,
   Held,
   Limiter,
@@ -13,7 +14,8 @@ import type {
   Used,
 } from "../limiter.ts";
 import { costOf, unitsOf } from "../policy/limit-set.ts";
-import { recordUs } from "../policy/policy.ts";
+import { memoize } from "../policy/memoize.ts";
+import { type Policy, recordUs } from "../policy/policy.ts";
 import {
   requestError,
   requestsOf,
@@ -37,11 +39,21 @@ import { groupsOf, inGroups, runAll, take } from "./take.ts";
 
 const DEFAULT_TTL_MS = 60_000;
 
-export function createReservations(
-  context: CallContext,
-): Pick<Limiter, "reserve" | "settle" | "extend"> {
-  function reserve(requests: Requests, options: ReserveOptions | undefined): Eventual<Reservation> {
+export interface Reservations extends Pick<Limiter, "settle" | "extend"> {
+  /** @param willRetry whether the caller waits after a denial. It then starts no block. */
+  reserve(requests: Requests, options?: ReserveOptions, willRetry?: boolean): Promise<Reservation>;
+}
+
+/** Returns a policy whose denials start no block. A running block still holds. */
+const withoutBlock = memoize((policy: Policy) => {
+  return { ...policy, blockUs: 0, identity: `${policy.identity} waits` };
+});
+
+export function createReservations(context: CallContext): Reservations {
+  function reserve(requests: Requests, options?: ReserveOptions, willRetry = false) {
     const list = new PartList(context, requests);
+    if (!willRetry) list.joinBlocks();
+    else for (const part of list.parts) if (part.policy.blockUs) part.policy = withoutBlock(part.policy);
     const parts = list.isBlocked ? [] : list.parts;
     const fresh = options?.id === undefined;
     validateId(options?.id);
@@ -75,6 +87,8 @@ export function createReservations(
   function settle(held: Held, used: Used): Eventual<Settlement> {
     const list = heldList(context, held);
     const { parts } = list;
+    // A permit may be held under a unit that is no longer in force.
+    if (held.ttlMs !== 0) for (const one of list.requests) list.addOtherUnits(one, KEEP);
     applyUsed(list, used);
     const send = () =>
       onceThere(change("settle", parts, held.id), (outcomes) => ({
@@ -96,9 +110,11 @@ export function createReservations(
   function extend(held: Held): Eventual<boolean> {
     const list = heldList(context, held);
     if (list.isBlocked || isUnlimited(list)) return !list.isBlocked;
-    // Beyond its limits, a shadow policy holds nothing. So does a key that was unlimited.
-    const isNeeded = ({ target, parts }: Resolved) =>
-      target.fixed === undefined && !parts[0]!.policy.shadow;
+    // A request may hold nothing: in shadow mode, without a limit, or if its server did not answer.
+    const isNeeded = ({ target, parts }: Resolved, index: number) => {
+      const decision = (held as Partial<Reservation>).parts?.[index];
+      return !target.fixed && !parts[0]!.policy.shadow && (!decision || holds({ decision }));
+    };
     const needed = new Set(list.requests.filter(isNeeded).flatMap(({ parts }) => parts));
     return onceThere(change("extend", list.parts, held.id), (outcomes) => {
       const groups = groupsOf(list.parts);
@@ -109,12 +125,12 @@ export function createReservations(
     });
   }
 
-  const calls: ReturnType<typeof createReservations> = {
-    reserve(requests, options) {
+  const calls: Reservations = {
+    reserve(requests, options, willRetry) {
       const { id, signal } = options ?? {};
       if (signal === undefined || signal.aborted)
-        return abortable(signal, () => reserve(requests, options));
-      const reserved = abortable(undefined, () => reserve(requests, options));
+        return abortable(signal, () => reserve(requests, options, willRetry));
+      const reserved = abortable(undefined, () => reserve(requests, options, willRetry));
       return untilAborted(reserved, signal).catch((error) => {
         // The caller never receives the new id, so only this call can end the reservation.
         if (id === undefined)
@@ -142,8 +158,14 @@ function heldList(context: CallContext, held: Held): PartList {
   validateRequest(held);
   if (held.id === undefined) throw requestError("id", "the id of the reservation", held.id);
   validateId(held.id);
-  // An override may have begun since the units were taken.
-  return new PartList(context, requestsOf(held), held.ttlMs !== 0);
+  // Since the units were taken, a reload may have removed a plan, and an override may have begun.
+  const current = (request: CheckRequest) =>
+    typeof request?.plan !== "string" || context.entryOf(request.policy).plans.has(request.plan)
+      ? request
+      : { ...request, plan: undefined };
+  const requests = requestsOf(held);
+  const known = Array.isArray(requests) ? requests.map(current) : current(requests as CheckRequest);
+  return new PartList(context, known, held.ttlMs !== 0);
 }
 
 /** A key without a limit holds any reservation. */
@@ -176,7 +198,7 @@ function applyUsed({ requests, parts }: PartList, used: Used): void {
 }
 
 /** Whether an admitted part was counted. */
-function holds({ decision }: CallPart): boolean {
+function holds({ decision }: Pick<CallPart, "decision">): boolean {
   return decision !== undefined && isCounted(decision) && !decision.shadow;
 }
 

@@ -14,6 +14,11 @@ export function nameOfPart({ policy, key }: Part): string {
   return `${policy.name}:${key}`;
 }
 
+/** Equal for the parts of one policy and key, whatever their units are. */
+export function nameOfKey({ policy, key }: Part): string {
+  return `${withoutUnit(policy.name)}:${key}`;
+}
+
 /** Returns the parts of a command. */
 export function partsOf(command: Command): readonly Part[] {
   return "parts" in command ? command.parts : [command.part];

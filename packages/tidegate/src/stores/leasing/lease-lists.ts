@@ -4,7 +4,7 @@
 import type { Decision } from "../../decision.ts";
 import { isNever } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { withoutUnit } from "../../ports/parts.ts";
+import { nameOfKey } from "../../ports/parts.ts";
 import { type Outcome, type Part, SPLIT_AGAIN } from "../../ports/store.ts";
 import type { CallKind, PendingCall } from "../guarded/deadline.ts";
 import { uncountedOutcome } from "../guarded/failure-answers.ts";
@@ -26,12 +26,11 @@ export interface LeaseListsOptions {
 
 /** Whether leases can decide a take of these parts. */
 export function areLeasable(parts: readonly Part[]): boolean {
-  return parts.every(({ policy, key, cost }) => {
+  return parts.every((part) => {
+    const { policy, cost } = part;
     if (!policy.leasable || isNever(policy, cost)) return false;
     // A request of cost 0 is a look, which only the store can answer. A unit of cost 0 needs no answer.
-    const name = withoutUnit(policy.name);
-    const isOther = (one: Part) => one.key === key && withoutUnit(one.policy.name) === name;
-    return cost > 0 || parts.some((one) => one.cost > 0 && isOther(one));
+    return cost > 0 || parts.some((one) => one.cost > 0 && nameOfKey(one) === nameOfKey(part));
   });
 }
 
@@ -56,15 +55,20 @@ export class LeaseLists {
     const now = clock.now();
     const leases = parts.map(({ policy, key }) => keeper.leaseOf(policy, key, now));
     const lacking: Part[] = [];
+    const shadowed = new Map<string, Decision>();
     const denials = parts.map((part, index) => {
       const lease = leases[index]!;
       if (lease.held.unitsAt(now) >= part.cost || lends(lease, part.cost, now)) return undefined;
       const denial = lease.deny(part.cost, now);
       if (denial === undefined) lacking.push(part);
+      else if (denial.shadow) shadowed.set(nameOfKey(part), denial);
       return denial?.allowed === false ? denial : undefined;
     });
-    const own = ({ cost }: Part, index: number) => {
-      return decide(leases[index]!, cost, now, isNew ? cost : 0);
+    const own = (part: Part, index: number) => {
+      // In shadow mode, a key that lacks one unit spends none.
+      const denial = part.policy.shadow ? shadowed.get(nameOfKey(part)) : undefined;
+      if (denial !== undefined && denial.policy !== part.policy.name) return denial;
+      return decide(leases[index]!, part.cost, now, isNew ? part.cost : 0);
     };
     if (denials.some(Boolean))
       return uncountedOutcome(

@@ -18,6 +18,7 @@ import type { Refunds } from "../../algorithms/refunds.ts";
 import type { State } from "../../algorithms/state.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { MAX_RECORD_MS, type Policy } from "../../policy/policy.ts";
+import { nameOfKey } from "../../ports/parts.ts";
 import type { Part, TakeCommand } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
 import { KeyHistories } from "./key-histories.ts";
@@ -54,15 +55,18 @@ export class MemoryKeys {
     const permit = ownCopy(command.permit ?? "");
     const located = this.locate(parts, now);
     let admitted = true;
+    let isJoined = false;
     for (let index = 0; index < parts.length; index += 1) {
       const { policy, cost } = parts[index]!;
       const one = located[index]!;
       const { state, waits } = one;
       const wait = Math.max(peek(policy.limits, state, cost, waits), deniedUs?.[index] ?? 0);
-      one.blockedUs = blockedFor(state) || startBlock(policy, one.place, wait, now);
+      one.blockedUs = blockedFor(state);
       one.wait = Math.max(wait, one.blockedUs);
       if (one.wait > 0 && !policy.shadow) admitted = false;
+      if (one.wait > 0 && (policy.shadow || policy.blockUs > 0)) isJoined = true;
     }
+    if (isJoined) joinUnits(parts, located, now);
     for (let index = 0; index < parts.length; index += 1) {
       const part = parts[index]!;
       const { policy, key, cost } = part;
@@ -79,7 +83,7 @@ export class MemoryKeys {
         place.table.weigh(place.slot);
       }
       if (one.inserted) {
-        if (!isTaken || cost === 0) place.table.remove(place.slot);
+        if (one.blockedUs === 0 && (!isTaken || cost === 0)) place.table.remove(place.slot);
       } else if (cost > 0 && wait !== Number.POSITIVE_INFINITY) {
         place.table.markDenied(place.slot, wait > 0);
       }
@@ -219,13 +223,23 @@ export class MemoryKeys {
 }
 
 /**
- * Blocks a key after a denial, if its policy has `blockFor`, and returns the block's length. A cost above the limit
- * starts none, because no wait would admit it. A shared place belongs to many keys.
+ * Lets the units of a key share a denial. In shadow mode, none of them is taken then. With `blockFor`, all are blocked,
+ * unless the cost is above a limit: no wait would admit it. A shared place belongs to many keys.
  */
-function startBlock({ blockUs }: Policy, place: KeyPlace, wait: number, now: number): number {
-  if (blockUs === 0 || wait === 0 || wait === Number.POSITIVE_INFINITY || isShared(place)) return 0;
-  place.table.block(place.slot, blockUs, now);
-  return blockUs;
+function joinUnits(parts: readonly Part[], located: readonly Located[], now: number): void {
+  for (const indexes of Map.groupBy(parts.keys(), (index) => nameOfKey(parts[index]!)).values()) {
+    const { shadow, blockUs } = parts[indexes[0]!]!.policy;
+    const units = indexes.map((index) => located[index]!);
+    const wait = Math.max(...units.map((one) => one.wait));
+    if (wait === 0 || (!shadow && blockUs === 0)) continue;
+    const blockedUs = Math.max(...units.map((one) => one.blockedUs));
+    const starts = blockUs > 0 && blockedUs === 0 && wait < Number.POSITIVE_INFINITY;
+    for (const one of units) {
+      one.blockedUs = starts && !isShared(one.place) ? blockUs : blockedUs;
+      if (one.blockedUs > blockedUs) one.place.table.block(one.place.slot, blockUs, now);
+      one.wait = Math.max(shadow ? wait : one.wait, one.blockedUs);
+    }
+  }
 }
 
 /** Whether the policy has a token bucket: only there do refunds move the marks of receipts. */

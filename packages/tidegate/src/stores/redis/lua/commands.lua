@@ -84,22 +84,44 @@ end
 -- The waits of the parts of a take, and those of their limits, by index.
 local partWaits, limitWaits = {}, {}
 
+-- By index: the rest of a block that a part shares with the other units of its key.
+local partBlocks = {}
+
+-- Lets the units of a key share a denial. Twin of joinUnits() in memory-keys.ts, which says how.
+local function joinUnits(first, last)
+  local waits, blocks = {}, {}
+  -- The unit follows the last brace.
+  local function nameAt(i) return string.match(KEYS[list[i]], '^.*}') end
+  for i = first, last, 3 do
+    local name = nameAt(i)
+    waits[name], blocks[name] = max(waits[name] or 0, partWaits[i]), max(blocks[name] or 0, blockedFor(stateAt(i)))
+  end
+  for i = first, last, 3 do
+    local name, blockUs, isShadow = nameAt(i), policyAt(i).blockUs, list[i + 2] > 0
+    local wait, blockedUs = waits[name], blocks[name]
+    if wait > 0 and (isShadow or blockUs > 0) then
+      if blockUs > 0 and blockedUs == 0 and wait < NEVER then
+        block(stateAt(i), blockUs)
+        blockedUs = blockUs
+      end
+      partWaits[i], partBlocks[i] = max(isShadow and wait or partWaits[i], blockedUs), blockedUs
+    end
+  end
+end
+
 -- Returns the longest wait of the parts that are not in shadow mode.
 local function peekAll(first, last)
-  local longest = 0
+  local longest, isDenied, isJoined = 0, false, false
   for i = first, last, 3 do
     local state = stateAt(i)
     local wait, waits = peek(state, list[i + 1])
-    if wait > 0 then
-      local blockUs = state.policy.blockUs
-      -- A running block stays as it is. A cost above the limit starts none, because no wait would admit it.
-      if blockUs > 0 and wait < NEVER and blockedFor(state) == 0 then
-        block(state, blockUs)
-        wait = max(wait, blockUs)
-      end
-      if list[i + 2] == 0 then longest = max(longest, wait) end
-    end
+    if wait > 0 then isDenied, isJoined = true, isJoined or list[i + 2] > 0 or state.policy.blockUs > 0 end
     partWaits[i], limitWaits[i] = wait, waits or false
+  end
+  if not isDenied then return 0 end
+  if isJoined then joinUnits(first, last) end
+  for i = first, last, 3 do
+    if list[i + 2] == 0 then longest = max(longest, partWaits[i]) end
   end
   return longest
 end
@@ -120,7 +142,7 @@ local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, aske
       takeFrom(state, cost, isHeld and permit, units)
       append(state, isHeld and TAKEN + HOLDS or TAKEN, 0, waits, units, refunds)
     else
-      append(state, 0, wait, waits)
+      append(state, 0, wait, waits, nil, nil, partBlocks[i])
     end
     if texts then texts[#texts + 1] = partText(state, cost, from) end
   end

@@ -113,14 +113,14 @@ end
 local function waitNumber(wait) return wait == NEVER and -1 or wait end
 
 -- Appends the answer for a part to the reply. It has details if there are waits or units.
-local function append(state, flags, wait, waits, units, refunds)
+local function append(state, flags, wait, waits, units, refunds, blockedUs)
   local policy, s, n = state.policy, state.s, filled + 1
   local hasDetails = wait > 0 or waits or units
   reply[n] = hasDetails and flags + DETAILS or flags
   for i = 1, policy.width do reply[n + i] = s[i] end
   filled = n + policy.width
   if not hasDetails then return end
-  reply[filled + 1], reply[filled + 2] = waitNumber(wait), blockedFor(state)
+  reply[filled + 1], reply[filled + 2] = waitNumber(wait), blockedUs or blockedFor(state)
   filled = filled + 2
   for i, limit in ipairs(state.limits) do
     local mark = units and s[policy.ats[i] + (policy.kinds[i].mark or 0)] or 0
