@@ -184,6 +184,24 @@ test("an override for more than one key needs a confirmation", async (t) => {
   assert.equal((await policyOf(node)).overrides[0]!.until, until, "an edit keeps the end");
 });
 
+test("an override gets a plan, or limits that apply alone", async (t) => {
+  const plans = "    plans: { pro: [{ algorithm: token-bucket, capacity: 30, refill: 1/d }] }\n";
+  const node = await startNode(t, POLICIES + plans);
+  const page = await openDashboard(t, node, KEY_PAGE);
+  await press(page, "Override limits");
+  await page.getByLabel("A plan").check();
+  await save(page);
+  assert.equal((await check(node, KEY)).limit, 30);
+  await see(page, "plan pro");
+  await visit(page, "policy?name=api");
+  await see(page, "30 at once");
+  await page.getByRole("button", { name: "Edit", exact: true }).click();
+  await page.getByLabel("Other limits").check();
+  await page.getByLabel("Only these limits").check();
+  await save(page);
+  assert.match((await policyOf(node)).overrides[0]!.summary, /^only 3 at once/);
+});
+
 test("a candidate is tried, enforced, downloaded and reverted", async (t) => {
   const node = await startNode(t);
   const before = (await policyOf(node)).definition;

@@ -182,6 +182,11 @@ const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
     /no concurrency limit/,
   ],
   [
+    { configurations: { a: { limits: [leakyBucket({ rate: "5/s", queue: 3, unit: "tokens" })] } } },
+    "configurations.a.limits",
+    /must have no unit/,
+  ],
+  [
     {
       configurations: {
         a: { limits: [leakyBucket({ rate: "5/s", queue: 3 })], coordination: "hybrid" },

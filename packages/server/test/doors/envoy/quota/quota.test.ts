@@ -255,6 +255,17 @@ test("wrong rules are refused with their place", async () => {
     ],
     [fileOf(window), /must be a policy with one token bucket/],
     [fileOf(`${limits(9)}, overrides: [{ key: a, ${window} }]`), /also in each override/],
+    [
+      fileOf(
+        `${limits(9)}, plans: { pro: ${window.slice("limits: ".length)} }, overrides: [{ key: a, plan: pro }]`,
+      ),
+      /also in each override/,
+    ],
+    [
+      fileOf(`${limits(9)}, overrides: [{ key: a, ${limits(5).replace("{", "{ name: second,")} }]`),
+      /also in each override/,
+    ],
+    [fileOf(limits(9).replace("{", "{ unit: tokens,")), /has no unit/],
   ] as const) {
     assert.match((await problemsOf(file)).join(), new RegExp(`^f.yaml:2:.*${problem.source}`));
   }

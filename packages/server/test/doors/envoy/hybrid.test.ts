@@ -1,0 +1,27 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { eventually } from "../../../../../test/support/eventually.ts";
+import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
+import { createHttpClient } from "../../service-support.ts";
+import { serveFiles } from "./support.ts";
+
+const POLICY = `{ deadline: 1s, syncInterval: 10s, limits: [{ algorithm: fixed-window, limit: 100000, window: 36500d }] }`;
+
+test("with hybrid, a request with several descriptors is decided from leases", {
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis();
+  const yaml = `
+store: ${redis.url}
+coordination: hybrid
+policies: { users: ${POLICY}, teams: ${POLICY} }
+envoy: { domains: { edge: { descriptors: [{ key: user, policy: users }, { key: team, policy: teams }] } } }
+`;
+  const { ask, service } = await serveFiles(context, { "tidegate.yaml": yaml });
+  context.after(() => redis.stop());
+  const admin = createHttpClient(service.addresses.admin.port);
+  await eventually(async () => {
+    assert.match(await ask("user=ann", "team=a"), /^OK \d+, OK \d+$/);
+    assert.match((await admin("GET", "/metrics")).text, /request_total\{.*source="lease"\} [1-9]/);
+  });
+});
