@@ -7,6 +7,7 @@ import { isUnavailable, OVERLOADED, TidegateError } from "../../errors.ts";
 import { memoize } from "../../policy/memoize.ts";
 import { isNever, MAX_DEADLINE_MS, type Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
+import { nameOfPart, partsOf, withoutUnit } from "../../ports/parts.ts";
 import {
   type Command,
   KEEP,
@@ -18,7 +19,6 @@ import {
   type TakeCommand,
 } from "../../ports/store.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
-import { nameOfPart, partsOf, withoutUnit } from "../request-identity.ts";
 import type { CallQueue, QueuedKind } from "./call-queue.ts";
 import { type Circuit, Circuits } from "./circuit.ts";
 import { DeadlineError, type TimedCall, withinDeadline } from "./deadline.ts";
@@ -181,6 +181,15 @@ export class GuardedStore implements Store {
     const circuit = this.#circuits.of(policy, key);
     if (error !== undefined) circuit.report(error);
     return this.#answers.decide(policy, key, cost, true, circuit.untilProbeMs);
+  }
+
+  /** Like decideAlone(), for a plain take. */
+  takeAlone(parts: readonly Part[], error?: Error): Outcome {
+    const take = { kind: "take", parts } as const;
+    if (error === OVERLOADED) return shedTake(take, this.#clock.now());
+    const circuit = this.#circuitOf(parts);
+    if (error !== undefined) circuit.report(error);
+    return this.#answers.take(take, circuit.untilProbeMs);
   }
 
   /** Reports units that the store took after the deadline. */
