@@ -65,9 +65,9 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   [
     "unsupported option",
     policy(`{ priority: 1, limits: [${LIMIT}] }`),
-    '1:20: unknown key "priority" of policies.api; known are limits, plans, coordination, nearLimit, shadow, blockFor, ' +
-      "idTtl, overrides, deadline, onStoreFailure, syncInterval, leaseFraction, maxOvershoot, partition, regions, " +
-      "candidate",
+    '1:20: unknown key "priority" of policies.api; known are limits, plans, coordination, nearLimit, shadow, ' +
+      "blockFor, idTtl, overrides, deadline, onStoreFailure, syncInterval, leaseFraction, maxOvershoot, partition, " +
+      "regions, candidate",
   ],
   [
     "limits misspelt",
