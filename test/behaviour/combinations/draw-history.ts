@@ -111,7 +111,9 @@ class Drawer {
       [5, () => this.#change()],
       [4, () => this.#pause()],
     ];
-    return random.pick(choices.flatMap(([weight, draw]) => Array<typeof draw>(weight).fill(draw)))();
+    return random.pick(
+      choices.flatMap(([weight, draw]) => Array<typeof draw>(weight).fill(draw)),
+    )();
   }
 
   #ask(kind: "check" | "reserve"): Action {

@@ -23,8 +23,18 @@ const LIMITS = {
   daily: (size) => ({ algorithm: "token-bucket", capacity: 3 * size, refill: "1/d" }),
   log: (limit) => ({ algorithm: "sliding-log", limit, window: "7s" }),
   jobs: (limit) => ({ algorithm: "concurrency", limit, ttl: "15s" }),
-  tokens: (size) => ({ algorithm: "fixed-window", limit: 10 * size, window: "20s", unit: "tokens" }),
-  month: (size) => ({ algorithm: "calendar-window", limit: 30 * size, per: "month", unit: "tokens" }),
+  tokens: (size) => ({
+    algorithm: "fixed-window",
+    limit: 10 * size,
+    window: "20s",
+    unit: "tokens",
+  }),
+  month: (size) => ({
+    algorithm: "calendar-window",
+    limit: 30 * size,
+    per: "month",
+    unit: "tokens",
+  }),
   money: (size) => ({ algorithm: "sliding-window", limit: 20 * size, window: "1d", unit: "cents" }),
 } satisfies Record<string, (size: number) => Limit>;
 

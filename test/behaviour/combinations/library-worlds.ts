@@ -4,7 +4,10 @@ import { type CoordinationName, createLimiter, manualClock, type Store } from "t
 import { gossip, type Transport } from "tidegate/gossip";
 import { shareStore } from "tidegate/redis";
 import type { ManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
-import { createManualTimer, settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
+import {
+  createManualTimer,
+  settled,
+} from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { createSharedStore } from "../../../packages/tidegate/test/support/shared-store.ts";
 import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
 import type { RedisServer } from "../../support/redis-server.ts";

@@ -55,7 +55,9 @@ export function limitsOf(
   const planOf = (plan: string | undefined) => policy.plans?.[plan ?? ""];
   const below = planOf(override?.plan) ?? request.limits ?? planOf(request.plan) ?? policy.limits;
   const own = override?.limits ?? [];
-  const kept = override?.only ? [] : below.filter((one) => own.every(({ name }) => name !== one.name));
+  const kept = override?.only
+    ? []
+    : below.filter((one) => own.every(({ name }) => name !== one.name));
   return { limits: [...kept, ...own].map(readLimit), override };
 }
 

@@ -27,7 +27,8 @@ export interface Hold {
 }
 
 const sum = (numbers: number[]) => numbers.reduce((a, b) => a + b, 0);
-const costIn = ({ requests }: Target, unit: string) => sum(requests.map((one) => costOf(one, unit)));
+const costIn = ({ requests }: Target, unit: string) =>
+  sum(requests.map((one) => costOf(one, unit)));
 const isFixed = ({ override }: Target) => Boolean(override?.blocked || override?.unlimited);
 const choiceOf = ({ plan, limits }: Pick<Request, "plan" | "limits">) =>
   plan ?? JSON.stringify(limits?.map((one) => Object.entries(one).sort())) ?? "";
@@ -191,10 +192,12 @@ export class Model {
     const permits = hold.taken.flatMap(({ charges, requests }) => {
       const { limits } = this.targetsOf(requests)[0]!;
       return charges.filter(
-        ({ limit, units }) => limit.isPermit && units > 0 && limits.some(({ id }) => id === limit.id),
+        ({ limit, units }) =>
+          limit.isPermit && units > 0 && limits.some(({ id }) => id === limit.id),
       );
     });
-    for (const permit of permits) if (permit.endMs > nowMs) permit.endMs = permit.limit.endOf(nowMs);
+    for (const permit of permits)
+      if (permit.endMs > nowMs) permit.endMs = permit.limit.endOf(nowMs);
     const needed = hold.taken.filter(({ policy }) => !policy.shadow);
     const hasCost = (one: Target) => one.limits.some(({ unit }) => costIn(one, unit) > 0);
     if (!this.isUnchanged(hold) || !needed.some(hasCost)) return undefined;

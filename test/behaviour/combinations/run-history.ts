@@ -21,6 +21,7 @@ interface Open {
   readonly held: Held;
   readonly hold: Hold;
   readonly tried: Hold | undefined;
+  readonly door: number;
 }
 
 /** Returns undefined if the history keeps all promises; otherwise its steps, the fault and the command to replay it. */
@@ -148,7 +149,11 @@ class Runner {
       const open = this.#take(ask, answer, { ttlMs, holdsPermits: kind === "reserve" });
       const id = answer.id ?? ask.id;
       if (open !== undefined && id !== undefined)
-        this.#open.push({ ...open, held: { id, requests, ttlMs: answer.ttlMs } });
+        this.#open.push({
+          ...open,
+          held: { id, requests, ttlMs: answer.ttlMs },
+          door: this.#door - 1,
+        });
       const waitMs = answer.retryAfterMs ?? Number.POSITIVE_INFINITY;
       if (answer.allowed) return;
       assert.ok(!isDue, "denied after waiting as told");
@@ -189,7 +194,7 @@ class Runner {
     if (!result.allowed) this.#take(ask, result, options);
   }
 
-  #settle({ hold, tried }: Omit<Open, "held">, used: Cost | undefined): boolean {
+  #settle({ hold, tried }: Pick<Open, "hold" | "tried">, used: Cost | undefined): boolean {
     if (this.#hasCandidate(tried)) this.#candidates.settle(tried, used);
     return this.#model.settle(hold, used);
   }
@@ -203,6 +208,8 @@ class Runner {
     const open = this.#open.at(-1 - step.back);
     if (open === undefined) return;
     const { ask, held, hold, tried } = open;
+    // With gossip, only the node that decided a call has its id.
+    if (this.#kind.coordination === "gossip") this.#door = open.door;
     const call = { requests: hold.requests, id: held.id };
     if (step.kind === "settle") {
       // The units of a refund may have been those of this call, so its settlement has no certain effect.
@@ -260,4 +267,7 @@ class Runner {
 }
 
 /** The fields of an answer in the report of a fault. */
-const SHOWN = "allowed shadow limitName remaining retryAfterMs source settled plan limits name candidate parts".split(" ");
+const SHOWN =
+  "allowed shadow limitName remaining retryAfterMs source settled plan limits name candidate parts".split(
+    " ",
+  );

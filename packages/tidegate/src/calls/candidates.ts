@@ -94,7 +94,9 @@ export class Candidates {
     // An override may have begun since the candidate was charged.
     const isTried = (_: unknown, index: number) => {
       const { policy, plan, limits } = requests[index]!;
-      return (plan ?? limits) === undefined && this.#entries.candidateOf(this.#entries.find(policy));
+      return (
+        (plan ?? limits) === undefined && this.#entries.candidateOf(this.#entries.find(policy))
+      );
     };
     const tried = {
       id: held.id,

@@ -139,15 +139,24 @@ function decideList(list: PartList, options: CheckOptions | undefined): Eventual
     throw requestError("id", "left out if chargeDenied is set", id);
   const { parts } = list;
   if (list.isBlocked && !chargeDenied) return list.reported();
-  if (parts.length === 1 && id === undefined && !chargeDenied) {
-    const [part] = parts as [CallPart];
-    return onceThere(part.store.decide(part.policy, part.key, part.cost, true), (decision) => {
-      part.decision = decision;
-      return list.reported();
-    });
+  if (parts.length === 1 && id === undefined && !chargeDenied)
+    return onceThere(decidePart(parts[0]!), () => list.reported());
+  // A cost of 0 is a look. A take would store the keys under its limits.
+  if (id === undefined && parts.every(({ cost }) => cost === 0)) {
+    const looks = parts.map((part) => decidePart(part));
+    return looks.some((look) => "then" in look)
+      ? Promise.all(looks).then(() => list.reported())
+      : list.reported();
   }
   const record = id === undefined ? undefined : { id, ttlUs: list.idTtlUs, fresh: false };
   return onceThere(take(parts, { record, chargeDenied }), () => list.reported());
+}
+
+function decidePart(part: CallPart): Eventual<Decision> {
+  return onceThere(part.store.decide(part.policy, part.key, part.cost, true), (decision) => {
+    part.decision = decision;
+    return decision;
+  });
 }
 
 /** Decides if the memory of one store can. */

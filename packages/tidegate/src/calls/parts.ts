@@ -187,7 +187,9 @@ function decisionOf({ entry, target, parts }: Resolved): Decision | undefined {
 function combineUnits(parts: readonly CallPart[]): Decision | undefined {
   const decisions = parts.map(withRetryHint);
   const isKnown = !decisions.includes(undefined) || decisions.some((one) => one?.allowed === false);
-  return isKnown ? combine(decisions, ({ remaining, limit }) => remaining / (limit || 1)) : undefined;
+  return isKnown
+    ? combine(decisions, ({ remaining, limit }) => remaining / (limit || 1))
+    : undefined;
 }
 
 /** Combines decisions. If all admit, the numbers are those of the lowest rank. */

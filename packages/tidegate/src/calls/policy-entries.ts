@@ -97,7 +97,12 @@ export class PolicyEntries {
     const tried = candidate === undefined ? [] : [candidate];
     const entryOf = (own: LimitSet[], others: LimitSet[], before?: LimiterPolicy) => {
       const units = unitsIn(own, before?.store === store ? before.units.values() : [], others);
-      return createEntry(own[0]!, own === sets ? overrides : undefined, { store, choose, units, plans });
+      return createEntry(own[0]!, own === sets ? overrides : undefined, {
+        store,
+        choose,
+        units,
+        plans,
+      });
     };
     this.#entries.set(name, entryOf(sets, tried, this.#entries.get(name)));
     this.#changed(name, candidate && entryOf(tried, sets, this.#candidates.get(name + CANDIDATE)));

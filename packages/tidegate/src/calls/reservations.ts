@@ -53,7 +53,9 @@ export function createReservations(context: CallContext): Reservations {
   function reserve(requests: Requests, options?: ReserveOptions, willRetry = false) {
     const list = new PartList(context, requests);
     if (!willRetry) list.joinBlocks();
-    else for (const part of list.parts) if (part.policy.blockUs) part.policy = withoutBlock(part.policy);
+    else
+      for (const part of list.parts)
+        if (part.policy.blockUs) part.policy = withoutBlock(part.policy);
     const parts = list.isBlocked ? [] : list.parts;
     const fresh = options?.id === undefined;
     validateId(options?.id);
