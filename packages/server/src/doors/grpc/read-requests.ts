@@ -47,7 +47,9 @@ interface RequestFields {
 
 /** Reads a CheckLimitRequest. */
 export function decodeCheckRequest(bytes: Buffer): CallInput {
-  return inputOf(readFields(new WireReader(bytes)));
+  const fields = readFields(new WireReader(bytes));
+  // A plain check needs no copy.
+  return (fields.requests ?? fields.milliseconds) === undefined ? fields : inputOf(fields);
 }
 
 /** Reads a GetStatusRequest or ResetRequest. */
