@@ -89,14 +89,15 @@ export function libraryWorld(
     const timer = createManualTimer(clock, idle);
     const names = Array.from({ length: nodes }, (_, index) => `node-${index + 1}`);
     const limiters = connect(names).map((transport, index) => {
-      const random = createSeededRandom(seed + index);
+      // It depends on the time alone, so that a look does not shift the later numbers.
+      const next = () => chance(createSeededRandom(clock.now() / 1_000 + 7_919 * (seed + index)));
       return createLimiter({
         policies,
         coordination,
         store,
         clock,
         timer,
-        random: { next: () => chance(random) },
+        random: { next },
         telemetry: { warned() {} },
         gossip: coordination === "gossip" ? gossip({ transport, interval: "250ms" }) : undefined,
       });

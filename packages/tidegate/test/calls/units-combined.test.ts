@@ -23,9 +23,14 @@ for (const coordination of ["central", "hybrid"] as const) {
   test(`${coordination}: a shadow policy takes no unit if one of them denies`, async () => {
     const clock = createManualClock();
     const ai = { limits: [requests, tokens], shadow: true, coordination };
-    const { limiter } = createTestLimiter({ ai }, { clock, store: createSharedStore(clock) });
-    assert.equal((await limiter.check({ ...ann, cost: { tokens: 80 } })).shadow, false);
-    assert.equal((await limiter.check({ ...ann, cost: { tokens: 80 } })).shadow, true);
+    const store = createSharedStore(clock);
+    const { limiter, timer } = createTestLimiter({ ai }, { clock, store });
+    for (const shadow of [false, true]) {
+      const decision = limiter.check({ ...ann, cost: { tokens: 80 } });
+      // A lease is requested after a pause.
+      await timer.advanceMs(20);
+      assert.equal((await decision).shadow, shadow);
+    }
     assert.deepEqual(await left(limiter), [9, 20]);
   });
 }

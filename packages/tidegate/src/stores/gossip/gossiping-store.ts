@@ -260,6 +260,7 @@ export class GossipingStore implements Store {
     // `policy` may come from equalShareOf(), with smaller limits. Publish the whole ones.
     this.#publisher.startWindows(key, this.#policyOf(key) ?? policy);
     key.units += units;
+    this.#publisher.forgetRefunds(key);
     // This node may spend a refund at once.
     key.allowance -= units;
   }

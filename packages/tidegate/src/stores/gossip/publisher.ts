@@ -114,6 +114,14 @@ export class Publisher {
     }
   }
 
+  /** Keeps the count of each window at 0 or more. A refund of other nodes' units would hide later units of this one. */
+  forgetRefunds({ units, windows }: CountedKey): void {
+    for (const window of windows) {
+      window.baseBefore -= Math.max(window.base - units, 0);
+      window.base = Math.min(window.base, units);
+    }
+  }
+
   /** Updates the demand of a key: an average over the horizon, and 0 after two horizons without a request. */
   #updateDemand(key: CountedKey, kept: number, elapsedUs: number, now: number): void {
     if (key.requested > 0) key.demandAt = now;

@@ -168,6 +168,26 @@ test("reserved, settled and refunded units count on all nodes", async () => {
   assert.deepEqual(await remaining(cluster, "api"), [80, 80, 80]);
 });
 
+test("a refund of another node's units hides no later units", async () => {
+  const cluster = await createCluster({ api: { limits: day(100) } });
+  const request = { policy: "api", key: "k", cost: 10 };
+  await cluster.nodes[0]!.limiter.check(request);
+  assert.deepEqual(await remaining(cluster, "api"), [90, 90, 90]);
+  await cluster.nodes[1]!.limiter.refund(request);
+  assert.deepEqual(await remaining(cluster, "api"), [100, 100, 100]);
+  await cluster.nodes[1]!.limiter.check(request);
+  assert.deepEqual(await remaining(cluster, "api"), [90, 90, 90]);
+});
+
+test("a candidate with units counts on all nodes", async () => {
+  const candidate = [fixedWindow({ unit: "tokens", limit: 900, window: "1d" })];
+  const cluster = await createCluster({ api: { limits: day(100), candidate } });
+  const request = { policy: "api", key: "k", cost: { tokens: 30 } };
+  await cluster.nodes[0]!.limiter.check(request);
+  assert.deepEqual(await remaining(cluster, "api"), [99, 99, 99]);
+  assert.equal((await cluster.nodes[2]!.limiter.peek(request)).candidate?.remaining, 870);
+});
+
 test("refunded units are available at once on the node that refunded them", async () => {
   const cluster = await createCluster({ api: { limits: day(10) } });
   const { limiter } = cluster.nodes[0]!;
