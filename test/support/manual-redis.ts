@@ -41,6 +41,6 @@ export function onManualClock(script: string): Script {
       /call\('PEXPIREAT', ([\w.]+), (?:\w+|expiryText\([^)]*\))\)/g,
       "call('PEXPIRE', $1, '3600000')",
     )
-    .replaceAll(/'PXAT', expiryOf\([^)]+\)/g, "'PX', '3600000'");
+    .replaceAll(/'PX', ttlOf\([^)]+\)/g, "'PX', '3600000'");
   return { text, sha: createHash("sha1").update(text).digest("hex") };
 }

@@ -109,8 +109,11 @@ export function giveBack(
     }
     const last = placeOf(given, Math.max(markOf(limit, state), now));
     const size = give(limit, state, own, mark === undefined ? takenAt : instantOf(given, mark));
+    // No receipt lies behind the units taken last, so their refund moves none. Most keys then never get a refund.
+    // Units that return within a microsecond can have the same mark as later ones.
+    const isLast = mark === last && "wholeUs" in limit && limit.wholeUs > 0 && given.places.length === 0;
     // A receipt may cover some of the units taken last. With the refund placed before them, they return earlier too.
-    addRefund(given, mark ?? last - size, size, now);
+    if (!isLast) addRefund(given, mark ?? last - size, size, now);
   });
 }
 

@@ -2,7 +2,8 @@
 
 import type { TidegateError } from "../errors.ts";
 import { invalid, show } from "../options/problem.ts";
-import type { Part, TakeCommand } from "../ports/store.ts";
+import { hasOnlyPermits } from "../ports/parts.ts";
+import type { HeldCommand, Part, TakeCommand } from "../ports/store.ts";
 
 /** Returns a text that identifies a request. The first policy and key are missing: they are in the record's name. */
 export function askedOf(
@@ -29,4 +30,9 @@ export function limitsOf(parts: readonly Part[]): string {
 export function reusedId(id: string): TidegateError {
   const got = `${show(id)}, which was used before with another cost or other keys`;
   return invalid({ path: ["id"], expected: "unique to one request", got }, "INVALID_REQUEST");
+}
+
+/** Whether a command must look for records. Permits alone have no estimate to settle. */
+export function needsRecords({ kind, parts }: HeldCommand): boolean {
+  return kind === "extend" || !parts.every(({ policy }) => hasOnlyPermits(policy));
 }

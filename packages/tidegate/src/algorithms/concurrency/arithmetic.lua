@@ -3,12 +3,22 @@
 
 local max, min, call, now, NEVER, MAKE, CHUNK = ...
 
-local function score(instant) return string.format('%.0f', instant) end
+-- The last score as text. The permits of a call end at the same instant.
+local scored, scoreText
+
+local function score(instant)
+  if instant ~= scored then scored, scoreText = instant, string.format('%.0f', instant) end
+  return scoreText
+end
 
 local function unitsOf(member) return tonumber(string.match(member, '^(%d+):')) end
 
 -- Reads again when the first and the last permit end.
 local function settleEnds(limit, s, at)
+  if s[at] == 0 then
+    s[at + 1], s[at + 2], s[at + 3] = 0, 0, 0
+    return
+  end
   local key = limit.entries
   local first = call('ZRANGE', key, limit.skip or 0, limit.skip or 0, 'WITHSCORES')
   local last = first[2] and call('ZREVRANGE', key, 0, 0, 'WITHSCORES') or first
@@ -76,7 +86,8 @@ function MAKE.cc()
     take = function(limit, s, at, units, permit)
       if not permit then return end
       local ends = now + limit.window
-      addMember(limit.entries, ends, string.format('%d:', units) .. permit, permit)
+      if units == 1 then call('ZADD', limit.entries, score(ends), '1:' .. permit)
+      else addMember(limit.entries, ends, string.format('%d:', units) .. permit, permit) end
       limit.renewed = true
       if s[at] == 0 then s[at + 1] = ends else s[at + 1] = min(s[at + 1], ends) end
       s[at], s[at + 2], s[at + 3] = s[at] + units, max(s[at + 2], ends), max(s[at + 3], limit.window)
@@ -94,10 +105,15 @@ function MAKE.cc()
       return unitsOf(member), tonumber(call('ZSCORE', limit.entries, member))
     end,
     release = function(limit, s, at, id)
-      local member = memberOf(limit, s, at, id)
-      if not member then return false end
-      call('ZREM', limit.entries, member, '0:' .. id)
-      s[at] = s[at] - unitsOf(member)
+      if s[at] == 0 then return false end
+      local units = call('ZREM', limit.entries, '1:' .. id)
+      local member = units == 0 and memberOf(limit, s, at, id)
+      if member then
+        call('ZREM', limit.entries, member, '0:' .. id)
+        units = unitsOf(member)
+      end
+      if units == 0 then return false end
+      s[at] = s[at] - units
       settleEnds(limit, s, at)
       return true
     end,

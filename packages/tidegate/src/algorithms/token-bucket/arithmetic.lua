@@ -57,7 +57,8 @@ function MAKE.tb()
       local spareUs = spare * limit.whole + (product - sparePart) / limit.units
       local more = 0
       if s[at + 1] % limit.units > sparePart then more = 1 end
-      return max(untilFullUs - spareUs + more, 0)
+      local wait = untilFullUs - spareUs + more
+      return wait > 0 and wait or 0
     end,
     take = function(limit, s, at, units) pushBucket(limit, s, at, units, limit.capacity) end,
     charge = function(limit, s, at, units)
@@ -93,8 +94,7 @@ function MAKE.tb()
     end,
     reset = function(limit, s, at)
       local untilFullUs = s[at] - now
-      if untilFullUs < 0 then return 0 end
-      if s[at + 1] % limit.units > 0 then return untilFullUs + 1 end
+      if s[at + 1] % limit.units > 0 and untilFullUs >= 0 then return untilFullUs + 1 end
       return untilFullUs
     end,
   }

@@ -18,7 +18,7 @@ import {
   type TakeCommand,
 } from "../../ports/store.ts";
 import { outcomeOf, type PartAnswer, standingOf } from "../part-answer.ts";
-import { askedOf, limitsOf, reusedId } from "../request-identity.ts";
+import { askedOf, limitsOf, needsRecords, reusedId } from "../request-identity.ts";
 import type { KeySpace } from "./key-space.ts";
 import { hasBucket, MemoryKeys } from "./memory-keys.ts";
 import { nameOfRecord, Recorded, type RecordedPart } from "./recorded-answers.ts";
@@ -223,8 +223,10 @@ export class MemoryCommands {
   }
 
   /** Returns the records under an id that took units and have not been undone. */
-  #findReserved({ parts, id }: HeldCommand, now: number): Reserved[] {
+  #findReserved(command: HeldCommand, now: number): Reserved[] {
+    const { parts, id } = command;
     const reserved: Reserved[] = [];
+    if (!needsRecords(command)) return reserved;
     let byName: Map<string, Part> | undefined;
     for (const first of parts) {
       const record = this.#records.find(nameOfRecord(first, id), now);

@@ -6,7 +6,7 @@ import { memoize } from "../../policy/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { hasOnlyPermits, isPlainTake, partsOf } from "../../ports/parts.ts";
 import type { Command, LeaseCommand, Outcome, Part, Thenable } from "../../ports/store.ts";
-import { askedOf } from "../request-identity.ts";
+import { askedOf, needsRecords } from "../request-identity.ts";
 import { escapeText } from "./key.ts";
 
 /** A check or another command that waits for its answer. */
@@ -61,14 +61,15 @@ export function writeCommand(
       ? [pending.consume && pending.cost > 0 ? "t" : "p"]
       : argumentsOf(command, recordOf);
   list.push(letter, parts.length, args.length);
-  const id = command !== undefined && "id" in command ? command.id : undefined;
+  const isHeld = command !== undefined && "id" in command;
+  const id = isHeld && needsRecords(command) ? command.id : undefined;
   const records = new Set<number>();
   for (const [index, part] of parts.entries()) {
     const { shadow } = part.policy;
     // A part in shadow mode may have been admitted without a permit.
     list.push(keys[index]!.position, letter === "e" && shadow ? 0 : part.cost);
     const record = id === undefined ? 0 : recordOf(part, id);
-    list.push(id === undefined ? Number(shadow) : records.has(record) ? 0 : record);
+    list.push(!isHeld ? Number(shadow) : records.has(record) ? 0 : record);
     records.add(record);
   }
   list.push(...args);

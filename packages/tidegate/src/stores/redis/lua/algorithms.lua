@@ -11,7 +11,7 @@
 --   charge(limit, s, at, units)           takes units even if none are left, up to twice the capacity
 --   give(limit, s, at, units, mark)       gives back units; a bucket returns by how many us later units return earlier
 --   consumed(limit, s, at)                units in use
---   reset(limit, s, at)                   us until the state is as if never used
+--   reset(limit, s, at)                   us until the state is as if never used; below 0 if that has passed
 --   mark                                  offset of the number that identifies units just taken; 0 if left out
 -- Each kind is created on first use: a call needs only a few.
 

@@ -35,4 +35,4 @@ end
 -- The first level: plain checks of short policies.
 if isShort then runKeys(runShortCheck) end
 
-return policy, isShort, commands, policies, keyCount, values, runKeys
+return policy, isShort, commands, policies, keyCount, values, index, runKeys

@@ -1,11 +1,11 @@
 -- The last level: all commands, for any policy and value. Twin of memory/memory-commands.ts: a differential test keeps
 -- the two equal, so change both sides.
 
-local now, reply, filled, ceil, max, min, sub, call, policies, values, commands, runKeys, readLeaseRequest, noteDemand,
-  grantOf, historyEnd, NEVER, KINDS, drop, NO_EXTRAS, absentOf, blockedFor, block, noteOf, releaseAbsent, stateOf,
-  lookAt, answerNote, runChecks, placeTaken, historyOf, writeAll, TAKEN, HOLDS, isBucket, peek, takeFrom, charge,
-  giveBack, keepRefunds, findPermit, changePermit, append, loadRecords, readRecord, partText, writeRecord, changeRecord,
-  readPart, receiptOf, layoutOf, carryReceipt = ...
+local now, reply, filled, ceil, max, min, sub, call, commands, index, runKeys, readLeaseRequest, noteDemand, grantOf,
+  historyEnd, NEVER, KINDS, drop, NO_EXTRAS, absentOf, blockedFor, block, noteOf, releaseAbsent, layoutOf, carryReceipt,
+  placeTaken, historyOf, writeAll, policyOf, states, stateOf, lookAt, answerNote, runChecks, TAKEN, HOLDS, isBucket,
+  peek, takeFrom, charge, giveBack, keepRefunds, findPermit, changePermit, append, loadRecords, readRecord, partText,
+  writeRecord, changeRecord, readPart, repeatNumbers, receiptOf = ...
 
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000
@@ -15,11 +15,6 @@ local DENIAL_US = 10000000
 -- The commands. A part takes three places: for the part at index i, list[i] is the position of its key in KEYS, and
 -- list[i + 1] its cost. The functions below receive the indexes of the first and the last part of a command.
 local list = commands and cjson.decode(commands) or { 0 }
--- The keys of the commands, by position.
-local entries = {}
-
-local function stateAt(i) return stateOf(entries[list[i]]) end
-local function policyAt(i) return entries[list[i]].policy end
 
 local function push(number)
   filled = filled + 1
@@ -30,7 +25,7 @@ end
 local function answerStanding(status, first, last, hasCosts)
   if status then push(status) end
   for i = first, last, 3 do
-    local state = lookAt(entries[list[i]])
+    local state = states[list[i]] or lookAt(list[i])
     append(state, 0, peek(state, hasCosts and list[i + 1] or 0))
   end
 end
@@ -44,27 +39,37 @@ local function pushLongStatus(status, instant, units, ends)
 end
 
 -- Repeats a recorded answer. It becomes a denial if its units were given back, or if its permit has ended.
-local function repeatAnswer(number, known, first, last, permit, asked, hash)
-  if known.asked ~= asked then return push(2) end
-  local isOver, answers, position, units, ends = known.status == 'U', {}, known.from, nil, NEVER
+-- Returns false if there is no record.
+local function repeatAnswer(number, first, last, permit, asked, hash)
+  local status, recordEnds, _, at, from, to, ownAsked, ownHash = readRecord(number)
+  if not status then return false end
+  if ownAsked ~= asked then
+    push(2)
+    return true
+  end
+  local isOver, position, units, ends = status == 'U', from, nil, NEVER
   for i = first, last, 3 do
-    if position >= known.to then break end
-    local after, _, _, _, answer = readPart(number, position)
-    position, answers[#answers + 1] = after, answer
-    if permit ~= '' and answer[1] >= HOLDS and policyAt(i).hasPermits then
-      local own, its = findPermit(stateAt(i), permit)
+    if position >= to then break end
+    local after, _, _, _, flags = readPart(number, position)
+    position = after
+    if permit ~= '' and flags >= HOLDS and policyOf[list[i]].hasPermits then
+      local own, its = findPermit(stateOf(list[i]), permit)
       if not own then isOver = true elseif its < ends then units, ends = own, its end
     end
   end
-  local isAdmitted = not isOver and known.status ~= 'D'
-  if isOver or known.hash ~= hash then
-    pushLongStatus(isAdmitted and 4 or 3, isAdmitted and known.at or known.ends, isAdmitted and units, ends)
-    return answerStanding(nil, first, last, sub(asked, 1, 1) ~= '-')
+  local isAdmitted = not isOver and status ~= 'D'
+  if isOver or ownHash ~= hash then
+    pushLongStatus(isAdmitted and 4 or 3, isAdmitted and at or recordEnds, isAdmitted and units, ends)
+    answerStanding(nil, first, last, sub(asked, 1, 1) ~= '-')
+    return true
   end
-  pushLongStatus(isAdmitted and 7 or 6, known.at, units, ends)
-  for _, answer in ipairs(answers) do
-    for n = 1, #answer do push(answer[n]) end
+  pushLongStatus(isAdmitted and 7 or 6, at, units, ends)
+  while from < to do
+    local after, _, _, _, _, numbers = readPart(number, from)
+    repeatNumbers(number, numbers, after)
+    from = after
   end
+  return true
 end
 
 -- If a part holds the permit already, answers with the one that ends first, and returns true.
@@ -72,7 +77,7 @@ local function answerHeld(first, last, permit)
   local units, ends = nil, NEVER
   for i = first, last, 3 do
     local own, its = nil, nil
-    if policyAt(i).hasPermits then own, its = findPermit(stateAt(i), permit) end
+    if policyOf[list[i]].hasPermits then own, its = findPermit(stateOf(list[i]), permit) end
     if own and its < ends then units, ends = own, its end
   end
   if not units then return false end
@@ -81,14 +86,14 @@ local function answerHeld(first, last, permit)
   return true
 end
 
--- The waits of the parts of a take, and those of their limits, by index.
-local partWaits, limitWaits = {}, {}
+-- The waits of the parts of a take, those of their limits, and their stored forms; by index in the take.
+local partWaits, limitWaits, texts = {}, {}, {}
 
 -- Returns the longest wait of the parts that are not in shadow mode.
 local function peekAll(first, last)
   local longest = 0
   for i = first, last, 3 do
-    local state = stateAt(i)
+    local state = stateOf(list[i])
     local wait, waits = peek(state, list[i + 1])
     if wait > 0 then
       local blockUs = state.policy.blockUs
@@ -99,20 +104,23 @@ local function peekAll(first, last)
       end
       if list[i + 2] == 0 then longest = max(longest, wait) end
     end
-    partWaits[i], limitWaits[i] = wait, waits or false
+    local index = (i - first) / 3 + 1
+    partWaits[index], limitWaits[index] = wait, waits or false
   end
   return longest
 end
 
 -- Takes the costs of all parts, or none.
 local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, asked, hash)
-  local known = number and readRecord(number)
-  if known then return repeatAnswer(number, known, first, last, permit, asked, hash) end
+  if number and repeatAnswer(number, first, last, permit, asked, hash) then return end
   if permit and permit ~= '' and not isFresh and answerHeld(first, last, permit) then return end
-  local longest, texts = peekAll(first, last), number and {}
-  push(longest == 0 and 1 or 0)
+  local longest, index = peekAll(first, last), 0
+  filled = filled + 1
+  reply[filled] = longest == 0 and 1 or 0
   for i = first, last, 3 do
-    local state, cost, wait, waits, from = stateAt(i), list[i + 1], partWaits[i], limitWaits[i], filled + 1
+    index = index + 1
+    local state, cost, from = states[list[i]], list[i + 1], filled + 1
+    local wait, waits = partWaits[index], limitWaits[index]
     if longest == 0 and wait == 0 then
       local refunds = receiptUs and receiptUs > 0 and keepRefunds(state, receiptUs)
       local units = (waits or refunds) and {}
@@ -122,11 +130,12 @@ local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, aske
     else
       append(state, 0, wait, waits)
     end
-    if texts then texts[#texts + 1] = partText(state, cost, from) end
+    if number then texts[index] = partText(state, cost, from) end
   end
   if not number then return longest end
   if longest > 0 then ttlUs = min(ttlUs, 1000 * ceil(longest / 1000), DENIAL_US) end
-  writeRecord(number, longest == 0 and 'A' or 'D', ttlUs, asked, hash, table.concat(texts))
+  local parts = index == 1 and texts[1] or table.concat(texts, '', 1, index)
+  writeRecord(number, longest == 0 and 'A' or 'D', ttlUs, asked, hash, parts)
 end
 
 local function takeOrCharge(first, last)
@@ -135,62 +144,61 @@ local function takeOrCharge(first, last)
   for n = start + 1, filled do reply[n] = nil end
   filled = start
   for i = first, last, 3 do
-    if list[i + 1] > 0 then charge(stateAt(i), list[i + 1]) end
+    if list[i + 1] > 0 then charge(stateOf(list[i]), list[i + 1]) end
   end
   answerStanding(0, first, last, true)
 end
 
 local function give(i, _, takenAt, marks, lacking, undone, deniedUs, number, ttlUs, asked, hash)
-  local before = undone and readRecord(undone)
-  if before then changeRecord(undone, 'U', min(before.ends, now + deniedUs)) end
-  local known = number and readRecord(number)
-  if known then return repeatAnswer(number, known, i, i, '', asked, hash) end
-  local state, from = stateAt(i), filled + 2
+  local status, ends = readRecord(undone or 0)
+  if status then changeRecord(undone, 'U', min(ends, now + deniedUs)) end
+  if number and repeatAnswer(number, i, i, '', asked, hash) then return end
+  local state, from = stateOf(list[i]), filled + 2
   local done = giveBack(state, list[i + 1], takenAt < 0 and NEVER or takenAt, marks, lacking)
   answerStanding(done and 1 or 0, i, i)
   if number then writeRecord(number, done and 'A' or 'D', ttlUs, asked, hash, partText(state, 0, from)) end
 end
 
--- Calls work(record, index of the same part in the command, rules, cost, answer) for the parts that a record took.
--- Returns the record; nil if there is none that took units and has not been undone.
+-- Calls work(index of the same part in the command, number, instant, ttl, rules, cost, flags, position of the answer)
+-- for the parts that an open record took. Returns its letter and its ttl; nil if it took nothing or was undone.
 local function eachReserved(number, first, last, work)
-  local known = readRecord(number)
-  if not known or known.status == 'U' then return nil end
-  local position, i, indexes, isAny = known.from, first, nil, false
-  while position < known.to do
-    local after, key, rules, cost, answer = readPart(number, position)
+  local status, _, ttlUs, at, position, to = readRecord(number)
+  if not status or status == 'U' then return nil end
+  local i, indexes, isAny = first, nil, false
+  while position < to do
+    local after, key, rules, cost, flags, from = readPart(number, position)
     -- Most settlements have the parts of their take, in the same order.
     if not indexes and (i > last or KEYS[list[i]] ~= key) then
       indexes = {}
       for n = first, last, 3 do indexes[KEYS[list[n]]] = n end
     end
-    if answer[1] % 2 == TAKEN then
+    if flags % 2 == TAKEN then
       local own = not indexes and i or indexes[key]
-      if own and known.status == 'A' then work(known, own, rules, cost, answer) end
+      if own and status == 'A' then work(own, number, at, ttlUs, rules, cost, flags, from) end
       isAny = true
     end
     position, i = after, i + 3
   end
-  return isAny and known or nil
+  return isAny and status, ttlUs
 end
 
-local function settlePart(known, i, rules, cost, answer)
+local function settlePart(i, number, at, _, rules, cost, flags, from)
   local actual = list[i + 1]
   if actual == cost or actual < 0 then return end
-  local state = stateAt(i)
+  local state = stateOf(list[i])
   if actual > cost then return charge(state, actual - cost) end
   local layout = rules == state.policy.rules and state.policy or layoutOf(rules)
   if not layout then return end
-  local marks, lacking = receiptOf(layout, cost, answer)
-  if layout ~= state.policy then marks, lacking = carryReceipt(layout, state.limits, cost, known.at, marks, lacking) end
-  giveBack(state, cost - actual, known.at, marks, lacking)
+  local marks, lacking = receiptOf(layout, cost, number, flags, from)
+  if layout ~= state.policy then marks, lacking = carryReceipt(layout, state.limits, cost, at, marks, lacking) end
+  giveBack(state, cost - actual, at, marks, lacking)
 end
 
 -- Whether a key holds a permit, if only under limits that are not in force. Changes nothing.
-local function holds(i, permit)
-  local state = lookAt(entries[list[i]])
+local function holds(state, permit)
   if state.policy.hasPermits and findPermit(state, permit) then return true end
-  for _, count in ipairs(state.extras.absentUntil > now and absentOf(state) or NO_EXTRAS) do
+  if state.extras.absentUntil <= now then return false end
+  for _, count in ipairs((absentOf(state))) do
     if count.limit.kind == 'cc' then
       -- Kvrocks may refuse this Redis key, see releaseAbsent().
       local isRead, units, ends = pcall(KINDS.cc.find, count.limit, count.s, 1, permit)
@@ -200,18 +208,44 @@ local function holds(i, permit)
   return false
 end
 
+-- Whether a stored key is under the rules of its policy, and none of its limits would write by advancing.
+local function isCurrent(state)
+  if state.extras ~= state.policy.extras then return false end
+  local limits, s, ats = state.limits, state.s, state.policy.ats
+  for i = 1, #limits do
+    local at = ats[i]
+    local isDue = limits[i].entries and (limits[i].kind ~= 'cc' or now >= s[at + 1] or s[at + 2] > now + s[at + 3])
+    if isDue then return false end
+  end
+  return true
+end
+
+-- Releases a permit. Returns false, and changes nothing, if the key does not hold it.
+local function release(position, permit)
+  local state = lookAt(position)
+  if state.policy.hasPermits and isCurrent(state) then
+    -- Without the search before it, a permit and its release take a fifth less time.
+    if not changePermit(state, 'release', permit) then return false end
+    for i = 1, #state.limits do
+      if state.limits[i].entries then state.limits[i].skip = false end
+    end
+    states[position] = state
+    return true
+  end
+  if not holds(state, permit) then return false end
+  local isReleased = changePermit(stateOf(position), 'release', permit)
+  return releaseAbsent(stateOf(position), permit) or isReleased
+end
+
 local function settle(first, last, permit)
   local done = 0
   for i = first, last, 3 do
-    local known = list[i + 2] > 0 and eachReserved(list[i + 2], first, last, settlePart)
-    if known then done = 1 end
-    if known and known.status == 'A' then changeRecord(list[i + 2], 'S') end
+    local status = list[i + 2] > 0 and eachReserved(list[i + 2], first, last, settlePart)
+    if status then done = 1 end
+    if status == 'A' then changeRecord(list[i + 2], 'S') end
   end
   for i = first, last, 3 do
-    if holds(i, permit) then
-      if changePermit(stateAt(i), 'release', permit) then done = 1 end
-      if releaseAbsent(stateAt(i), permit) then done = 1 end
-    end
+    if release(list[i], permit) then done = 1 end
   end
   answerStanding(done, first, last)
 end
@@ -219,18 +253,17 @@ end
 local function extend(first, last, permit, hasOnlyPermits)
   local held, isFound, isLost, isWhole = {}, false, false, hasOnlyPermits
   for i = first, last, 3 do
-    if holds(i, permit) and changePermit(stateAt(i), 'extend', permit) then held[i] = true
+    if holds(lookAt(list[i]), permit) and changePermit(stateOf(list[i]), 'extend', permit) then held[i] = true
     elseif list[i + 1] > 0 then isWhole = false end
   end
-  local function extendPart(known, i, _, _, answer)
-    if policyAt(i).hasBucket then keepRefunds(stateAt(i), known.ttlUs) end
-    if answer[1] >= HOLDS and policyAt(i).hasPermits and not held[i] then isLost = true end
+  local function extendPart(i, _, _, ttlUs, _, _, flags)
+    if policyOf[list[i]].hasBucket then keepRefunds(stateOf(list[i]), ttlUs) end
+    if flags >= HOLDS and policyOf[list[i]].hasPermits and not held[i] then isLost = true end
   end
   for i = first, last, 3 do
-    local known = list[i + 2] > 0 and eachReserved(list[i + 2], first, last, extendPart)
-    if known then isFound = true end
-    if known and known.status == 'S' then isLost = true
-    elseif known then changeRecord(list[i + 2], 'A', now + known.ttlUs) end
+    local status, ttlUs = eachReserved(list[i + 2], first, last, extendPart)
+    if status then isFound = true end
+    if status == 'S' then isLost = true elseif status then changeRecord(list[i + 2], 'A', now + ttlUs) end
   end
   local done = not isLost and (isFound or isWhole and next(held))
   answerStanding(done and 1 or 0, first, last)
@@ -268,14 +301,14 @@ local function lease(state, text, owed, returned)
 end
 
 local function reset(i)
-  local state = stateAt(i)
+  local state = stateOf(list[i])
   for _, limit in ipairs(state.limits) do
     if limit.entries then drop(limit.entries) end
   end
   for n = 1, state.policy.width do state.s[n] = 0 end
   -- Also if the key is missing: a full Redis accepts the write that follows.
   call('DEL', state.key)
-  state.isDeleted, state.extras = true, NO_EXTRAS
+  state.value, state.before, state.extras = false, 0, NO_EXTRAS
   local history = historyOf(state)
   history.resetAt, history.ends = now, max(history.ends, now + RECORD_US)
   answerStanding(1, i, i)
@@ -286,39 +319,23 @@ local COMMANDS = {
   t = take,
   c = takeOrCharge,
   p = function(i)
-    answerNote(noteOf(lookAt(entries[list[i]]), true))
+    answerNote(noteOf(lookAt(list[i]), true))
     answerStanding(0, i, i, true)
   end,
   b = function(i, _, us)
-    block(stateAt(i), us)
+    block(stateOf(list[i]), us)
     answerStanding(1, i, i)
   end,
   g = give,
   s = settle,
   e = extend,
-  l = function(i, _, ...) lease(stateAt(i), ...) end,
+  l = function(i, _, ...) lease(stateOf(list[i]), ...) end,
   z = reset,
 }
 
-local position = 0
-for _, named in ipairs(policies) do
-  local policy = named.general
-  for n, limit in ipairs(policy.limits) do
-    policy.kinds[n] = KINDS[limit.kind]
-    policy.hasBucket = policy.hasBucket or isBucket(limit)
-    policy.hasPermits = policy.hasPermits or limit.kind == 'cc'
-  end
-  for at = named.first, named.last do
-    position = position + 1
-    entries[position] = ARGV[at] == '' and { policy = policy, key = KEYS[position], value = values[position] }
-  end
-end
-
 -- Checks and leases that the earlier levels have left.
-runKeys(function(policy, key, value, text)
-  local entry = { policy = policy.general, key = key, value = value }
-  if sub(text, 1, 1) == 'l' then lease(stateOf(entry), text) else runChecks(entry, text) end
-  if entry.state then writeAll(entry.state) end
+runKeys(function(_, _, _, text)
+  if sub(text, 1, 1) == 'l' then lease(stateOf(index), text) else runChecks(index, text) end
   return true
 end)
 
@@ -331,6 +348,6 @@ while list[at] do
   COMMANDS[list[at]](first, last, unpack(list, last + 3, after - 1))
   at = after
 end
-for i = 1, #entries do
-  if entries[i] and entries[i].state then writeAll(entries[i].state) end
+for position = 1, #states do
+  if states[position] then writeAll(states[position]) end
 end

@@ -6,18 +6,20 @@
 -- of the merged count, the ids of the absent counts with ";" between them, "|", and their numbers. It is read only if
 -- the limits change. The choice and "@" come last, before the rules.
 
-local max, min, pack, match, sub, now, limitOf, readNumbers = ...
+local min, pack, match, sub, now, limitOf, readNumbers = ...
 
 -- Bytes before the text of the absent counts.
 local HEAD_SIZE = 33
 
--- Shared by all keys without extras. Extras are changed only after ownExtras().
-local NO_EXTRAS = { choice = '', blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '' }
+local function createExtras(choice, isShared)
+  return { choice = choice, blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '', isShared = isShared }
+end
+
+-- Keys without extras share these, and keys with a choice alone those of their policy. Change none but ownExtras().
+local NO_EXTRAS = createExtras('', true)
 
 local function ownExtras(state)
-  if state.extras == NO_EXTRAS then
-    state.extras = { choice = '', blockedUntil = 0, blockUs = 0, absentUntil = 0, text = '' }
-  end
+  if state.extras.isShared then state.extras = createExtras(state.extras.choice) end
   return state.extras
 end
 
@@ -75,10 +77,10 @@ local function absentOf(state)
   return extras.absent, extras.merged
 end
 
--- Sets the text before the numbers of a state, if it differs from the header of its policy.
-local function writeExtras(state)
+-- Returns the text before the numbers of a state, and its end; nil if it is the header of its policy.
+local function headOf(state)
   local extras, policy = state.extras, state.policy
-  local ends = max(extras.blockedUntil, extras.absentUntil)
+  local ends = extras.blockedUntil > extras.absentUntil and extras.blockedUntil or extras.absentUntil
   if ends == 0 and extras.choice == policy.choice then return end
   local head, text = (extras.choice == '' and '' or extras.choice .. '@') .. policy.rules .. '|', extras.text
   if extras.absent and extras.absentUntil > 0 then
@@ -91,11 +93,14 @@ local function writeExtras(state)
   if ends > 0 then
     head = '!' .. pack('<dddd', extras.blockedUntil, extras.blockUs, extras.absentUntil, #text) .. text .. head
   end
-  state.head, state.headEnds = head, ends
+  return head, ends
 end
 
 -- Returns the us until a key's block ends; 0 if it is not blocked.
-local function blockedFor(state) return max(state.extras.blockedUntil - now, 0) end
+local function blockedFor(state)
+  local left = state.extras.blockedUntil - now
+  return left > 0 and left or 0
+end
 
 -- Blocks a key, unless its block lasts longer.
 local function block(state, us)
@@ -105,7 +110,7 @@ end
 
 -- Stores the choice of a charge.
 local function choose(state)
-  if state.extras.choice ~= state.policy.choice then ownExtras(state).choice = state.policy.choice end
+  if state.extras.isShared then state.extras = state.policy.extras else state.extras.choice = state.policy.choice end
 end
 
 -- Returns the note for an answer, see main.lua; nil if it needs none.
@@ -115,4 +120,4 @@ local function noteOf(state, isPeek)
   return string.format('!%.0f ', blockedFor(state)) .. chosen
 end
 
-return NO_EXTRAS, readExtras, countId, readCounts, absentOf, writeExtras, blockedFor, block, choose, noteOf
+return NO_EXTRAS, createExtras, readExtras, countId, readCounts, absentOf, headOf, blockedFor, block, choose, noteOf

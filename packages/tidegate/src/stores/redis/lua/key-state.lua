@@ -11,7 +11,7 @@ local function isBucket(limit) return limit.kind == 'tb' and not limit.queues en
 -- Advances a key to now. Returns the longest wait of its block and its hard limits, and the waits above 0 by limit; nil
 -- if there are none.
 local function peek(state, cost)
-  local longest, waits, limits, s = blockedFor(state), nil, state.limits, state.s
+  local longest, waits, limits, s = state.extras.isShared and 0 or blockedFor(state), nil, state.limits, state.s
   local kinds, ats = state.policy.kinds, state.policy.ats
   for i = 1, #limits do
     local limit, kind, at = limits[i], kinds[i], ats[i]
@@ -20,7 +20,7 @@ local function peek(state, cost)
     if wait > 0 then
       waits = waits or {}
       waits[i] = wait
-      if not limit.soft then longest = max(longest, wait) end
+      if not limit.soft and wait > longest then longest = wait end
     end
   end
   return longest, waits
@@ -42,7 +42,7 @@ local function takeFrom(state, cost, permit, taken)
     if units > 0 then kinds[i].take(limit, s, ats[i], units, permit) end
     if taken then taken[i] = units end
   end
-  if cost > 0 then choose(state) end
+  if cost > 0 and state.extras ~= state.policy.extras then choose(state) end
 end
 
 local function charge(state, units)
@@ -65,10 +65,12 @@ local function giveBack(state, units, takenAt, marks, lacking)
     local own, mark = lacking and units - lacking[i] or units, marks and marks[i]
     kind.advance(limit, s, at)
     if own > 0 and history and isBucket(limit) then
-      local refunds = refundsOf(state)[i]
-      local last = placeOf(refunds, max(s[at], now))
-      local size = kind.give(limit, s, at, own, mark and instantOf(refunds, mark) or takenAt)
-      addRefund(refunds, mark or last - size, size)
+      local refunds, full = history.refunds and history.refunds[i], s[at] > now and s[at] or now
+      local last = refunds and placeOf(refunds, full) or full
+      local size = kind.give(limit, s, at, own, mark and (refunds and instantOf(refunds, mark) or mark) or takenAt)
+      -- See isLast in key-state.ts.
+      local isLast = mark == last and limit.whole > 0 and not (refunds and refunds.places[1])
+      if size > 0 and not isLast then addRefund(refundsOf(state)[i], mark or last - size, size) end
     elseif own > 0 then
       kind.give(limit, s, at, own, mark or takenAt)
     end

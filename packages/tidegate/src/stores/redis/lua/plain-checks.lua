@@ -1,18 +1,17 @@
--- The third level: plain checks of any policy. A state is { policy, key, limits, s, value, ends, history }: s has the
--- numbers of all limits, those of limit i from policy.ats[i] on; `value` is the value in Redis, if there is any;
--- `history` is the text that follows the numbers, and `ends` its end. A key with extras (see extras.lua) also has
--- `head`, the text before the numbers, and `headEnds`, its end.
+-- The third level: plain checks of any policy. A state is { policy, key, limits, s, value, before }: s has the numbers
+-- of all limits, those of limit i from policy.ats[i] on; `value` is the value in Redis, if there is any; `before` is an
+-- instant that its expiry covers, or 0. The last level adds `extras` and `history`.
 
-local max, pack, unpackNumbers, find, sub, call, LARGEST, now, reply, filled, expiryText, write, policies,
+local pack, unpackNumbers, find, sub, call, LARGEST, now, reply, filled, expiryText, write, policies,
   runKeys, readPolicy = ...
 
 -- More numbers than any stored value has, but fewer than Lua can unpack at once (about 8,000).
 local MAX_NUMBERS = 7000
 
 -- Reads the numbers of a state; nil if one of them is out of range.
-local function readNumbers(width, value, position)
+local function readNumbers(width, value, position, format)
   if width > MAX_NUMBERS then return nil end
-  local numbers = { unpackNumbers('<' .. string.rep('d', width), value, position) }
+  local numbers = { unpackNumbers(format or '<' .. string.rep('d', width), value, position) }
   numbers[width + 1] = nil
   for i = 1, width do
     if not (numbers[i] >= 0 and numbers[i] < LARGEST) then return nil end
@@ -20,27 +19,33 @@ local function readNumbers(width, value, position)
   return numbers
 end
 
-local function freshNumbers(policy)
-  local s = {}
-  for i = 1, policy.width do s[i] = 0 end
-  return s
+local function freshNumbers(policy) return { unpack(policy.zeros) } end
+
+-- Returns the instant from which the numbers of a key are as if never used; 0 if no limit has one.
+local function unusedFrom(policy, s)
+  local unused, limits, kinds, ats = 0, policy.limits, policy.kinds, policy.ats
+  for i = 1, #limits do
+    local us = kinds[i].reset(limits[i], s, ats[i])
+    if us ~= 0 and now + us > unused then unused = now + us end
+  end
+  return unused
 end
 
 -- Writes a key if it has changed. A new key that is still unused is not written.
-local function writeState(state)
+-- `head` replaces the header, `tail` follows the numbers, and both are of no use from `ends` on.
+local function writeState(state, head, tail, ends)
   local policy, limits, s = state.policy, state.limits, state.s
-  local longest, renewed = 0, state.isDeleted
-  for i = 1, #limits do
-    longest = max(longest, policy.kinds[i].reset(limits[i], s, policy.ats[i]))
-    renewed = renewed or limits[i].renewed
-  end
-  local value = pack(policy.format, policy.header, unpack(s)) .. state.history
-  local unused, ends = now + longest, state.ends
-  if state.head then value, ends = state.head .. sub(value, policy.offset), max(ends, state.headEnds) end
-  if (value == state.value and not renewed) or (max(unused, ends) == now and not state.value) then return end
-  write(state.key, value, max(unused, ends))
-  for i = 1, #limits do
-    local entries = limits[i].entries
+  local value, unused, renewed = pack(policy.format, policy.header, unpack(s)), unusedFrom(policy, s), false
+  if head then value = head .. sub(value, policy.offset) end
+  if tail then value = value .. tail end
+  if unused < now then unused = now end
+  if ends < unused then ends = unused end
+  for i = 1, policy.hasEntries and #limits or 0 do renewed = renewed or limits[i].renewed end
+  if (value == state.value and not renewed) or (ends == now and not state.value) then return end
+  write(state.key, value, ends, state.before)
+  for i = 1, policy.hasEntries and #limits or 0 do
+    -- A log or a set of permits without units is gone.
+    local entries = s[policy.ats[i]] > 0 and limits[i].entries
     if entries then call('PEXPIREAT', entries, expiryText(unused)) end
   end
 end
@@ -87,8 +92,10 @@ if isInCalendar then
     if find(text, '^l') or (value and (#value ~= policy.length or find(value, policy.header, 1, true) ~= 1)) then
       return false
     end
-    local s = value and readNumbers(policy.width, value, policy.offset) or freshNumbers(policy)
-    local state = { policy = policy, key = key, limits = policy.limits, s = s, value = value, ends = 0, history = '' }
+    local s = value and readNumbers(policy.width, value, policy.offset, policy.numbersFormat)
+    local before = s and unusedFrom(policy, s) or 0
+    s = s or freshNumbers(policy)
+    local state = { policy = policy, key = key, limits = policy.limits, s = s, value = value, before = before }
     local isWritten = false
     for peek, digits in string.gmatch(text, '(%??)(%d+)') do
       local cost = tonumber(digits)
@@ -96,9 +103,9 @@ if isInCalendar then
       check(policy, isLook and { unpack(s) } or s, cost, peek == '')
       isWritten = isWritten or not isLook
     end
-    if isWritten then writeState(state) end
+    if isWritten then writeState(state, nil, nil, 0) end
     return true
   end)
 end
 
-return isInCalendar, readNumbers, freshNumbers, writeState, check
+return isInCalendar, readNumbers, freshNumbers, unusedFrom, writeState, check

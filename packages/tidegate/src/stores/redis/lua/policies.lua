@@ -60,6 +60,7 @@ end
 local function readPolicy(rules, capacities)
   local policy = {
     rules = rules, header = rules .. '|', choice = '', blockUs = 0, limits = {}, kinds = {}, ats = {}, width = 0,
+    zeros = {},
   }
   if find(rules, '@', 1, true) then policy.choice, policy.rules = match(rules, '^(.*)@(.*)$') end
   if find(capacities, '!', 1, true) then
@@ -78,7 +79,9 @@ local function readPolicy(rules, capacities)
     policy.width = policy.width + limit.width
   end
   policy.offset, policy.length = #policy.header + 1, #policy.header + 8 * policy.width
-  policy.format = '<c' .. #policy.header .. string.rep('d', policy.width)
+  local doubles = string.rep('d', policy.width)
+  policy.format, policy.numbersFormat = '<c' .. #policy.header .. doubles, '<' .. doubles
+  for i = 1, policy.width do policy.zeros[i] = 0 end
   return policy
 end
 

@@ -1,7 +1,7 @@
 -- Refunds: units given back to a token bucket while units taken later are in use. These later units then return
 -- earlier, and their marks must allow for it. Twin of algorithms/refunds.ts.
 
-local max, pack, sub, now, readHistory, idOf, historyText, readNumbers, writeState, writeExtras = ...
+local max, pack, sub, now, readHistory, idOf, historyText, readNumbers, writeState, headOf = ...
 
 -- Maximum of separate refunds per limit. Beyond that, the two nearest are merged.
 local MAX_REFUNDS = 64
@@ -58,17 +58,16 @@ end
 -- Reads the refunds of a key by limit. Stored are the id of the rules, then for each limit the sum of old refunds, the
 -- number of separate ones, and the place and size of each. A limit without readable refunds gets none. Under other
 -- rules each limit gets the largest sum; carry() in memory/key-histories.ts says why.
-local function readRefunds(state, at)
-  local value = state.value
-  local width = (#value - at - 7) / 8
-  local numbers, list, n, most = width > 0 and readNumbers(width, value, at + 8) or {}, {}, 1, 0
+local function readRefunds(state, value)
+  local width = (#value - 8) / 8
+  local numbers, list, n, most = width > 0 and readNumbers(width, value, 9) or {}, {}, 1, 0
   while numbers[n + 1] and n + 1 + 2 * numbers[n + 1] <= width do
     local refunds, count = createRefunds(), numbers[n + 1]
     refunds.passed = numbers[n]
     for k = 1, count do refunds.places[k], refunds.sizes[k] = numbers[n + 2 * k], numbers[n + 2 * k + 1] end
     list[#list + 1], n, most = refunds, n + 2 + 2 * count, max(most, totalOf(refunds))
   end
-  if sub(value, at, at + 7) == idOf(state.policy) and #list == #state.limits then return list end
+  if sub(value, 1, 8) == idOf(state.policy) and #list == #state.limits then return list end
   list = {}
   for i = 1, #state.limits do list[i] = { passed = most, places = {}, sizes = {} } end
   return list
@@ -90,17 +89,29 @@ local function refundsText(list, policy)
   return isAny and pack('<c8' .. string.rep('d', #numbers), idOf(policy), unpack(numbers)) or ''
 end
 
+-- Reads the history that follows the numbers of a state at `position`, unless it has ended. Returns its end, or 0.
+local function loadHistory(state, position)
+  local ends, resetAt, from, to = readHistory(state.value, position)
+  if not ends or ends <= now then return ends or 0 end
+  local demands = from < to and sub(state.value, from, to - 1) or ''
+  -- The refunds stay a text until historyOf() is called.
+  local refunds = to <= #state.value and sub(state.value, to)
+  state.history = { ends = ends, resetAt = resetAt, demands = demands, refunds = refunds }
+  return ends
+end
+
 -- Returns the history of a key, to change it. If there is none, creates one, or returns nil if `isOptional`.
 local function historyOf(state, isOptional)
-  if state.changed then return state.changed end
-  if now < state.ends then
-    local ends, resetAt, from, to = readHistory(state.value, state.historyAt)
-    state.changed = { ends = ends, resetAt = resetAt, demands = sub(state.value, from, to - 1) }
-    if to <= #state.value then state.changed.refunds = readRefunds(state, to) end
+  local history = state.history
+  if history then
+    if history.refunds and type(history.refunds) == 'string' then
+      history.refunds = readRefunds(state, history.refunds)
+    end
   elseif not isOptional then
-    state.changed = { ends = 0, resetAt = 0, demands = '' }
+    history = { ends = 0, resetAt = 0, demands = '', refunds = false }
+    state.history = history
   end
-  return state.changed
+  return history
 end
 
 -- Returns the refunds of a key by limit, to change them.
@@ -115,16 +126,14 @@ end
 
 -- Writes a key, with the changes to its history.
 local function writeAll(state)
-  local changed = state.changed
-  if changed then
-    state.ends, state.history = changed.ends, ''
-    if now < changed.ends then
-      local refunds = changed.refunds and refundsText(changed.refunds, state.policy) or ''
-      state.history = historyText(changed.ends, changed.resetAt, changed.demands, refunds)
-    end
+  local history, tail, ends = state.history, nil, 0
+  if history and now < history.ends then
+    local refunds = history.refunds or ''
+    if refunds ~= '' and type(refunds) ~= 'string' then refunds = refundsText(refunds, state.policy) end
+    tail, ends = historyText(history.ends, history.resetAt, history.demands, refunds), history.ends
   end
-  writeExtras(state)
-  writeState(state)
+  local head, headEnds = headOf(state)
+  writeState(state, head, tail, head and max(ends, headEnds) or ends)
 end
 
-return placeOf, placeTaken, instantOf, addRefund, historyOf, refundsOf, writeAll
+return placeOf, placeTaken, instantOf, addRefund, loadHistory, historyOf, refundsOf, writeAll
