@@ -193,7 +193,7 @@ export function listCommand(side: Side, step: Step, index: number): Command {
   const id = `p${step.id % 2}`;
   const unit = { ...side.other, name: "api/tokens", identity: `${side.other.identity}/tokens` };
   const parts = [...partsOf(side, step), { policy: unit, key, cost: others.length }];
-  if (act === "debt") return { kind: "take", parts, chargeDenied: true };
+  if (act === "debt") return { kind: "take", parts, chargeDenied: index % 2 === 0 };
   if (act === "hold") {
     const few = parts.map((part, at) => ({
       ...part,

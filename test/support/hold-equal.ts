@@ -70,14 +70,18 @@ async function loadScripts(server: RedisServer, clock: ManualClock): Promise<voi
   await store.run({ kind: "take", parts: [part] });
 }
 
+function withoutSource(decision: Decision | undefined): object {
+  return { ...decision, source: undefined, parts: decision?.parts?.map(withoutSource) };
+}
+
 /** Returns a result without the fields in which the stores may differ. */
 async function answerOf(ask: Ask, side: Side): Promise<unknown> {
   try {
     const answer = await ask(side);
     if (answer === undefined) return undefined;
-    if (!("decision" in (answer as object))) return { ...(answer as Decision), source: undefined };
+    if (!("decision" in (answer as object))) return withoutSource(answer as Decision);
     const { decision, done, receipts, held, lease } = answer as Outcome;
-    const decisions = (answer as Outcome).decisions.map((one) => ({ ...one, source: undefined }));
+    const decisions = (answer as Outcome).decisions.map(withoutSource);
     return { ...decision, source: undefined, decisions, done, receipts, held, lease };
   } catch (error) {
     return (error as Error).message;

@@ -15,6 +15,17 @@ const FOR_LISTS: Partial<Record<Act, Act>> = {
   named: "debt",
 };
 
+/** Returns the histories with lists without an id in place of most steps. */
+export function withPlainLists(histories: fc.Arbitrary<History>): fc.Arbitrary<History> {
+  return histories.map((history) => ({
+    ...history,
+    steps: history.steps.map((step, index) => {
+      const others = [{ key: "a", cost: 1 + step.id }];
+      return index % 16 === 15 ? step : { ...step, act: "debt", others };
+    }),
+  }));
+}
+
 /** Returns the histories, half of them with lists in place of most single reservations and permits. */
 export function withLists(histories: fc.Arbitrary<History>): fc.Arbitrary<History> {
   const lists = histories.map((history) => ({

@@ -13,7 +13,7 @@ import {
   historyArbitrary,
 } from "../../support/histories.ts";
 import { holdEqual } from "../../support/hold-equal.ts";
-import { withLists } from "../../support/list-histories.ts";
+import { withLists, withPlainLists } from "../../support/list-histories.ts";
 import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
 import { onlyLong, sized } from "../../support/size.ts";
 
@@ -41,6 +41,12 @@ test("memory and Redis grant the same leases after many refunds", {
   skip: withoutRedis,
 }, async (context) => {
   await holdEqual(await startOwnRedis(context), BUSY_LEASES, { numRuns: sized(300) });
+});
+
+test("memory and Redis decide lists of short policies alike", {
+  skip: withoutRedis,
+}, async (context) => {
+  await holdEqual(await startOwnRedis(context), withPlainLists(BUSY_LEASES), { numRuns: sized(100, 6) });
 });
 
 test("memory and Redis keep the same counts, blocks and choices while limits change", {

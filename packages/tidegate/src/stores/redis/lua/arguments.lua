@@ -12,7 +12,8 @@ for i = 1, tonumber(ARGV[1]) do
   arg, keyCount = policy.last, keyCount + count
   policies[i] = policy
 end
-local commands = ARGV[arg + 1]
+-- The list of commands, and the index of the next one.
+local list, listAt = ARGV[arg + 1] and cjson.decode(ARGV[arg + 1]) or { 0 }, 2
 local values = call('MGET', unpack(KEYS, 1, keyCount))
 
 -- The next key: its policy, the policy's number, the position of its commands in ARGV, and its position in KEYS.
@@ -35,4 +36,4 @@ end
 -- The first level: plain checks of short policies.
 if isShort then runKeys(runShortCheck) end
 
-return policy, isShort, commands, policies, keyCount, values, index, runKeys
+return policy, isShort, list, listAt, policies, keyCount, values, index, runKeys

@@ -1,7 +1,7 @@
 -- The last level: all commands, for any policy and value. Twin of memory/memory-commands.ts: a differential test keeps
 -- the two equal, so change both sides.
 
-local now, reply, filled, ceil, max, min, sub, call, commands, index, runKeys, readLeaseRequest, noteDemand, grantOf,
+local now, reply, filled, ceil, max, min, sub, call, list, listAt, index, runKeys, readLeaseRequest, noteDemand, grantOf,
   historyEnd, NEVER, KINDS, drop, NO_EXTRAS, absentOf, blockedFor, block, noteOf, releaseAbsent, layoutOf, carryReceipt,
   placeTaken, historyOf, writeAll, policyOf, states, stateOf, lookAt, answerNote, runChecks, TAKEN, HOLDS, isBucket,
   peek, takeFrom, charge, giveBack, keepRefunds, findPermit, changePermit, append, loadRecords, readRecord, partText,
@@ -12,9 +12,8 @@ local RECORD_US = 86400000000
 -- The same for a denial. Twin of decision.ts, which says why.
 local DENIAL_US = 10000000
 
--- The commands. A part takes three places: for the part at index i, list[i] is the position of its key in KEYS, and
+-- A part takes three places in the list: for the part at index i, list[i] is the position of its key in KEYS, and
 -- list[i + 1] its cost. The functions below receive the indexes of the first and the last part of a command.
-local list = commands and cjson.decode(commands) or { 0 }
 
 local function push(number)
   filled = filled + 1
@@ -340,7 +339,7 @@ runKeys(function(_, _, _, text)
 end)
 
 loadRecords(list[1])
-local at = 2
+local at = listAt
 while list[at] do
   local first = at + 3
   local last = first + 3 * list[at + 1] - 3

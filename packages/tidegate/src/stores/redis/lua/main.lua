@@ -49,12 +49,16 @@
 
 local now, reply = link('prelude')
 link('short')
-local policy, isShort, commands = link('arguments')
+local policy, isShort, list, listAt = link('arguments')
 
 if policy and isShort then
   link('history')
   link('leases')
   link('short-lease')
+end
+
+if list[listAt] and isShort and not policy then
+  link('short-lists')
 end
 
 -- Functions, because each may have only 200 local variables.
@@ -64,7 +68,7 @@ local function runGeneral()
   link('policies')
   local isInCalendar = link('plain-checks')
   if not isInCalendar then return { now } end
-  if not (policy or commands) then return reply end
+  if not (policy or list[listAt]) then return reply end
 
   local function runCommands()
     link('history')
@@ -83,4 +87,4 @@ local function runGeneral()
   return reply
 end
 
-return (policy or commands) and runGeneral() or reply
+return (policy or list[listAt]) and runGeneral() or reply

@@ -4,8 +4,8 @@
 
 local max, pack, unpackNumbers, match, LARGEST, now, reply, filled, write = ...
 
--- Decides a check of one bucket.
-local function decideBucket(key, value, cost, policy, copyHistory)
+-- Decides a check of one bucket. `save` has the parameters of write().
+local function decideBucket(key, value, cost, policy, save, copyHistory)
   local tat, ceiling, ends, history = 0, 0, 0, ''
   if value then
     if #value < policy.length then return false end
@@ -35,7 +35,7 @@ local function decideBucket(key, value, cost, policy, copyHistory)
     local unused = now + untilFullUs
     local written, before = pack(policy.format, policy.header, unused, ceiling), value and tat
     if ends > 0 then written, unused, before = written .. history, max(unused, ends), max(tat, ends) end
-    write(key, written, unused, before)
+    save(key, written, unused, before)
   end
   filled = filled + 1
   reply[filled] = 2 * untilFullUs + taken
@@ -43,7 +43,7 @@ local function decideBucket(key, value, cost, policy, copyHistory)
 end
 
 -- Decides a check of one fixed window.
-local function decideWindow(key, value, cost, policy, copyHistory)
+local function decideWindow(key, value, cost, policy, save, copyHistory)
   local start, count, ends, history = 0, 0, 0, ''
   if value then
     if #value < policy.length then return false end
@@ -73,7 +73,7 @@ local function decideWindow(key, value, cost, policy, copyHistory)
     if count > 0 then unused = start + window end
     local written = pack(policy.format, policy.header, start, count)
     if ends > 0 then written, unused, before = written .. history, max(unused, ends), before and max(before, ends) end
-    write(key, written, unused, before)
+    save(key, written, unused, before)
   end
   reply[filled + 1] = 2 * (start - now) + taken
   reply[filled + 2] = count
@@ -100,7 +100,7 @@ end
 local function runShortCheck(policy, key, value, text, copyHistory)
   local cost = text == '1' and 1 or tonumber(text)
   if not cost then return false end
-  return policy.decide(key, value, cost, policy, copyHistory)
+  return policy.decide(key, value, cost, policy, write, copyHistory)
 end
 
 return readShortPolicy, runShortCheck
