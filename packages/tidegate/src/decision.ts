@@ -317,33 +317,36 @@ function delayOf({ limits }: Policy, taken: number, key: State): number {
 /**
  * Combines the decisions of parts that were decided as one. The numbers are those of the most restrictive part. If all
  * parts were admitted, the flags and the delay cover all of them. If one part is degraded, the whole is.
- * @param waits by part, the `wait` that createDecision received; by default, derived from the decisions.
+ * @param rank of parts that all admit, the lowest is the most restrictive. Default: the remaining units.
  */
 export function combineDecisions(
   decisions: readonly Decision[],
-  waits: readonly number[] = decisions.map(waitOf),
+  rank: (decision: Decision, index: number) => number = ({ remaining }) => remaining,
 ): Decision {
-  const first = decisions[0]!;
-  if (decisions.length === 1) return first;
-  let bound = first;
-  let longest = -1;
-  for (const [index, decision] of decisions.entries()) {
-    if (!decision.allowed && waits[index]! > longest) {
-      bound = decision;
-      longest = waits[index]!;
+  let bound = decisions[0]!;
+  if (decisions.length === 1) return bound;
+  let least = rank(bound, 0);
+  let delayMs = 0;
+  let soft = false;
+  let nearLimit = false;
+  let shadow = false;
+  for (let index = 0; index < decisions.length; index += 1) {
+    const one = decisions[index]!;
+    const own = rank(one, index);
+    const isBound = one.allowed
+      ? bound.allowed && own < least
+      : bound.allowed || waitOf(one) > waitOf(bound);
+    if (isBound) {
+      bound = one;
+      least = own;
     }
+    delayMs = Math.max(delayMs, one.delayMs);
+    soft ||= one.soft;
+    nearLimit ||= one.nearLimit;
+    shadow ||= one.shadow;
   }
-  if (!bound.allowed) return withDegraded(bound, decisions);
-  for (const decision of decisions) {
-    if (decision.remaining < bound.remaining) bound = decision;
-  }
-  return {
-    ...withDegraded(bound, decisions),
-    delayMs: Math.max(...decisions.map(({ delayMs }) => delayMs)),
-    soft: decisions.some(({ soft }) => soft),
-    nearLimit: decisions.some(({ nearLimit }) => nearLimit),
-    shadow: decisions.some(({ shadow }) => shadow),
-  };
+  const whole = withDegraded(bound, decisions);
+  return whole.allowed ? { ...whole, delayMs, soft, nearLimit, shadow } : whole;
 }
 
 /** The sources of decisions that the store did not make, the least limited first. */
@@ -354,6 +357,7 @@ export function withDegraded(decision: Decision, parts: readonly Decision[]): De
   if (decision.source === "fallback" || !isCounted(decision)) return decision;
   let least = DEGRADED.length;
   for (const { source, allowed } of parts) {
+    if (source === decision.source) continue;
     // A shadow policy must not turn a denial by a limit into one for an outage.
     const rank = DEGRADED.indexOf(source === "fail-closed" && allowed ? "fail-open" : source);
     if (rank >= 0) least = Math.min(least, rank);

@@ -46,7 +46,9 @@ test("memory and Redis grant the same leases after many refunds", {
 test("memory and Redis decide lists of short policies alike", {
   skip: withoutRedis,
 }, async (context) => {
-  await holdEqual(await startOwnRedis(context), withPlainLists(BUSY_LEASES), { numRuns: sized(100, 6) });
+  await holdEqual(await startOwnRedis(context), withPlainLists(BUSY_LEASES), {
+    numRuns: sized(100, 6),
+  });
 });
 
 test("memory and Redis keep the same counts, blocks and choices while limits change", {

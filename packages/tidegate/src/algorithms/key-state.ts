@@ -14,6 +14,7 @@ import {
   charge,
   createEntries,
   give,
+  hasEntries,
   markOf,
   remainingOf,
   take,
@@ -27,8 +28,12 @@ import { createState, mapLimits, type State } from "./state.ts";
 /** Creates the state of an unused key. */
 export function freshState(limits: readonly CompiledLimit[], now: number): State {
   const numbers = new Float64Array(limits.reduce((sum, { width }) => sum + width, 0));
-  const entries = limits.map(createEntries);
-  return createState(numbers, now, entries.some((one) => one !== undefined) ? entries : undefined);
+  return createState(numbers, now, freshEntries(limits));
+}
+
+/** Creates the logs and permits of an unused key; undefined if its limits have none. */
+export function freshEntries(limits: readonly CompiledLimit[]): State["entries"] {
+  return limits.some(hasEntries) ? limits.map(createEntries) : undefined;
 }
 
 /** Returns a copy of a key's state for a look: `peek` may advance it, and the key stays as it is. */
@@ -40,7 +45,10 @@ export function viewOf(limits: readonly CompiledLimit[], key: State): State {
       if (limit.algorithm === "concurrency") return viewOfPermits(state);
       return (key.entries![state.index] as EntryLog | undefined)?.view();
     });
-  return { ...key, numbers: key.numbers.slice(key.at, key.at + width), at: 0, entries };
+  // A loop takes a third of the time of slice().
+  const numbers = new Float64Array(width);
+  for (let index = 0; index < width; index += 1) numbers[index] = key.numbers[key.at + index]!;
+  return { numbers, at: 0, now: key.now, entries, index: 0, extras: key.extras };
 }
 
 /** The units that a request took from each limit, so that exactly these can be given back. */
@@ -62,13 +70,12 @@ export function takeFrom(
   { cost, permit }: { readonly cost: number; readonly permit?: string },
   refunds?: readonly Refunds[],
 ): Receipt {
-  const units = mapLimits(limits, key, (limit, state) => {
-    const own = limit.soft ? Math.min(cost, remainingOf(limit, state)) : cost;
-    if (own > 0) take(limit, state, own, permit);
-    return own;
-  });
+  const units = limits.map(() => cost);
   const marks = mapLimits(limits, key, (limit, state) => {
-    const given = limit.algorithm === "token-bucket" ? refunds?.[state.index] : undefined;
+    const { index } = state;
+    if (limit.soft) units[index] = Math.min(cost, remainingOf(limit, state));
+    if (units[index]! > 0) take(limit, state, units[index]!, permit);
+    const given = limit.algorithm === "token-bucket" ? refunds?.[index] : undefined;
     const mark = markOf(limit, state);
     return given === undefined ? mark - movedOf(state) : placeTaken(given, mark);
   });
@@ -111,7 +118,8 @@ export function giveBack(
     const size = give(limit, state, own, mark === undefined ? takenAt : instantOf(given, mark));
     // No receipt lies behind the units taken last, so their refund moves none. Most keys then never get a refund.
     // Units that return within a microsecond can have the same mark as later ones.
-    const isLast = mark === last && "wholeUs" in limit && limit.wholeUs > 0 && given.places.length === 0;
+    const isLast =
+      mark === last && "wholeUs" in limit && limit.wholeUs > 0 && given.places.length === 0;
     // A receipt may cover some of the units taken last. With the refund placed before them, they return earlier too.
     if (!isLast) addRefund(given, mark ?? last - size, size, now);
   });

@@ -177,14 +177,10 @@ function combine(
   const known = decisions.filter((one) => one !== undefined);
   // The smallest limit names an overload: more likely that of the caller than a limit for everybody.
   if (known.some(({ source }) => source === "overload")) known.sort((a, b) => a.limit - b.limit);
-  const whole = combineDecisions(known);
-  if (!whole.allowed) return whole;
-  const ranks = decisions.map((one, index) =>
-    one === undefined ? Number.POSITIVE_INFINITY : rank(one, index),
+  const isSame = (one: Decision, index: number) => decisions[index] === one;
+  return combineDecisions(known, (one, at) =>
+    rank(one, isSame(one, at) ? at : decisions.indexOf(one)),
   );
-  const { policy, key, limitName, limit, remaining, resetAfterMs } =
-    decisions[ranks.indexOf(Math.min(...ranks))]!;
-  return { ...whole, policy, key, limitName, limit, remaining, resetAfterMs };
 }
 
 function withRetryHint({ policy, decision }: CallPart): Decision | undefined {

@@ -249,8 +249,8 @@ export type TakeCommand = Extract<Command, { kind: "take" }>;
 /** Result of `run`. */
 export interface Outcome {
   /**
-   * For a take: the decision of the most restrictive part. For a lease: a peek at its cost after the grant. Otherwise:
-   * a peek at a cost of 0.
+   * For a take: the denial with the longest wait, or else the decision of any part. For a lease: a peek at its cost
+   * after the grant. Otherwise: a peek at a cost of 0.
    */
   readonly decision: Decision;
   /** The decisions by part. Undefined for a part that was not asked, as beside a cached denial. */

@@ -8,7 +8,7 @@
 import { markOf } from "../algorithms/dispatch.ts";
 import type { Receipt } from "../algorithms/key-state.ts";
 import { createState, type State, stateOfLimit } from "../algorithms/state.ts";
-import { combineDecisions, createDecision, type Source } from "../decision.ts";
+import { createDecision, type Source } from "../decision.ts";
 import type { Policy } from "../policy/policy.ts";
 import type { Outcome, Part } from "../ports/store.ts";
 
@@ -101,10 +101,13 @@ export function outcomeOf(
     return createDecision(policy, key, state, { cost, wait, taken, waits, blockedUs, source });
   });
   const receipts = answers.map(({ receipt }) => receipt);
-  const decision = combineDecisions(
-    decisions,
-    answers.map(({ wait }) => wait),
-  );
+  let decision = decisions[0]!;
+  let longest = 0;
+  for (let index = 0; index < answers.length; index += 1) {
+    if (decisions[index]!.allowed || answers[index]!.wait <= longest) continue;
+    decision = decisions[index]!;
+    longest = answers[index]!.wait;
+  }
   return { decision, decisions, done: !receipts.includes(undefined), receipts, at };
 }
 

@@ -46,7 +46,7 @@ test("every call counts a long key, alone and in every coordination", async () =
     const reservation = await limiter.reserve({ ...api, cost: 5 });
     assert.equal(reservation.key, countedKey(api.key));
     assert.equal((await limiter.settle(reservation, 3)).remaining, 7);
-    await limiter.check([api, { ...api, key: token("b") }]);
+    await limiter.check([api, { ...api, key: token("b") }], { id: "list" });
     assert.deepEqual([await remaining(), await remaining(token("b"))], [6, 9]);
     assert.equal((await limiter.refund(api)).remaining, 7);
     assert.equal((await limiter.check(api)).key, countedKey(api.key));

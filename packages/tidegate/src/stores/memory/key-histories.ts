@@ -3,7 +3,6 @@
 
 import type { NodeDemand } from "../../algorithms/lease.ts";
 import { createRefunds, type Refunds, totalOf } from "../../algorithms/refunds.ts";
-import { ownCopy } from "../../policy/counted-key.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { Records, type Remembered, recordName } from "./records.ts";
 
@@ -24,22 +23,30 @@ const ENTRY_BYTES = 100;
 export class KeyHistories {
   readonly #records: Records<KeyHistory>;
 
+  /** The last name, with its hash. A settlement often follows its reservation. */
+  #last = { policy: "", key: "", name: "" };
+
   constructor(maxBytes: number, sweeps: boolean) {
     this.#records = new Records(maxBytes, sweeps);
   }
 
   /** Finds a key's history. Of one written under other rules, only a sum of the refunds is kept. */
   find(policy: Policy, key: string, now: number): KeyHistory | undefined {
-    const found = this.#records.find(recordName(policy.name, key, ""), now);
+    const found = this.#records.find(this.#nameOf(policy, key), now);
     return found === undefined || found.rules === policy.rules ? found : carry(found, policy);
   }
 
   /** Finds a key's history, or creates an empty one. */
   of(policy: Policy, key: string, now: number): KeyHistory {
     return (
-      this.find(policy, key, now) ??
-      carry({ ...NONE, name: ownCopy(recordName(policy.name, key, "")) }, policy)
+      this.find(policy, key, now) ?? carry({ ...NONE, name: this.#nameOf(policy, key) }, policy)
     );
+  }
+
+  #nameOf({ name: policy }: Policy, key: string): string {
+    if (key !== this.#last.key || policy !== this.#last.policy)
+      this.#last = { policy, key, name: recordName(policy, key, "") };
+    return this.#last.name;
   }
 
   /** Keeps the receipts of token buckets valid after the date was changed by `us`, since their states move by it. */
@@ -52,28 +59,17 @@ export class KeyHistories {
 
   /** Stores a key's history for `us` microseconds or longer. */
   remember(history: KeyHistory, us: number, now: number): void {
-    const expiresAt = Math.max(history.expiresAt, now + us);
-    const { name, resetAt, rules, demands, refunds } = history;
+    const { name, demands, refunds } = history;
     const entries = refunds.reduce((sum, { places }) => sum + 1 + places.length, demands.length);
     const bytes = HISTORY_BYTES + ENTRY_BYTES * entries + 2 * name.length;
-    this.#records.set(
-      {
-        name,
-        resetAt,
-        rules,
-        refunds,
-        demands,
-        expiresAt,
-        bytes,
-        older: undefined,
-        newer: undefined,
-      },
-      now,
-    );
+    const own = bytes === history.bytes ? history : { ...history, bytes };
+    own.expiresAt = Math.max(history.expiresAt, now + us);
+    this.#records.set(own, now);
   }
 }
 
 const NONE = {
+  name: "",
   resetAt: 0,
   rules: "",
   refunds: [],

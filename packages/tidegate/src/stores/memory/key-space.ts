@@ -52,14 +52,8 @@ export function permitName(place: KeyPlace, key: string, permit: string): string
   return isShared(place) ? recordName("", key, permit) : permit;
 }
 
-/** Protects a place from eviction. */
-export function keep(kept: Map<KeyTable, Set<number>>, { table, slot }: KeyPlace): void {
-  const slots = kept.get(table) ?? new Set();
-  kept.set(table, slots.add(slot));
-}
-
-/** Slots that must not be evicted, by table. */
-export type KeptSlots = ReadonlyMap<KeyTable, ReadonlySet<number>>;
+/** Places that must not be evicted. */
+export type KeptSlots = readonly { readonly place: KeyPlace }[];
 
 export class KeySpace {
   readonly #maxBytes: number;
@@ -137,7 +131,7 @@ export class KeySpace {
       if (table.mixed) table.adopt(slot, policy.limits, now);
       return { table, slot };
     }
-    const other = this.#byName.get(policy.name)!.size > 1 && this.#findAnywhere(policy, key);
+    const other = this.#byName.get(policy.name)!.size > 1 && this.findAnywhere(policy, key);
     if (!other) return undefined;
     const state = carryOver(other.table.limitsOf(other.slot), stateAt(other, now), policy.limits);
     other.table.remove(other.slot);
@@ -150,8 +144,8 @@ export class KeySpace {
    */
   look(policy: Policy, key: string, now: number): State {
     const place =
-      this.#findAnywhere(policy, key) ??
-      (this.hasRoom(policy, now) ? undefined : this.#findAnywhere(policy, this.#sharedName(key)));
+      this.findAnywhere(policy, key) ??
+      (this.hasRoom(policy, now) ? undefined : this.findAnywhere(policy, this.#sharedName(key)));
     if (place === undefined) return freshState(policy.limits, now);
     const before = place.table.limitsOf(place.slot);
     const state = stateAt(place, now);
@@ -159,7 +153,10 @@ export class KeySpace {
     return carryOver(before, state, policy.limits, true);
   }
 
-  #findAnywhere(policy: Policy, key: CountName): KeyPlace | undefined {
+  /** Finds a key under whichever limits it has, and changes nothing. */
+  findAnywhere(policy: Policy, key: CountName): KeyPlace | undefined {
+    const own = policy === this.lastPolicy ? this.lastTable!.find(key) : undefined;
+    if (own !== undefined) return { table: this.lastTable!, slot: own };
     for (const table of this.#byName.get(policy.name)?.values() ?? []) {
       const slot = table.find(key);
       if (slot !== undefined) return { table, slot };
@@ -174,7 +171,7 @@ export class KeySpace {
    */
   makeRoom(policy: Policy, now: number, kept?: KeptSlots): boolean {
     const own = this.tableOf(policy);
-    if (this.#sweepSlots > 0 && !isAny(kept)) {
+    if (this.#sweepSlots > 0 && !kept?.length) {
       const tables = this.#byName.get(policy.name)!;
       tables.forEach((table, width) => {
         table.sweep(this.#sweepSlots, now);
@@ -187,11 +184,8 @@ export class KeySpace {
   }
 
   /** Evicts other keys than the `located` ones, if their logs, permits or limits have outgrown the store. */
-  trim(policy: Policy, located: readonly { readonly place: KeyPlace }[], now: number): void {
-    if (this.#usage.bytes <= this.#maxBytes) return;
-    const kept = new Map<KeyTable, Set<number>>();
-    for (const { place } of located) keep(kept, place);
-    this.#evict(policy, this.#maxBytes, now, kept);
+  trim(policy: Policy, located: KeptSlots, now: number): void {
+    this.#evict(policy, this.#maxBytes, now, located);
   }
 
   /** Whether makeRoom() would succeed. Evicts nothing. */
@@ -217,7 +211,9 @@ export class KeySpace {
     let largest = own;
     for (const one of this.#tables()) if (one.table.size > largest.table.size) largest = one;
     for (const { name, table } of [largest, own]) {
-      const slot = table.victim(this.#random, now, kept?.get(table));
+      const isKept = (own: number) =>
+        kept?.some(({ place }) => place.slot === own && place.table === table);
+      const slot = table.victim(this.#random, now, isKept);
       if (slot !== undefined) return { name, table, slot };
     }
     return undefined;
@@ -248,7 +244,7 @@ export class KeySpace {
 
   /** Whether the count that a key would share is in use. */
   hasShared(policy: Policy, key: string): boolean {
-    return this.#hashStart !== undefined && !!this.#findAnywhere(policy, this.#sharedName(key));
+    return this.#hashStart !== undefined && !!this.findAnywhere(policy, this.#sharedName(key));
   }
 
   /** Chooses one of the shared counts by a hash of the key (FNV-1a). */
@@ -263,11 +259,7 @@ export class KeySpace {
 
   /** Removes a key, with its extras. */
   remove(policy: Policy, key: string): void {
-    const place = this.#findAnywhere(policy, key);
+    const place = this.findAnywhere(policy, key);
     place?.table.remove(place.slot);
   }
-}
-
-function isAny(kept: KeptSlots | undefined): boolean {
-  return kept !== undefined && kept.size > 0;
 }

@@ -307,19 +307,19 @@ export class KeyTable {
 
   /**
    * Chooses a key to evict: of a few random ones that are not being limited, the one that resets first, since it loses
-   * least. Undefined if all of them are being limited, shared or `kept`.
+   * least. Undefined if all of them are being limited, shared or kept.
    */
-  victim(random: Random, now: number, kept?: ReadonlySet<number>): number | undefined {
+  victim(random: Random, now: number, isKept: (slot: number) => unknown): number | undefined {
     let victim: number | undefined;
     let least = Number.POSITIVE_INFINITY;
     // Most slots are free after large keys have replaced small ones.
     const draws = EVICTION_SAMPLES * Math.min(this.#keys.length / (this.size + 1), 16);
     for (let sample = 0; sample < draws; sample += 1) {
       const slot = 1 + Math.floor(random.next() * (this.#keys.length - 1));
-      if (this.#keys[slot] === undefined || kept?.has(slot)) continue;
+      if (this.#keys[slot] === undefined) continue;
       const resetAfter = this.#resetAfter(slot, now);
       // Reading the keys of all samples would take a third of the time of a new key.
-      if (resetAfter >= least || this.isShared(slot)) continue;
+      if (resetAfter >= least || this.isShared(slot) || isKept(slot)) continue;
       if (resetAfter === 0 || !this.#limited(slot, now)) {
         victim = slot;
         least = resetAfter;
@@ -379,6 +379,7 @@ function isChoiceOnly({ blockUs, absentUntil }: KeyExtras): boolean {
 
 /** Whether the numbers of a state have the same meaning under both. */
 export function sameRules(a: readonly CompiledLimit[], b: readonly CompiledLimit[]): boolean {
+  if (a === b) return true;
   return (
     a.length === b.length &&
     a.every(({ name, rule }, index) => name === b[index]!.name && rule === b[index]!.rule)

@@ -5,7 +5,6 @@ import { carryReceipt } from "../../algorithms/changed-limits.ts";
 import { extrasOf } from "../../algorithms/extras.ts";
 import { extendPermit, releasePermit } from "../../algorithms/key-state.ts";
 import { type Decision, denialTtlUs, withLimits } from "../../decision.ts";
-import { ownCopy } from "../../policy/counted-key.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { hasOnlyPermits, nameOfPart } from "../../ports/parts.ts";
 import {
@@ -86,7 +85,7 @@ export class MemoryCommands {
   #take(command: TakeCommand, now: number): Outcome {
     const { parts, record, permit } = command;
     for (const { policy } of parts) this.#space.sweep(policy, now);
-    const name = record && ownCopy(nameOfRecord(parts[0]!, record.id));
+    const name = record && nameOfRecord(parts[0]!, record.id);
     const asked = record && askedOf("take", parts, command.whole);
     const known = record && !record.fresh ? this.#records.find(name!, now) : undefined;
     if (known !== undefined && known.asked !== asked) throw reusedId(record!.id);
@@ -121,7 +120,7 @@ export class MemoryCommands {
       undone.expiresAt = Math.min(undone.expiresAt, now + undoes!.deniedUs);
     }
     const parts = [{ ...part, cost: 0 }];
-    const name = record && ownCopy(nameOfRecord(part, record.id));
+    const name = record && nameOfRecord(part, record.id);
     const asked = askedOf("give", [part], undefined);
     const known = record && this.#records.find(name!, now);
     if (known !== undefined && known.asked !== asked) throw reusedId(record!.id);

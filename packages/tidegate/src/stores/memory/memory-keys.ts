@@ -6,6 +6,7 @@ import { blockedFor, extrasOf } from "../../algorithms/extras.ts";
 import {
   chargeTo,
   findPermit,
+  freshEntries,
   freshState,
   giveBack,
   type Returned,
@@ -13,16 +14,19 @@ import {
   takeFrom,
 } from "../../algorithms/key-state.ts";
 import { leftOf } from "../../algorithms/lease.ts";
+import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import { type PermitHeld, Permits } from "../../algorithms/permits.ts";
 import type { Refunds } from "../../algorithms/refunds.ts";
-import type { State } from "../../algorithms/state.ts";
+import { createState, type State } from "../../algorithms/state.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { MAX_RECORD_MS, type Policy } from "../../policy/policy.ts";
 import type { Part, TakeCommand } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
 import { KeyHistories } from "./key-histories.ts";
-import { isShared, type KeyPlace, type KeySpace, keep, permitName, stateAt } from "./key-space.ts";
-import type { KeyTable } from "./key-table.ts";
+import { isShared, type KeyPlace, type KeySpace, permitName, stateAt } from "./key-space.ts";
+
+/** The numbers of a new key, which its table copies. Do not write to them. */
+const ZEROS = new Float64Array(4 * MAX_LIMITS);
 
 /** The place of a part, found or created, and its answer. */
 interface Located extends PartAnswer {
@@ -105,7 +109,7 @@ export class MemoryKeys {
     const history = this.histories.find(policy, key, now);
     const state = this.advance(part, now);
     const isValid = history === undefined || returned.takenAt > history.resetAt;
-    const before = leftOf(policy.limits, state);
+    const before = this.onCharge === undefined ? 0 : leftOf(policy.limits, state);
     if (isValid) giveBack(policy.limits, state, returned, history?.refunds);
     if (isValid) this.onCharge?.(policy, key, before - leftOf(policy.limits, state));
     if (history !== undefined) this.histories.remember(history, 0, now);
@@ -185,26 +189,27 @@ export class MemoryKeys {
   /** Releases or extends a permit. If the key does not hold it, even under absent limits, nothing changes. */
   changePermit(part: Part, permit: string, change: typeof releasePermit, now: number): boolean {
     const { policy, key } = part;
-    const state = this.#keys.look(policy, key, now);
-    const { absent } = extrasOf(state);
+    const place = this.#keys.findAnywhere(policy, key);
+    const state = place && stateAt(place, now);
+    const holds = (one: unknown) =>
+      one instanceof Permits && (one.find(permit)?.expiresAt ?? 0) > now;
     const isHeld =
-      (policy.hasPermits && findPermit(policy.limits, state, permit) !== undefined) ||
-      absent.some(({ entries }) => {
-        const permits = entries?.[0];
-        return permits instanceof Permits && (permits.find(permit)?.expiresAt ?? 0) > now;
-      });
-    const mayShare = policy.hasPermits && this.#keys.hasShared(policy, key);
-    return (isHeld || mayShare) && this.#visitPermit(part, permit, change, now) === true;
+      state !== undefined &&
+      (state.entries?.some(holds) ||
+        extrasOf(state).absent.some(({ entries }) => holds(entries?.[0])));
+    const mayHold = isHeld || (policy.hasPermits && this.#keys.hasShared(policy, key));
+    return mayHold && this.#visitPermit(part, permit, change, now) === true;
   }
 
   /** Finds or creates a place for every part, and never evicts one part for another. */
   locate(parts: readonly Part[], now: number): Located[] {
-    const kept = parts.length > 1 ? new Map<KeyTable, Set<number>>() : undefined;
-    return parts.map(({ policy, key }) => {
+    const located: Located[] = [];
+    for (const { policy, key } of parts) {
       const known = this.#keys.find(policy, key, now);
-      const place = known ?? this.#keys.add(policy, key, freshState(policy.limits, now), kept);
-      if (kept !== undefined) keep(kept, place);
-      return {
+      const place =
+        known ??
+        this.#keys.add(policy, key, createState(ZEROS, now, freshEntries(policy.limits)), located);
+      located.push({
         place,
         state: stateAt(place, now),
         wait: 0,
@@ -213,8 +218,9 @@ export class MemoryKeys {
         receipt: undefined,
         holdsPermit: false,
         inserted: known === undefined && !isShared(place),
-      };
-    });
+      });
+    }
+    return located;
   }
 }
 

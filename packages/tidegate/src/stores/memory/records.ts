@@ -68,7 +68,7 @@ export class Records<Value extends Remembered<Value>> {
     if (this.#newest === undefined) this.#oldest = value;
     else this.#newest.newer = value;
     this.#newest = value;
-    this.#values.set(value.name, value);
+    if (before !== value) this.#values.set(value.name, value);
     this.#bytes += bytes;
   }
 
@@ -94,5 +94,6 @@ export class Records<Value extends Remembered<Value>> {
 
 /** Returns the name of a record. Different policies, keys and ids never share a name. */
 export function recordName(policy: string, key: string, id: string): string {
-  return `${policy}:${key.length}:${key}${id}`;
+  // join() returns a text of its own. A template would refer to its parts, and keep the texts around them in memory.
+  return [policy, key.length, key + id].join(":");
 }

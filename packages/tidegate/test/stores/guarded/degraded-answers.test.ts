@@ -30,8 +30,7 @@ for (const [policy, source, allowed] of [
     };
     for (const [key, ask] of Object.entries(ways)) {
       const first = (await ask(key))!;
-      const own = policy === "shadow" ? "fail-closed" : source;
-      assert.deepEqual([first.allowed, first.source], [allowed, own], key);
+      assert.deepEqual([first.allowed, first.source], [allowed, source], key);
       await limiter.check({ policy: "own", key });
       const denied = (await ask(key))!;
       assert.deepEqual([denied.allowed, denied.source], [false, source], `${key}, denied`);

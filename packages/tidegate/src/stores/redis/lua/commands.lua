@@ -1,11 +1,11 @@
 -- The last level: all commands, for any policy and value. Twin of memory/memory-commands.ts: a differential test keeps
 -- the two equal, so change both sides.
 
-local now, reply, filled, ceil, max, min, sub, call, list, listAt, index, runKeys, readLeaseRequest, noteDemand, grantOf,
-  historyEnd, NEVER, KINDS, drop, NO_EXTRAS, absentOf, blockedFor, block, noteOf, releaseAbsent, layoutOf, carryReceipt,
-  placeTaken, historyOf, writeAll, policyOf, states, stateOf, lookAt, answerNote, runChecks, TAKEN, HOLDS, isBucket,
-  peek, takeFrom, charge, giveBack, keepRefunds, findPermit, changePermit, append, loadRecords, readRecord, partText,
-  writeRecord, changeRecord, readPart, repeatNumbers, receiptOf = ...
+local now, reply, filled, ceil, max, min, sub, call, list, listAt, index, runKeys, readLeaseRequest, noteDemand,
+  grantOf, historyEnd, NEVER, KINDS, drop, NO_EXTRAS, absentOf, blockedFor, block, noteOf, releaseAbsent, layoutOf,
+  carryReceipt, placeTaken, historyOf, writeAll, policyOf, states, stateOf, lookAt, answerNote, runChecks, TAKEN, HOLDS,
+  isBucket, peek, takeFrom, charge, giveBack, keepRefunds, findPermit, changePermit, append, loadRecords, readRecord,
+  partText, writeRecord, changeRecord, readPart, repeatNumbers, receiptOf = ...
 
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000
