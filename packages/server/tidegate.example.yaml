@@ -43,7 +43,7 @@ policies:
 
   jobs:
     limits:
-      # Three jobs at once. Each job acquires a permit and releases it at the end. If a job crashes, its permit expires
+      # Three jobs at once. Each job reserves a permit and settles it at the end. If a job crashes, its permit expires
       # after at most 30 seconds.
       - { algorithm: concurrency, limit: 3, ttl: 30s }
 

@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { fixedWindow, manualClock, memoryStore, tokenBucket } from "tidegate";
 import { runHere } from "./cli/support.ts";
+import { adminOf } from "./doors/admin/support.ts";
+import { descriptor, serveFiles } from "./doors/envoy/support.ts";
 import { startResp } from "./doors/resp/support.ts";
 
 const burst = tokenBucket({ name: "burst", capacity: 300, refill: "100/s" });
@@ -42,6 +44,20 @@ test("no look frees a caller of CL.THROTTLE, and each shows the limit of its las
   assert.match(await send("TIDEGATE.PEEK cell bob"), /^0,3,0,/);
   clock.advanceMs(5_000);
   assert.match(await send("CL.THROTTLE bob 2 1 86400"), /^1,3,0,/);
+});
+
+test("no look frees a caller under a limit that Envoy sends", async (context) => {
+  const limits = "[{ algorithm: fixed-window, limit: 100, window: 1ms }]";
+  const yaml = `policies: { sent: { limits: ${limits} } }\nenvoy: { domains: { edge: { overridePolicy: sent } } }`;
+  const { ask, service } = await serveFiles(context, { "tidegate.yaml": yaml });
+  const sent = descriptor("user=ann", { limit: { requestsPerUnit: 1, unit: "YEAR" } });
+  assert.equal(await ask(sent), "OK 0");
+  const { limits: shown } = await adminOf(service.addresses.admin.port).explain({
+    policy: "sent",
+    key: "user|ann|365d",
+  });
+  assert.deepEqual([shown[0]!.limit, shown[0]!.remaining], [1, 0]);
+  assert.equal(await ask(sent), "OVER_LIMIT 0");
 });
 
 for (const only of [[], ["--only"]]) {

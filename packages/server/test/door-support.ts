@@ -81,7 +81,10 @@ export function createFakeLimiter(): FakeLimiter {
     check: method("check"),
     checkNow: () => undefined,
     checkAll: method("checkAll"),
-    peek: async (...given) => ({ limits, ...((await peek(...given)) as Decision) }),
+    peek: async (...given) => {
+      const status = (await peek(...given)) as Decision;
+      return { ...status, limits: status.limits ?? limits };
+    },
     schedule: unused,
     reserve: method("reserve"),
     settle: method("settle"),

@@ -3,7 +3,6 @@
 
 export type { CompiledLimit } from "./algorithms/dispatch.ts";
 export { abortable } from "./calls/call-context.ts";
-export { type AnyCall, deriveCalls, type LimiterCalls } from "./calls/call-table.ts";
 export { Resender } from "./calls/resender.ts";
 export { createSchedule } from "./calls/schedule.ts";
 export { createUnlimited, withDegraded } from "./decision.ts";

@@ -4,7 +4,7 @@ import type { Decision, LimitStatus, Source } from "tidegate";
 import * as v from "valibot";
 import { about, count, flag, listOf, resource, text } from "../base/json-schemas.ts";
 import { problemDetails } from "../base/problem.ts";
-import { requests, ttlMs } from "./requests.ts";
+import { limits, requests, ttlMs } from "./requests.ts";
 
 type EntriesOf<T> = { readonly [Name in keyof Required<T>]: v.GenericSchema<unknown, T[Name]> };
 
@@ -103,6 +103,9 @@ export const status = resource(
   {
     ...keyStatus.entries,
     plan: v.optional(text("The plan of these limits")),
+    ownLimits: v.optional(
+      about(limits, "The `limits` of the request, or of the key's last charge"),
+    ),
     override: v.optional(text("Only for admins: the key or pattern of the override that applies")),
     candidate: v.optional(keyStatus),
   },

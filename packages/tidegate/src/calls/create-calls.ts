@@ -3,10 +3,15 @@
 import { withoutId } from "../policy/request.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import type { CallContext } from "./call-context.ts";
-import type { LimiterCalls } from "./call-table.ts";
 import { Candidates, createBasicCalls } from "./candidates.ts";
 import { Resender } from "./resender.ts";
 import { createSchedule, type ScheduleCalls, type ScheduleTime } from "./schedule.ts";
+
+/** The methods of a limiter that read or change the counts of a key. */
+type LimiterCalls = Omit<
+  Limiter,
+  "describe" | "setPolicy" | "deletePolicy" | "connecting" | "ping" | "close"
+>;
 
 export function createCalls(
   context: CallContext,

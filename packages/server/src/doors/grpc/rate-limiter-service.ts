@@ -20,7 +20,6 @@ import {
   encodeDecision,
   encodeDecisions,
   encodeDone,
-  encodeOnlyDecision,
   encodeReservation,
   encodeSettlement,
   encodeStatus,
@@ -36,7 +35,7 @@ const METHODS = {
   Reserve: method(decodeReserveRequest, CALLS.reserve, encodeReservation),
   Settle: method(decodeHeldRequest, CALLS.settle, encodeSettlement),
   Extend: method(decodeHeldRequest, CALLS.extend, encodeDone),
-  Refund: method(decodeRefundRequest, CALLS.refund, encodeOnlyDecision),
+  Refund: method(decodeRefundRequest, CALLS.refund, (decision) => encodeDecisions([decision])),
   Reset: method(decodeStatusRequest, CALLS.reset, () => EMPTY),
   Block: method(decodeBlockRequest, CALLS.block, () => EMPTY),
 };

@@ -89,17 +89,10 @@ function writeStatus(status: KeyStatus): void {
   writer.endMessage(start);
 }
 
-/** Writes a CheckLimitsResponse. */
+/** Writes a CheckLimitsResponse or, with one decision, a RefundResponse. */
 export function encodeDecisions(decisions: readonly Decision[]): Buffer {
   writer.begin();
   for (const decision of decisions) writeDecisionField(DECISION, decision);
-  return writer.finish();
-}
-
-/** Writes a RefundResponse. */
-export function encodeOnlyDecision(decision: Decision): Buffer {
-  writer.begin();
-  writeDecisionField(DECISION, decision);
   return writer.finish();
 }
 

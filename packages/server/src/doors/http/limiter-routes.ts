@@ -9,14 +9,7 @@ import { type CallInput, MAX_CALL_BYTES, requestQuery } from "../../calls/reques
 import * as results from "../../calls/results.ts";
 import { readJson, readQuery } from "../../net/http/read-json.ts";
 import type { DoorContext } from "../door.ts";
-import {
-  decisionJson,
-  decisionsJson,
-  reservationJson,
-  settlementJson,
-  statusJson,
-  withProblem,
-} from "./decision-json.ts";
+import { decisionJson, decisionsJson, withProblem } from "./decision-json.ts";
 
 export interface LimiterRoute {
   readonly summary: string;
@@ -44,6 +37,8 @@ export interface WrittenAnswer {
   readonly result?: unknown;
 }
 
+const toJson = (result: object) => JSON.stringify(result);
+
 /** By the last part of the path, which is also the `method` label of the metric. */
 export const LIMITER_ROUTES: Readonly<Record<string, LimiterRoute>> = {
   check: route(CALLS.check, decisionJson, results.decision, {
@@ -59,20 +54,20 @@ export const LIMITER_ROUTES: Readonly<Record<string, LimiterRoute>> = {
       "If one request is invalid, the whole call is rejected and nothing is taken. If an id belongs to an earlier, " +
       "different request, the call also fails, but the other requests are decided.",
   }),
-  peek: route(CALLS.peek, statusJson, results.status, {
+  peek: route(CALLS.peek, toJson, results.status, {
     summary: "Return the decision that a check would get now, and every limit; change nothing",
     description: "Without `plan` and `limits`, those of the key's last charge apply.",
   }),
-  status: route(CALLS.peek, statusJson, results.status, {
+  status: route(CALLS.peek, toJson, results.status, {
     summary: "Like /v1/peek, for a request that fits into a query string",
     query: requestQuery,
   }),
-  reserve: route(CALLS.reserve, reservationJson, results.reservation, {
+  reserve: route(CALLS.reserve, toJson, results.reservation, {
     summary: "Take an estimated cost, and hold the permits of concurrency limits, until /v1/settle",
     description: "If a reservation is not settled within its ttl, the estimate stays charged.",
     takes: true,
   }),
-  settle: route(CALLS.settle, settlementJson, results.settlement, {
+  settle: route(CALLS.settle, toJson, results.settlement, {
     summary: "Release the permits of a reservation, and replace its estimate with the true cost",
     description:
       "Gives back the unused units, or charges the excess. The excess can put the key into debt, up to its limit. " +

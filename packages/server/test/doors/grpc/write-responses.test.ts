@@ -8,7 +8,6 @@ import {
   encodeDecision,
   encodeDecisions,
   encodeDone,
-  encodeOnlyDecision,
   encodeReservation,
   encodeSettlement,
   encodeStatus,
@@ -72,7 +71,7 @@ test("protobufjs reads a written decision", () => {
         const given = { ...one, parts };
         const bytes = encodeDecision(given);
         assert.deepEqual({ ...decode("CheckLimitResponse", bytes) }, onTheWire(given));
-        assert.deepEqual(read("RefundResponse", encodeOnlyDecision(given)), {
+        assert.deepEqual(read("RefundResponse", encodeDecisions([given])), {
           decision: onTheWire(given),
         });
       },
