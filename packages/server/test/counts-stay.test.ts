@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { fixedWindow, manualClock, memoryStore, tokenBucket } from "tidegate";
+import { startRedis, withoutRedis } from "../../../test/support/redis-server.ts";
 import { runHere } from "./cli/support.ts";
 import { adminOf } from "./doors/admin/support.ts";
 import { descriptor, serveFiles } from "./doors/envoy/support.ts";
@@ -44,6 +45,32 @@ test("no look frees a caller of CL.THROTTLE, and each shows the limit of its las
   assert.match(await send("TIDEGATE.PEEK cell bob"), /^0,3,0,/);
   clock.advanceMs(5_000);
   assert.match(await send("CL.THROTTLE bob 2 1 86400"), /^1,3,0,/);
+});
+
+test("no look changes a key in Redis, or its life", { skip: withoutRedis }, async (context) => {
+  const redis = await startRedis();
+  const cell = { ...policies.cell, deadline: "1s" };
+  const { open, http, service } = await startResp(context, {
+    store: redis.url,
+    policies: { cell },
+    resp: { throttlePolicy: "cell" },
+  });
+  context.after(() => redis.stop());
+  await service.ready();
+  const send = open();
+  for (let count = 0; count < 5; count += 1) await send("CL.THROTTLE bob 2 1 86400");
+  const [name] = await redis.client.keys("*bob*");
+  const before = await redis.client.getBuffer(name!);
+  assert.match(
+    (await adminOf(service.addresses.admin.port).explain({ policy: "cell", key: "bob" })).summary,
+    /0 of 3 left/,
+  );
+  assert.match(
+    (await http("GET", "/v1/status?policy=cell&key=bob")).text,
+    /"limit":3,"remaining":0/,
+  );
+  assert.deepEqual(await redis.client.getBuffer(name!), before);
+  assert.ok((await redis.client.ttl(name!)) > 2 * 86_400);
 });
 
 test("no look frees a caller under a limit that Envoy sends", async (context) => {

@@ -1,5 +1,6 @@
 // The calls of a limiter: the basic ones, repeated for candidates, and schedule() on top of them.
 
+import type { Limiter } from "../limiter.ts";
 import { withoutId } from "../policy/request.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import type { CallContext } from "./call-context.ts";

@@ -1,4 +1,4 @@
-// Writes the decisions of checks as JSON, field by field. This is faster than JSON.stringify, and keeps the order of the fields.
+// Writes the decisions of checks as JSON, field by field. This is faster than JSON.stringify.
 
 import { type Decision, denialProblem } from "tidegate";
 

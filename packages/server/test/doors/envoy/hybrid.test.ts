@@ -5,7 +5,8 @@ import { startRedis, withoutRedis } from "../../../../../test/support/redis-serv
 import { createHttpClient } from "../../service-support.ts";
 import { serveFiles } from "./support.ts";
 
-const POLICY = `{ deadline: 1s, syncInterval: 10s, limits: [{ algorithm: fixed-window, limit: 100000, window: 36500d }] }`;
+const LIMITS = "[{ algorithm: fixed-window, limit: 100000, window: 36500d }]";
+const POLICY = `{ deadline: 1s, syncInterval: 10s, limits: ${LIMITS} }`;
 
 test("with hybrid, a request with several descriptors is decided from leases", {
   skip: withoutRedis,
