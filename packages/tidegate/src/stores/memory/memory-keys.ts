@@ -234,14 +234,14 @@ export class MemoryKeys {
  */
 function joinUnits(parts: readonly Part[], located: readonly Located[], now: number): void {
   for (const indexes of Map.groupBy(parts.keys(), (index) => nameOfKey(parts[index]!)).values()) {
-    const { shadow, blockUs } = parts[indexes[0]!]!.policy;
-    const units = indexes.map((index) => located[index]!);
-    const wait = Math.max(...units.map((one) => one.wait));
-    if (wait === 0 || (!shadow && blockUs === 0)) continue;
-    const blockedUs = Math.max(...units.map((one) => one.blockedUs));
-    const starts = blockUs > 0 && blockedUs === 0 && wait < Number.POSITIVE_INFINITY;
-    for (const one of units) {
-      one.blockedUs = starts && !isShared(one.place) ? blockUs : blockedUs;
+    const wait = Math.max(...indexes.map((index) => located[index]!.wait));
+    const blockedUs = Math.max(...indexes.map((index) => located[index]!.blockedUs));
+    for (const index of indexes) {
+      const { shadow, blockUs } = parts[index]!.policy;
+      if (wait === 0 || (!shadow && blockUs === 0)) continue;
+      const one = located[index]!;
+      const starts = blockedUs === 0 && wait < Number.POSITIVE_INFINITY && !isShared(one.place);
+      one.blockedUs = starts ? blockUs : blockedUs;
       if (one.blockedUs > blockedUs) one.place.table.block(one.place.slot, blockUs, now);
       one.wait = Math.max(shadow ? wait : one.wait, one.blockedUs);
     }
