@@ -113,6 +113,8 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
     if (closing !== undefined) throw new TidegateError("LIMITER_CLOSED", "the limiter is closed");
   };
   const warn = warnOnce(telemetry);
+  // Waits must not follow a change of the date.
+  const time = { timer, clock: { now: () => clock.steady() } };
   const context: CallContext = {
     entries,
     entryOf(policy) {
@@ -122,9 +124,9 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
     decided: telemetry?.decided?.bind(telemetry),
     alsoCharged: telemetry?.alsoCharged?.bind(telemetry),
     warn,
-    resender: new Resender({ timer, clock, warn }),
+    resender: new Resender({ ...time, warn }),
   };
-  const calls = createCalls(context, { timer, clock }, telemetry);
+  const calls = createCalls(context, time, telemetry);
   return {
     ...calls,
     describe: (policy, key, choice) => entries.describe(policy, key, choice),

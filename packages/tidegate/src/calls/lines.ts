@@ -11,8 +11,6 @@ export interface Line {
   last: Waiter | undefined;
   /** Why the first one waits; undefined while it asks the limiter. */
   denial: Decision | undefined;
-  /** Waiters whose time is over. They still get their turn unless the line must wait. */
-  readonly overdue: Waiter[];
 }
 
 export class Waiter {
@@ -69,7 +67,6 @@ export class WaitingLines {
       first: undefined,
       last: undefined,
       denial: undefined,
-      overdue: [],
     };
     let before = line.last;
     while (before !== undefined && before.arrival > waiter.arrival) before = before.before;
@@ -90,12 +87,6 @@ export class WaitingLines {
     this.size -= 1;
     if (line.first === undefined) this.#lines.delete(line.name);
     else if (before === undefined) line.first.wake();
-  }
-
-  /** Notes that a line must wait, which ends the wait of those that are overdue. */
-  stall(line: Line, denial: Decision): void {
-    line.denial = denial;
-    for (const waiter of line.overdue.splice(0)) waiter.wake();
   }
 
   /** Lets the first of a line ask again; without a name, of all lines. */

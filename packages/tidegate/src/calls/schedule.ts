@@ -144,8 +144,12 @@ class Turns {
     if (isFull && options.retry !== false && lines.ahead(waiter)) return overloaded(job.requests);
     if (isFull || options.retry === false) return this.#ask(job, false);
     for (let permitPauseMs = PERMIT_PAUSE_MS; ; ) {
-      const late = await this.#comeFirst(job);
-      if (late !== undefined) return late;
+      if (!(await this.#comeFirst(job))) {
+        // If the line waits only for an answer of the store, the limits may have room for this request too.
+        const { denial } = waiter.line!;
+        lines.leave(waiter);
+        return denial === undefined ? this.#ask(job, false) : denialOf(denial);
+      }
       waiter.line!.denial = undefined;
       waiter.isWoken = false;
       const decision = await this.#ask(job, true);
@@ -156,7 +160,7 @@ class Turns {
       );
       const leftMs = this.#leftMs(job);
       if (isPermit ? leftMs <= 0 : leftMs < decision.retryAfterMs) return decision;
-      lines.stall(lines.join(waiter, waiter.names[index]!), decision.parts?.[index] ?? decision);
+      lines.join(waiter, waiter.names[index]!).denial = decision.parts?.[index] ?? decision;
       const pauseMs = Math.min(
         decision.retryAfterMs,
         leftMs,
@@ -167,21 +171,17 @@ class Turns {
     }
   }
 
-  /** Waits until no earlier request waits for one of the keys. Returns a denial if `maxWait` ends before. */
-  async #comeFirst(job: Job): Promise<Decision | undefined> {
+  /** Waits until no earlier request waits for one of the keys. Returns false if `maxWait` ends before. */
+  async #comeFirst(job: Job): Promise<boolean> {
     const { waiter, options } = job;
     for (;;) {
       options.signal?.throwIfAborted();
       const ahead = this.#lines.ahead(waiter);
-      const line = this.#lines.join(waiter, ahead?.name ?? waiter.line?.name ?? waiter.names[0]!);
-      if (ahead === undefined) return undefined;
+      this.#lines.join(waiter, ahead?.name ?? waiter.line?.name ?? waiter.names[0]!);
+      if (ahead === undefined) return true;
       const leftMs = this.#leftMs(job);
-      if (leftMs <= 0 && line.denial !== undefined) return denialOf(line.denial);
-      if (leftMs <= 0) line.overdue.push(waiter);
-      await waiter.pause(
-        this.#timer,
-        leftMs > 0 && Number.isFinite(leftMs) ? Math.ceil(leftMs) : undefined,
-      );
+      if (leftMs <= 0) return false;
+      await waiter.pause(this.#timer, Number.isFinite(leftMs) ? Math.ceil(leftMs) : undefined);
     }
   }
 
@@ -224,8 +224,7 @@ class Turns {
     const index = parts.findIndex((part) => part?.delayMs === delayMs);
     const denial = denialOf({ ...parts[index]!, retryAfterMs: delayMs });
     if (delayMs > this.#leftMs(job)) return denial;
-    if (waiter.line !== undefined)
-      this.#lines.stall(this.#lines.join(waiter, waiter.names[index]!), denial);
+    if (waiter.line !== undefined) this.#lines.join(waiter, waiter.names[index]!).denial = denial;
     const over = Promise.withResolvers<void>();
     const cancel = this.#timer.after(delayMs, over.resolve);
     await untilAborted(over.promise, job.options.signal).finally(cancel);
