@@ -41,7 +41,8 @@ export async function findFault(name: string, kind: WorldKind, seed: number) {
   try {
     const { answers, isExact } = await run(history.steps);
     // An exact model notices a look that writes. Otherwise, the same history without its looks does.
-    if (isExact) return undefined;
+    // With gossip, a look draws the node's share for the round, which changes no count.
+    if (isExact || kind.coordination === "gossip") return undefined;
     lines.push("Again, without the looks:");
     const unseen = await run(history.steps.filter((step) => !isLook(step)));
     const at = answers.findIndex((answer, index) => answer !== unseen.answers[index]);
@@ -218,7 +219,11 @@ class Runner {
       );
       const used = isRefunded ? undefined : step.used;
       const { settled } = await this.#call("settle", call, (settle) => settle(held, used));
-      if (this.#settle(open, used)) assert.ok(settled, "the settlement was lost");
+      // A store does not look for the record of a key that has only permits now, so that may stay open.
+      const targets = [this.#model.targetsOf(hold.requests), tried?.taken ?? []].flat();
+      const staysOpen = targets.some(({ limits }) => limits.every(({ isPermit }) => isPermit));
+      if (staysOpen) this.#open.splice(-1 - step.back, 1);
+      if (this.#settle(open, used) && !staysOpen) assert.ok(settled, "the settlement was lost");
     } else if (step.kind === "extend") {
       const isHeld = await this.#call("extend", call, (extend) => extend(held));
       if (this.#hasCandidate(tried)) this.#candidates.extend(tried);

@@ -46,17 +46,15 @@ export interface Reservations extends Pick<Limiter, "settle" | "extend"> {
 
 /** Returns a policy whose denials start no block. A running block still holds. */
 const withoutBlock = memoize((policy: Policy) => {
+  if (policy.blockUs === 0) return policy;
   return { ...policy, blockUs: 0, identity: `${policy.identity} waits` };
 });
 
 export function createReservations(context: CallContext): Reservations {
   function reserve(requests: Requests, options?: ReserveOptions, willRetry = false) {
-    const list = new PartList(context, requests);
-    if (!willRetry) list.joinBlocks();
-    else
-      for (const part of list.parts)
-        if (part.policy.blockUs) part.policy = withoutBlock(part.policy);
+    const list = new PartList(context, requests).joinBlocks();
     const parts = list.isBlocked ? [] : list.parts;
+    if (willRetry) for (const part of parts) part.policy = withoutBlock(part.policy);
     const fresh = options?.id === undefined;
     validateId(options?.id);
     const id = options?.id ?? createSystemId();

@@ -1,0 +1,27 @@
+// Features, calls, doors and coordinations keep their promises together, in random histories.
+
+import assert from "node:assert/strict";
+import { after, test } from "node:test";
+import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { sized } from "../../support/size.ts";
+import { findFault } from "./run-history.ts";
+import { createWorlds } from "./worlds.ts";
+
+/** Histories in memory are the fastest, and their model is exact. */
+const HISTORIES: Record<string, number> = { local: sized(600, 60) };
+
+let server: RedisServer | undefined;
+after(() => server?.stop());
+
+for (const [name, kind] of Object.entries(createWorlds(() => server!))) {
+  const needsRedis = name.includes("redis");
+  test(`random histories match the model: ${name}`, {
+    skip: needsRedis && withoutRedis,
+  }, async () => {
+    if (needsRedis) server ??= await startRedis();
+    for (let seed = 1; seed <= (HISTORIES[name] ?? sized(40, 3)); seed += 1) {
+      const fault = await findFault(name, kind, seed);
+      if (fault !== undefined) assert.fail(fault);
+    }
+  });
+}
