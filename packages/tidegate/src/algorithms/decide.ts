@@ -11,7 +11,7 @@ import {
 } from "./dispatch.ts";
 import { decideFixedWindow } from "./fixed-window/arithmetic.ts";
 import { type State, stateOfLimit } from "./state.ts";
-import { decideWholeTokenBucket } from "./token-bucket/arithmetic.ts";
+import { advanceTokenBucket, takeTokenBucket, waitTokenBucket } from "./token-bucket/arithmetic.ts";
 
 /** Whether `decide` supports a limit: it must be hard and have plain numbers as its state. */
 export function isPlain(limit: CompiledLimit): boolean {
@@ -31,10 +31,13 @@ export function decide(
 ): number {
   const limit = limits[0]!;
   if (limits.length === 1) {
-    // Most policies have one bucket whose units return after whole microseconds. Without the loops, it takes a third of
-    // the time, and a check of a fixed window 13 % less.
-    if (limit.algorithm === "token-bucket" && limit.partUs === 0)
-      return decideWholeTokenBucket(limit, state, cost, consume);
+    // Most policies have one limit. Without the loops and switches, a check takes 13 % to 25 % less time.
+    if (limit.algorithm === "token-bucket") {
+      advanceTokenBucket(limit, state);
+      const wait = waitTokenBucket(limit, state, cost);
+      if (wait === 0 && consume && cost > 0) takeTokenBucket(limit, state, cost);
+      return wait;
+    }
     if (limit.algorithm === "fixed-window") return decideFixedWindow(limit, state, cost, consume);
   }
   return decideEvery(limits, state, cost, consume);

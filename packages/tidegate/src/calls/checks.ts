@@ -59,7 +59,10 @@ export function createChecks(
       try {
         const signal = options?.signal;
         signal?.throwIfAborted();
-        const answer = Promise.resolve(decide(requests, options)) as Promise<Decision>;
+        const decision = decide(requests, options);
+        // With this test, V8 resolves the promise of a decision from memory without looking for `then` again.
+        if (!("then" in decision) && !entries.hasCandidates) return Promise.resolve(decision);
+        const answer = Promise.resolve(decision) as Promise<Decision>;
         if (entries.hasCandidates) checked?.(requests, answer, options);
         return signal === undefined ? answer : untilAborted(answer, signal);
       } catch (error) {

@@ -97,6 +97,8 @@ export const MAX_FILL_US = 36_500 * 86_400_000_000;
 export function advanceTokenBucket(limit: BucketLimit, { numbers, at, now }: State): void {
   const untilFullUs = numbers[at]! - now;
   if (untilFullUs < 0) return;
+  // Most buckets have no fractions, and a check of one takes a quarter less time without the divisions.
+  if (limit.partUs === 0 && untilFullUs <= numbers[at + 1]! * limit.wholeUs) return;
   const rest = numbers[at + 1]! % limit.units;
   const ceiling = (numbers[at + 1]! - rest) / limit.units;
   const product = ceiling * limit.partUs;
@@ -146,10 +148,11 @@ function push(
   const tat = numbers[at]!;
   const behind = tat < now;
   const start = behind ? now : tat;
-  const rest = behind ? 0 : numbers[at + 1]! % limit.units;
+  const rest = behind || limit.partUs === 0 ? 0 : numbers[at + 1]! % limit.units;
   const product = units * limit.partUs + rest;
-  const part = product % limit.units;
-  numbers[at] = start + units * limit.wholeUs + (product - part) / limit.units;
+  const part = product === 0 ? 0 : product % limit.units;
+  const carriedUs = product === 0 ? 0 : (product - part) / limit.units;
+  numbers[at] = start + units * limit.wholeUs + carriedUs;
   numbers[at + 1] = ceiling * limit.units + part;
 }
 
@@ -192,35 +195,6 @@ export function giveTokenBucket(
   numbers[at] = tat;
   numbers[at + 1]! += borrowed * limit.units - part;
   return before - tat + (part > 0 ? 1 : 0);
-}
-
-/**
- * Fast path for a bucket whose units return after whole microseconds (`partUs` is 0), as most do. It brings the state
- * to `now`, returns the wait, and takes the cost if the wait is 0 and `consume` is true.
- */
-export function decideWholeTokenBucket(
-  limit: BucketLimit,
-  { numbers, at, now }: State,
-  cost: number,
-  consume: boolean,
-): number {
-  let untilFullUs = numbers[at]! - now;
-  if (untilFullUs > 0) {
-    const mostUs = numbers[at + 1]! * limit.wholeUs;
-    if (untilFullUs > mostUs) {
-      untilFullUs = mostUs;
-      numbers[at] = now + untilFullUs;
-    }
-  }
-  if (cost > limit.limit) return Number.POSITIVE_INFINITY;
-  const wait = untilFullUs - (limit.limit - cost) * limit.wholeUs;
-  // More than the capacity may be in use, after a debt or a lowered capacity. A cost of 0 is admitted even then.
-  if (wait > 0) return cost > 0 ? wait : 0;
-  if (consume && cost > 0) {
-    numbers[at] = Math.max(untilFullUs, 0) + now + cost * limit.wholeUs;
-    numbers[at + 1] = limit.limit;
-  }
-  return 0;
 }
 
 /**

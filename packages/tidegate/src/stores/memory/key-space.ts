@@ -67,6 +67,8 @@ export class KeySpace {
   /** Policy of the last call, and its table. Most checks use the same policy again. */
   lastPolicy: Policy | undefined;
   lastTable: KeyTable | undefined;
+  /** Whether any policy has had tables of several widths. Until then, new keys need no search of the others. */
+  hasWidths = false;
 
   constructor(maxBytes: number, random: Random, sweepSlots: number, listener: RoomListener) {
     this.#maxBytes = maxBytes;
@@ -108,6 +110,7 @@ export class KeySpace {
     if (table === undefined) {
       table = new KeyTable(policy.limits, this.#usage);
       tables.set(policy.width, table);
+      this.hasWidths ||= tables.size > 1;
     }
     table.use(policy.limits);
     this.lastPolicy = policy;
@@ -131,7 +134,7 @@ export class KeySpace {
       if (table.mixed) table.adopt(slot, policy.limits, now);
       return { table, slot };
     }
-    const other = this.#byName.get(policy.name)!.size > 1 && this.findAnywhere(policy, key);
+    const other = this.hasWidths && this.findAnywhere(policy, key);
     if (!other) return undefined;
     const state = carryOver(other.table.limitsOf(other.slot), stateAt(other, now), policy.limits);
     other.table.remove(other.slot);
@@ -172,15 +175,20 @@ export class KeySpace {
   makeRoom(policy: Policy, now: number, kept?: KeptSlots): boolean {
     const own = this.tableOf(policy);
     if (this.#sweepSlots > 0 && !kept?.length) {
-      const tables = this.#byName.get(policy.name)!;
-      tables.forEach((table, width) => {
-        table.sweep(this.#sweepSlots, now);
-        if (table !== own && table.size === 0) tables.delete(width);
-      });
+      own.sweep(this.#sweepSlots, now);
+      if (this.hasWidths) this.#sweepOthers(policy, now);
     }
     if (this.#evict(policy, this.#maxBytes - 1, now, kept)) return true;
     this.#listener.overflowed(policy.name);
     return false;
+  }
+
+  #sweepOthers({ name, width: own }: Policy, now: number): void {
+    const tables = this.#byName.get(name)!;
+    for (const [width, table] of tables) {
+      if (width !== own) table.sweep(this.#sweepSlots, now);
+      if (width !== own && table.size === 0) tables.delete(width);
+    }
   }
 
   /** Evicts other keys than the `located` ones, if their logs, permits or limits have outgrown the store. */

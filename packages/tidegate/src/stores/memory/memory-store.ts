@@ -152,13 +152,10 @@ export class InMemory implements MemoryStore {
       return this.commands.decide(policy, key, cost, consume, now);
     const keys = this.keys;
     const table = policy === keys.lastPolicy ? keys.lastTable! : keys.tableOf(policy);
-    const slot = table.find(key) ?? this.#moveKey(policy, key, now);
+    const slot = table.find(key);
     if (slot === undefined) return this.#decideNew(policy, key, cost, now);
-    if (table.mixed) {
-      if (table.adopt(slot, policy.limits, now))
-        keys.trim(policy, [{ place: { table, slot } }], now);
-      if (table.isBlocked(slot)) return this.commands.decide(policy, key, cost, true, now);
-    }
+    if (table.mixed && !this.#adopt(policy, slot, now))
+      return this.commands.decide(policy, key, cost, true, now);
     const state = table.stateOf(slot, now);
     const wait = decide(policy.limits, state, cost, true);
     if (wait !== Number.POSITIVE_INFINITY) table.markDenied(slot, wait > 0);
@@ -196,23 +193,27 @@ export class InMemory implements MemoryStore {
     this.#listeners.remove(telemetry);
   }
 
-  /** Returns the slot of a key that was in a table of another width; undefined if the key is new. */
-  #moveKey(policy: Policy, key: string, now: number): number | undefined {
-    const place = this.keys.find(policy, key, now);
-    if (place !== undefined) this.keys.trim(policy, [{ place }], now);
-    return place?.slot;
+  /** Converts a key to the limits of a policy. Returns false if it is blocked. */
+  #adopt(policy: Policy, slot: number, now: number): boolean {
+    const table = this.keys.tableOf(policy);
+    if (table.adopt(slot, policy.limits, now))
+      this.keys.trim(policy, [{ place: { table, slot } }], now);
+    return !table.isBlocked(slot);
   }
 
   /** Decides for a key without a slot. The key gets one only if there is something to store. */
   #decideNew(policy: Policy, key: string, cost: number, now: number): Decision {
     const keys = this.keys;
+    // The key may be in a table of another width.
+    if (keys.hasWidths && keys.findAnywhere(policy, key))
+      return this.commands.decide(policy, key, cost, true, now);
     const shared = keys.makeRoom(policy, now) ? undefined : keys.share(policy, key, now);
     const state =
       shared?.table.stateOf(shared.slot, now) ?? createState(this.#scratch.fill(0), now);
     const wait = decide(policy.limits, state, cost, true);
     if (shared === undefined && wait === 0) {
       const { table, slot } = keys.insert(policy, key, state);
-      table.choose(slot, policy.choice);
+      if (policy.choice !== "") table.choose(slot, policy.choice);
     }
     return createDecision(policy, key, state, { cost, wait, taken: true, source: "local" });
   }

@@ -2,10 +2,11 @@
 -- policies are short. The results are those of the general path, in a third of its time. Each function returns false if
 -- the stored value needs the general path.
 
-local max, pack, unpackNumbers, match, LARGEST, now, reply, filled, write = ...
+local ceil, max, pack, unpackNumbers, match, LARGEST, now, reply, filled, write = ...
 
--- Decides a check of one bucket. `save` has the parameters of write().
-local function decideBucket(key, value, cost, policy, save, copyHistory)
+-- Decides a check of one bucket. `save` has the parameters of write(). For a lease, grant(units left) returns the
+-- cost, and the value is saved in any case.
+local function decideBucket(key, value, cost, policy, save, copyHistory, grant)
   local tat, ceiling, ends, history = 0, 0, 0, ''
   if value then
     if #value < policy.length then return false end
@@ -21,6 +22,7 @@ local function decideBucket(key, value, cost, policy, save, copyHistory)
   if untilFullUs > ceiling * policy.whole and untilFullUs > 0 then
     untilFullUs, changed = ceiling * policy.whole, true
   end
+  if grant then cost = grant(policy.capacity - (untilFullUs > 0 and ceil(untilFullUs / policy.whole) or 0)) end
   local taken = 0
   if cost == 0 then
     taken = 1
@@ -31,7 +33,7 @@ local function decideBucket(key, value, cost, policy, save, copyHistory)
     ceiling = policy.capacity
     changed = true
   end
-  if changed and cost > 0 then
+  if changed and cost > 0 or grant then
     local unused = now + untilFullUs
     local written, before = pack(policy.format, policy.header, unused, ceiling), value and tat
     if ends > 0 then written, unused, before = written .. history, max(unused, ends), max(tat, ends) end
@@ -43,7 +45,7 @@ local function decideBucket(key, value, cost, policy, save, copyHistory)
 end
 
 -- Decides a check of one fixed window.
-local function decideWindow(key, value, cost, policy, save, copyHistory)
+local function decideWindow(key, value, cost, policy, save, copyHistory, grant)
   local start, count, ends, history = 0, 0, 0, ''
   if value then
     if #value < policy.length then return false end
@@ -62,13 +64,14 @@ local function decideWindow(key, value, cost, policy, save, copyHistory)
     local current = now - now % policy.grid
     start, changed = current, current ~= start and value
   end
+  if grant then cost = grant(policy.capacity - count) end
   local taken = 0
   if cost == 0 then
     taken = 1
   elseif count + cost <= policy.capacity then
     count, taken, changed = count + cost, 1, true
   end
-  if changed and cost > 0 then
+  if changed and cost > 0 or grant then
     local unused = now
     if count > 0 then unused = start + window end
     local written = pack(policy.format, policy.header, start, count)
