@@ -18,10 +18,17 @@ const onRealTime = createLimiter({
 export async function useLibrary() {
   const key = "a long key, counted by its hash: €".repeat(10);
   const job = { policy: "jobs", key };
+  const queue = async () => {
+    // The id is random.
+    const { id, ...decision } = await limiter.schedule({ policy: "mail", key }, () => 1, {
+      retry: false,
+    });
+    return decision;
+  };
   const { resetAfterMs } = await onRealTime.check({ policy: "year", key });
   return {
     settled: await limiter.settle(await limiter.reserve({ policy: "month", key, cost: 4 }), 2),
-    queued: await Promise.all([1, 2, 3].map(() => limiter.schedule({ policy: "mail", key }))),
+    queued: await Promise.all([1, 2, 3].map(queue)),
     secondPermit: (await limiter.schedule(job, () => limiter.reserve(job))).value.allowed,
     newYearsDay: Math.round((Date.now() + resetAfterMs) / 86_400_000),
   };
