@@ -88,23 +88,45 @@ end
 -- The waits of the parts of a take, those of their limits, and their stored forms; by index in the take.
 local partWaits, limitWaits, texts = {}, {}, {}
 
+-- By the same index: the rest of a block that a part shares with the other units of its key.
+local partBlocks = {}
+
+-- Lets the units of a key share a denial. Twin of joinUnits() in memory-keys.ts, which says how.
+local function joinUnits(first, last)
+  local waits, blocks = {}, {}
+  -- The unit follows the last brace.
+  local function nameAt(i) return string.match(stateOf(list[i]).key, '^.*}') end
+  for i = first, last, 3 do
+    local name = nameAt(i)
+    waits[name] = max(waits[name] or 0, partWaits[(i - first) / 3 + 1])
+    blocks[name] = max(blocks[name] or 0, blockedFor(stateOf(list[i])))
+  end
+  for i = first, last, 3 do
+    local state, index, isShadow = stateOf(list[i]), (i - first) / 3 + 1, list[i + 2] > 0
+    local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
+    if wait > 0 and (isShadow or blockUs > 0) then
+      if blockUs > 0 and blockedUs == 0 and wait < NEVER then
+        block(state, blockUs)
+        blockedUs = blockUs
+      end
+      partWaits[index], partBlocks[index] = max(isShadow and wait or partWaits[index], blockedUs), blockedUs
+    end
+  end
+end
+
 -- Returns the longest wait of the parts that are not in shadow mode.
 local function peekAll(first, last)
-  local longest = 0
+  local longest, isDenied, isJoined = 0, false, false
   for i = first, last, 3 do
-    local state = stateOf(list[i])
+    local state, index = stateOf(list[i]), (i - first) / 3 + 1
     local wait, waits = peek(state, list[i + 1])
-    if wait > 0 then
-      local blockUs = state.policy.blockUs
-      -- A running block stays as it is. A cost above the limit starts none, because no wait would admit it.
-      if blockUs > 0 and wait < NEVER and blockedFor(state) == 0 then
-        block(state, blockUs)
-        wait = max(wait, blockUs)
-      end
-      if list[i + 2] == 0 then longest = max(longest, wait) end
-    end
-    local index = (i - first) / 3 + 1
-    partWaits[index], limitWaits[index] = wait, waits or false
+    if wait > 0 then isDenied, isJoined = true, isJoined or list[i + 2] > 0 or state.policy.blockUs > 0 end
+    partWaits[index], limitWaits[index], partBlocks[index] = wait, waits or false, false
+  end
+  if not isDenied then return 0 end
+  if isJoined then joinUnits(first, last) end
+  for i = first, last, 3 do
+    if list[i + 2] == 0 then longest = max(longest, partWaits[(i - first) / 3 + 1]) end
   end
   return longest
 end
@@ -127,7 +149,7 @@ local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, aske
       takeFrom(state, cost, isHeld and permit, units)
       append(state, isHeld and TAKEN + HOLDS or TAKEN, 0, waits, units, refunds)
     else
-      append(state, 0, wait, waits)
+      append(state, 0, wait, waits, nil, nil, partBlocks[index])
     end
     if number then texts[index] = partText(state, cost, from) end
   end
