@@ -84,23 +84,26 @@ export function createChecks(
       if (decision !== undefined && decided !== undefined) decided(decision, cost);
       return decision;
     },
-    async checkAll(requests, options) {
-      options?.signal?.throwIfAborted();
-      const lists: PartList[] = [];
-      validateRequests(requests, (request) => {
-        if (Array.isArray(request))
-          throw requestError("request", "an object with policy and key", request);
-        validateId(request?.id);
-        lists.push(listFor(context, request?.id === undefined ? request : withoutId(request)));
-      });
-      // Each is decided and reported, even if another one fails or the caller aborts.
-      const answers = lists.map((list, index) =>
-        orRejected(() => decideList(list, requests[index])),
-      );
-      if (!answers.some((answer) => "then" in answer)) return answers as Decision[];
-      return untilAborted(Promise.all(answers) as Promise<Decision[]>, options?.signal);
-    },
+    checkAll: (requests, options) => checkAll(context, requests, options),
   };
+}
+
+async function checkAll(
+  context: CallContext,
+  ...[requests, options]: Parameters<Limiter["checkAll"]>
+): Promise<Decision[]> {
+  options?.signal?.throwIfAborted();
+  const lists: PartList[] = [];
+  validateRequests(requests, (request) => {
+    if (Array.isArray(request))
+      throw requestError("request", "an object with policy and key", request);
+    validateId(request?.id);
+    lists.push(listFor(context, request?.id === undefined ? request : withoutId(request)));
+  });
+  // Each is decided and reported, even if another one fails or the caller aborts.
+  const answers = lists.map((list, index) => orRejected(() => decideList(list, requests[index])));
+  if (!answers.some((answer) => "then" in answer)) return answers as Decision[];
+  return untilAborted(Promise.all(answers) as Promise<Decision[]>, options?.signal);
 }
 
 /** Creates a function that finds policies. It compares the last name first, which is cheaper than hashing it. */

@@ -51,86 +51,12 @@ const withoutBlock = memoize((policy: Policy) => {
 });
 
 export function createReservations(context: CallContext): Reservations {
-  function reserve(requests: Requests, options?: ReserveOptions, willRetry = false) {
-    const list = new PartList(context, requests).joinBlocks();
-    const parts = list.isBlocked ? [] : list.parts;
-    if (willRetry) for (const part of parts) part.policy = withoutBlock(part.policy);
-    const fresh = options?.id === undefined;
-    validateId(options?.id);
-    const id = options?.id ?? createSystemId();
-    const permitUs = permitTtlUs(parts);
-    const ttlUs = readTtl(options?.ttl, Math.max(DEFAULT_TTL_MS, permitUs / 1_000));
-    // A permit is its own record.
-    const record = parts.every(({ policy }) => hasOnlyPermits(policy))
-      ? undefined
-      : { id, ttlUs, fresh };
-    const permit = permitUs > 0 ? id : undefined;
-    return onceThere(take(parts, { record, permit, freshPermit: fresh }), (outcomes) => {
-      const decision = list.reported();
-      const holding = decision.allowed ? parts.filter(holds) : [];
-      const leftUs = outcomes.reduce(
-        (least, { held }) => Math.min(least, held?.leftUs ?? least),
-        permitTtlUs(holding),
-      );
-      const permitTtlMs = leftUs && Math.max(Math.floor(leftUs / 1_000), 1);
-      const ttlMs = holding.length === 0 ? 0 : record === undefined ? permitTtlMs : ttlUs / 1_000;
-      return {
-        ...decision,
-        id,
-        requests: list.requests.map(({ request }) => request),
-        ttlMs,
-        permitTtlMs,
-      };
-    });
-  }
-
-  function settle(held: Held, used: Used): Eventual<Settlement> {
-    const list = heldList(context, held);
-    const { parts } = list;
-    // A permit may be held under a unit that is no longer in force.
-    if (held.ttlMs !== 0) for (const one of list.requests) list.addOtherUnits(one, KEEP);
-    applyUsed(list, used);
-    const send = () =>
-      onceThere(change("settle", parts, held.id), (outcomes) => ({
-        ...list.decision(),
-        settled: outcomes.some(({ done }) => done) || isUnlimited(list),
-        pending: false,
-      }));
-    const settlement = context.resender.sendNow(held) ?? send();
-    if (!("then" in settlement)) return settlement;
-    return settlement.catch((error) => {
-      const pending = held.ttlMs !== 0;
-      if (!isUnavailable(error) || (pending && !context.resender.add(held, async () => send())))
-        throw error;
-      for (const part of parts) part.decision = createFailOpen(part.policy, part.key, 0, 0);
-      return { ...list.decision(), settled: false, pending };
-    });
-  }
-
-  function extend(held: Held): Eventual<boolean> {
-    const list = heldList(context, held);
-    if (list.isBlocked || isUnlimited(list)) return !list.isBlocked;
-    // A request may hold nothing: in shadow mode, without a limit, or if its server did not answer.
-    const isNeeded = ({ target, parts }: Resolved, index: number) => {
-      const decision = (held as Partial<Reservation>).parts?.[index];
-      return !target.fixed && !parts[0]!.policy.shadow && (!decision || holds({ decision }));
-    };
-    const needed = new Set(list.requests.filter(isNeeded).flatMap(({ parts }) => parts));
-    return onceThere(change("extend", list.parts, held.id), (outcomes) => {
-      const groups = groupsOf(list.parts);
-      return outcomes.every(
-        ({ done }, index) =>
-          done || !groups[index]!.some((part) => needed.has(part) && part.cost > 0),
-      );
-    });
-  }
-
   const calls: Reservations = {
     reserve(requests, options, willRetry) {
       const { id, signal } = options ?? {};
       if (signal === undefined || signal.aborted)
-        return abortable(signal, () => reserve(requests, options, willRetry));
-      const reserved = abortable(undefined, () => reserve(requests, options, willRetry));
+        return abortable(signal, () => reserve(context, requests, options, willRetry));
+      const reserved = abortable(undefined, () => reserve(context, requests, options, willRetry));
       return untilAborted(reserved, signal).catch((error) => {
         // The caller never receives the new id, so only this call can end the reservation.
         if (id === undefined)
@@ -140,10 +66,89 @@ export function createReservations(context: CallContext): Reservations {
         throw error;
       });
     },
-    settle: (held, used, options) => abortable(options?.signal, () => settle(held, used)),
-    extend: (held, options) => abortable(options?.signal, () => extend(held)),
+    settle: (held, used, options) => abortable(options?.signal, () => settle(context, held, used)),
+    extend: (held, options) => abortable(options?.signal, () => extend(context, held)),
   };
   return calls;
+}
+
+function reserve(
+  context: CallContext,
+  requests: Requests,
+  options?: ReserveOptions,
+  willRetry = false,
+) {
+  const list = new PartList(context, requests).joinBlocks();
+  const parts = list.isBlocked ? [] : list.parts;
+  if (willRetry) for (const part of parts) part.policy = withoutBlock(part.policy);
+  const fresh = options?.id === undefined;
+  validateId(options?.id);
+  const id = options?.id ?? createSystemId();
+  const permitUs = permitTtlUs(parts);
+  const ttlUs = readTtl(options?.ttl, Math.max(DEFAULT_TTL_MS, permitUs / 1_000));
+  // A permit is its own record.
+  const record = parts.every(({ policy }) => hasOnlyPermits(policy))
+    ? undefined
+    : { id, ttlUs, fresh };
+  const permit = permitUs > 0 ? id : undefined;
+  return onceThere(take(parts, { record, permit, freshPermit: fresh }), (outcomes) => {
+    const decision = list.reported();
+    const holding = decision.allowed ? parts.filter(holds) : [];
+    const leftUs = outcomes.reduce(
+      (least, { held }) => Math.min(least, held?.leftUs ?? least),
+      permitTtlUs(holding),
+    );
+    const permitTtlMs = leftUs && Math.max(Math.floor(leftUs / 1_000), 1);
+    const ttlMs = holding.length === 0 ? 0 : record === undefined ? permitTtlMs : ttlUs / 1_000;
+    return {
+      ...decision,
+      id,
+      requests: list.requests.map(({ request }) => request),
+      ttlMs,
+      permitTtlMs,
+    };
+  });
+}
+
+function settle(context: CallContext, held: Held, used: Used): Eventual<Settlement> {
+  const list = heldList(context, held);
+  const { parts } = list;
+  // A permit may be held under a unit that is no longer in force.
+  if (held.ttlMs !== 0) for (const one of list.requests) list.addOtherUnits(one, KEEP);
+  applyUsed(list, used);
+  const send = () =>
+    onceThere(change("settle", parts, held.id), (outcomes) => ({
+      ...list.decision(),
+      settled: outcomes.some(({ done }) => done) || isUnlimited(list),
+      pending: false,
+    }));
+  const settlement = context.resender.sendNow(held) ?? send();
+  if (!("then" in settlement)) return settlement;
+  return settlement.catch((error) => {
+    const pending = held.ttlMs !== 0;
+    if (!isUnavailable(error) || (pending && !context.resender.add(held, async () => send())))
+      throw error;
+    for (const part of parts) part.decision = createFailOpen(part.policy, part.key, 0, 0);
+    return { ...list.decision(), settled: false, pending };
+  });
+}
+
+function extend(context: CallContext, held: Held): Eventual<boolean> {
+  const list = heldList(context, held);
+  if (list.isBlocked || isUnlimited(list)) return !list.isBlocked;
+  // A request may hold nothing: in shadow mode, without a limit, or if its server did not answer.
+  const isNeeded = ({ target, parts }: Resolved, index: number) => {
+    const decision = (held as Partial<Reservation>).parts?.[index];
+    return !target.fixed && !parts[0]!.policy.shadow && (!decision || holds({ decision }));
+  };
+  const needed = new Set(list.requests.filter(isNeeded).flatMap(({ parts }) => parts));
+  return onceThere(change("extend", list.parts, held.id), (outcomes) => {
+    const groups = groupsOf(list.parts);
+    return outcomes.every(
+      ({ done }, index) =>
+        done || !groups[index]!.some((part) => needed.has(part) && part.cost > 0),
+    );
+  });
 }
 
 function change(

@@ -32,6 +32,9 @@ const SHARED_COUNTS = 65_536;
 /** Most keys to evict for one request. Several are needed if they are smaller than the new one. */
 const MAX_EVICTIONS = 16;
 
+/** Checks of existing keys per swept slot. It removes idle keys even if no new ones arrive. */
+export const SWEEP_EVERY = 16;
+
 /** Position of a key's state. */
 export interface KeyPlace {
   readonly table: KeyTable;
@@ -118,9 +121,9 @@ export class KeySpace {
     return table;
   }
 
-  /** Checks the next slot of the policy's table, and frees it if its state is as if never used. */
-  sweep(policy: Policy, now: number): void {
-    if (this.#sweepSlots > 0) this.tableOf(policy).sweep(1, now);
+  /** Frees the next slot of the policy's table if its state is as if never used; several slots for a new key. */
+  sweep(policy: Policy, now: number, isNew = false): void {
+    if (this.#sweepSlots > 0) this.tableOf(policy).sweep(isNew ? this.#sweepSlots : 1, now);
   }
 
   /**

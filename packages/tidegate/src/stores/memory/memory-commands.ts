@@ -18,7 +18,7 @@ import {
 } from "../../ports/store.ts";
 import { outcomeOf, type PartAnswer, standingOf } from "../part-answer.ts";
 import { askedOf, limitsOf, needsRecords, reusedId } from "../request-identity.ts";
-import type { KeySpace } from "./key-space.ts";
+import { type KeySpace, SWEEP_EVERY } from "./key-space.ts";
 import { hasBucket, MemoryKeys } from "./memory-keys.ts";
 import { nameOfRecord, Recorded, type RecordedPart } from "./recorded-answers.ts";
 import { Records } from "./records.ts";
@@ -36,6 +36,7 @@ export class MemoryCommands {
   readonly #space: KeySpace;
   readonly #records: Records<Recorded>;
   readonly keys: MemoryKeys;
+  #takes = 0;
 
   /** @param maxBytes maximum size of all records. */
   constructor(space: KeySpace, maxBytes: number, sweeps: boolean) {
@@ -84,7 +85,6 @@ export class MemoryCommands {
 
   #take(command: TakeCommand, now: number): Outcome {
     const { parts, record, permit } = command;
-    for (const { policy } of parts) this.#space.sweep(policy, now);
     const name = record && nameOfRecord(parts[0]!, record.id);
     const asked = record && askedOf("take", parts, command.whole);
     const known = record && !record.fresh ? this.#records.find(name!, now) : undefined;
@@ -100,6 +100,13 @@ export class MemoryCommands {
       const recorded = new Recorded(name!, { asked: asked!, parts, ttlUs }, answers, now);
       if (!allowed) recorded.status = "denied";
       this.#records.set(recorded, now);
+    }
+    // Last, because a sweep may free the slots of these keys. Only a new first part has swept before.
+    this.#takes += 1;
+    for (let index = 0; index < parts.length; index += 1) {
+      const isNew = index > 0 && answers[index]!.inserted;
+      if (isNew || this.#takes % SWEEP_EVERY === 0)
+        this.#space.sweep(parts[index]!.policy, now, isNew);
     }
     return command.chargeDenied && !allowed ? this.#chargeAll(command, now) : outcome;
   }

@@ -54,9 +54,9 @@ export class MemoryKeys {
   }
 
   /** Takes the costs of all parts, or none. The states in the answers are valid until the next operation. */
-  take(command: Omit<TakeCommand, "kind">, now: number): PartAnswer[] {
+  take(command: Omit<TakeCommand, "kind">, now: number): Located[] {
     const { parts, receiptUs = 0, deniedUs } = command;
-    const permit = ownCopy(command.permit ?? "");
+    const permit = command.freshPermit ? (command.permit ?? "") : ownCopy(command.permit ?? "");
     const located = this.locate(parts, now);
     let admitted = true;
     let isJoined = false;

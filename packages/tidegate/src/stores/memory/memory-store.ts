@@ -22,7 +22,7 @@ import { maxHeapBytes, systemRandom } from "../../runtime/system.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
 import { grantLease } from "./grant-lease.ts";
-import { KeySpace } from "./key-space.ts";
+import { KeySpace, SWEEP_EVERY } from "./key-space.ts";
 import { MemoryCommands } from "./memory-commands.ts";
 
 /** Options of the memory store. */
@@ -59,8 +59,6 @@ export interface MemoryStore extends Store {
 /** Room for 7 million keys. V8 throws if a Map of more than 8 million gets new keys for deleted ones. */
 const MOST_BYTES = 2 ** 29;
 const SWEEP_SLOTS = 4;
-/** Checks of existing keys per swept slot. It removes idle keys even if no new ones arrive. */
-const SWEEP_EVERY = 16;
 
 /**
  * Creates a memory store. Limiters with the same store share its counts.
