@@ -37,11 +37,25 @@ export function maxHeapBytes(): number {
   return nodeModule("v8")?.getHeapStatistics().heap_size_limit ?? Number.POSITIVE_INFINITY;
 }
 
-/** Creates a unique id: at least 122 random bits from the platform's cryptographic source. */
+/** Characters of an id, five random bits each. */
+const ID_LENGTH = 25;
+const pool = new Uint8Array(160 * ID_LENGTH);
+const codes = new Array<number>(ID_LENGTH).fill(0);
+let used = pool.length;
+
+/**
+ * Creates a unique id of digits and letters: 125 random bits from the platform's cryptographic source. It takes half
+ * the time of randomUUID(), which a page without TLS also lacks.
+ */
 export function createSystemId(): string {
-  // A page that was loaded without TLS has no randomUUID().
-  if (crypto.randomUUID === undefined) return crypto.getRandomValues(new Uint32Array(4)).join("-");
-  // The UUID is in lower case already. But this call makes V8 store it as a flat string of 88 bytes instead of a rope
-  // of 490, for as long as a permit or a reservation is kept.
-  return crypto.randomUUID().toLowerCase();
+  if (used === pool.length) {
+    crypto.getRandomValues(pool);
+    used = 0;
+  }
+  for (let index = 0; index < ID_LENGTH; index += 1) {
+    const digit = pool[used + index]! & 31;
+    codes[index] = digit < 10 ? 48 + digit : 87 + digit;
+  }
+  used += ID_LENGTH;
+  return String.fromCharCode(...codes);
 }
