@@ -70,11 +70,18 @@ export class LeaseLists {
       if (denial !== undefined && denial.policy !== part.policy.name) return denial;
       return decide(leases[index]!, part.cost, now, isNew ? part.cost : 0);
     };
-    if (denials.some(Boolean))
+    if (denials.some(Boolean)) {
+      // The other parts show their numbers, if their leases have any.
+      const look = (part: Part, index: number) => {
+        return leases[index]!.held.unitsAt(now) >= part.cost
+          ? decide(leases[index]!, 0, now, 0)
+          : undefined;
+      };
       return uncountedOutcome(
-        parts.map((part, index) => denials[index] && own(part, index)),
+        parts.map((part, index) => (denials[index] ? own : look)(part, index)),
         now,
       );
+    }
     if (lacking.length === 0) return uncountedOutcome(parts.map(own), now);
     if (alone === undefined) return lacking;
     const { decision, decisions } = alone(lacking);
