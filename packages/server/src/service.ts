@@ -1,7 +1,7 @@
 // The service: opens the node, and then each door. It starts even if the store does not answer yet, and lets calls in
 // flight finish before it stops.
 
-import type { Store } from "tidegate";
+import type { Clock, Store } from "tidegate";
 import { Access } from "./access/access.ts";
 import { watchCertificates } from "./access/certificates.ts";
 import { systemTimers, type Timers, within } from "./base/timers.ts";
@@ -47,6 +47,8 @@ export interface ServicePorts {
   readonly timers?: Timers;
   /** Replaces the store of the configuration. */
   readonly store?: Store;
+  /** The clock of the limiter. */
+  readonly clock?: Clock;
 }
 
 /**
@@ -57,7 +59,7 @@ export async function startService(
   configuration: Configuration,
   ports: ServicePorts = {},
 ): Promise<Service> {
-  const { logger = createLogger(configuration.log.level), timers = systemTimers, store } = ports;
+  const { logger = createLogger(configuration.log.level), timers = systemTimers } = ports;
   const budget = new ConnectionBudget(timers);
   const around = { logger, timers, budget, metrics: new MetricRegistry() };
   const doors = new Map<string, OpenDoor<Configuration>>();
@@ -72,7 +74,7 @@ export async function startService(
   async function open() {
     const tracing = await openTracing(configuration, timers, logger);
     closers.push(() => tracing?.close());
-    const node = await openNode(configuration, policyRulesOf(configuration), { ...around, store });
+    const node = await openNode(configuration, policyRulesOf(configuration), { ...ports, ...around });
     closers.push(node.close);
     const { limiter, readiness, gossip } = node;
     const { secure, stop } = watchCertificates(configuration, gossip?.transport, around);

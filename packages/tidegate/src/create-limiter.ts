@@ -41,7 +41,7 @@ export interface LimiterOptions<Name extends string = string> {
    * Clock of the limiter and of the memory store that it creates, such as manualClock() in tests. A store passed in
    * `store` has its own. Default: the system's clock.
    */
-  readonly clock?: Clock;
+  readonly clock?: Clock | undefined;
   /**
    * Maximum size of the counts in the memory store that the limiter creates, in bytes. Also for the counts while a
    * shared store is unavailable, and for gossip. A store in memory passed in `store` has its own. Default: 128 MiB, or

@@ -155,12 +155,14 @@ class Runner {
           held: { id, requests, ttlMs: answer.ttlMs },
           door: this.#door - 1,
         });
-      const waitMs = answer.retryAfterMs ?? Number.POSITIVE_INFINITY;
+      const waitMs = answer.retryAfterMs ?? answer.roundedWaitMs ?? Number.POSITIVE_INFINITY;
       if (answer.allowed) return;
       assert.ok(!isDue, "denied after waiting as told");
       if (!ask.obeys || waitMs > MAX_WAIT_MS || !this.#model.isWaitExact(requests)) return;
       assert.ok(tries < MAX_TRIES, `denied ${tries} times after waiting as told`);
-      isDue = answer.source !== "cache" && ["local", "central"].includes(this.#kind.coordination);
+      // A cached denial may know only one of the limits. Without a source, it may be one.
+      const { coordination } = this.#kind;
+      isDue = coordination === "local" || (coordination === "central" && answer.source === "store");
       await this.#world.pass(waitMs);
     }
   }

@@ -2,6 +2,7 @@
 
 import type { RedisServer } from "../../support/redis-server.ts";
 import { inMemory, inRedis, inSlots, libraryWorld } from "./library-worlds.ts";
+import { serviceWorld } from "./service-world.ts";
 import type { WorldKind } from "./world.ts";
 
 /** @param server is called only by the worlds with "redis" in their name. */
@@ -13,5 +14,7 @@ export function createWorlds(server: () => RedisServer): Record<string, WorldKin
     "hybrid-slots": libraryWorld("hybrid", 3, inSlots),
     "hybrid-redis": libraryWorld("hybrid", 2, inRedis(server)),
     gossip: libraryWorld("gossip", 3, inMemory),
+    "service-local": serviceWorld("local"),
+    "service-central": serviceWorld("central"),
   };
 }

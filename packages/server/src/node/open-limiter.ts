@@ -1,6 +1,6 @@
 // Opens the limiter of a node, with its store, its peers, and everything that watches them.
 
-import { type CoordinationName, createLimiter, type Limiter, type Store } from "tidegate";
+import { type Clock, type CoordinationName, createLimiter, type Limiter, type Store } from "tidegate";
 import { within } from "../base/timers.ts";
 import { Overload } from "../calls/overload.ts";
 import type { Surroundings } from "../telemetry/surroundings.ts";
@@ -18,6 +18,7 @@ import { factsOf, ServiceTelemetry } from "./traffic/service-telemetry.ts";
 export interface NodeSurroundings extends Surroundings {
   /** Replaces the store of the configuration. */
   readonly store?: Store | undefined;
+  readonly clock?: Clock;
 }
 
 export interface WatchedLimiter {
@@ -74,7 +75,7 @@ export async function openLimiter(
     // Loaded by the first scrape, so that the service starts sooner.
     yield* (await import("./traffic/metrics.ts")).trafficMetrics(telemetry, timers);
   });
-  const limiter = await createOrClose(configuration, { store, telemetry, gossip });
+  const limiter = await createOrClose(configuration, { store, telemetry, gossip }, around);
   const joined = gossip?.whenJoined(() => limiter.ping()) ?? Promise.resolve();
   const storeWatch = watchStore({
     // The ping of the limiter also waits for the peers.
@@ -117,6 +118,7 @@ export async function openLimiter(
 async function createOrClose(
   configuration: NodeSettings,
   parts: Pick<WatchedLimiter, "telemetry" | "gossip"> & Pick<NodeSurroundings, "store">,
+  { clock }: NodeSurroundings,
 ): Promise<Limiter> {
   const { policies, coordination, defaultPolicy, expectedNodes, region } = configuration;
   try {
@@ -128,6 +130,7 @@ async function createOrClose(
       region,
       maxBytes: configuration.maxMemory,
       ...parts,
+      clock,
       gossip: parts.gossip?.gossip,
     });
   } catch (error) {

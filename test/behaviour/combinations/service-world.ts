@@ -1,0 +1,79 @@
+// A running service on a manual clock. Its policies change by a reload of its file, and through its admin API.
+
+import { hash } from "node:crypto";
+import { manualClock } from "tidegate";
+import { createClient } from "tidegate-client";
+import { createConfiguration } from "../../../packages/server/src/configuration.ts";
+import { startService } from "../../../packages/server/src/service.ts";
+import { adminOf } from "../../../packages/server/test/doors/admin/support.ts";
+import { createLogLines } from "../../../packages/server/test/service-support.ts";
+import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
+import { createSharedStore } from "../../../packages/tidegate/test/support/shared-store.ts";
+import { type Change, type Policies, START_MS } from "./draw-history.ts";
+import { openDoors } from "./service-doors.ts";
+import type { World, WorldKind } from "./world.ts";
+
+const RIGHTS = ["check", "hold", "choose", "reset", "block", "admin"];
+const TOKEN = "a-token-for-the-random-histories";
+const TOKEN_HASH = `sha256:${hash("sha256", TOKEN)}`;
+
+/** The gates and Envoy's rules count in the policy "web". */
+function configurationOf(policies: Policies) {
+  const gate = (cost: number) => ({ policy: "web", key: "header:X-Key", planHeader: "X-Plan", cost });
+  const rule = (value: string, settings: object) => {
+    return { key: "rule", value, descriptors: [{ key: "key", policy: "web", ...settings }] };
+  };
+  const rules = [rule("own", {}), rule("pro", { plan: "pro" }), rule("all", { plan: "all" })];
+  return createConfiguration({
+    ports: { http: 0, grpc: 0, admin: 0 },
+    resp: { port: 0 },
+    access: { callers: { test: { tokenHash: TOKEN_HASH, rights: RIGHTS } } },
+    policies: Object.fromEntries(
+      Object.entries(policies).map(([name, policy]) => [name, { ...policy, ...PATIENT }]),
+    ),
+    gates: { "cost-1": gate(1), "cost-2": gate(2), "cost-3": gate(3) },
+    envoy: { domains: { edge: { descriptors: rules } } },
+  });
+}
+
+const PATIENT = { deadline: "1s" };
+
+export function serviceWorld(coordination: "local" | "central"): WorldKind {
+  async function open(first: Policies): Promise<World> {
+    const clock = manualClock(1_000 * START_MS);
+    const store = coordination === "central" && createSharedStore(clock, { slots: true });
+    const ports = { logger: createLogLines(), clock, ...(store && { store }) };
+    const service = await startService(await configurationOf(first), ports);
+    await service.ready();
+    const admin = adminOf(service.addresses.admin.port, TOKEN);
+    const url = `http://127.0.0.1:${service.addresses.http.port}`;
+    const client = createClient({ url, token: TOKEN, deadline: "1m", telemetry: {} });
+    const opened = openDoors(service, TOKEN);
+    const file = { ...first };
+    let last = { id: "" };
+    async function change({ kind, policy, options, override }: Change) {
+      const { overrides: _, ...definition } = { ...options, ...PATIENT };
+      if (kind === "undo") await admin.undo(last);
+      else if (override !== undefined) last = await admin.override(override, policy);
+      else if (kind === "change") last = await admin.call("PUT", `/policies/${policy}`, { definition });
+      else {
+        file[policy] = options;
+        service.reload({ configuration: await configurationOf(file) });
+      }
+    }
+    return {
+      doors: [...opened.doors, { ...client, name: "client" }],
+      nowMs: () => clock.now() / 1_000,
+      pass: async (ms) => clock.advanceMs(ms),
+      // The calls for a candidate follow the answer.
+      finish: (call) => call.finally(settled).finally(settled),
+      change,
+      async close() {
+        opened.close();
+        await client.close();
+        await service.drain();
+      },
+    };
+  }
+  return { coordination, canWait: false, open };
+}
