@@ -82,6 +82,16 @@ const MISTAKES: readonly ((limiter: Limiter) => Promise<unknown>)[] = [
   (limiter) => limiter.close().then(() => limiter.check(API)),
 ];
 
+test("a reservation is settled after a reload has removed its plan", async (t) => {
+  const { url, service } = await serve(t, { access });
+  const client = connect(t, { url, token: "root" });
+  const reservation = await client.reserve({ ...AI, plan: "pro" });
+  const policies = { ai: { limits: POLICIES.ai.limits } };
+  service.reload({ configuration: { ...TEST_CONFIGURATION, access, policies } });
+  await assert.rejects(client.peek({ ...AI, plan: "pro" }), { code: "INVALID_REQUEST" });
+  assert.ok((await client.settle(reservation, { tokens: 10 })).settled);
+});
+
 for (const transport of ["node:http", "fetch", "a Unix socket"]) {
   test(`every call over ${transport} has the result of the library`, async (t) => {
     const socket = socketPath(t);

@@ -132,7 +132,7 @@ export class Model {
 
   /** Under `blockFor`, a call takes all units of the policy. */
   #hasOtherUnits({ policy }: Target): boolean {
-    return policy.blockFor !== undefined && policy.plans!.all!.length > 1;
+    return policy.blockFor !== undefined && (policy.plans?.all?.length ?? 0) > 1;
   }
 
   /** Whether a target of an admitted call is charged. Beyond its limits, a shadow policy takes nothing. */

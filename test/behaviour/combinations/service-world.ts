@@ -14,8 +14,9 @@ import { openDoors } from "./service-doors.ts";
 import type { World, WorldKind } from "./world.ts";
 
 const RIGHTS = ["check", "hold", "choose", "reset", "block", "admin"];
-const TOKEN = "a-token-for-the-random-histories";
-const TOKEN_HASH = `sha256:${hash("sha256", TOKEN)}`;
+export const TOKEN = "a-token-for-the-random-histories";
+const tokenHash = `sha256:${hash("sha256", TOKEN)}`;
+export const ACCESS = { callers: { test: { tokenHash, rights: RIGHTS } } };
 
 /** The gates and Envoy's rules count in the policy "web". */
 function configurationOf(policies: Policies) {
@@ -27,7 +28,7 @@ function configurationOf(policies: Policies) {
   return createConfiguration({
     ports: { http: 0, grpc: 0, admin: 0 },
     resp: { port: 0 },
-    access: { callers: { test: { tokenHash: TOKEN_HASH, rights: RIGHTS } } },
+    access: ACCESS,
     policies: Object.fromEntries(
       Object.entries(policies).map(([name, policy]) => [name, { ...policy, ...PATIENT }]),
     ),

@@ -87,8 +87,13 @@ async function run(
     const input = readJson(call.input, body);
     const result = await runCall(context, caller, call, input);
     const overrides = requestsOf(input).map((request) => {
-      const own = limiter.describe(request.policy ?? "", request.key, request);
-      return own === limiter.describe(own.name, undefined, request) ? null : own;
+      try {
+        const own = limiter.describe(request.policy ?? "", request.key, request);
+        return own === limiter.describe(own.name, undefined, request) ? null : own;
+      } catch {
+        // A reload has removed the plan of a reservation. The call is done all the same.
+        return null;
+      }
     });
     return overrides.some((own) => own !== null) ? { result, overrides } : { result };
   } catch (error) {
