@@ -74,7 +74,10 @@ export async function startService(
   async function open() {
     const tracing = await openTracing(configuration, timers, logger);
     closers.push(() => tracing?.close());
-    const node = await openNode(configuration, policyRulesOf(configuration), { ...ports, ...around });
+    const node = await openNode(configuration, policyRulesOf(configuration), {
+      ...ports,
+      ...around,
+    });
     closers.push(node.close);
     const { limiter, readiness, gossip } = node;
     const { secure, stop } = watchCertificates(configuration, gossip?.transport, around);

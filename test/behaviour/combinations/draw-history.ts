@@ -44,7 +44,7 @@ export type Action =
   | Ask
   | Change
   /** `back` selects an earlier call with an id: 0 is the latest. */
-  | { kind: "settle"; back: number; used: Cost | undefined }
+  | { kind: "settle"; back: number; used: Cost | undefined; isLost: boolean }
   | { kind: "extend" | "repeat"; back: number }
   | { kind: "refund" | "reset" | "block" | "peek" | "check nothing"; request: Request }
   | { kind: "pause"; ms: number };
@@ -101,7 +101,7 @@ class Drawer {
       [12, () => this.#ask("check")],
       [6, () => this.#ask("reserve")],
       [2, () => ({ kind: "schedule", requests: this.#requests(), used: used() })],
-      [6, () => ({ kind: "settle", back, used: used() })],
+      [6, () => ({ kind: "settle", back, used: used(), isLost: oneIn(this.#features, 4) })],
       [3, () => ({ kind: random.pick(["extend", "repeat"] as const), back })],
       [8, () => ({ kind: "peek", request: this.#request() })],
       [1, () => ({ kind: "check nothing", request: { ...this.#request(), cost: 0 } })],

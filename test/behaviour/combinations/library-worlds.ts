@@ -13,10 +13,10 @@ import { openManualRedis, setRedisClock } from "../../support/manual-redis.ts";
 import type { RedisServer } from "../../support/redis-server.ts";
 import { chance, createSeededRandom } from "../../support/seeded-random.ts";
 import { START_MS } from "./draw-history.ts";
-import type { WorldKind } from "./world.ts";
+import type { World, WorldKind } from "./world.ts";
 
 /** A store, and a function that waits until it has answered every call. */
-interface Backend {
+interface Backend extends Pick<World, "loseSettlement"> {
   readonly store: Store | undefined;
   readonly idle: () => Promise<void>;
 }
@@ -24,10 +24,20 @@ interface Backend {
 export const inMemory = async (): Promise<Backend> => ({ store: undefined, idle: settled });
 
 /** Each key has a slot of its own, as in a Cluster. */
-export const inSlots = async (clock: ManualClock): Promise<Backend> => ({
-  store: createSharedStore(clock, { slots: true }),
-  idle: settled,
-});
+export async function inSlots(clock: ManualClock): Promise<Backend> {
+  const store = createSharedStore(clock, { slots: true });
+  const { run } = store;
+  let onSettle: (() => void)[] = [];
+  store.run = (command) => {
+    if (command.kind === "settle") onSettle.shift()?.();
+    return run(command);
+  };
+  const loseSettlement = () =>
+    new Promise<void>((resolve) => {
+      onSettle = [() => store.endings.push("lost"), resolve];
+    });
+  return { store, idle: settled, loseSettlement };
+}
 
 export function inRedis(server: () => RedisServer) {
   return async (clock: ManualClock): Promise<Backend> => {
@@ -85,7 +95,7 @@ export function libraryWorld(
 ): WorldKind {
   async function open(...[policies, seed]: Parameters<WorldKind["open"]>) {
     const clock = manualClock(1_000 * START_MS);
-    const { store, idle } = await openBackend(clock);
+    const { store, idle, loseSettlement } = await openBackend(clock);
     const timer = createManualTimer(clock, idle);
     const names = Array.from({ length: nodes }, (_, index) => `node-${index + 1}`);
     const limiters = connect(names).map((transport, index) => {
@@ -112,7 +122,7 @@ export function libraryWorld(
         if (isDone) return call;
         await timer.advanceToNext();
       }
-      throw new Error("the call never ends");
+      throw new Error("a call never ends, or a lost settlement is never sent again");
     }
     await finish(Promise.all(limiters.map((limiter) => limiter.ping())));
     return {
@@ -120,13 +130,14 @@ export function libraryWorld(
       nowMs: () => clock.now() / 1_000,
       pass: timer.advanceMs,
       finish,
+      loseSettlement,
       async change({ policy, options }) {
         for (const limiter of limiters) limiter.setPolicy(policy, options);
       },
       async close() {
         await finish(Promise.all(limiters.map((limiter) => limiter.close())));
       },
-    } satisfies Awaited<ReturnType<WorldKind["open"]>>;
+    } satisfies World;
   }
   return { coordination, canWait: true, open };
 }

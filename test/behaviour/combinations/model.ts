@@ -8,9 +8,11 @@ import { type Charge, ModelKey } from "./model-key.ts";
 import { amountOf, costOf, FAR_MS, limitsOf, type ModelLimit, msOf } from "./model-limits.ts";
 
 /** The fields of an answer that a door shows. */
-export type Answer = Pick<Decision, "allowed"> & Partial<KeyStatus> & {
- /** From a `Retry-After`. */
- readonly roundedWaitMs?: number | undefined };
+export type Answer = Pick<Decision, "allowed"> &
+  Partial<KeyStatus> & {
+    /** From a `Retry-After`. */
+    readonly roundedWaitMs?: number | undefined;
+  };
 
 /** The requests of a call for one policy and key. */
 export interface Target extends ReturnType<typeof limitsOf> {

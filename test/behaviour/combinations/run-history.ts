@@ -142,10 +142,13 @@ class Runner {
     return answer;
   }
 
-  async #ask(ask: Ask & { kind: "check" | "reserve" }): Promise<void> {
-    const { kind, requests } = ask;
+  async #ask(first: Ask & { kind: "check" | "reserve" }): Promise<void> {
+    const { kind, requests } = first;
     const ttlMs = kind === "reserve" ? RESERVE_MS : ID_MS;
     for (let tries = 1, isDue = false; ; tries += 1) {
+      // A candidate may have admitted the id before. It would then not count another try.
+      const hasNewId = first.id !== undefined && this.#tried(requests).length > 0;
+      const ask = hasNewId ? { ...first, id: `${first.id}-${tries}` } : first;
       const answer = await this.#decide(ask);
       const open = this.#take(ask, answer, { ttlMs, holdsPermits: kind === "reserve" });
       const id = answer.id ?? ask.id;
@@ -220,7 +223,16 @@ class Runner {
         ({ key, refunds }) => key.refunds !== refunds,
       );
       const used = isRefunded ? undefined : step.used;
-      const { settled } = await this.#call("settle", call, (settle) => settle(held, used));
+      // With one key and no candidate, the settlement takes effect at one instant.
+      const isSimple =
+        hold.taken.length === 1 &&
+        hold.requests.length === 1 &&
+        !this.#model.policies.api!.candidate;
+      const isLost = step.isLost && isSimple && hold.endMs > this.#world.nowMs() + 5_000;
+      const resent = isLost ? this.#world.loseSettlement?.() : undefined;
+      const answer = await this.#call("settle", call, (settle) => settle(held, used));
+      if (resent !== undefined) await this.#world.finish(resent);
+      const settled = resent !== undefined || answer.settled;
       // A store does not look for the record of a key that has only permits now, so that may stay open.
       const targets = [this.#model.targetsOf(hold.requests), tried?.taken ?? []].flat();
       const staysOpen = targets.some(({ limits }) => limits.every(({ isPermit }) => isPermit));

@@ -16,7 +16,10 @@ import type { Request } from "./draw-history.ts";
 import type { Answer } from "./model.ts";
 import type { Door } from "./world.ts";
 
-type Get = (path: string, headers: Record<string, string>) => ReturnType<ReturnType<typeof createHttpClient>>;
+type Get = (
+  path: string,
+  headers: Record<string, string>,
+) => ReturnType<ReturnType<typeof createHttpClient>>;
 type Fields = Record<string, unknown>;
 
 export function openDoors({ addresses }: Service, token: string): { doors: Door[]; close(): void } {
@@ -41,7 +44,11 @@ export function openDoors({ addresses }: Service, token: string): { doors: Door[
       return { ...(plan && { plan }), ...(ownLimits && { ownLimits }), ...status };
     },
   });
-  const looking = [grpcDoor(grpc, headers), respDoor(redis), explainDoor(addresses.admin.port, token)];
+  const looking = [
+    grpcDoor(grpc, headers),
+    respDoor(redis),
+    explainDoor(addresses.admin.port, token),
+  ];
   return {
     doors: [http, ...looking.map(withChoice), gateDoor(get), envoyDoor(grpc, token)],
     close() {
@@ -53,12 +60,14 @@ export function openDoors({ addresses }: Service, token: string): { doors: Door[
 }
 
 function httpDoor(post: (path: string, body: object) => Promise<never>): Door {
-  const bodyOf = (requests: Request | Request[]) => (Array.isArray(requests) ? { requests } : requests);
+  const bodyOf = (requests: Request | Request[]) =>
+    Array.isArray(requests) ? { requests } : requests;
   return {
     name: "HTTP",
     check: (requests, options) => post("check", { ...bodyOf(requests), ...options }),
     peek: (request) => post("peek", request),
-    reserve: (requests, { id, ttl }) => post("reserve", { ...bodyOf(requests), id, ttl: `${ttl}ms` }),
+    reserve: (requests, { id, ttl }) =>
+      post("reserve", { ...bodyOf(requests), id, ttl: `${ttl}ms` }),
     settle: (held, used) => post("settle", { ...held, used }),
     extend: (held) => post("extend", held).then(({ extended }) => extended),
     refund: (request) => post("refund", request),
@@ -83,7 +92,11 @@ function grpcDoor(grpc: GrpcClient, headers: Record<string, string>): Door {
     check: (requests, { id }) => call("CheckLimit", { ...all(requests), id }).then(readDecision),
     peek: (request) => call("GetStatus", one(request)).then(readDecision),
     async reserve(requests, { id, ttl }) {
-      const { decision, reservation } = await call("Reserve", { ...all(requests), id, ttl_ms: ttl });
+      const { decision, reservation } = await call("Reserve", {
+        ...all(requests),
+        id,
+        ttl_ms: ttl,
+      });
       const held = reservation as { id: string; ttl_ms: number };
       return { ...readDecision(decision as Fields), id: held.id, ttlMs: held.ttl_ms };
     },
@@ -111,14 +124,16 @@ function readDecision(message: Fields): Answer {
     parts: (parts as Fields[] | undefined)?.map(readDecision),
     limits: (limits as Fields[] | undefined)?.map((limit) => ({ remaining: 0, ...limit })),
     candidate: candidate && readDecision(candidate as Fields),
-  } as Answer;
+  } as unknown as Answer;
 }
 
 function respDoor(redis: Redis): Door {
   const wordsOf = ({ policy, key, cost = 1, plan }: Request) => [
     policy,
     key,
-    ...(typeof cost === "number" ? [cost] : Object.entries(cost).flatMap((unit) => ["UNIT", ...unit])),
+    ...(typeof cost === "number"
+      ? [cost]
+      : Object.entries(cost).flatMap((unit) => ["UNIT", ...unit])),
     ...(plan === undefined ? [] : ["PLAN", plan]),
   ];
   async function decide(command: string, requests: Request | Request[], id?: string) {
@@ -147,7 +162,7 @@ function explainDoor(port: number, token: string): Door {
     can: ([request]) => !request!.limits && !request!.plan && typeof request!.cost !== "object",
     async peek({ policy, key, cost = 1 }) {
       const { allowed, limits } = await admin.explain({ policy, key, cost: `${cost}` });
-      return { allowed, limits };
+      return { allowed, limits } as Answer;
     },
     reset: ({ policy, key }) => admin.call("POST", `/policies/${policy}/reset`, { key }),
   };

@@ -20,7 +20,12 @@ export const ACCESS = { callers: { test: { tokenHash, rights: RIGHTS } } };
 
 /** The gates and Envoy's rules count in the policy "web". */
 function configurationOf(policies: Policies) {
-  const gate = (cost: number) => ({ policy: "web", key: "header:X-Key", planHeader: "X-Plan", cost });
+  const gate = (cost: number) => ({
+    policy: "web",
+    key: "header:X-Key",
+    planHeader: "X-Plan",
+    cost,
+  });
   const rule = (value: string, settings: object) => {
     return { key: "rule", value, descriptors: [{ key: "key", policy: "web", ...settings }] };
   };
@@ -56,7 +61,8 @@ export function serviceWorld(coordination: "local" | "central"): WorldKind {
       const { overrides: _, ...definition } = { ...options, ...PATIENT };
       if (kind === "undo") await admin.undo(last);
       else if (override !== undefined) last = await admin.override(override, policy);
-      else if (kind === "change") last = await admin.call("PUT", `/policies/${policy}`, { definition });
+      else if (kind === "change")
+        last = await admin.call("PUT", `/policies/${policy}`, { definition });
       else {
         file[policy] = options;
         service.reload({ configuration: await configurationOf(file) });

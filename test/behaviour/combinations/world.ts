@@ -28,6 +28,8 @@ export interface World {
   pass(ms: number): Promise<void>;
   /** Waits for a call and for its work in the background. Time passes if the call waits for it. */
   finish<Result>(call: Promise<Result>): Promise<Result>;
+  /** Makes the store lose the next settlement. Resolves when another one arrives. */
+  loseSettlement?: (() => Promise<void>) | undefined;
   change(change: Change): Promise<void>;
   close(): Promise<void>;
 }

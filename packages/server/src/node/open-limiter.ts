@@ -1,6 +1,12 @@
 // Opens the limiter of a node, with its store, its peers, and everything that watches them.
 
-import { type Clock, type CoordinationName, createLimiter, type Limiter, type Store } from "tidegate";
+import {
+  type Clock,
+  type CoordinationName,
+  createLimiter,
+  type Limiter,
+  type Store,
+} from "tidegate";
 import { within } from "../base/timers.ts";
 import { Overload } from "../calls/overload.ts";
 import type { Surroundings } from "../telemetry/surroundings.ts";

@@ -36,6 +36,8 @@ export interface Resolved {
   /** The key as it is counted. */
   readonly key: string;
   readonly parts: CallPart[];
+  /** Its parts for units that its limits lack. */
+  others?: CallPart[];
 }
 
 /** The requests of a call, and their parts. */
@@ -92,12 +94,14 @@ export class PartList {
    * Adds a part for each unit that a request's policy has, but its limits lack. The key may have counts, permits or a
    * block there.
    */
-  addOtherUnits({ entry, key, parts }: Resolved, cost: number): void {
+  addOtherUnits(resolved: Resolved, cost: number): void {
+    const { entry, key, parts } = resolved;
     for (const policy of entry.units.values()) {
       if (parts.some((part) => part.policy.unit === policy.unit)) continue;
       // A policy and its candidate know each other's units.
-      if (withoutUnit(policy.name) === entry.limits.count)
-        this.#partOf(policy, key, entry.store).cost = cost;
+      if (withoutUnit(policy.name) !== entry.limits.count) continue;
+      const part = Object.assign(this.#partOf(policy, key, entry.store), { cost });
+      resolved.others = [...(resolved.others ?? []), part];
     }
   }
 
@@ -174,9 +178,12 @@ function unitsOfRequest({ cost }: CheckRequest): number {
   return typeof cost === "number" ? cost : 1;
 }
 
-function decisionOf({ entry, target, parts }: Resolved): Decision | undefined {
+function decisionOf({ entry, target, parts, others }: Resolved): Decision | undefined {
   if (target.fixed !== undefined) return target.fixed;
-  const own = parts.length === 1 ? withRetryHint(parts[0]!) : combineUnits(parts);
+  const own =
+    (parts.length === 1 ? withRetryHint(parts[0]!) : combineUnits(parts)) ??
+    // A node may have cached the block of the key for another unit.
+    others?.find(({ decision }) => decision?.allowed === false)?.decision;
   if (own === undefined) return undefined;
   const isLater = own.retryAfterMs === null && target.laterMs !== undefined;
   if (own.policy === entry.name && !isLater) return own;

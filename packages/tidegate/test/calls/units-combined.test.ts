@@ -58,6 +58,27 @@ test("blockFor holds under every plan and under own limits, whichever unit denie
   assert.ok((await limiter.check({ ...ann, plan: "flat" })).allowed);
 });
 
+test("a block that a node has cached for one unit denies a plan without it", async () => {
+  const clock = createManualClock();
+  const ai = { limits: [tokens], plans: { flat: [requests] }, blockFor: "1m" };
+  const { limiter } = createTestLimiter({ ai }, { clock, store: createSharedStore(clock) });
+  for (const _ of [1, 2]) await limiter.check({ ...ann, cost: { tokens: 80 } });
+  const blocked = { policy: "ai", limitName: "blocked", source: "cache" };
+  assert.partialDeepStrictEqual(await limiter.check({ ...ann, plan: "flat" }), blocked);
+});
+
+test("hybrid: a look under a smaller plan does not add a lease of a larger one", async () => {
+  const clock = createManualClock();
+  const plans = { large: [{ ...requests, limit: 1_000 }] };
+  const ai = { limits: [requests], plans, coordination: "hybrid" } as const;
+  const { limiter, timer } = createTestLimiter({ ai }, { clock, store: createSharedStore(clock) });
+  const decision = limiter.check({ ...ann, plan: "large", cost: 20 });
+  await timer.advanceMs(20);
+  await decision;
+  assert.ok(limiter.checkNow({ ...ann, plan: "large" })?.allowed, "the node holds a lease");
+  assert.equal((await limiter.peek({ ...ann, limits: [requests] })).allowed, false);
+});
+
 test("a request that waits in schedule starts no block", async () => {
   const { limiter, timer } = create({ limits: [tokens], blockFor: "1h" });
   const request = { ...ann, cost: { tokens: 80 } };

@@ -144,8 +144,11 @@ export class LeasingStore implements Store {
    */
   async #peek(policy: Policy, key: string, cost: number, consume: boolean): Promise<Decision> {
     const lease = this.#keeper.find(policy.name, key);
-    // A lease under other rules may have been debited from other counts.
-    const held = lease?.policy.rules === policy.rules ? lease.held.unitsAt(this.#clock.now()) : 0;
+    // A lease under other rules may have been debited from other counts. One under larger limits may exceed these.
+    const isOwn =
+      lease?.policy.rules === policy.rules &&
+      lease.policy.limits.every(({ limit }, index) => limit <= policy.limits[index]!.limit);
+    const held = isOwn ? lease.held.unitsAt(this.#clock.now()) : 0;
     const missing = isNever(policy, cost) ? cost : Math.max(cost - held, 0);
     const decision = await this.#store.decide(policy, key, missing, consume);
     if (held === 0 || decision.source !== "store" || decision.limit === 0) return decision;

@@ -1,0 +1,103 @@
+// Writes the table of refused combinations in docs/calls.md, and fails if that changed it.
+
+import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
+import { test } from "node:test";
+import { COORDINATIONS, type Try, tryFeatures } from "./try-features.ts";
+
+const PAGE = new URL("../../../docs/calls.md", import.meta.url);
+const HEAD = "| refused | with | why |\n|---|---|---|\n";
+
+/** Each reason has the refusals that it explains, as describe() names them: the features, and their circumstances. */
+const REASONS: readonly (readonly [features: string[], circumstances: string[], reason: string])[] =
+  [
+    [
+      ["`sliding-log`", "`leaky-bucket`", "`concurrency`"],
+      ["`hybrid`", "`gossip`"],
+      "The time or the order of their units matters, so nodes cannot divide them",
+    ],
+    [
+      ["a soft limit"],
+      ["`hybrid`", "`gossip`"],
+      "Only one count can tell which request exceeds it",
+    ],
+    [
+      ["an override with a log", "an override with permits"],
+      ["`gossip`"],
+      "As above, for all those limits, and in plans too. With `hybrid`, Redis decides such keys",
+    ],
+    [
+      ["`blockFor`"],
+      ["`hybrid`", "`gossip`"],
+      "A node may deny a caller who keeps the limit, because other nodes hold the units",
+    ],
+    [
+      ["a request's `plan`", "a request's `limits`"],
+      ["`gossip`"],
+      "Peers receive only counts, and find the limits of a key by themselves. Use an override",
+    ],
+    [["the call `block`"], ["`gossip`"], "It would hold on one node only. Use an override"],
+    [
+      ["`leaky-bucket`", "`concurrency`", "an override with permits"],
+      ["a gate", "Envoy"],
+      "A proxy can neither delay a request nor release a permit",
+    ],
+    [["a request's `limits`"], ["a request's `plan`"], "Each is a whole list of limits"],
+    [
+      ["`chargeDenied`"],
+      ["`id`"],
+      "A denial is stored only briefly, so a later repetition would be charged again",
+    ],
+    [
+      ["`chargeDenied`"],
+      ["HTTP", "the client"],
+      "It would let every caller who may check put keys in debt. Use `reserve` and `settle`",
+    ],
+  ];
+
+/** Names the refusals of single features, of calls, and of pairs. A refusal that a simpler one implies is left out. */
+function describe(tries: readonly Try[]): string[] {
+  const refused = tries.filter(({ isRefused }) => isRefused);
+  const implies = (simple: Try, one: Try) =>
+    simple !== one &&
+    simple.other === "" &&
+    simple.coordination === one.coordination &&
+    (simple.door === "library" || simple.door === one.door) &&
+    (simple.feature === "any policy" || [one.feature, one.other].includes(simple.feature)) &&
+    (simple.call === "" || simple.call === (one.call || "check"));
+  const own = refused.filter((one) => !refused.some((simple) => implies(simple, one)));
+  const groups = Map.groupBy(own, ({ feature, other, door, call }) => {
+    const name = feature === "any policy" ? `the call \`${call}\`` : feature;
+    return `${name} + ${other || (door === "library" ? "" : door)}`;
+  });
+  return [...groups].flatMap(([name, some]) => {
+    const found = COORDINATIONS.filter((one) =>
+      some.some(({ coordination }) => coordination === one),
+    );
+    if (name.endsWith(" + ")) return found.map((one) => `${name}\`${one}\``);
+    // A pair or a door that is refused wherever it could be tried needs no coordination.
+    const [{ feature, other, door }] = some as [Try];
+    const tried = tries.filter(
+      (one) => one.feature === feature && one.other === other && one.door === door,
+    );
+    const isAll = tried.every((one) => one.isRefused || found.includes(one.coordination));
+    return isAll ? name : found.map((one) => `${name} and \`${one}\``);
+  });
+}
+
+test("the docs list the combinations that are refused, each with its reason", async (context) => {
+  const explained = REASONS.flatMap(([features, circumstances]) =>
+    features.flatMap((feature) => circumstances.map((one) => `${feature} + ${one}`)),
+  );
+  assert.deepEqual(describe(await tryFeatures(context)).sort(), explained.sort());
+  const rows = REASONS.map(
+    ([features, circumstances, reason]) =>
+      `| ${features.join(", ")} | ${circumstances.join(", ")} | ${reason} |\n`,
+  );
+  const page = readFileSync(PAGE, "utf8");
+  const [before, after] = page.split(HEAD) as [string, string];
+  const written = before + HEAD + rows.join("") + after.replace(/^(\|.*\n)*/, "");
+  if (written === page) return;
+  writeFileSync(PAGE, written);
+  assert.fail("the table in docs/calls.md was stale, and is written now; commit it");
+});

@@ -1,0 +1,239 @@
+// Tries every feature with every coordination, door and call, and every pair of features. Collects the refusals.
+
+import type { TestContext } from "node:test";
+import {
+  type CheckOptions,
+  type CoordinationName,
+  type Held,
+  type Limit,
+  type PolicyOptions,
+  TidegateError,
+} from "tidegate";
+import { createClient } from "tidegate-client";
+import { createConfiguration } from "../../../packages/server/src/configuration.ts";
+import {
+  startTestService,
+  TEST_CONFIGURATION,
+} from "../../../packages/server/test/service-support.ts";
+import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
+import { createSharedStore } from "../../../packages/tidegate/test/support/shared-store.ts";
+import { isLong } from "../../support/size.ts";
+import type { Request } from "./draw-history.ts";
+import { inMemory, inSlots, libraryWorld } from "./library-worlds.ts";
+import { openDoors } from "./service-doors.ts";
+import { ACCESS, TOKEN } from "./service-world.ts";
+import type { Door } from "./world.ts";
+
+export const COORDINATIONS = ["local", "central", "hybrid", "gossip"] as const;
+
+const isShared = (name: CoordinationName) => name === "central" || name === "hybrid";
+
+/** The settings of a feature: of the policy, the request, the call, and a gate or rule of Envoy. */
+interface Feature {
+  readonly policy?: Partial<PolicyOptions>;
+  readonly request?: Partial<Request>;
+  readonly options?: CheckOptions;
+  readonly isList?: boolean;
+  readonly proxy?: object;
+}
+
+const WINDOW: Limit = { algorithm: "fixed-window", limit: 1_000, window: "1d", name: "day" };
+const LOG: Limit = { algorithm: "sliding-log", limit: 1_000, window: "1s", name: "log" };
+const QUEUE: Limit = { algorithm: "leaky-bucket", rate: "1000/s", queue: 50, name: "queue" };
+const PERMITS: Limit = { algorithm: "concurrency", limit: 1_000, ttl: "1m", name: "jobs" };
+const withLimit = (limit: Limit): Feature => ({ policy: { limits: [limit] } });
+const withOverride = (override: object) => ({
+  policy: { overrides: [{ key: "ann", ...override }] },
+});
+
+const FEATURES: Record<string, Feature> = {
+  "any policy": {},
+  "`token-bucket`": withLimit({ algorithm: "token-bucket", capacity: 1_000, refill: "1/s" }),
+  "`sliding-window`": withLimit({ algorithm: "sliding-window", limit: 1_000, window: "1s" }),
+  "`calendar-window`": withLimit({ algorithm: "calendar-window", limit: 1_000, per: "day" }),
+  "`sliding-log`": withLimit(LOG),
+  "`leaky-bucket`": withLimit(QUEUE),
+  "`concurrency`": withLimit(PERMITS),
+  "a soft limit": withLimit({ ...WINDOW, name: "soft", soft: true }),
+  units: {
+    ...withLimit({ ...WINDOW, name: "tokens", unit: "tokens" }),
+    request: { cost: { tokens: 2 } },
+  },
+  "`shadow`": { policy: { shadow: true } },
+  "`blockFor`": { policy: { blockFor: "1s" } },
+  "`candidate`": { policy: { candidate: [WINDOW] } },
+  "a request's `plan`": { request: { plan: "pro" }, proxy: { plan: "pro" } },
+  "a request's `limits`": { request: { limits: [WINDOW] } },
+  "an override's `plan`": withOverride({ plan: "pro" }),
+  "an override with a log": withOverride({ limits: [LOG] }),
+  "an override with permits": withOverride({ limits: [PERMITS] }),
+  "`unlimited`": withOverride({ unlimited: true }),
+  "`blocked`": withOverride({ blocked: true }),
+  "a list": { isList: true },
+  "`id`": { options: { id: "one" } },
+  "`chargeDenied`": { options: { chargeDenied: true } },
+};
+
+/** One try. `other` is a second feature; only the library gets pairs. */
+export interface Try {
+  readonly feature: string;
+  readonly other: string;
+  readonly coordination: CoordinationName;
+  readonly door: string;
+  /** "" if the policy or the configuration is tried. */
+  readonly call: string;
+  readonly isRefused: boolean;
+}
+
+function combine(a: Feature, b: Feature = {}) {
+  const limits = [WINDOW, ...(a.policy?.limits ?? []), ...(b.policy?.limits ?? [])];
+  const web = { plans: { pro: [WINDOW] }, ...a.policy, ...b.policy, limits };
+  const request = { policy: "web", key: "ann", ...a.request, ...b.request };
+  const requests = a.isList || b.isList ? [request, { ...request, key: "bob" }] : request;
+  return { policies: { web }, request, requests, options: { ...a.options, ...b.options } };
+}
+
+/** Resolves to whether a try is refused. Any other error is a fault. */
+async function refuses(attempt: () => Promise<unknown>): Promise<boolean> {
+  try {
+    await attempt();
+    return false;
+  } catch (error) {
+    const isInvalid = error instanceof TidegateError && error.code.startsWith("INVALID_");
+    if (
+      isInvalid ||
+      /invalid-request|INVALID_ARGUMENT|ReplyError: ERR|^Error: 400/.test(`${error}`)
+    )
+      return true;
+    throw error;
+  }
+}
+
+let ids = 0;
+
+/** Makes each call that a door has. */
+async function tryCalls(
+  door: Door,
+  { request, requests, options: given }: ReturnType<typeof combine>,
+  finish: <Result>(call: Promise<Result>) => Promise<Result>,
+): Promise<Pick<Try, "door" | "call" | "isRefused">[]> {
+  if (door.can?.([requests].flat(), given.id) === false) return [];
+  const options = () => ({ ...given, id: given.id && `${given.id}-${ids++}` });
+  const { cost: _, ...key } = request;
+  let held: Held | undefined;
+  const calls = {
+    check: () => door.check!(requests, options()),
+    peek: () => door.peek!(request),
+    async reserve() {
+      const { id } = await door.reserve!(requests, { id: options().id, ttl: 1_000 });
+      held = { id, requests: [requests].flat() };
+    },
+    extend: () => door.extend!(held!),
+    settle: () => door.settle!(held!, 1),
+    schedule: () => door.schedule!(requests, undefined, { retry: false }),
+    refund: () => door.refund!(request),
+    block: () => door.block!(key, 1),
+    reset: () => door.reset!(door.can === undefined ? key : { policy: "web", key: "ann" }),
+  };
+  const tries = [];
+  for (const [call, attempt] of Object.entries(calls)) {
+    if (!(call in door) || (held === undefined && ["extend", "settle"].includes(call))) continue;
+    tries.push({
+      door: door.name,
+      call,
+      isRefused: await refuses(() => finish<unknown>(attempt())),
+    });
+  }
+  return tries;
+}
+
+async function tryLibrary(coordination: CoordinationName, all: ReturnType<typeof combine>) {
+  const opening = libraryWorld(coordination, 1, isShared(coordination) ? inSlots : inMemory).open(
+    all.policies,
+    1,
+  );
+  if (await refuses(() => opening)) return [{ door: "library", call: "", isRefused: true }];
+  const world = await opening;
+  const tries = await tryCalls({ ...world.doors[0]!, name: "library" }, all, world.finish);
+  await world.close();
+  return tries;
+}
+
+async function openService(context: TestContext, coordination: CoordinationName) {
+  const peers = { port: 0, members: ["127.0.0.1:1"], secret: "a secret of the test" };
+  const settings = {
+    ports: { http: 0, grpc: 0, admin: 0 },
+    resp: { port: 0 },
+    access: ACCESS,
+    coordination,
+    ...(coordination === "gossip" && { peers }),
+    ...(isShared(coordination) && { store: "redis://replaced" }),
+  };
+  // The address only satisfies the validation. With it, the service would keep its changes in Redis.
+  const configure = async (more: object) => {
+    return {
+      ...(await createConfiguration({ ...settings, ...more })),
+      store: TEST_CONFIGURATION.store,
+    };
+  };
+  const clock = createManualClock();
+  const ports = isShared(coordination) ? { clock, store: createSharedStore(clock) } : {};
+  const first = await configure({ policies: combine({}).policies });
+  const { service } = await startTestService(context, first, ports);
+  const url = `http://127.0.0.1:${service.addresses.http.port}`;
+  const client = createClient({ url, token: TOKEN, deadline: "1m", telemetry: {} });
+  const { doors, close } = openDoors(service, TOKEN);
+  const own = doors.filter(({ name }) => name !== "gate" && name !== "Envoy");
+  const closeAll = () => client.close().finally(close);
+  return {
+    service,
+    configure,
+    doors: [...own, { ...client, name: "the client" }],
+    close: closeAll,
+  };
+}
+
+async function tryService(opened: Awaited<ReturnType<typeof openService>>, feature: Feature) {
+  const { service, configure, doors } = opened;
+  const all = combine(feature);
+  const { policies } = all;
+  const use = { policy: "web", ...feature.proxy };
+  const proxies = {
+    "a gate": { gates: { web: { ...use, key: "address" } } },
+    Envoy: { envoy: { domains: { edge: { descriptors: [{ ...use, key: "user" }] } } } },
+  };
+  const tries = [];
+  for (const [door, settings] of Object.entries(proxies))
+    tries.push({
+      door,
+      call: "",
+      isRefused: await refuses(() => configure({ policies, ...settings })),
+    });
+  service.reload({ configuration: await configure({ policies }) });
+  // Only JSON can send an option that the service does not have.
+  const isJson = ({ name }: Door) => name === "HTTP" || name === "the client";
+  for (const door of all.options.chargeDenied ? doors.filter(isJson) : doors)
+    tries.push(...(await tryCalls(door, all, (call) => call)));
+  return tries;
+}
+
+export async function tryFeatures(context: TestContext): Promise<Try[]> {
+  const tries: Try[] = [];
+  const features = Object.entries(FEATURES);
+  for (const coordination of COORDINATIONS) {
+    const opened = await openService(context, coordination);
+    for (const [index, [feature, own]] of features.entries()) {
+      const add = (other: string, some: Pick<Try, "door" | "call" | "isRefused">[]) =>
+        tries.push(...some.map((one) => ({ feature, other, coordination, ...one })));
+      const alone = await tryLibrary(coordination, combine(own));
+      add("", alone);
+      if (alone[0]!.call === "") continue;
+      add("", await tryService(opened, own));
+      if (!isLong && coordination !== "local") continue;
+      for (const [other, second] of features.slice(1, index))
+        add(other, await tryLibrary(coordination, combine(own, second)));
+    }
+    await opened.close();
+  }
+  return tries;
+}
