@@ -62,6 +62,7 @@ export async function startService(
   const { logger = createLogger(configuration.log.level), timers = systemTimers } = ports;
   const budget = new ConnectionBudget(timers);
   const around = { logger, timers, budget, metrics: new MetricRegistry() };
+  const nodeAround = { ...ports, ...around };
   const doors = new Map<string, OpenDoor<Configuration>>();
   /** Closed in reverse order. */
   const closers: (() => unknown)[] = [() => budget.stop()];
@@ -74,10 +75,7 @@ export async function startService(
   async function open() {
     const tracing = await openTracing(configuration, timers, logger);
     closers.push(() => tracing?.close());
-    const node = await openNode(configuration, policyRulesOf(configuration), {
-      ...ports,
-      ...around,
-    });
+    const node = await openNode(configuration, policyRulesOf(configuration), nodeAround);
     closers.push(node.close);
     const { limiter, readiness, gossip } = node;
     const { secure, stop } = watchCertificates(configuration, gossip?.transport, around);

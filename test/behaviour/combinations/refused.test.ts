@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
+import { isLong } from "../../support/size.ts";
 import { COORDINATIONS, type Try, tryFeatures } from "./try-features.ts";
 
 const PAGE = new URL("../../../docs/calls.md", import.meta.url);
@@ -89,7 +90,8 @@ test("the docs list the combinations that are refused, each with its reason", as
   const explained = REASONS.flatMap(([features, circumstances]) =>
     features.flatMap((feature) => circumstances.map((one) => `${feature} + ${one}`)),
   );
-  assert.deepEqual(describe(await tryFeatures(context)).sort(), explained.sort());
+  const tries = await tryFeatures(context, isLong ? COORDINATIONS : ["local"]);
+  assert.deepEqual(describe(tries).sort(), explained.sort());
   const rows = REASONS.map(
     ([features, circumstances, reason]) =>
       `| ${features.join(", ")} | ${circumstances.join(", ")} | ${reason} |\n`,

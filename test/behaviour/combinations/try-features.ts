@@ -17,7 +17,6 @@ import {
 } from "../../../packages/server/test/service-support.ts";
 import { createManualClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 import { createSharedStore } from "../../../packages/tidegate/test/support/shared-store.ts";
-import { isLong } from "../../support/size.ts";
 import type { Request } from "./draw-history.ts";
 import { inMemory, inSlots, libraryWorld } from "./library-worlds.ts";
 import { openDoors } from "./service-doors.ts";
@@ -217,7 +216,11 @@ async function tryService(opened: Awaited<ReturnType<typeof openService>>, featu
   return tries;
 }
 
-export async function tryFeatures(context: TestContext): Promise<Try[]> {
+/** @param withPairs the coordinations under which pairs of features are tried. */
+export async function tryFeatures(
+  context: TestContext,
+  withPairs: readonly CoordinationName[],
+): Promise<Try[]> {
   const tries: Try[] = [];
   const features = Object.entries(FEATURES);
   for (const coordination of COORDINATIONS) {
@@ -229,7 +232,7 @@ export async function tryFeatures(context: TestContext): Promise<Try[]> {
       add("", alone);
       if (alone[0]!.call === "") continue;
       add("", await tryService(opened, own));
-      if (!isLong && coordination !== "local") continue;
+      if (!withPairs.includes(coordination)) continue;
       for (const [other, second] of features.slice(1, index))
         add(other, await tryLibrary(coordination, combine(own, second)));
     }

@@ -24,7 +24,7 @@ import { factsOf, ServiceTelemetry } from "./traffic/service-telemetry.ts";
 export interface NodeSurroundings extends Surroundings {
   /** Replaces the store of the configuration. */
   readonly store?: Store | undefined;
-  readonly clock?: Clock;
+  readonly clock?: Clock | undefined;
 }
 
 export interface WatchedLimiter {
