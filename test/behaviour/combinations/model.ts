@@ -8,7 +8,11 @@ import { type Charge, ModelKey } from "./model-key.ts";
 import { amountOf, costOf, FAR_MS, limitsOf, type ModelLimit, msOf } from "./model-limits.ts";
 
 /** The fields of an answer that a door shows. */
-export type Answer = Pick<Decision, "allowed"> & Partial<KeyStatus>;
+export type Answer = Pick<Decision, "allowed"> &
+  Partial<KeyStatus> & {
+    /** From a `Retry-After`. */
+    readonly roundedWaitMs?: number | undefined;
+  };
 
 /** The requests of a call for one policy and key. */
 export interface Target extends ReturnType<typeof limitsOf> {
@@ -130,7 +134,7 @@ export class Model {
 
   /** Under `blockFor`, a call takes all units of the policy. */
   #hasOtherUnits({ policy }: Target): boolean {
-    return policy.blockFor !== undefined && policy.plans!.all!.length > 1;
+    return policy.blockFor !== undefined && (policy.plans?.all?.length ?? 0) > 1;
   }
 
   /** Whether a target of an admitted call is charged. Beyond its limits, a shadow policy takes nothing. */
