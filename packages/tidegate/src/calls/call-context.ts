@@ -46,8 +46,24 @@ export function abortable<T>(signal: AbortSignal | undefined, call: () => Eventu
 export function untilAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (signal === undefined) return work;
   return new Promise((resolve, reject) => {
-    const abort = () => reject(signal.reason);
-    signal.addEventListener("abort", abort, { once: true });
-    work.then(resolve, reject).finally(() => signal.removeEventListener("abort", abort));
+    work.then(resolve, reject).finally(onAbort(signal, () => reject(signal.reason)));
   });
+}
+
+/** The calls of a signal share one listener, because adding a listener takes as long as searching all others. */
+const callbacksOf = new WeakMap<AbortSignal, Set<() => void>>();
+
+function callBack(this: AbortSignal): void {
+  for (const callback of callbacksOf.get(this)!) callback();
+}
+
+/** Calls `callback` if the signal aborts before the returned function is called. */
+export function onAbort(signal: AbortSignal, callback: () => void): () => void {
+  const callbacks = callbacksOf.get(signal) ?? new Set();
+  callbacksOf.set(signal, callbacks.add(callback));
+  signal.addEventListener("abort", callBack);
+  return () => {
+    callbacks.delete(callback);
+    if (callbacks.size === 0) signal.removeEventListener("abort", callBack);
+  };
 }

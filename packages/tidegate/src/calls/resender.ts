@@ -1,7 +1,7 @@
 // Sends settlements again that found the store, or the service, unavailable. That is safe because they are idempotent.
 
 import { isUnavailable } from "../errors.ts";
-import type { Held, Settlement } from "../limiter.ts";
+import type { CheckRequest, Held, Settlement } from "../limiter.ts";
 import { listOf, requestsOf } from "../policy/request.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Warning } from "../ports/telemetry.ts";
@@ -13,8 +13,9 @@ const BATCH = 100;
 /** For a reservation that comes without its `ttlMs`. */
 const DEFAULT_TTL_MS = 60_000;
 const MAX_BYTES = 2 ** 25;
-/** Size of a settlement in memory for each request, without the key, if the request has eight units. */
-const REQUEST_BYTES = 2_500;
+/** Sizes in memory, without texts: of the settlement of a request with eight units, and of each of its own limits. */
+const REQUEST_BYTES = 2_400;
+const LIMIT_BYTES = 3_000;
 
 const LOST: Warning = {
   code: "TIDEGATE_SETTLEMENT_LOST",
@@ -66,7 +67,7 @@ export class Resender {
   add(held: Held, send: () => Promise<Settlement>): boolean {
     const name = nameOf(held);
     if (this.#unsent.has(name)) return true;
-    const bytes = 4 * name.length + REQUEST_BYTES * listOf(requestsOf(held)).length;
+    const bytes = listOf(requestsOf(held)).reduce((sum, one) => sum + bytesOf(one), 0);
     if (this.#isClosed || this.#bytes + bytes > MAX_BYTES) return false;
     const untilUs = this.#options.clock.now() + 1_000 * (held.ttlMs || DEFAULT_TTL_MS);
     this.#unsent.set(name, { send, untilUs, bytes });
@@ -119,6 +120,12 @@ export class Resender {
     this.#bytes -= this.#unsent.get(name)?.bytes ?? 0;
     this.#unsent.delete(name);
   }
+}
+
+/** The caller chooses the length of all texts, also of units that no limit has. */
+function bytesOf({ policy, key, cost, plan, limits }: CheckRequest): number {
+  const { length } = JSON.stringify([policy, key, cost, plan, limits]);
+  return REQUEST_BYTES + 4 * length + LIMIT_BYTES * (limits?.length ?? 0);
 }
 
 /** An id is unique only for its policy and key. */

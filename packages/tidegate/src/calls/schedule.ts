@@ -24,7 +24,7 @@ import {
 } from "../policy/request.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Timer } from "../ports/timer.ts";
-import { untilAborted } from "./call-context.ts";
+import { onAbort, untilAborted } from "./call-context.ts";
 import { keep } from "./keep.ts";
 import { Waiter, WaitingLines } from "./lines.ts";
 import { readTtl } from "./reservations.ts";
@@ -63,6 +63,15 @@ interface Job {
   readonly lost: AbortController;
 }
 
+/** A reservation of schedule(). */
+interface Kept {
+  /** Starts the extensions, and returns what stops them. */
+  readonly start: () => () => void;
+  stop: () => void;
+  /** Set once the work settles it. Resolves with false if that was rejected. */
+  isSettled?: Promise<boolean> | undefined;
+}
+
 export function createSchedule(calls: ScheduleCalls, time: ScheduleTime) {
   const turns = new Turns(calls, time);
   const schedule = (requests: Requests, work?: Work<unknown>, options: ScheduleOptions = {}) =>
@@ -81,8 +90,8 @@ class Turns {
   readonly #timer: Timer;
   readonly #clock: Clock;
   readonly #lines = new WaitingLines();
-  /** By id: stops the extensions of a reservation that is not settled yet. */
-  readonly #kept = new Map<string, () => void>();
+  /** By id. */
+  readonly #kept = new Map<string, Kept>();
   #arrivals = 0;
 
   constructor(calls: ScheduleCalls, { timer, clock }: ScheduleTime) {
@@ -104,9 +113,9 @@ class Turns {
       untilUs: this.#clock.now() + waitUs,
       lost: new AbortController(),
     };
-    signal?.addEventListener("abort", waiter.wake);
+    const forget = signal && onAbort(signal, waiter.wake);
     const decision = await this.#findTurn(job).finally(() => {
-      signal?.removeEventListener("abort", waiter.wake);
+      forget?.();
       this.#lines.leave(waiter);
     });
     if (!decision.allowed) return decision;
@@ -124,7 +133,16 @@ class Turns {
   }
 
   settling<Result>(held: Held, result: Promise<Result>): Promise<Result> {
-    if (this.#kept.size > 0) this.#stop(held?.id);
+    const kept = this.#kept.size > 0 ? this.#kept.get(held?.id) : undefined;
+    if (kept !== undefined && kept.isSettled === undefined) {
+      kept.stop();
+      const resume = () => {
+        kept.isSettled = undefined;
+        kept.stop = kept.start();
+        return false;
+      };
+      kept.isSettled = result.then(() => true, resume);
+    }
     if (this.#lines.size === 0) return result;
     return result.then((value) => {
       for (const name of namesOf(requestsOf(held))) this.#lines.wake(name);
@@ -196,7 +214,8 @@ class Turns {
       willRetry,
     );
     if (!reservation.allowed) return reservation;
-    this.#kept.set(reservation.id, keep(this.#calls, this.#timer, reservation, job.lost));
+    const start = () => keep(this.#calls, this.#timer, reservation, job.lost);
+    this.#kept.set(reservation.id, { start, stop: start() });
     let decision: Decision | undefined;
     try {
       decision = reservation.delayMs === 0 ? reservation : await this.#delay(job, reservation);
@@ -239,15 +258,13 @@ class Turns {
 
   /** Settles a reservation, unless its work has done that. A failure must not hide the result of the work. */
   async #end(reservation: Reservation, used?: 0): Promise<void> {
-    const isOpen = this.#stop(reservation.id) && reservation.ttlMs > 0;
+    const kept = this.#kept.get(reservation.id)!;
+    this.#kept.delete(reservation.id);
+    const isOpen = !(await kept.isSettled) && reservation.ttlMs > 0;
+    kept.stop();
     // Without permits, a settlement that keeps the estimate changes nothing.
     if (isOpen && (used === 0 || reservation.permitTtlMs > 0 || this.#calls.hasCandidates?.()))
       await this.#calls.settle(reservation, used).catch(() => undefined);
-  }
-
-  #stop(id: string): boolean {
-    this.#kept.get(id)?.();
-    return this.#kept.delete(id);
   }
 
   #leftMs({ untilUs }: Job): number {

@@ -13,8 +13,13 @@ export function askedOf(
 ): string {
   if (kind === "take" && parts.length === 1 && whole === undefined) return `${parts[0]!.cost}`;
   const [first, ...others] = parts;
-  const all = whole === undefined ? "" : `/${whole.map(textOf).sort().join("")}`;
+  const all = whole === undefined ? "" : `/${listText(whole)}`;
   return `${kind === "give" ? "-" : ""}${first!.cost}${others.map(textOf).join("")}${all}`;
+}
+
+/** Returns a text that identifies parts in any order. */
+export function listText(parts: readonly Part[]): string {
+  return parts.map(textOf).sort().join("");
 }
 
 function textOf({ policy, key, cost }: Part): string {

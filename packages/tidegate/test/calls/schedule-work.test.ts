@@ -1,6 +1,7 @@
 // The work of schedule: its reservation is held while it runs, and its signal aborts if that is lost.
 
 import assert from "node:assert/strict";
+import { getEventListeners } from "node:events";
 import { test } from "node:test";
 import { concurrency } from "tidegate";
 import { bareStore } from "../support/bare-store.ts";
@@ -107,6 +108,37 @@ test("work that settles by itself is neither extended nor settled again, and its
   work.resolve("done");
   await call;
   assert.deepEqual([kinds(), work.aborted, timer.size], ["take settle", false, 0]);
+});
+
+test("if the settlement of the work is rejected, the permit is still extended and released", async () => {
+  const { limiter, timer, isHeld } = create();
+  const work = createWork<string>();
+  const call = limiter.schedule(job, async (reservation, signal) => {
+    await assert.rejects(limiter.settle(reservation, Number.NaN), { code: "INVALID_REQUEST" });
+    return work.run(reservation, signal);
+  });
+  await timer.advanceMs(60_000);
+  assert.equal(await isHeld(), true);
+  work.resolve("done");
+  await call;
+  assert.deepEqual([await isHeld(), timer.size], [false, 0]);
+  const signal = AbortSignal.abort();
+  await assert.rejects(limiter.schedule(job, (held) => limiter.settle(held, 1, { signal })));
+  assert.deepEqual([await isHeld(), timer.size], [false, 0]);
+});
+
+test("calls with the same signal share one listener, and leave none", async () => {
+  const { limiter } = create();
+  await limiter.reserve(job);
+  const stop = new AbortController();
+  const listeners = () => getEventListeners(stop.signal, "abort").length;
+  const calls = [1, 2, 3].map(() => limiter.schedule(job, undefined, { signal: stop.signal }));
+  await limiter.peek(job, { signal: stop.signal });
+  await settled();
+  assert.equal(listeners(), 1);
+  stop.abort();
+  await Promise.all(calls.map((call) => assert.rejects(call, { name: "AbortError" })));
+  assert.equal(listeners(), 0);
 });
 
 test("if the permit is lost, the signal aborts and the extensions stop", async () => {

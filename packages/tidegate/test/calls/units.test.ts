@@ -191,3 +191,13 @@ test("pending settlements are bounded; one more is rejected", async () => {
   };
   await assert.rejects(fill(), { code: "STORE_UNAVAILABLE" });
 });
+
+test("the texts of a pending settlement count towards that bound", async () => {
+  const { limiter, store } = create();
+  store.endings.push(...Array.from({ length: 200 }, () => "lost" as const));
+  const cost = { tokens: 1, microdollars: 1, ["u".repeat(500_000)]: 1 };
+  const fill = async () => {
+    for (let id = 0; id < 100; id += 1) await limiter.settle({ ...ai, id: `${id}`, cost });
+  };
+  await assert.rejects(fill(), { code: "STORE_UNAVAILABLE" });
+});

@@ -6,7 +6,7 @@ import { memoize } from "../../policy/memoize.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { hasOnlyPermits, isPlainTake, partsOf } from "../../ports/parts.ts";
 import type { Command, LeaseCommand, Outcome, Part, Thenable } from "../../ports/store.ts";
-import { askedOf, needsRecords } from "../request-identity.ts";
+import { askedOf, listText, needsRecords } from "../request-identity.ts";
 import { escapeText } from "./key.ts";
 
 /** A check or another command that waits for its answer. */
@@ -125,13 +125,16 @@ function writeRecord(
   if (record === undefined) return [];
   const parts = partsOf(command);
   const whole = kind === "take" ? command.whole : undefined;
-  const asked = askedOf(kind, parts, whole);
+  const asked = askedOf(kind, parts, undefined) + (whole === undefined ? "" : hashOfList(whole));
   // A request for several keys contains their names. Its hash has only letters and digits.
   const request = parts.length === 1 && whole === undefined ? asked : `m${hashOf(asked)}`;
   const limits = parts.map(({ policy }) => hashOfLimits(policy)).join("");
   const hash = parts.length === 1 ? limits : hashOf(limits);
   return [recordOf(parts[0]!, record.id), record.ttlUs, request, hash];
 }
+
+/** In a Cluster, a list of 256 keys becomes as many takes. */
+const hashOfList = memoize((whole: readonly Part[]) => `/${hashOf(listText(whole))}`);
 
 const hashOfLimits = memoize(({ identity }: Policy) => hashOf(identity).slice(0, 16));
 
