@@ -275,8 +275,8 @@ for (const limits of [
     check("used");
     check("full", 2);
     assert.equal(check("full").allowed, false);
-    // Each request sweeps some slots.
-    while (store.size > 2) check("missing", 0);
+    // Each request of a new key sweeps some slots, even if it takes nothing.
+    for (let index = 0; index < 200_000 && store.size > 2; index += 1) check("missing", 3);
     const grown = heapUsed() - before;
     assert.ok(grown < 3_000_000, `${grown} bytes for two keys`);
     assert.equal(check("full").allowed, false);
