@@ -191,7 +191,12 @@ function splitByKey(store: Store): Store {
 export function listCommand(side: Side, step: Step, index: number): Command {
   const { act, key, others, cost } = step;
   const id = `p${step.id % 2}`;
-  const unit = { ...side.other, name: "api/tokens", identity: `${side.other.identity}/tokens` };
+  // The units of a policy have its settings.
+  const { shadow, blockUs } = side.policies[step.policy]!;
+  const identity = `${side.other.identity}/tokens ${shadow} ${blockUs}`;
+  const plain = side.other.plain && blockUs === 0;
+  const leasable = side.other.leasable && plain;
+  const unit = { ...side.other, name: "api/tokens", identity, shadow, blockUs, plain, leasable };
   const parts = [...partsOf(side, step), { policy: unit, key, cost: others.length }];
   if (act === "debt") return { kind: "take", parts, chargeDenied: index % 2 === 0 };
   if (act === "hold") {

@@ -157,7 +157,9 @@ export class MemoryCommands {
       ({ policy }, index) => policy.hasPermits && recorded[index]!.answer.holdsPermit,
     );
     const isLost = (part: Part) => this.keys.findPermit(part, permit!, now) === undefined;
-    const isOver = known.status === "undone" || (permit !== undefined && holders.some(isLost));
+    // All of them, as in Redis: the search converts a key to its limits.
+    const lost = permit === undefined ? [] : holders.filter(isLost);
+    const isOver = known.status === "undone" || lost.length > 0;
     const held = isOver ? undefined : this.#findHeld(holders, permit, now);
     if (!isOver && limitsOf(recorded) === limitsOf(parts)) {
       const answers = recorded.map(({ answer }) => answer);

@@ -25,6 +25,7 @@ import type { Part, TakeCommand } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
 import { KeyHistories } from "./key-histories.ts";
 import { isShared, type KeyPlace, type KeySpace, permitName, stateAt } from "./key-space.ts";
+import { sameRules } from "./key-table.ts";
 
 /** The numbers of a new key, which its table copies. Do not write to them. */
 const ZEROS = new Float64Array(4 * MAX_LIMITS);
@@ -194,7 +195,10 @@ export class MemoryKeys {
   changePermit(part: Part, permit: string, change: typeof releasePermit, now: number): boolean {
     const { policy, key } = part;
     const place = this.#keys.findAnywhere(policy, key);
-    const state = place && stateAt(place, now);
+    const isSame =
+      place === undefined || sameRules(place.table.limitsOf(place.slot), policy.limits);
+    // Under other limits, the permit must outlast the conversion.
+    const state = isSame ? place && stateAt(place, now) : this.#keys.look(policy, key, now);
     const holds = (one: unknown) =>
       one instanceof Permits && (one.find(permit)?.expiresAt ?? 0) > now;
     const isHeld =
