@@ -30,7 +30,13 @@ export function createReservations(
             calls.settle(reservation, used).catch(() => undefined);
         };
         const body = { ...withId(asked, id), ttl: durationBody(ttl) };
-        const reservation = await remote.call({ method: "reserve", body }, { fallback, late: end });
+        const late = async (granted: Reservation) =>
+          end(granted, (await answer.catch(() => undefined))?.allowed ? undefined : 0);
+        const answer: Promise<Reservation> = remote.call(
+          { method: "reserve", body },
+          { fallback, late },
+        );
+        const reservation = await answer;
         if (signal?.aborted) end(reservation, 0);
         return remote.reported(reservation, asked);
       }),

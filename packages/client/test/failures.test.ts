@@ -217,26 +217,33 @@ test("after a lost answer, the next address still denies blocked and exhausted k
   assert.equal((await direct.peek(fresh)).remaining, 3, "charged once, by the lost call");
 });
 
-test("trap 14: a call ends by its deadline, and a permit that arrives later is released", async (t) => {
-  const { promise: answer, resolve } = Promise.withResolvers<Response>();
-  const sent: string[] = [];
-  const client = connect(t, {
-    url: "http://slow",
-    deadline: "10ms",
-    async fetch(_url, { body }) {
-      sent.push(String(body));
-      return String(body).includes("reserve") ? answer : Response.json({ answers: [] });
-    },
+for (const [onServiceFailure, source] of [
+  ["allow", "fail-open"],
+  ["deny", "fail-closed"],
+] as const) {
+  test(`trap 14: a call ends by its deadline, and a later reservation is ended: ${source}`, async (t) => {
+    const { promise: answer, resolve } = Promise.withResolvers<Response>();
+    const sent: string[] = [];
+    const client = connect(t, {
+      url: "http://slow",
+      deadline: "10ms",
+      onServiceFailure,
+      async fetch(_url, { body }) {
+        sent.push(String(body));
+        return String(body).includes("reserve") ? answer : Response.json({ answers: [] });
+      },
+    });
+    await eventually(() => client.ping());
+    assert.equal((await client.reserve(JOB)).source, source);
+    resolve(
+      Response.json({
+        answers: [{ result: { ...JOB, allowed: true, id: "late", requests: [JOB], ttlMs: 1_000 } }],
+      }),
+    );
+    await eventually(() => assert.match(sent.join(), /"settle".*"late"/));
+    assert.equal(sent.join().includes('"used":0'), onServiceFailure === "deny");
   });
-  await eventually(() => client.ping());
-  assert.equal((await client.reserve(JOB)).source, "fail-open");
-  resolve(
-    Response.json({
-      answers: [{ result: { ...JOB, allowed: true, id: "late", requests: [JOB], ttlMs: 1_000 } }],
-    }),
-  );
-  await eventually(() => assert.match(sent.join(), /"settle".*"late"/));
-});
+}
 
 test("the permit of an aborted call is released", async (t) => {
   const client = connect(t, { url: (await serve(t)).url });

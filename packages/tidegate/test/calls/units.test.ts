@@ -201,3 +201,17 @@ test("the texts of a pending settlement count towards that bound", async () => {
   };
   await assert.rejects(fill(), { code: "STORE_UNAVAILABLE" });
 });
+
+for (const onStoreFailure of ["allow", "deny", "local"] as const) {
+  test(`a reservation whose answer is lost is undone when the store is back: ${onStoreFailure}`, async () => {
+    const { limiter, store, timer } = create({ onStoreFailure });
+    store.endings.push("late", "lost");
+    assert.notEqual((await limiter.reserve({ ...ai, cost })).source, "store");
+    await timer.advanceMs(5_000);
+    assert.deepEqual(await left(limiter), [10, 10_000, 2_000, 3]);
+    store.endings.push("late");
+    await limiter.reserve({ ...ai, cost });
+    await limiter.close();
+    assert.equal(timer.size, 0);
+  });
+}

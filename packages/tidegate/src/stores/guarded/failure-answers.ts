@@ -6,6 +6,7 @@ import {
   createFailOpen,
   type Decision,
 } from "../../decision.ts";
+import { isUnavailable, TidegateError } from "../../errors.ts";
 import { isNever, type Policy, shareOfPolicy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { partsOf } from "../../ports/parts.ts";
@@ -136,6 +137,13 @@ export function uncountedOutcome(decisions: Outcome["decisions"], at: number): O
   const decision = combineDecisions(decisions.filter((one) => one !== undefined));
   const receipts = decisions.map(() => undefined);
   return { decision, decisions, done: decision.allowed, receipts, at };
+}
+
+/** The fallback of a change, which only the store can make. */
+export function throwUnavailable(_request: unknown, error: Error): never {
+  if (isUnavailable(error)) throw error;
+  const message = `the store gave ${error.message}; it may still process the request`;
+  throw new TidegateError("STORE_UNAVAILABLE", message, { cause: error });
 }
 
 function isLocal({ onStoreFailure }: Policy): boolean {

@@ -3,20 +3,19 @@
 // is no failure: calls wait in the queue of their server, and are denied if they find no turn.
 
 import type { Decision } from "../../decision.ts";
-import { isUnavailable, OVERLOADED, TidegateError } from "../../errors.ts";
+import { OVERLOADED, TidegateError } from "../../errors.ts";
 import { memoize } from "../../policy/memoize.ts";
 import { isNever, MAX_DEADLINE_MS, type Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { nameOfPart, partsOf, withoutUnit } from "../../ports/parts.ts";
-import {
-  type Command,
-  KEEP,
-  type LeaseCommand,
-  type Outcome,
-  type Part,
-  type Store,
-  type StoreContext,
-  type TakeCommand,
+import type {
+  Command,
+  LeaseCommand,
+  Outcome,
+  Part,
+  Store,
+  StoreContext,
+  TakeCommand,
 } from "../../ports/store.ts";
 import type { Telemetry } from "../../ports/telemetry.ts";
 import type { CallQueue, QueuedKind } from "./call-queue.ts";
@@ -28,8 +27,10 @@ import {
   FailureAnswers,
   shedCheck,
   shedTake,
+  throwUnavailable,
   uncountedOutcome,
 } from "./failure-answers.ts";
+import { LateTakes } from "./late-takes.ts";
 import { type CertainNodes, LiveNodes } from "./live-nodes.ts";
 
 /** Timeout of a ping, because a client that the application provides may wait for ever. */
@@ -58,6 +59,7 @@ interface Routed<Kind extends Command> {
   readonly circuit: Circuit;
   /** Whether the caller of a take got a denial in place of the store's answer. */
   wasDenied?: boolean;
+  wasSent?: boolean;
 }
 
 export class GuardedStore implements Store {
@@ -68,6 +70,7 @@ export class GuardedStore implements Store {
   readonly #circuits: Circuits;
   readonly #nodes: LiveNodes;
   readonly #answers: FailureAnswers;
+  readonly #late: LateTakes;
   #users = 0;
   #shortestDeadlineMs = MAX_DEADLINE_MS;
   /** The ping in flight, which concurrent callers share. */
@@ -88,6 +91,7 @@ export class GuardedStore implements Store {
       isAway: () => this.#circuits.away !== undefined,
     });
     this.#answers = new FailureAnswers(memory, clock, () => this.#nodes.count);
+    this.#late = new LateTakes(options.timer, (command) => this.#change(command));
   }
 
   /** Registers a policy. Starts to count the nodes if the policy depends on their number. */
@@ -232,6 +236,7 @@ export class GuardedStore implements Store {
     if (this.#users === 0) {
       this.#nodes.stop();
       this.#circuits.stop();
+      this.#late.stop();
       this.#denials.clear();
       const message = "the limiter was closed before the store answered";
       this.#ping?.end(new TidegateError("STORE_UNAVAILABLE", message));
@@ -255,7 +260,7 @@ export class GuardedStore implements Store {
 
   #take(take: TakeCommand): Outcome | Promise<Outcome> {
     const circuit = this.#circuitOf(take.parts);
-    const routed = { command: take, circuit, wasDenied: false };
+    const routed = { command: take, circuit, wasDenied: false, wasSent: false };
     const weight = HEAVY * take.parts.length;
     const known = this.#takeKnown(routed, circuit.state !== "closed");
     return known ?? circuit.queue.add(circuit.deadline, this.#takes, routed, weight);
@@ -268,7 +273,10 @@ export class GuardedStore implements Store {
   }
 
   readonly #takes: QueuedKind<Routed<TakeCommand>, Outcome> = {
-    send: ({ command }) => this.#store.run(command),
+    send: (routed) => {
+      routed.wasSent = true;
+      return this.#store.run(routed.command);
+    },
     namesOf: ({ command: { whole, parts, chargeDenied } }) => {
       // Apart from the other checks of the key: a flood of those must not make finished work free.
       if (chargeDenied) return parts.map((part) => `+${nameOfPart(part)}`);
@@ -280,6 +288,7 @@ export class GuardedStore implements Store {
         error === OVERLOADED
           ? (this.#denialOf(routed.command, true) ?? shedTake(routed.command, this.#clock.now()))
           : this.#takeKnown(routed, true)!;
+      if (routed.wasSent && this.#users > 0) this.#late.add(routed.command);
       routed.wasDenied = !outcome.decision.allowed;
       return outcome;
     },
@@ -289,15 +298,11 @@ export class GuardedStore implements Store {
         this.#denials.add(policy, key, cost, decisions[index]!, startedAt);
       }
     },
-    late: ({ command: take, wasDenied }, { decision, receipts }) => {
-      const { parts, permit, freshPermit, record } = take;
+    late: ({ command: take, wasDenied = false }, { decision, receipts }) => {
+      const settlement = this.#late.arrived(take, wasDenied);
       if (!receipts.some((receipt) => receipt !== undefined && receipt.cost > 0)) return;
       this.reportLate(decision);
-      // Under the caller's own id, a retry may have got the answer since.
-      const holdsPermit = freshPermit && parts.some(({ policy }) => policy.hasPermits);
-      if (!holdsPermit && !(wasDenied && record?.fresh)) return;
-      const settled = parts.map((part) => ({ ...part, cost: wasDenied ? 0 : KEEP }));
-      this.#undo({ kind: "settle", parts: settled, id: record?.id ?? permit! });
+      if (settlement !== undefined) this.#undo(settlement);
     },
   };
 
@@ -389,10 +394,4 @@ const namesOfList = memoize((whole: readonly Part[]) => whole.map(nameOfPart));
 /** Whether the store may have recorded an answer under this command's id. */
 function mayBeRecorded({ record }: TakeCommand): boolean {
   return record !== undefined && record.fresh !== true;
-}
-
-function throwUnavailable(_request: unknown, error: Error): never {
-  if (isUnavailable(error)) throw error;
-  const message = `the store gave ${error.message}; it may still process the request`;
-  throw new TidegateError("STORE_UNAVAILABLE", message, { cause: error });
 }

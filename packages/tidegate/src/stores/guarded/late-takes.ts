@@ -1,0 +1,62 @@
+// Ends reservations that the store may have granted after their caller got another answer. Nobody else could: the
+// caller believes that they hold nothing.
+
+import { type HeldCommand, KEEP, type TakeCommand } from "../../ports/store.ts";
+import type { Timer } from "../../ports/timer.ts";
+
+const PAUSE_MS = 1_000;
+/** More than can be in flight when a connection is lost. */
+const MAX_TAKES = 5_000;
+
+export class LateTakes {
+  /** The takes without an answer. Each has a function that cancels its next try. */
+  readonly #unanswered = new Map<TakeCommand, () => void>();
+  readonly #timer: Timer;
+  readonly #send: (command: HeldCommand) => Promise<unknown>;
+
+  constructor(timer: Timer, send: (command: HeldCommand) => Promise<unknown>) {
+    this.#timer = timer;
+    this.#send = send;
+  }
+
+  /** Notes a take that was sent in vain. Unless its answer arrives, it is settled to 0 once the store is back. */
+  add(take: TakeCommand): void {
+    // Under the caller's own id, a retry may get the answer.
+    if (!(take.record?.fresh || holdsFreshPermit(take))) return;
+    if (this.#unanswered.size >= MAX_TAKES) return;
+    const limits = take.parts.flatMap(({ policy }) => policy.limits);
+    const ttlUs = take.record?.ttlUs ?? Math.max(...limits.map(({ windowUs }) => windowUs));
+    this.#plan(take, ttlUs / 1_000);
+  }
+
+  /** Returns the command that ends a take whose answer has arrived late; undefined if it needs none. */
+  arrived(take: TakeCommand, wasDenied: boolean): HeldCommand | undefined {
+    this.#unanswered.get(take)?.();
+    this.#unanswered.delete(take);
+    if (!holdsFreshPermit(take) && !(wasDenied && take.record?.fresh)) return undefined;
+    return settlementOf(take, wasDenied ? 0 : KEEP);
+  }
+
+  stop(): void {
+    for (const cancel of this.#unanswered.values()) cancel();
+    this.#unanswered.clear();
+  }
+
+  #plan(take: TakeCommand, leftMs: number): void {
+    const cancel = this.#timer.after(PAUSE_MS, async () => {
+      const isSent = await this.#send(settlementOf(take, 0)).catch(() => undefined);
+      if (this.#unanswered.delete(take) && !isSent && leftMs > PAUSE_MS)
+        this.#plan(take, leftMs - PAUSE_MS);
+    });
+    this.#unanswered.set(take, cancel);
+  }
+}
+
+function holdsFreshPermit({ freshPermit, permit, parts }: TakeCommand): boolean {
+  return !!freshPermit && permit !== undefined && parts.some(({ policy }) => policy.hasPermits);
+}
+
+function settlementOf({ parts, record, permit }: TakeCommand, cost: number): HeldCommand {
+  const id = record?.id ?? permit!;
+  return { kind: "settle", parts: parts.map((part) => ({ ...part, cost })), id };
+}
