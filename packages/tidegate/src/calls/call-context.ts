@@ -61,7 +61,7 @@ function callBack(this: AbortSignal): void {
 export function onAbort(signal: AbortSignal, callback: () => void): () => void {
   const callbacks = callbacksOf.get(signal) ?? new Set();
   callbacksOf.set(signal, callbacks.add(callback));
-  signal.addEventListener("abort", callBack);
+  signal.addEventListener("abort", callBack, { once: true });
   return () => {
     callbacks.delete(callback);
     if (callbacks.size === 0) signal.removeEventListener("abort", callBack);
