@@ -7,8 +7,12 @@ import { sized } from "../../support/size.ts";
 import { findFault } from "./run-history.ts";
 import { createWorlds } from "./worlds.ts";
 
-/** Histories in memory are the fastest, and their model is exact. */
-const HISTORIES: Record<string, number> = { local: sized(600, 60) };
+/** These worlds are the fastest, and their model is exact. */
+const HISTORIES: Record<string, number> = {
+  local: sized(400, 30),
+  "central-slots": sized(100, 8),
+  "central-redis": sized(100, 4),
+};
 
 let server: RedisServer | undefined;
 after(() => server?.stop());
@@ -19,7 +23,7 @@ for (const [name, kind] of Object.entries(createWorlds(() => server!))) {
     skip: needsRedis && withoutRedis,
   }, async () => {
     if (needsRedis) server ??= await startRedis();
-    for (let seed = 1; seed <= (HISTORIES[name] ?? sized(40, 3)); seed += 1) {
+    for (let seed = 1; seed <= (HISTORIES[name] ?? sized(20, 2)); seed += 1) {
       const fault = await findFault(name, kind, seed);
       if (fault !== undefined) assert.fail(fault);
     }

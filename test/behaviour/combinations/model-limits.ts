@@ -12,6 +12,7 @@ export interface ModelLimit {
   readonly size: number;
   readonly isSoft: boolean;
   readonly isPermit: boolean;
+  readonly isLog: boolean;
   /** Returns when a unit that is taken now returns. */
   endOf(nowMs: number): number;
 }
@@ -33,6 +34,7 @@ function readLimit(written: Limit): ModelLimit {
     size: Number(limit ?? capacity),
     isSoft: soft === true,
     isPermit: algorithm === "concurrency",
+    isLog: algorithm === "sliding-log",
     endOf(nowMs) {
       if (algorithm === "fixed-window") return nowMs - (nowMs % msOf(window)) + msOf(window);
       if (algorithm === "sliding-log" || algorithm === "concurrency")

@@ -158,8 +158,11 @@ export class Model {
       key.choices.set(unit, isSure ? [choice] : [...(key.choices.get(unit) ?? [""]), choice]);
   }
 
-  /** Returns whether there was an estimate to settle. */
-  settle(hold: Hold, used: Cost | undefined): boolean {
+  /**
+   * Returns whether there was an estimate to settle.
+   * @param isGossiped whether peers count the units that it returns as a refund of all limits.
+   */
+  settle(hold: Hold, used: Cost | undefined, isGossiped = false): boolean {
     const isAlive = this.#now() < hold.endMs;
     for (const before of hold.isSettled ? [] : hold.taken) {
       const { key, requests, charges } = before;
@@ -178,6 +181,7 @@ export class Model {
         if (!wasTaken && !before.policy.blockFor) continue;
         const excess = amountIn(limit.unit) - (wasTaken ? costIn(before, limit.unit) : 0);
         const isCounted = !limit.isPermit && (this.isExact || !limit.isSoft);
+        if (excess < 0 && isGossiped) key.refund(limit, -excess, this.#now());
         if (excess > 0 && isCounted) key.charge(limit, excess, this.#now());
       }
     }
@@ -266,7 +270,12 @@ export class Model {
     // A key loses its choice if its counts expire, and a reload may remove a plan.
     const isKept = ({ limit, units, endMs }: Charge) =>
       units > 0 && endMs > this.#now() && key.choices.has(limit.unit);
-    const mayLack = !key.charges.some(isKept) || (known.includes("trial") && !policy.plans?.trial);
+    // The policy's own limits come first if they are in use, even if only a settlement has charged them.
+    const isSettled = this.targetsOf([request])[0]!.limits.some(
+      (limit) => !key.choices.has(limit.unit) && key.used(limit, this.#now()) > 0,
+    );
+    const mayLack =
+      isSettled || !key.charges.some(isKept) || (known.includes("trial") && !policy.plans?.trial);
     if (this.isExact && override === undefined) {
       const isRight = known.includes(choice) || (choice === "" && mayLack);
       assert.ok(isRight, `the look shows "${choice}", but the last charge had "${known}"`);

@@ -12,8 +12,8 @@ const BLOCK_MS = 4_000;
 const MAX_WAIT_MS = 30_000;
 /** After this time, no node has an older cached denial or lease, and gossip has reached all. */
 const CALM_MS = { local: 0, central: 1_000, hybrid: 3_000, gossip: 1_000 };
-/** Tries of a caller whose waits are estimates. */
-const MAX_TRIES = 12;
+/** How long a caller whose waits are estimates may be denied while the limits have room. */
+const MAX_LATE_MS = 5_000;
 
 /** An admitted call with an id. */
 interface Open {
@@ -145,7 +145,7 @@ class Runner {
   async #ask(first: Ask & { kind: "check" | "reserve" }): Promise<void> {
     const { kind, requests } = first;
     const ttlMs = kind === "reserve" ? RESERVE_MS : ID_MS;
-    for (let tries = 1, isDue = false; ; tries += 1) {
+    for (let tries = 1, isDue = false, lateMs = 0; ; tries += 1) {
       // A candidate may have admitted the id before. It would then not count another try.
       const hasNewId = first.id !== undefined && this.#tried(requests).length > 0;
       const ask = hasNewId ? { ...first, id: `${first.id}-${tries}` } : first;
@@ -162,7 +162,9 @@ class Runner {
       if (answer.allowed) return;
       assert.ok(!isDue, "denied after waiting as told");
       if (!ask.obeys || waitMs > MAX_WAIT_MS || !this.#model.isWaitExact(requests)) return;
-      assert.ok(tries < MAX_TRIES, `denied ${tries} times after waiting as told`);
+      assert.ok(lateMs < MAX_LATE_MS, `denied ${tries} times after waiting as told`);
+      // Only short waits are estimates. A long one ends with a window.
+      lateMs += Math.min(Math.max(waitMs, 10), 1_000);
       // A cached denial may know only one of the limits. Without a source, it may be one.
       const { coordination } = this.#kind;
       isDue = coordination === "local" || (coordination === "central" && answer.source === "store");
@@ -202,7 +204,7 @@ class Runner {
 
   #settle({ hold, tried }: Pick<Open, "hold" | "tried">, used: Cost | undefined): boolean {
     if (this.#hasCandidate(tried)) this.#candidates.settle(tried, used);
-    return this.#model.settle(hold, used);
+    return this.#model.settle(hold, used, this.#kind.coordination === "gossip");
   }
 
   /** Whether a call has charged a candidate that no reload has removed since. */
