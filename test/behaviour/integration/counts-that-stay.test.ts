@@ -134,6 +134,16 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
     assert.deepEqual(await remainingOf(after), [450, 930, 230]);
   });
 
+  test("a settlement after an undo frees no units from before the change", async () => {
+    const quota = (window: string) => policyOf([fixedWindow({ name: "quota", limit: 10, window })]);
+    await check(quota("1d"), 8);
+    await check(quota("1s"), 1);
+    await pass(2_000);
+    await reserve(quota("1s"), 8);
+    await settle(quota("1d"), 0);
+    assert.deepEqual(await remainingOf(quota("1d")), [2]);
+  });
+
   test("a receipt frees no later units after its bucket was absent", async () => {
     const [before, between] = [policyOf([daily, burst]), policyOf([daily])];
     await reserve(before, 200, "first");

@@ -60,22 +60,21 @@ export function carryOver(
 }
 
 /**
- * Converts a receipt of the limits `before` to the limits `after`. A limit that continues none of them gets nothing
- * back. Under another rule a mark has no meaning, so the instant `takenAt` identifies the units.
+ * Converts a receipt of the limits `before` to the limits `after`. A limit gets units back only if it continues one
+ * with the same rule. Under another rule, its count may have the units of other requests instead.
  */
 export function carryReceipt(
   before: readonly CompiledLimit[],
   { cost, units, marks }: Receipt,
   after: readonly CompiledLimit[],
-  takenAt: number,
 ): Receipt {
-  const continued = continuedLimits(before, after);
+  const continued = continuedLimits(before, after).map((from, index) => {
+    return before[from]?.rule === after[index]!.rule ? from : -1;
+  });
   return {
     cost,
     units: continued.map((from) => units[from] ?? 0),
-    marks: continued.map((from, index) => {
-      return before[from]?.rule === after[index]!.rule ? marks[from]! : takenAt;
-    }),
+    marks: continued.map((from) => marks[from] ?? 0),
   };
 }
 

@@ -196,7 +196,7 @@ export class MemoryCommands {
         const receipt =
           policy.rules === part.policy.rules
             ? answer.receipt
-            : carryReceipt(policy.limits, answer.receipt!, part.policy.limits, record.at);
+            : carryReceipt(policy.limits, answer.receipt!, part.policy.limits);
         this.keys.give(part, { units: -excess, takenAt: record.at, receipt }, now);
       }
     }

@@ -149,11 +149,12 @@ local function layoutOf(rules)
 end
 
 -- Converts a receipt of an earlier layout to other limits, as giveBack() takes it.
-local function carryReceipt(layout, limits, cost, takenAt, marks, lacking)
+local function carryReceipt(layout, limits, cost, marks, lacking)
   local continued, newMarks, newLacking = continuedCounts(layout.counts, limits), {}, {}
   for i, limit in ipairs(limits) do
     local from = continued[i]
-    newMarks[i] = from and from.limit.rule == limit.rule and marks[from.index] or takenAt
+    from = from and from.limit.rule == limit.rule and from
+    newMarks[i] = from and marks[from.index] or 0
     newLacking[i] = not from and cost or lacking and lacking[from.index] or 0
   end
   return newMarks, newLacking

@@ -211,7 +211,7 @@ local function settlePart(i, number, at, _, rules, cost, flags, from)
   local layout = rules == state.policy.rules and state.policy or layoutOf(rules)
   if not layout then return end
   local marks, lacking = receiptOf(layout, cost, number, flags, from)
-  if layout ~= state.policy then marks, lacking = carryReceipt(layout, state.limits, cost, at, marks, lacking) end
+  if layout ~= state.policy then marks, lacking = carryReceipt(layout, state.limits, cost, marks, lacking) end
   giveBack(state, cost - actual, at, marks, lacking)
 end
 
