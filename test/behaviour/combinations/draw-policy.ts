@@ -99,6 +99,13 @@ export function drawPolicy(features: Features, name: string, nowMs: number): Pol
   const { random, hasUnits } = features;
   const all: Name[] = hasUnits ? ["daily", "month", "money"] : ["daily"];
   const keys = ["ann", "b*", "*"].filter(() => oneIn(features, 7));
+  // A block does not reach a unit that is added later, so every candidate has a limit without one.
+  const drawCandidate = () => {
+    const limits = drawLimits(features, name, true);
+    return limits.every(({ unit }) => unit)
+      ? [...limits, { ...LIMITS.daily(9), name: "daily" }]
+      : limits;
+  };
   return {
     limits: drawLimits(features, name, true),
     plans: {
@@ -108,7 +115,7 @@ export function drawPolicy(features: Features, name: string, nowMs: number): Pol
       ...(oneIn(features, 2) && { trial: drawLimits(features, name) }),
     },
     overrides: keys.map((key) => drawOverride(features, name, key, nowMs)),
-    ...(name === "api" && oneIn(features, 3) && { candidate: drawLimits(features, name, true) }),
+    ...(name === "api" && oneIn(features, 3) && { candidate: drawCandidate() }),
     ...(features.hasShadow && oneIn(features, 2) && { shadow: true }),
     ...(features.hasBlockFor && !oneIn(features, 4) && { blockFor: random.pick(["3s", "12s"]) }),
   };

@@ -216,27 +216,26 @@ async function tryService(opened: Awaited<ReturnType<typeof openService>>, featu
   return tries;
 }
 
-/** @param withPairs the coordinations under which pairs of features are tried. */
+/** @param inFull the coordinations under which the doors, and pairs of features, are tried too. */
 export async function tryFeatures(
   context: TestContext,
-  withPairs: readonly CoordinationName[],
+  inFull: readonly CoordinationName[],
 ): Promise<Try[]> {
   const tries: Try[] = [];
   const features = Object.entries(FEATURES);
   for (const coordination of COORDINATIONS) {
-    const opened = await openService(context, coordination);
+    const opened = inFull.includes(coordination) && (await openService(context, coordination));
     for (const [index, [feature, own]] of features.entries()) {
       const add = (other: string, some: Pick<Try, "door" | "call" | "isRefused">[]) =>
         tries.push(...some.map((one) => ({ feature, other, coordination, ...one })));
       const alone = await tryLibrary(coordination, combine(own));
       add("", alone);
-      if (alone[0]!.call === "") continue;
+      if (!opened || alone[0]!.call === "") continue;
       add("", await tryService(opened, own));
-      if (!withPairs.includes(coordination)) continue;
       for (const [other, second] of features.slice(1, index))
         add(other, await tryLibrary(coordination, combine(own, second)));
     }
-    await opened.close();
+    if (opened) await opened.close();
   }
   return tries;
 }

@@ -260,10 +260,11 @@ class Turns {
   async #end(reservation: Reservation, used?: 0): Promise<void> {
     const kept = this.#kept.get(reservation.id)!;
     this.#kept.delete(reservation.id);
-    const isOpen = !(await kept.isSettled) && reservation.ttlMs > 0;
+    const isOpen = !(await kept.isSettled);
     kept.stop();
-    // Without permits, a settlement that keeps the estimate changes nothing.
-    if (isOpen && (used === 0 || reservation.permitTtlMs > 0 || this.#calls.hasCandidates?.()))
+    // Without permits, a settlement that keeps the estimate changes nothing. A candidate may have its own.
+    const isHeld = reservation.ttlMs > 0 && (used === 0 || reservation.permitTtlMs > 0);
+    if (isOpen && (isHeld || this.#calls.hasCandidates?.()))
       await this.#calls.settle(reservation, used).catch(() => undefined);
   }
 

@@ -142,6 +142,12 @@ test("the candidate's reservation is settled during an override", async () => {
   assert.equal((await limiter.peek(ann)).candidate?.remaining, 1);
 });
 
+test("schedule releases the candidate's permit if only shadow mode admitted the work", async () => {
+  const { limiter } = create({ limits: [tokens], shadow: true, candidate: [streams] });
+  const { shadow } = await limiter.schedule({ ...ann, cost: { tokens: 101 } });
+  assert.deepEqual([shadow, (await limiter.peek(ann)).candidate?.remaining], [true, 1]);
+});
+
 test("a list is extended although one of its slots was admitted without the store", async () => {
   const clock = createManualClock();
   const store = createSharedStore(clock, { slots: true });
