@@ -3,6 +3,7 @@
 import type { CheckRequest, Held, KeyRequest, Requests } from "tidegate";
 import {
   listOf,
+  refuseOptionsIn,
   requestsOf,
   validateCost,
   validateId,
@@ -35,8 +36,7 @@ function costBody(request: CheckRequest): CheckRequest {
 
 export function checkBody(request: CheckRequest): CheckRequest {
   const body = costBody(request);
-  const { id } = request as { id?: unknown };
-  if (id !== undefined) throw requestError("id", "an option of the call, not of its request", id);
+  refuseOptionsIn(request);
   return body;
 }
 

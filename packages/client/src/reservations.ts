@@ -1,7 +1,7 @@
 // reserve, settle and extend over the network.
 
 import type { Held, Limiter, Reservation, Settlement } from "tidegate";
-import { abortable, createSystemId } from "tidegate/internal";
+import { abortable, createSystemId, validateCallOptions } from "tidegate/internal";
 import type { Remote, RequestDenials } from "./remote.ts";
 import { durationBody, heldBody, listIn, requestsBody, withId } from "./request-bodies.ts";
 import { settle } from "./settle.ts";
@@ -12,8 +12,10 @@ export function createReservations(
 ) {
   const { mirror } = remote;
   const calls: Pick<Limiter, "reserve" | "settle" | "extend"> = {
-    reserve: (requests, { id, ttl, signal } = {}) =>
-      abortable(signal, async () => {
+    reserve: (requests, options = {}) =>
+      abortable(options.signal, async () => {
+        validateCallOptions("reserve", options);
+        const { id, ttl, signal } = options;
         const asked = requestsBody(requests);
         const fallback = async (denials: RequestDenials): Promise<Reservation> => ({
           id: id ?? createSystemId(),

@@ -189,7 +189,7 @@ test("trap 20: each call of a batch needs its own right", async (t) => {
   assert.throws(() => client.describe("strict"), { code: "UNKNOWN_POLICY" });
   await assert.rejects(
     connect(t, { url: (await serve(t)).url }).reset(API),
-    /needs the right "reset"/,
+    /needs the right "reset" .* Grant it under access/,
   );
 });
 

@@ -11,7 +11,9 @@ export { positiveInteger, validateOptions, validatePort } from "./options/option
 export { IS_NODE } from "./platform/node-module.ts";
 export {
   listOf,
+  refuseOptionsIn,
   requestsOf,
+  validateCallOptions,
   validateCost,
   validateId,
   validateKey,

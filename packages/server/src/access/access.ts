@@ -183,6 +183,11 @@ export class Access {
   }
 
   #lacks(caller: Caller, right: string): ProblemError {
+    // An open service reads no token, so sending one is no remedy.
+    if (this.#callers.isOpen) {
+      const remedy = "Grant it under access in the service's file: see docs/access.md.";
+      return this.#reject("unauthenticated", `This call needs the right ${right}. ${remedy}`);
+    }
     return caller.name === ANONYMOUS
       ? this.#needsToken(`This call needs the right ${right}.`)
       : this.#reject("forbidden", `The caller "${caller.name}" lacks the right ${right}.`);

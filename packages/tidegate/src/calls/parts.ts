@@ -8,6 +8,7 @@ import { costOf } from "../policy/limit-set.ts";
 import type { Policy } from "../policy/policy.ts";
 import {
   listOf,
+  refuseOptionsIn,
   requestError,
   validateCost,
   validateKey,
@@ -67,9 +68,9 @@ export class PartList {
     validateRequest(request);
     const entry = this.#context.entryOf(request.policy);
     const key = validateKey(request.key);
-    const { cost = 1, id } = request as CheckRequest & { id?: unknown };
+    const { cost = 1 } = request;
     validateCost(cost);
-    if (id !== undefined) throw requestError("id", "an option of the call, not of its request", id);
+    refuseOptionsIn(request);
     const { entries } = this.#context;
     let target = entries.target(entry, request, cost);
     // The time to retry after an override depends on the cost of all requests for the key.

@@ -19,6 +19,7 @@ import { type Policy, recordUs } from "../policy/policy.ts";
 import {
   requestError,
   requestsOf,
+  validateCallOptions,
   validateCost,
   validateId,
   validateRequest,
@@ -78,6 +79,7 @@ function reserve(
   options?: ReserveOptions,
   willRetry = false,
 ) {
+  validateCallOptions("reserve", options);
   const list = new PartList(context, requests).joinBlocks();
   const parts = list.isBlocked ? [] : list.parts;
   if (willRetry) for (const part of parts) part.policy = withoutBlock(part.policy);

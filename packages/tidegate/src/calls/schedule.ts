@@ -18,6 +18,7 @@ import {
   listOf,
   requestError,
   requestsOf,
+  validateCallOptions,
   validateKey,
   validateRequest,
   validateRequests,
@@ -103,6 +104,7 @@ class Turns {
   async schedule(requests: Requests, work: Work<unknown> | undefined, options: ScheduleOptions) {
     if (work !== undefined && typeof work !== "function")
       throw requestError("work", "a function, or undefined before the options", work);
+    validateCallOptions("schedule", options);
     const { signal, maxWait } = options;
     const waiter = new Waiter(namesOf(requests), this.#arrivals++);
     const waitUs = maxWait === 0 ? 0 : readTtl(maxWait, Number.POSITIVE_INFINITY, "maxWait");

@@ -3,7 +3,7 @@
 
 import type { Limit } from "../algorithms/algorithms.ts";
 import type { TidegateError } from "../errors.ts";
-import { MAX_UNITS } from "../options/options.ts";
+import { MAX_UNITS, unknownKey } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, show, withPath } from "../options/problem.ts";
 import { countedKey, MAX_COUNTED } from "./counted-key.ts";
 
@@ -65,6 +65,29 @@ export const MAX_KEY_LENGTH = 65_536;
 export function validateRequest(request: unknown): void {
   if (typeof request === "object" && request !== null) return;
   throw requestError("request", "an object with policy and key", request);
+}
+
+/** Throws if a request has an option of its call, which would have no effect there. */
+export function refuseOptionsIn(request: CheckRequest): void {
+  const { id, ttl, maxWait } = request as { id?: unknown; ttl?: unknown; maxWait?: unknown };
+  if (id === undefined && ttl === undefined && maxWait === undefined) return;
+  const [name, value] = Object.entries({ id, ttl, maxWait }).find(([, one]) => one !== undefined)!;
+  throw requestError(name, "an option of the call, not of its request", value);
+}
+
+const CALL_OPTIONS = {
+  reserve: ["id", "ttl", "signal"],
+  schedule: ["maxWait", "retry", "ttl", "signal"],
+};
+
+/** Throws if `options` has a key that the call does not take. */
+export function validateCallOptions(call: keyof typeof CALL_OPTIONS, options: unknown = {}): void {
+  const known = CALL_OPTIONS[call];
+  if (typeof options !== "object")
+    throw requestError("options", `an object with ${known.join(", ")}`, options);
+  for (const name in options)
+    if (!known.includes(name))
+      throw invalid({ ...unknownKey([name], known), owner: call }, "INVALID_REQUEST");
 }
 
 /** Validates all requests of a batch before the first is decided, so that an invalid one takes nothing. */

@@ -1,5 +1,6 @@
 // `tidegate token new`: prints a token, and the lines that configure it. It stores nothing.
 
+import { RIGHTS } from "../../access/caller.ts";
 import { hashToken } from "../../access/token.ts";
 import { drawBytes } from "../../base/random.ts";
 import { type Context, EXIT } from "../context.ts";
@@ -16,7 +17,7 @@ access:
   callers:
     my-team:
       tokenHash: ${hashToken(token)}
-      rights: [check, hold] # of check, hold, admin
+      rights: [check, hold] # of ${RIGHTS.join(", ")}
       policies: ["*"] # names, or prefixes such as "shop-*"
 `);
   return EXIT.ok;
