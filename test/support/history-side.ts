@@ -124,7 +124,7 @@ export class Side {
   }
 
   /** Checks a group under an id. Without a step, repeats the last group. */
-  async checkEvery(step?: Step): Promise<Decision | undefined> {
+  async checkList(step?: Step): Promise<Decision | undefined> {
     if (step !== undefined) {
       const parts = partsOf(this, step);
       // Few costs and one id, which a reservation also uses. So a slot sometimes sees the same request again while

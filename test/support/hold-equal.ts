@@ -141,9 +141,9 @@ function askOf(step: Step, index: number): Ask {
     case "undo":
       return (side) => side.giveBackTaken();
     case "whole":
-      return (side) => side.checkEvery(step);
+      return (side) => side.checkList(step);
     case "again":
-      return (side) => side.checkEvery();
+      return (side) => side.checkList();
     case "borrow":
       return (side) => side.borrow(step, index);
     case "restart":

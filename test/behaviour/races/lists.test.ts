@@ -14,7 +14,7 @@ import { LIMITS, type PolicyName } from "./policies.ts";
 /** After this many groups the keys change, so that some groups always have room and others have none. */
 const GROUPS_EACH = 1_000;
 
-describe("checkEvery, in 8 processes at once", { skip: withoutRedis }, () => {
+describe("lists, in 8 processes at once", { skip: withoutRedis }, () => {
   let redis: RedisServer;
   let fleet: Fleet;
   before(async () => {

@@ -23,7 +23,7 @@ const HELD_NOW = `
   return units`;
 const KEYS = ["a", "b", "c", "d"];
 
-describe("acquire and release, in 8 processes at once", { skip: onlyLong || withoutRedis }, () => {
+describe("permits, in 8 processes at once", { skip: onlyLong || withoutRedis }, () => {
   let redis: RedisServer;
   let fleet: Fleet;
   before(async () => {

@@ -20,7 +20,7 @@ test("a factory returns its options with the algorithm, and JSON keeps them", ()
   );
 });
 
-test("a literal works in a policy, an override, a candidate, ownLimits and setPolicy", async () => {
+test("a literal works in a policy, an override, a candidate, a request and setPolicy", async () => {
   const of = (limit: number): Limit[] => [{ algorithm: "fixed-window", limit, window: "1m" }];
   const api = { limits: of(1), candidate: of(2), overrides: [{ key: "vip", limits: of(3) }] };
   const limiter = createLimiter({ policies: { api }, defaultPolicy: "api", clock: manualClock() });

@@ -1,4 +1,4 @@
-// checkEvery over several stores and Cluster slots: if one group denies or fails, the units taken from the others are
+// A list over several stores and Cluster slots: if one group denies or fails, the units taken from the others are
 // given back.
 
 import assert from "node:assert/strict";

@@ -1,4 +1,4 @@
-// checkEvery in one store: several policies and keys decided as one.
+// A list in one store: several policies and keys decided as one.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

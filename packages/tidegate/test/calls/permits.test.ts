@@ -1,4 +1,4 @@
-// acquire, release and extend: the holders of units, and the end of their ttls.
+// Permits with reserve, settle and extend: the holders of units, and the end of their ttls.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

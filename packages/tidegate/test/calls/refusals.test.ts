@@ -21,16 +21,16 @@ function callsOf(limiter: Limiter, options?: CallOptions): Record<string, () => 
     check: () => limiter.check(a, options),
     "check with an id": () => limiter.check(a, { id: "1", ...options }),
     checkAll: () => limiter.checkAll([a], options),
-    checkEvery: () => limiter.check([a], options),
+    "check of a list": () => limiter.check([a], options),
     peek: () => limiter.peek(a, options),
     schedule: () => limiter.schedule(a, undefined, options),
     reserve: () => limiter.reserve(a, options),
     settle: () => limiter.settle({ ...a, id: "1" }, 1, options),
     refund: () => limiter.refund(a, options),
-    acquire: () => limiter.reserve(job, options),
-    release: () => limiter.settle(held, undefined, options),
+    "reserve of a permit": () => limiter.reserve(job, options),
+    "settle of a permit": () => limiter.settle(held, undefined, options),
     extend: () => limiter.extend(held, options),
-    withPermit: () => limiter.schedule(job, async () => 1, options),
+    "schedule with a permit": () => limiter.schedule(job, async () => 1, options),
   };
 }
 

@@ -119,7 +119,7 @@ test("calls that fail after close() start no probes", async () => {
   assert.deepEqual([one.timer.size, one.changes.length], [0, 0]);
 });
 
-test("a checkEvery that refunds after close() settles, and leaves nothing behind", async () => {
+test("a list that refunds after close() settles, and leaves nothing behind", async () => {
   const one = createGuardedLimiter(policies, { cluster: true });
   await settled();
   await one.limiter.check({ policy: "allow", key: "b", cost: 10 });

@@ -218,7 +218,7 @@ test("of several cached denials, the longest wait is returned, and a permanent o
   assert.deepEqual([unknown.policy, unknown.source, unknown.retryAfterMs], ["free", "store", null]);
 });
 
-test("only the part of a checkEvery that denied is cached", async () => {
+test("only the part of a list that denied is cached", async () => {
   const { limiter, store } = createGuardedLimiter();
   await settled();
   await limiter.check({ ...request, cost: 10 });

@@ -154,7 +154,7 @@ test("trap 8: keys that share a count and are denied take no room from others", 
   assert.ok(store.size <= 110, `${store.size} keys of two policies`);
 });
 
-test("the keys of one checkEvery do not evict each other", async () => {
+test("the keys of one list do not evict each other", async () => {
   const policies = { user: { limits: hour(10) }, log: { limits: log(10) } };
   for (const own of [1, 2, 3]) {
     const { limiter, store } = create(policies, 82 * (own - 1) + 1);
@@ -170,7 +170,7 @@ test("the keys of one checkEvery do not evict each other", async () => {
   }
 });
 
-test("expired keys of both policies of a checkEvery are swept", async () => {
+test("expired keys of both policies of a list are swept", async () => {
   const policies = {
     user: { limits: [fixedWindow({ limit: 5, window: "1s" })] },
     log: { limits: [slidingLog({ limit: 5, window: "1s" })] },
