@@ -1,7 +1,7 @@
 // check, checkAll and peek over the network.
 
 import type { Decision, Limiter } from "tidegate";
-import { abortable } from "tidegate/internal";
+import { abortable, validateCallOptions } from "tidegate/internal";
 import { requestError } from "tidegate/validation";
 import type { Remote, RequestDenials } from "./remote.ts";
 import {
@@ -19,6 +19,7 @@ export function createChecks(remote: Remote) {
   return {
     check: (requests, options) =>
       abortable(options?.signal, async () => {
+        validateCallOptions("check", options);
         const asked = requestsBody(requests);
         if (options?.chargeDenied)
           throw requestError("chargeDenied", "left out for a client", true);

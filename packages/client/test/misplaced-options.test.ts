@@ -1,4 +1,4 @@
-// reserve and schedule reject an option that is misspelt or in the wrong place, in the library and in the client.
+// check, reserve and schedule reject an option that is misspelt or in the wrong place, in the library and in the client.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -9,6 +9,10 @@ const request = { policy: "api", key: "a" };
 const work = () => assert.fail("the work ran");
 
 const MISTAKES: [call: (limiter: Limiter) => Promise<unknown>, message: string][] = [
+  [
+    (limiter) => limiter.check(request, { plan: "pro" } as never),
+    'unknown option "plan" of check; known are id, chargeDenied, signal',
+  ],
   [
     (limiter) => limiter.schedule(request, work, { maxwait: "1s" } as never),
     'unknown option "maxwait" of schedule; did you mean "maxWait"?',

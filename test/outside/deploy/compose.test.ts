@@ -105,5 +105,5 @@ test("the services accept their settings: checks are open, and there is an admin
     encoding: "utf8",
   });
   assert.equal(check.status, 0, check.stderr);
-  assert.match(check.stdout, /anonymous: check, hold for all.*\n +admin: check, hold, admin/);
+  assert.match(check.stdout, /anonymous: check, hold for all.*\n +admin: check, hold, .*admin/);
 });

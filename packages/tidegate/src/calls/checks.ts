@@ -4,6 +4,7 @@ import type { Decision } from "../decision.ts";
 import type { CheckOptions, CheckRequest, Limiter, Requests } from "../limiter.ts";
 import {
   requestError,
+  validateCallOptions,
   validateId,
   validateKey,
   validateRequests,
@@ -37,6 +38,7 @@ export function createChecks(
   }
 
   function decide(requests: Requests, options?: CheckOptions): Eventual<Decision> {
+    if (options !== undefined) validateCallOptions("check", options);
     const isPlain = options === undefined || (options.id === undefined && !options.chargeDenied);
     const entry = isPlain ? plainEntry(requests as CheckRequest) : undefined;
     if (entry === undefined) return decideList(listFor(context, requests), options);

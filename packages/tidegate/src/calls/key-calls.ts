@@ -44,7 +44,8 @@ export function createKeyCalls(
       ),
     block: (request, duration, options) =>
       abortable(options?.signal, () => {
-        const forUs = readTtl(duration ?? null, 0, "duration");
+        const forUs = readTtl(duration, 0, "duration");
+        if (forUs === 0) throw requestError("duration", 'a duration such as "4s"', duration);
         return changeKey(context, request, (part) => ({ kind: "block", part, forUs }));
       }),
   };

@@ -62,6 +62,19 @@ export class PartList {
       if (list.length > SEARCHED_REQUESTS) this.#byName = new Map();
       validateRequests(list, (request) => this.#add(request, hasParts));
     } else this.#add(requests as CheckRequest, hasParts);
+    if (typeof this.requests[0]!.request.cost === "object") this.#warnWithoutUnits();
+  }
+
+  /** Reports a cost by unit that no limit of the call counts. */
+  #warnWithoutUnits(): void {
+    const hasUnit = ({ entry, target }: Resolved) =>
+      [...entry.units.values(), ...target.limits.policies].some(({ unit }) => unit !== undefined);
+    if (this.parts.some(({ policy }) => policy.unit !== undefined) || this.requests.some(hasUnit))
+      return;
+    const message =
+      `A request for policy ${this.requests[0]!.entry.name} has a cost by unit, but none of its limits has a unit, ` +
+      'so it counts 1. Write the unit on the limit, as in unit: "tokens", or pass a number.';
+    this.#context.warn({ code: "TIDEGATE_NO_UNIT", message });
   }
 
   #add(request: CheckRequest, hasParts: boolean): void {

@@ -22,7 +22,6 @@ import {
   validateCallOptions,
   validateCost,
   validateId,
-  validateRequest,
   validateUnits,
 } from "../policy/request.ts";
 import { hasOnlyPermits } from "../ports/parts.ts";
@@ -162,7 +161,8 @@ function change(
 }
 
 function heldList(context: CallContext, held: Held): PartList {
-  validateRequest(held);
+  if (typeof held !== "object" || held === null)
+    throw requestError("request", "a reservation, or its id with its request", held);
   if (held.id === undefined) throw requestError("id", "the id of the reservation", held.id);
   validateId(held.id);
   // Since the units were taken, a reload may have removed a plan, and an override may have begun.

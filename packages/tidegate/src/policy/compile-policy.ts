@@ -32,6 +32,10 @@ export interface CompiledPolicy {
 export function readPolicy(name: string, options: PolicyOptions, region: string): CompiledPolicy {
   const path = (option: string) => ["policies", name, option];
   const base = readBase(name, options, region);
+  if (options.limits === undefined && options.plans !== undefined) {
+    const remedy = "they apply to requests without a plan, so repeat your smallest plan there";
+    throw optionError(path("limits"), "set beside plans", undefined, remedy);
+  }
   const origin = { base, count: name, plan: undefined, choice: "" };
   const limits = createLimitSet(origin, readLimits(name, path("limits"), options.limits));
   const plans = createPlans(limits, options.plans);

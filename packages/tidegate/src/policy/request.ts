@@ -76,6 +76,7 @@ export function refuseOptionsIn(request: CheckRequest): void {
 }
 
 const CALL_OPTIONS = {
+  check: ["id", "chargeDenied", "signal"],
   reserve: ["id", "ttl", "signal"],
   schedule: ["maxWait", "retry", "ttl", "signal"],
 };

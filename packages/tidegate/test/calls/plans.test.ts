@@ -119,6 +119,10 @@ test("wrong plans and limits name their field", async () => {
       code: "INVALID_REQUEST",
       message,
     });
+  assert.throws(
+    () => limiter.setPolicy("api", { plans: API.plans } as never),
+    /limits must be set beside plans/,
+  );
   await assert.rejects(limiter.check([ann, { ...ann, plan: "pro" }]), {
     field: "requests[1].limits",
   });

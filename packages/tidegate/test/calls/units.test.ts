@@ -84,6 +84,15 @@ test("a number counts for every limit, a missing unit counts 0, and a check hold
   assert.deepEqual(warnings, ["TIDEGATE_NO_PERMIT_HELD"]);
 });
 
+test("a cost by unit is reported if no limit of the call has a unit", async () => {
+  const { limiter, warnings } = create();
+  const job = { policy: "jobs", key: "ann", cost };
+  await limiter.reserve([job, { ...ai, cost }]);
+  assert.deepEqual(warnings, []);
+  await limiter.reserve(job);
+  assert.deepEqual(warnings, ["TIDEGATE_NO_UNIT"]);
+});
+
 test("a misspelt unit is rejected; a unit whose limit was removed is not", async () => {
   const { limiter } = create();
   const misspelt = {

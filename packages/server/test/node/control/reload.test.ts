@@ -90,7 +90,10 @@ test("changes survive a kill, and are reported if they hide or no longer fit the
   writeFileSync(file, fileWith(10));
   const killed = await serve(context, directory);
   const change = await killed.call("PUT", "/policies/api", { definition: { limits: bucket(50) } });
-  const unfit = await killed.override({ key: "vip", limits: bucket(9) });
+  const unfit = await killed.override({
+    key: "vip",
+    limits: [{ ...bucket(9)[0]!, name: "ninth" }],
+  });
   await killed.override({ key: "bad", blocked: true });
   killed.child.kill("SIGKILL");
   const service = await serve(context, directory);
@@ -99,10 +102,8 @@ test("changes survive a kill, and are reported if they hide or no longer fit the
   await service.hasLeft(50);
   await service.undo(change);
   await service.hasLeft(20);
-  writeFileSync(
-    file,
-    "policies: { api: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] } }",
-  );
+  const eight = Array.from({ length: 8 }, () => bucket(20)[0]);
+  writeFileSync(file, JSON.stringify({ policies: { api: { limits: eight } } }));
   await service.shows(new RegExp(`^change ${unfit.id} is not in force`));
   assert.equal((await service.explain({ policy: "api", key: "bad" })).allowed, false);
   await service.undo(unfit);
