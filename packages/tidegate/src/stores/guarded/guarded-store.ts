@@ -325,7 +325,11 @@ export class GuardedStore implements Store {
   #lease(command: LeaseCommand): Promise<Outcome> {
     // Not async, which would cost each lease another promise.
     try {
-      const circuit = this.#circuits.of(command.part.policy, command.part.key);
+      const { policy, key } = command.part;
+      // The units that go back may admit a request that was denied for lack of them.
+      if (command.ask.backs.length > 0 && !this.#denials.isEmpty)
+        this.#denials.drop(policy, key, this.#clock.now());
+      const circuit = this.#circuits.of(policy, key);
       return circuit.queue.add(circuit.deadline, this.#leases, { command, circuit }, 1);
     } catch (error) {
       return Promise.reject(error);

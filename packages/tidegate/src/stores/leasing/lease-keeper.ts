@@ -22,6 +22,9 @@ const LEASES_PER_STEP = 1_000;
 /** Checks that may wait for a lease at once. Further ones are shed. */
 const MAX_WAITING = 100_000;
 
+/** Open lease requests from which lists make no new ones. It is a fifth of the calls in flight. */
+const CROWDED = 100;
+
 /** Keys in debt at which this node stops lending, see `maxOvershoot`. */
 const MAX_DEBTS = 100_000;
 
@@ -88,6 +91,11 @@ export class LeaseKeeper {
   request(lease: Lease, now: number): void {
     if (lease.isRequested || lease.isBackingOff(now) || this.#isAway(lease)) return;
     this.#request(lease);
+  }
+
+  /** Whether further lease requests may have to wait for their turn at the store. */
+  get isCrowded(): boolean {
+    return this.#requests.size + this.#inFlight >= CROWDED;
   }
 
   /** Whether another key may come into debt. */

@@ -74,14 +74,16 @@ for (const coordination of ["central", "hybrid"] as const) {
           onlyLong,
       }, async () => {
         const { paced, limiter, events } = createPaced({ coordination, onStoreFailure });
-        await assertFloodIsLimited(paced, async (keys) => {
+        const ask = async (keys: readonly string[]) => {
           const decisions = await Promise.all(
             keys.map((key) => call(limiter, { policy: "api", key })),
           );
           return decisions.map(({ allowed }) => allowed);
-        });
-        // Leases answer a flood of plain checks from memory.
-        assert.equal(events.shed > 0, coordination === "central" || name !== "checks");
+        };
+        await assertFloodIsLimited(paced, ask);
+        // Leases answer a flood for the same keys from memory.
+        const isLeased = ["checks", "lists with a common key"].includes(name);
+        assert.equal(events.shed > 0, coordination === "central" || !isLeased);
         assert.equal(events.opened, 0);
       });
     }
