@@ -13,9 +13,10 @@ import { root } from "../scripts/setup/packages.mjs";
 const OPAQUE = {
   tidegate: [
     "CompiledLimit",
-    "CountingLimit",
+    "ByRequest",
+    "Plans",
+    "PolicyBase",
     "Overrides",
-    "PolicySettings",
     "Count",
     "Counts",
     "Hit",

@@ -1,4 +1,4 @@
-// check, reserve and schedule reject an option that is misspelt or in the wrong place, in the library and in the client.
+// check, reserve and schedule reject a misspelt or misplaced option, in the library and in the client.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

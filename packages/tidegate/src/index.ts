@@ -64,6 +64,7 @@ export type { Random } from "./ports/random.ts";
 export type { Scheduler } from "./ports/scheduler.ts";
 export type {
   Command,
+  HeldCommand,
   LeaseBack,
   LeaseCommand,
   LeaseGrant,

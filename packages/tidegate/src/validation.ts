@@ -64,6 +64,6 @@ export { asTrustAnchors } from "./options/trust-anchors.ts";
 export { type CompiledPolicy, compilePolicy, readPolicy } from "./policy/compile-policy.ts";
 export { countedKey } from "./policy/counted-key.ts";
 export type { LimitSet } from "./policy/limit-set.ts";
-export { limitsWith, validateOverride, writtenLimits } from "./policy/overrides.ts";
+export { validateOverride, writtenLimits } from "./policy/overrides.ts";
 export { COORDINATIONS, createPolicy, FAILURE_ANSWERS, PARTITIONS } from "./policy/policy.ts";
 export { MAX_EVERY, MAX_ID_LENGTH, MAX_KEY_LENGTH, requestError } from "./policy/request.ts";

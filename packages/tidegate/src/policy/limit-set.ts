@@ -15,6 +15,7 @@ export interface LimitOrigin {
   readonly choice: string;
 }
 
+/** Checked limits with their origin. */
 export interface LimitSet extends LimitOrigin, NamedLimits {
   /** One for each unit. */
   readonly policies: readonly Policy[];

@@ -33,3 +33,8 @@ export function isPlainTake(take: Omit<TakeCommand, "kind" | "parts">): boolean 
 export function hasOnlyPermits({ hasPermits, limits }: Policy): boolean {
   return hasPermits && limits.every(({ algorithm }) => algorithm === "concurrency");
 }
+
+/** Whether the store may have recorded an answer under this command's id. */
+export function mayBeRecorded({ record }: TakeCommand): boolean {
+  return record !== undefined && record.fresh !== true;
+}

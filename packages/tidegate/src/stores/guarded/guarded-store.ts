@@ -7,7 +7,7 @@ import { OVERLOADED, TidegateError } from "../../errors.ts";
 import { memoize } from "../../policy/memoize.ts";
 import { isNever, MAX_DEADLINE_MS, type Policy } from "../../policy/policy.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { nameOfPart, partsOf, withoutUnit } from "../../ports/parts.ts";
+import { mayBeRecorded, nameOfPart, partsOf, withoutUnit } from "../../ports/parts.ts";
 import type {
   Command,
   LeaseCommand,
@@ -394,8 +394,3 @@ export class GuardedStore implements Store {
 
 /** In a Cluster, a list of 256 keys becomes as many takes, and each has the names of all. */
 const namesOfList = memoize((whole: readonly Part[]) => whole.map(nameOfPart));
-
-/** Whether the store may have recorded an answer under this command's id. */
-function mayBeRecorded({ record }: TakeCommand): boolean {
-  return record !== undefined && record.fresh !== true;
-}

@@ -134,7 +134,7 @@ export class LeaseLists {
       const added = open.filter((part) => !queued.has(part));
       // Grants expire before they arrive, or other requests spend them first.
       isSent = added.some((part) => requests.get(part)!.requests >= MAX_REQUESTS);
-      // The store's queue ranks a list by all its keys. Lease requests for the new keys of a flood would all seem quiet.
+      // The store's queue ranks a list by all its keys. Lease requests for a flood's new keys would seem quiet.
       isSent ||=
         (keeper.isCrowded || store.queueOf(open[0]!.policy, open[0]!.key).isFull) &&
         added.some(({ policy, key }) => !keeper.find(policy.name, key)?.isRequested);
