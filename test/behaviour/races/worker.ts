@@ -24,7 +24,7 @@ function split<Name extends "check" | "reserve" | "refund">(name: Name): WorkerC
   return (asked: object, options?: object) => {
     if (Array.isArray(asked)) return call(asked, options);
     const { id, ttl, ...request } = asked as ReserveOptions;
-    return call(request, { id, ttl, ...options });
+    return call(request, name === "reserve" ? { id, ttl, ...options } : { id, ...options });
   };
 }
 

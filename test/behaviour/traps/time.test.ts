@@ -78,9 +78,10 @@ inEveryWorld("time", (world) => {
         for (const cost of [2, 300]) {
           await limiter.reset(request);
           await limiter.check({ ...request, cost: 600 });
+          const id = `${ask.name}-${cost}`;
           const named = [
             { ...request, cost },
-            { id: `${ask.name}-${cost}`, ttl: "1d" },
+            ask === limiter.check ? { id } : { id, ttl: "1d" },
           ] as const;
           const denied = await ask(...named);
           assert.equal(denied.allowed, false);
