@@ -20,7 +20,7 @@ import type { Refunds } from "../../algorithms/refunds.ts";
 import { createState, type State } from "../../algorithms/state.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { MAX_RECORD_MS, type Policy } from "../../policy/policy.ts";
-import { nameOfKey } from "../../ports/parts.ts";
+import { hasOnlyPermits, nameOfKey } from "../../ports/parts.ts";
 import type { Part, TakeCommand } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
 import { KeyHistories } from "./key-histories.ts";
@@ -88,7 +88,8 @@ export class MemoryKeys {
         place.table.weigh(place.slot);
       }
       if (one.inserted) {
-        if (one.blockedUs === 0 && (!isTaken || cost === 0)) place.table.remove(place.slot);
+        const isUnused = !isTaken || cost === 0 || (!one.holdsPermit && hasOnlyPermits(policy));
+        if (one.blockedUs === 0 && isUnused) place.table.remove(place.slot);
       } else if (cost > 0 && wait !== Number.POSITIVE_INFINITY) {
         place.table.markDenied(place.slot, wait > 0);
       }

@@ -92,7 +92,12 @@ end
 -- Reads the history that follows the numbers of a state at `position`, unless it has ended. Returns its end, or 0.
 local function loadHistory(state, position)
   local ends, resetAt, from, to = readHistory(state.value, position)
-  if not ends or ends <= now then return ends or 0 end
+  if not ends then return 0 end
+  if ends <= now then
+    -- It stays as it is, as on the short paths: the clock may step back.
+    state.ended = sub(state.value, position)
+    return ends
+  end
   local demands = from < to and sub(state.value, from, to - 1) or ''
   -- The refunds stay a text until historyOf() is called.
   local refunds = to <= #state.value and sub(state.value, to)
@@ -126,7 +131,7 @@ end
 
 -- Writes a key, with the changes to its history.
 local function writeAll(state)
-  local history, tail, ends = state.history, nil, 0
+  local history, tail, ends = state.history, not state.history and state.ended or nil, 0
   if history and now < history.ends then
     local refunds = history.refunds or ''
     if refunds ~= '' and type(refunds) ~= 'string' then refunds = refundsText(refunds, state.policy) end
