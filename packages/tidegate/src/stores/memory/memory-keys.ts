@@ -78,18 +78,19 @@ export class MemoryKeys {
       const one = located[index]!;
       const { place, wait } = one;
       const isTaken = admitted && wait === 0;
+      // Without a permit, concurrency limits give nothing.
+      const isCharged = isTaken && cost > 0 && (permit !== "" || !hasOnlyPermits(policy));
       if (isTaken) {
         const refunds = receiptUs > 0 ? this.keepRefunds(part, receiptUs, now) : undefined;
         one.holdsPermit = permit !== "" && policy.hasPermits && cost > 0;
         const name = one.holdsPermit ? permitName(place, key, permit) : "";
         this.onCharge?.(policy, key, cost);
-        if (cost > 0) place.table.choose(place.slot, policy.choice);
+        if (isCharged) place.table.choose(place.slot, policy.choice);
         one.receipt = takeFrom(policy.limits, one.state, { cost, permit: name }, refunds);
         place.table.weigh(place.slot);
       }
       if (one.inserted) {
-        const isUnused = !isTaken || cost === 0 || (!one.holdsPermit && hasOnlyPermits(policy));
-        if (one.blockedUs === 0 && isUnused) place.table.remove(place.slot);
+        if (one.blockedUs === 0 && !isCharged) place.table.remove(place.slot);
       } else if (cost > 0 && wait !== Number.POSITIVE_INFINITY) {
         place.table.markDenied(place.slot, wait > 0);
       }

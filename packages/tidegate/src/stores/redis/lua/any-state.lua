@@ -14,6 +14,7 @@ for _, named in ipairs(policies) do
     policy.kinds[i] = KINDS[limit.kind]
     policy.hasBucket = policy.hasBucket or limit.kind == 'tb' and not limit.queues
     policy.hasPermits = policy.hasPermits or limit.kind == 'cc'
+    policy.hasCounts = policy.hasCounts or limit.kind ~= 'cc'
     if limit.kind == 'sl' or limit.kind == 'cc' then
       limit.suffix, limit.forKeys = ':' .. countId(policy.limits, i), { __index = limit }
     end

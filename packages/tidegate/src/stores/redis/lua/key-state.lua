@@ -42,7 +42,9 @@ local function takeFrom(state, cost, permit, taken)
     if units > 0 then kinds[i].take(limit, s, ats[i], units, permit) end
     if taken then taken[i] = units end
   end
-  if cost > 0 and state.extras ~= state.policy.extras then choose(state) end
+  -- Without a permit, concurrency limits give nothing.
+  local isCharged = cost > 0 and (permit or state.policy.hasCounts)
+  if isCharged and state.extras ~= state.policy.extras then choose(state) end
 end
 
 local function charge(state, units)
