@@ -97,6 +97,13 @@ test("a reservation keeps its limits, permits included", async () => {
   assert.equal(await left(), "daily 8/10, slots 5/5");
 });
 
+test("a check that holds no permit is not the last charge", async () => {
+  const { limiter } = createTestLimiter({ api: API }, { telemetry: { warned() {} } });
+  await limiter.check({ ...ann, plan: "pro" });
+  await limiter.check({ ...ann, limits: [concurrency({ limit: 5, ttl: "1m" })] });
+  assert.equal((await limiter.peek(ann)).plan, "pro");
+});
+
 test("equal lists of limits are compiled once", () => {
   const { limiter } = create();
   const describe = () => limiter.describe("api", "ann", { limits: [daily(5)] });
