@@ -117,7 +117,7 @@ export class Model {
       if (isFixed(target)) return [];
       const isTaken = allowed && this.#fits(target, requests, answer);
       // Across slots, a list that is denied may have been charged and given back.
-      if (isTaken || targets.length > 1) this.#choose(target, isTaken);
+      if (isTaken || targets.length > 1) this.#choose(target, isTaken, holdsPermits);
       if (!isTaken) return [];
       const charges = target.limits
         .filter(({ isPermit, isSoft }) => (isPermit ? holdsPermits : this.isExact || !isSoft))
@@ -151,10 +151,11 @@ export class Model {
       key.blockedUntilMs = this.#now() + msOf(policy.blockFor);
   }
 
-  #choose(target: Target, isSure: boolean): void {
+  #choose(target: Target, isSure: boolean, holdsPermits: boolean): void {
     const { key, override, requests } = target;
     const choice = override?.plan || override?.only ? "" : choiceOf(requests[0]!);
-    for (const { unit } of target.limits.filter((limit) => costIn(target, limit.unit) > 0))
+    const charged = target.limits.filter(({ isPermit }) => holdsPermits || !isPermit);
+    for (const { unit } of charged.filter((limit) => costIn(target, limit.unit) > 0))
       key.choices.set(unit, isSure ? [choice] : [...(key.choices.get(unit) ?? [""]), choice]);
   }
 
