@@ -180,7 +180,7 @@ export interface Limiter<Name extends string = string> {
   ): Promise<Decision[]>;
   /**
    * Returns the decision that `check` would return, and changes nothing. If the request has no `plan` or `limits`,
-   * those of the key's last charge apply.
+   * the limits of the key's last charge apply.
    */
   peek<Given extends string>(
     request: CheckRequest<PolicyName<Name, Given>>,

@@ -1,8 +1,16 @@
 // check, checkNow and checkAll: the path of most decisions.
 
 import type { Decision } from "../decision.ts";
-import type { CheckOptions, CheckRequest, Limiter, Requests } from "../limiter.ts";
+import type {
+  CallOptions,
+  CheckOptions,
+  CheckRequest,
+  IdOptions,
+  Limiter,
+  Requests,
+} from "../limiter.ts";
 import {
+  refuseList,
   requestError,
   validateCallOptions,
   validateId,
@@ -92,13 +100,13 @@ export function createChecks(
 
 async function checkAll(
   context: CallContext,
-  ...[requests, options]: Parameters<Limiter["checkAll"]>
+  requests: readonly (CheckRequest & Pick<IdOptions, "id">)[],
+  options: CallOptions | undefined,
 ): Promise<Decision[]> {
   options?.signal?.throwIfAborted();
   const lists: PartList[] = [];
   validateRequests(requests, (request) => {
-    if (Array.isArray(request))
-      throw requestError("request", "an object with policy and key", request);
+    refuseList(request);
     validateId(request?.id);
     lists.push(listFor(context, request?.id === undefined ? request : withoutId(request)));
   });

@@ -4,7 +4,7 @@ import type { Decision, LimitStatus } from "../decision.ts";
 import { TidegateError } from "../errors.ts";
 import type { CheckRequest, KeyRequest, KeyStatus, Limiter } from "../limiter.ts";
 import { readChoice } from "../policy/plans.ts";
-import { requestError, validateId } from "../policy/request.ts";
+import { refuseList, requestError, validateId } from "../policy/request.ts";
 import type { Command, Look, Part } from "../ports/store.ts";
 import { abortable, type CallContext } from "./call-context.ts";
 import { type CallPart, PartList } from "./parts.ts";
@@ -52,8 +52,8 @@ export function createKeyCalls(
 }
 
 function listOfOne(context: CallContext, request: KeyRequest, hasParts = false): PartList {
-  if (!Array.isArray(request)) return new PartList(context, request, hasParts);
-  throw requestError("request", "an object with policy and key", request);
+  refuseList(request);
+  return new PartList(context, request, hasParts);
 }
 
 async function peek(context: CallContext, request: CheckRequest): Promise<KeyStatus> {

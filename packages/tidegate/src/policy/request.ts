@@ -64,7 +64,16 @@ export const MAX_KEY_LENGTH = 65_536;
 /** Throws if `request` is not an object. */
 export function validateRequest(request: unknown): void {
   if (typeof request === "object" && request !== null) return;
-  throw requestError("request", "an object with policy and key", request);
+  throw noRequest(request);
+}
+
+/** Throws if a call that takes only one request gets a list. */
+export function refuseList(request: unknown): void {
+  if (Array.isArray(request)) throw noRequest(request);
+}
+
+function noRequest(value: unknown): TidegateError {
+  return requestError("request", "an object with policy and key", value);
 }
 
 /** Throws if a request has an option of its call, which would have no effect there. */
