@@ -20,7 +20,7 @@ export function grantLease(keys: MemoryKeys, { part, ask }: LeaseCommand, now: n
   const [located] = keys.locate([part], now);
   const { state, waits, place, inserted } = located!;
   peek(policy.limits, state, 0, waits);
-  const history = keys.histories.of(policy, key, now);
+  const history = keys.historyOf(part, now);
   const { demand, demands } = noteDemand(history.demands, ask.node, ask.want, now);
   const blockedUs = blockedFor(state);
   const room = blockedUs > 0 ? 0 : Math.max(leftOf(policy.limits, state), 0);

@@ -23,30 +23,20 @@ const ENTRY_BYTES = 100;
 export class KeyHistories {
   readonly #records: Records<KeyHistory>;
 
-  /** The last name, with its hash. A settlement often follows its reservation. */
-  #last = { policy: "", key: "", name: "" };
-
   constructor(maxBytes: number, sweeps: boolean) {
     this.#records = new Records(maxBytes, sweeps);
   }
 
   /** Finds a key's history. Of one written under other rules, only a sum of the refunds is kept. */
   find(policy: Policy, key: string, now: number): KeyHistory | undefined {
-    const found = this.#records.find(this.#nameOf(policy, key), now);
+    if (this.#records.size === 0) return undefined;
+    const found = this.#records.find(recordName(policy.name, key, ""), now);
     return found === undefined || found.rules === policy.rules ? found : carry(found, policy);
   }
 
-  /** Finds a key's history, or creates an empty one. */
-  of(policy: Policy, key: string, now: number): KeyHistory {
-    return (
-      this.find(policy, key, now) ?? carry({ ...NONE, name: this.#nameOf(policy, key) }, policy)
-    );
-  }
-
-  #nameOf({ name: policy }: Policy, key: string): string {
-    if (key !== this.#last.key || policy !== this.#last.policy)
-      this.#last = { policy, key, name: recordName(policy, key, "") };
-    return this.#last.name;
+  /** Returns an empty history, which is not stored yet. */
+  create(policy: Policy, key: string, expiresAt: number): KeyHistory {
+    return carry({ ...NONE, name: recordName(policy.name, key, ""), expiresAt }, policy);
   }
 
   /** Keeps the receipts of token buckets valid after the date was changed by `us`, since their states move by it. */

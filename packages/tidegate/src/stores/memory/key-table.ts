@@ -67,6 +67,8 @@ export class KeyTable {
   /** 1 if the key's last request was denied. */
   readonly #denied: Uint8Array[] = [];
   #deniedCount = 0;
+  /** By slot, in chunks: the instant until which receipts may be used. See MemoryKeys.keepRefunds(). */
+  readonly #receipts: (Float64Array | undefined)[] = [];
   readonly #free: number[] = [];
   #hand = 0;
 
@@ -217,8 +219,18 @@ export class KeyTable {
     if (denied || this.#deniedCount > 0) this.#setDenied(slot, denied ? 1 : 0);
   }
 
+  receiptsUntil(slot: number): number {
+    return this.#receipts[slot >> CHUNK_BITS]?.[slot & CHUNK_MASK] ?? 0;
+  }
+
+  setReceiptsUntil(slot: number, instant: number): void {
+    if (instant === this.receiptsUntil(slot)) return;
+    this.#receipts[slot >> CHUNK_BITS] ??= new Float64Array(CHUNK_SLOTS);
+    this.#receipts[slot >> CHUNK_BITS]![slot & CHUNK_MASK] = instant;
+  }
+
   /** Adds a key with a copy of its state. The caller has made room. */
-  insert(name: CountName, limits: readonly CompiledLimit[], state: State): number {
+  insert(name: CountName, limits: readonly CompiledLimit[], state: State, receiptsUntil = 0): number {
     const key = typeof name === "string" ? ownCopy(name) : name;
     let slot = this.#free.pop();
     if (slot === undefined) {
@@ -232,6 +244,7 @@ export class KeyTable {
     this.#usage.bytes += this.#bytesOf(key);
     if (this.mixed) this.#define(slot, limits);
     this.#write(slot, state);
+    this.setReceiptsUntil(slot, receiptsUntil);
     return slot;
   }
 
@@ -266,6 +279,7 @@ export class KeyTable {
       const key = this.wholeOf(slot, 0);
       mapLimits(this.limitsOf(slot), key, (limit, state) => followDate(limit, state, us));
       this.#setExtras(slot, key.extras && followDateExtras(extrasOf(key), us));
+      if (this.receiptsUntil(slot) > 0) this.setReceiptsUntil(slot, this.receiptsUntil(slot) + us);
     }
   }
 
@@ -279,6 +293,7 @@ export class KeyTable {
       if (this.#hand >= this.#keys.length) this.#hand = 1;
       const slot = this.#hand;
       if (this.#keys[slot] === undefined || this.#resetAfter(slot, now) > 0) continue;
+      if (now < this.receiptsUntil(slot)) continue;
       this.remove(slot);
       // Only if half of it stays free, so that a table of steady size does not shrink and grow in turn.
       if (this.#chunks.length > 1 && this.size < CHUNK_SLOTS / 2) this.#shrink();
@@ -293,15 +308,15 @@ export class KeyTable {
       const state = { ...rest, numbers: numbers.slice(at, at + this.#stride), at: 0 };
       const limits = this.limitsOf(slot);
       this.remove(slot);
-      return { name, limits, state, denied };
+      return { name, limits, state, denied, until: this.receiptsUntil(slot) };
     });
-    for (const list of [this.#keys, this.#chunks, this.#denied]) list.length = 1;
+    for (const list of [this.#keys, this.#chunks, this.#denied, this.#receipts]) list.length = 1;
     for (const list of [this.#free, this.#entryBytes, this.#definitions]) list.length = 0;
     this.#entries = undefined;
     this.#extras = undefined;
     this.#hand = 0;
-    for (const { name, limits, state, denied } of copies) {
-      this.markDenied(this.insert(name, limits, state), denied);
+    for (const { name, limits, state, denied, until } of copies) {
+      this.markDenied(this.insert(name, limits, state, until), denied);
     }
   }
 

@@ -85,9 +85,8 @@ export class MemoryCommands {
 
   #take(command: TakeCommand, now: number): Outcome {
     const { parts, record, permit } = command;
-    const name = record && nameOfRecord(parts[0]!, record.id);
     const asked = record && askedOf("take", parts, command.whole);
-    const known = record && !record.fresh ? this.#records.find(name!, now) : undefined;
+    const known = record && !record.fresh ? this.#findRecord(parts[0]!, record.id, now) : undefined;
     if (known !== undefined && known.asked !== asked) throw reusedId(record!.id);
     if (known !== undefined) return this.#repeat(known, parts, permit, now);
     const held = command.freshPermit ? undefined : this.#findHeld(parts, permit, now);
@@ -97,7 +96,9 @@ export class MemoryCommands {
     const { allowed, retryAfterMs } = outcome.decision;
     if (record !== undefined) {
       const ttlUs = allowed ? record.ttlUs : Math.min(record.ttlUs, denialTtlUs(retryAfterMs));
-      const recorded = new Recorded(name!, { asked: asked!, parts, ttlUs }, answers, now);
+      // The groups of one take share their id.
+      const isUnique = record.fresh === true && this.#records.find(record.id, now) === undefined;
+      const recorded = new Recorded(record.id, { asked: asked!, parts, ttlUs, isUnique }, answers, now);
       if (!allowed) recorded.status = "denied";
       this.#records.set(recorded, now);
     }
@@ -111,6 +112,11 @@ export class MemoryCommands {
     return command.chargeDenied && !allowed ? this.#chargeAll(command, now) : outcome;
   }
 
+  #findRecord(first: Part, id: string, now: number): Recorded | undefined {
+    const record = this.#records.find(id, now);
+    return record?.isOf(first) ? record : this.#records.find(nameOfRecord(first, id), now);
+  }
+
   #chargeAll({ parts, deniedUs }: TakeCommand, now: number): Outcome {
     for (const part of parts) if (part.cost > 0) this.keys.charge(part, part.cost, now);
     const answers = parts.map((part, index) => {
@@ -121,15 +127,14 @@ export class MemoryCommands {
   }
 
   #give({ part, takenAt, receipt, record, undoes }: GiveCommand, now: number): Outcome {
-    const undone = undoes && this.#records.find(nameOfRecord(undoes.first, undoes.id), now);
+    const undone = undoes && this.#findRecord(undoes.first, undoes.id, now);
     if (undone !== undefined) {
       undone.status = "undone";
       undone.expiresAt = Math.min(undone.expiresAt, now + undoes!.deniedUs);
     }
     const parts = [{ ...part, cost: 0 }];
-    const name = record && nameOfRecord(part, record.id);
     const asked = askedOf("give", [part], undefined);
-    const known = record && this.#records.find(name!, now);
+    const known = record && this.#findRecord(part, record.id, now);
     if (known !== undefined && known.asked !== asked) throw reusedId(record!.id);
     if (known !== undefined) {
       const done = known.status !== "denied";
@@ -138,7 +143,7 @@ export class MemoryCommands {
     const done = this.keys.give(part, { units: part.cost, takenAt, receipt }, now);
     const answers = [this.keys.look(part, 0, now)];
     if (record !== undefined) {
-      const recorded = new Recorded(name!, { asked, parts, ttlUs: record.ttlUs }, answers, now);
+      const recorded = new Recorded(record.id, { asked, parts, ttlUs: record.ttlUs }, answers, now);
       if (!done) recorded.status = "denied";
       this.#records.set(recorded, now);
     }
@@ -237,7 +242,7 @@ export class MemoryCommands {
     if (!needsRecords(command)) return reserved;
     let byName: Map<string, Part> | undefined;
     for (const first of parts) {
-      const record = this.#records.find(nameOfRecord(first, id), now);
+      const record = this.#findRecord(first, id, now);
       if (record === undefined || record.status === "undone") continue;
       if (reserved.some((other) => other.record === record)) continue;
       const taken = record.parts(first.key).filter(({ answer }) => answer.receipt !== undefined);

@@ -16,14 +16,14 @@ import {
 import { leftOf } from "../../algorithms/lease.ts";
 import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import { type PermitHeld, Permits } from "../../algorithms/permits.ts";
-import type { Refunds } from "../../algorithms/refunds.ts";
+import { createRefunds, type Refunds, totalOf } from "../../algorithms/refunds.ts";
 import { createState, type State } from "../../algorithms/state.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { MAX_RECORD_MS, type Policy } from "../../policy/policy.ts";
 import { hasOnlyPermits, nameOfKey } from "../../ports/parts.ts";
 import type { Part, TakeCommand } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
-import { KeyHistories } from "./key-histories.ts";
+import { KeyHistories, type KeyHistory } from "./key-histories.ts";
 import { isShared, type KeyPlace, type KeySpace, permitName, stateAt } from "./key-space.ts";
 import { sameRules } from "./key-table.ts";
 
@@ -81,7 +81,7 @@ export class MemoryKeys {
       // Without a permit, concurrency limits give nothing.
       const isCharged = isTaken && cost > 0 && (permit !== "" || !hasOnlyPermits(policy));
       if (isTaken) {
-        const refunds = receiptUs > 0 ? this.keepRefunds(part, receiptUs, now) : undefined;
+        const refunds = receiptUs > 0 ? this.keepRefunds(part, receiptUs, now, isCharged ? place : undefined) : undefined;
         one.holdsPermit = permit !== "" && policy.hasPermits && cost > 0;
         const name = one.holdsPermit ? permitName(place, key, permit) : "";
         this.onCharge?.(policy, key, cost);
@@ -100,14 +100,30 @@ export class MemoryKeys {
   }
 
   /**
-   * Keeps the refunds of a key while a receipt may be used. Returns the refunds so far, or undefined if no limit needs
-   * them.
+   * Keeps the refunds of a key while a receipt may be used. Returns the refunds so far, or undefined if there are none.
+   * Most keys never get one, so their `place` only notes the time: a history would take three times the key's memory.
    */
-  keepRefunds({ policy, key }: Part, us: number, now: number): readonly Refunds[] | undefined {
-    if (!hasBucket(policy)) return undefined;
-    const history = this.histories.of(policy, key, now);
+  keepRefunds(part: Part, us: number, now: number, place?: KeyPlace): readonly Refunds[] | undefined {
+    if (!hasBucket(part.policy)) return undefined;
+    if (place && !isShared(place) && !this.histories.find(part.policy, part.key, now)) {
+      const { table, slot } = place;
+      table.setReceiptsUntil(slot, Math.max(table.receiptsUntil(slot), now + us));
+      return undefined;
+    }
+    const history = this.historyOf(part, now);
     this.histories.remember(history, us, now);
     return history.refunds;
+  }
+
+  /** Finds a key's history, or creates one that lasts as long as the key's receipts. */
+  historyOf(part: Part, now: number): KeyHistory {
+    const { policy, key } = part;
+    return this.histories.find(policy, key, now) ?? this.histories.create(policy, key, this.#receiptsUntil(part));
+  }
+
+  #receiptsUntil({ policy, key }: Part): number {
+    const place = this.#keys.findAnywhere(policy, key);
+    return place?.table.receiptsUntil(place.slot) ?? 0;
   }
 
   /** Gives back units of a part. Returns false if its key was reset after they were taken. */
@@ -115,12 +131,15 @@ export class MemoryKeys {
     const { policy, key } = part;
     const history = this.histories.find(policy, key, now);
     const state = this.advance(part, now);
-    const isValid = history === undefined || returned.takenAt > history.resetAt;
+    if (history !== undefined && returned.takenAt <= history.resetAt) return false;
+    const refunds =
+      history?.refunds ?? (now < this.#receiptsUntil(part) ? policy.limits.map(createRefunds) : undefined);
     const before = this.onCharge === undefined ? 0 : leftOf(policy.limits, state);
-    if (isValid) giveBack(policy.limits, state, returned, history?.refunds);
-    if (isValid) this.onCharge?.(policy, key, before - leftOf(policy.limits, state));
+    giveBack(policy.limits, state, returned, refunds);
+    this.onCharge?.(policy, key, before - leftOf(policy.limits, state));
     if (history !== undefined) this.histories.remember(history, 0, now);
-    return isValid;
+    else if (refunds?.some(totalOf)) this.histories.remember({ ...this.historyOf(part, now), refunds }, 0, now);
+    return true;
   }
 
   charge(part: Part, units: number, now: number): void {
@@ -133,9 +152,9 @@ export class MemoryKeys {
   }
 
   /** Removes a key. Units taken before can no longer be given back. */
-  reset({ policy, key }: Part, now: number): void {
-    this.#keys.remove(policy, key);
-    const history = this.histories.of(policy, key, now);
+  reset(part: Part, now: number): void {
+    const history = this.historyOf(part, now);
+    this.#keys.remove(part.policy, part.key);
     this.histories.remember({ ...history, resetAt: now }, 1_000 * MAX_RECORD_MS, now);
   }
 

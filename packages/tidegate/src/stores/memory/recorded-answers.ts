@@ -37,6 +37,8 @@ export function nameOfRecord({ policy, key }: Part, id: string): string {
 /** An answer stored under a request id. It has few fields, because there may be millions. */
 export class Recorded {
   readonly name: string;
+  /** The first key, if the name is only an id. */
+  readonly #key: string | undefined;
   older: Recorded | undefined;
   newer: Recorded | undefined;
   status: RecordStatus = "admitted";
@@ -45,14 +47,19 @@ export class Recorded {
   /** The expiry, the ttl, the instant of the answer, and for each part its cost and its answer. */
   readonly #numbers: number[];
 
-  /** @param answers by part. Their states must not have changed since `now`. */
+  /**
+   * @param id with `isUnique`, it is the record's name, which saves a fifth of the time of a reservation.
+   * @param answers by part. Their states must not have changed since `now`.
+   */
   constructor(
-    name: string,
-    { asked, parts, ttlUs }: { asked: string; parts: readonly Part[]; ttlUs: number },
+    id: string,
+    { asked, parts, ttlUs, isUnique }: { asked: string; parts: readonly Part[]; ttlUs: number; isUnique?: boolean },
     answers: readonly PartAnswer[],
     now: number,
   ) {
-    this.name = name;
+    const first = parts[0]!;
+    this.name = isUnique ? id : nameOfRecord(first, id);
+    this.#key = isUnique ? ownCopy(first.key) : undefined;
     const numbers = [now + ttlUs, ttlUs, now];
     for (const [index, { policy, cost }] of parts.entries()) {
       numbers.push(cost);
@@ -60,10 +67,15 @@ export class Recorded {
     }
     // The copy has no spare room.
     this.#numbers = numbers.slice();
-    const [first] = parts as [Part];
     const copy = ({ policy, key }: Part) => ({ policy, key: ownCopy(key) });
     this.#request =
       asked === `${first.cost}` ? first.policy : { asked: ownCopy(asked), parts: parts.map(copy) };
+  }
+
+  /** Whether its name is only an id, and it belongs to this policy and key. */
+  isOf({ policy, key }: Part): boolean {
+    const { name } = "asked" in this.#request ? this.#request.parts[0]!.policy : this.#request;
+    return key === this.#key && (name === policy.name || withoutUnit(name) === withoutUnit(policy.name));
   }
 
   get expiresAt(): number {
@@ -89,7 +101,7 @@ export class Recorded {
   get bytes(): number {
     const request = this.#request;
     // A character takes 1 or 2 bytes.
-    let bytes = RECORD_BYTES + 2 * this.name.length + 8 * this.#numbers.length;
+    let bytes = RECORD_BYTES + 2 * (this.name.length + (this.#key?.length ?? 0)) + 8 * this.#numbers.length;
     if (!("asked" in request)) return bytes + CHOICE_BYTES * request.choice.length;
     for (const { policy, key } of request.parts) {
       bytes += PART_BYTES + 2 * key.length + CHOICE_BYTES * policy.choice.length;
