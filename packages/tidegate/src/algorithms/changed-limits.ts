@@ -120,3 +120,22 @@ function unitsOf({ units, from, until }: MergedCount, now: number): number {
   if (now >= until) return 0;
   return now <= from ? units : Math.ceil(units * ((until - now) / (until - from)));
 }
+
+/** Whether the numbers of a state have the same meaning under both. */
+export function sameRules(a: readonly CompiledLimit[], b: readonly CompiledLimit[]): boolean {
+  if (a === b) return true;
+  return (
+    a.length === b.length &&
+    a.every(({ name, rule }, index) => name === b[index]!.name && rule === b[index]!.rule)
+  );
+}
+
+/** Whether both decide alike on any state. */
+export function sameLimits(a: readonly CompiledLimit[], b: readonly CompiledLimit[]): boolean {
+  return (
+    sameRules(a, b) &&
+    a.every(({ limit, soft }, index) => {
+      return limit === b[index]!.limit && soft === b[index]!.soft;
+    })
+  );
+}

@@ -23,7 +23,7 @@ import type { EntryLog } from "./entry-log.ts";
 import { extrasOf, stateOfCount } from "./extras.ts";
 import type { PermitHeld } from "./permits.ts";
 import { addRefund, instantOf, placeOf, placeTaken, type Refunds } from "./refunds.ts";
-import { createState, mapLimits, type State } from "./state.ts";
+import { briefState, createState, mapLimits, type State, stateOfLimit } from "./state.ts";
 
 /** Creates the state of an unused key. */
 export function freshState(limits: readonly CompiledLimit[], now: number): State {
@@ -45,10 +45,10 @@ export function viewOf(limits: readonly CompiledLimit[], key: State): State {
       if (limit.algorithm === "concurrency") return viewOfPermits(state);
       return (key.entries![state.index] as EntryLog | undefined)?.view();
     });
-  // A loop takes a third of the time of slice().
-  const numbers = new Float64Array(width);
-  for (let index = 0; index < width; index += 1) numbers[index] = key.numbers[key.at + index]!;
-  return { numbers, at: 0, now: key.now, entries, index: 0, extras: key.extras };
+  const view = briefState(width, key.now, entries);
+  for (let index = 0; index < width; index += 1)
+    view.numbers[view.at + index] = key.numbers[key.at + index]!;
+  return key.extras === undefined ? view : { ...view, extras: key.extras };
 }
 
 /** The units that a request took from each limit, so that exactly these can be given back. */
@@ -70,15 +70,17 @@ export function takeFrom(
   { cost, permit }: { readonly cost: number; readonly permit?: string },
   refunds?: readonly Refunds[],
 ): Receipt {
-  const units = limits.map(() => cost);
-  const marks = mapLimits(limits, key, (limit, state) => {
-    const { index } = state;
-    if (limit.soft) units[index] = Math.min(cost, remainingOf(limit, state));
+  const units = new Array<number>(limits.length);
+  const marks = new Array<number>(limits.length);
+  for (let index = 0; index < limits.length; index += 1) {
+    const limit = limits[index]!;
+    const state = stateOfLimit(limits, key, index);
+    units[index] = limit.soft ? Math.min(cost, remainingOf(limit, state)) : cost;
     if (units[index]! > 0) take(limit, state, units[index]!, permit);
     const given = limit.algorithm === "token-bucket" ? refunds?.[index] : undefined;
     const mark = markOf(limit, state);
-    return given === undefined ? mark - movedOf(state) : placeTaken(given, mark);
-  });
+    marks[index] = given === undefined ? mark - movedOf(state) : placeTaken(given, mark);
+  }
   return { cost, units, marks };
 }
 

@@ -26,8 +26,20 @@ export function createState(numbers: Float64Array, now: number, entries?: KeyEnt
   return { numbers, at: 0, now, entries, index: 0 };
 }
 
+const BLOCK_NUMBERS = 1_024;
+let block = new Float64Array(0);
+let used = 0;
+
+/** Returns a state of zeros for brief use. Such states share blocks, because a Float64Array is slow to create. */
+export function briefState(width: number, now: number, entries?: KeyEntries): State {
+  if (used + width > block.length) [block, used] = [new Float64Array(BLOCK_NUMBERS), 0];
+  used += width;
+  return { numbers: block, at: used - width, now, entries, index: 0 };
+}
+
 /** Returns the state of `limits[index]`, from the state of the key. */
 export function stateOfLimit(limits: readonly LimitBase[], key: State, index: number): State {
+  if (index === 0) return key;
   let { at } = key;
   for (let before = 0; before < index; before += 1) at += limits[before]!.width;
   return { numbers: key.numbers, at, now: key.now, entries: key.entries, index };
@@ -39,5 +51,8 @@ export function mapLimits<Limit extends LimitBase, Result>(
   key: State,
   visit: (limit: Limit, state: State) => Result,
 ): Result[] {
-  return limits.map((limit, index) => visit(limit, stateOfLimit(limits, key, index)));
+  const results = new Array<Result>(limits.length);
+  for (let index = 0; index < limits.length; index += 1)
+    results[index] = visit(limits[index]!, stateOfLimit(limits, key, index));
+  return results;
 }

@@ -38,7 +38,7 @@ export interface Resolved {
   readonly key: string;
   readonly parts: CallPart[];
   /** Its parts for units that its limits lack. */
-  others?: CallPart[];
+  others: CallPart[] | undefined;
 }
 
 /** The requests of a call, and their parts. */
@@ -88,20 +88,33 @@ export class PartList {
     let target = entries.target(entry, request, cost);
     // The time to retry after an override depends on the cost of all requests for the key.
     if (target.override !== undefined && typeof cost === "number" && this.requests.length > 0) {
-      const same = this.requests.filter((one) => one.entry === entry && one.key === key);
-      const sum = same.reduce((units, one) => units + unitsOfRequest(one.request), cost);
+      const sum = cost + this.#unitsOf(entry, key);
       if (sum > cost) target = entries.target(entry, request, sum);
     }
-    const resolved: Resolved = { request, entry, target, key, parts: [] };
+    const count = target.fixed === undefined || hasParts ? target.limits.policies.length : 0;
+    const resolved = {
+      request,
+      entry,
+      target,
+      key,
+      parts: new Array<CallPart>(count),
+      others: undefined,
+    };
     this.requests.push(resolved);
-    if (target.fixed !== undefined && !hasParts) return;
-    refuseMisspelt(resolved, cost, "cost");
-    for (const policy of target.limits.policies) {
+    if (count > 0 && typeof cost === "object") refuseMisspelt(resolved, cost, "cost");
+    for (let index = 0; index < count; index += 1) {
+      const policy = target.limits.policies[index]!;
       const part = this.#partOf(policy, key, entry.store);
       part.cost += costOf(policy, cost);
       validateUnits(part.cost);
-      resolved.parts.push(part);
+      resolved.parts[index] = part;
     }
+  }
+
+  /** Returns the cost of the requests so far for a policy and key. */
+  #unitsOf(entry: LimiterPolicy, key: string): number {
+    const same = this.requests.filter((one) => one.entry === entry && one.key === key);
+    return same.reduce((units, one) => units + unitsOfRequest(one.request), 0);
   }
 
   /**
@@ -128,10 +141,10 @@ export class PartList {
   #partOf(policy: Policy, key: string, store: Store): CallPart {
     // Unique, because a policy's name has no colon.
     const name = this.#byName && `${policy.name}:${key}`;
-    const known =
-      name === undefined
-        ? this.parts.find((one) => one.policy.name === policy.name && one.key === key)
-        : this.#byName!.get(name);
+    let known = name === undefined ? undefined : this.#byName!.get(name);
+    if (name === undefined)
+      for (const one of this.parts)
+        if (one.key === key && one.policy.name === policy.name) known = one;
     if (known === undefined) {
       const part = { policy, key, cost: 0, store, decision: undefined };
       this.parts.push(part);
@@ -218,13 +231,15 @@ function combine(
   decisions: readonly (Decision | undefined)[],
   rank: (decision: Decision, index: number) => number,
 ): Decision {
+  if (decisions.every(isUsual)) return combineDecisions(decisions, rank);
   const known = decisions.filter((one) => one !== undefined);
   // The smallest limit names an overload: more likely that of the caller than a limit for everybody.
   if (known.some(({ source }) => source === "overload")) known.sort((a, b) => a.limit - b.limit);
-  const isSame = (one: Decision, index: number) => decisions[index] === one;
-  return combineDecisions(known, (one, at) =>
-    rank(one, isSame(one, at) ? at : decisions.indexOf(one)),
-  );
+  return combineDecisions(known, (one) => rank(one, decisions.indexOf(one)));
+}
+
+function isUsual(decision: Decision | undefined): decision is Decision {
+  return decision !== undefined && decision.source !== "overload";
 }
 
 function withRetryHint({ policy, decision }: CallPart): Decision | undefined {

@@ -191,16 +191,19 @@ export class PolicyEntries {
    * @throws TidegateError INVALID_REQUEST for an unknown plan or invalid limits.
    */
   target(entry: LimiterPolicy, request: KeyRequest, cost: Cost = 0): Target {
-    const { name, overrides } = entry;
-    const { key } = request;
     const isChosen = request.plan !== undefined || request.limits !== undefined;
-    const chosen = isChosen ? entry.choose(request) : entry.limits;
+    return isChosen || entry.overrides !== undefined
+      ? this.#target(entry, request.key, isChosen ? entry.choose(request) : entry.limits, cost)
+      : entry;
+  }
+
+  /** A function of its own, because each call allocates the variables of its closures. */
+  #target(entry: LimiterPolicy, key: string, chosen: LimitSet, cost: Cost): Target {
+    const { name, overrides } = entry;
     const nowUs = overrides === undefined ? 0 : this.#options.clock.now();
     const found = overrides?.find(key, nowUs);
     if (found === undefined)
-      return isChosen
-        ? { limits: chosen, fixed: undefined, override: undefined, laterMs: undefined }
-        : entry;
+      return { limits: chosen, fixed: undefined, override: undefined, laterMs: undefined };
     const msUntil = (instantUs: number) => Math.ceil((instantUs - nowUs) / 1_000);
     const retryIn = () => msUntil(overrides!.admitsFrom(key, found, cost, chosen));
     if (found.kind === "limits") {

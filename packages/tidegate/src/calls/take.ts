@@ -29,23 +29,20 @@ export function take(parts: CallPart[], options: TakeOptions): Eventual<Outcome[
   const { record, permit, freshPermit, chargeDenied } = options;
   // A record is stored with the first part. Sorting makes this the same part if a repeated call has another order.
   if (record !== undefined && !record.fresh) parts.sort(inOrder);
-  return inGroups(
-    parts,
-    (groups) => {
-      if (groups.length > 1) return takeGroups(parts, groups, options);
-      const receiptUs = record?.ttlUs ?? 0;
-      return runAll(groups, (own) => ({
-        kind: "take",
-        parts: own,
-        record,
-        permit,
-        freshPermit,
-        chargeDenied,
-        receiptUs,
-      }));
-    },
-    isPlainTake(options),
-  );
+  const receiptUs = record?.ttlUs ?? 0;
+  const run = (groups: readonly Group[]) =>
+    groups.length > 1
+      ? takeGroups(parts, groups, options)
+      : runOne(groups[0]!, {
+          kind: "take",
+          parts: groups[0]!,
+          record,
+          permit,
+          freshPermit,
+          chargeDenied,
+          receiptUs,
+        });
+  return inGroups(parts, run, isPlainTake(options));
 }
 
 /** Divides parts into the groups that a store can change atomically, and again if it finds its shards only then. */
@@ -75,14 +72,14 @@ export function runAll(
   groups: readonly Group[],
   commandOf: (parts: Group) => Command,
 ): Eventual<Outcome[]> {
-  if (groups.length > 1)
-    return Promise.all(groups.map(async (group) => runAll([group], commandOf))).then((all) =>
-      all.flat(),
-    );
-  const parts = groups[0]!;
-  return onceThere(parts[0]!.store.run(commandOf(parts)), (outcome) => [
-    noteDecisions(parts, outcome),
-  ]);
+  if (groups.length === 1) return runOne(groups[0]!, commandOf(groups[0]!));
+  return Promise.all(groups.map(async (group) => runOne(group, commandOf(group)))).then((all) =>
+    all.flat(),
+  );
+}
+
+function runOne(parts: Group, command: Command): Eventual<Outcome[]> {
+  return onceThere(parts[0]!.store.run(command), (outcome) => [noteDecisions(parts, outcome)]);
 }
 
 export function noteDecisions(parts: Group, outcome: Outcome): Outcome {
@@ -172,15 +169,16 @@ function giveBack(
   { record, permit }: TakeOptions,
   deniedUs: number,
 ): Promise<unknown>[] {
-  const taken = parts.filter((_, index) => outcome?.receipts[index] !== undefined);
-  if (outcome === undefined || taken.length === 0) return [];
   const { store } = parts[0]!;
-  const returns = taken.map(async (part) => {
-    const receipt = outcome.receipts[parts.indexOf(part)]!;
-    const own = record === undefined ? {} : undoing(record, parts[0]!, part, outcome.at, deniedUs);
-    return store.run({ kind: "give", part, takenAt: outcome.at, receipt, ...own });
+  const { receipts = [], at: takenAt = 0 } = outcome ?? {};
+  const returns = parts.flatMap((part, index) => {
+    const receipt = receipts[index];
+    if (receipt === undefined) return [];
+    const own = record && undoing(record, parts[0]!, part, takenAt, deniedUs);
+    return (async () => store.run({ kind: "give", part, takenAt, receipt, ...own }))();
   });
-  if (permit === undefined || !taken.some(({ policy }) => policy.hasPermits)) return returns;
+  const holdsPermit = parts.some(({ policy }, index) => policy.hasPermits && receipts[index]);
+  if (permit === undefined || !holdsPermit) return returns;
   const kept = parts.map((part) => ({ ...part, cost: KEEP }));
   const release = async () => store.run({ kind: "settle", parts: kept, id: permit });
   return [...returns, release()];

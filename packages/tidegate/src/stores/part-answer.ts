@@ -7,8 +7,8 @@
 
 import { markOf } from "../algorithms/dispatch.ts";
 import type { Receipt } from "../algorithms/key-state.ts";
-import { createState, type State, stateOfLimit } from "../algorithms/state.ts";
-import { createDecision, type Source } from "../decision.ts";
+import { briefState, type State, stateOfLimit } from "../algorithms/state.ts";
+import { createDecision, type Decision, type Source } from "../decision.ts";
 import type { Policy } from "../policy/policy.ts";
 import type { Outcome, Part } from "../ports/store.ts";
 
@@ -66,19 +66,21 @@ export function readPart(
   now: number,
 ): PartAnswer {
   const flags = next(reader);
-  const state = createState(new Float64Array(width), now);
-  for (let index = 0; index < width; index += 1) state.numbers[index] = next(reader);
+  const state = briefState(width, now);
+  for (let index = 0; index < width; index += 1) state.numbers[state.at + index] = next(reader);
   const hasDetails = (flags & DETAILS) !== 0;
   const wait = hasDetails ? nextWait(reader) : 0;
   const blockedUs = hasDetails ? next(reader) : 0;
-  const units: number[] = [];
-  const marks: number[] = [];
-  const waits = limits.map((limit, index) => {
-    const own = hasDetails ? nextWait(reader) : 0;
-    units.push(hasDetails ? next(reader) : cost);
-    marks.push(hasDetails ? next(reader) : markOf(limit, stateOfLimit(limits, state, index)));
-    return own;
-  });
+  const waits = new Array<number>(limits.length);
+  const units = new Array<number>(limits.length);
+  const marks = new Array<number>(limits.length);
+  for (let index = 0; index < limits.length; index += 1) {
+    waits[index] = hasDetails ? nextWait(reader) : 0;
+    units[index] = hasDetails ? next(reader) : cost;
+    marks[index] = hasDetails
+      ? next(reader)
+      : markOf(limits[index]!, stateOfLimit(limits, state, index));
+  }
   const receipt = flags & TAKEN ? { cost, units, marks } : undefined;
   return { state, wait, waits, blockedUs, receipt, holdsPermit: (flags & HOLDS) !== 0 };
 }
@@ -95,20 +97,32 @@ export function outcomeOf(
   at: number,
   source: Source,
 ): Outcome {
-  const decisions = parts.map(({ policy, key, cost }, index) => {
+  const decisions = new Array<Decision>(parts.length);
+  const receipts = new Array<Receipt | undefined>(parts.length);
+  let bound = 0;
+  let longest = 0;
+  for (let index = 0; index < parts.length; index += 1) {
+    const { policy, key, cost } = parts[index]!;
     const { state, wait, waits, blockedUs, receipt } = answers[index]!;
     const taken = receipt !== undefined;
-    return createDecision(policy, key, state, { cost, wait, taken, waits, blockedUs, source });
-  });
-  const receipts = answers.map(({ receipt }) => receipt);
-  let decision = decisions[0]!;
-  let longest = 0;
-  for (let index = 0; index < answers.length; index += 1) {
-    if (decisions[index]!.allowed || answers[index]!.wait <= longest) continue;
-    decision = decisions[index]!;
-    longest = answers[index]!.wait;
+    decisions[index] = createDecision(policy, key, state, {
+      cost,
+      wait,
+      taken,
+      waits,
+      blockedUs,
+      source,
+    });
+    receipts[index] = receipt;
+    if (!decisions[index]!.allowed && wait > longest) [bound, longest] = [index, wait];
   }
-  return { decision, decisions, done: !receipts.includes(undefined), receipts, at };
+  return {
+    decision: decisions[bound]!,
+    decisions,
+    done: !receipts.includes(undefined),
+    receipts,
+    at,
+  };
 }
 
 /** Like outcomeOf(), for a command that took nothing. */

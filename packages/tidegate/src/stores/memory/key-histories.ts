@@ -2,11 +2,12 @@
 // leases are shared out, and the refunds: units given back to a token bucket. Lua twin: history.lua.
 
 import type { NodeDemand } from "../../algorithms/lease.ts";
-import { createRefunds, type Refunds, totalOf } from "../../algorithms/refunds.ts";
+import { type Refunds, totalOf } from "../../algorithms/refunds.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { Records, type Remembered, recordName } from "./records.ts";
 
 export interface KeyHistory extends Remembered<KeyHistory> {
+  readonly name: string;
   /** Instant of the last reset. Units taken before it cannot be given back. */
   readonly resetAt: number;
   /** Rules of the limits, and the refunds to each limit. */
@@ -22,6 +23,8 @@ const ENTRY_BYTES = 100;
 
 export class KeyHistories {
   readonly #records: Records<KeyHistory>;
+  /** The sum of the refunds of a key that has had none: the changes of the date, reversed. */
+  noRefundsUs = 0;
 
   constructor(maxBytes: number, sweeps: boolean) {
     this.#records = new Records(maxBytes, sweeps);
@@ -36,12 +39,20 @@ export class KeyHistories {
 
   /** Returns an empty history, which is not stored yet. */
   create(policy: Policy, key: string, expiresAt: number): KeyHistory {
-    return carry({ ...NONE, name: recordName(policy.name, key, ""), expiresAt }, policy);
+    const name = recordName(policy.name, key, "");
+    return {
+      ...NONE,
+      name,
+      expiresAt,
+      rules: policy.rules,
+      refunds: refundsOf(policy, this.noRefundsUs),
+    };
   }
 
   /** Keeps the receipts of token buckets valid after the date was changed by `us`, since their states move by it. */
   followDate(us: number): void {
     this.#records.followDate(us);
+    this.noRefundsUs -= us;
     for (const { refunds } of this.#records.values()) {
       for (const refund of refunds) refund.passed -= us;
     }
@@ -59,12 +70,8 @@ export class KeyHistories {
 }
 
 const NONE = {
-  name: "",
   resetAt: 0,
-  rules: "",
-  refunds: [],
   demands: [],
-  expiresAt: 0,
   bytes: 0,
   older: undefined,
   newer: undefined,
@@ -74,7 +81,12 @@ const NONE = {
  * Adapts a history to other rules. Any limit may continue any earlier one, so each gets the largest sum of refunds: a
  * sum that is too small would let a receipt give back units that have returned already.
  */
-function carry(history: KeyHistory, { rules, limits }: Policy): KeyHistory {
-  const passed = history.refunds.length === 0 ? 0 : Math.max(...history.refunds.map(totalOf));
-  return { ...history, rules, refunds: limits.map(() => ({ ...createRefunds(), passed })) };
+function carry(history: KeyHistory, policy: Policy): KeyHistory {
+  const refunds = refundsOf(policy, Math.max(...history.refunds.map(totalOf)));
+  return { ...history, rules: policy.rules, refunds };
+}
+
+/** Returns refunds for each limit, with this sum in microseconds. */
+export function refundsOf({ limits }: Policy, passed: number): Refunds[] {
+  return limits.map(() => ({ passed, places: [], sizes: [] }));
 }

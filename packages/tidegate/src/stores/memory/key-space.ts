@@ -1,12 +1,12 @@
 // All keys of a memory store, by policy. Finds a key's state or makes room for it, even if it was written under other
 // limits. A key is in one table at most: the table for the width of its state.
 
-import { carryOver } from "../../algorithms/changed-limits.ts";
+import { carryOver, sameRules } from "../../algorithms/changed-limits.ts";
 import { freshState, viewOf } from "../../algorithms/key-state.ts";
 import type { State } from "../../algorithms/state.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Random } from "../../ports/random.ts";
-import { type CountName, KeyTable, type MemoryUsage, sameRules } from "./key-table.ts";
+import { type CountName, KeyTable, type MemoryUsage } from "./key-table.ts";
 import { recordName } from "./records.ts";
 
 /** Tables of one policy name, by width: the count of numbers per key. */
@@ -141,7 +141,10 @@ export class KeySpace {
     if (!other) return undefined;
     const state = carryOver(other.table.limitsOf(other.slot), stateAt(other, now), policy.limits);
     other.table.remove(other.slot);
-    return { table, slot: table.insert(key, policy.limits, state, other.table.receiptsUntil(other.slot)) };
+    return {
+      table,
+      slot: table.insert(key, policy.limits, state, other.table.receiptsUntil(other.slot)),
+    };
   }
 
   /**

@@ -1,7 +1,7 @@
 // The keys of one policy in memory. Each key has a slot of plain numbers, in chunks: a million keys cost the garbage
 // collector nothing, and growth copies nothing. A key that is being limited is never evicted.
 
-import { carryOver } from "../../algorithms/changed-limits.ts";
+import { carryOver, sameLimits, sameRules } from "../../algorithms/changed-limits.ts";
 import { longestReset, peek } from "../../algorithms/decide.ts";
 import { type CompiledLimit, followDate, remainingOf } from "../../algorithms/dispatch.ts";
 import {
@@ -204,11 +204,11 @@ export class KeyTable {
     if (before === 0 || after === 0) this.#usage.bytes += change * LIMIT_BYTES * limits.length;
   }
 
-  /** Copies a state that has its numbers for itself to a slot. */
+  /** Copies a state to a slot. */
   #write(slot: number, state: State): void {
     const { numbers, at } = this.stateOf(slot, state.now);
     for (let index = 0; index < this.#stride; index += 1)
-      numbers[at + index] = state.numbers[index]!;
+      numbers[at + index] = state.numbers[state.at + index]!;
     this.#setEntries(slot, state.entries);
     this.#setExtras(slot, state.extras && extrasOf(state));
   }
@@ -230,7 +230,12 @@ export class KeyTable {
   }
 
   /** Adds a key with a copy of its state. The caller has made room. */
-  insert(name: CountName, limits: readonly CompiledLimit[], state: State, receiptsUntil = 0): number {
+  insert(
+    name: CountName,
+    limits: readonly CompiledLimit[],
+    state: State,
+    receiptsUntil = 0,
+  ): number {
     const key = typeof name === "string" ? ownCopy(name) : name;
     let slot = this.#free.pop();
     if (slot === undefined) {
@@ -390,23 +395,4 @@ export class KeyTable {
 
 function isChoiceOnly({ blockUs, absentUntil }: KeyExtras): boolean {
   return blockUs === 0 && absentUntil === 0;
-}
-
-/** Whether the numbers of a state have the same meaning under both. */
-export function sameRules(a: readonly CompiledLimit[], b: readonly CompiledLimit[]): boolean {
-  if (a === b) return true;
-  return (
-    a.length === b.length &&
-    a.every(({ name, rule }, index) => name === b[index]!.name && rule === b[index]!.rule)
-  );
-}
-
-/** Whether both decide alike on any state. */
-function sameLimits(a: readonly CompiledLimit[], b: readonly CompiledLimit[]): boolean {
-  return (
-    sameRules(a, b) &&
-    a.every(({ limit, soft }, index) => {
-      return limit === b[index]!.limit && soft === b[index]!.soft;
-    })
-  );
 }

@@ -20,7 +20,7 @@ import { outcomeOf, type PartAnswer, standingOf } from "../part-answer.ts";
 import { askedOf, limitsOf, needsRecords, reusedId } from "../request-identity.ts";
 import { type KeySpace, SWEEP_EVERY } from "./key-space.ts";
 import { hasBucket, MemoryKeys } from "./memory-keys.ts";
-import { nameOfRecord, Recorded, type RecordedPart } from "./recorded-answers.ts";
+import { nameOfRecord, Recorded, type RecordedPart, shortName } from "./recorded-answers.ts";
 import { Records } from "./records.ts";
 
 type GiveCommand = Extract<Command, { kind: "give" }>;
@@ -28,8 +28,9 @@ type GiveCommand = Extract<Command, { kind: "give" }>;
 /** A record that took units. */
 interface Reserved {
   readonly record: Recorded;
-  /** The parts that it took, each with the same part of the present command. */
-  readonly pairs: readonly (readonly [RecordedPart, Part])[];
+  readonly taken: readonly RecordedPart[];
+  /** By part that took units: the same part of the present command, if it has one. */
+  readonly present: readonly (Part | undefined)[];
 }
 
 export class MemoryCommands {
@@ -96,9 +97,14 @@ export class MemoryCommands {
     const { allowed, retryAfterMs } = outcome.decision;
     if (record !== undefined) {
       const ttlUs = allowed ? record.ttlUs : Math.min(record.ttlUs, denialTtlUs(retryAfterMs));
-      // The groups of one take share their id.
-      const isUnique = record.fresh === true && this.#records.find(record.id, now) === undefined;
-      const recorded = new Recorded(record.id, { asked: asked!, parts, ttlUs, isUnique }, answers, now);
+      const isShort =
+        record.fresh === true && this.#records.find(shortName(record.id), now) === undefined;
+      const recorded = new Recorded(
+        record.id,
+        { asked: asked!, parts, ttlUs, isShort },
+        answers,
+        now,
+      );
       if (!allowed) recorded.status = "denied";
       this.#records.set(recorded, now);
     }
@@ -113,8 +119,8 @@ export class MemoryCommands {
   }
 
   #findRecord(first: Part, id: string, now: number): Recorded | undefined {
-    const record = this.#records.find(id, now);
-    return record?.isOf(first) ? record : this.#records.find(nameOfRecord(first, id), now);
+    const record = this.#records.find(shortName(id), now);
+    return record?.isOf(first, id) ? record : this.#records.find(nameOfRecord(first, id), now);
   }
 
   #chargeAll({ parts, deniedUs }: TakeCommand, now: number): Outcome {
@@ -192,11 +198,14 @@ export class MemoryCommands {
 
   #settle(command: HeldCommand, now: number): boolean {
     let done = false;
-    for (const { record, pairs } of this.#findReserved(command, now)) {
+    for (const { record, taken, present } of this.#findReserved(command, now)) {
       done = true;
       if (record.status === "settled") continue;
       record.status = "settled";
-      for (const [{ policy, cost, answer }, part] of pairs) {
+      for (let index = 0; index < taken.length; index += 1) {
+        const { policy, cost, answer } = taken[index]!;
+        const part = present[index];
+        if (part === undefined) continue;
         const excess = part.cost === KEEP ? 0 : part.cost - cost;
         if (excess > 0) this.keys.charge(part, excess, now);
         if (excess >= 0) continue;
@@ -220,14 +229,16 @@ export class MemoryCommands {
     );
     const reserved = this.#findReserved(command, now);
     let done = true;
-    for (const { record, pairs } of reserved) {
+    for (const { record, taken, present } of reserved) {
       if (record.status === "settled") return false;
       record.expiresAt = now + record.ttlUs;
       this.#records.set(record, now);
-      for (const [{ answer }, part] of pairs) {
+      for (const [index, part] of present.entries()) {
+        if (part === undefined) continue;
         if (hasBucket(part.policy)) this.keys.advance(part, now);
         this.keys.keepRefunds(part, record.ttlUs, now);
-        if (answer.holdsPermit && part.policy.hasPermits && !held.has(part)) done = false;
+        if (taken[index]!.answer.holdsPermit && part.policy.hasPermits && !held.has(part))
+          done = false;
       }
     }
     if (reserved.length > 0) return done;
@@ -236,27 +247,16 @@ export class MemoryCommands {
   }
 
   /** Returns the records under an id that took units and have not been undone. */
-  #findReserved(command: HeldCommand, now: number): Reserved[] {
+  #findReserved(command: HeldCommand, now: number): readonly Reserved[] {
     const { parts, id } = command;
     const reserved: Reserved[] = [];
     if (!needsRecords(command)) return reserved;
-    let byName: Map<string, Part> | undefined;
     for (const first of parts) {
       const record = this.#findRecord(first, id, now);
       if (record === undefined || record.status === "undone") continue;
       if (reserved.some((other) => other.record === record)) continue;
-      const taken = record.parts(first.key).filter(({ answer }) => answer.receipt !== undefined);
-      const pairs: [RecordedPart, Part][] = [];
-      for (const [index, own] of taken.entries()) {
-        let part = parts[index];
-        // Most settlements have the parts of their take, in the same order.
-        if (part?.key !== own.key || part.policy.name !== own.policy.name) {
-          byName ??= new Map(parts.map((one) => [nameOfPart(one), one]));
-          part = byName.get(nameOfPart(own));
-        }
-        if (part !== undefined) pairs.push([own, part]);
-      }
-      if (taken.length > 0) reserved.push({ record, pairs });
+      const taken = record.parts(first.key);
+      if (taken.some(isTaken)) reserved.push({ record, taken, present: matchParts(taken, parts) });
     }
     return reserved;
   }
@@ -266,4 +266,21 @@ export class MemoryCommands {
     const answers = parts.map((part) => this.keys.look(part, 0, now));
     return standingOf(parts, answers, { done, at: now, source: "local" });
   }
+}
+
+function isTaken({ answer }: RecordedPart): boolean {
+  return answer.receipt !== undefined;
+}
+
+/** See Reserved.present. */
+function matchParts(taken: readonly RecordedPart[], parts: readonly Part[]): (Part | undefined)[] {
+  let byName: Map<string, Part> | undefined;
+  return taken.map((own, index) => {
+    if (!isTaken(own)) return undefined;
+    // Most settlements have the parts of their take, in the same order.
+    if (parts[index]?.key === own.key && parts[index].policy.name === own.policy.name)
+      return parts[index];
+    byName ??= new Map(parts.map((one) => [nameOfPart(one), one]));
+    return byName.get(nameOfPart(own));
+  });
 }

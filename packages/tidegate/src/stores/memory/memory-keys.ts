@@ -1,6 +1,7 @@
 // Operations on the keys of a memory store, under any policy: take, give back, charge, and change permits. Lua twin:
 // redis/lua/key-state.lua.
 
+import { sameRules } from "../../algorithms/changed-limits.ts";
 import { peek } from "../../algorithms/decide.ts";
 import { blockedFor, extrasOf } from "../../algorithms/extras.ts";
 import {
@@ -16,16 +17,15 @@ import {
 import { leftOf } from "../../algorithms/lease.ts";
 import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import { type PermitHeld, Permits } from "../../algorithms/permits.ts";
-import { createRefunds, type Refunds, totalOf } from "../../algorithms/refunds.ts";
+import { type Refunds, totalOf } from "../../algorithms/refunds.ts";
 import { createState, type State } from "../../algorithms/state.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { MAX_RECORD_MS, type Policy } from "../../policy/policy.ts";
 import { hasOnlyPermits, nameOfKey } from "../../ports/parts.ts";
 import type { Part, TakeCommand } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
-import { KeyHistories, type KeyHistory } from "./key-histories.ts";
+import { KeyHistories, type KeyHistory, refundsOf } from "./key-histories.ts";
 import { isShared, type KeyPlace, type KeySpace, permitName, stateAt } from "./key-space.ts";
-import { sameRules } from "./key-table.ts";
 
 /** The numbers of a new key, which its table copies. Do not write to them. */
 const ZEROS = new Float64Array(4 * MAX_LIMITS);
@@ -33,6 +33,7 @@ const ZEROS = new Float64Array(4 * MAX_LIMITS);
 /** The place of a part, found or created, and its answer. */
 interface Located extends PartAnswer {
   wait: number;
+  /** Empty until a peek fills it. */
   readonly waits: number[];
   blockedUs: number;
   receipt: PartAnswer["receipt"];
@@ -81,7 +82,10 @@ export class MemoryKeys {
       // Without a permit, concurrency limits give nothing.
       const isCharged = isTaken && cost > 0 && (permit !== "" || !hasOnlyPermits(policy));
       if (isTaken) {
-        const refunds = receiptUs > 0 ? this.keepRefunds(part, receiptUs, now, isCharged ? place : undefined) : undefined;
+        const refunds =
+          receiptUs > 0
+            ? this.keepRefunds(part, receiptUs, now, isCharged ? place : undefined)
+            : undefined;
         one.holdsPermit = permit !== "" && policy.hasPermits && cost > 0;
         const name = one.holdsPermit ? permitName(place, key, permit) : "";
         this.onCharge?.(policy, key, cost);
@@ -103,12 +107,18 @@ export class MemoryKeys {
    * Keeps the refunds of a key while a receipt may be used. Returns the refunds so far, or undefined if there are none.
    * Most keys never get one, so their `place` only notes the time: a history would take three times the key's memory.
    */
-  keepRefunds(part: Part, us: number, now: number, place?: KeyPlace): readonly Refunds[] | undefined {
+  keepRefunds(
+    part: Part,
+    us: number,
+    now: number,
+    place?: KeyPlace,
+  ): readonly Refunds[] | undefined {
     if (!hasBucket(part.policy)) return undefined;
+    const { noRefundsUs } = this.histories;
     if (place && !isShared(place) && !this.histories.find(part.policy, part.key, now)) {
       const { table, slot } = place;
       table.setReceiptsUntil(slot, Math.max(table.receiptsUntil(slot), now + us));
-      return undefined;
+      return noRefundsUs === 0 ? undefined : refundsOf(part.policy, noRefundsUs);
     }
     const history = this.historyOf(part, now);
     this.histories.remember(history, us, now);
@@ -118,7 +128,10 @@ export class MemoryKeys {
   /** Finds a key's history, or creates one that lasts as long as the key's receipts. */
   historyOf(part: Part, now: number): KeyHistory {
     const { policy, key } = part;
-    return this.histories.find(policy, key, now) ?? this.histories.create(policy, key, this.#receiptsUntil(part));
+    return (
+      this.histories.find(policy, key, now) ??
+      this.histories.create(policy, key, this.#receiptsUntil(part))
+    );
   }
 
   #receiptsUntil({ policy, key }: Part): number {
@@ -132,13 +145,16 @@ export class MemoryKeys {
     const history = this.histories.find(policy, key, now);
     const state = this.advance(part, now);
     if (history !== undefined && returned.takenAt <= history.resetAt) return false;
+    const { noRefundsUs } = this.histories;
     const refunds =
-      history?.refunds ?? (now < this.#receiptsUntil(part) ? policy.limits.map(createRefunds) : undefined);
+      history?.refunds ??
+      (now < this.#receiptsUntil(part) ? refundsOf(policy, noRefundsUs) : undefined);
     const before = this.onCharge === undefined ? 0 : leftOf(policy.limits, state);
     giveBack(policy.limits, state, returned, refunds);
     this.onCharge?.(policy, key, before - leftOf(policy.limits, state));
     if (history !== undefined) this.histories.remember(history, 0, now);
-    else if (refunds?.some(totalOf)) this.histories.remember({ ...this.historyOf(part, now), refunds }, 0, now);
+    else if (refunds?.some((one) => totalOf(one) !== noRefundsUs))
+      this.histories.remember({ ...this.historyOf(part, now), refunds }, 0, now);
     return true;
   }
 
@@ -169,7 +185,7 @@ export class MemoryKeys {
   /** Answers for a cost, and changes nothing. */
   look({ policy, key }: Part, cost: number, now: number): PartAnswer {
     const state = this.#keys.look(policy, key, now);
-    const waits = policy.limits.map(() => 0);
+    const waits = new Array<number>(policy.limits.length);
     const blockedUs = blockedFor(state);
     const wait = Math.max(peek(policy.limits, state, cost, waits), blockedUs);
     return { state, wait, waits, blockedUs, receipt: undefined, holdsPermit: false };
@@ -242,7 +258,7 @@ export class MemoryKeys {
         place,
         state: stateAt(place, now),
         wait: 0,
-        waits: policy.limits.map(() => 0),
+        waits: new Array(policy.limits.length),
         blockedUs: 0,
         receipt: undefined,
         holdsPermit: false,

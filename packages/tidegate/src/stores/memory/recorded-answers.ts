@@ -34,10 +34,22 @@ export function nameOfRecord({ policy, key }: Part, id: string): string {
   return recordName(withoutUnit(policy.name), key, id);
 }
 
+/**
+ * Returns the name of the record under a random id, unless another record has it. With a small number in place of a
+ * text, a reservation takes a sixth less time.
+ */
+export function shortName(id: string): number {
+  let name = 0;
+  for (let index = Math.min(id.length, 8) - 1; index >= 0; index -= 1)
+    name = (name * 37 + id.charCodeAt(index)) & 0x3fffffff;
+  return name;
+}
+
 /** An answer stored under a request id. It has few fields, because there may be millions. */
 export class Recorded {
-  readonly name: string;
-  /** The first key, if the name is only an id. */
+  readonly name: string | number;
+  /** The id and the first key, if the name is short. */
+  readonly #id: string | undefined;
   readonly #key: string | undefined;
   older: Recorded | undefined;
   newer: Recorded | undefined;
@@ -48,18 +60,23 @@ export class Recorded {
   readonly #numbers: number[];
 
   /**
-   * @param id with `isUnique`, it is the record's name, which saves a fifth of the time of a reservation.
    * @param answers by part. Their states must not have changed since `now`.
    */
   constructor(
     id: string,
-    { asked, parts, ttlUs, isUnique }: { asked: string; parts: readonly Part[]; ttlUs: number; isUnique?: boolean },
+    {
+      asked,
+      parts,
+      ttlUs,
+      isShort,
+    }: { asked: string; parts: readonly Part[]; ttlUs: number; isShort?: boolean },
     answers: readonly PartAnswer[],
     now: number,
   ) {
     const first = parts[0]!;
-    this.name = isUnique ? id : nameOfRecord(first, id);
-    this.#key = isUnique ? ownCopy(first.key) : undefined;
+    this.name = isShort ? shortName(id) : nameOfRecord(first, id);
+    this.#id = isShort ? id : undefined;
+    this.#key = isShort ? ownCopy(first.key) : undefined;
     const numbers = [now + ttlUs, ttlUs, now];
     for (const [index, { policy, cost }] of parts.entries()) {
       numbers.push(cost);
@@ -72,10 +89,14 @@ export class Recorded {
       asked === `${first.cost}` ? first.policy : { asked: ownCopy(asked), parts: parts.map(copy) };
   }
 
-  /** Whether its name is only an id, and it belongs to this policy and key. */
-  isOf({ policy, key }: Part): boolean {
+  /** Whether a record with a short name belongs to this policy, key and id. */
+  isOf({ policy, key }: Part, id: string): boolean {
     const { name } = "asked" in this.#request ? this.#request.parts[0]!.policy : this.#request;
-    return key === this.#key && (name === policy.name || withoutUnit(name) === withoutUnit(policy.name));
+    return (
+      id === this.#id &&
+      key === this.#key &&
+      (name === policy.name || withoutUnit(name) === withoutUnit(policy.name))
+    );
   }
 
   get expiresAt(): number {
@@ -100,8 +121,10 @@ export class Recorded {
 
   get bytes(): number {
     const request = this.#request;
+    const characters =
+      typeof this.name === "string" ? this.name.length : this.#id!.length + this.#key!.length;
     // A character takes 1 or 2 bytes.
-    let bytes = RECORD_BYTES + 2 * (this.name.length + (this.#key?.length ?? 0)) + 8 * this.#numbers.length;
+    let bytes = RECORD_BYTES + 2 * characters + 8 * this.#numbers.length;
     if (!("asked" in request)) return bytes + CHOICE_BYTES * request.choice.length;
     for (const { policy, key } of request.parts) {
       bytes += PART_BYTES + 2 * key.length + CHOICE_BYTES * policy.choice.length;

@@ -3,8 +3,8 @@
 
 /** A record that expires at `expiresAt`, in microseconds. */
 export interface Remembered<Value> {
-  /** From recordName(). */
-  readonly name: string;
+  /** From recordName(), or a number. */
+  readonly name: string | number;
   expiresAt: number;
   /** Its size in memory, in bytes. It must not change while the record is stored. */
   readonly bytes: number;
@@ -20,7 +20,7 @@ const SWEEP = 2;
 export class Records<Value extends Remembered<Value>> {
   readonly #maxBytes: number;
   readonly #sweeps: boolean;
-  readonly #values = new Map<string, Value>();
+  readonly #values = new Map<string | number, Value>();
   #bytes = 0;
   /**
    * Ends of the linked list. An iterator of the map is no substitute: a new one would step over every entry dropped
@@ -39,7 +39,7 @@ export class Records<Value extends Remembered<Value>> {
   }
 
   /** Finds a record that has not expired. */
-  find(name: string, now: number): Value | undefined {
+  find(name: string | number, now: number): Value | undefined {
     const value = this.#values.get(name);
     return value !== undefined && now < value.expiresAt ? value : undefined;
   }
