@@ -15,7 +15,7 @@ interface OpenBatch {
   requests: number;
   bytes: number;
   readonly reply: Promise<BatchReply>;
-  /** Receive a reply that arrives after the deadline. */
+  /** Receive a reply that arrives after the deadline, or one without answers if it is lost. */
   readonly late: ((reply: BatchReply) => void)[];
 }
 
@@ -54,7 +54,7 @@ export class Batches {
 
   /**
    * Sends a call with this number of requests.
-   * @param late receives the answer if it arrives after the deadline.
+   * @param late receives the answer if it arrives after the deadline, or an empty one if it is lost.
    * @throws TidegateError STORE_UNAVAILABLE without an answer in time; INVALID_REQUEST if the call is too large.
    */
   async send(
@@ -79,7 +79,7 @@ export class Batches {
     batch.requests += count;
     batch.bytes += bytes;
     const index = batch.calls.push(json) - 1;
-    if (late !== undefined) batch.late.push(({ answers }) => late(answers[index]!));
+    if (late !== undefined) batch.late.push(({ answers }) => late(answers[index] ?? {}));
     return (await batch.reply).answers[index]!;
   }
 
@@ -148,9 +148,9 @@ export class Batches {
 
   #post(endpoint: Endpoint, batch: OpenBatch, deadlineMs: number): Promise<BatchReply> {
     const deadline = new Deadline(deadlineMs, { ...this.#timing, store: {} });
-    return new PendingCall(deadline, BATCHES, batch).wait(
-      endpoint.post(batch.calls, this.#mirror.version),
-    );
+    const reply = endpoint.post(batch.calls, this.#mirror.version);
+    reply.catch((error) => error instanceof RefusedError || BATCHES.late(batch, { answers: [] }));
+    return new PendingCall(deadline, BATCHES, batch).wait(reply);
   }
 }
 

@@ -25,7 +25,11 @@ export function createClient<Name extends string = string>(options: ClientOption
     ...createReservations(remote, (held, result) => waiting.settling(held, result)),
     describe: remote.describe.bind(remote),
   };
-  const waiting = createSchedule(calls, { timer, clock: createSystemClock() });
+  const hasCandidates = () => mirror.hasCandidates;
+  const waiting = createSchedule(
+    { ...calls, hasCandidates },
+    { timer, clock: createSystemClock() },
+  );
   return {
     ...calls,
     schedule: waiting.schedule,

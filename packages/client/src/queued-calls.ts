@@ -21,7 +21,7 @@ export interface QueuedCall {
   readonly requests: readonly CheckRequest[];
   /** Whether it changes units that were taken earlier. It then does not wait behind the checks of its key. */
   readonly isChange: boolean;
-  /** Receives an answer that arrives after the deadline. */
+  /** Receives an answer that arrives after the deadline, or an empty one if it is lost. */
   readonly late: ((answer: BatchAnswer) => void) | undefined;
 }
 

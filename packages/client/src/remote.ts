@@ -30,7 +30,7 @@ import { denialOf, Mirror } from "./mirror.ts";
 import { type BatchAnswer, isRefusal, type ServiceProblem } from "./protocol.ts";
 import { QueuedCalls } from "./queued-calls.ts";
 import { listIn, type RequestsBody } from "./request-bodies.ts";
-import { createTiming } from "./runtime/platform.ts";
+import { createTiming, IS_PROCESS } from "./runtime/platform.ts";
 
 /** A call of the method with this name. */
 export interface RemoteCall {
@@ -44,8 +44,8 @@ export type RequestDenials = readonly (Decision | undefined)[];
 export interface CallHandlers<Result> {
   /** Decides without the service. Without it, the call rejects with STORE_UNAVAILABLE. */
   readonly fallback?: (denials: RequestDenials) => Promise<Result>;
-  /** Receives a result that arrives after the deadline. */
-  readonly late?: ((result: Result) => void) | undefined;
+  /** Receives a result that arrives after the deadline; undefined if the call was sent, and none will arrive. */
+  readonly late?: ((result: Result | undefined) => void) | undefined;
 }
 
 const WARNINGS = {
@@ -86,6 +86,8 @@ export class Remote {
       timer,
       clock: this.#clock,
       warn: (warning) => this.telemetry.warned?.(warning),
+      // An edge runtime cancels the timers of a request when its response is sent.
+      maxBytes: IS_PROCESS ? undefined : 0,
     });
     this.mirror = new Mirror(settings, this.telemetry);
     this.#batches = new Batches(endpoints, this.mirror, timing, settings.deadlineMs);
@@ -108,7 +110,8 @@ export class Remote {
     { fallback, late }: CallHandlers<Result> = {},
   ): Promise<Result> {
     const requests = listIn(call.body);
-    const receiveLate = late && (({ result }: BatchAnswer) => result && late(result as Result));
+    const receiveLate =
+      late && (({ result, problem }: BatchAnswer) => problem || late(result as Result));
     let answer: BatchAnswer;
     try {
       answer = await this.#calls.send({ call, requests, isChange: !fallback, late: receiveLate });

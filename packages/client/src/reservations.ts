@@ -1,18 +1,20 @@
 // reserve, settle and extend over the network.
 
-import type { Held, Limiter, Reservation, Settlement } from "tidegate";
-import { abortable, createSystemId, validateCallOptions } from "tidegate/internal";
-import type { Remote, RequestDenials } from "./remote.ts";
+import type { Held, Reservation, Settlement, Used } from "tidegate";
+import { abortable, createSystemId, validateCallOptions, validateCost } from "tidegate/internal";
+import type { Reservations } from "tidegate/validation";
+import { failOpen, type Remote, type RequestDenials } from "./remote.ts";
 import { durationBody, heldBody, listIn, requestsBody, withId } from "./request-bodies.ts";
-import { settle } from "./settle.ts";
+
+const MAX_TTL_MS = 86_400_000;
 
 export function createReservations(
   remote: Remote,
   settling: (held: Held, result: Promise<Settlement>) => Promise<Settlement>,
 ) {
   const { mirror } = remote;
-  const calls: Pick<Limiter, "reserve" | "settle" | "extend"> = {
-    reserve: (requests, options = {}) =>
+  const calls: Reservations = {
+    reserve: (requests, options = {}, { willRetry } = {}) =>
       abortable(options.signal, async () => {
         validateCallOptions("reserve", options);
         const { id, ttl, signal } = options;
@@ -22,18 +24,20 @@ export function createReservations(
           ttlMs: 0,
           permitTtlMs: 0,
           ...(await remote.decideAlone(asked, denials, (known) =>
-            mirror.limiter.reserve(known, { id, ttl }),
+            (mirror.limiter as Reservations).reserve(known, { id, ttl }, { willRetry }),
           )),
           requests: listIn(asked),
         });
-        // The caller never receives the new id of a late or aborted reservation, so only this call can end it.
-        const end = (reservation: Reservation, used?: number) => {
-          if (id === undefined && reservation.ttlMs > 0)
-            calls.settle(reservation, used).catch(() => undefined);
+        const newId = id === undefined ? createSystemId() : undefined;
+        // The caller never receives the new id of a late, lost or aborted reservation, so only this call can end it.
+        const end = (held: Held, used?: number) => {
+          if (id === undefined && held.ttlMs !== 0) calls.settle(held, used).catch(() => undefined);
         };
-        const body = { ...withId(asked, id), ttl: durationBody(ttl) };
-        const late = async (granted: Reservation) =>
-          end(granted, (await answer.catch(() => undefined))?.allowed ? undefined : 0);
+        const body = { ...withId(asked, id), ttl: durationBody(ttl), willRetry, newId };
+        const late = async (granted: Reservation | undefined) => {
+          const isUsed = (await answer.catch(() => undefined))?.allowed;
+          end(granted ?? { ...asked, id: newId!, ttlMs: MAX_TTL_MS }, isUsed ? undefined : 0);
+        };
         const answer: Promise<Reservation> = remote.call(
           { method: "reserve", body },
           { fallback, late },
@@ -49,7 +53,7 @@ export function createReservations(
       ),
     extend: (held, options) =>
       abortable(options?.signal, async () => {
-        const body = heldBody(held);
+        const body = heldBody(withoutFailOpen(held));
         return (
           (await remote.inFallback((local) => local.extend(body))) ??
           remote.send({ method: "extend", body })
@@ -57,4 +61,22 @@ export function createReservations(
       }),
   };
   return calls;
+}
+
+/** Settles a reservation at the side that granted it. */
+async function settle(remote: Remote, reservation: Held, used: Used): Promise<Settlement> {
+  const held = heldBody(reservation);
+  // JSON would turn NaN into null, which keeps the estimate.
+  for (const cost of [used].flat()) if (cost !== undefined) validateCost(cost, "used");
+  const local = await remote.inFallback((limiter) => limiter.settle(held, used));
+  const body = { ...held, used };
+  const send = () => remote.send<Settlement>({ method: "settle", body });
+  return local ?? remote.resender.settle(held, send, () => failOpen(listIn(held)[0]!));
+}
+
+/** Leaves out the requests of a list that were admitted without a count. They would seem to be lost. */
+function withoutFailOpen(held: Held): Held {
+  const { parts, requests } = Object(held) as Partial<Reservation>;
+  const counted = requests?.filter((_, index) => parts?.[index]?.source !== "fail-open");
+  return counted?.length ? { ...held, requests: counted } : held;
 }

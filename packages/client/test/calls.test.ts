@@ -5,6 +5,7 @@ import { test } from "node:test";
 import {
   burst,
   calendarWindow,
+  concurrency,
   createLimiter,
   fixedWindow,
   type Limiter,
@@ -226,4 +227,36 @@ test("trap 11: the client rejects wrong options and calls that it cannot make", 
   const client = createClient({ url });
   assert.throws(() => client.setPolicy("api", POLICIES.api), /admin API/);
   await assert.rejects(client.check(API, { chargeDenied: true }), { field: "chargeDenied" });
+});
+
+test("a request that may wait in schedule() starts no block", async (t) => {
+  const policies = { api: { limits: upTo(1), blockFor: "1h" } };
+  const client = connect(t, { url: (await serve(t, { policies })).url });
+  const isBlocked = async () => !(await client.peek({ ...API, cost: 0 })).allowed;
+  await client.check(API);
+  assert.equal((await client.schedule(API, undefined, { maxWait: "1m" })).allowed, false);
+  assert.equal(await isBlocked(), false);
+  await client.schedule(API, undefined, { retry: false });
+  assert.equal(await isBlocked(), true);
+});
+
+test("schedule() releases a permit that only a candidate holds", async (t) => {
+  const candidate = [concurrency({ limit: 1, ttl: "1h" })];
+  const { url } = await serve(t, { access, policies: { api: { limits: upTo(4), candidate } } });
+  const client = connect(t, { url, token: "root" });
+  const free = async () => (await client.peek({ ...API, cost: 0 })).candidate!.remaining;
+  await client.schedule(API, () => eventually(async () => assert.equal(await free(), 0)));
+  assert.equal(await free(), 1);
+});
+
+test("a list is extended although one of its requests was admitted without a count", async (t) => {
+  const client = connect(t, { url: (await serve(t)).url });
+  const held = await client.reserve([JOB]);
+  const withPart = (source: string) => ({
+    ...held,
+    requests: [JOB, { ...JOB, key: "bob" }],
+    parts: [held, { ...held, source }],
+  });
+  assert.equal(await client.extend(withPart("local")), false);
+  assert.equal(await client.extend(withPart("fail-open")), true);
 });

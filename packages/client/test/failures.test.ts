@@ -245,6 +245,37 @@ for (const [onServiceFailure, source] of [
   });
 }
 
+for (const [onServiceFailure, tokens] of [
+  ["allow", 40],
+  ["deny", 100],
+] as const) {
+  test(`a reservation whose answer is lost is ended once the service is back: ${onServiceFailure}`, async (t) => {
+    const { url } = await serve(t);
+    const timer = createManualTimers();
+    let isDown = false;
+    const client = connect(t, {
+      url,
+      timer,
+      onServiceFailure,
+      async fetch(to, init) {
+        const response = isDown ? undefined : await fetch(to, init);
+        isDown ||= String(init.body).includes("reserve");
+        return isDown ? Promise.reject(new Error("reset")) : response!;
+      },
+    });
+    const direct = connect(t, { url });
+    const left = async () => (await direct.peek(AI)).limits.map(({ remaining }) => remaining);
+    await client.ping();
+    await client.reserve(AI);
+    assert.deepEqual(await left(), [40, 0]);
+    isDown = false;
+    await eventually(async () => {
+      timer.advance(1_000);
+      assert.deepEqual(await left(), [tokens, 1]);
+    });
+  });
+}
+
 test("the permit of an aborted call is released", async (t) => {
   const client = connect(t, { url: (await serve(t)).url });
   const caller = new AbortController();

@@ -9,7 +9,7 @@ import type {
   PolicyDescription,
   Requests,
 } from "tidegate";
-import { requestError } from "tidegate/validation";
+import { type Reservations, requestError } from "tidegate/validation";
 import type { GenericSchema } from "valibot";
 import type { Access } from "../access/access.ts";
 import type { Caller, Right } from "../access/caller.ts";
@@ -48,8 +48,12 @@ export const CALLS = {
   peek: call("check", plainRequest, async (limiter, request, caller) =>
     visibleTo(caller, await limiter.peek(request)),
   ),
-  reserve: call("hold", reserveRequest, (limiter, { ttl, ...input }) =>
-    limiter.reserve(oneOrList(input), { id: input.id, ttl }),
+  reserve: call("hold", reserveRequest, (limiter, { ttl, willRetry, newId, ...input }) =>
+    (limiter as Reservations).reserve(
+      oneOrList(input),
+      { id: input.id, ttl },
+      { willRetry, newId },
+    ),
   ),
   settle: call("hold", settleRequest, (limiter, input) =>
     limiter.settle(

@@ -9,7 +9,7 @@ import {
   MAX_UNITS,
 } from "tidegate/validation";
 import * as v from "valibot";
-import { about, resource } from "../base/json-schemas.ts";
+import { about, flag, resource } from "../base/json-schemas.ts";
 
 /** The most requests in one call of `checkAll`, or in one batch of calls. */
 export const MAX_BATCH = 1_000;
@@ -130,6 +130,10 @@ export const reserveRequest = resource(
       duration(
         "Time to settle the reservation; by default the ttl of its concurrency limits, or else 1m",
       ),
+    ),
+    willRetry: v.optional(flag("The caller waits after a denial, which then starts no `blockFor`")),
+    newId: v.optional(
+      about(id, "Without `id`: a random id, to settle a call whose answer is lost"),
     ),
   },
   ONE_OR_LIST,

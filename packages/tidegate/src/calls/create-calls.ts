@@ -25,10 +25,10 @@ export function createCalls(
   const own = createBasicCalls(context, (requests, answer, options) =>
     tried.after(answer, (decision) => tried.check(requests, decision, options)),
   );
-  const reserve: ScheduleCalls["reserve"] = (requests, options, willRetry) =>
+  const reserve: ScheduleCalls["reserve"] = (requests, options, hints) =>
     tried.after(
-      own.reserve(requests, options, willRetry),
-      (held) => (held.allowed || !willRetry) && tried.reserve(requests, held, options),
+      own.reserve(requests, options, hints),
+      (held) => (held.allowed || !hints?.willRetry) && tried.reserve(requests, held, options),
     );
   const calls: Omit<LimiterCalls, "schedule"> = {
     check: own.check,
@@ -42,7 +42,7 @@ export function createCalls(
         for (const [index, one] of requests.entries())
           tried.check(withoutId(one), decisions[index]!, one);
       }),
-    reserve: (requests, options) => reserve(requests, options, false),
+    reserve,
     settle(held, used, options) {
       const settlement = waiting.settling(held, own.settle(held, used, options));
       return tried.after(settlement, () => tried.changeHeld("settle", held, used));
@@ -62,10 +62,7 @@ export function createCalls(
   };
   const describe = entries.describe.bind(entries);
   const hasCandidates = () => entries.hasCandidates;
-  const waiting = createSchedule(
-    { ...calls, peek: own.peek, reserve, describe, hasCandidates },
-    time,
-  );
+  const waiting = createSchedule({ ...calls, peek: own.peek, describe, hasCandidates }, time);
   return {
     ...calls,
     schedule: waiting.schedule,

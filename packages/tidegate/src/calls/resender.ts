@@ -1,9 +1,11 @@
 // Sends settlements again that found the store, or the service, unavailable. That is safe because they are idempotent.
 
+import type { Decision } from "../decision.ts";
 import { isUnavailable } from "../errors.ts";
 import type { CheckRequest, Held, Settlement } from "../limiter.ts";
 import { listOf, requestsOf } from "../policy/request.ts";
 import type { Clock } from "../ports/clock.ts";
+import type { Thenable } from "../ports/store.ts";
 import type { Warning } from "../ports/telemetry.ts";
 import type { Timer } from "../ports/timer.ts";
 
@@ -28,6 +30,7 @@ export interface ResenderOptions {
   readonly timer: Timer;
   readonly clock: Clock;
   readonly warn: (warning: Warning) => void;
+  readonly maxBytes?: number | undefined;
 }
 
 interface Unsent {
@@ -49,27 +52,36 @@ export class Resender {
   }
 
   /**
-   * Sends the settlement of this reservation that waits, because the first one counts. Returns undefined if there is
-   * none.
+   * Sends a settlement; or the one of this reservation that waits, because the first one counts. If that fails with
+   * STORE_UNAVAILABLE, it is repeated in the background, and `unanswered` gives the decision.
+   * @throws TidegateError STORE_UNAVAILABLE if there is no room to keep it.
    */
-  sendNow(held: Held): Promise<Settlement> | undefined {
-    const name = this.#unsent.size === 0 ? "" : nameOf(held);
-    return this.#unsent
-      .get(name)
-      ?.send()
-      .then((settlement) => {
-        this.#remove(name);
+  settle(
+    held: Held,
+    send: () => Settlement | Thenable<Settlement>,
+    unanswered: () => Decision,
+  ): Settlement | Promise<Settlement> {
+    const waiting = this.#unsent.size === 0 ? undefined : this.#unsent.get(nameOf(held));
+    const sent =
+      waiting?.send().then((settlement) => {
+        this.#remove(nameOf(held));
         return settlement;
-      });
+      }) ?? send();
+    if (!("then" in sent)) return sent;
+    return Promise.resolve(sent).catch((error) => {
+      const pending = held.ttlMs !== 0;
+      if (!isUnavailable(error) || (pending && !this.#add(held, async () => send()))) throw error;
+      return { ...unanswered(), settled: false, pending };
+    });
   }
 
-  /** Repeats `send` until it no longer fails with STORE_UNAVAILABLE. Returns false if there is no room for it. */
-  add(held: Held, send: () => Promise<Settlement>): boolean {
+  #add(held: Held, send: Unsent["send"]): boolean {
     const name = nameOf(held);
     if (this.#unsent.has(name)) return true;
+    const { clock, maxBytes = MAX_BYTES } = this.#options;
     const bytes = listOf(requestsOf(held)).reduce((sum, one) => sum + bytesOf(one), 0);
-    if (this.#isClosed || this.#bytes + bytes > MAX_BYTES) return false;
-    const untilUs = this.#options.clock.now() + 1_000 * (held.ttlMs || DEFAULT_TTL_MS);
+    if (this.#isClosed || this.#bytes + bytes > maxBytes) return false;
+    const untilUs = clock.now() + 1_000 * (held.ttlMs || DEFAULT_TTL_MS);
     this.#unsent.set(name, { send, untilUs, bytes });
     this.#bytes += bytes;
     this.#cancel ??= this.#plan();

@@ -1,7 +1,6 @@
 // reserve, settle and extend: for permits, and for costs that are known only later.
 
 import { createFailOpen, isCounted } from "../decision.ts";
-import { isUnavailable } from "../errors.ts";
 import type {
   CheckRequest,
   Cost,
@@ -39,9 +38,17 @@ import { groupsOf, inGroups, runAll, take } from "./take.ts";
 
 const DEFAULT_TTL_MS = 60_000;
 
+/** A third argument of `reserve`, for schedule() and for the client of the service. */
+export interface ReserveHints {
+  /** The caller waits after a denial, which therefore starts no block. */
+  readonly willRetry?: boolean | undefined;
+  /** Replaces a random id, so that a client can end a reservation whose answer is lost. It is never repeated. */
+  readonly newId?: string | undefined;
+}
+
+/** The calls for reservations, with the hints that `Limiter` does not show. */
 export interface Reservations extends Pick<Limiter, "settle" | "extend"> {
-  /** @param willRetry whether the caller waits after a denial. It then starts no block. */
-  reserve(requests: Requests, options?: ReserveOptions, willRetry?: boolean): Promise<Reservation>;
+  reserve(requests: Requests, options?: ReserveOptions, hints?: ReserveHints): Promise<Reservation>;
 }
 
 /** Returns a policy whose denials start no block. A running block still holds. */
@@ -52,11 +59,11 @@ const withoutBlock = memoize((policy: Policy) => {
 
 export function createReservations(context: CallContext): Reservations {
   const calls: Reservations = {
-    reserve(requests, options, willRetry) {
+    reserve(requests, options, hints) {
       const { id, signal } = options ?? {};
       if (signal === undefined || signal.aborted)
-        return abortable(signal, () => reserve(context, requests, options, willRetry));
-      const reserved = abortable(undefined, () => reserve(context, requests, options, willRetry));
+        return abortable(signal, () => reserve(context, requests, options, hints));
+      const reserved = abortable(undefined, () => reserve(context, requests, options, hints));
       return untilAborted(reserved, signal).catch((error) => {
         // The caller never receives the new id, so only this call can end the reservation.
         if (id === undefined)
@@ -76,15 +83,16 @@ function reserve(
   context: CallContext,
   requests: Requests,
   options?: ReserveOptions,
-  willRetry = false,
+  hints?: ReserveHints,
 ) {
   validateCallOptions("reserve", options);
   const list = new PartList(context, requests).joinBlocks();
   const parts = list.isBlocked ? [] : list.parts;
-  if (willRetry) for (const part of parts) part.policy = withoutBlock(part.policy);
+  if (hints?.willRetry) for (const part of parts) part.policy = withoutBlock(part.policy);
   const fresh = options?.id === undefined;
-  validateId(options?.id);
-  const id = options?.id ?? createSystemId();
+  const given = fresh ? hints?.newId : options?.id;
+  validateId(given);
+  const id = given ?? createSystemId();
   const permitUs = permitTtlUs(parts);
   const ttlUs = readTtl(options?.ttl, Math.max(DEFAULT_TTL_MS, permitUs / 1_000));
   // A permit is its own record.
@@ -92,7 +100,8 @@ function reserve(
     ? undefined
     : { id, ttlUs, fresh };
   const permit = permitUs > 0 ? id : undefined;
-  return onceThere(take(parts, { record, permit, freshPermit: fresh }), (outcomes) => {
+  const taken = take(parts, { record, permit, freshPermit: given === undefined, isOnce: fresh });
+  return onceThere(taken, (outcomes) => {
     const decision = list.reported();
     const holding = decision.allowed ? parts.filter(holds) : [];
     const leftUs = outcomes.reduce(
@@ -123,14 +132,9 @@ function settle(context: CallContext, held: Held, used: Used): Eventual<Settleme
       settled: outcomes.some(({ done }) => done) || isUnlimited(list),
       pending: false,
     }));
-  const settlement = context.resender.sendNow(held) ?? send();
-  if (!("then" in settlement)) return settlement;
-  return settlement.catch((error) => {
-    const pending = held.ttlMs !== 0;
-    if (!isUnavailable(error) || (pending && !context.resender.add(held, async () => send())))
-      throw error;
+  return context.resender.settle(held, send, () => {
     for (const part of parts) part.decision = createFailOpen(part.policy, part.key, 0, 0);
-    return { ...list.decision(), settled: false, pending };
+    return list.decision();
   });
 }
 

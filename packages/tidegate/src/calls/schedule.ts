@@ -9,7 +9,6 @@ import type {
   Limiter,
   Requests,
   Reservation,
-  ReserveOptions,
   ScheduleOptions,
   Work,
 } from "../limiter.ts";
@@ -28,17 +27,11 @@ import type { Timer } from "../ports/timer.ts";
 import { onAbort, untilAborted } from "./call-context.ts";
 import { keep } from "./keep.ts";
 import { Waiter, WaitingLines } from "./lines.ts";
-import { readTtl } from "./reservations.ts";
+import { type Reservations, readTtl } from "./reservations.ts";
 
-export interface ScheduleCalls extends Pick<Limiter, "peek" | "extend" | "settle" | "describe"> {
-  /** @param willRetry whether a denial is followed by another try. */
-  reserve(
-    requests: Requests,
-    options: ReserveOptions | undefined,
-    willRetry: boolean,
-  ): Promise<Reservation>;
+export interface ScheduleCalls extends Reservations, Pick<Limiter, "peek" | "describe"> {
   /** A candidate may hold permits where the reservation has none. */
-  hasCandidates?(): boolean;
+  hasCandidates(): boolean;
 }
 
 export interface ScheduleTime {
@@ -213,7 +206,7 @@ class Turns {
     const reservation = await this.#calls.reserve(
       job.requests,
       signal ? { ttl, signal } : { ttl },
-      willRetry,
+      { willRetry },
     );
     if (!reservation.allowed) return reservation;
     const start = () => keep(this.#calls, this.#timer, reservation, job.lost);
@@ -266,7 +259,7 @@ class Turns {
     kept.stop();
     // Without permits, a settlement that keeps the estimate changes nothing. A candidate may have its own.
     const isHeld = reservation.ttlMs > 0 && (used === 0 || reservation.permitTtlMs > 0);
-    if (isOpen && (isHeld || this.#calls.hasCandidates?.()))
+    if (isOpen && (isHeld || this.#calls.hasCandidates()))
       await this.#calls.settle(reservation, used).catch(() => undefined);
   }
 

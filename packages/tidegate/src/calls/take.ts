@@ -21,12 +21,15 @@ import type { CallPart } from "./parts.ts";
 /** How long receipts are kept: longer than all groups take to answer. */
 const RECEIPT_US = 60_000_000;
 
-export type TakeOptions = Pick<TakeCommand, "record" | "permit" | "freshPermit" | "chargeDenied">;
+export type TakeOptions = Pick<
+  TakeCommand,
+  "record" | "permit" | "freshPermit" | "isOnce" | "chargeDenied"
+>;
 type Group = readonly CallPart[];
 
 /** Takes all parts or none, and writes their decisions into them. Returns the outcome of each group. */
 export function take(parts: CallPart[], options: TakeOptions): Eventual<Outcome[]> {
-  const { record, permit, freshPermit, chargeDenied } = options;
+  const { record, permit, freshPermit, isOnce, chargeDenied } = options;
   // A record is stored with the first part. Sorting makes this the same part if a repeated call has another order.
   if (record !== undefined && !record.fresh) parts.sort(inOrder);
   return inGroups(
@@ -40,6 +43,7 @@ export function take(parts: CallPart[], options: TakeOptions): Eventual<Outcome[
         record,
         permit,
         freshPermit,
+        isOnce,
         chargeDenied,
         receiptUs,
       }));

@@ -154,6 +154,8 @@ export type Command =
       readonly permit?: string | undefined;
       /** Whether the permit's id is new, so that no other caller can use it. */
       readonly freshPermit?: boolean | undefined;
+      /** Whether the caller never repeats the take, so that nobody else ends its permit after a lost answer. */
+      readonly isOnce?: boolean | undefined;
       /** How long the receipts can be used to settle or to give back, in microseconds. Default: not at all. */
       readonly receiptUs?: number;
       /** Only without a record and a permit: if the take is denied, all costs are charged as a debt. */

@@ -52,8 +52,8 @@ export class LateTakes {
   }
 }
 
-function holdsFreshPermit({ freshPermit, permit, parts }: TakeCommand): boolean {
-  return !!freshPermit && permit !== undefined && parts.some(({ policy }) => policy.hasPermits);
+function holdsFreshPermit({ isOnce, permit, parts }: TakeCommand): boolean {
+  return !!isOnce && permit !== undefined && parts.some(({ policy }) => policy.hasPermits);
 }
 
 function settlementOf({ parts, record, permit }: TakeCommand, cost: number): HeldCommand {

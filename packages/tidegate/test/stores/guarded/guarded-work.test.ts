@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { concurrency, type Limiter } from "tidegate";
+import type { Reservations } from "../../../src/calls/reservations.ts";
 import { settled } from "../../support/manual-timer.ts";
 import { ANSWERS, brief, createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
 
@@ -238,6 +239,24 @@ for (const answer of ANSWERS) {
     assert.deepEqual([await held(), late.length], [1, 2]);
   });
 }
+
+test("a late permit under the new id of a client is released, and a duplicate is held once", async () => {
+  const { limiter, store, expire } = createGuardedLimiter(WITH_JOBS);
+  await settled();
+  const request = { policy: "job-allow", key: "k" };
+  const reserve = () => (limiter as Reservations).reserve(request, {}, { newId: "drawn" });
+  const held = async () => 4 - (await limiter.peek({ ...request, cost: 0 })).remaining;
+  store.set("hung");
+  const asked = reserve();
+  await expire();
+  await asked;
+  store.set("up");
+  store.thaw();
+  await settled();
+  assert.equal(await held(), 0);
+  await Promise.all([reserve(), reserve()]);
+  assert.equal(await held(), 1);
+});
 
 test("if a late permit cannot be released, no caller gets an error", async () => {
   const { limiter, store, expire, late } = createGuardedLimiter(WITH_JOBS);
