@@ -11,8 +11,8 @@ export {
   describeLimit,
   sayNumber,
 } from "./algorithms/words.ts";
-export type { Reservations } from "./calls/reservations.ts";
 export { type FieldPath, type FieldProblem, formatPath, messageOf } from "./errors.ts";
+export type { Reservations } from "./limiter.ts";
 export { canonicalKey } from "./options/address-ranges.ts";
 export {
   addressKey,

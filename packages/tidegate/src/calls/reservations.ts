@@ -5,9 +5,10 @@ import type {
   CheckRequest,
   Cost,
   Held,
-  Limiter,
   Requests,
   Reservation,
+  Reservations,
+  ReserveHints,
   ReserveOptions,
   Settlement,
   Used,
@@ -37,19 +38,6 @@ import { type CallPart, PartList, type Resolved, refuseMisspelt } from "./parts.
 import { groupsOf, inGroups, runAll, take } from "./take.ts";
 
 const DEFAULT_TTL_MS = 60_000;
-
-/** A third argument of `reserve`, for schedule() and for the client of the service. */
-export interface ReserveHints {
-  /** The caller waits after a denial, which therefore starts no block. */
-  readonly willRetry?: boolean | undefined;
-  /** Replaces a random id, so that a client can end a reservation whose answer is lost. It is never repeated. */
-  readonly newId?: string | undefined;
-}
-
-/** The calls for reservations, with the hints that `Limiter` does not show. */
-export interface Reservations extends Pick<Limiter, "settle" | "extend"> {
-  reserve(requests: Requests, options?: ReserveOptions, hints?: ReserveHints): Promise<Reservation>;
-}
 
 /** Returns a policy whose denials start no block. A running block still holds. */
 const withoutBlock = memoize((policy: Policy) => {
