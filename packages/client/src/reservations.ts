@@ -1,8 +1,13 @@
 // reserve, settle and extend over the network.
 
 import type { Held, Reservation, Settlement, Used } from "tidegate";
-import { abortable, createSystemId, validateCallOptions, validateCost } from "tidegate/internal";
-import type { Reservations } from "tidegate/validation";
+import {
+  abortable,
+  createSystemId,
+  type Reservations,
+  validateCallOptions,
+  validateCost,
+} from "tidegate/internal";
 import { failOpen, type Remote, type RequestDenials } from "./remote.ts";
 import { durationBody, heldBody, listIn, requestsBody, withId } from "./request-bodies.ts";
 

@@ -4,6 +4,7 @@
 export type { CompiledLimit } from "./algorithms/dispatch.ts";
 export { abortable } from "./calls/call-context.ts";
 export { Resender } from "./calls/resender.ts";
+export type { Reservations } from "./calls/reservations.ts";
 export { createSchedule } from "./calls/schedule.ts";
 export { createUnlimited, withDegraded } from "./decision.ts";
 export { isUnavailable, OVERLOADED } from "./errors.ts";

@@ -265,16 +265,3 @@ export interface Limiter<Name extends string = string> {
    */
   close(): Promise<void>;
 }
-
-/** A third argument of `reserve`, for schedule() and for the client of the service. */
-export interface ReserveHints {
-  /** The caller waits after a denial, which therefore starts no block. */
-  readonly willRetry?: boolean | undefined;
-  /** Replaces a random id, so that a client can end a reservation whose answer is lost. It is never repeated. */
-  readonly newId?: string | undefined;
-}
-
-/** The calls for reservations, with the hints that `Limiter` does not show. */
-export interface Reservations extends Pick<Limiter, "settle" | "extend"> {
-  reserve(requests: Requests, options?: ReserveOptions, hints?: ReserveHints): Promise<Reservation>;
-}

@@ -12,7 +12,6 @@ export {
   sayNumber,
 } from "./algorithms/words.ts";
 export { type FieldPath, type FieldProblem, formatPath, messageOf } from "./errors.ts";
-export type { Reservations } from "./limiter.ts";
 export { canonicalKey } from "./options/address-ranges.ts";
 export {
   addressKey,
@@ -67,4 +66,10 @@ export { countedKey } from "./policy/counted-key.ts";
 export type { LimitSet } from "./policy/limit-set.ts";
 export { validateOverride, writtenLimits } from "./policy/overrides.ts";
 export { COORDINATIONS, createPolicy, FAILURE_ANSWERS, PARTITIONS } from "./policy/policy.ts";
-export { MAX_EVERY, MAX_ID_LENGTH, MAX_KEY_LENGTH, requestError } from "./policy/request.ts";
+export {
+  MAX_EVERY,
+  MAX_ID_LENGTH,
+  MAX_KEY_LENGTH,
+  type ReserveHints,
+  requestError,
+} from "./policy/request.ts";

@@ -8,8 +8,9 @@ import type {
   Limiter,
   PolicyDescription,
   Requests,
+  Reservation,
 } from "tidegate";
-import { type Reservations, requestError } from "tidegate/validation";
+import { type ReserveHints, requestError } from "tidegate/validation";
 import type { GenericSchema } from "valibot";
 import type { Access } from "../access/access.ts";
 import type { Caller, Right } from "../access/caller.ts";
@@ -40,6 +41,10 @@ function call<Input extends CallInput, Result>(
   return { right, input, run };
 }
 
+type HintedReserve = (
+  ...all: [...Parameters<Limiter["reserve"]>, ReserveHints]
+) => Promise<Reservation>;
+
 export const CALLS = {
   check: call("check", checkRequest, (limiter, input) =>
     limiter.check(oneOrList(input), input.id === undefined ? undefined : { id: input.id }),
@@ -49,7 +54,7 @@ export const CALLS = {
     visibleTo(caller, await limiter.peek(request)),
   ),
   reserve: call("hold", reserveRequest, (limiter, { ttl, willRetry, newId, ...input }) =>
-    (limiter as Reservations).reserve(
+    (limiter.reserve as HintedReserve)(
       oneOrList(input),
       { id: input.id, ttl },
       { willRetry, newId },

@@ -5,10 +5,9 @@ import type {
   CheckRequest,
   Cost,
   Held,
+  Limiter,
   Requests,
   Reservation,
-  Reservations,
-  ReserveHints,
   ReserveOptions,
   Settlement,
   Used,
@@ -17,6 +16,7 @@ import { costOf, unitsOf } from "../policy/limit-set.ts";
 import { memoize } from "../policy/memoize.ts";
 import { type Policy, recordUs } from "../policy/policy.ts";
 import {
+  type ReserveHints,
   requestError,
   requestsOf,
   validateCallOptions,
@@ -38,6 +38,11 @@ import { type CallPart, PartList, type Resolved, refuseMisspelt } from "./parts.
 import { groupsOf, inGroups, runAll, take } from "./take.ts";
 
 const DEFAULT_TTL_MS = 60_000;
+
+/** The calls for reservations, with the hints that `Limiter` does not show. */
+export interface Reservations extends Pick<Limiter, "settle" | "extend"> {
+  reserve(requests: Requests, options?: ReserveOptions, hints?: ReserveHints): Promise<Reservation>;
+}
 
 /** Returns a policy whose denials start no block. A running block still holds. */
 const withoutBlock = memoize((policy: Policy) => {

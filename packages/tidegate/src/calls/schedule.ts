@@ -9,7 +9,6 @@ import type {
   Limiter,
   Requests,
   Reservation,
-  Reservations,
   ScheduleOptions,
   Work,
 } from "../limiter.ts";
@@ -28,7 +27,7 @@ import type { Timer } from "../ports/timer.ts";
 import { onAbort, untilAborted } from "./call-context.ts";
 import { keep } from "./keep.ts";
 import { Waiter, WaitingLines } from "./lines.ts";
-import { readTtl } from "./reservations.ts";
+import { type Reservations, readTtl } from "./reservations.ts";
 
 export interface ScheduleCalls extends Reservations, Pick<Limiter, "peek" | "describe"> {
   /** A candidate may hold permits where the reservation has none. */

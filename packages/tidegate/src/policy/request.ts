@@ -52,6 +52,14 @@ export type Held = { readonly id: string; readonly ttlMs?: number | undefined } 
   | { readonly requests: readonly CheckRequest[] }
 );
 
+/** A third argument of `reserve`, for schedule() and for the client of the service. */
+export interface ReserveHints {
+  /** The caller waits after a denial, which therefore starts no block. */
+  readonly willRetry?: boolean | undefined;
+  /** Replaces a random id, so that a client can end a reservation whose answer is lost. It is never repeated. */
+  readonly newId?: string | undefined;
+}
+
 /** The most requests that are decided as one. Envoy Gateway allows 256 rules on a route. */
 export const MAX_EVERY = 256;
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { concurrency, type Limiter } from "tidegate";
-import type { Reservations } from "../../../src/limiter.ts";
+import type { Reservations } from "../../../src/calls/reservations.ts";
 import { settled } from "../../support/manual-timer.ts";
 import { ANSWERS, brief, createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
 
