@@ -23,7 +23,7 @@ LABEL org.opencontainers.image.licenses="Apache-2.0"
 ENV PATH=/usr/bin
 # All addresses, IPv4 and IPv6.
 ENV TIDEGATE_HOST=::
-ENV TIDEGATE_CHANGES_FILE=/var/lib/tidegate/changes.json
+ENV TIDEGATE_CHANGES_FILE=/var/lib/tidegate/changes.jsonl
 VOLUME /var/lib/tidegate
 WORKDIR /etc/tidegate
 USER 65532:65532

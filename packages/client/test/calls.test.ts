@@ -88,7 +88,7 @@ test("a reservation is settled after a reload has removed its plan", async (t) =
   const client = connect(t, { url, token: "root" });
   const reservation = await client.reserve({ ...AI, plan: "pro" });
   const policies = { ai: { limits: POLICIES.ai.limits } };
-  service.reload({ configuration: { ...TEST_CONFIGURATION, access, policies } });
+  await service.reload({ configuration: { ...TEST_CONFIGURATION, access, policies } });
   await assert.rejects(client.peek({ ...AI, plan: "pro" }), { code: "INVALID_REQUEST" });
   assert.ok((await client.settle(reservation, { tokens: 10 })).settled);
 });
@@ -168,9 +168,9 @@ test("the client follows changed, new and ended limits", async (t) => {
     return client.describe("api", key).limits[0]!.limit;
   };
   assert.equal(await limitOf("vip-1"), 9);
-  reload({ api: { limits: upTo(7) } });
+  await reload({ api: { limits: upTo(7) } });
   assert.equal(await limitOf("vip-1"), 7);
-  reload({ added: { limits: upTo(2) } });
+  await reload({ added: { limits: upTo(2) } });
   await eventually(() => client.describe("added"));
 });
 

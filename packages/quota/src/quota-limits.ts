@@ -29,7 +29,7 @@ export function quotaLimits(
   return (key, nowUs) => {
     const override = overrides?.find(key, nowUs);
     if (override === undefined) return standard;
-    if (override.kind === "limits") return bucketOf(override.limits);
+    if (override.kind === "limits") return bucketOf(overrides!.limitsOf(override, limits));
     return override.kind === "blocked" ? BLOCKED : UNLIMITED;
   };
 }

@@ -36,7 +36,7 @@ export function createReload(
   open: ReadonlyMap<string, unknown>,
   { policies, problems }: Control,
   logger: Logger,
-): (loaded: Reloaded) => Configuration | undefined {
+): (loaded: Reloaded) => Promise<Configuration | undefined> {
   let applied = running;
   const closed = NAMED_DOORS.flatMap(([name, door]) =>
     open.has(name) ? [] : Object.keys(door.schema),
@@ -50,19 +50,23 @@ export function createReload(
     problems.set("file", shown);
     return undefined;
   };
-  return (loaded) => {
+  return async (loaded) => {
     if ("problems" in loaded) return refuse(loaded.problems.map(formatProblem));
     const { configuration: next, warnings = [], mayBeCut } = loaded;
     const refusals = findRefusals(applied, next, mayBeCut);
     if (refusals.length > 0) return refuse(refusals);
+    const { fileHash } = policies;
     try {
-      const names = policies.setFile(next, policyRulesOf(next, running));
+      const names = await policies.setFile(next, policyRulesOf(next, running));
       if (names.length > 0)
         logger.info({ policies: names, fileHash: policies.fileHash }, "reloaded the policies");
     } catch (error) {
       return refuse([messageOf(error)]);
     }
-    if (!isDeepStrictEqual(applied, next))
+    if (
+      policies.fileHash !== fileHash ||
+      !isDeepStrictEqual({ ...applied, policies: {} }, { ...next, policies: {} })
+    )
       for (const warning of warnings) logger.warn({ warning }, "check the configuration");
     applied = next;
     const restarts = fixed

@@ -4,6 +4,7 @@
 import type { Clock, Store } from "tidegate";
 import { Access } from "./access/access.ts";
 import { watchCertificates } from "./access/certificates.ts";
+import { createQueue } from "./base/queue.ts";
 import { systemTimers, type Timers, within } from "./base/timers.ts";
 import type { Configuration } from "./configuration.ts";
 import { createReload, type Reloaded } from "./configuration-reload.ts";
@@ -33,7 +34,7 @@ export interface Service {
    * Applies the policies, gates and access of another configuration; counts are kept. Other settings need a restart.
    * Problems change nothing: they are logged, and shown on the dashboard.
    */
-  reload(loaded: Reloaded): void;
+  reload(loaded: Reloaded): Promise<void>;
   /**
    * Stops the service: readiness becomes false, the ports accept no new connections, and calls in flight have
    * `drain.timeout` to finish. Then everything is closed. Repeated calls return the same promise.
@@ -114,17 +115,19 @@ export async function startService(
     logger.info({ clean }, "stopped");
   }
   const reload = createReload(configuration, doors, node.control, logger);
+  const reloads = createQueue();
   let drained: Promise<void> | undefined;
   return {
     addresses,
     ready: node.ready,
     storeAnswers: () => node.storeWatch.check(),
-    reload(loaded) {
-      const next = drained ? undefined : reload(loaded);
-      if (next === undefined) return;
-      access.update(next);
-      for (const door of doors.values()) door.reload?.(next);
-    },
+    reload: (loaded) =>
+      reloads(async () => {
+        const next = drained ? undefined : await reload(loaded);
+        if (next === undefined) return;
+        access.update(next);
+        for (const door of doors.values()) door.reload?.(next);
+      }),
     drain: () => (drained ??= drain(configuration.drain.timeout)),
   };
 }

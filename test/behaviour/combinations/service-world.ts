@@ -65,7 +65,7 @@ export function serviceWorld(coordination: "local" | "central"): WorldKind {
         last = await admin.call("PUT", `/policies/${policy}`, { definition });
       else {
         file[policy] = options;
-        service.reload({ configuration: await configurationOf(file) });
+        await service.reload({ configuration: await configurationOf(file) });
       }
     }
     return {

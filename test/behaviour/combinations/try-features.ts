@@ -208,7 +208,7 @@ async function tryService(opened: Awaited<ReturnType<typeof openService>>, featu
       call: "",
       isRefused: await refuses(() => configure({ policies, ...settings })),
     });
-  service.reload({ configuration: await configure({ policies }) });
+  await service.reload({ configuration: await configure({ policies }) });
   // Only JSON can send an option that the service does not have.
   const isJson = ({ name }: Door) => name === "HTTP" || name === "the client";
   for (const door of all.options.chargeDenied ? doors.filter(isJson) : doors)

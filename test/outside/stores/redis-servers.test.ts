@@ -94,9 +94,11 @@ async function assertShared(context: TestContext, url: string): Promise<void> {
     const node = { name: "node", report: async () => "" };
     const redis = new ThroughRedis(connectRedis(url), prefix, node as never, systemTimers);
     context.after(() => redis.close());
-    assert.equal(await redis.swap("", { digest: "1", text: "changes" }), true);
-    assert.deepEqual(await redis.read(""), { digest: "1", text: "changes" });
-    assert.deepEqual(await redis.read("1"), { digest: "1" });
+    const head = { digest: 0, secret: "s", compactedAt: "" };
+    assert.equal(await redis.write({ head, added: [[7, "change"]], removed: [] }), true);
+    const page = { ...head, digest: 7, position: 1, isLast: true };
+    assert.deepEqual(await redis.read(0, 0), { ...page, texts: ["change"] });
+    assert.deepEqual(await redis.read(7, 0), { ...page, texts: [] });
     assert.equal((await redis.claims("claim", 0))[0]![2], "claim");
     await redis.close();
   }

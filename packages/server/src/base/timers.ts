@@ -58,3 +58,23 @@ export async function lastOf<T>(
   }
   return last;
 }
+
+/** A long calculation that yields wherever it may pause. */
+export type Steps<Result = void> = Generator<undefined, Result, undefined>;
+
+/** The longest time for which a calculation delays requests, besides one of its steps. */
+const SLICE_MS = 2;
+
+/** Runs a calculation, and lets the event loop answer requests every few milliseconds. */
+export async function inSlices<Result>(
+  steps: Steps<Result>,
+  timers: Pick<Timers, "now" | "afterTurn">,
+): Promise<Result> {
+  for (let endMs = timers.now() + SLICE_MS; ; ) {
+    const step = steps.next();
+    if (step.done) return step.value;
+    if (timers.now() < endMs) continue;
+    await nextTurn(timers);
+    endMs = timers.now() + SLICE_MS;
+  }
+}

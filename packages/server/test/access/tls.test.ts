@@ -305,7 +305,7 @@ test("an admin certificate works for commands, but not for a page of another ori
 test("a reload asks for a restart after a changed setting of TLS, but not after a renewal", async (context) => {
   const { service, log, directory, write } = await start(context, mutual());
   const restartsWith = async (environment: Record<string, string>) => {
-    service.reload(await loadConfiguration({ environment, directory }));
+    await service.reload(await loadConfiguration({ environment, directory }));
     return JSON.stringify(log.lines).includes("restart to apply");
   };
   write(NEW);

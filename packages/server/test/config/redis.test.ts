@@ -90,7 +90,7 @@ test("a reload reports that a renewed certificate needs a restart", async (conte
     "ca.pem": pem("ca"),
   });
   const isReported = async () => {
-    service.reload(await loadConfiguration(source));
+    await service.reload(await loadConfiguration(source));
     return /redis\.tls\.ca was changed in the file; restart/.test(JSON.stringify(log.lines));
   };
   assert.equal(await isReported(), false);

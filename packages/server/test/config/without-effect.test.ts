@@ -86,7 +86,7 @@ test("a block, a reset and an explanation tell that a gate has no such key", asy
   assert.equal(await problems(), "");
   const headers = { "x-forwarded-for": key, "x-forwarded-method": "GET", "x-forwarded-uri": "/" };
   assert.equal((await http("GET", "/gate/web", undefined, { headers })).status, 429);
-  service.reload(await load(POLICIES + gate("[path, address]")));
+  await service.reload(await load(POLICIES + gate("[path, address]")));
   assert.match(
     await problems(),
     /has no effect on gates.web, whose keys are PATH\|ADDRESS.*"\*\|ADDRESS"/,

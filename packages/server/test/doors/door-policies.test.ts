@@ -49,7 +49,7 @@ test("a new gate suspends an earlier change that it cannot enforce", async (cont
   const { put, service, configuration, http, log } = await serve(context, {});
   await put("api", { definition: { limits: PERMITS } });
   const gate = { policy: "api", key: ["address" as const], cost: 2, trustedHops: 0 };
-  service.reload({ configuration: { ...configuration, gates: { web: gate } } });
+  await service.reload({ configuration: { ...configuration, gates: { web: gate } } });
   const headers = { "x-forwarded-for": "192.0.2.1" };
   assert.equal((await http("GET", "/gate/web", undefined, { headers })).status, 429);
   assert.match(JSON.stringify(log.lines), /is not in force.*a proxy can neither/);

@@ -180,7 +180,7 @@ test("a reload that removes the plan of an override made at run time reports it"
   const { admin, service, configuration } = await serve(context);
   const { id } = await admin.override({ key: "a", plan: "pro" });
   const api = { limits: configuration.policies.api!.limits };
-  service.reload({ configuration: { ...configuration, policies: { api } } });
+  await service.reload({ configuration: { ...configuration, policies: { api } } });
   assert.match(
     (await admin.status()).nodes[0]!.problems.join(),
     RegExp(`change ${id} is not in force.*plan`),

@@ -15,7 +15,7 @@ import { compilePolicy } from "../policy/compile-policy.ts";
 import { countedKey } from "../policy/counted-key.ts";
 import { couldAdmit, type LimitSet } from "../policy/limit-set.ts";
 import { memoize } from "../policy/memoize.ts";
-import { limitsWith, type Overrides } from "../policy/overrides.ts";
+import type { Overrides } from "../policy/overrides.ts";
 import { createChooser, type Plans } from "../policy/plans.ts";
 import {
   CANDIDATE,
@@ -92,7 +92,7 @@ export class PolicyEntries {
     });
     const store = storeOf(coordination);
     const sets = [limits, ...Array.from(plans.values(), ({ assigned }) => assigned)];
-    for (const one of overrides?.all ?? []) if (one.kind === "limits") sets.push(one.limits);
+    for (const set of overrides?.sets.values() ?? []) sets.push(set);
     const choose = coordination === "gossip" ? refuseChoice : createChooser(limits, plans);
     const tried = candidate === undefined ? [] : [candidate];
     const entryOf = (own: LimitSet[], others: LimitSet[], before?: LimiterPolicy) => {
@@ -207,7 +207,7 @@ export class PolicyEntries {
     const msUntil = (instantUs: number) => Math.ceil((instantUs - nowUs) / 1_000);
     const retryIn = () => msUntil(overrides!.admitsFrom(key, found, cost, chosen));
     if (found.kind === "limits") {
-      const limits = limitsWith(found, chosen);
+      const limits = overrides!.limitsOf(found, chosen);
       const retryMs = couldAdmit(limits, cost) ? Number.POSITIVE_INFINITY : retryIn();
       const laterMs = Number.isFinite(retryMs) ? retryMs : undefined;
       return { limits, fixed: undefined, override: found.key, laterMs };

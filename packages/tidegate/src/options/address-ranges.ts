@@ -47,6 +47,19 @@ export class AddressRanges<Entry> {
     return true;
   }
 
+  delete(range: string): void {
+    const { address, length } = parseRange(range)!;
+    /** Returns undefined for a node that has become empty. */
+    const prune = (node: Node<Entry> | undefined, index: number): Node<Entry> | undefined => {
+      if (node === undefined) return undefined;
+      const branch = isSet(address, index) ? "one" : "zero";
+      if (index === length) node.entry = undefined;
+      else node[branch] = prune(node[branch], index + 1);
+      return (node.entry ?? node.one ?? node.zero) === undefined ? undefined : node;
+    };
+    prune(address.length === 2 ? this.#ipv4 : this.#ipv6, 0);
+  }
+
   /** Returns the entry of the smallest range, among those that `accepts` returns true for. */
   find(key: string, accepts?: (entry: Entry) => boolean): Entry | undefined {
     const range = this.#isEmpty ? undefined : parseRange(key);

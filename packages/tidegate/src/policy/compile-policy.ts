@@ -76,10 +76,8 @@ export function compilePolicy(
   if (coordination === "gossip") {
     for (const [plan, { assigned }] of plans)
       requireLeasable(assigned, coordination, path("plans", plan));
-    for (const [index, one] of (overrides?.all ?? []).entries()) {
-      if (one.kind !== "limits") continue;
-      requireLeasable(one.limits, coordination, path("overrides", index, "limits"));
-    }
+    for (const [index, set] of overrides?.sets ?? [])
+      requireLeasable(set, coordination, path("overrides", index, "limits"));
   }
   return compiled;
 }

@@ -14,16 +14,14 @@ interface Pattern<Entry> {
   readonly before: string;
   readonly after: string;
   readonly entry: Entry;
-  /** The next pattern with the same shape and hash. */
-  readonly next: Pattern<Entry> | undefined;
 }
 
 /** All patterns with the same number of characters before the `*` and after it. At most one of them matches a key. */
 interface Shape<Entry> {
   readonly before: number;
   readonly after: number;
-  /** By the hash of both parts. Patterns with the same hash are chained. */
-  readonly patterns: Map<number, Pattern<Entry>>;
+  /** By the hash of both parts. */
+  readonly patterns: Map<number, Pattern<Entry>[]>;
 }
 
 /**
@@ -52,14 +50,20 @@ export class KeyPatterns<Entry> {
    */
   add(field: FieldName, pattern: string, entry: Entry): void {
     validatePattern(field, pattern);
-    const star = pattern.indexOf("*");
     const added = isAddressRange(field, pattern)
       ? this.#ranges.add(pattern, entry)
-      : star < 0
-        ? this.#addExact(pattern, entry)
-        : this.#addPattern(pattern.slice(0, star), pattern.slice(star + 1), entry);
+      : pattern.includes("*")
+        ? this.#setPattern(pattern, entry)
+        : this.#addExact(pattern, entry);
     if (!added) throw optionError(field, "unique among the keys and patterns", pattern);
     this.#size += 1;
+  }
+
+  /** Deletes an entry that was added. */
+  delete(pattern: string): void {
+    if (isAddressRange("key", pattern)) this.#ranges.delete(pattern);
+    else if (!this.#exact.delete(pattern)) this.#setPattern(pattern);
+    this.#size -= 1;
   }
 
   /**
@@ -78,7 +82,7 @@ export class KeyPatterns<Entry> {
   }
 
   /**
-   * Allocates nothing. Hashing slices of the key instead took three to eight times as long for a key without a match
+   * Hashing slices of the key instead took three to eight times as long for a key without a match
    * among 36 shapes, and eighty times as long among a thousand.
    */
   #findPattern(key: string, accepts?: (entry: Entry) => boolean): Entry | undefined {
@@ -86,8 +90,8 @@ export class KeyPatterns<Entry> {
     for (const shape of this.#shapes) {
       // The `*` may be empty, but the parts before and after it must not overlap.
       if (shape.before + shape.after > key.length) continue;
-      let pattern = shape.patterns.get(joinedHash(shape.before, shape.after));
-      while (pattern !== undefined && !fits(pattern, key)) pattern = pattern.next;
+      const same = shape.patterns.get(joinedHash(shape.before, shape.after));
+      const pattern = same && findFit(same, key);
       if (pattern === undefined) continue;
       if (accepts === undefined || accepts(pattern.entry)) return pattern.entry;
       // `accepts` may have searched for another key, which overwrites the hashes.
@@ -102,16 +106,20 @@ export class KeyPatterns<Entry> {
     return true;
   }
 
-  #addPattern(before: string, after: string, entry: Entry): boolean {
-    const { patterns } = this.#shapeOf(before.length, after.length);
+  /** Adds a pattern, or deletes it if there is no entry. Returns false if it was there. */
+  #setPattern(pattern: string, entry?: Entry): boolean {
+    const [before = "", after = ""] = pattern.split("*");
+    const shape = this.#shapeOf(before.length, after.length);
     hashPieces(before + after, before.length, after.length);
     const hash = joinedHash(before.length, after.length);
-    const next = patterns.get(hash);
-    for (let other = next; other !== undefined; other = other.next) {
-      if (other.before === before && other.after === after) return false;
-    }
-    patterns.set(hash, { before, after, entry, next });
-    return true;
+    const same = shape.patterns.get(hash) ?? [];
+    const known = findFit(same, before + after);
+    if (entry !== undefined && known === undefined) same.push({ before, after, entry });
+    if (entry === undefined && known !== undefined) same.splice(same.indexOf(known), 1);
+    if (same.length > 0) shape.patterns.set(hash, same);
+    else shape.patterns.delete(hash);
+    if (shape.patterns.size === 0) this.#shapes.splice(this.#shapes.indexOf(shape), 1);
+    return known === undefined;
   }
 
   /** Returns the shape; adds it if it is new. */
@@ -126,7 +134,7 @@ export class KeyPatterns<Entry> {
       if (order < 0) low = middle + 1;
       else high = middle;
     }
-    const shape = { before, after, patterns: new Map<number, Pattern<Entry>>() };
+    const shape = { before, after, patterns: new Map<number, Pattern<Entry>[]>() };
     this.#shapes.splice(low, 0, shape);
     this.#beforeMax = Math.max(this.#beforeMax, before);
     this.#afterMax = Math.max(this.#afterMax, after);
@@ -134,8 +142,11 @@ export class KeyPatterns<Entry> {
   }
 }
 
-function fits({ before, after }: Pattern<unknown>, key: string): boolean {
-  return key.startsWith(before) && key.endsWith(after);
+function findFit<Entry>(
+  patterns: readonly Pattern<Entry>[],
+  key: string,
+): Pattern<Entry> | undefined {
+  return patterns.find(({ before, after }) => key.startsWith(before) && key.endsWith(after));
 }
 
 /** FNV-1a over code units. Clients send keys but cannot add patterns, so a key made to collide costs one comparison. */

@@ -1,5 +1,5 @@
 // Overrides: other limits for some keys of a policy, by exact key, address range or pattern. The most specific one
-// applies, until it ends. A check costs one look-up, even with ten thousand overrides.
+// applies, until it ends. A check costs one look-up, however many overrides there are.
 
 import type { Limit } from "../algorithms/algorithms.ts";
 import { compileLimits, MAX_LIMITS, validateLimit } from "../algorithms/limits.ts";
@@ -8,18 +8,25 @@ import { type FieldName, pathOf } from "../options/problem.ts";
 import { KeyPatterns } from "./key-patterns.ts";
 import { couldAdmit, createLimitSet, type LimitSet, placesOf, replaceLimits } from "./limit-set.ts";
 import { memoize } from "./memoize.ts";
-import { findPlan, type Plans } from "./plans.ts";
+import { findPlan, jsonOf, type Plans } from "./plans.ts";
 import { type OverrideOptions, readLimits } from "./policy.ts";
 import type { Cost } from "./request.ts";
 
-/** The effect of an override on a key: other limits, or a fixed decision. */
-export type Override = { readonly key: string; readonly untilUs: number } & (
-  | LimitsOverride
-  | { readonly kind: "unlimited" | "blocked" }
-);
+/** An override, whatever its policy is. */
+export interface Override {
+  readonly key: string;
+  readonly untilUs: number;
+  readonly kind: "limits" | "unlimited" | "blocked";
+  /** Has its plan and limits. Overrides with the same effect share it, so that it is compiled once. */
+  readonly effect: OverrideOptions;
+}
+
+/** Overrides as options. With `patterns`, they are those of an OverrideTable, and the list has only its samples. */
+export type OverrideList = readonly OverrideOptions[] & {
+  readonly patterns?: KeyPatterns<Override>;
+};
 
 interface LimitsOverride {
-  readonly kind: "limits";
   /** The limits of a request that chooses none. */
   readonly limits: LimitSet;
   /** Returns the limits of a request that has chosen some. Absent if the choice does not matter. */
@@ -27,8 +34,10 @@ interface LimitsOverride {
 }
 
 export interface Overrides {
-  /** In the order of the options. */
-  readonly all: readonly Override[];
+  /** The different limits in the options, each by the index of its first override. */
+  readonly sets: ReadonlyMap<number, LimitSet>;
+  /** Returns the limits in force under an override. `chosen` are those of the request, or else of the policy. */
+  limitsOf(override: Override, chosen: LimitSet): LimitSet;
   /** Returns the override that applies to a key at `nowUs`; undefined if the policy's own limits apply. */
   find(key: string, nowUs: number): Override | undefined;
   /**
@@ -45,26 +54,35 @@ export interface Overrides {
 export function createOverrides(
   standard: LimitSet,
   plans: Plans,
-  options: readonly OverrideOptions[],
+  options: OverrideList,
 ): Overrides | undefined {
   const path = ["policies", standard.base.name, "overrides"];
   if (!Array.isArray(options)) throw optionError(path, "a list of overrides", options);
   if (options.length === 0) return undefined;
-  const patterns = new KeyPatterns<Override>();
-  const all = Array.from(options, (override, index) => {
+  const own = new KeyPatterns<Override>();
+  const { patterns = own } = options as OverrideList;
+  const compile = memoize((effect: OverrideOptions, field: FieldName) =>
+    readChange(field, effect, standard, plans),
+  );
+  const effects = new Map<string, OverrideOptions>();
+  const sets = new Map<number, LimitSet>();
+  for (const [index, one] of options.entries()) {
     const field = [...path, index];
-    const { key, untilUs, kind } = readOverride(field, override);
-    const ruling: Override =
-      kind === "limits"
-        ? { key, untilUs, ...readChange(field, override, standard, plans) }
-        : { key, untilUs, kind };
-    patterns.add(pathOf(field, "key"), override.key, ruling);
-    return ruling;
-  });
+    const { key, untilUs, kind } = readOverride(field, one);
+    const text = effectText(one);
+    const effect = effects.get(text) ?? one;
+    if (kind === "limits" && effect === one) sets.set(index, compile(one, field).limits);
+    effects.set(text, effect);
+    own.add(pathOf(field, "key"), key, { key, untilUs, kind, effect });
+  }
   let now = 0;
   const holds = ({ untilUs }: Override) => now < untilUs;
   return {
-    all,
+    sets,
+    limitsOf({ effect }, chosen) {
+      const { limits, over } = compile(effect, path);
+      return over === undefined || chosen.choice === "" ? limits : over(chosen);
+    },
     find(key, nowUs) {
       now = nowUs;
       return patterns.find(key, holds);
@@ -74,7 +92,7 @@ export function createOverrides(
         const next = this.find(key, from);
         if (next === undefined) return couldAdmit(chosen, cost) ? from : Number.POSITIVE_INFINITY;
         if (next.kind === "unlimited") return from;
-        if (next.kind === "limits" && couldAdmit(limitsWith(next, chosen), cost)) return from;
+        if (next.kind === "limits" && couldAdmit(this.limitsOf(next, chosen), cost)) return from;
         from = next.untilUs;
       }
       return Number.POSITIVE_INFINITY;
@@ -82,9 +100,9 @@ export function createOverrides(
   };
 }
 
-/** Returns the limits in force under an override. `chosen` are those of the request, or else of the policy. */
-export function limitsWith({ limits, over }: LimitsOverride, chosen: LimitSet): LimitSet {
-  return over === undefined || chosen.choice === "" ? limits : over(chosen);
+/** Returns a text that is equal for overrides with the same plan and limits. */
+export function effectText({ plan = "", limits, only }: OverrideOptions): string {
+  return limits === undefined ? plan : `${plan} ${only} ${jsonOf(limits)}`;
 }
 
 /**
@@ -122,7 +140,7 @@ export function validateOverride(field: FieldName, override: OverrideOptions): v
 
 const OPTIONS = ["key", "plan", "limits", "only", "unlimited", "blocked", "until"];
 
-function readOverride(field: FieldName, override: OverrideOptions) {
+export function readOverride(field: FieldName, override: OverrideOptions) {
   validateOptions(field, override, OPTIONS);
   const { key, plan, limits } = override;
   const untilUs = readUntil(pathOf(field, "until"), override.until);
@@ -150,10 +168,10 @@ function readChange(
 ): LimitsOverride {
   const below =
     plan === undefined ? standard : findPlan(plans, pathOf(field, "plan"), plan).assigned;
-  if (written === undefined) return { kind: "limits", limits: below };
+  if (written === undefined) return { limits: below };
   const path = pathOf(field, "limits");
   const own = readLimits(standard.base.name, path, written);
-  if (only) return { kind: "limits", limits: createLimitSet(standard, own) };
+  if (only) return { limits: createLimitSet(standard, own) };
   const over = (set: LimitSet) => {
     const merged = replaceLimits(set, own.limits);
     if (merged.limits.length <= MAX_LIMITS) return createLimitSet(set, merged);
@@ -165,10 +183,10 @@ function readChange(
       "set only: true, or replace some by name",
     );
   };
-  if (plan !== undefined) return { kind: "limits", limits: over(below) };
+  if (plan !== undefined) return { limits: over(below) };
   for (const { chosen } of plans.values())
     if (chosen.limits.length + own.limits.length > MAX_LIMITS) over(chosen);
-  return { kind: "limits", limits: over(below), over: memoize(over) };
+  return { limits: over(below), over: memoize(over) };
 }
 
 const INSTANT =

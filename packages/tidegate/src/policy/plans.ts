@@ -81,14 +81,18 @@ export function createChooser(standard: LimitSet, plans: Plans): (choice: LimitC
   };
 }
 
+/** Returns limits as JSON; "" if they are so wrong that they have none. */
+export function jsonOf(limits: readonly Limit[]): string {
+  try {
+    return JSON.stringify(limits) ?? "";
+  } catch {
+    return "";
+  }
+}
+
 /** Returns a list of limits as a Policy.choice. */
 function choiceOf(limits: readonly Limit[]): string {
-  let text = "";
-  try {
-    text = JSON.stringify(limits) ?? "";
-  } catch {
-    // The check below names the field.
-  }
+  const text = jsonOf(limits);
   if (text.startsWith("[") && text.length <= MAX_LIST_LENGTH && !/[^ -~]/.test(text)) return text;
   compileLimits(limits);
   throw optionError("limits", `at most ${MAX_LIST_LENGTH} ASCII characters as JSON`, limits);

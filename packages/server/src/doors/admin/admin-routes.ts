@@ -17,9 +17,10 @@ import {
 } from "../../node/control/definitions.ts";
 import {
   type Authorship,
-  applyEdit,
+  changesOf,
   type Edit,
   listChanges,
+  showChange,
   undoOf,
 } from "../../node/control/edits.ts";
 import { readDenialId } from "../../node/denial-ids.ts";
@@ -205,7 +206,16 @@ function listPolicies(call: AdminCall): PolicyList | string {
   if (format === "json")
     return { revision, policies: names.map((name) => showPolicy(policies, name, nowOf(call))) };
   if (format !== "yaml") throw requestError("format", '"json" or "yaml"', format);
-  const all = names.map((name) => [name, defineWithOverrides(policies.byName.get(name)!.options)]);
+  const all = names.map((name) => {
+    const { definition, overrides } = policies.byName.get(name)!;
+    return [
+      name,
+      defineWithOverrides({
+        ...definition,
+        overrides: Array.from(overrides.entries(), ({ options }) => options),
+      }),
+    ];
+  });
   const file = new Document(
     { policies: Object.fromEntries(all) },
     { aliasDuplicateObjects: false },
@@ -280,7 +290,7 @@ async function reset(call: EditCall, { key }: FieldsOf<typeof keyRequest>) {
 function undo(call: EditCall) {
   const { by } = call;
   return record(call, (log) => {
-    const found = log.changes.find(({ id }) => id === call.name);
+    const found = log.find(call.name);
     if (found === undefined) {
       throw new ProblemError(
         "not-found",
@@ -298,8 +308,10 @@ async function record(
   editOf: (log: ChangeLog) => Edit & Authorship,
 ): Promise<ChangeEntry> {
   const { changes, policies } = call.node.control;
-  const next = await changes.update((log) => applyEdit(log, editOf(log), policies, nowOf(call)));
-  return listChanges({ ...next, changes: next.changes.slice(-1) })[0]!;
+  const [stored] = await changes.update((log) =>
+    changesOf(log, [editOf(log)], policies, nowOf(call)),
+  );
+  return showChange(changes.log, changes.log.find(stored!.id) ?? stored!);
 }
 
 function requireRight({ caller }: AdminCall, policy: string): string {

@@ -3,18 +3,43 @@
 
 import type { ClaimLog } from "tidegate-quota";
 
-/** A text with its digest. */
-export interface Version {
-  readonly digest: string;
-  readonly text: string;
+/** Digests are sums modulo this number. */
+export const DIGEST_RANGE = 2 ** 48;
+/** A page of changes ends after this size. It takes about 2 ms to read. */
+export const PAGE_BYTES = 2 ** 17;
+
+/** The state of a copy of the log of changes, as in ChangeLog. `secret` is "" if there is no such copy. */
+export interface LogHead {
+  readonly digest: number;
+  readonly secret: string;
+  readonly compactedAt: string;
+}
+
+export interface LogPage extends LogHead {
+  /** Changes as JSON, in the order of their arrival at the copy. */
+  readonly texts: readonly string[];
+  /** The start of the next page. Positions may shift; the digest then shows that changes were skipped. */
+  readonly position: number;
+  readonly isLast: boolean;
+}
+
+/** A change: its part in the digest, and its JSON. */
+export type LogEntry = readonly [weight: number, text: string];
+
+export interface LogWrite {
+  /** Compare and swap: nothing is written unless the copy has this digest. It then gets the rest of this head. */
+  readonly head?: LogHead;
+  readonly added: readonly LogEntry[];
+  readonly removed: readonly LogEntry[];
 }
 
 /** A copy of the log of changes. */
 export interface LogReplica {
-  /** Returns the digest of the copy, "" for none, and also its text if the digest is not `known`. */
-  read(known: string): Promise<{ readonly digest: string; readonly text?: string | undefined }>;
-  /** Compare and swap: stores `next` if the copy still has the digest `expected`. */
-  swap(expected: string, next: Version): Promise<boolean>;
+  readonly name: string;
+  /** Returns the changes after a position; none if the copy has the digest `known`. */
+  read(known: number, after: number): Promise<LogPage>;
+  /** Returns false if the copy has another digest than `write.head`. */
+  write(write: LogWrite): Promise<boolean>;
 }
 
 /** This node, as the others use it. */

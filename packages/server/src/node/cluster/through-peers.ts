@@ -8,7 +8,7 @@ import { messageOf } from "tidegate/validation";
 import type { ClaimLog, ClaimPage } from "tidegate-quota";
 import { drawBytes } from "../../base/random.ts";
 import type { Timers } from "../../base/timers.ts";
-import type { Cluster, LogReplica, OwnNode, Version } from "./cluster.ts";
+import type { Cluster, LogReplica, LogWrite, OwnNode } from "./cluster.ts";
 
 export interface ThroughPeersOptions {
   readonly transport: Pick<HttpTransport, "address" | "request" | "serve">;
@@ -19,8 +19,8 @@ export interface ThroughPeersOptions {
 }
 
 type Request =
-  | { readonly kind: "read"; readonly known: string }
-  | { readonly kind: "swap"; readonly expected: string; readonly next: Version }
+  | { readonly kind: "read"; readonly known: number; readonly after: number }
+  | { readonly kind: "write"; readonly write: LogWrite }
   | { readonly kind: "claims"; readonly text: string; readonly after: number }
   | { readonly kind: "report" };
 
@@ -58,8 +58,9 @@ export function throughPeers(node: OwnNode, options: ThroughPeersOptions): Clust
     }
   }
   const replicaOf = (address: string): LogReplica => ({
-    read: (known) => ask(address, { kind: "read", known }),
-    swap: (expected, next) => ask(address, { kind: "swap", expected, next }),
+    name: address,
+    read: (known, after) => ask(address, { kind: "read", known, after }),
+    write: (write) => ask(address, { kind: "write", write }),
   });
   const addressesOf = (state: Peer["state"]) =>
     peers()
@@ -114,8 +115,8 @@ function primaryClaims(
 }
 
 function answer(node: OwnNode, request: Request): Promise<unknown> {
-  if (request.kind === "read") return node.replica.read(request.known);
-  if (request.kind === "swap") return node.replica.swap(request.expected, request.next);
+  if (request.kind === "read") return node.replica.read(request.known, request.after);
+  if (request.kind === "write") return node.replica.write(request.write);
   if (request.kind === "claims") return node.claims(request.text, request.after);
   return node.report();
 }

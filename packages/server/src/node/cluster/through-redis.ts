@@ -5,7 +5,16 @@ import type { RedisCommands } from "tidegate/redis";
 import { messageOf } from "tidegate/validation";
 import { type ClaimPage, PAGE_ENTRIES, RETENTION_MS } from "tidegate-quota";
 import { type Timers, within } from "../../base/timers.ts";
-import { type Cluster, type LogReplica, type OwnNode, POLL_MS, type Version } from "./cluster.ts";
+import {
+  type Cluster,
+  DIGEST_RANGE,
+  type LogPage,
+  type LogReplica,
+  type LogWrite,
+  type OwnNode,
+  PAGE_BYTES,
+  POLL_MS,
+} from "./cluster.ts";
 
 /** The longest wait for a connection. */
 const WAIT_MS = 1_000;
@@ -17,16 +26,48 @@ const WATCH_TTL_MS = 30_000;
 /** A node without a heartbeat stays on the list for this long. */
 const NODE_TTL_MS = 60_000;
 
-/** Scripts, so that a proxy reads the log on the server of its digest, on which SWAP has written it. */
-const READ = "return redis.call('MGET', unpack(KEYS))";
-const EXISTS = "return redis.call('EXISTS', KEYS[2])";
+/**
+ * The log is a head, and a sorted set of changes by position. Redis may evict either: the other then counts as no log.
+ * Both are read by a script, so that a proxy finds them on one server.
+ */
+const HEAD = `
+local head = redis.call('HMGET', KEYS[1], 'digest', 'position', 'count', 'secret', 'compactedAt')
+local isLost = tonumber(head[3]) ~= redis.call('ZCARD', KEYS[2])
+if isLost then head = { 0, 0, 0, '', '' } end
+local digest, position = tonumber(head[1]), tonumber(head[2])`;
 
-/** Redis may evict the log and keep its digest. A digest alone counts as no log. */
-const SWAP = `
-local digest = redis.call('EXISTS', KEYS[2]) == 1 and redis.call('MGET', KEYS[1])[1] or ''
-if digest ~= ARGV[1] then return 0 end
-redis.call('SET', KEYS[2], ARGV[3])
-redis.call('SET', KEYS[1], ARGV[2])
+const READ = `${HEAD}
+local texts, bytes, at = {}, 0, position
+if not isLost and digest ~= tonumber(ARGV[1]) then
+  local found = redis.call('ZRANGEBYSCORE', KEYS[2], '(' .. ARGV[2], '+inf', 'WITHSCORES', 'LIMIT', 0, 500)
+  for i = 1, #found, 2 do
+    texts[#texts + 1], bytes = found[i], bytes + #found[i]
+    if bytes >= ${PAGE_BYTES} or #texts == 500 then
+      at = tonumber(found[i + 1])
+      break
+    end
+  end
+end
+return { string.format('%.0f', digest), head[4], head[5], at, position, texts }`;
+
+/** Arguments: the expected digest or "", the rest of the head, the number of changes to add, and the entries. */
+const WRITE = `${HEAD}
+if ARGV[1] ~= '' then
+  if digest ~= tonumber(ARGV[1]) then return 0 end
+  head[4], head[5] = ARGV[2], ARGV[3] > head[5] and ARGV[3] or head[5]
+end
+if isLost then redis.call('DEL', KEYS[2]) end
+for i = 5, #ARGV, 2 do
+  if i < 5 + 2 * ARGV[4] then
+    position = position + 1
+    digest = digest + ARGV[i] * redis.call('ZADD', KEYS[2], 'NX', position, ARGV[i + 1])
+  else
+    digest = digest - ARGV[i] * redis.call('ZREM', KEYS[2], ARGV[i + 1])
+  end
+  digest = digest % ${DIGEST_RANGE}
+end
+redis.call('HSET', KEYS[1], 'digest', string.format('%.0f', digest), 'position', position,
+  'count', redis.call('ZCARD', KEYS[2]), 'secret', head[4], 'compactedAt', head[5])
 return 1`;
 
 const HEARTBEAT = `
@@ -57,6 +98,7 @@ return page`;
 type Texts = (string | null)[];
 
 export class ThroughRedis implements Cluster, LogReplica {
+  readonly name = "Redis";
   readonly #redis: RedisCommands;
   readonly #prefix: string;
   readonly #node: OwnNode;
@@ -77,22 +119,50 @@ export class ThroughRedis implements Cluster, LogReplica {
 
   next(): undefined {}
 
-  async read(known: string): ReturnType<LogReplica["read"]> {
-    const keys = [this.#key("digest"), this.#key("changes")];
-    const [[current, watched], exists] = await Promise.all([
-      this.#get("digest", "watched"),
-      this.#send("EVAL", EXISTS, 2, ...keys),
+  async read(known: number, after: number): Promise<LogPage> {
+    const [[watched], [digest, secret, compactedAt, position, last, texts]] = await Promise.all([
+      this.#get("watched"),
+      this.#send<[string, string, string, number, number, string[]]>(
+        "EVAL",
+        READ,
+        2,
+        ...this.#logKeys(),
+        known,
+        after,
+      ),
     ]);
     // If this fails, the other nodes show this one as silent.
     this.#announce(watched !== null).catch(() => undefined);
-    if (current === known && exists === 1) return { digest: known };
-    const [digest, text] = await this.#send<Texts>("EVAL", READ, 2, ...keys);
-    return { digest: (text && digest) ?? "", text: text ?? undefined };
+    return {
+      digest: Number(digest),
+      secret,
+      compactedAt,
+      texts,
+      position,
+      isLast: position === last,
+    };
   }
 
-  async swap(expected: string, { digest, text }: Version): Promise<boolean> {
-    const keys = [this.#key("digest"), this.#key("changes")];
-    return (await this.#send("EVAL", SWAP, 2, ...keys, expected, digest, text)) === 1;
+  async write({ head, added, removed }: LogWrite): Promise<boolean> {
+    const { digest = "", secret = "", compactedAt = "" } = head ?? {};
+    const entries = [...added, ...removed].flat();
+    return (
+      (await this.#send(
+        "EVAL",
+        WRITE,
+        2,
+        ...this.#logKeys(),
+        digest,
+        secret,
+        compactedAt,
+        added.length,
+        ...entries,
+      )) === 1
+    );
+  }
+
+  #logKeys(): string[] {
+    return [this.#key("head"), this.#key("log")];
   }
 
   async reports(): ReturnType<Cluster["reports"]> {

@@ -1,8 +1,11 @@
-// The log of changes made at run time, as a value. Two logs can be merged in any order with the same result. So every
-// copy, in Redis, in a file or on a peer, can restore every other.
+// The log of changes made at run time: a set, in which the last change of each target counts. Logs are merged by their
+// union, in any order. So every copy, in Redis, in a file or on a peer, can restore every other.
 
+import { hash } from "node:crypto";
 import { canonicalKey } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
+import type { Steps } from "../../base/timers.ts";
+import { DIGEST_RANGE, type LogEntry, type LogPage, PAGE_BYTES } from "../cluster/cluster.ts";
 import type { ChangeEntry, OverrideDefinition } from "../resources.ts";
 
 export interface Change extends Omit<ChangeEntry, "canUndo" | "conflict"> {
@@ -15,34 +18,147 @@ export interface Change extends Omit<ChangeEntry, "canUndo" | "conflict"> {
   readonly fileDigest?: string | undefined;
 }
 
-export interface ChangeLog {
-  readonly format: 1;
-  /** A time and random characters, to encrypt the ids of denials. The oldest secret wins a merge. */
-  readonly secret: string;
-  /** Up to this time, the log has only the changes that are still in force. */
-  readonly compactedAt: string;
-  /** By time, then by id. */
-  readonly changes: readonly Change[];
-}
-
 /** The policy, override or key that a change is about. */
 export type ChangeTarget = Pick<Change, "kind" | "policy" | "key">;
 
-/** Bounds of the history. Older changes stay while they are in force. */
-export const MAX_HISTORY = 1_000;
-const MAX_HISTORY_LENGTH = 1_048_576;
+export class ChangeLog {
+  /** A time and random characters, to encrypt the ids of denials. The oldest secret wins a merge. */
+  secret: string;
+  /** Up to this time, the log has only the changes that were still in force then. */
+  compactedAt = "";
+  revision = 0;
+  /** The sum of the weights of all changes. */
+  digest = 0;
+  /** The size of all changes, as JSON. */
+  bytes = 0;
+  /** In the order of their arrival. */
+  changes: Change[] = [];
+  #lastAt = "";
+  readonly #byId = new Map<string, Change>();
+  /** By policy, and by the name of the target. */
+  readonly #latest = new Map<string, Map<string, Change>>();
+  /** By id: when a change was replaced by an author who had seen it. */
+  readonly #replaced = new Map<string, string>();
 
-export function nameOfTarget({ kind, policy, key = "" }: ChangeTarget): string {
-  return `${kind} ${policy} ${canonicalKey(key)}`;
+  constructor(secret: string) {
+    this.secret = secret;
+  }
+
+  find(id: string): Change | undefined {
+    return this.#byId.get(id);
+  }
+
+  /** Returns the last change of a target. */
+  latest(target: ChangeTarget): Change | undefined {
+    return this.#latest.get(target.policy)?.get(nameOfTarget(target));
+  }
+
+  /** Returns the last change of each target in a policy. */
+  latestIn(policy: string): Iterable<Change> {
+    return this.#latest.get(policy)?.values() ?? [];
+  }
+
+  policies(): Iterable<string> {
+    return this.#latest.keys();
+  }
+
+  /** Whether the author of a later change has seen this one. */
+  isReplaced({ id }: Change): boolean {
+    return this.#replaced.has(id);
+  }
+
+  /** Returns a time after that of all changes, even if the clock of this node is behind. */
+  nextTime(nowMs: number): string {
+    const last = this.#lastAt > this.compactedAt ? this.#lastAt : this.compactedAt;
+    return toIso(Math.max(nowMs, toMs(last || 0) + 1));
+  }
+
+  /** Whether the log neither has a change, nor has dropped it. */
+  lacks({ id, at }: Change): boolean {
+    return at > this.compactedAt && !this.#byId.has(id);
+  }
+
+  /** Adds a change that the log lacks. */
+  add(change: Change): void {
+    const { at, replaces } = change;
+    this.#count(change, 1);
+    this.#byId.set(change.id, change);
+    this.changes.push(change);
+    this.revision = Math.max(this.revision, change.revision);
+    if (at > this.#lastAt) this.#lastAt = at;
+    if (replaces !== undefined) this.#replaced.set(replaces, at);
+    this.#index(change);
+  }
+
+  #index(change: Change): void {
+    const latest = this.#latest.get(change.policy) ?? new Map<string, Change>();
+    const name = nameOfTarget(change);
+    const last = latest.get(name);
+    if (last === undefined || inOrder(change, last) > 0) latest.set(name, change);
+    this.#latest.set(change.policy, latest);
+  }
+
+  /** Drops the changes for which `isOver` returns true. Returns those that were the last of their target. */
+  *drop(isOver: (change: Change) => boolean): Steps<Change[]> {
+    const kept: Change[] = [];
+    const ended: Change[] = [];
+    for (const change of this.changes) {
+      yield;
+      if (!isOver(change)) {
+        kept.push(change);
+        continue;
+      }
+      this.#count(change, -1);
+      this.#byId.delete(change.id);
+      this.#replaced.delete(change.replaces ?? "");
+      if (this.latest(change) !== change) continue;
+      const latest = this.#latest.get(change.policy)!;
+      latest.delete(nameOfTarget(change));
+      if (latest.size === 0) this.#latest.delete(change.policy);
+      ended.push(change);
+    }
+    this.changes = kept;
+    // An earlier change may be the last of its target again.
+    for (const change of ended.length > 0 ? kept : []) {
+      this.#index(change);
+      yield;
+    }
+    return ended;
+  }
+
+  /** Returns the time from which a change is only history, in milliseconds since the epoch. */
+  overAt(change: Change): number {
+    if (this.latest(change) === change) return Math.max(toMs(change.at), endOf(change));
+    return toMs(this.#replaced.get(change.id) ?? change.at);
+  }
+
+  /** Returns the changes after a position, or none if the digest is `known`. */
+  read(known: number, after: number): LogPage {
+    const { digest, secret, compactedAt, changes } = this;
+    const texts: string[] = [];
+    let position = known === digest ? changes.length : Math.min(after, changes.length);
+    for (let bytes = 0; position < changes.length && bytes < PAGE_BYTES; position += 1) {
+      texts.push(JSON.stringify(changes[position]));
+      bytes += texts.at(-1)!.length;
+    }
+    return { digest, secret, compactedAt, texts, position, isLast: position === changes.length };
+  }
+
+  #count(change: Change, sign: 1 | -1): void {
+    this.digest = (this.digest + sign * weightOf(change) + DIGEST_RANGE) % DIGEST_RANGE;
+    this.bytes += sign * sizeOf(change);
+  }
 }
 
-/** Returns the last change of each target, by the name of the target. */
-export function latestChanges({ changes }: Pick<ChangeLog, "changes">): Map<string, Change> {
-  return new Map(changes.map((change) => [nameOfTarget(change), change]));
+function nameOfTarget({ kind, key = "" }: ChangeTarget): string {
+  // Most targets are overrides. Their name needs no memory of its own.
+  return kind === "override" ? canonicalKey(key) : `**${kind} ${canonicalKey(key)}`;
 }
 
-export function revisionOf({ changes }: ChangeLog): number {
-  return changes.reduce((most, { revision }) => Math.max(most, revision), 0);
+/** Orders changes by time. */
+export function inOrder(a: Change, b: Change): number {
+  if (a.at !== b.at) return a.at < b.at ? -1 : 1;
+  return a.revision - b.revision || (a.id < b.id ? -1 : 1);
 }
 
 /** Returns when the last change of a target stops being in force, in milliseconds since the epoch. */
@@ -52,60 +168,34 @@ export function endOf({ kind, isSet, after }: Change): number {
   return until === undefined ? Number.POSITIVE_INFINITY : toMs(until);
 }
 
-/** Adds a change after all others, even if the clock of this node is behind. Drops the oldest history. */
-export function appendChange(
-  log: ChangeLog,
-  draft: Omit<Change, "revision" | "at">,
-  nowMs: number,
-): ChangeLog {
-  const at = toIso(Math.max(nowMs, toMs(log.changes.at(-1)?.at ?? 0) + 1));
-  const changes = [...log.changes, { revision: revisionOf(log) + 1, at, ...draft }];
-  let length = 0;
-  const old = changes.findLast((change, index) => {
-    length += JSON.stringify(change).length;
-    return changes.length - index > MAX_HISTORY || length > MAX_HISTORY_LENGTH;
-  });
-  const compactedAt = later(log.compactedAt, old?.at ?? "");
-  const latest = new Set(latestChanges({ changes }).values());
-  const isKept = (one: Change) => one.at > compactedAt || (latest.has(one) && endOf(one) > nowMs);
-  return { ...log, compactedAt, changes: changes.filter(isKept) };
+export function sizeOf(change: Change): number {
+  return Buffer.byteLength(JSON.stringify(change));
 }
 
-/** Returns the changes of both logs, except for the history that one of them has dropped. */
-export function mergeLogs(a: ChangeLog, b: ChangeLog): ChangeLog {
-  const inA = new Set(a.changes.map(({ id }) => id));
-  const inB = new Set(b.changes.map(({ id }) => id));
-  const changes = [
-    ...a.changes.filter(({ id, at }) => inB.has(id) || at > b.compactedAt),
-    ...b.changes.filter(({ id, at }) => !inA.has(id) && at > a.compactedAt),
-  ];
-  return {
-    format: 1,
-    secret: a.secret < b.secret ? a.secret : b.secret,
-    compactedAt: later(a.compactedAt, b.compactedAt),
-    changes: changes.sort((one, other) => (one.at + one.id < other.at + other.id ? -1 : 1)),
-  };
+/** Returns the part of a change in the digest of a log. */
+export function weightOf({ id }: Change): number {
+  return Number.parseInt(hash("sha1", id).slice(0, 12), 16);
 }
 
-const later = (a: string, b: string) => (a > b ? a : b);
+export function entryOf(change: Change): LogEntry {
+  return [weightOf(change), JSON.stringify(change)];
+}
 
-/** @throws Error if the text is not a log of this format. Its message has no part of the text, which has a secret. */
-export function parseLog(text: string): ChangeLog {
+/** @throws Error if the text is no change. Its message has no part of the text, which may be personal. */
+export function parseChange(text: string): Change {
   try {
-    const log = JSON.parse(text) as ChangeLog;
-    if (log.format === 1 && areTexts(log.secret, log.compactedAt) && log.changes.every(isChange))
-      return log;
+    const change = JSON.parse(text) as Change;
+    if (isChange(change)) return change;
   } catch {
     // The same error as below.
   }
-  throw new Error("the log of changes is damaged, or from a newer version");
+  throw new Error(DAMAGED);
 }
+
+export const DAMAGED = "the log of changes is damaged, or from a newer version";
 
 function isChange({ id, at, kind, policy, key = "", revision, isSet, after }: Change): boolean {
   const hasValue = !isSet || (typeof after === "object" && after !== null);
-  return (
-    areTexts(id, at, kind, policy, key) && toMs(at) > 0 && Number.isInteger(revision) && hasValue
-  );
+  const areTexts = [id, at, kind, policy, key].every((value) => typeof value === "string");
+  return areTexts && toMs(at) > 0 && Number.isInteger(revision) && hasValue;
 }
-
-const areTexts = (...values: unknown[]) => values.every((value) => typeof value === "string");

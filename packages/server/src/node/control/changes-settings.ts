@@ -8,10 +8,10 @@ import { DEFAULT_FILE, type LoadOptions } from "../../config/find-file.ts";
 const file = optional(fileName("the name of a file", { asWritten: false }), {
   description:
     "the file in which this node keeps [changes made at run time](admin.md#where-changes-are-kept)",
-  otherwise: "without Redis: `tidegate.changes.json` beside `tidegate.yaml`",
+  otherwise: "without Redis: `tidegate.changes.jsonl` beside `tidegate.yaml`",
 });
 
-export const changesSchema = { changes: optional(section({ file }, "{ file: changes.json }")) };
+export const changesSchema = { changes: optional(section({ file }, "{ file: changes.jsonl }")) };
 
 export type ChangesSettings = SectionOf<typeof changesSchema>;
 
@@ -20,7 +20,7 @@ export function withChangesFile<Settings extends ChangesSettings & { readonly st
   settings: Settings,
   { file = DEFAULT_FILE, directory }: LoadOptions,
 ): Settings {
-  const beside = settings.store === "memory" && `${file.replace(/\.ya?ml$/, "")}.changes.json`;
+  const beside = settings.store === "memory" && `${file.replace(/\.ya?ml$/, "")}.changes.jsonl`;
   const name = settings.changes?.file?.trim() ?? beside;
   return name ? { ...settings, changes: { file: resolve(directory, name) } } : settings;
 }

@@ -4,8 +4,8 @@ import type { Metric } from "../../telemetry/exposition.ts";
 import type { Logger } from "../../telemetry/logger.ts";
 import type { MetricRegistry } from "../../telemetry/metric-registry.ts";
 import { POLL_MS } from "../cluster/cluster.ts";
-import { readChangeFile } from "./change-file.ts";
-import type { ChangeLog } from "./change-log.ts";
+import { ChangeFile } from "./change-file.ts";
+import type { Change } from "./change-log.ts";
 import { LivePolicies, type LivePoliciesOptions } from "./live-policies.ts";
 import type { PolicyRules } from "./policy-rules.ts";
 import { Problems, TOPICS } from "./problems.ts";
@@ -18,7 +18,7 @@ export interface Control {
   stop(): Promise<void>;
 }
 
-type ControlOptions = Omit<LivePoliciesOptions, "problems"> & {
+type ControlOptions = Omit<LivePoliciesOptions, "problems" | "log"> & {
   readonly logger: Logger;
   readonly metrics: MetricRegistry;
 };
@@ -29,19 +29,22 @@ const MAX_LINES = 20;
 /** @throws TidegateError INVALID_OPTION if the file of changes cannot be read. */
 export async function openControl(options: ControlOptions, rules: PolicyRules): Promise<Control> {
   const { configuration, timers, logger } = options;
-  const file = configuration.changes?.file;
+  const path = configuration.changes?.file;
+  const file = path === undefined ? undefined : new ChangeFile(path);
   const problems = new Problems(logger, timers);
-  const policies = new LivePolicies({ ...options, problems }, rules);
-  options.metrics.add(() => controlMetrics(policies, problems));
   let isStopped = false;
-  const changed = (log: ChangeLog, before: ChangeLog) => {
-    if (!isStopped) applyLog(options, policies, log, before);
+  const changed = async (added: readonly Change[], dropped: readonly Change[]) => {
+    if (isStopped) return;
+    await policies.apply([...added, ...dropped]);
+    report(options, policies, added);
   };
-  const saved = file === undefined ? undefined : await readChangeFile(file);
+  const saved = await file?.read();
   const changes = new SharedLog({ file, timers, problems, changed }, saved);
-  policies.setLog(changes.log);
+  const policies = new LivePolicies({ ...options, problems, log: changes.log }, rules);
+  await policies.setFile(configuration, rules);
+  options.metrics.add(() => controlMetrics(policies, problems));
   if (saved)
-    logger.info({ file, revision: policies.revision }, "applied the saved changes of limits");
+    logger.info({ file: path, revision: policies.revision }, "applied the saved changes of limits");
   const stopExpiry = timers.every(POLL_MS, () => {
     policies.expire();
     problems.expire();
@@ -53,7 +56,7 @@ export async function openControl(options: ControlOptions, rules: PolicyRules): 
     stop() {
       isStopped = true;
       stopExpiry();
-      return changes.stop();
+      return Promise.all([policies.stop(), changes.stop()]).then(() => undefined);
     },
   };
 }
@@ -73,15 +76,12 @@ function* controlMetrics({ revision }: LivePolicies, problems: Problems): Genera
   };
 }
 
-function applyLog(
+/** Logs new changes, and carries out their resets. */
+function report(
   { logger, limiter }: ControlOptions,
   policies: LivePolicies,
-  log: ChangeLog,
-  before: ChangeLog,
+  added: readonly Change[],
 ): void {
-  policies.setLog(log);
-  const known = new Set(before.changes.map(({ id }) => id));
-  const added = log.changes.filter(({ id }) => !known.has(id));
   for (const { kind, policy, key } of added) {
     const options = policies.byName.get(policy)?.options;
     // Shared counts are reset once, by the node that received the request.

@@ -1,23 +1,23 @@
-// Turns the edit of an admin into the next log: checks that it overwrites nobody, and that the result works.
+// Turns the edits of an admin into changes: checks that they overwrite nobody, and that the result works.
 
 import { isDeepStrictEqual } from "node:util";
 import type { PolicyOptions } from "tidegate";
 import { show } from "tidegate/validation";
 import { ProblemError } from "../../base/problem.ts";
 import { drawBytes } from "../../base/random.ts";
+import type { Steps } from "../../base/timers.ts";
 import type { ChangeEntry, Origin, OverrideDefinition, PolicyDefinition } from "../resources.ts";
 import {
-  appendChange,
   type Change,
   type ChangeLog,
   type ChangeTarget,
   endOf,
-  latestChanges,
-  nameOfTarget,
-  revisionOf,
+  inOrder,
+  sizeOf,
 } from "./change-log.ts";
 import { summarizeOverride, summarizePolicy } from "./definitions.ts";
-import { digestOf, type LivePolicies } from "./live-policies.ts";
+import { digestOf } from "./file-policies.ts";
+import type { LivePolicies } from "./live-policies.ts";
 
 export interface Edit extends ChangeTarget {
   /** The new definition; null returns to the file's. */
@@ -31,31 +31,54 @@ export interface Edit extends ChangeTarget {
 
 export type Authorship = Pick<Origin, "author" | "caller" | "reason">;
 
-/** Size of all changes in force. Every change sends them to all nodes. */
-const MAX_IN_FORCE_BYTES = 1_048_576;
+/**
+ * Size of the changes in force, as JSON. One that assigns a plan has about 300 bytes. Blocks have more room, so that
+ * other overrides cannot keep them out.
+ */
+const MAX_IN_FORCE_BYTES = 96 * 2 ** 20;
+const MAX_WITH_BLOCKS_BYTES = 128 * 2 ** 20;
 const MAX_POLICIES = 1_000;
 
-/** @throws ProblemError if the edit conflicts with another, or TidegateError INVALID_OPTION. */
-export function applyEdit(
+/**
+ * Returns the changes for edits of different targets.
+ * @throws ProblemError if an edit conflicts with another, or TidegateError INVALID_OPTION.
+ */
+export function* changesOf(
+  log: ChangeLog,
+  edits: Iterable<Edit & Authorship>,
+  policies: LivePolicies,
+  nowMs: number,
+): Steps<Change[]> {
+  const at = log.nextTime(nowMs);
+  const changes: Change[] = [];
+  for (const edit of edits) {
+    changes.push({
+      revision: log.revision + changes.length + 1,
+      at,
+      ...draftOf(log, edit, policies, nowMs),
+    });
+    if (edit.kind !== "reset") yield* policies.validate(edit, edit.value);
+    yield;
+  }
+  yield* refuseTooMany(log, changes, nowMs);
+  return changes;
+}
+
+function draftOf(
   log: ChangeLog,
   edit: Edit & Authorship,
   policies: LivePolicies,
   nowMs: number,
-): ChangeLog {
+): Omit<Change, "revision" | "at"> {
   const { value, revision: _, ...fields } = edit;
   const id = drawBytes(6).toString("hex");
   const caveat = policies.findCaveat(edit, value);
   const but = caveat === undefined ? "" : `, but ${caveat}`;
   if (edit.kind === "reset") {
     const unchanged = { before: null, after: null, wasSet: false, isSet: false };
-    return appendChange(
-      log,
-      { id, ...unchanged, ...fields, summary: `counts cleared${but}` },
-      nowMs,
-    );
+    return { id, ...unchanged, ...fields, summary: `counts cleared${but}` };
   }
-  const target = nameOfTarget(edit);
-  const last = latestChanges(log).get(target);
+  const last = log.latest(edit);
   const wasSet = last !== undefined && endOf(last) > nowMs;
   const written = policies.inFile(edit.policy, edit.key);
   refuseConflict(log, edit, last, wasSet);
@@ -64,7 +87,7 @@ export function applyEdit(
       written === null ? "does not exist" : "is from the configuration file; edit the file";
     throw new ProblemError("not-found", `${subjectOf(edit)} ${reason}.`);
   }
-  const draft = {
+  return {
     id,
     ...fields,
     summary: summarize(edit, written, policies.byName.get(edit.policy)?.options) + but,
@@ -75,12 +98,6 @@ export function applyEdit(
     isSet: value !== null,
     replaces: last?.id,
   };
-  const next = appendChange(log, draft, nowMs);
-  const others =
-    policies.byName.get(edit.policy)?.changes.filter((one) => nameOfTarget(one) !== target) ?? [];
-  policies.validate(edit.policy, value === null ? others : [...others, next.changes.at(-1)!]);
-  if (value !== null) refuseTooMany(next, nowMs);
-  return next;
 }
 
 /** Returns the edit that undoes a change. */
@@ -91,7 +108,7 @@ export function undoOf(log: ChangeLog, change: Change): Edit {
       "A reset cannot be undone: the counts are gone. Block the key, or lower its limits.";
     throw new ProblemError("conflict", detail);
   }
-  const last = latestChanges(log).get(nameOfTarget(change))!;
+  const last = log.latest(change)!;
   if (!canUndo(change, last)) throw conflict(last, `Undo that change first: ${last.id}.`);
   const value = wasSet ? (before as Change["after"]) : null;
   return {
@@ -99,21 +116,22 @@ export function undoOf(log: ChangeLog, change: Change): Edit {
     policy,
     key,
     value,
-    revision: revisionOf(log),
+    revision: log.revision,
     undoes: id,
   };
 }
 
+/** Returns a change as the API shows it. */
+export function showChange(log: ChangeLog, change: Change): ChangeEntry {
+  const { wasSet, isSet, replaces, fileDigest, ...shown } = change;
+  const last = log.latest(change) ?? change;
+  const conflict = change.kind !== "reset" && change !== last && !log.isReplaced(change);
+  return { ...shown, canUndo: canUndo(change, last), conflict };
+}
+
 /** Returns the changes as the API shows them, newest first. */
 export function listChanges(log: ChangeLog): ChangeEntry[] {
-  const latest = latestChanges(log);
-  const replaced = new Set(log.changes.map(({ replaces }) => replaces));
-  return log.changes.toReversed().map((change) => {
-    const { wasSet, isSet, replaces, fileDigest, ...shown } = change;
-    const last = latest.get(nameOfTarget(change))!;
-    const conflict = change.kind !== "reset" && change !== last && !replaced.has(change.id);
-    return { ...shown, canUndo: canUndo(change, last), conflict };
-  });
+  return log.changes.toSorted((a, b) => inOrder(b, a)).map((change) => showChange(log, change));
 }
 
 /** A change can be undone while its result is in force, also after later changes were undone. */
@@ -131,8 +149,8 @@ function refuseConflict(
   last: Change | undefined,
   isInForce: boolean,
 ): void {
-  if (revision !== undefined && revision > revisionOf(log)) {
-    const detail = `revision must be at most the current one, ${revisionOf(log)}, got ${revision}`;
+  if (revision !== undefined && revision > log.revision) {
+    const detail = `revision must be at most the current one, ${log.revision}, got ${revision}`;
     throw new ProblemError("conflict", detail, "revision");
   }
   if (last === undefined) return;
@@ -150,13 +168,31 @@ function conflict(last: Change, remedy: string): ProblemError {
   return new ProblemError("conflict", detail);
 }
 
-function refuseTooMany(log: ChangeLog, nowMs: number): void {
-  const inForce = [...latestChanges(log).values()].filter((change) => endOf(change) > nowMs);
-  const policies = inForce.filter(({ kind }) => kind === "policy").length;
-  if (policies <= MAX_POLICIES && Buffer.byteLength(JSON.stringify(inForce)) <= MAX_IN_FORCE_BYTES)
-    return;
+function* refuseTooMany(log: ChangeLog, changes: readonly Change[], nowMs: number): Steps {
+  const added = changes.filter(({ isSet }) => isSet);
+  if (added.length === 0) return;
+  const areBlocks = added.every(({ after }) => (after as OverrideDefinition).blocked);
+  const most = areBlocks ? MAX_WITH_BLOCKS_BYTES : MAX_IN_FORCE_BYTES;
+  const sizeInForce = (change: Change | undefined) =>
+    change && endOf(change) > nowMs ? sizeOf(change) : 0;
+  let bytes = 0;
+  for (const change of added) {
+    bytes += sizeOf(change) - sizeInForce(log.latest(change));
+    yield;
+  }
+  // The log also has the history, so only a large one needs a count.
+  for (const change of log.bytes + bytes > most ? log.changes : []) {
+    if (log.latest(change) === change) bytes += sizeInForce(change);
+    yield;
+  }
+  const isPolicy = (policy: string) =>
+    added.some((one) => one.kind === "policy" && one.policy === policy) ||
+    log.latest({ kind: "policy", policy })?.isSet;
+  const names =
+    added[0]!.kind === "policy" ? [...new Set([...log.policies(), added[0]!.policy])] : [];
+  if (bytes <= most && names.filter(isPolicy).length <= MAX_POLICIES) return;
   const detail =
-    `The changes in force may have 1 MiB and ${MAX_POLICIES} policies at most. ` +
+    `The changes in force may have ${most / 2 ** 20} MiB and ${MAX_POLICIES} policies at most. ` +
     "Move them to the configuration file (`tidegate policy export`), and then remove them.";
   throw new ProblemError("conflict", detail);
 }

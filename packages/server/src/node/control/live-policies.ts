@@ -1,26 +1,28 @@
-// The policies in force: those of the file, with the changes made at run time on top.
+// The policies in force: those of the file, with the changes made at run time on top. An override changes in place. A
+// changed policy is built beside the old one, in slices, and then replaces it at once.
 
-import { hash } from "node:crypto";
-import { isDeepStrictEqual } from "node:util";
-import type { CoordinationName, Limiter, OverrideOptions, PolicyOptions } from "tidegate";
-import { canonicalKey, compilePolicy, messageOf, optionError } from "tidegate/validation";
+import type { CoordinationName, Limiter, PolicyOptions } from "tidegate";
+import { canonicalKey, compilePolicy, optionError } from "tidegate/validation";
 import { toMs } from "../../base/dates.ts";
-import type { Timers } from "../../base/timers.ts";
+import { createQueue } from "../../base/queue.ts";
+import { inSlices, type Steps, type Timers } from "../../base/timers.ts";
 import type { PeersSettings } from "../peers/peers-settings.ts";
 import type { LimiterSettings } from "../policy-settings.ts";
 import type { OverrideDefinition, PolicyDefinition } from "../resources.ts";
 import { sayUnusedOptions } from "../store/store-settings.ts";
 import { factsOf, type ServiceTelemetry } from "../traffic/service-telemetry.ts";
-import {
-  type Change,
-  type ChangeLog,
-  type ChangeTarget,
-  endOf,
-  latestChanges,
-  revisionOf,
-} from "./change-log.ts";
+import { type Change, type ChangeLog, type ChangeTarget, endOf } from "./change-log.ts";
 import type { ChangesSettings } from "./changes-settings.ts";
-import { defineOverride, definePolicy, defineWithOverrides } from "./definitions.ts";
+import { definitionIn, digestOf, type FilePolicy, indexPolicy } from "./file-policies.ts";
+import { LivePolicy, type PolicyChecks } from "./live-policy.ts";
+import {
+  type Build,
+  findHidden,
+  note,
+  overriddenKeys,
+  overrideOf,
+  sayRefused,
+} from "./policy-build.ts";
 import { findMisfit, type PolicyRules } from "./policy-rules.ts";
 import type { Problems } from "./problems.ts";
 
@@ -36,6 +38,7 @@ export interface LivePoliciesOptions {
   readonly telemetry: ServiceTelemetry;
   readonly timers: Timers;
   readonly problems: Problems;
+  readonly log: ChangeLog;
 }
 
 /** The policies in force. */
@@ -45,50 +48,25 @@ export interface PolicySet {
   readonly region?: string | undefined;
 }
 
-export interface LivePolicy {
-  readonly options: PolicyOptions;
-  /** The changes that `options` includes. */
-  readonly changes: readonly Change[];
-}
-
-/** The input from which a policy was last built, and the problems with it. */
-interface Build {
-  readonly base: PolicyOptions | undefined;
-  readonly ids: string;
-  readonly problems: readonly string[];
-}
-
 const MAX_PROBLEMS = 20;
 
 export class LivePolicies {
   readonly byName = new Map<string, LivePolicy>();
-  file: ReadonlyMap<string, PolicyOptions>;
   revision = 0;
-  #fileHash: string | undefined;
+  /** Equal on nodes with the same policies in their files. */
+  fileHash = "";
   #inForce: PolicySet | undefined;
   #rules: PolicyRules;
-  #changes: readonly Change[] = [];
   #nextEndMs = Number.POSITIVE_INFINITY;
+  #isStopped = false;
   readonly #builds = new Map<string, Build>();
   readonly #options: LivePoliciesOptions;
+  readonly #queue = createQueue();
 
+  /** Call setFile() next. */
   constructor(options: LivePoliciesOptions, rules: PolicyRules) {
     this.#options = options;
     this.#rules = rules;
-    this.file = new Map(Object.entries(options.configuration.policies));
-    for (const [name, base] of this.file) {
-      this.byName.set(name, { options: base, changes: [] });
-      this.#builds.set(name, { base, ids: "", problems: [] });
-    }
-  }
-
-  /** Equal on nodes with the same policies in their files. */
-  get fileHash(): string {
-    if (this.#fileHash === undefined) {
-      const all = Array.from(this.file, ([name, options]) => [name, defineWithOverrides(options)]);
-      this.#fileHash = hash("sha256", JSON.stringify(all)).slice(0, 8);
-    }
-    return this.#fileHash;
   }
 
   /** The same object until a policy changes. */
@@ -102,49 +80,30 @@ export class LivePolicies {
     return this.#inForce;
   }
 
-  setLog(log: ChangeLog): void {
-    this.revision = revisionOf(log);
-    this.#changes = [...latestChanges(log).values()];
-    this.#apply();
+  /** Follows the log for these targets. */
+  apply(targets: readonly ChangeTarget[]): Promise<unknown> {
+    return this.#run(this.#apply(targets));
   }
 
   /**
    * Replaces the policies of the file, and returns the names of those that differ.
    * @throws TidegateError INVALID_OPTION if one does not fit the running service. Nothing is changed then.
    */
-  setFile(configuration: LimiterSettings, rules: PolicyRules): string[] {
-    const file = new Map(Object.entries(configuration.policies));
-    const { defaultPolicy } = this.#options.configuration;
-    if (defaultPolicy !== undefined && !file.has(defaultPolicy)) {
-      const expected = `kept with the defaultPolicy "${defaultPolicy}" until a restart`;
-      throw optionError("policies", expected, [...file.keys()]);
-    }
-    for (const [name, options] of file) {
-      const old = this.file.get(name);
-      // An unchanged policy keeps its leases and cached denials.
-      if (old && isDeepStrictEqual(defineWithOverrides(old), defineWithOverrides(options)))
-        file.set(name, old);
-      else this.#validateOptions(name, options);
-    }
-    const names = [...new Set([...this.file.keys(), ...file.keys()])];
-    const changed = names.filter((name) => file.get(name) !== this.file.get(name));
-    for (const name of changed) this.#validateForDoors(name, file.get(name), rules);
-    // A change may no longer fit, or fit again, if a door starts or stops using its policy.
-    for (const [name, changes] of Map.groupBy(this.#changes, ({ policy }) => policy)) {
-      const options = () => combine(file.get(name), changes);
-      if (this.#suits(name, options, rules) !== this.#suits(name, options, this.#rules))
-        this.#builds.delete(name);
-    }
-    this.#rules = rules;
-    this.file = file;
-    this.#fileHash = undefined;
-    this.#apply();
-    return changed;
+  async setFile(configuration: LimiterSettings, rules: PolicyRules): Promise<string[]> {
+    return (await this.#run(this.#setFile(configuration.policies, rules))) ?? [];
   }
 
   /** Removes overrides that have ended, so that an override of the file for the same key applies again. */
   expire(): void {
-    if (toMs(this.#options.timers.timestamp()) >= this.#nextEndMs) this.#apply();
+    if (this.#nowMs() < this.#nextEndMs) return;
+    this.#nextEndMs = Number.POSITIVE_INFINITY;
+    this.#run(this.#expire());
+  }
+
+  /** Resolves when no change is being applied. Later ones are ignored. */
+  stop(): Promise<void> {
+    this.#isStopped = true;
+    return this.#queue(async () => undefined);
   }
 
   coordinationOf({ coordination }: Partial<PolicyOptions> = {}): CoordinationName {
@@ -153,19 +112,34 @@ export class LivePolicies {
 
   /** Returns the file's definition of a policy, or of its override for `key`; null if it has none. */
   inFile(policy: string, key: string | undefined): Change["after"] {
-    const options = this.file.get(policy);
-    if (options === undefined) return null;
-    if (key === undefined) return definePolicy(options);
-    const override = overridesOf(options).get(canonicalKey(key));
-    return override === undefined ? null : defineOverride(override);
+    return definitionIn(this.#builds.get(policy)?.file, key);
   }
 
-  /** @throws TidegateError INVALID_OPTION if the policy does not work with these changes. */
-  validate(name: string, changes: readonly Change[], base = this.file.get(name)): void {
-    const options = combine(base, changes);
-    if (options === undefined) return;
-    this.#validateOptions(name, options);
-    this.#validateForDoors(name, options);
+  /** Returns the change that has set the override in force for a key; undefined if it is from the file. */
+  changeOf(policy: string, key: string): Change | undefined {
+    const isFromFile =
+      this.byName.get(policy)?.overrides.get(key) ===
+      this.#builds.get(policy)?.file?.overrides.get(canonicalKey(key));
+    return isFromFile ? undefined : this.#options.log.latest({ kind: "override", policy, key });
+  }
+
+  /** @throws TidegateError INVALID_OPTION if the policy does not work with a new definition; null is the file's. */
+  *validate({ kind, policy: name, key = "" }: ChangeTarget, value: Change["after"]): Steps {
+    const before = this.byName.get(name);
+    if (kind === "override") {
+      if (value !== null) before?.check({ key, ...(value as OverrideDefinition) });
+      return;
+    }
+    const file = this.#builds.get(name)?.file;
+    const definition = (value as PolicyDefinition | null) ?? file?.definition;
+    if (definition === undefined) return;
+    const policy = yield* new LivePolicy(definition, this.#checksOf(name, this.#rules)).addFile(
+      file,
+    );
+    for (const { options } of before?.overrides.entries() ?? []) {
+      if (options !== file?.overrides.get(canonicalKey(options.key))) policy.check(options);
+      yield;
+    }
   }
 
   /** Describes the keys that gates and Envoy build for a policy, if `key` fits none of them. */
@@ -193,17 +167,12 @@ export class LivePolicies {
     return isIgnored ? "the policy has shadow: true, and admits blocked keys too" : undefined;
   }
 
-  #validateForDoors(name: string, options: PolicyOptions | undefined, rules = this.#rules): void {
-    rules.validate({ name, options, coordination: this.coordinationOf(options) });
-  }
-
-  #suits(name: string, options: () => PolicyOptions | undefined, rules: PolicyRules): boolean {
-    try {
-      this.#validateForDoors(name, options(), rules);
-      return true;
-    } catch {
-      return false;
-    }
+  #checksOf(name: string, rules: PolicyRules): PolicyChecks {
+    return {
+      limiter: (options) => this.#validateOptions(name, options),
+      doors: (options) =>
+        rules.validate({ name, options, coordination: this.coordinationOf(options) }),
+    };
   }
 
   #validateOptions(name: string, options: PolicyOptions): void {
@@ -222,124 +191,206 @@ export class LivePolicies {
     compilePolicy(name, options, { coordination, region: configuration.region ?? "" });
   }
 
-  #apply(): void {
-    const nowMs = toMs(this.#options.timers.timestamp());
-    this.#changes = this.#changes.filter((change) => endOf(change) > nowMs);
-    this.#nextEndMs = this.#changes.reduce(
-      (ms, one) => Math.min(ms, endOf(one)),
-      Number.POSITIVE_INFINITY,
-    );
-    const byPolicy = Map.groupBy(this.#changes, ({ policy }) => policy);
-    for (const name of new Set([...this.#builds.keys(), ...this.file.keys(), ...byPolicy.keys()])) {
-      const base = this.file.get(name);
-      const changes = byPolicy.get(name) ?? [];
-      const ids = changes.map(({ id }) => id).join();
-      const last = this.#builds.get(name);
-      if (last?.ids === ids && last.base === base) continue;
-      this.#builds.set(name, { base, ids, problems: this.#build(name, changes) });
-      if (base === undefined && ids === "") this.#builds.delete(name);
-    }
-    const problems = [...this.#builds.values()].flatMap((build) => build.problems);
-    for (const [name, changes] of byPolicy) problems.push(...this.#findUnused(name, changes));
-    this.#options.problems.set("changes", problems.slice(0, MAX_PROBLEMS));
+  #nowMs(): number {
+    return toMs(this.#options.timers.timestamp());
   }
 
-  /** Reports overrides whose policy is gone, or whose keys no gate or Envoy rule of the policy builds. */
-  #findUnused(name: string, changes: readonly Change[]): string[] {
-    const overrides = changes.filter(({ kind }) => kind === "override");
-    if (overrides.length > 0 && !this.byName.has(name))
-      return [
-        `policy ${name} no longer exists, so its blocks and overrides (${overrides.length}) have no effect; ` +
-          "restore it, or find them with `tidegate changes`, set them for its successor, and undo them",
-      ];
-    return overrides.flatMap(({ id, key }) => {
-      const misfit = this.findMisfit(name, key!, true);
-      return misfit === undefined ? [] : `change ${id} has no effect on ${misfit}`;
+  #run<Result>(steps: Steps<Result>): Promise<Result | undefined> {
+    const { timers, problems, log } = this.#options;
+    return this.#queue(async () => {
+      if (this.#isStopped) return undefined;
+      const { revision } = log;
+      const result = await inSlices(steps, timers);
+      this.revision = revision;
+      const all = [...this.#builds.values()].flatMap((build) => [...build.problems.values()]);
+      problems.set("changes", all.slice(0, MAX_PROBLEMS));
+      return result;
     });
   }
 
-  /** Puts a policy in force, without the changes that do not fit this node's file. Returns the problems. */
-  #build(name: string, changes: readonly Change[]): string[] {
-    const problems = changes.flatMap((change) => this.#findHidden(change));
-    const base = this.file.get(name);
-    try {
-      const options = combine(base, changes);
-      if (options !== undefined) this.#validateForDoors(name, options);
-      this.#set(name, changes);
-    } catch {
-      // Overrides do not depend on each other, so each is tried without those of the file.
-      const bare = base && { ...base, overrides: [] };
-      const fits = (change: Change, others: readonly Change[]) => {
-        try {
-          this.validate(name, [...others, change], change.kind === "policy" ? base : bare);
-          return true;
-        } catch (error) {
-          problems.push(`change ${change.id} is not in force; undo it: ${messageOf(error)}`);
-          return false;
-        }
-      };
-      const policy = changes.filter((one) => one.kind === "policy" && fits(one, []));
-      this.#set(name, [
-        ...policy,
-        ...changes.filter((one) => one.kind === "override" && fits(one, policy)),
-      ]);
+  *#apply(targets: readonly ChangeTarget[]): Steps {
+    for (const [name, own] of Map.groupBy(targets, ({ policy }) => policy)) {
+      const build = this.#builds.get(name);
+      if (build?.policy === undefined || own.some(({ kind }) => kind === "policy")) {
+        this.#set(yield* this.#build(name, build?.file, this.#rules));
+        continue;
+      }
+      yield* this.#followKeys(
+        build,
+        own.flatMap(({ kind, key }) => (kind === "override" ? key! : [])),
+      );
     }
-    return problems;
   }
 
-  /** Reports an edit of the file that has no effect, because an older change replaces it. */
-  #findHidden({ kind, policy, key, after, fileDigest, author }: Change): string[] {
-    const written = this.inFile(policy, key);
-    if (digestOf(written) === fileDigest || isDeepStrictEqual(written, after)) return [];
-    const [subject, command] =
-      kind === "policy"
-        ? [`policy ${policy}`, "policy revert"]
-        : [`the override for ${JSON.stringify(key)} in ${policy}`, "override remove"];
-    return [
-      `${subject} was edited in the file, but a change by ${author} replaces it; \`tidegate ${command}\` ends that`,
-    ];
+  *#expire(): Steps {
+    const nowMs = this.#nowMs();
+    for (const build of this.#builds.values()) {
+      const ended: string[] = [];
+      for (const { options, untilUs } of build.policy?.overrides.entries() ?? []) {
+        if (untilUs <= 1_000 * nowMs) ended.push(options.key);
+        else this.#nextEndMs = Math.min(this.#nextEndMs, untilUs / 1_000);
+        yield;
+      }
+      if (build.policy !== undefined)
+        yield* this.#followKeys(build, [...ended, ...build.problems.keys()].filter(Boolean));
+      else if (build.problems.size > 0)
+        this.#set(yield* this.#build(build.name, build.file, build.rules));
+    }
   }
 
-  #set(name: string, changes: readonly Change[]): void {
+  *#setFile(policies: LimiterSettings["policies"], rules: PolicyRules): Steps<string[]> {
+    const { configuration, log } = this.#options;
+    const { defaultPolicy } = configuration;
+    if (defaultPolicy !== undefined && !Object.hasOwn(policies, defaultPolicy)) {
+      const expected = `kept with the defaultPolicy "${defaultPolicy}" until a restart`;
+      throw optionError("policies", expected, Object.keys(policies));
+    }
+    const changed: string[] = [];
+    const builds: Build[] = [];
+    for (const name of new Set([
+      ...Object.keys(policies),
+      ...this.#builds.keys(),
+      ...log.policies(),
+    ])) {
+      const old = this.#builds.get(name);
+      const file = Object.hasOwn(policies, name) ? yield* indexPolicy(policies[name]!) : undefined;
+      const isSame = file?.digest === old?.file?.digest;
+      if (!isSame) changed.push(name);
+      if (!isSame && file === undefined)
+        rules.validate({ name, options: undefined, coordination: this.coordinationOf() });
+      // A change may no longer fit, or fit again, if a door starts or stops using its policy.
+      const isKept =
+        isSame &&
+        old?.policy !== undefined &&
+        old.problems.size === 0 &&
+        this.#suits(name, old.policy, rules);
+      builds.push(isKept ? { ...old, rules } : yield* this.#build(name, file, rules, !isSame));
+      yield;
+    }
+    this.#rules = rules;
+    // Removals last, and without a pause after them: the doors use these policies until this returns.
+    for (const build of builds.filter(({ policy }) => policy !== undefined)) {
+      // An unchanged policy keeps its leases and cached denials.
+      const isKept = build.policy === this.byName.get(build.name);
+      build.policy!.useChecks(this.#checksOf(build.name, rules));
+      this.#set(build);
+      if (isKept) yield* this.#followKeys(build, overriddenKeys(log.latestIn(build.name)));
+      yield;
+    }
+    for (const build of builds) if (build.policy === undefined) this.#set(build);
+    this.fileHash = digestOf(
+      builds.flatMap(({ name, file }) => (file ? name + file.digest : [])).join(),
+    )!;
+    return changed;
+  }
+
+  #suits(name: string, policy: LivePolicy, rules: PolicyRules): boolean {
+    try {
+      this.#checksOf(name, rules).doors(policy.options);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
+  /**
+   * Builds a policy, without the changes that do not fit this node's file.
+   * @throws TidegateError INVALID_OPTION if the file is new, and does not fit the running service.
+   */
+  *#build(
+    name: string,
+    file: FilePolicy | undefined,
+    rules: PolicyRules,
+    isNew = false,
+  ): Steps<Build> {
+    const { log } = this.#options;
+    const build: Build = { name, file, rules, policy: undefined, problems: new Map() };
+    const checks = this.#checksOf(name, rules);
+    // The file's own policy has passed the doors before, unless it is new.
+    const ofFile = () =>
+      new LivePolicy(file!.definition, isNew ? checks : { ...checks, doors() {} }).addFile(file);
+    const written = isNew && file ? yield* ofFile() : undefined;
+    const change = log.latest({ kind: "policy", policy: name });
+    try {
+      if (change?.isSet)
+        build.policy = yield* new LivePolicy(
+          change.after as PolicyDefinition,
+          checks,
+          change,
+        ).addFile(file);
+      note(build, "", change?.isSet ? findHidden(change, file) : undefined);
+    } catch (error) {
+      note(build, "", sayRefused(change!, error));
+    }
+    if (file !== undefined) build.policy ??= written ?? (yield* ofFile());
+    build.policy?.useChecks(checks);
+    // Overrides of the file may have ended.
+    if (file?.overrides.size) this.#nextEndMs = 0;
+    if (build.policy !== undefined)
+      yield* this.#followKeys(build, overriddenKeys(log.latestIn(name)));
+    else yield* this.#reportOrphans(build);
+    return build;
+  }
+
+  *#reportOrphans(build: Build): Steps {
+    const nowMs = this.#nowMs();
+    let count = 0;
+    for (const change of this.#options.log.latestIn(build.name)) {
+      if (change.kind === "override" && this.#isInForce(change, nowMs)) count += 1;
+      yield;
+    }
+    const problem =
+      `policy ${build.name} no longer exists, so its blocks and overrides (${count}) have no effect; ` +
+      "restore it, or find them with `tidegate changes`, set them for its successor, and undo them";
+    if (count > 0) note(build, "**", problem);
+  }
+
+  /** Gives each key the override of its last change, or else that of the file. */
+  *#followKeys(build: Build, keys: Iterable<string>): Steps {
+    const { name, file } = build;
+    const policy = build.policy!;
+    const nowMs = this.#nowMs();
+    for (const key of keys) {
+      const { options } = policy;
+      const change = this.#options.log.latest({ kind: "override", policy: name, key });
+      const canonical = canonicalKey(key);
+      note(build, canonical, undefined);
+      const override =
+        (change && this.#isInForce(change, nowMs) && overrideOf(build, change)) ||
+        file?.overrides.get(canonical);
+      const endMs = toMs(override?.until ?? Number.POSITIVE_INFINITY);
+      policy.overrides.set(key, endMs > nowMs ? override : undefined);
+      if (endMs > nowMs) this.#nextEndMs = Math.min(this.#nextEndMs, endMs);
+      // The limiter uses the table already, and must know its units before the next request.
+      if (policy.options !== options && policy === this.byName.get(name))
+        this.#publish(name, policy);
+      yield;
+    }
+  }
+
+  #isInForce(change: Change, nowMs: number): boolean {
+    const endMs = endOf(change);
+    if (endMs > nowMs) this.#nextEndMs = Math.min(this.#nextEndMs, endMs);
+    return endMs > nowMs;
+  }
+
+  #set(build: Build): void {
+    const { name, file, policy, problems } = build;
+    if (policy !== this.byName.get(name)) this.#publish(name, policy);
+    if (file ?? policy ?? problems.size) this.#builds.set(name, build);
+    else this.#builds.delete(name);
+  }
+
+  #publish(name: string, policy: LivePolicy | undefined): void {
     const { limiter, telemetry } = this.#options;
-    const options = combine(this.file.get(name), changes);
+    const options = policy?.options;
     if (options === undefined) {
       if (this.byName.delete(name)) limiter.deletePolicy(name);
     } else {
       limiter.setPolicy(name, options);
-      this.byName.set(name, { options, changes });
+      this.byName.set(name, policy!);
     }
     this.#inForce = undefined;
     telemetry.setPolicy(name, options && factsOf(options, this.coordinationOf(options)));
   }
-}
-
-/** Returns a short hash of a definition; undefined for none. */
-export function digestOf(definition: Change["after"]): string | undefined {
-  return definition === null ? undefined : hash("sha256", JSON.stringify(definition)).slice(0, 8);
-}
-
-const indexes = new WeakMap<PolicyOptions, ReadonlyMap<string, OverrideOptions>>();
-
-/** Returns the overrides of a policy by their canonical keys. Cached, because each change in force looks one up. */
-function overridesOf(options: PolicyOptions): ReadonlyMap<string, OverrideOptions> {
-  const index =
-    indexes.get(options) ?? new Map(options.overrides?.map((one) => [canonicalKey(one.key), one]));
-  indexes.set(options, index);
-  return index;
-}
-
-/** Returns a policy with its changes; undefined if neither the file nor a change defines it. */
-function combine(
-  base: PolicyOptions | undefined,
-  changes: readonly Change[],
-): PolicyOptions | undefined {
-  const own = changes.find(({ kind }) => kind === "policy");
-  const options = own === undefined ? base : (own.after as PolicyDefinition);
-  const added = changes.flatMap(({ kind, key, after }): OverrideOptions | [] => {
-    return kind === "override" ? { key: key!, ...(after as OverrideDefinition) } : [];
-  });
-  const byKey = new Map(base && overridesOf(base));
-  for (const one of added) byKey.set(canonicalKey(one.key), one);
-  return options && { ...options, overrides: [...byKey.values()] };
 }

@@ -1,48 +1,69 @@
-// This node's copy of the log of changes. It follows the primary copy, and writes back changes that the primary lacks,
-// for example after a restart of Redis.
+// This node's copy of the log of changes. It reads the new changes of the primary copy. If their digests still differ,
+// for example after a restart of Redis, it compares all changes, and writes back those that the primary lacks.
 
-import { hash } from "node:crypto";
 import { messageOf } from "tidegate/validation";
+import { toIso, toMs } from "../../base/dates.ts";
 import { ProblemError } from "../../base/problem.ts";
+import { createQueue } from "../../base/queue.ts";
 import { drawBytes } from "../../base/random.ts";
-import type { Timers } from "../../base/timers.ts";
+import { inSlices, type Steps, type Timers } from "../../base/timers.ts";
 import { withoutOverlap } from "../../base/without-overlap.ts";
-import { type Cluster, type LogReplica, POLL_MS, type Version } from "../cluster/cluster.ts";
-import { writeChangeFile } from "./change-file.ts";
-import { type ChangeLog, mergeLogs, parseLog } from "./change-log.ts";
+import {
+  type Cluster,
+  DIGEST_RANGE,
+  type LogEntry,
+  type LogHead,
+  type LogPage,
+  type LogReplica,
+  type LogWrite,
+  PAGE_BYTES,
+  POLL_MS,
+} from "../cluster/cluster.ts";
+import type { ChangeFile } from "./change-file.ts";
+import { type Change, ChangeLog, entryOf, parseChange, sizeOf, weightOf } from "./change-log.ts";
 import type { Problems } from "./problems.ts";
 
 export interface SharedLogOptions {
   /** Undefined if this node keeps no file. */
-  readonly file: string | undefined;
+  readonly file: ChangeFile | undefined;
   readonly timers: Timers;
   readonly problems: Problems;
-  readonly changed: (log: ChangeLog, before: ChangeLog) => void;
+  /** Gets the changes that were added, and those that were dropped as the last of their target. Never rejects. */
+  readonly changed: (added: readonly Change[], dropped: readonly Change[]) => Promise<void>;
+  /** Most bytes of changes that are no longer in force. Beyond it, the older half is dropped. */
+  readonly historyBytes?: number;
 }
 
+/** About 50,000 changes. */
+const HISTORY_BYTES = 2 ** 24;
 const ANTI_ENTROPY_MS = 1_000;
 /** Shorter failures are no problem: a peer restarts, or Redis fails over. */
 const PATIENCE_MS = 5_000;
 /** An attempt fails only if that of another node succeeds. */
 const MAX_ATTEMPTS = 50;
+/** More copies than there are peers. */
+const MAX_CURSORS = 4_096;
 
 export class SharedLog implements LogReplica {
-  log: ChangeLog;
-  #version: Version;
-  #savedDigest: string;
+  readonly name = "";
+  readonly log: ChangeLog;
   #cluster: Cluster | undefined;
   #syncedAtMs: number;
   #stops: (() => void)[] = [];
+  /** The size of the log at which its history may have outgrown its bound. */
+  #compactAtBytes = 0;
+  /** By the name of a copy: how far it has been read, and both digests after the last read. */
+  readonly #cursors = new Map<string, { position: number; digests: string }>();
   readonly #options: SharedLogOptions;
-  readonly #updates = createQueue();
+  readonly #withPrimary = createQueue();
+  /** For all that changes the log or the file. */
   readonly #writes = createQueue();
 
   /** @param saved the log from the file. */
   constructor(options: SharedLogOptions, saved?: ChangeLog) {
-    const secret = `${options.timers.timestamp()} ${drawBytes(32).toString("base64url")}`;
-    this.log = saved ?? { format: 1, secret, compactedAt: "", changes: [] };
-    this.#version = versionOf(this.log);
-    this.#savedDigest = this.#version.digest;
+    this.log =
+      saved ??
+      new ChangeLog(`${options.timers.timestamp()} ${drawBytes(32).toString("base64url")}`);
     this.#syncedAtMs = options.timers.now();
     this.#options = options;
   }
@@ -65,7 +86,8 @@ export class SharedLog implements LogReplica {
 
   /** Exchanges changes with the other copies now. Never rejects. */
   async catchUp(): Promise<void> {
-    await Promise.all([this.#followPrimary(), this.#repair()]);
+    await this.#followPrimary();
+    await this.#repair();
   }
 
   /** Resolves when the file is written. */
@@ -75,21 +97,26 @@ export class SharedLog implements LogReplica {
   }
 
   /**
-   * Stores a changed log in the primary, and returns it. If another node was faster, calls `change` again.
-   * @throws ProblemError if the primary does not answer, or the error of `change`.
+   * Stores changes in the primary, all or none, applies them, and returns them. If another node was faster, calls
+   * `changesOf` again.
+   * @throws ProblemError if the primary does not answer, or the error of `changesOf`.
    */
-  update(change: (log: ChangeLog) => ChangeLog): Promise<ChangeLog> {
-    return this.#updates(async () => {
+  update(changesOf: (log: ChangeLog) => Steps<Change[]>): Promise<Change[]> {
+    return this.#withPrimary(async () => {
       for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
         // After a failure, another peer is the primary.
-        const { primary, digest } = await this.#readPrimary()
-          .catch(() => this.#readPrimary())
+        const primary = await this.#syncPrimary()
+          .catch(() => this.#syncPrimary())
           .catch(refuse("Nothing was changed"));
-        const next = change(this.log);
+        const head = this.#head();
+        const changes = await this.#run(changesOf(this.log));
+        if (changes.length === 0) return changes;
+        const added = await this.#run(entriesOf(changes));
         const outcome = primary === this ? "Nothing was changed" : UNCERTAIN;
-        if (!(await primary.swap(digest, versionOf(next)).catch(refuse(outcome)))) continue;
-        await this.#adopt(next);
-        return next;
+        if (!(await primary.write({ head, added, removed: [] }).catch(refuse(outcome)))) continue;
+        await this.#merge(changes);
+        await this.#saveOrReport();
+        return changes;
       }
       throw new ProblemError(
         "overloaded",
@@ -98,17 +125,23 @@ export class SharedLog implements LogReplica {
     });
   }
 
-  async read(known: string): ReturnType<LogReplica["read"]> {
-    return known === this.#version.digest ? { digest: known } : this.#version;
+  /** It waits for writes, so that a page has the changes of its digest. */
+  read(known: number, after: number): Promise<LogPage> {
+    return this.#writes(async () => this.log.read(known, after));
   }
 
-  swap(expected: string, next: Version): Promise<boolean> {
+  write({ head, added, removed }: LogWrite): Promise<boolean> {
     return this.#writes(async () => {
-      if (expected !== this.#version.digest) return false;
-      const log = mergeLogs(this.log, parseLog(next.text));
-      await this.#save(log, versionOf(log));
-      // Not awaited: its write waits for this one.
-      this.#adopt(log);
+      const { log } = this;
+      if (head !== undefined && head.digest !== log.digest) return false;
+      const changes = (await this.#run(parseAll(added.map(([, text]) => text)))).filter((one) =>
+        log.lacks(one),
+      );
+      if (changes.length > 0) await this.#options.file?.save(log, changes);
+      await this.#add(changes);
+      const ids = new Set(removed.map(([, text]) => parseChange(text).id));
+      if (ids.size > 0) await this.#drop(({ id }) => ids.has(id));
+      if (head !== undefined) await this.#adopt(head);
       return true;
     });
   }
@@ -116,7 +149,7 @@ export class SharedLog implements LogReplica {
   async #followPrimary(): Promise<void> {
     const { timers, problems } = this.#options;
     try {
-      await this.#sync(this.#cluster!.primary());
+      await this.#withPrimary(async () => this.#compact(await this.#syncPrimary()));
       this.#syncedAtMs = timers.now();
       problems.set("sync", []);
     } catch (error) {
@@ -129,56 +162,141 @@ export class SharedLog implements LogReplica {
   /** Reaches peers that have another primary, and retries a failed write of the file. */
   async #repair(): Promise<void> {
     const replica = this.#cluster!.next();
-    if (replica !== undefined) await this.#sync(replica).catch(() => undefined);
+    if (replica !== undefined) await this.#sync(replica, false).catch(() => undefined);
     await this.#saveOrReport();
   }
 
-  async #sync(replica: LogReplica): Promise<void> {
-    const digest = await this.#pull(replica);
-    if (digest !== this.#version.digest) await replica.swap(digest, this.#version);
-  }
-
-  async #readPrimary(): Promise<{ primary: LogReplica; digest: string }> {
+  async #syncPrimary(): Promise<LogReplica> {
     if (this.#cluster === undefined) throw new Error("the service is starting");
     const primary = this.#cluster.primary();
-    return { primary, digest: await this.#pull(primary) };
+    if (primary !== this) await this.#sync(primary, true);
+    return primary;
   }
 
-  /** Adds the changes of a copy to this one, and returns the digest of that copy. */
-  async #pull(replica: LogReplica): Promise<string> {
-    const { digest, text } = await replica.read(this.#version.digest);
-    if (digest === "" && this.log.changes.length > 0)
+  async #sync(replica: LogReplica, isPrimary: boolean): Promise<void> {
+    const { log } = this;
+    const before = this.#cursors.get(replica.name);
+    let page = await this.#pull(replica, log.digest, before?.position ?? 0);
+    if (page.secret === "" && log.changes.length > 0)
       this.#options.problems.recur("lost", "", LOST);
-    if (text !== undefined) this.#adopt(parseLog(text));
-    return digest;
+    const digests = `${log.digest} ${page.digest}`;
+    // Another peer may only be behind its primary.
+    if (log.digest !== page.digest && (isPrimary || digests === before?.digests))
+      page = await this.#compare(replica);
+    if (this.#cursors.size >= MAX_CURSORS) this.#cursors.clear();
+    this.#cursors.set(replica.name, { position: page.position, digests });
+    if (page.secret !== log.secret || page.compactedAt !== log.compactedAt)
+      await replica.write({ head: this.#head(), added: [], removed: [] });
   }
 
-  /** Applies the changes at once, and resolves when they are in the file. */
-  #adopt(other: ChangeLog): Promise<void> {
-    const before = this.log;
-    const log = mergeLogs(before, other);
-    const version = versionOf(log);
-    if (version.digest !== this.#version.digest) {
-      this.log = log;
-      this.#version = version;
-      this.#options.changed(log, before);
+  /** Adds the changes of a copy after a position, and then its head. Returns the last page. */
+  async #pull(
+    replica: LogReplica,
+    known: number,
+    after: number,
+    visit?: (change: Change) => void,
+  ): Promise<LogPage> {
+    let page = await replica.read(known, after);
+    for (;;) {
+      const changes = await this.#run(parseAll(page.texts));
+      await this.#merge(changes);
+      if (visit !== undefined) changes.forEach(visit);
+      if (page.isLast) break;
+      page = await replica.read(known, page.position);
     }
-    return this.#saveOrReport();
+    // A cursor may skip changes, and a later `compactedAt` would shut them out for good.
+    await this.#writes(() =>
+      this.#adopt(page.digest === this.log.digest ? page : { ...page, compactedAt: "" }),
+    );
+    return page;
+  }
+
+  /** Makes a copy and this one equal. It costs time for all changes. Returns the last page of the copy. */
+  async #compare(replica: LogReplica): Promise<LogPage> {
+    const { log } = this;
+    const theirs = new Set<string>();
+    const stale: Change[] = [];
+    let digest = 0;
+    const page = await this.#pull(replica, -1, 0, (change) => {
+      theirs.add(change.id);
+      digest = (digest + weightOf(change)) % DIGEST_RANGE;
+      if (log.find(change.id) === undefined) stale.push(change);
+    });
+    // The copy was compacted or replaced meanwhile. The next attempt starts again.
+    if (digest !== page.digest) return page;
+    await this.#writes(async () => {
+      if (page.compactedAt !== "")
+        await this.#drop(({ id, at }) => at <= page.compactedAt && !theirs.has(id));
+      await this.#adopt(page);
+    });
+    for (const changes of pagesOf(stale.filter(({ at }) => at <= log.compactedAt)))
+      await replica.write({ added: [], removed: changes });
+    for (const changes of pagesOf(log.changes.filter(({ id }) => !theirs.has(id))))
+      await replica.write({ added: changes, removed: [] });
+    return page;
+  }
+
+  /** Drops the older half of the history if it is too large. The others follow the head of the primary. */
+  async #compact(primary: LogReplica): Promise<void> {
+    const { log } = this;
+    const { historyBytes = HISTORY_BYTES, timers } = this.#options;
+    if (log.bytes < Math.max(this.#compactAtBytes, historyBytes)) return;
+    const head = this.#head();
+    const history = await this.#run(historyOf(log, toMs(timers.timestamp())));
+    let bytes = [...history.values()].reduce((sum, size) => sum + size, 0);
+    this.#compactAtBytes = log.bytes + historyBytes / 16;
+    if (bytes <= historyBytes) return;
+    const last = Float64Array.from(history.keys())
+      .sort()
+      .find((ms) => {
+        bytes -= history.get(ms)!;
+        return bytes <= historyBytes / 2;
+      })!;
+    const next = { ...head, compactedAt: toIso(last) };
+    this.#compactAtBytes = 0;
+    if (await primary.write({ head: next, added: [], removed: [] }))
+      await this.#writes(() => this.#adopt(next));
+  }
+
+  #head(): LogHead {
+    const { digest, secret, compactedAt } = this.log;
+    return { digest, secret, compactedAt };
+  }
+
+  #merge(changes: readonly Change[]): Promise<void> {
+    return this.#writes(() => this.#add(changes));
+  }
+
+  async #add(changes: readonly Change[]): Promise<void> {
+    const added = await this.#run(addAll(this.log, changes));
+    if (added.length > 0) await this.#options.changed(added, []);
+  }
+
+  async #drop(isOver: (change: Change) => boolean): Promise<void> {
+    const dropped = await this.#run(this.log.drop(isOver));
+    if (dropped.length > 0) await this.#options.changed([], dropped);
+  }
+
+  /** @param head its `compactedAt` must be that of a copy whose changes this one has. */
+  async #adopt({ secret, compactedAt }: LogHead): Promise<void> {
+    const { log } = this;
+    if (secret !== "" && secret < log.secret) log.secret = secret;
+    if (compactedAt <= log.compactedAt) return;
+    log.compactedAt = compactedAt;
+    const ms = toMs(compactedAt);
+    await this.#drop((change) => log.overAt(change) <= ms);
   }
 
   #saveOrReport(): Promise<void> {
-    const { problems } = this.#options;
-    return this.#writes(() => this.#save(this.log, this.#version)).then(
+    const { problems, file } = this.#options;
+    return this.#writes(async () => file?.save(this.log)).then(
       () => problems.set("save", []),
       (error: unknown) => problems.set("save", [messageOf(error)]),
     );
   }
 
-  async #save({ changes }: ChangeLog, { digest, text }: Version): Promise<void> {
-    const { file } = this.#options;
-    if (file === undefined || changes.length === 0 || digest === this.#savedDigest) return;
-    await writeChangeFile(file, text);
-    this.#savedDigest = digest;
+  #run<Result>(steps: Steps<Result>): Promise<Result> {
+    return inSlices(steps, this.#options.timers);
   }
 }
 
@@ -193,17 +311,51 @@ function refuse(outcome: string): (error: unknown) => never {
   };
 }
 
-function versionOf(log: ChangeLog): Version {
-  const text = JSON.stringify(log);
-  return { text, digest: hash("sha256", text, "base64url") };
+function* mapSteps<Item, Result>(
+  items: readonly Item[],
+  map: (item: Item) => Result,
+): Steps<Result[]> {
+  const results: Result[] = [];
+  for (const item of items) {
+    results.push(map(item));
+    yield;
+  }
+  return results;
 }
 
-/** Returns a function that runs tasks one after another. */
-function createQueue(): <Result>(task: () => Promise<Result>) => Promise<Result> {
-  let last: Promise<unknown> = Promise.resolve();
-  return (task) => {
-    const result = last.then(task);
-    last = result.catch(() => undefined);
-    return result;
-  };
+const entriesOf = (changes: readonly Change[]) => mapSteps(changes, entryOf);
+const parseAll = (texts: readonly string[]) => mapSteps(texts, parseChange);
+
+/** Adds the changes that a log lacks, and returns them. */
+function* addAll(log: ChangeLog, changes: readonly Change[]): Steps<Change[]> {
+  const added: Change[] = [];
+  for (const change of changes) {
+    if (!log.lacks(change)) continue;
+    log.add(change);
+    added.push(change);
+    yield;
+  }
+  return added;
+}
+
+/** Returns the bytes of the changes that are no longer in force, by the millisecond since which they are history. */
+function* historyOf(log: ChangeLog, nowMs: number): Steps<Map<number, number>> {
+  const history = new Map<number, number>();
+  for (const change of log.changes) {
+    const ms = log.overAt(change);
+    if (ms <= nowMs) history.set(ms, (history.get(ms) ?? 0) + sizeOf(change));
+    yield;
+  }
+  return history;
+}
+
+function* pagesOf(changes: readonly Change[]): Generator<LogEntry[]> {
+  for (let index = 0; index < changes.length; ) {
+    const page: LogEntry[] = [];
+    for (let bytes = 0; index < changes.length && bytes < PAGE_BYTES; index += 1) {
+      page.push(entryOf(changes[index]!));
+      bytes += page.at(-1)![1].length;
+    }
+    yield page;
+  }
 }

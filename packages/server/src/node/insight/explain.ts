@@ -22,17 +22,11 @@ export async function explain(
 ): Promise<Explanation> {
   const { policies } = node.control;
   const { revision, fileHash } = policies;
-  const { options, changes } = policies.byName.get(request.policy)!;
+  const { options, overrides } = policies.byName.get(request.policy)!;
   const decision = await node.limiter.peek(request);
   const { override: pattern, plan, ownLimits, candidate } = decision;
-  const applied = options.overrides?.find(({ key }) => key === pattern);
-  const override =
-    applied &&
-    showOverride(
-      applied,
-      { name: request.policy, options },
-      changes.find(({ key }) => key === pattern),
-    );
+  const applied = pattern === undefined ? undefined : overrides.get(pattern);
+  const override = applied && showOverride(policies, request.policy, applied);
   const isFixed = Boolean(applied?.unlimited || applied?.blocked);
   const below = (plan === undefined ? ownLimits : options.plans?.[plan]) ?? options.limits;
   const limits = writtenLimits(request.policy, below, applied ?? { key: request.key });

@@ -1,8 +1,7 @@
 // The policies in force, as the admin API shows them.
 
-import type { Limit, OverrideOptions, PolicyOptions } from "tidegate";
+import type { Limit, OverrideOptions } from "tidegate";
 import { compileLimits, hasTrait } from "tidegate/validation";
-import { toMs } from "../../base/dates.ts";
 import type { Change } from "../control/change-log.ts";
 import {
   defineOverride,
@@ -14,9 +13,8 @@ import type { LivePolicies } from "../control/live-policies.ts";
 import type { Origin, OverrideEntry, PolicyEntry } from "../resources.ts";
 
 export function showPolicy(policies: LivePolicies, name: string, nowMs: number): PolicyEntry {
-  const { options, changes } = policies.byName.get(name)!;
-  const { limits, plans, candidate, overrides = [] } = options;
-  const byKey = new Map(changes.map((change) => [change.key, change]));
+  const { options, change, overrides } = policies.byName.get(name)!;
+  const { limits, plans, candidate } = options;
   return {
     name,
     coordination: policies.coordinationOf(options),
@@ -28,23 +26,23 @@ export function showPolicy(policies: LivePolicies, name: string, nowMs: number):
     candidateSummary: candidate && summarizeLimits(candidate),
     rate: rateOf(limits),
     candidateRate: candidate && rateOf(candidate),
-    origin: originOf(byKey.get(undefined)),
-    overrides: overrides
-      .filter(({ until }) => until === undefined || toMs(until) > nowMs)
-      .map((override) => showOverride(override, { name, options }, byKey.get(override.key))),
+    origin: originOf(change),
+    overrides: [...overrides.entries()]
+      .filter(({ untilUs }) => untilUs > 1_000 * nowMs)
+      .map((one) => showOverride(policies, name, one.options)),
   };
 }
 
 export function showOverride(
+  policies: LivePolicies,
+  name: string,
   override: OverrideOptions,
-  { name, options }: { readonly name: string; readonly options: PolicyOptions },
-  change: Change | undefined,
 ): OverrideEntry {
   return {
     key: override.key,
     ...defineOverride(override),
-    summary: summarizeOverride(override, name, options),
-    origin: originOf(change),
+    summary: summarizeOverride(override, name, policies.byName.get(name)?.definition),
+    origin: originOf(policies.changeOf(name, override.key)),
   };
 }
 

@@ -156,7 +156,7 @@ test("the export is a valid file with the same policies", async (context) => {
 });
 
 test("changes survive a restart, and a damaged file stops the start", async (context) => {
-  const changesFile = join(temporaryDirectory(context), "changes.json");
+  const changesFile = join(temporaryDirectory(context), "changes.jsonl");
   const first = await startNode(context, { changes: { file: changesFile } });
   assert.equal(existsSync(changesFile), false);
   await first.override({ key: "a", blocked: true });
@@ -173,7 +173,7 @@ test("changes survive a restart, and a damaged file stops the start", async (con
 
 test("a change that cannot be saved is refused", async (context) => {
   const node = await startNode(context, {
-    changes: { file: join(temporaryDirectory(context), "missing", "changes.json") },
+    changes: { file: join(temporaryDirectory(context), "missing", "changes.jsonl") },
   });
   await assert.rejects(
     node.override({ key: "a", blocked: true }),

@@ -136,7 +136,7 @@ test("while Redis is away, changes stay and new ones are refused; an empty Redis
   const empty = await startRedis({ port: redis.port });
   context.after(() => empty.stop());
   await eventually(async () =>
-    assert.match((await empty.client.get("tidegate:{admin}:changes"))!, /blocked/),
+    assert.match((await empty.client.zrange("tidegate:{admin}:log", "0", "-1")).join(), /blocked/),
   );
   await node.service.drain();
   assert.ok(await isBlocked(await startNode(context, { policies, store: empty.url }), "a"));
@@ -147,7 +147,7 @@ test("if Redis evicts the log or its digest, a node writes it back and reports i
 }, async (context) => {
   const redis = await startRedis();
   context.after(() => redis.stop());
-  const keys = ["tidegate:{admin}:changes", "tidegate:{admin}:digest"];
+  const keys = ["tidegate:{admin}:log", "tidegate:{admin}:head"];
   for (const key of keys) {
     const node = await startNode(context, { policies, store: redis.url });
     await node.override({ key, blocked: true });

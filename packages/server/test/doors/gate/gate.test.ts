@@ -147,7 +147,7 @@ test("a reload replaces the gates", async (context) => {
   const configuration = accepted(
     await load(`${FILE}gates: { new: { policy: api, key: [header:X-User, address] } }`),
   );
-  service.reload({ configuration });
+  await service.reload({ configuration });
   assert.deepEqual([(await ask("new")).status, (await ask("web")).status], [200, 404]);
   assert.doesNotMatch(JSON.stringify(log.lines), /gates was changed/);
   assert.deepEqual(gateDoor.describe!(configuration).Gates, [

@@ -94,13 +94,13 @@ test("commands need the rights of a token, until it is revoked", async (context)
   ] as const) {
     assert.match(await call(line), reply, line);
   }
-  service.reload({ configuration: accepted(await load(`${FILE}access: { callers: {} }`)) });
+  await service.reload({ configuration: accepted(await load(`${FILE}access: { callers: {} }`)) });
   assert.match(await call("TIDEGATE.CHECK api a"), /NOAUTH.*revoked/);
 });
 
 test("a reload may not remove the policy of CL.THROTTLE", async (context) => {
   const { service, log } = await startResp(context, { resp: { throttlePolicy: "login" } });
-  service.reload({ configuration: accepted(await load(FILE)) });
+  await service.reload({ configuration: accepted(await load(FILE)) });
   assert.match(JSON.stringify(log.lines), /not applied.*throttlePolicy/);
 });
 

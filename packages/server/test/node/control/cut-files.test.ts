@@ -119,7 +119,7 @@ for (const end of ["the file has settled", "SIGHUP"]) {
     const applyNext = (stepMs: number) =>
       eventually(() => {
         timers.advance(stepMs);
-        service.reload(loads.shift() ?? assert.fail("nothing was loaded"));
+        return service.reload(loads.shift() ?? assert.fail("nothing was loaded"));
       });
     context.after(follower.stop);
     const headers = { "x-forwarded-for": "192.0.2.1" };

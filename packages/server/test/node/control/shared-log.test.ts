@@ -1,36 +1,79 @@
-// Peers on a network that the test cuts.
+// Copies of the log: peers on a network that the test cuts, nodes on a Redis that loses its data, and files.
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { appendFile, rm, stat } from "node:fs/promises";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
 import fc from "fast-check";
+import { connectRedis } from "tidegate/redis";
+import { startRedis } from "../../../../../test/support/redis-server.ts";
 import { sized } from "../../../../../test/support/size.ts";
+import { singleNode } from "../../../src/node/cluster/cluster.ts";
 import { throughPeers } from "../../../src/node/cluster/through-peers.ts";
-import {
-  appendChange,
-  type ChangeLog,
-  MAX_HISTORY,
-  mergeLogs,
-} from "../../../src/node/control/change-log.ts";
+import { ThroughRedis } from "../../../src/node/cluster/through-redis.ts";
+import { ChangeFile } from "../../../src/node/control/change-file.ts";
+import { type Change, type ChangeLog, inOrder } from "../../../src/node/control/change-log.ts";
 import { listChanges } from "../../../src/node/control/edits.ts";
 import { Problems } from "../../../src/node/control/problems.ts";
 import { SharedLog } from "../../../src/node/control/shared-log.ts";
+import { temporaryDirectory } from "../../doors/admin/support.ts";
 import { createLogLines, createManualTimers } from "../../service-support.ts";
 
 let lastId = 0;
-function add(log: ChangeLog, key: string, { isSet = true, nowMs = 1_000 } = {}): ChangeLog {
-  lastId += 1;
-  const origin = { id: String(lastId), author: "", caller: "", reason: "", summary: "" };
-  const values = { before: null, after: isSet ? { blocked: true } : null, wasSet: false, isSet };
-  return appendChange(log, { kind: "override", policy: "api", key, ...origin, ...values }, nowMs);
+let lastMs = 1_000;
+
+/** Returns an update that blocks keys, or removes their blocks. */
+function edit(keys: Iterable<string>, isSet = true) {
+  return function* (log: ChangeLog) {
+    yield;
+    lastMs += 10;
+    const at = log.nextTime(lastMs);
+    return Array.from(keys, (key, index): Change => {
+      lastId += 1;
+      const target = { kind: "override", policy: "api", key } as const;
+      const origin = { id: String(lastId), author: "", caller: "", reason: "", summary: "", at };
+      const values = {
+        before: null,
+        after: isSet ? { blocked: true } : null,
+        wasSet: false,
+        isSet,
+      };
+      const order = { revision: log.revision + index + 1, replaces: log.latest(target)?.id };
+      return { ...target, ...origin, ...values, ...order };
+    });
+  };
 }
+
+function createLog(file?: ChangeFile, saved?: ChangeLog) {
+  const timers = createManualTimers();
+  const problems = new Problems(createLogLines(), timers);
+  /** Built only from the calls of `changed`, as the policies in force are. */
+  const blocked = new Set<string>();
+  const changed = async (added: readonly Change[], dropped: readonly Change[]) => {
+    for (const change of [...added, ...dropped]) {
+      if (replica.log.latest(change)?.isSet) blocked.add(change.key!);
+      else blocked.delete(change.key!);
+    }
+  };
+  const replica: SharedLog = new SharedLog(
+    { file, timers, problems, changed, historyBytes: 4_000 },
+    saved,
+  );
+  return Object.assign(replica, { blocked });
+}
+
+const keysOf = (log: ChangeLog) =>
+  log.changes
+    .toSorted(inOrder)
+    .map(({ key }) => key)
+    .join("");
 
 function createPeers(secrets = ["s", "s", "s"]) {
   const timers = createManualTimers();
   const handlers: ((bytes: Uint8Array) => Promise<Uint8Array>)[] = [];
   const network = { isCut: (_a: number, _b: number) => false };
   const logs = secrets.map((secret, own) => {
-    const problems = new Problems(createLogLines(), createManualTimers());
-    const replica = new SharedLog({ file: undefined, timers, problems, changed() {} });
+    const replica = createLog();
     const transport = {
       address: String(own),
       serve: (handler: (typeof handlers)[number]) => void handlers.push(handler),
@@ -53,14 +96,14 @@ function createPeers(secrets = ["s", "s", "s"]) {
   });
   const exchange = async () => {
     for (const log of [...logs, ...logs, ...logs]) await log.catchUp();
-    return logs.map(({ log }) => log.changes.map(({ key }) => key).join(""));
+    return logs.map(({ log }) => keysOf(log));
   };
   return { logs, network, exchange };
 }
 
 test("changes through different peers at once get different revisions", async () => {
   const { logs, exchange } = createPeers();
-  await Promise.all(logs.map((log) => log.update((old) => add(old, "a"))));
+  await Promise.all(logs.map((log) => log.update(edit("a"))));
   await exchange();
   for (const { log } of logs)
     assert.deepEqual(
@@ -72,8 +115,8 @@ test("changes through different peers at once get different revisions", async ()
 test("both sides of a partition accept changes, and a replaced one is marked", async () => {
   const { logs, network, exchange } = createPeers();
   network.isCut = (a, b) => a === 0 || b === 0;
-  await logs[0]!.update((log) => add(add(log, "a"), "b"));
-  await logs[2]!.update((log) => add(log, "a", { nowMs: 2_000 }));
+  await logs[0]!.update(edit("ab"));
+  await logs[2]!.update(edit("a"));
   assert.deepEqual(await exchange(), ["ab", "a", "a"]);
   // The nodes 0 and 1 still reach each other only through node 2.
   network.isCut = (a, b) => a + b === 1;
@@ -86,38 +129,141 @@ test("both sides of a partition accept changes, and a replaced one is marked", a
 
 test("a peer with another secret can neither read nor write changes", async () => {
   const { logs, exchange } = createPeers(["s", "other"]);
-  await logs[0]!.update((log) => add(log, "a"));
-  await logs[1]!.update((log) => add(log, "b"));
+  await logs[0]!.update(edit("a"));
+  await logs[1]!.update(edit("b"));
   assert.deepEqual(await exchange(), ["a", "b"]);
 });
 
-const EMPTY: ChangeLog = { format: 1, secret: "s", compactedAt: "", changes: [] };
-
-test("old history is dropped, changes in force stay, and an old copy brings back no removed one", () => {
-  const stale = add(add(EMPTY, "kept"), "removed");
-  let log = add(stale, "removed", { isSet: false });
-  for (let count = 0; count < MAX_HISTORY + 5; count += 1) log = add(log, "busy");
-  assert.deepEqual(
-    [log.changes.length, log.changes[0]!.key, log.changes[1]!.key],
-    [MAX_HISTORY + 1, "kept", "busy"],
-  );
-  assert.deepEqual(mergeLogs(stale, log), log);
+test("old history is dropped, changes in force stay, and an old copy brings back no removed one", async () => {
+  const { logs, network, exchange } = createPeers();
+  await logs[1]!.update(edit("kr"));
+  await exchange();
+  network.isCut = (a, b) => a === 0 || b === 0;
+  await logs[1]!.update(edit("r", false));
+  for (let count = 0; count < 40; count += 1) await logs[1]!.update(edit("b"));
+  assert.match((await exchange()).join(), /^kr,kb{5,15},kb{5,15}$/);
+  network.isCut = () => false;
+  assert.match((await exchange()).join(), /^(kb+),\1,\1$/);
+  for (const { blocked } of logs) assert.deepEqual([...blocked].sort(), ["b", "k"]);
 });
 
-test("logs merge to the same result in any order", () => {
-  const { changes } = [..."abcabcab"].reduce((log, key) => add(log, key), EMPTY);
-  const logs = fc.record({
-    format: fc.constant(1 as const),
-    secret: fc.string(),
-    compactedAt: fc.constantFrom("", ...changes.map(({ at }) => at)),
-    changes: fc.subarray([...changes]),
+const steps = fc.array(
+  fc.record({
+    kind: fc.constantFrom("set", "set", "remove", "remove", "read", "fault"),
+    node: fc.nat(2),
+    keys: fc.uniqueArray(fc.constantFrom(..."abcdefghijkl"), { minLength: 1 }),
+  }),
+  { maxLength: 40, size: "max" },
+);
+
+test("after any partitions, peers have the same changes in force", async () => {
+  const converges = fc.asyncProperty(steps, async (all) => {
+    const { logs, network, exchange } = createPeers();
+    for (const { kind, node, keys } of all) {
+      if (kind === "fault") network.isCut = (a, b) => keys.length < 4 && (a === node || b === node);
+      else if (kind === "read") await logs[node]!.catchUp();
+      // It fails if both other peers are cut off, and this one has not noticed yet.
+      else await logs[node]!.update(edit(keys, kind === "set")).catch(() => undefined);
+    }
+    network.isCut = () => false;
+    for (let round = 0; round < 3; round += 1) await exchange();
+    for (const { log, blocked } of logs) {
+      assert.equal(log.digest, logs[0]!.log.digest);
+      assert.deepEqual(blocked, logs[0]!.blocked);
+    }
   });
-  fc.assert(
-    fc.property(logs, logs, logs, (a, b, c) => {
-      const all = mergeLogs(mergeLogs(a, b), c);
-      assert.deepEqual(mergeLogs(mergeLogs(c, b), a), all);
-      assert.deepEqual(mergeLogs(all, a), all);
-    }),
-    { numRuns: sized(1_000) },
-  );
+  await fc.assert(converges, { numRuns: sized(300) });
+});
+
+async function createNodes(context: TestContext) {
+  const redis = await startRedis();
+  const connection = connectRedis(`redis://127.0.0.1:${redis.port}`);
+  context.after(() => {
+    connection.close?.();
+    return redis.stop();
+  });
+  const send = (...command: string[]) => connection.send("", command, 10_000);
+  await send("PING");
+  const reads = { changes: 0 };
+  const open = () => {
+    const replica = createLog();
+    const node = { name: "", replica, claims: async () => [], report: async () => "" };
+    const cluster = new ThroughRedis(connection, "t", node, createManualTimers());
+    const read = cluster.read.bind(cluster);
+    cluster.read = async (known, after) => {
+      const page = await read(known, after);
+      reads.changes += page.texts.length;
+      return page;
+    };
+    replica.follow(cluster);
+    return replica;
+  };
+  return { send, open, reads };
+}
+
+test("nodes lose no change if Redis loses its head, its changes or both", async (context) => {
+  const { send, open } = await createNodes(context);
+  const keeps = fc.asyncProperty(steps, async (all) => {
+    await send("FLUSHALL");
+    const logs = [open(), open(), open()];
+    const expected = new Set<string>();
+    const exchange = async () => {
+      for (const log of [...logs, ...logs]) await log.catchUp();
+    };
+    for (const { kind, node, keys } of all) {
+      if (kind === "read") await logs[node]!.catchUp();
+      else if (kind === "fault")
+        await send("DEL", ...["t:{admin}:head", "t:{admin}:log"].toSpliced(node, 1));
+      else {
+        await logs[node]!.update(edit(keys, kind === "set"));
+        for (const key of keys) expected[kind === "set" ? "add" : "delete"](key);
+      }
+      // Only a partition makes a node miss a whole half of the history.
+      if (logs.some(({ log }) => log.bytes > 3_000)) await exchange();
+    }
+    await exchange();
+    logs.push(open());
+    await exchange();
+    for (const { blocked } of logs) assert.deepEqual(blocked, expected);
+    assert.equal(await send("ZCARD", "t:{admin}:log"), logs[3]!.log.changes.length);
+  });
+  await fc.assert(keeps, { numRuns: sized(100) });
+});
+
+test("among thousands of changes, a node reads only the new one", async (context) => {
+  const { open, reads } = await createNodes(context);
+  const [writer, reader] = [open(), open()];
+  await writer.update(edit(Array.from({ length: 3_000 }, (_, index) => `${index}`)));
+  for (const log of [writer, reader]) await log.catchUp();
+  assert.equal(reader.blocked.size, 3_000);
+  reads.changes = 0;
+  await writer.update(edit("a"));
+  for (const log of [writer, reader]) await log.catchUp();
+  assert.deepEqual([reads.changes, reader.blocked.has("a")], [1, true]);
+});
+
+test("the file gets a line for a change, survives a cut line, and is written again if it is deleted", async (context) => {
+  const path = join(temporaryDirectory(context), "changes.jsonl");
+  const open = async () => {
+    const file = new ChangeFile(path);
+    const replica = createLog(file, await file.read());
+    replica.follow(
+      singleNode({ name: "", replica, claims: async () => [], report: async () => "" }),
+    );
+    return replica;
+  };
+  const first = await open();
+  await first.update(edit("ab"));
+  const { ino } = await stat(path);
+  await first.update(edit("c"));
+  assert.equal((await stat(path)).ino, ino);
+  await appendFile(path, '{"id":"cut');
+  const second = await open();
+  await second.update(edit("d"));
+  assert.equal(keysOf((await open()).log), "abcd");
+  await rm(path);
+  await second.update(edit("e"));
+  for (let count = 0; count < 40; count += 1) await second.update(edit("e"));
+  await second.catchUp();
+  assert.match(keysOf((await open()).log), /^abcde{5,15}$/);
 });

@@ -177,9 +177,9 @@ test("assignments follow overrides, a reload and shadow mode", async (context) =
   await envoy.gets("bob", "ALLOW_ALL");
   await envoy.gets("zoë", "1000000, 1000000/s");
   await envoy.gets("long".repeat(10_000), "100, 100/s");
-  service.reload({ configuration: await configure(limits(7)) });
+  await service.reload({ configuration: await configure(limits(7)) });
   await envoy.gets("ann", "7, 7/s");
-  service.reload({ configuration: await configure(`${limits(7)}, shadow: true`) });
+  await service.reload({ configuration: await configure(`${limits(7)}, shadow: true`) });
   await envoy.gets("ann", "ALLOW_ALL");
 });
 
@@ -226,7 +226,7 @@ test("a stream needs the right check for its policies, and ends if its token is 
   other.report({ name: "api", user: "ann" });
   assert.equal(await other.ended, status.PERMISSION_DENIED);
   await envoy.gets("ann", "100, 100/s");
-  service.reload({ configuration: await configure(undefined, { access: { callers: {} } }) });
+  await service.reload({ configuration: await configure(undefined, { access: { callers: {} } }) });
   envoy.report({ name: "api", user: "ann" });
   assert.equal(await envoy.ended, status.UNAUTHENTICATED);
 });

@@ -1,0 +1,44 @@
+// The policies of the configuration file, indexed for the changes that replace parts of them.
+
+import { createHash, hash } from "node:crypto";
+import type { OverrideOptions, PolicyOptions } from "tidegate";
+import { canonicalKey } from "tidegate/validation";
+import type { Steps } from "../../base/timers.ts";
+import type { PolicyDefinition } from "../resources.ts";
+import type { Change } from "./change-log.ts";
+import { defineOverride, definePolicy } from "./definitions.ts";
+
+export interface FilePolicy {
+  readonly definition: PolicyDefinition;
+  /** By canonical key. */
+  readonly overrides: ReadonlyMap<string, OverrideOptions>;
+  /** Equal for policies with the same meaning. */
+  readonly digest: string;
+}
+
+export function* indexPolicy(options: PolicyOptions): Steps<FilePolicy> {
+  const definition = definePolicy(options);
+  const overrides = new Map<string, OverrideOptions>();
+  const digest = createHash("sha256").update(JSON.stringify(definition));
+  for (const one of options.overrides ?? []) {
+    overrides.set(canonicalKey(one.key), one);
+    digest.update(JSON.stringify([one.key, defineOverride(one)]));
+    yield;
+  }
+  return { definition, overrides, digest: digest.digest("base64") };
+}
+
+/** Returns the definition of a policy, or of its override for `key`; null if there is none. */
+export function definitionIn(
+  file: FilePolicy | undefined,
+  key: string | undefined,
+): Change["after"] {
+  if (key === undefined) return file?.definition ?? null;
+  const override = file?.overrides.get(canonicalKey(key));
+  return override === undefined ? null : defineOverride(override);
+}
+
+/** Returns a short hash of a definition; undefined for none. */
+export function digestOf(definition: unknown): string | undefined {
+  return definition === null ? undefined : hash("sha256", JSON.stringify(definition)).slice(0, 8);
+}

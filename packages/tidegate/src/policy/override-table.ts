@@ -1,0 +1,106 @@
+// Overrides that change one at a time while a limiter uses them. A change costs the same, however many there are.
+
+import { canonicalKey } from "../options/address-ranges.ts";
+import { KeyPatterns } from "./key-patterns.ts";
+import { effectText, type Override, readOverride } from "./overrides.ts";
+import type { OverrideOptions } from "./policy.ts";
+
+interface TableEntry extends Override {
+  readonly options: OverrideOptions;
+}
+
+/** For each text, the first override that had it, for as long as any has it. */
+class FirstOverrides {
+  readonly byText = new Map<string, { readonly first: OverrideOptions; holders: number }>();
+
+  hold(text: string, first: OverrideOptions): OverrideOptions {
+    const held = this.byText.get(text) ?? { first, holders: 0 };
+    held.holders += 1;
+    this.byText.set(text, held);
+    return held.first;
+  }
+
+  release(text: string): void {
+    const held = this.byText.get(text)!;
+    held.holders -= 1;
+    if (held.holders === 0) this.byText.delete(text);
+  }
+}
+
+/** The overrides of one policy, by key. Check each override with its policy before it is set. */
+export class OverrideTable {
+  readonly #entries = new Map<string, TableEntry>();
+  readonly #patterns = new KeyPatterns<Override>();
+  readonly #effects = new FirstOverrides();
+  readonly #shapes = new FirstOverrides();
+  #option: readonly OverrideOptions[] | undefined;
+
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  /**
+   * The value for a policy's `overrides`, with which the policy follows this table. As a list, it has a sample for each
+   * combination of plan, algorithms and units. If these change, it is a new value, and the policy must be set again.
+   */
+  get option(): readonly OverrideOptions[] {
+    const samples = () =>
+      Array.from(this.#shapes.byText.values(), ({ first }, index) => ({
+        ...first,
+        key: `${index}`,
+      }));
+    this.#option ??= Object.assign(samples(), { patterns: this.#patterns });
+    return this.#option;
+  }
+
+  /** Finds the override for a key or pattern, in any notation. */
+  get(key: string): OverrideOptions | undefined {
+    return this.#entries.get(canonicalKey(key))?.options;
+  }
+
+  /** Returns all overrides, each with its end in microseconds since the epoch. */
+  entries(): IterableIterator<{ readonly options: OverrideOptions; readonly untilUs: number }> {
+    return this.#entries.values();
+  }
+
+  /** Adds or replaces the override for a key; deletes it without `options`. */
+  set(key: string, options: OverrideOptions | undefined): void {
+    const name = canonicalKey(key);
+    const before = this.#entries.get(name);
+    const shapes = this.#shapes.byText;
+    // The new one first, so that an effect that stays is not compiled again.
+    const entry = options && this.#hold(options);
+    if (before !== undefined) {
+      const count = shapes.size;
+      this.#patterns.delete(before.key);
+      this.#effects.release(effectText(before.options));
+      this.#shapes.release(shapeOf(before.options));
+      if (shapes.size < count) this.#option = undefined;
+    }
+    if (entry === undefined) this.#entries.delete(name);
+    else {
+      this.#patterns.add("key", entry.key, entry);
+      this.#entries.set(name, entry);
+    }
+  }
+
+  #hold(options: OverrideOptions): TableEntry {
+    const { key, untilUs, kind } = readOverride([], options);
+    const shape = shapeOf(options);
+    if (!this.#shapes.byText.has(shape)) this.#option = undefined;
+    this.#shapes.hold(shape, options);
+    return {
+      key,
+      untilUs,
+      kind,
+      effect: this.#effects.hold(effectText(options), options),
+      options,
+    };
+  }
+}
+
+/** Returns a text that is equal for overrides that differ only in their key, their end and their numbers. */
+function shapeOf({ plan = "", limits, only }: OverrideOptions): string {
+  if (limits === undefined) return plan;
+  return `${plan} ${only} ${JSON.stringify(limits, ["algorithm", "name", "unit", "soft"])}`;
+}
