@@ -89,8 +89,10 @@ function MAKE.cc()
       if units == 1 then call('ZADD', limit.entries, score(ends), '1:' .. permit)
       else addMember(limit.entries, ends, string.format('%d:', units) .. permit, permit) end
       limit.renewed = true
-      if s[at] == 0 then s[at + 1] = ends else s[at + 1] = min(s[at + 1], ends) end
-      s[at], s[at + 2], s[at + 3] = s[at] + units, max(s[at + 2], ends), max(s[at + 3], limit.window)
+      if s[at] == 0 or ends < s[at + 1] then s[at + 1] = ends end
+      if ends > s[at + 2] then s[at + 2] = ends end
+      if limit.window > s[at + 3] then s[at + 3] = limit.window end
+      s[at] = s[at] + units
     end,
     charge = function() end,
     give = function() end,

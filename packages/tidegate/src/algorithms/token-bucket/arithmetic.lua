@@ -25,18 +25,19 @@ end
 local function pushBucket(limit, s, at, units, ceiling)
   local a, b = s[at], s[at + 1]
   if a < now then a, b = now, 0 end
-  local product = units * limit.part + b % limit.units
-  local part = product % limit.units
-  s[at] = a + units * limit.whole + (product - part) / limit.units
-  s[at + 1] = ceiling * limit.units + part
+  local per = limit.units
+  local product = units * limit.part + b % per
+  local part = product % per
+  s[at], s[at + 1] = a + units * limit.whole + (product - part) / per, ceiling * per + part
 end
 
 function MAKE.tb()
   return {
     width = 2,
     advance = function(limit, s, at)
-      local untilFullUs, b, units = s[at] - now, s[at + 1], limit.units
+      local untilFullUs = s[at] - now
       if untilFullUs < 0 then return end
+      local b, units = s[at + 1], limit.units
       local rest = b % units
       local ceiling = (b - rest) / units
       local product = ceiling * limit.part
@@ -68,19 +69,18 @@ function MAKE.tb()
     end,
     give = function(limit, s, at, units, mark)
       if limit.queues then return end
-      local given = min(units, limit.unitsMax)
+      local given, per, before, b = units < limit.unitsMax and units or limit.unitsMax, limit.units, s[at], s[at + 1]
       local product = given * limit.part
-      local part = product % limit.units
-      local whole = given * limit.whole + (product - part) / limit.units
-      if whole >= mark - now then whole, part = max(mark - now, 0), 0 end
-      local before, borrowed = max(s[at], now), 0
-      if s[at + 1] % limit.units < part then borrowed = 1 end
-      local tat = s[at] - whole - borrowed
+      local part = product % per
+      local whole = given * limit.whole + (product - part) / per
+      if whole >= mark - now then whole, part = mark > now and mark - now or 0, 0 end
+      local borrowed = b % per < part and 1 or 0
+      local tat = before - whole - borrowed
       if tat < now then
         s[at], s[at + 1] = 0, 0
         return before > now and before - now + 1 or 0
       end
-      s[at], s[at + 1] = tat, s[at + 1] + borrowed * limit.units - part
+      s[at], s[at + 1] = tat, b + borrowed * per - part
       return before - tat + (part > 0 and 1 or 0)
     end,
     consumed = function(limit, s, at)
@@ -94,7 +94,7 @@ function MAKE.tb()
     end,
     reset = function(limit, s, at)
       local untilFullUs = s[at] - now
-      if s[at + 1] % limit.units > 0 and untilFullUs >= 0 then return untilFullUs + 1 end
+      if untilFullUs >= 0 and s[at + 1] % limit.units > 0 then return untilFullUs + 1 end
       return untilFullUs
     end,
   }

@@ -147,11 +147,16 @@ export class ScriptBatch {
     const list = this.#listed.length === 0 ? undefined : this.#writeList(keys);
     const args = [String(this.#groups.length)];
     for (const { policy, keys: own } of this.#groups) {
-      args.push(headerOf(policy), capacitiesOf(policy, nowUs), String(own.size));
+      const texts: string[] = [];
+      let isListed = true;
       for (const commands of own.values()) {
-        args.push(textOf(commands.own));
+        texts.push(textOf(commands.own));
         if (commands.isListed) pushEntries(policy, commands.name, keys);
+        else isListed = false;
       }
+      args.push(headerOf(policy), capacitiesOf(policy, nowUs));
+      if (isListed) args.push(String(-own.size));
+      else args.push(String(own.size), ...texts);
     }
     if (list !== undefined) args.push(list);
     return ["EVALSHA", sha, String(keys.length), ...keys, ...args];

@@ -1,17 +1,17 @@
 -- Reads the states of keys of any limits and values, and runs their plain checks.
 
-local sub, find, reply, filled, policies, values, KINDS, readNumbers, freshNumbers, unusedFrom, check, drop, NO_EXTRAS,
-  createExtras, readExtras, countId, blockedFor, choose, noteOf, carryOver, loadHistory = ...
+local sub, reply, filled, policies, values, KINDS, readNumbers, readUsual, freshNumbers, unusedFrom, check, drop,
+  NO_EXTRAS, createExtras, readExtras, countId, blockedFor, choose, noteOf, carryOver, loadHistory = ...
 
 -- By position in KEYS: the policy of each key, and its state once a command may have changed it.
 local policyOf, states = {}, {}
 
-local count = 0
 for _, named in ipairs(policies) do
   local policy = named.general
-  policy.extras = createExtras(policy.choice, true)
+  policy.extras, policy.marks = createExtras(policy.choice, true), {}
   for i, limit in ipairs(policy.limits) do
     policy.kinds[i] = KINDS[limit.kind]
+    policy.marks[i] = policy.ats[i] + (policy.kinds[i].mark or 0)
     policy.hasBucket = policy.hasBucket or limit.kind == 'tb' and not limit.queues
     policy.hasPermits = policy.hasPermits or limit.kind == 'cc'
     policy.hasCounts = policy.hasCounts or limit.kind ~= 'cc'
@@ -19,9 +19,7 @@ for _, named in ipairs(policies) do
       limit.suffix, limit.forKeys = ':' .. countId(policy.limits, i), { __index = limit }
     end
   end
-  for position = count + 1, count + 1 + named.last - named.first do
-    policyOf[position], states[position], count = policy, false, position
-  end
+  for position = #policyOf + 1, named.last do policyOf[position], states[position] = policy, false end
 end
 
 -- Returns the limits of a policy for one key: a log and permits have the name of their Redis key.
@@ -36,40 +34,36 @@ local function limitsFor(policy, key, isLook)
   return limits
 end
 
--- Reads the numbers of a value with extras, or of other rules. Returns the position after them too.
+-- Reads a value with extras, or of other rules, into its state. Returns nil if it is malformed.
 local function readUnusual(state)
   local policy, value, position = state.policy, state.value, readExtras(state)
   if not position then return nil end
   local offset = position + #policy.rules + 1
   local after = offset + 8 * policy.width
   if #value < after - 1 or sub(value, position, offset - 1) ~= policy.rules .. '|' then
-    return carryOver(state, position)
+    state.s, after = carryOver(state, position)
+  else
+    state.s = readNumbers(policy.width, value, offset)
   end
-  return readNumbers(policy.width, value, offset), after
+  if state.s and after <= #value then loadHistory(state, after) end
+  return state.s
 end
 
 -- Reads the state of a key. A missing or foreign value counts as never used.
 local function readState(position, isLook)
   local policy, key, value = policyOf[position], KEYS[position], values[position]
   local limits = policy.hasEntries and limitsFor(policy, key, isLook) or policy.limits
+  local s = value and readUsual(policy, value)
   local state = {
-    policy = policy, key = key, limits = limits, s = false, value = value, before = 0, extras = NO_EXTRAS,
-    history = false,
+    policy = policy, key = key, limits = limits, s = s, value = value, before = s and unusedFrom(policy, s) or 0,
+    extras = s and policy.extras or NO_EXTRAS, history = false,
   }
-  if value then
-    local isUsual, s, after = #value >= policy.length and find(value, policy.header, 1, true) == 1, nil, nil
-    if isUsual then s, after = readNumbers(policy.width, value, policy.offset, policy.numbersFormat), policy.length + 1
-    else s, after = readUnusual(state) end
-    if s then
-      local ends = after <= #value and loadHistory(state, after) or 0
-      if isUsual then
-        local unused = unusedFrom(policy, s)
-        state.extras, state.before = policy.extras, unused > ends and unused or ends
-      end
-      state.s = s
-      return state
-    end
+  if s then
+    local ends = #value > policy.length and loadHistory(state, policy.length + 1) or 0
+    if ends > state.before then state.before = ends end
+    return state
   end
+  if value and readUnusual(state) then return state end
   state.s, state.extras = freshNumbers(policy), NO_EXTRAS
   for i = 1, policy.hasEntries and not isLook and #limits or 0 do
     if limits[i].entries then drop(limits[i].entries) end

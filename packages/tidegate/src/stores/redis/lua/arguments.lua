@@ -8,28 +8,30 @@ for i = 1, tonumber(ARGV[1]) do
   local capacity = tonumber(capacities)
   local policy = capacity and readShortPolicy(rules, capacity)
   if not policy then policy, isShort = { rules = rules }, false end
-  policy.capacities, policy.first, policy.last = capacities, arg + 4, arg + 3 + count
-  arg, keyCount = policy.last, keyCount + count
+  -- `last` is the position of its last key in KEYS, and `shift` leads from a position to the key's commands in ARGV.
+  local shift = count > 0 and arg + 3 - keyCount
+  arg, keyCount = arg + 3 + (shift and count or 0), keyCount + (shift and count or -count)
+  policy.capacities, policy.last, policy.shift = capacities, keyCount, shift
   policies[i] = policy
 end
 -- The list of commands, and the index of the next one.
 local list, listAt = ARGV[arg + 1] and cjson.decode(ARGV[arg + 1]) or { 0 }, 2
 local values = call('MGET', unpack(KEYS, 1, keyCount))
 
--- The next key: its policy, the policy's number, the position of its commands in ARGV, and its position in KEYS.
-local policy, number, at, index = policies[1], 1, policies[1].first, 1
+-- The next key: its policy, the policy's number, and its position in KEYS.
+local policy, number, index = policies[1], 1, 1
 
 -- Runs the commands of all keys from the next one on, until `run` returns false. Then the next level goes on.
 local function runKeys(run)
   while policy do
-    local text = ARGV[at]
-    if text ~= '' and not run(policy, KEYS[index], values[index], text) then return end
-    index, at = index + 1, at + 1
-    if at > policy.last then
-      number = number + 1
-      policy = policies[number]
-      at = policy and policy.first
+    local shift = policy.shift
+    for position = index, shift and policy.last or 0 do
+      local text = ARGV[position + shift]
+      index = position
+      if text ~= '' and not run(policy, KEYS[position], values[position], text) then return end
     end
+    number, index = number + 1, policy.last + 1
+    policy = policies[number]
   end
 end
 

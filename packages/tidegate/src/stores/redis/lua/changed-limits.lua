@@ -139,11 +139,12 @@ end
 -- Returns the layout of earlier rules, as a policy has it, and their empty counts; nil if they are malformed.
 local function layoutOf(rules)
   local counts = readCounts(rules .. '|' .. string.rep('\0', 8 * 64), 1, '')
-  local layout = { counts = counts, limits = {}, kinds = {}, ats = {}, width = 0 }
+  local layout = { counts = counts, limits = {}, marks = {}, width = 0 }
   for i, count in ipairs(counts or {}) do
     local limit = count.limit
-    count.index, layout.limits[i], layout.kinds[i] = i, limit, limit.kind and KINDS[limit.kind] or {}
-    layout.ats[i], layout.width = layout.width + 1, layout.width + limit.width
+    count.index, layout.limits[i] = i, limit
+    layout.marks[i] = layout.width + 1 + (limit.kind and KINDS[limit.kind].mark or 0)
+    layout.width = layout.width + limit.width
   end
   return counts and layout
 end

@@ -85,71 +85,75 @@ local function answerHeld(first, last, permit)
   return true
 end
 
--- The waits of the parts of a take, those of their limits, and their stored forms; by index in the take.
-local partWaits, limitWaits, texts = {}, {}, {}
-
--- By the same index: the rest of a block that a part shares with the other units of its key.
-local partBlocks = {}
-
 -- Lets the units of a key share a denial. Twin of joinUnits() in memory-keys.ts, which says how.
-local function joinUnits(first, last)
+local function joinUnits(first, last, delays)
   local waits, blocks = {}, {}
   -- The unit follows the last brace.
   local function nameAt(i) return string.match(stateOf(list[i]).key, '^.*}') end
   for i = first, last, 3 do
     local name = nameAt(i)
-    waits[name] = max(waits[name] or 0, partWaits[(i - first) / 3 + 1])
+    delays[i] = delays[i] or { wait = 0 }
+    waits[name] = max(waits[name] or 0, delays[i].wait)
     blocks[name] = max(blocks[name] or 0, blockedFor(stateOf(list[i])))
   end
   for i = first, last, 3 do
-    local state, index, isShadow = stateOf(list[i]), (i - first) / 3 + 1, list[i + 2] > 0
+    local state, delay, isShadow = stateOf(list[i]), delays[i], list[i + 2] > 0
     local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
     if wait > 0 and (isShadow or blockUs > 0) then
       if blockUs > 0 and blockedUs == 0 and wait < NEVER then
         block(state, blockUs)
         blockedUs = blockUs
       end
-      partWaits[index], partBlocks[index] = max(isShadow and wait or partWaits[index], blockedUs), blockedUs
+      delay.wait, delay.blockedUs = max(isShadow and wait or delay.wait, blockedUs), blockedUs
     end
   end
 end
 
--- Returns the longest wait of the parts that are not in shadow mode.
+-- Returns the longest wait of the parts that are not in shadow mode. If any part or limit has a wait, also returns
+-- these parts by their index in the list: { wait, waits by limit, blockedUs that the units of its key share }.
 local function peekAll(first, last)
-  local longest, isDenied, isJoined = 0, false, false
+  local longest, delays, isJoined = 0, nil, false
   for i = first, last, 3 do
-    local state, index = stateOf(list[i]), (i - first) / 3 + 1
+    local state = stateOf(list[i])
     local wait, waits = peek(state, list[i + 1])
-    if wait > 0 then isDenied, isJoined = true, isJoined or list[i + 2] > 0 or state.policy.blockUs > 0 end
-    partWaits[index], limitWaits[index], partBlocks[index] = wait, waits or false, false
+    if wait > 0 or waits then
+      delays = delays or {}
+      delays[i] = { wait = wait, waits = waits }
+      isJoined = isJoined or wait > 0 and (list[i + 2] > 0 or state.policy.blockUs > 0)
+    end
   end
-  if not isDenied then return 0 end
-  if isJoined then joinUnits(first, last) end
+  if not delays then return 0 end
+  if isJoined then joinUnits(first, last, delays) end
   for i = first, last, 3 do
-    if list[i + 2] == 0 then longest = max(longest, partWaits[(i - first) / 3 + 1]) end
+    if delays[i] and list[i + 2] == 0 then longest = max(longest, delays[i].wait) end
   end
-  return longest
+  return longest, delays
 end
+
+-- The stored forms of the parts of a take.
+local texts = {}
 
 -- Takes the costs of all parts, or none.
 local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, asked, hash)
   if number and repeatAnswer(number, first, last, permit, asked, hash) then return end
-  if permit and permit ~= '' and not isFresh and answerHeld(first, last, permit) then return end
-  local longest, index = peekAll(first, last), 0
+  permit = permit ~= '' and permit
+  if permit and not isFresh and answerHeld(first, last, permit) then return end
+  local index, longest, delays = 0, peekAll(first, last)
   filled = filled + 1
   reply[filled] = longest == 0 and 1 or 0
   for i = first, last, 3 do
     index = index + 1
     local state, cost, from = states[list[i]], list[i + 1], filled + 1
-    local wait, waits = partWaits[index], limitWaits[index]
+    local delay = delays and delays[i]
+    local wait, waits = delay and delay.wait or 0, delay and delay.waits
     if longest == 0 and wait == 0 then
       local refunds = receiptUs and receiptUs > 0 and keepRefunds(state, receiptUs)
       local units = (waits or refunds) and {}
-      local isHeld = permit and permit ~= '' and cost > 0 and state.policy.hasPermits
+      local isHeld = permit and cost > 0 and state.policy.hasPermits
       takeFrom(state, cost, isHeld and permit, units)
       append(state, isHeld and TAKEN + HOLDS or TAKEN, 0, waits, units, refunds)
     else
-      append(state, 0, wait, waits, nil, nil, partBlocks[index])
+      append(state, 0, wait, waits, nil, nil, delay and delay.blockedUs)
     end
     if number then texts[index] = partText(state, cost, from) end
   end
@@ -244,6 +248,7 @@ end
 -- Releases a permit. Returns false, and changes nothing, if the key does not hold it.
 local function release(position, permit)
   local state = lookAt(position)
+  if not state.policy.hasPermits and state.extras.isShared then return false end
   if state.policy.hasPermits and isCurrent(state) then
     -- Without the search before it, a permit and its release take a fifth less time.
     if not changePermit(state, 'release', permit) then return false end
@@ -305,7 +310,7 @@ local function lease(state, text, owed, returned)
   end
   local history = historyOf(state)
   local demand, demands = noteDemand(history.demands, 1, #history.demands, request)
-  local granted = grantOf(max(room, 0), request, demand)
+  local granted = grantOf(room, request, demand)
   history.demands, history.ends = demands, historyEnd(history.ends, request, granted)
   local refunds = granted > 0 and history.refunds
   if granted > 0 then takeFrom(state, granted) end

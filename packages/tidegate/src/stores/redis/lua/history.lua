@@ -36,8 +36,7 @@ local function idOf(policy)
 end
 
 local function historyText(ends, resetAt, demands, refunds)
-  local head = pack('<ddd', ends, resetAt, #demands / NODE_SIZE)
-  return demands == '' and refunds == '' and head or head .. demands .. refunds
+  return pack('<ddd', ends, resetAt, #demands / NODE_SIZE) .. demands .. refunds
 end
 
 return NODE_SIZE, readHistory, copyHistory, idOf, historyText

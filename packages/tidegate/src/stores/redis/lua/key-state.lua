@@ -11,12 +11,12 @@ local function isBucket(limit) return limit.kind == 'tb' and not limit.queues en
 -- Advances a key to now. Returns the longest wait of its block and its hard limits, and the waits above 0 by limit; nil
 -- if there are none.
 local function peek(state, cost)
-  local longest, waits, limits, s = state.extras.isShared and 0 or blockedFor(state), nil, state.limits, state.s
-  local kinds, ats = state.policy.kinds, state.policy.ats
+  local longest, waits, policy = state.extras.isShared and 0 or blockedFor(state), nil, state.policy
+  local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
   for i = 1, #limits do
     local limit, kind, at = limits[i], kinds[i], ats[i]
     kind.advance(limit, s, at)
-    local wait = kind.wait(limit, s, at, cost)
+    local wait = cost > 0 and kind.wait(limit, s, at, cost) or 0
     if wait > 0 then
       waits = waits or {}
       waits[i] = wait
@@ -34,8 +34,8 @@ end
 
 -- Takes a cost from all limits. `taken` is optional, and receives the units by limit.
 local function takeFrom(state, cost, permit, taken)
-  local limits, s = state.limits, state.s
-  local kinds, ats = state.policy.kinds, state.policy.ats
+  local policy = state.policy
+  local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
   for i = 1, #limits do
     local limit = limits[i]
     local units = limit.soft and ownUnits(limit, kinds[i], s, ats[i], cost) or cost
@@ -43,8 +43,7 @@ local function takeFrom(state, cost, permit, taken)
     if taken then taken[i] = units end
   end
   -- Without a permit, concurrency limits give nothing.
-  local isCharged = cost > 0 and (permit or state.policy.hasCounts)
-  if isCharged and state.extras ~= state.policy.extras then choose(state) end
+  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then choose(state) end
 end
 
 local function charge(state, units)
@@ -127,7 +126,7 @@ local function append(state, flags, wait, waits, units, refunds, blockedUs)
   reply[filled + 1], reply[filled + 2] = waitNumber(wait), blockedUs or blockedFor(state)
   filled = filled + 2
   for i, limit in ipairs(state.limits) do
-    local mark = units and s[policy.ats[i] + (policy.kinds[i].mark or 0)] or 0
+    local mark = units and s[policy.marks[i]] or 0
     if refunds and isBucket(limit) then mark = placeTaken(refunds[i], mark) end
     reply[filled + 1] = waitNumber(waits and waits[i] or 0)
     reply[filled + 2] = units and units[i] or 0

@@ -1,7 +1,7 @@
 -- Shares out leases: units that a node may spend from its memory. They are debited at once, and divided by the demand
 -- of all nodes in the last second. Twin of algorithms/lease.ts.
 
-local floor, max, min, pack, unpackNumbers, match, sub, LARGEST, now, NODE_SIZE = ...
+local floor, pack, unpackNumbers, match, sub, LARGEST, now, NODE_SIZE = ...
 
 -- Time for which a node's demand counts, in microseconds.
 local DEMAND_US = 1000000
@@ -13,11 +13,12 @@ local requests = {}
 
 -- Reads a lease request: "l", the node's id of eight characters, then with commas the units that it can use soon, the
 -- smallest useful grant, the largest useful grant (-1: no maximum), the fraction of unclaimed units that is granted on
--- top, and the time in which granted units may be given back, in microseconds.
+-- top, and the time in which granted units may be given back, in microseconds. Returns nil for other texts.
 local function readLeaseRequest(text)
   local request = requests[text]
   if not request then
     local node, want, least, most, spare, keepUs = match(text, '^l(........)(%d+),(%d+),(-?%d+),([^,]+),(%d+)$')
+    if not node then return nil end
     request = {
       node = node, want = tonumber(want), least = tonumber(least), most = tonumber(most), spare = tonumber(spare),
       keepUs = tonumber(keepUs),
@@ -47,12 +48,12 @@ local function noteDemand(value, first, last, request)
   return total, kept .. request.demand
 end
 
+-- Comparisons are faster than calls of min and max.
 local function grantOf(room, request, demand)
   local want, least, most = request.want, request.least, request.most
-  if want == 0 then return 0 end
-  local granted = min(want, floor(room * want / demand))
-  if room > demand then granted = want + floor(request.spare * (room - demand)) end
-  if most >= 0 then granted = min(granted, max(want, most)) end
+  if want == 0 or room <= 0 then return 0 end
+  local granted = room > demand and want + floor(request.spare * (room - demand)) or floor(room * want / demand)
+  if most >= 0 and granted > most and granted > want then granted = most > want and most or want end
   if granted < least and room >= least then granted = least end
   return granted
 end
@@ -60,7 +61,8 @@ end
 -- Returns the new end of a history. It lasts while granted units may be given back, or else while the demand counts.
 local function historyEnd(ends, request, granted)
   if request.want == 0 then return ends end
-  return max(ends, now + (granted > 0 and request.keepUs or DEMAND_US))
+  local own = now + (granted > 0 and request.keepUs or DEMAND_US)
+  return own > ends and own or ends
 end
 
 return readLeaseRequest, noteDemand, grantOf, historyEnd

@@ -9,6 +9,7 @@
 --           "5", "1,5,?2"  checks of plain limits by their costs; with "?" they only peek;
 --           "l…"           a lease request, see leases.lua;
 --           ""             its commands are in the list.
+--         If that holds for all of its keys, their number is negative, and nothing follows.
 --       Then optionally the list, in JSON: the number of records, then the commands. A command is its letter, the
 --       number of its parts and of its arguments, three numbers for each part, and the arguments. A part has the
 --       position of its key in KEYS and its cost. Its third number is 1 in shadow mode; for "s" and "e" it is the

@@ -14,39 +14,47 @@ local function readNumbers(width, value, position, format)
   local numbers = { unpackNumbers(format or '<' .. string.rep('d', width), value, position) }
   numbers[width + 1] = nil
   for i = 1, width do
-    if not (numbers[i] >= 0 and numbers[i] < LARGEST) then return nil end
+    local number = numbers[i]
+    if not (number >= 0 and number < LARGEST) then return nil end
   end
   return numbers
+end
+
+-- Reads the numbers of a value that begins with the header of its policy; else returns false.
+local function readUsual(policy, value)
+  return #value >= policy.length and find(value, policy.header, 1, true) == 1
+    and readNumbers(policy.width, value, policy.offset, policy.numbersFormat)
 end
 
 local function freshNumbers(policy) return { unpack(policy.zeros) } end
 
 -- Returns the instant from which the numbers of a key are as if never used; 0 if no limit has one.
 local function unusedFrom(policy, s)
-  local unused, limits, kinds, ats = 0, policy.limits, policy.kinds, policy.ats
+  local longest, limits, kinds, ats = -now, policy.limits, policy.kinds, policy.ats
   for i = 1, #limits do
     local us = kinds[i].reset(limits[i], s, ats[i])
-    if us ~= 0 and now + us > unused then unused = now + us end
+    if us > longest and us ~= 0 then longest = us end
   end
-  return unused
+  return now + longest
 end
 
 -- Writes a key if it has changed. A new key that is still unused is not written.
 -- `head` replaces the header, `tail` follows the numbers, and both are of no use from `ends` on.
 local function writeState(state, head, tail, ends)
-  local policy, limits, s = state.policy, state.limits, state.s
-  local value, unused, renewed = pack(policy.format, policy.header, unpack(s)), unusedFrom(policy, s), false
+  local policy, s, old = state.policy, state.s, state.value
+  local value, unused = pack(policy.format, policy.header, unpack(s)), unusedFrom(policy, s)
   if head then value = head .. sub(value, policy.offset) end
   if tail then value = value .. tail end
   if unused < now then unused = now end
   if ends < unused then ends = unused end
-  for i = 1, policy.hasEntries and #limits or 0 do renewed = renewed or limits[i].renewed end
-  if (value == state.value and not renewed) or (ends == now and not state.value) then return end
-  write(state.key, value, ends, state.before)
-  for i = 1, policy.hasEntries and #limits or 0 do
+  if ends == now and not old then return end
+  if value ~= old then write(state.key, value, ends, state.before) end
+  for i = 1, policy.hasEntries and #state.limits or 0 do
+    local limit = state.limits[i]
     -- A log or a set of permits without units is gone.
-    local entries = s[policy.ats[i]] > 0 and limits[i].entries
-    if entries then call('PEXPIREAT', entries, expiryText(unused)) end
+    if s[policy.ats[i]] > 0 and limit.entries and (value ~= old or limit.renewed) then
+      call('PEXPIREAT', limit.entries, expiryText(unused))
+    end
   end
 end
 
@@ -89,10 +97,8 @@ end
 if isInCalendar then
   runKeys(function(policy, key, value, text)
     policy = policy.general
-    if find(text, '^l') or (value and (#value ~= policy.length or find(value, policy.header, 1, true) ~= 1)) then
-      return false
-    end
-    local s = value and readNumbers(policy.width, value, policy.offset, policy.numbersFormat)
+    local s = value and #value == policy.length and readUsual(policy, value)
+    if find(text, '^l') or value and not s then return false end
     local before = s and unusedFrom(policy, s) or 0
     s = s or freshNumbers(policy)
     local state = { policy = policy, key = key, limits = policy.limits, s = s, value = value, before = before }
@@ -108,4 +114,4 @@ if isInCalendar then
   end)
 end
 
-return isInCalendar, readNumbers, freshNumbers, unusedFrom, writeState, check
+return isInCalendar, readNumbers, readUsual, freshNumbers, unusedFrom, writeState, check

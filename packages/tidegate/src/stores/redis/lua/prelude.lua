@@ -24,23 +24,26 @@ local texts = {}
 -- Returns the expiry of a value that is of no use from microsecond `unused` on, as text for PEXPIREAT: in
 -- milliseconds, rounded up to a second, plus the slack.
 local function expiryText(unused)
-  local expiry = ceil(unused / 1000000) + EXPIRY_SLACK_MS / 1000
+  local expiry = unused + -unused % 1000000
   local text = texts[expiry]
   if not text then
-    text = string.format('%.0f000', expiry)
+    text = string.format('%.0f000', expiry / 1000000 + EXPIRY_SLACK_MS / 1000)
     texts[expiry] = text
   end
   return text
 end
 
+-- A key may stay this much longer than needed, in microseconds. That saves a command when units or permits return.
+local LINGER_US = 60000000
+
 -- Writes a value that is of no use from microsecond `unused` on. `before` is the same instant for the value that the
--- key has now, if this function set its expiry; else nil. An expiry that stays the same is not set again: SET with an
--- expiry would remove and add it, and Redis rewrites a relative expiry to an absolute one for replicas, even without
--- any. Together that takes longer than the rest of the call.
+-- key has now, if this function wrote it; else 0. An expiry that still fits is not set again: SET with an expiry would
+-- remove and add it, and Redis rewrites a relative expiry to an absolute one for replicas, even without any. Together
+-- that takes longer than the rest of the call.
 local function write(key, value, unused, before)
   call('SET', key, value, 'KEEPTTL')
-  -- Rounds both up to a second. Operators are faster than calls of ceil.
-  if before and before + -before % 1000000 == unused + -unused % 1000000 then return end
+  -- Rounds up to a second. Operators are faster than calls of ceil.
+  if unused <= before + -before % 1000000 and unused > before - LINGER_US then return end
   call('PEXPIREAT', key, expiryText(unused))
 end
 

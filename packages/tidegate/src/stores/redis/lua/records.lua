@@ -20,6 +20,8 @@ local PARTS = setmetatable({}, {
 
 -- The values of records. They follow the policy keys in KEYS.
 local stored = {}
+-- The letters that this call has changed, by the number of their record. To copy a value would take longer.
+local changed = {}
 
 local function loadRecords(count)
   if count > 0 then stored = call('MGET', unpack(KEYS, keyCount + 1, keyCount + count)) end
@@ -38,7 +40,7 @@ local function readRecord(number)
     if (from + length - #value - 1) % 8 ~= 0 then return nil end
     length, hash = 0, ''
   end
-  return status, ends, ttlUs, at, from, from + length, asked, hash
+  return changed[number] or status, ends, ttlUs, at, from, from + length, asked, hash
 end
 
 -- Returns the stored form of a part whose answer is in the reply from `first` on.
@@ -51,21 +53,23 @@ end
 local ttls = {}
 
 local function ttlOf(us)
-  ttls[us] = ttls[us] or string.format('%.0f', ceil(us / 1000) + EXPIRY_SLACK_MS)
+  if not ttls[us] then ttls[us] = string.format('%.0f', ceil(us / 1000) + EXPIRY_SLACK_MS) end
   return ttls[us]
 end
 
 local function writeRecord(number, status, ttlUs, asked, hash, parts)
-  stored[number] = pack(HEAD, status, now + ttlUs, ttlUs, now, #parts, asked, hash) .. parts
-  call('SET', KEYS[keyCount + number], stored[number], 'PX', ttlOf(ttlUs))
+  local value = pack(HEAD, status, now + ttlUs, ttlUs, now, #parts, asked, hash) .. parts
+  stored[number], changed[number] = value, nil
+  call('SET', KEYS[keyCount + number], value, 'PX', ttlOf(ttlUs))
 end
 
 -- Changes the status of a record, and its end if there is one.
 local function changeRecord(number, status, ends)
-  local key, value = KEYS[keyCount + number], stored[number]
-  stored[number] = ends and status .. pack('<d', ends) .. sub(value, 10) or status .. sub(value, 2)
-  if ends then call('SET', key, stored[number], 'PX', ttlOf(ends - now))
-  else call('SET', key, stored[number], 'KEEPTTL') end
+  local key = KEYS[keyCount + number]
+  changed[number] = status
+  if not ends then return call('SETRANGE', key, '0', status) end
+  stored[number] = status .. pack('<d', ends) .. sub(stored[number], 10)
+  call('SET', key, stored[number], 'PX', ttlOf(ends - now))
 end
 
 -- Reads the part of a record at a position. Returns the position of the next part, the Redis key, the rules, the cost,
@@ -91,7 +95,7 @@ local function receiptOf(policy, cost, number, flags, from)
       local units, mark = unpackNumbers('<dd', value, from + 8 * (policy.width + 3 * i + 1))
       lacking[i], marks[i] = cost - units, mark
     else
-      marks[i] = unpackNumbers('<d', value, from + 8 * (policy.ats[i] + (policy.kinds[i].mark or 0)))
+      marks[i] = unpackNumbers('<d', value, from + 8 * policy.marks[i])
     end
   end
   return marks, lacking

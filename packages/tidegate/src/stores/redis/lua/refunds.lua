@@ -137,6 +137,7 @@ local function writeAll(state)
     if refunds ~= '' and type(refunds) ~= 'string' then refunds = refundsText(refunds, state.policy) end
     tail, ends = historyText(history.ends, history.resetAt, history.demands, refunds), history.ends
   end
+  if state.extras == state.policy.extras then return writeState(state, nil, tail, ends) end
   local head, headEnds = headOf(state)
   writeState(state, head, tail, head and max(ends, headEnds) or ends)
 end

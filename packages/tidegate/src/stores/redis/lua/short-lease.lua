@@ -1,6 +1,6 @@
 -- The second level: also grants leases of short policies, in half the time of the general path.
 
-local max, unpackNumbers, sub, LARGEST, now, reply, filled, write, runShortCheck, runKeys, readHistory,
+local unpackNumbers, sub, LARGEST, now, reply, filled, write, runShortCheck, runKeys, readHistory,
   copyHistory, idOf, historyText, readLeaseRequest, noteDemand, grantOf, historyEnd = ...
 
 -- Returns the total of one limit's stored refunds, and the place of the last one; nil if they need the general path.
@@ -16,19 +16,18 @@ local function sumRefunds(text, policy)
   if total > 0 and total < LARGEST then return total, place end
 end
 
--- The lease in progress: its request, the demand of all nodes and the grant; then the arguments for write().
-local request, demand, granted, written, unused, before
+-- The lease in progress: its request, the demand of all nodes and the grant.
+local request, demand, granted
 
 local function grant(room)
-  granted = grantOf(max(room, 0), request, demand)
+  granted = grantOf(room, request, demand)
   return granted
 end
 
-local function keep(_, ...) written, unused, before = ... end
 local function skipHistory() return 0 end
 
 -- Grants a lease of a short policy. Returns false if the stored value needs the general path.
-local function leaseShort(key, value, text, policy)
+local function leaseShort(key, value, policy)
   local ended, ends, resetAt, from, to = 0, 0, 0, 1, 1
   local refunds, refunded, lastPlace, demands = '', 0, 0, nil
   if value and #value > policy.length then
@@ -42,18 +41,16 @@ local function leaseShort(key, value, text, policy)
       if not refunded then return false end
     end
   end
-  request = readLeaseRequest(text)
   demand, demands = noteDemand(value, from, to - 1, request)
-  local start = filled
-  if not policy.decide(key, value, 0, policy, keep, skipHistory, grant) then return false end
-  filled, reply[start + 1], reply[start + 2] = start, nil, nil
-  local first, second = unpackNumbers('<dd', written, policy.length - 15)
+  local taken, first, second, written, unused, before = policy.decide(value, 0, policy, skipHistory, grant)
+  if not taken then return false end
   -- If the last refund lies after this grant, the general path must merge the refunds: see placeTaken.
   if first < 0 or second < 0 or granted > 0 and lastPlace > first + refunded then return false end
   ends = historyEnd(ends, request, granted)
   if now < ends then written = written .. historyText(ends, resetAt, demands, refunds) end
   if written ~= value and (value or now < ends) then
-    write(key, written, max(unused, now, ends), max(before or 0, ended))
+    if unused < now then unused = now end
+    write(key, written, unused > ends and unused or ends, before > ended and before or ended)
   end
   local isMoved = granted > 0 and refunded > 0
   reply[filled + 1], reply[filled + 2], reply[filled + 3] = 2 * granted + (isMoved and 1 or 0), first - now, second
@@ -66,6 +63,7 @@ local function leaseShort(key, value, text, policy)
 end
 
 runKeys(function(policy, key, value, text)
-  if sub(text, 1, 1) == 'l' then return leaseShort(key, value, text, policy) end
+  request = readLeaseRequest(text)
+  if request then return leaseShort(key, value, policy) end
   return runShortCheck(policy, key, value, text, copyHistory)
 end)

@@ -1,20 +1,20 @@
 -- Fast paths for short policies: one bucket whose units return after whole microseconds, or one fixed window. Most
--- policies are short. The results are those of the general path, in a third of its time. Each function returns false if
+-- policies are short. The results are those of the general path, in a third of its time. Each function returns nothing if
 -- the stored value needs the general path.
 
 local ceil, max, pack, unpackNumbers, match, LARGEST, now, reply, filled, write = ...
 
--- Decides a check of one bucket. `save` has the parameters of write(). For a lease, grant(units left) returns the
--- cost, and the value is saved in any case.
-local function decideBucket(key, value, cost, policy, save, copyHistory, grant)
+-- Decides a check of one bucket. Returns 1 if the cost was taken, else 0; the two numbers of the state; and, if it has
+-- changed, the arguments for write(). For a lease, grant(units left) returns the cost, and these come in any case.
+local function decideBucket(value, cost, policy, copyHistory, grant)
   local tat, ceiling, ends, history = 0, 0, 0, ''
   if value then
-    if #value < policy.length then return false end
+    if #value < policy.length then return end
     local header
     header, tat, ceiling = unpackNumbers(policy.format, value)
-    if not (header == policy.header and tat < LARGEST and ceiling < LARGEST) then return false end
+    if not (header == policy.header and tat < LARGEST and ceiling < LARGEST) then return end
     if #value > policy.length then
-      if not copyHistory then return false end
+      if not copyHistory then return end
       ends, history = copyHistory(value, policy.length + 1)
     end
   end
@@ -33,31 +33,27 @@ local function decideBucket(key, value, cost, policy, save, copyHistory, grant)
     ceiling = policy.capacity
     changed = true
   end
-  if changed and cost > 0 or grant then
-    local unused = now + untilFullUs
-    local written, before = pack(policy.format, policy.header, unused, ceiling), value and tat
-    if ends > 0 then written, unused, before = written .. history, max(unused, ends), max(tat, ends) end
-    save(key, written, unused, before)
-  end
-  filled = filled + 1
-  reply[filled] = 2 * untilFullUs + taken
-  return true
+  local first = now + untilFullUs
+  if not (changed and cost > 0 or grant) then return taken, first, ceiling end
+  local written = pack(policy.format, policy.header, first, ceiling)
+  if ends == 0 then return taken, first, ceiling, written, first, tat end
+  return taken, first, ceiling, written .. history, max(first, ends), max(tat, ends)
 end
 
 -- Decides a check of one fixed window.
-local function decideWindow(key, value, cost, policy, save, copyHistory, grant)
+local function decideWindow(value, cost, policy, copyHistory, grant)
   local start, count, ends, history = 0, 0, 0, ''
   if value then
-    if #value < policy.length then return false end
+    if #value < policy.length then return end
     local header
     header, start, count = unpackNumbers(policy.format, value)
-    if not (header == policy.header and start < LARGEST and count >= 0 and count < LARGEST) then return false end
+    if not (header == policy.header and start < LARGEST and count >= 0 and count < LARGEST) then return end
     if #value > policy.length then
-      if not copyHistory then return false end
+      if not copyHistory then return end
       ends, history = copyHistory(value, policy.length + 1)
     end
   end
-  local window, changed, before = policy.whole, false, nil
+  local window, changed, before = policy.whole, false, 0
   if value and count > 0 then before = start + window end
   if now - start >= window then count = 0 end
   if count == 0 or start - now > window then
@@ -71,17 +67,10 @@ local function decideWindow(key, value, cost, policy, save, copyHistory, grant)
   elseif count + cost <= policy.capacity then
     count, taken, changed = count + cost, 1, true
   end
-  if changed and cost > 0 or grant then
-    local unused = now
-    if count > 0 then unused = start + window end
-    local written = pack(policy.format, policy.header, start, count)
-    if ends > 0 then written, unused, before = written .. history, max(unused, ends), before and max(before, ends) end
-    save(key, written, unused, before)
-  end
-  reply[filled + 1] = 2 * (start - now) + taken
-  reply[filled + 2] = count
-  filled = filled + 2
-  return true
+  if not (changed and cost > 0 or grant) then return taken, start, count end
+  local written, unused = pack(policy.format, policy.header, start, count), count > 0 and start + window or now
+  if ends == 0 then return taken, start, count, written, unused, before end
+  return taken, start, count, written .. history, max(unused, ends), max(before, ends)
 end
 
 -- Reads a short policy; nil if the policy is not short.
@@ -102,8 +91,14 @@ end
 -- Runs one check of a key. Few keys have a history, so the first level has no `copyHistory`.
 local function runShortCheck(policy, key, value, text, copyHistory)
   local cost = text == '1' and 1 or tonumber(text)
-  if not cost then return false end
-  return policy.decide(key, value, cost, policy, write, copyHistory)
+  if not cost then return end
+  local taken, first, second, written, unused, before = policy.decide(value, cost, policy, copyHistory)
+  if not taken then return end
+  if written then write(key, written, unused, before) end
+  filled = filled + 1
+  reply[filled] = 2 * (first - now) + taken
+  if policy.isWindow then filled, reply[filled + 1] = filled + 1, second end
+  return true
 end
 
 return readShortPolicy, runShortCheck
