@@ -253,6 +253,23 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     assert.equal((await limiter.peek({ policy: "crowd", key: "k" })).remaining, 700);
   });
 
+  test("a key is deleted with its last permit", async () => {
+    const request = { policy: "crowd", key: "k" };
+    const [first, last] = await Promise.all([limiter.reserve(request), limiter.reserve(request)]);
+    await limiter.settle(first);
+    assert.equal(await server.client.dbsize(), 2);
+    await limiter.settle(last);
+    assert.equal(await server.client.dbsize(), 0);
+  });
+
+  test("a reservation that is settled twice in one call counts once, and its record expires", async () => {
+    const held = await limiter.reserve({ policy: "log", key: "k", cost: 2 }, { ttl: "1m" });
+    const [, again] = await Promise.all([limiter.settle(held, 5), limiter.settle(held, 5)]);
+    assert.equal(again.remaining, 15);
+    const [record] = await server.client.keys("*:id:*");
+    assert.ok((await server.client.pttl(record!)) > 0);
+  });
+
   test("a log never has more entries than its limit has units, also in debt", async () => {
     const name = redisKey("tidegate", "log", "k");
     for (let index = 0; index < 30; index += 1) await limiter.check({ policy: "log", key: "k" });

@@ -1,10 +1,10 @@
 -- Reads the states of keys of any limits and values, and runs their plain checks.
 
-local sub, reply, filled, policies, values, KINDS, readNumbers, readUsual, freshNumbers, unusedFrom, check, drop,
-  NO_EXTRAS, createExtras, readExtras, countId, blockedFor, choose, noteOf, carryOver, loadHistory = ...
+local sub, pack, reply, filled, policies, values, KINDS, readNumbers, readUsual, freshNumbers, unusedFrom, check,
+  drop, NO_EXTRAS, createExtras, readExtras, countId, blockedFor, choose, noteOf, carryOver, loadHistory = ...
 
--- By position in KEYS: the policy of each key, and its state once a command may have changed it.
-local policyOf, states = {}, {}
+-- By position in KEYS: the policy of each key, its state once a command may have changed it, and its state for looks.
+local policyOf, states, looks = {}, {}, {}
 
 for _, named in ipairs(policies) do
   local policy = named.general
@@ -19,7 +19,9 @@ for _, named in ipairs(policies) do
       limit.suffix, limit.forKeys = ':' .. countId(policy.limits, i), { __index = limit }
     end
   end
-  for position = #policyOf + 1, named.last do policyOf[position], states[position] = policy, false end
+  -- The value of a key after its last permit. A missing key is the same, and takes less time.
+  policy.vacant = policy.hasPermits and policy.choice == '' and pack(policy.format, policy.header, unpack(policy.zeros))
+  for position = #policyOf + 1, named.last do policyOf[position] = policy end
 end
 
 -- Returns the limits of a policy for one key: a log and permits have the name of their Redis key.
@@ -56,7 +58,7 @@ local function readState(position, isLook)
   local s = value and readUsual(policy, value)
   local state = {
     policy = policy, key = key, limits = limits, s = s, value = value, before = s and unusedFrom(policy, s) or 0,
-    extras = s and policy.extras or NO_EXTRAS, history = false,
+    extras = s and policy.extras or NO_EXTRAS,
   }
   if s then
     local ends = #value > policy.length and loadHistory(state, policy.length + 1) or 0
@@ -80,7 +82,12 @@ end
 
 -- Returns the state of a key for a look. It may be advanced: either it is never written, or an earlier command has
 -- changed it at this instant.
-local function lookAt(position) return states[position] or readState(position, true) end
+local function lookAt(position)
+  local state = states[position] or looks[position] or readState(position, true)
+  -- A log or permits would skip their ended entries twice.
+  if not state.policy.hasEntries then looks[position] = state end
+  return state
+end
 
 local function answerNote(note)
   if note then filled, reply[filled + 1] = filled + 1, note end

@@ -1,11 +1,11 @@
 -- The last level: all commands, for any policy and value. Twin of memory/memory-commands.ts: a differential test keeps
 -- the two equal, so change both sides.
 
-local now, reply, filled, ceil, max, min, sub, call, list, listAt, index, runKeys, readLeaseRequest, noteDemand,
-  grantOf, historyEnd, NEVER, KINDS, drop, NO_EXTRAS, absentOf, blockedFor, block, noteOf, releaseAbsent, layoutOf,
-  carryReceipt, placeTaken, historyOf, writeAll, policyOf, states, stateOf, lookAt, answerNote, runChecks, TAKEN, HOLDS,
-  isBucket, peek, takeFrom, charge, giveBack, keepRefunds, findPermit, changePermit, append, loadRecords, readRecord,
-  partText, writeRecord, changeRecord, readPart, repeatNumbers, receiptOf = ...
+local now, reply, filled, ceil, max, min, sub, call, list, listAt, keyCount, index, runKeys, readLeaseRequest,
+  noteDemand, grantOf, historyEnd, NEVER, KINDS, drop, NO_EXTRAS, absentOf, blockedFor, block, noteOf, releaseAbsent,
+  layoutOf, carryReceipt, placeTaken, historyOf, writeAll, policyOf, states, stateOf, lookAt, answerNote, runChecks,
+  TAKEN, HOLDS, isBucket, peek, takeFrom, charge, giveBack, keepRefunds, findPermit, changePermit, append, loadRecords,
+  readRecord, partText, writeRecord, changeRecord, readPart, repeatNumbers, receiptOf = ...
 
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000
@@ -97,7 +97,7 @@ local function joinUnits(first, last, delays)
     blocks[name] = max(blocks[name] or 0, blockedFor(stateOf(list[i])))
   end
   for i = first, last, 3 do
-    local state, delay, isShadow = stateOf(list[i]), delays[i], list[i + 2] > 0
+    local state, delay, isShadow = stateOf(list[i]), delays[i], list[i + 2]
     local wait, blockedUs, blockUs = waits[nameAt(i)], blocks[nameAt(i)], state.policy.blockUs
     if wait > 0 and (isShadow or blockUs > 0) then
       if blockUs > 0 and blockedUs == 0 and wait < NEVER then
@@ -119,13 +119,13 @@ local function peekAll(first, last)
     if wait > 0 or waits then
       delays = delays or {}
       delays[i] = { wait = wait, waits = waits }
-      isJoined = isJoined or wait > 0 and (list[i + 2] > 0 or state.policy.blockUs > 0)
+      isJoined = isJoined or wait > 0 and (list[i + 2] or state.policy.blockUs > 0)
     end
   end
   if not delays then return 0 end
   if isJoined then joinUnits(first, last, delays) end
   for i = first, last, 3 do
-    if delays[i] and list[i + 2] == 0 then longest = max(longest, delays[i].wait) end
+    if delays[i] and not list[i + 2] then longest = max(longest, delays[i].wait) end
   end
   return longest, delays
 end
@@ -147,7 +147,7 @@ local function take(first, last, permit, isFresh, receiptUs, number, ttlUs, aske
     local delay = delays and delays[i]
     local wait, waits = delay and delay.wait or 0, delay and delay.waits
     if longest == 0 and wait == 0 then
-      local refunds = receiptUs and receiptUs > 0 and keepRefunds(state, receiptUs)
+      local refunds = receiptUs and keepRefunds(state, receiptUs)
       local units = (waits or refunds) and {}
       local isHeld = permit and cost > 0 and state.policy.hasPermits
       takeFrom(state, cost, isHeld and permit, units)
@@ -175,7 +175,7 @@ local function takeOrCharge(first, last)
 end
 
 local function give(i, _, takenAt, marks, lacking, undone, deniedUs, number, ttlUs, asked, hash)
-  local status, ends = readRecord(undone or 0)
+  local status, ends = readRecord(undone)
   if status then changeRecord(undone, 'U', min(ends, now + deniedUs)) end
   if number and repeatAnswer(number, i, i, '', asked, hash) then return end
   local state, from = stateOf(list[i]), filled + 2
@@ -236,11 +236,10 @@ end
 -- Whether a stored key is under the rules of its policy, and none of its limits would write by advancing.
 local function isCurrent(state)
   if state.extras ~= state.policy.extras then return false end
-  local limits, s, ats = state.limits, state.s, state.policy.ats
+  local limits, s, ats = state.policy.limits, state.s, state.policy.ats
   for i = 1, #limits do
-    local at = ats[i]
-    local isDue = limits[i].entries and (limits[i].kind ~= 'cc' or now >= s[at + 1] or s[at + 2] > now + s[at + 3])
-    if isDue then return false end
+    local limit, at = limits[i], ats[i]
+    if limit.suffix and (limit.kind ~= 'cc' or now >= s[at + 1] or s[at + 2] > now + s[at + 3]) then return false end
   end
   return true
 end
@@ -266,7 +265,7 @@ end
 local function settle(first, last, permit)
   local done = 0
   for i = first, last, 3 do
-    local status = list[i + 2] > 0 and eachReserved(list[i + 2], first, last, settlePart)
+    local status = list[i + 2] and eachReserved(list[i + 2], first, last, settlePart)
     if status then done = 1 end
     if status == 'A' then changeRecord(list[i + 2], 'S') end
   end
@@ -368,12 +367,12 @@ end)
 loadRecords(list[1])
 local at = listAt
 while list[at] do
-  local first = at + 3
-  local last = first + 3 * list[at + 1] - 3
+  local last = at + 3 * list[at + 1]
   local after = last + 3 + list[at + 2]
-  COMMANDS[list[at]](first, last, unpack(list, last + 3, after - 1))
+  COMMANDS[list[at]](at + 3, last, unpack(list, last + 3, after - 1))
   at = after
 end
-for position = 1, #states do
-  if states[position] then writeAll(states[position]) end
+for position = 1, keyCount do
+  local state = states[position]
+  if state then writeAll(state) end
 end

@@ -102,12 +102,12 @@ end
 
 -- Calls `release` or `extend` on all limits with permits. Returns whether any of them held the permit.
 local function changePermit(state, name, permit)
-  local found, limits, kinds, ats = false, state.limits, state.policy.kinds, state.policy.ats
+  local found, limits, s, policy = false, state.limits, state.s, state.policy
   for i = 1, #limits do
-    local change = kinds[i][name]
-    if change then
-      kinds[i].advance(limits[i], state.s, ats[i])
-      if change(limits[i], state.s, ats[i], permit) then found = true end
+    local limit, kind, at = limits[i], policy.kinds[i], policy.ats[i]
+    if kind[name] then
+      kind.advance(limit, s, at)
+      if kind[name](limit, s, at, permit) then found = true end
     end
   end
   return found
@@ -118,10 +118,10 @@ local function waitNumber(wait) return wait == NEVER and -1 or wait end
 -- Appends the answer for a part to the reply. It has details if there are waits or units.
 local function append(state, flags, wait, waits, units, refunds, blockedUs)
   local policy, s, n = state.policy, state.s, filled + 1
-  local hasDetails = wait > 0 or waits or units
+  local hasDetails, width = wait > 0 or waits or units, policy.width
   reply[n] = hasDetails and flags + DETAILS or flags
-  for i = 1, policy.width do reply[n + i] = s[i] end
-  filled = n + policy.width
+  for i = 1, width do reply[n + i] = s[i] end
+  filled = n + width
   if not hasDetails then return end
   reply[filled + 1], reply[filled + 2] = waitNumber(wait), blockedUs or blockedFor(state)
   filled = filled + 2

@@ -11,9 +11,9 @@
 --           ""             its commands are in the list.
 --         If that holds for all of its keys, their number is negative, and nothing follows.
 --       Then optionally the list, in JSON: the number of records, then the commands. A command is its letter, the
---       number of its parts and of its arguments, three numbers for each part, and the arguments. A part has the
---       position of its key in KEYS and its cost. Its third number is 1 in shadow mode; for "s" and "e" it is the
---       number of a record to look at, or 0. Optional arguments are left out or false:
+--       number of its parts and of its arguments, three values for each part, and the arguments. A part has the
+--       position of its key in KEYS and its cost. Its third value is true in shadow mode; for "s" and "e" it is the
+--       number of a record to look at. Else it is false. Optional arguments are left out or false:
 --         t  permit id or "", whether it is new, us in which the units may be given back, record       takes units
 --         c                                                                 takes units, or charges them if denied
 --         p                                                                                                  looks

@@ -38,7 +38,7 @@ local function unusedFrom(policy, s)
   return now + longest
 end
 
--- Writes a key if it has changed. A new key that is still unused is not written.
+-- Writes a key if it has changed. A new key that is still unused is not written, and a vacant one is deleted.
 -- `head` replaces the header, `tail` follows the numbers, and both are of no use from `ends` on.
 local function writeState(state, head, tail, ends)
   local policy, s, old = state.policy, state.s, state.value
@@ -48,6 +48,7 @@ local function writeState(state, head, tail, ends)
   if unused < now then unused = now end
   if ends < unused then ends = unused end
   if ends == now and not old then return end
+  if value == policy.vacant then return call('DEL', state.key) end
   if value ~= old then write(state.key, value, ends, state.before) end
   for i = 1, policy.hasEntries and #state.limits or 0 do
     local limit = state.limits[i]

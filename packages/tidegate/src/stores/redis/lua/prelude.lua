@@ -33,17 +33,15 @@ local function expiryText(unused)
   return text
 end
 
--- A key may stay this much longer than needed, in microseconds. That saves a command when units or permits return.
-local LINGER_US = 60000000
-
 -- Writes a value that is of no use from microsecond `unused` on. `before` is the same instant for the value that the
--- key has now, if this function wrote it; else 0. An expiry that still fits is not set again: SET with an expiry would
--- remove and add it, and Redis rewrites a relative expiry to an absolute one for replicas, even without any. Together
--- that takes longer than the rest of the call.
+-- key has now, if this function wrote it; else 0. An expiry that stays the same is not set again: SET with an expiry
+-- would remove and add it, and Redis rewrites a relative expiry to an absolute one for replicas, even without any.
+-- Together that takes longer than the rest of the call.
 local function write(key, value, unused, before)
   call('SET', key, value, 'KEEPTTL')
   -- Rounds up to a second. Operators are faster than calls of ceil.
-  if unused <= before + -before % 1000000 and unused > before - LINGER_US then return end
+  local spare = before + -before % 1000000 - unused
+  if spare >= 0 and spare < 1000000 then return end
   call('PEXPIREAT', key, expiryText(unused))
 end
 

@@ -131,7 +131,8 @@ end
 
 -- Writes a key, with the changes to its history.
 local function writeAll(state)
-  local history, tail, ends = state.history, not state.history and state.ended or nil, 0
+  local history, ends = state.history, 0
+  local tail = not history and state.ended
   if history and now < history.ends then
     local refunds = history.refunds or ''
     if refunds ~= '' and type(refunds) ~= 'string' then refunds = refundsText(refunds, state.policy) end
