@@ -1,7 +1,7 @@
 // The service: opens the node, and then each door. It starts even if the store does not answer yet, and lets calls in
 // flight finish before it stops.
 
-import type { Clock, Store } from "tidegate";
+import type { Clock, Store, Timer } from "tidegate";
 import { Access } from "./access/access.ts";
 import { watchCertificates } from "./access/certificates.ts";
 import { systemTimers, type Timers, within } from "./base/timers.ts";
@@ -49,6 +49,8 @@ export interface ServicePorts {
   readonly store?: Store;
   /** The clock of the limiter. */
   readonly clock?: Clock;
+  /** The timer of the limiter. */
+  readonly timer?: Timer;
 }
 
 /**

@@ -180,7 +180,8 @@ function createWhole(policy: Policy, key: string, state: State, verdict: KeyWait
     remaining,
     retryAfterMs: allowed ? 0 : wait === Number.POSITIVE_INFINITY ? null : Math.ceil(wait / 1_000),
     resetAfterMs: Math.ceil(resetAfterUs(limit, stateOfLimit(limits, state, bound)) / 1_000),
-    delayMs: wait > 0 || policy.leasable ? 0 : delayOf(policy, taken ? cost : 0, state),
+    delayMs:
+      wait > 0 || policy.leasable || policy.shadow ? 0 : delayOf(policy, taken ? cost : 0, state),
     soft: waits !== undefined && wait === 0 && isBeyondSoft(policy, waits),
     nearLimit,
     shadow: wait > 0 && policy.shadow,

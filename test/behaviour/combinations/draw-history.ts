@@ -11,9 +11,10 @@ import type {
 } from "tidegate";
 import { createSeededRandom } from "../../support/seeded-random.ts";
 import {
+  drawLimits,
   drawOverride,
-  drawOwnLimits,
   drawPolicy,
+  drawThrottle,
   type Features,
   KEYS,
   oneIn,
@@ -28,7 +29,13 @@ export type Policies = Readonly<Record<string, PolicyOptions>>;
 
 export type Ask =
   /** `obeys`: after a denial, the caller waits as told and asks again. */
-  | { kind: "check" | "reserve"; requests: Request[]; id?: string; obeys: boolean }
+  | {
+      kind: "check" | "reserve";
+      requests: Request[];
+      id?: string;
+      obeys: boolean;
+      chargeDenied?: boolean;
+    }
   | { kind: "schedule"; requests: Request[]; used: Cost | undefined };
 
 /** `options` is the policy afterwards. A service gets "reload" from its file, and the others from its admin API. */
@@ -60,13 +67,15 @@ export interface History {
 
 export function drawHistory(seed: number, coordination: CoordinationName): History {
   const random = createSeededRandom(seed);
+  const changesRules = random.below(4) === 0;
   const features: Features = {
     random,
     coordination,
-    changesRules: random.below(4) === 0,
+    changesRules,
     hasUnits: random.below(3) > 0,
     hasBlockFor: random.below(4) === 0 && ["local", "central"].includes(coordination),
     hasShadow: random.below(4) === 0,
+    hasThrottle: changesRules && random.below(3) > 0,
   };
   const drawer = new Drawer(features);
   const policies = { ...drawer.policies };
@@ -74,7 +83,7 @@ export function drawHistory(seed: number, coordination: CoordinationName): Histo
   // The last looks find wrong counts that no decision has shown.
   for (const policy of Object.keys(policies))
     for (const key of KEYS) steps.push({ kind: "peek", request: { policy, key }, door: 0 });
-  return { policies, steps, changesRules: features.changesRules };
+  return { policies, steps, changesRules };
 }
 
 class Drawer {
@@ -90,7 +99,7 @@ class Drawer {
     this.#features = features;
     const each = <Value>(draw: (name: string) => Value) => ({ api: draw("api"), web: draw("web") });
     this.policies = each((name) => drawPolicy(features, name, START_MS));
-    this.#ownLimits = each((name) => [0, 1].map(() => drawOwnLimits(features, name)));
+    this.#ownLimits = each((name) => [0, 1].map(() => drawLimits(features, name)));
   }
 
   next(): Action {
@@ -99,6 +108,7 @@ class Drawer {
     const used = () => (oneIn(this.#features, 4) ? undefined : this.#cost());
     const choices: [weight: number, draw: () => Action][] = [
       [12, () => this.#ask("check")],
+      [2, () => this.#charge()],
       [6, () => this.#ask("reserve")],
       [2, () => ({ kind: "schedule", requests: this.#requests(), used: used() })],
       [6, () => ({ kind: "settle", back, used: used(), isLost: oneIn(this.#features, 4) })],
@@ -119,6 +129,12 @@ class Drawer {
   #ask(kind: "check" | "reserve"): Action {
     const id = oneIn(this.#features, 4) ? { id: `id-${this.#ids++}` } : {};
     return { kind, requests: this.#requests(), obeys: oneIn(this.#features, 3), ...id };
+  }
+
+  #charge(): Action {
+    // A denied list charges a shadow policy beyond its limits only if their keys share a slot.
+    const requests = this.#features.hasShadow ? [this.#request()] : this.#requests();
+    return { kind: "check", requests, obeys: false, chargeDenied: true };
   }
 
   #pause(): Action {
@@ -166,10 +182,12 @@ class Drawer {
   }
 
   #request(): Request {
-    const { random, coordination } = this.#features;
+    const { random, coordination, hasThrottle } = this.#features;
     const request = { ...this.#key(), cost: this.#cost() };
     if (coordination === "gossip" || oneIn(this.#features, 2)) return request;
     const { policy } = request;
+    if (hasThrottle && oneIn(this.#features, 2))
+      return { ...request, cost: random.pick([1, 1, 2, 0]), limits: drawThrottle(this.#features) };
     return oneIn(this.#features, 3)
       ? { ...request, limits: random.pick(this.#ownLimits[policy]!) }
       : { ...request, plan: random.pick(Object.keys(this.policies[policy]!.plans!)) };

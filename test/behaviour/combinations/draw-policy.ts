@@ -15,13 +15,16 @@ export interface Features {
   readonly hasUnits: boolean;
   readonly hasBlockFor: boolean;
   readonly hasShadow: boolean;
+  /** Whether many requests are calls of CL.THROTTLE. */
+  readonly hasThrottle: boolean;
 }
 
-/** No unit of "daily", "month" or "money" returns during a history. */
+/** No unit of "daily", "queue", "month" or "money" returns during a history. */
 const LIMITS = {
   burst: (limit) => ({ algorithm: "fixed-window", limit, window: "10s" }),
   daily: (size) => ({ algorithm: "token-bucket", capacity: 3 * size, refill: "1/d" }),
   log: (limit) => ({ algorithm: "sliding-log", limit, window: "7s" }),
+  queue: (size) => ({ algorithm: "leaky-bucket", queue: size - 1, rate: "1/d" }),
   jobs: (limit) => ({ algorithm: "concurrency", limit, ttl: "15s" }),
   tokens: (size) => ({
     algorithm: "fixed-window",
@@ -55,21 +58,23 @@ export function drawLimits(features: Features, policy: string, isOwn = false): L
   const isLeased = coordination === "gossip" || (coordination === "hybrid" && isOwn);
   const names: Name[] = ["burst", "daily"];
   if (!isLeased) names.push("log");
-  // A proxy cannot use a policy with permits.
+  // A proxy cannot use a policy with permits or a queue.
   if (!isLeased && policy !== "web") names.push("jobs");
+  // The model cannot tell if `schedule` has started a block before it met a queue.
+  if (!isLeased && policy !== "web" && !features.hasBlockFor) names.push("queue");
   if (features.hasUnits) names.push("tokens", "month", "money");
   const drawn = Array.from({ length: random.between(1, 3) }, () => random.pick(names));
   return Array.from(new Set(drawn), (name) => {
     const create = (changesRules && oneIn(features, 3) && OTHER_RULES[name]) || LIMITS[name];
-    const isSoft = !isLeased && name !== "jobs" && oneIn(features, 8);
+    const isSoft = !isLeased && name !== "jobs" && name !== "queue" && oneIn(features, 8);
     return { ...create(random.between(2, 6)), name, ...(isSoft && { soft: true }) } as Limit;
   });
 }
 
-/** Limits that a request brings along. One without a name is what CL.THROTTLE sends. */
-export function drawOwnLimits(features: Features, policy: string): Limit[] {
-  if (!features.changesRules || oneIn(features, 2)) return drawLimits(features, policy);
-  return [features.random.pick([LIMITS.daily, OTHER_RULES.burst!])(2)];
+/** Draws the limit of a call of CL.THROTTLE, which has no name. */
+export function drawThrottle({ random }: Features): Limit[] {
+  const refill = random.pick(["1/86400s", "1/86400s", "1/1s"]);
+  return [{ algorithm: "token-bucket", capacity: random.pick([2, 6]), refill }];
 }
 
 /** @param nowMs about the time at which the override begins. */

@@ -126,7 +126,11 @@ export function libraryWorld(
     }
     await finish(Promise.all(limiters.map((limiter) => limiter.ping())));
     return {
-      doors: limiters.map((limiter, index) => ({ ...limiter, name: names[index]! })),
+      doors: limiters.map((limiter, index) => ({
+        ...limiter,
+        name: names[index]!,
+        charge: (requests) => limiter.check(requests, { chargeDenied: true }),
+      })),
       nowMs: () => clock.now() / 1_000,
       pass: timer.advanceMs,
       finish,

@@ -50,7 +50,7 @@ export class ModelKey {
   /** Gives back the units that were taken last. */
   refund(limit: ModelLimit, cost: number, nowMs: number): void {
     this.refunds += 1;
-    let left = limit.isPermit ? 0 : cost;
+    let left = limit.isPermit || limit.isQueue ? 0 : cost;
     for (const charge of this.#live(limit, nowMs).reverse()) {
       const units = Math.min(left, charge.units);
       charge.units -= units;

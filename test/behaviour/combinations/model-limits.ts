@@ -13,6 +13,8 @@ export interface ModelLimit {
   readonly isSoft: boolean;
   readonly isPermit: boolean;
   readonly isLog: boolean;
+  /** Each unit in it delays a request by a day. */
+  readonly isQueue: boolean;
   /** Returns when a unit that is taken now returns. */
   endOf(nowMs: number): number;
 }
@@ -25,22 +27,23 @@ export function msOf(duration: unknown): number {
 }
 
 function readLimit(written: Limit): ModelLimit {
-  const { limit, capacity, soft, ...rule } = written as Limit & Record<string, unknown>;
+  const { limit, capacity, queue, soft, ...rule } = written as Limit & Record<string, unknown>;
   const { algorithm, name, unit = "", window, ttl, refill } = rule as Record<string, string>;
   return {
     id: JSON.stringify(rule),
     name,
     unit,
-    size: Number(limit ?? capacity),
+    size: Number(limit ?? capacity ?? Number(queue) + 1),
     isSoft: soft === true,
     isPermit: algorithm === "concurrency",
     isLog: algorithm === "sliding-log",
+    isQueue: algorithm === "leaky-bucket",
     endOf(nowMs) {
       if (algorithm === "fixed-window") return nowMs - (nowMs % msOf(window)) + msOf(window);
       if (algorithm === "sliding-log" || algorithm === "concurrency")
         return nowMs + msOf(window ?? ttl);
       // The fast bucket occurs only if the model is a lower bound.
-      return refill === "1/s" ? nowMs : FAR_MS;
+      return refill === "1/s" || refill === "1/1s" ? nowMs : FAR_MS;
     },
   };
 }

@@ -30,6 +30,8 @@ export interface Hold {
   isSettled: boolean;
 }
 
+const DAY_MS = 86_400_000;
+
 const sum = (numbers: number[]) => numbers.reduce((a, b) => a + b, 0);
 const costIn = ({ requests }: Target, unit: string) =>
   sum(requests.map((one) => costOf(one, unit)));
@@ -74,6 +76,16 @@ export class Model {
     return Math.max(0, ...targets.map((one) => (one.policy.shadow ? 0 : this.#wait(one))));
   }
 
+  /** Returns the number of units that are ahead of requests in their longest queue. */
+  ahead(requests: readonly Request[]): number {
+    const lengths = this.targetsOf(requests)
+      .filter((target) => !isFixed(target) && !target.policy.shadow)
+      .flatMap(({ key, limits }) =>
+        limits.map((one) => (one.isQueue ? key.used(one, this.#now()) : 0)),
+      );
+    return Math.max(0, ...lengths);
+  }
+
   /** Whether the time to retry of a denial is exact. That of a permit is a hint, and an override may end before it. */
   isWaitExact(requests: readonly Request[]): boolean {
     return this.targetsOf(requests).every(
@@ -86,6 +98,10 @@ export class Model {
     const targets = this.targetsOf(requests);
     const wait = this.#waitOfAll(targets);
     if (answer.allowed) assert.equal(wait, 0, "admitted beyond a limit or during a block");
+    if (answer.allowed && answer.delayMs !== undefined) {
+      const [days, ahead] = [Math.ceil(answer.delayMs / DAY_MS), this.ahead(requests)];
+      assert.ok(this.isExact ? days === ahead : days >= ahead, `${days} units ahead, not ${ahead}`);
+    }
     if (!this.isExact) return;
     if (!answer.allowed) assert.ok(wait > 0, "denied although every limit has room");
     if (answer.allowed && answer.shadow !== undefined) {
@@ -137,6 +153,22 @@ export class Model {
     return policy.blockFor !== undefined && (policy.plans?.all?.length ?? 0) > 1;
   }
 
+  /** Like take(), for a check with `chargeDenied`. */
+  charge(requests: readonly Request[], answer: Answer | undefined): void {
+    const targets = this.targetsOf(requests);
+    // The time to retry includes the charge.
+    const { retryAfterMs: _, ...decision } = answer ?? {};
+    const taken = this.take(requests, answer && (decision as Answer), {})?.taken ?? [];
+    for (const target of targets) {
+      const isTaken = taken.some(({ key }) => key === target.key);
+      if (isFixed(target) || isTaken || target.policy.shadow) continue;
+      this.#choose(target, true, false);
+      for (const limit of target.limits)
+        if (!limit.isPermit && (this.isExact || !limit.isSoft))
+          target.key.charge(limit, costIn(target, limit.unit), this.#now());
+    }
+  }
+
   /** Whether a target of an admitted call is charged. Beyond its limits, a shadow policy takes nothing. */
   #fits(target: Target, requests: readonly Request[], answer: Answer | undefined): boolean {
     if (this.isExact || !target.policy.shadow) return this.#wait(target) === 0;
@@ -174,7 +206,8 @@ export class Model {
       for (const charge of isAlive ? charges : []) {
         const { id, unit } = charge.limit;
         const isInForce = limits.some((one) => (this.isExact ? one.id === id : one.unit === unit));
-        if (isInForce && amountIn(unit) < charge.units) charge.units = amountIn(unit);
+        if (isInForce && !charge.limit.isQueue && amountIn(unit) < charge.units)
+          charge.units = amountIn(unit);
       }
       for (const limit of isAlive ? limits : []) {
         // A unit that was added since is not charged. Under `blockFor`, it was taken with a cost of 0.

@@ -88,6 +88,7 @@ class Runner {
     this.#lines.push(`${this.#world.nowMs() % 86_400_000} ms: ${JSON.stringify(action)}`);
     if (step.kind === "pause") return this.#world.pass(step.ms);
     if (step.kind === "schedule") await this.#schedule(step);
+    else if (step.kind === "check" && step.chargeDenied) await this.#charge(step);
     else if ("requests" in step) await this.#ask(step);
     else if ("options" in step) {
       await this.#world.change(step);
@@ -116,13 +117,19 @@ class Runner {
     );
   }
 
+  #doorsFor(name: keyof Door, requests: readonly Request[], id?: string): Door[] {
+    const doors = this.#world.doors.filter((one) => one[name] && one.can?.(requests, id) !== false);
+    const preferred = doors.filter((one) => one.isPreferred);
+    return preferred.length > 0 ? preferred : doors;
+  }
+
   /** Makes a call through one of the doors that can express it. */
-  async #call<Name extends Exclude<keyof Door, "name" | "can">, Result>(
+  async #call<Name extends Exclude<keyof Door, "name" | "can" | "isPreferred">, Result>(
     name: Name,
     { requests, id }: { requests: readonly Request[]; id?: string | undefined },
     call: (method: NonNullable<Door[Name]>) => Promise<Result>,
   ): Promise<Result> {
-    const doors = this.#world.doors.filter((one) => one[name] && one.can?.(requests, id) !== false);
+    const doors = this.#doorsFor(name, requests, id);
     const door = doors[this.#door++ % doors.length]!;
     const result = await this.#world.finish(call(door[name]!));
     this.#lines.push(`  ${door.name}: ${JSON.stringify(result, SHOWN)}`);
@@ -172,6 +179,17 @@ class Runner {
     }
   }
 
+  async #charge(ask: Ask & { kind: "check" }): Promise<void> {
+    const { requests } = ask;
+    if (this.#doorsFor("charge", requests).length === 0) return this.#ask(ask);
+    const answer = await this.#call("charge", ask, (charge) => charge(oneOrList(requests)));
+    this.answers.push(JSON.stringify([ask, answer.allowed, answer.remaining]));
+    this.#model.charge(requests, answer);
+    this.#candidates.charge(this.#tried(requests), undefined);
+    // Until then, other nodes may hold leases from before the debt.
+    await this.#world.pass(CALM_MS[this.#kind.coordination]);
+  }
+
   #take(ask: Ask, answer: Answer, options: Parameters<Model["take"]>[2]) {
     const hold = this.#model.take(ask.requests, answer, options);
     // The candidate also counts requests that its own policy denies, unless they wait for another try.
@@ -186,11 +204,15 @@ class Runner {
 
   async #schedule(ask: Ask & { kind: "schedule" }): Promise<void> {
     const retry = this.#kind.canWait;
+    // The model cannot tell if a candidate has counted a request that a queue denies.
+    if (!retry && this.#tried(ask.requests).length > 0 && this.#model.ahead(ask.requests) > 0)
+      return;
     const options = { ttlMs: RESERVE_MS, holdsPermits: true, startsBlocks: !retry };
     const door = this.#world.doors.filter((one) => one.schedule);
     const { schedule, settle, name } = door[this.#door % door.length]!;
     const work = async (reservation: Answer & Held) => {
       this.#lines.push(`  ${name} at ${this.#world.nowMs() % 86_400_000}: runs the work`);
+      assert.equal(this.#model.ahead(ask.requests), 0, "the work ran before its turn");
       const open = this.#take(ask, reservation, options)!;
       if (ask.used !== undefined) await settle!(reservation, ask.used);
       this.#settle(open, ask.used);
@@ -199,7 +221,8 @@ class Runner {
       schedule!(oneOrList(ask.requests), work, { retry, maxWait: "12s", ttl: RESERVE_MS }),
     );
     this.#lines.push(`  ${name}: ${JSON.stringify(result, SHOWN)}`);
-    if (!result.allowed) this.#take(ask, result, options);
+    // A turn in a queue is later than `maxWait`.
+    if (!result.allowed && this.#model.ahead(ask.requests) === 0) this.#take(ask, result, options);
   }
 
   #settle({ hold, tried }: Pick<Open, "hold" | "tried">, used: Cost | undefined): boolean {
@@ -289,6 +312,6 @@ class Runner {
 
 /** The fields of an answer in the report of a fault. */
 const SHOWN =
-  "allowed shadow limitName remaining retryAfterMs source settled plan limits name candidate parts".split(
+  "allowed shadow limitName remaining retryAfterMs delayMs source settled plan limits name candidate parts".split(
     " ",
   );

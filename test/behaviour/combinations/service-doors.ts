@@ -50,7 +50,13 @@ export function openDoors({ addresses }: Service, token: string): { doors: Door[
     explainDoor(addresses.admin.port, token),
   ];
   return {
-    doors: [http, ...looking.map(withChoice), gateDoor(get), envoyDoor(grpc, token)],
+    doors: [
+      http,
+      ...looking.map(withChoice),
+      throttleDoor(redis),
+      gateDoor(get),
+      ...envoyDoors(grpc, token),
+    ],
     close() {
       agent.destroy();
       grpc.close();
@@ -121,6 +127,7 @@ function readDecision(message: Fields): Answer {
     shadow: false,
     ...fields,
     retryAfterMs: retry_after_ms,
+    delayMs: fields.delay_ms ?? 0,
     parts: (parts as Fields[] | undefined)?.map(readDecision),
     limits: (limits as Fields[] | undefined)?.map((limit) => ({ remaining: 0, ...limit })),
     candidate: candidate && readDecision(candidate as Fields),
@@ -139,9 +146,15 @@ function respDoor(redis: Redis): Door {
   async function decide(command: string, requests: Request | Request[], id?: string) {
     const words = [requests].flat().flatMap((request) => ["AND", ...wordsOf(request)]);
     const reply = await redis.call(command, ...words.slice(1), ...(id ? ["ID", id] : []));
-    const [allowed, , remaining, retryMs, , , source] = reply as number[];
+    const [allowed, , remaining, retryMs, , delayMs, source] = reply as number[];
     const retryAfterMs = retryMs === -1 ? null : retryMs;
-    return { allowed: allowed === 1, remaining, retryAfterMs, source } as unknown as Answer;
+    return {
+      allowed: allowed === 1,
+      remaining,
+      retryAfterMs,
+      delayMs,
+      source,
+    } as unknown as Answer;
   }
   return {
     name: "Redis protocol",
@@ -152,6 +165,28 @@ function respDoor(redis: Redis): Door {
     refund: (request) => decide("TIDEGATE.REFUND", request),
     reset: ({ policy, key }) => redis.call("TIDEGATE.RESET", policy, key),
     block: ({ policy, key }, ms) => redis.call("TIDEGATE.BLOCK", policy, key, `${ms}ms`),
+  };
+}
+
+function throttleDoor(redis: Redis): Door {
+  async function throttle({ key, cost, limits }: Request, sign: number): Promise<Answer> {
+    const { capacity, refill } = limits![0] as { capacity: number; refill: string };
+    const [count, seconds] = refill.slice(0, -1).split("/") as [string, string];
+    const words = [key, capacity - 1, count, seconds, sign * Number(cost)];
+    const [isDenied, , remaining, retry] = (await redis.call("CL.THROTTLE", ...words)) as number[];
+    const roundedWaitMs = retry === -1 ? undefined : waitOf(retry);
+    return { allowed: isDenied === 0, remaining: remaining!, roundedWaitMs };
+  }
+  return {
+    name: "CL.THROTTLE",
+    can: ([first, second], id) =>
+      !second &&
+      !id &&
+      first!.policy === "api" &&
+      (first!.limits ?? []).some(({ name }) => name === undefined),
+    isPreferred: true,
+    check: (request) => throttle(request as Request, 1),
+    refund: (request) => throttle(request, -1),
   };
 }
 
@@ -188,8 +223,8 @@ function gateDoor(get: Get): Door {
   };
 }
 
-function envoyDoor({ channel }: GrpcClient, token: string): Door {
-  async function ask(requests: Request | Request[], isNegativeHits: boolean) {
+function envoyDoors({ channel }: GrpcClient, token: string): Door[] {
+  async function ask(domain: string, requests: Request | Request[], isNegativeHits = false) {
     const descriptors = [requests].flat().map(({ key, cost, plan = "own" }) => ({
       entries: [
         { key: "rule", value: plan },
@@ -198,14 +233,23 @@ function envoyDoor({ channel }: GrpcClient, token: string): Door {
       hitsAddend: { value: cost },
       isNegativeHits,
     }));
-    const response = await shouldRateLimit(channel, { domain: "edge", descriptors }, token);
+    const response = await shouldRateLimit(channel, { domain, descriptors }, token);
     const header = response.responseHeadersToAdd?.find(({ key }) => /^retry-after$/i.test(key));
     return { allowed: response.overallCode === "OK", roundedWaitMs: waitOf(header?.value) };
   }
-  return {
-    name: "Envoy",
-    can: (requests, id) => !id && requests.every((one) => isForProxy(one) && one.plan !== "trial"),
-    check: (requests) => ask(requests, false),
-    refund: (request) => ask(request, true),
-  };
+  const hasRule = (one: Request) => isForProxy(one) && one.plan !== "trial";
+  return [
+    {
+      name: "Envoy",
+      can: (requests, id) => !id && requests.every(hasRule),
+      check: (requests) => ask("edge", requests),
+      refund: (request) => ask("edge", request, true),
+    },
+    {
+      name: "Envoy with chargeDenied",
+      // It charges only costs above 1, and each in a step of its own.
+      can: ([first, second]) => !second && hasRule(first!) && Number(first!.cost) > 1,
+      charge: (request) => ask("late", request),
+    },
+  ];
 }

@@ -1,13 +1,16 @@
 // A running service on a manual clock. Its policies change by a reload of its file, and through its admin API.
 
 import { hash } from "node:crypto";
-import { manualClock } from "tidegate";
+import { type CoordinationName, manualClock, type Timer } from "tidegate";
 import { createClient } from "tidegate-client";
 import { createConfiguration } from "../../../packages/server/src/configuration.ts";
 import { startService } from "../../../packages/server/src/service.ts";
 import { adminOf } from "../../../packages/server/test/doors/admin/support.ts";
 import { createLogLines } from "../../../packages/server/test/service-support.ts";
-import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
+import {
+  createManualTimer,
+  settled,
+} from "../../../packages/tidegate/test/support/manual-timer.ts";
 import { createSharedStore } from "../../../packages/tidegate/test/support/shared-store.ts";
 import { type Change, type Policies, START_MS } from "./draw-history.ts";
 import { openDoors } from "./service-doors.ts";
@@ -18,38 +21,71 @@ export const TOKEN = "a-token-for-the-random-histories";
 const tokenHash = `sha256:${hash("sha256", TOKEN)}`;
 export const ACCESS = { callers: { test: { tokenHash, rights: RIGHTS } } };
 
-/** The gates and Envoy's rules count in the policy "web". */
-function configurationOf(policies: Policies) {
+/** The gates and Envoy's rules count in the policy "web", and CL.THROTTLE in "api". */
+async function configurationOf(policies: Policies, coordination: CoordinationName) {
+  // Under gossip, a request chooses no limits.
+  const canChoose = coordination !== "gossip";
   const gate = (cost: number) => ({
     policy: "web",
     key: "header:X-Key",
-    planHeader: "X-Plan",
+    planHeader: canChoose ? "X-Plan" : undefined,
     cost,
   });
   const rule = (value: string, settings: object) => {
     return { key: "rule", value, descriptors: [{ key: "key", policy: "web", ...settings }] };
   };
-  const rules = [rule("own", {}), rule("pro", { plan: "pro" }), rule("all", { plan: "all" })];
-  return createConfiguration({
+  const rules = [
+    rule("own", {}),
+    ...(canChoose ? ["pro", "all"] : []).map((plan) => rule(plan, { plan })),
+  ];
+  const configuration = await createConfiguration({
     ports: { http: 0, grpc: 0, admin: 0 },
-    resp: { port: 0 },
+    coordination,
+    store: isShared(coordination) ? "redis://127.0.0.1:1" : undefined,
+    peers: canChoose ? undefined : { port: 0, members: ["127.0.0.1:1"], secret: TOKEN },
+    resp: { port: 0, throttlePolicy: canChoose ? "api" : undefined },
     access: ACCESS,
     policies: Object.fromEntries(
       Object.entries(policies).map(([name, policy]) => [name, { ...policy, ...PATIENT }]),
     ),
     gates: { "cost-1": gate(1), "cost-2": gate(2), "cost-3": gate(3) },
-    envoy: { domains: { edge: { descriptors: rules } } },
+    envoy: {
+      domains: { edge: { descriptors: rules }, late: { descriptors: rules, chargeDenied: true } },
+    },
   });
+  // The test's store replaces Redis, and the node keeps its changes in memory.
+  return { ...configuration, store: "memory" };
 }
+
+const isShared = (name: CoordinationName) => name === "central" || name === "hybrid";
 
 const PATIENT = { deadline: "1s" };
 
-export function serviceWorld(coordination: "local" | "central"): WorldKind {
+/** A call may wait 5 ms for the next batch of leases. The clock stands still during a call, so that wait is skipped. */
+function withoutGaps(timer: Timer): Timer {
+  return {
+    after(delayMs, work) {
+      if (delayMs > 5) return timer.after(delayMs, work);
+      const immediate = setImmediate(work);
+      return () => clearImmediate(immediate);
+    },
+  };
+}
+
+export function serviceWorld(coordination: CoordinationName): WorldKind {
   async function open(first: Policies): Promise<World> {
     const clock = manualClock(1_000 * START_MS);
-    const store = coordination === "central" && createSharedStore(clock, { slots: true });
-    const ports = { logger: createLogLines(), clock, ...(store && { store }) };
-    const service = await startService(await configurationOf(first), ports);
+    const timer = createManualTimer(clock);
+    const store = isShared(coordination) && createSharedStore(clock, { slots: true });
+    const ports = {
+      logger: createLogLines(),
+      clock,
+      timer: withoutGaps(timer),
+      ...(store && { store }),
+    };
+    const service = await startService(await configurationOf(first, coordination), ports);
+    // With gossip, the node waits for its peer in vain, and is alone then.
+    if (coordination === "gossip") await timer.advanceMs(30_000);
     await service.ready();
     const admin = adminOf(service.addresses.admin.port, TOKEN);
     const url = `http://127.0.0.1:${service.addresses.http.port}`;
@@ -65,13 +101,13 @@ export function serviceWorld(coordination: "local" | "central"): WorldKind {
         last = await admin.call("PUT", `/policies/${policy}`, { definition });
       else {
         file[policy] = options;
-        service.reload({ configuration: await configurationOf(file) });
+        service.reload({ configuration: await configurationOf(file, coordination) });
       }
     }
     return {
       doors: [...opened.doors, { ...client, name: "client" }],
       nowMs: () => clock.now() / 1_000,
-      pass: async (ms) => clock.advanceMs(ms),
+      pass: timer.advanceMs,
       // The calls for a candidate follow the answer.
       finish: (call) => call.finally(settled).finally(settled),
       change,

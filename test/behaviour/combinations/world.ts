@@ -9,7 +9,11 @@ export interface Door extends Partial<Pick<Limiter, "schedule">> {
   readonly name: string;
   /** Whether it can express a call that it has. Default: yes. */
   can?(requests: readonly Request[], id: string | undefined): boolean;
+  /** Whether it gets every call that it can express, because those are rare. */
+  readonly isPreferred?: boolean;
   check?(requests: Request | Request[], options: { id?: string | undefined }): Promise<Answer>;
+  /** A check with `chargeDenied`. */
+  charge?(requests: Request | Request[]): Promise<Answer>;
   peek?(request: Request): Promise<Answer>;
   reserve?(
     requests: Request | Request[],

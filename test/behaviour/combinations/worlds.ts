@@ -16,5 +16,7 @@ export function createWorlds(server: () => RedisServer): Record<string, WorldKin
     gossip: libraryWorld("gossip", 3, inMemory),
     "service-local": serviceWorld("local"),
     "service-central": serviceWorld("central"),
+    "service-hybrid": serviceWorld("hybrid"),
+    "service-gossip": serviceWorld("gossip"),
   };
 }

@@ -6,6 +6,7 @@ import {
   createLimiter,
   type Limiter,
   type Store,
+  type Timer,
 } from "tidegate";
 import { within } from "../base/timers.ts";
 import { Overload } from "../calls/overload.ts";
@@ -25,6 +26,7 @@ export interface NodeSurroundings extends Surroundings {
   /** Replaces the store of the configuration. */
   readonly store?: Store | undefined;
   readonly clock?: Clock | undefined;
+  readonly timer?: Timer | undefined;
 }
 
 export interface WatchedLimiter {
@@ -124,7 +126,7 @@ export async function openLimiter(
 async function createOrClose(
   configuration: NodeSettings,
   parts: Pick<WatchedLimiter, "telemetry" | "gossip"> & Pick<NodeSurroundings, "store">,
-  { clock }: NodeSurroundings,
+  { clock, timer }: NodeSurroundings,
 ): Promise<Limiter> {
   const { policies, coordination, defaultPolicy, expectedNodes, region } = configuration;
   try {
@@ -137,6 +139,7 @@ async function createOrClose(
       maxBytes: configuration.maxMemory,
       ...parts,
       clock,
+      timer,
       gossip: parts.gossip?.gossip,
     });
   } catch (error) {

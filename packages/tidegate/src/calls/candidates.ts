@@ -73,7 +73,7 @@ export class Candidates {
     decision: Decision,
     { id, chargeDenied = false }: CheckOptions = {},
   ): void {
-    const tried = this.#tried(requests, decision);
+    const tried = this.#tried(requests, chargeDenied ? { ...decision, allowed: true } : decision);
     if (tried.length > 0) this.#calls.check(tried, { id, chargeDenied }).catch(ignore);
   }
 

@@ -233,9 +233,16 @@ class Turns {
    */
   async #findLate(job: Job): Promise<Decision | undefined> {
     const queued = listOf(job.requests).filter((one) => hasTrait(this.#limitsOf(one), "delays"));
-    const looks = await Promise.all(queued.map((one) => this.#calls.peek(one)));
+    const looks = await Promise.all(queued.map((one) => this.#lookAtQueue(one)));
     const late = looks.find(({ delayMs }) => delayMs > Math.max(this.#leftMs(job), 0));
     return late && denialOf({ ...late, retryAfterMs: late.delayMs });
+  }
+
+  /** A peek shows the limits of the key's last charge. If those are others, a cost of 0 shows the request's own. */
+  async #lookAtQueue(request: CheckRequest): Promise<Decision> {
+    const look = await this.#calls.peek(request);
+    const isOwn = (request.plan ?? request.limits) || !(look.plan ?? look.ownLimits);
+    return isOwn ? look : this.#calls.check({ ...request, cost: 0 });
   }
 
   /** Returns the reservation after its delay, or a denial if that is too long or a key was blocked meanwhile. */

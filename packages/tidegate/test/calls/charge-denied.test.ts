@@ -32,6 +32,14 @@ test("a candidate is charged too", async () => {
   assert.deepEqual([remaining, candidate?.remaining], [5, 0]);
 });
 
+test("a candidate is charged even if another policy of the list denies", async () => {
+  const { limiter } = create({ candidate: upTo(4) });
+  limiter.setPolicy("small", { limits: upTo(1) });
+  await limiter.check([request, { policy: "small", key: "ann", cost: 2 }], { chargeDenied: true });
+  const { remaining, candidate } = await limiter.peek(request);
+  assert.deepEqual([remaining, candidate?.remaining], [9, 3]);
+});
+
 test("an override and own limits apply, and a shadow policy takes nothing beyond its limit", async () => {
   const { charge } = create({ overrides: [{ key: "bot", blocked: true }] });
   assert.equal((await charge(5, { key: "bot" })).limit, 0);

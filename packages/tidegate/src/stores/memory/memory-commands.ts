@@ -112,7 +112,7 @@ export class MemoryCommands {
   }
 
   #chargeAll({ parts, deniedUs }: TakeCommand, now: number): Outcome {
-    for (const part of parts) if (part.cost > 0) this.keys.charge(part, part.cost, now);
+    for (const part of parts) if (part.cost > 0) this.keys.charge(part, part.cost, now, true);
     const answers = parts.map((part, index) => {
       const answer = this.keys.look(part, part.cost, now);
       return { ...answer, wait: answer.wait || (deniedUs?.[index] ?? 0) };

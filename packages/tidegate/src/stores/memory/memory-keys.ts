@@ -123,9 +123,11 @@ export class MemoryKeys {
     return isValid;
   }
 
-  charge(part: Part, units: number, now: number): void {
+  charge(part: Part, units: number, now: number, storesChoice = false): void {
     const located = this.locate([part], now);
     const { state, place } = located[0]!;
+    if (storesChoice && !hasOnlyPermits(part.policy))
+      place.table.choose(place.slot, part.policy.choice);
     chargeTo(part.policy.limits, state, units);
     place.table.weigh(place.slot);
     this.#keys.trim(part.policy, located, now);

@@ -165,7 +165,7 @@ local function takeOrCharge(first, last)
   for n = start + 1, filled do reply[n] = nil end
   filled = start
   for i = first, last, 3 do
-    if list[i + 1] > 0 then charge(stateOf(list[i]), list[i + 1]) end
+    if list[i + 1] > 0 then charge(stateOf(list[i]), list[i + 1], true) end
   end
   answerStanding(0, first, last, true)
 end

@@ -47,7 +47,8 @@ local function takeFrom(state, cost, permit, taken)
   if isCharged and state.extras ~= state.policy.extras then choose(state) end
 end
 
-local function charge(state, units)
+local function charge(state, units, storesChoice)
+  if storesChoice and state.policy.hasCounts then choose(state) end
   local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
   for i, limit in ipairs(state.limits) do
     kinds[i].advance(limit, s, ats[i])

@@ -1,0 +1,30 @@
+// A leaky bucket beside the other features of a policy.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { createLimiter, fixedWindow, leakyBucket, type PolicyOptions } from "tidegate";
+import { createManualClock } from "../support/manual-clock.ts";
+
+const request = { policy: "mail", key: "ann" };
+
+function create(options: Partial<PolicyOptions>) {
+  const limits = [leakyBucket({ rate: "1/h", queue: 5, name: "queue" })];
+  return createLimiter({ policies: { mail: { limits, ...options } }, clock: createManualClock() });
+}
+
+test("a shadow policy delays no request", async () => {
+  const limiter = create({ shadow: true });
+  await limiter.check(request);
+  assert.equal((await limiter.check(request)).delayMs, 0);
+  assert.equal((await limiter.schedule(request, () => {}, { maxWait: "1s" })).allowed, true);
+});
+
+test("schedule takes no place that is too late, even if the key's last charge had another plan", async () => {
+  const limiter = create({
+    plans: { bulk: [fixedWindow({ limit: 9, window: "1d", name: "day" })] },
+  });
+  await limiter.check(request);
+  await limiter.check({ ...request, plan: "bulk" });
+  assert.equal((await limiter.schedule(request, () => {}, { maxWait: "1s" })).allowed, false);
+  assert.equal((await limiter.check(request)).delayMs, 3_600_000);
+});
