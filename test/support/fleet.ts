@@ -3,7 +3,9 @@
 
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
+import { after, before } from "node:test";
 import { fileURLToPath } from "node:url";
+import { type RedisServer, startRedis } from "./redis-server.ts";
 import type { Answer, Ask, Method, WorkerCalls } from "./worker-calls.ts";
 
 const WORKER = fileURLToPath(new URL("../behaviour/races/worker.ts", import.meta.url));
@@ -52,6 +54,21 @@ export async function insist<T>(place: number, call: (place: number) => Promise<
       if (!(error instanceof Unanswered) || tried === 2 * FLEET_SIZE) throw error;
     }
   }
+}
+
+/** Starts a Redis and a fleet on it before the tests of a suite, and stops both after them. */
+export function useFleet(receive: (started: { redis: RedisServer; fleet: Fleet }) => void): void {
+  let redis: RedisServer;
+  let fleet: Fleet;
+  before(async () => {
+    redis = await startRedis();
+    fleet = await startFleet(redis.url);
+    receive({ redis, fleet });
+  });
+  after(async () => {
+    await fleet.stop();
+    await redis.stop();
+  });
 }
 
 /** Starts a fleet on the Redis at this URL. */

@@ -54,7 +54,7 @@ export interface LimiterOptions<Name extends string = string> {
    */
   readonly random?: Random;
   /** Timer for schedule(), pending settlements, deadlines and probes of an unavailable store. Default: real time. */
-  readonly timer?: Timer;
+  readonly timer?: Timer | undefined;
   /** Runs work at the end of a turn of the event loop, to batch the calls of that turn. Default: the real loop. */
   readonly scheduler?: Scheduler;
   /**

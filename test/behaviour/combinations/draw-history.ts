@@ -68,12 +68,15 @@ export interface History {
 export function drawHistory(seed: number, coordination: CoordinationName): History {
   const random = createSeededRandom(seed);
   const changesRules = random.below(4) === 0;
+  const hasBlockFor = random.below(4) === 0 && ["local", "central"].includes(coordination);
   const features: Features = {
     random,
     coordination,
     changesRules,
     hasUnits: random.below(3) > 0,
-    hasBlockFor: random.below(4) === 0 && ["local", "central"].includes(coordination),
+    hasBlockFor,
+    // The model cannot tell if `schedule` has started a block before it met a queue.
+    hasQueue: !hasBlockFor && random.below(2) === 0,
     hasShadow: random.below(4) === 0,
     hasThrottle: changesRules && random.below(3) > 0,
   };
@@ -167,9 +170,12 @@ class Drawer {
 
   /** Requests for the same policy and key must choose the same limits. */
   #requests(): Request[] {
+    const { hasQueue, coordination } = this.#features;
     const requests: Request[] = [];
     for (let left = this.#features.random.pick([1, 1, 1, 2, 3]); left > 0; left -= 1) {
-      const one = this.#request();
+      let one = this.#request();
+      // A list across slots cannot give back a place in a queue.
+      if (hasQueue && coordination === "central") one = { ...one, key: (requests[0] ?? one).key };
       const same = requests.find(({ policy, key }) => policy === one.policy && key === one.key);
       requests.push({ ...(same ?? one), cost: one.cost! });
     }

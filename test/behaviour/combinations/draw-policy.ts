@@ -15,6 +15,7 @@ export interface Features {
   readonly hasUnits: boolean;
   readonly hasBlockFor: boolean;
   readonly hasShadow: boolean;
+  readonly hasQueue: boolean;
   /** Whether many requests are calls of CL.THROTTLE. */
   readonly hasThrottle: boolean;
 }
@@ -60,8 +61,7 @@ export function drawLimits(features: Features, policy: string, isOwn = false): L
   if (!isLeased) names.push("log");
   // A proxy cannot use a policy with permits or a queue.
   if (!isLeased && policy !== "web") names.push("jobs");
-  // The model cannot tell if `schedule` has started a block before it met a queue.
-  if (!isLeased && policy !== "web" && !features.hasBlockFor) names.push("queue");
+  if (!isLeased && policy !== "web" && features.hasQueue) names.push("queue");
   if (features.hasUnits) names.push("tokens", "month", "money");
   const drawn = Array.from({ length: random.between(1, 3) }, () => random.pick(names));
   return Array.from(new Set(drawn), (name) => {

@@ -179,7 +179,7 @@ class Runner {
     }
   }
 
-  async #charge(ask: Ask & { kind: "check" }): Promise<void> {
+  async #charge(ask: Ask & { kind: "check" | "reserve" }): Promise<void> {
     const { requests } = ask;
     if (this.#doorsFor("charge", requests).length === 0) return this.#ask(ask);
     const answer = await this.#call("charge", ask, (charge) => charge(oneOrList(requests)));

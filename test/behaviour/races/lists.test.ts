@@ -1,12 +1,12 @@
 // Eight processes send groups of checks for several policies and keys to one Redis at once. Some are killed meanwhile.
 
 import assert from "node:assert/strict";
-import { after, before, describe, test } from "node:test";
+import { describe, test } from "node:test";
 import { askFor, checkAccounts, readAccount } from "../../support/account.ts";
-import { type Fleet, startFleet } from "../../support/fleet.ts";
+import { type Fleet, useFleet } from "../../support/fleet.ts";
 import { type Entry, Ledger } from "../../support/ledger.ts";
 import { type Round, race, runRounds } from "../../support/race.ts";
-import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { type RedisServer, withoutRedis } from "../../support/redis-server.ts";
 import type { SeededRandom } from "../../support/seeded-random.ts";
 import { onlyLong } from "../../support/size.ts";
 import { LIMITS, type PolicyName } from "./policies.ts";
@@ -17,14 +17,7 @@ const GROUPS_EACH = 1_000;
 describe("lists, in 8 processes at once", { skip: withoutRedis }, () => {
   let redis: RedisServer;
   let fleet: Fleet;
-  before(async () => {
-    redis = await startRedis();
-    fleet = await startFleet(redis.url);
-  });
-  after(async () => {
-    await fleet.stop();
-    await redis.stop();
-  });
+  useFleet((started) => ({ redis, fleet } = started));
 
   /** Runs a round. Returns its ledger, and the numbers of admitted, denied and unanswered groups. */
   async function raceGroups(round: Round) {

@@ -1,12 +1,12 @@
 // Eight processes use both scripts on the same keys at once: plain checks, and all other calls.
 
 import assert from "node:assert/strict";
-import { after, before, describe, test } from "node:test";
+import { describe, test } from "node:test";
 import { askFor, checkAccounts, readAccount } from "../../support/account.ts";
-import { type Fleet, startFleet } from "../../support/fleet.ts";
+import { type Fleet, useFleet } from "../../support/fleet.ts";
 import { type Entry, Ledger } from "../../support/ledger.ts";
 import { type Round, race, runRounds } from "../../support/race.ts";
-import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { type RedisServer, withoutRedis } from "../../support/redis-server.ts";
 import type { SeededRandom } from "../../support/seeded-random.ts";
 import { onlyLong } from "../../support/size.ts";
 import { LIMITS, type PolicyName } from "./policies.ts";
@@ -20,14 +20,7 @@ describe("plain checks beside groups, ids and refunds, in 8 processes at once", 
 }, () => {
   let redis: RedisServer;
   let fleet: Fleet;
-  before(async () => {
-    redis = await startRedis();
-    fleet = await startFleet(redis.url);
-  });
-  after(async () => {
-    await fleet.stop();
-    await redis.stop();
-  });
+  useFleet((started) => ({ redis, fleet } = started));
 
   async function raceAll(round: Round) {
     const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);

@@ -1,10 +1,10 @@
 // Permits of processes that work for longer than a ttl, or are killed. Eight processes compete for a few permits.
 
 import assert from "node:assert/strict";
-import { after, before, describe, test } from "node:test";
+import { describe, test } from "node:test";
 import { eventually } from "../../support/eventually.ts";
-import { FLEET_SIZE, type Fleet, startFleet } from "../../support/fleet.ts";
-import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { FLEET_SIZE, type Fleet, useFleet } from "../../support/fleet.ts";
+import { type RedisServer, withoutRedis } from "../../support/redis-server.ts";
 import { onlyLong } from "../../support/size.ts";
 import { nowMs } from "../../support/units-in-redis.ts";
 import { LIMITS, TTL_MS } from "./policies.ts";
@@ -14,14 +14,7 @@ const guarded = { policy: "guarded", key: "work" };
 describe("ttls of 8 processes", { skip: withoutRedis }, () => {
   let redis: RedisServer;
   let fleet: Fleet;
-  before(async () => {
-    redis = await startRedis();
-    fleet = await startFleet(redis.url);
-  });
-  after(async () => {
-    await fleet.stop();
-    await redis.stop();
-  });
+  useFleet((started) => ({ redis, fleet } = started));
 
   /** Retries until a permit is granted. Returns the time of the grant by the clock of Redis. */
   async function untilAdmitted(ask: () => Promise<boolean>): Promise<number> {

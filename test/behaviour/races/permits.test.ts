@@ -1,14 +1,14 @@
 // Eight processes acquire, extend and release permits of the same keys at once. Some are killed meanwhile.
 
 import assert from "node:assert/strict";
-import { after, before, describe, test } from "node:test";
+import { describe, test } from "node:test";
 import { askFor, checkAccounts, readAccount } from "../../support/account.ts";
 import { eventually } from "../../support/eventually.ts";
-import { FLEET_SIZE, type Fleet, insist, startFleet } from "../../support/fleet.ts";
+import { FLEET_SIZE, type Fleet, insist, useFleet } from "../../support/fleet.ts";
 import { Holds } from "../../support/holds.ts";
 import { Ledger } from "../../support/ledger.ts";
 import { race, runRounds } from "../../support/race.ts";
-import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { type RedisServer, withoutRedis } from "../../support/redis-server.ts";
 import { onlyLong } from "../../support/size.ts";
 import { unitsInRedis } from "../../support/units-in-redis.ts";
 import { LIMITS, TTL_MS } from "./policies.ts";
@@ -26,14 +26,7 @@ const KEYS = ["a", "b", "c", "d"];
 describe("permits, in 8 processes at once", { skip: onlyLong || withoutRedis }, () => {
   let redis: RedisServer;
   let fleet: Fleet;
-  before(async () => {
-    redis = await startRedis();
-    fleet = await startFleet(redis.url);
-  });
-  after(async () => {
-    await fleet.stop();
-    await redis.stop();
-  });
+  useFleet((started) => ({ redis, fleet } = started));
 
   test("trap 10: held permits never exceed the limit, and those of killed processes return", async () => {
     const limit = LIMITS.expiring;

@@ -2,12 +2,12 @@
 // Some are killed meanwhile.
 
 import assert from "node:assert/strict";
-import { after, before, describe, test } from "node:test";
+import { describe, test } from "node:test";
 import { askFor, checkAccounts } from "../../support/account.ts";
-import { FLEET_SIZE, type Fleet, startFleet } from "../../support/fleet.ts";
+import { FLEET_SIZE, type Fleet, useFleet } from "../../support/fleet.ts";
 import { type Entry, Ledger } from "../../support/ledger.ts";
 import { askSeveral, race, runRounds } from "../../support/race.ts";
-import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { type RedisServer, withoutRedis } from "../../support/redis-server.ts";
 import type { SeededRandom } from "../../support/seeded-random.ts";
 import { onlyLong } from "../../support/size.ts";
 import { unitsInRedis } from "../../support/units-in-redis.ts";
@@ -19,14 +19,7 @@ const REQUESTS_EACH = 700;
 describe("request ids, in 8 processes at once", { skip: onlyLong || withoutRedis }, () => {
   let redis: RedisServer;
   let fleet: Fleet;
-  before(async () => {
-    redis = await startRedis();
-    fleet = await startFleet(redis.url);
-  });
-  after(async () => {
-    await fleet.stop();
-    await redis.stop();
-  });
+  useFleet((started) => ({ redis, fleet } = started));
 
   /** Sends a request to 2 to 5 processes at once. */
   function askAlike<T>(random: SeededRandom, ask: (place: number) => Promise<T>): Promise<T> {

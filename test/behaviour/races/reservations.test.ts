@@ -1,13 +1,13 @@
 // Eight processes reserve estimates of the same keys and settle them at once. Some are killed meanwhile.
 
 import assert from "node:assert/strict";
-import { after, before, describe, test } from "node:test";
+import { describe, test } from "node:test";
 import { askFor, checkAccounts, readAccount } from "../../support/account.ts";
 import { eventually } from "../../support/eventually.ts";
-import { FLEET_SIZE, type Fleet, startFleet } from "../../support/fleet.ts";
+import { FLEET_SIZE, type Fleet, useFleet } from "../../support/fleet.ts";
 import { Ledger } from "../../support/ledger.ts";
 import { type Round, race, runRounds } from "../../support/race.ts";
-import { type RedisServer, startRedis, withoutRedis } from "../../support/redis-server.ts";
+import { type RedisServer, withoutRedis } from "../../support/redis-server.ts";
 import type { SeededRandom } from "../../support/seeded-random.ts";
 import { onlyLong } from "../../support/size.ts";
 import { checkEntries, nowMs, unitsInRedis } from "../../support/units-in-redis.ts";
@@ -35,14 +35,7 @@ const KINDS = [
 describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, () => {
   let redis: RedisServer;
   let fleet: Fleet;
-  before(async () => {
-    redis = await startRedis();
-    fleet = await startFleet(redis.url);
-  });
-  after(async () => {
-    await fleet.stop();
-    await redis.stop();
-  });
+  useFleet((started) => ({ redis, fleet } = started));
 
   /** Runs a round with `keysOf` keys of each policy at a time, and estimates up to `most`. */
   async function raceReservations(round: Round, { most, keysOf }: Kind) {

@@ -30,7 +30,8 @@ import { keep } from "./keep.ts";
 import { Waiter, WaitingLines } from "./lines.ts";
 import { readTtl } from "./reservations.ts";
 
-export interface ScheduleCalls extends Pick<Limiter, "peek" | "extend" | "settle" | "describe"> {
+export interface ScheduleCalls
+  extends Pick<Limiter, "check" | "peek" | "extend" | "settle" | "describe"> {
   /** @param willRetry whether a denial is followed by another try. */
   reserve(
     requests: Requests,

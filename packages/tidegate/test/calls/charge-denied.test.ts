@@ -6,10 +6,10 @@ import { createLimiter, type PolicyOptions, tokenBucket } from "tidegate";
 import { createManualClock } from "../support/manual-clock.ts";
 
 const upTo = (capacity: number) => [tokenBucket({ capacity, refill: "1/s" })];
-const request = { policy: "api", key: "ann" };
+const request = { policy: "api", key: "ann" } as const;
 
 function create(options: Partial<PolicyOptions> = {}) {
-  const policies = { api: { limits: upTo(10), ...options } };
+  const policies = { api: { limits: upTo(10), ...options }, small: { limits: upTo(1) } };
   const limiter = createLimiter({ policies, clock: createManualClock() });
   const charge = (cost: number, more = {}) =>
     limiter.check({ ...request, cost, ...more }, { chargeDenied: true });
@@ -34,7 +34,6 @@ test("a candidate is charged too", async () => {
 
 test("a candidate is charged even if another policy of the list denies", async () => {
   const { limiter } = create({ candidate: upTo(4) });
-  limiter.setPolicy("small", { limits: upTo(1) });
   await limiter.check([request, { policy: "small", key: "ann", cost: 2 }], { chargeDenied: true });
   const { remaining, candidate } = await limiter.peek(request);
   assert.deepEqual([remaining, candidate?.remaining], [9, 3]);
