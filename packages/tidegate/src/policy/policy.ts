@@ -67,7 +67,7 @@ export interface PolicyOptions {
   readonly overrides?: readonly OverrideOptions[];
   /** Decisions have `nearLimit` once this share of a limit is used: "80%", or a number up to 1; default 0.8. */
   readonly nearLimit?: number | string;
-  /** Decides, counts and reports, but admits every request. */
+  /** Decides, counts and reports, but admits every request at once. */
   readonly shadow?: boolean;
   /**
    * For "local" and "central" only: how long a denial blocks its key, e.g. "15m". Requests during the block do not

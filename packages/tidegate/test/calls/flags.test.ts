@@ -168,7 +168,7 @@ test("a shadow policy decides, counts and reports, and always admits", async () 
   assert.equal(settlement.settled, false, "it reserved nothing");
 });
 
-test("a shadow queue does not delay requests that it would deny", async () => {
+test("a shadow queue delays no request, and reports those that it would deny", async () => {
   const limits = [leakyBucket({ rate: "1/s", queue: 1 })];
   const { limiter } = createTestLimiter({ api: { limits, shadow: true } });
   const delays: [number, boolean][] = [];
@@ -178,7 +178,7 @@ test("a shadow queue does not delay requests that it would deny", async () => {
   }
   assert.deepEqual(delays, [
     [0, false],
-    [1_000, false],
+    [0, false],
     [0, true],
     [0, true],
   ]);
