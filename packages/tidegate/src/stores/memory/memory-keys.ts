@@ -1,6 +1,7 @@
 // Operations on the keys of a memory store, under any policy: take, give back, charge, and change permits. Lua twin:
 // redis/lua/key-state.lua.
 
+import { sameRules } from "../../algorithms/changed-limits.ts";
 import { peek } from "../../algorithms/decide.ts";
 import { blockedFor, extrasOf } from "../../algorithms/extras.ts";
 import {
@@ -16,16 +17,15 @@ import {
 import { leftOf } from "../../algorithms/lease.ts";
 import { MAX_LIMITS } from "../../algorithms/limits.ts";
 import { type PermitHeld, Permits } from "../../algorithms/permits.ts";
-import type { Refunds } from "../../algorithms/refunds.ts";
+import { type Refunds, totalOf } from "../../algorithms/refunds.ts";
 import { createState, type State } from "../../algorithms/state.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { MAX_RECORD_MS, type Policy } from "../../policy/policy.ts";
 import { hasOnlyPermits, nameOfKey } from "../../ports/parts.ts";
 import type { Part, TakeCommand } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
-import { KeyHistories } from "./key-histories.ts";
+import { KeyHistories, type KeyHistory, refundsOf } from "./key-histories.ts";
 import { isShared, type KeyPlace, type KeySpace, permitName, stateAt } from "./key-space.ts";
-import { sameRules } from "./key-table.ts";
 
 /** The numbers of a new key, which its table copies. Do not write to them. */
 const ZEROS = new Float64Array(4 * MAX_LIMITS);
@@ -33,6 +33,7 @@ const ZEROS = new Float64Array(4 * MAX_LIMITS);
 /** The place of a part, found or created, and its answer. */
 interface Located extends PartAnswer {
   wait: number;
+  /** Empty until a peek fills it. */
   readonly waits: number[];
   blockedUs: number;
   receipt: PartAnswer["receipt"];
@@ -81,7 +82,10 @@ export class MemoryKeys {
       // Without a permit, concurrency limits give nothing.
       const isCharged = isTaken && cost > 0 && (permit !== "" || !hasOnlyPermits(policy));
       if (isTaken) {
-        const refunds = receiptUs > 0 ? this.keepRefunds(part, receiptUs, now) : undefined;
+        const refunds =
+          receiptUs > 0
+            ? this.keepRefunds(part, receiptUs, now, isCharged ? place : undefined)
+            : undefined;
         one.holdsPermit = permit !== "" && policy.hasPermits && cost > 0;
         const name = one.holdsPermit ? permitName(place, key, permit) : "";
         this.onCharge?.(policy, key, cost);
@@ -100,14 +104,39 @@ export class MemoryKeys {
   }
 
   /**
-   * Keeps the refunds of a key while a receipt may be used. Returns the refunds so far, or undefined if no limit needs
-   * them.
+   * Keeps the refunds of a key while a receipt may be used. Returns the refunds so far, or undefined if there are none.
+   * Most keys never get one, so their `place` only notes the time: a history would take three times the key's memory.
    */
-  keepRefunds({ policy, key }: Part, us: number, now: number): readonly Refunds[] | undefined {
-    if (!hasBucket(policy)) return undefined;
-    const history = this.histories.of(policy, key, now);
+  keepRefunds(
+    part: Part,
+    us: number,
+    now: number,
+    place?: KeyPlace,
+  ): readonly Refunds[] | undefined {
+    if (!hasBucket(part.policy)) return undefined;
+    const { noRefundsUs } = this.histories;
+    if (place && !isShared(place) && !this.histories.find(part.policy, part.key, now)) {
+      const { table, slot } = place;
+      table.setReceiptsUntil(slot, Math.max(table.receiptsUntil(slot), now + us));
+      return noRefundsUs === 0 ? undefined : refundsOf(part.policy, noRefundsUs);
+    }
+    const history = this.historyOf(part, now);
     this.histories.remember(history, us, now);
     return history.refunds;
+  }
+
+  /** Finds a key's history, or creates one that lasts as long as the key's receipts. */
+  historyOf(part: Part, now: number): KeyHistory {
+    const { policy, key } = part;
+    return (
+      this.histories.find(policy, key, now) ??
+      this.histories.create(policy, key, this.#receiptsUntil(part))
+    );
+  }
+
+  #receiptsUntil({ policy, key }: Part): number {
+    const place = this.#keys.findAnywhere(policy, key);
+    return place?.table.receiptsUntil(place.slot) ?? 0;
   }
 
   /** Gives back units of a part. Returns false if its key was reset after they were taken. */
@@ -115,17 +144,25 @@ export class MemoryKeys {
     const { policy, key } = part;
     const history = this.histories.find(policy, key, now);
     const state = this.advance(part, now);
-    const isValid = history === undefined || returned.takenAt > history.resetAt;
+    if (history !== undefined && returned.takenAt <= history.resetAt) return false;
+    const { noRefundsUs } = this.histories;
+    const refunds =
+      history?.refunds ??
+      (now < this.#receiptsUntil(part) ? refundsOf(policy, noRefundsUs) : undefined);
     const before = this.onCharge === undefined ? 0 : leftOf(policy.limits, state);
-    if (isValid) giveBack(policy.limits, state, returned, history?.refunds);
-    if (isValid) this.onCharge?.(policy, key, before - leftOf(policy.limits, state));
+    giveBack(policy.limits, state, returned, refunds);
+    this.onCharge?.(policy, key, before - leftOf(policy.limits, state));
     if (history !== undefined) this.histories.remember(history, 0, now);
-    return isValid;
+    else if (refunds?.some((one) => totalOf(one) !== noRefundsUs))
+      this.histories.remember({ ...this.historyOf(part, now), refunds }, 0, now);
+    return true;
   }
 
-  charge(part: Part, units: number, now: number): void {
+  charge(part: Part, units: number, now: number, storesChoice = false): void {
     const located = this.locate([part], now);
     const { state, place } = located[0]!;
+    if (storesChoice && !hasOnlyPermits(part.policy))
+      place.table.choose(place.slot, part.policy.choice);
     chargeTo(part.policy.limits, state, units);
     place.table.weigh(place.slot);
     this.#keys.trim(part.policy, located, now);
@@ -133,9 +170,9 @@ export class MemoryKeys {
   }
 
   /** Removes a key. Units taken before can no longer be given back. */
-  reset({ policy, key }: Part, now: number): void {
-    this.#keys.remove(policy, key);
-    const history = this.histories.of(policy, key, now);
+  reset(part: Part, now: number): void {
+    const history = this.historyOf(part, now);
+    this.#keys.remove(part.policy, part.key);
     this.histories.remember({ ...history, resetAt: now }, 1_000 * MAX_RECORD_MS, now);
   }
 
@@ -150,7 +187,7 @@ export class MemoryKeys {
   /** Answers for a cost, and changes nothing. */
   look({ policy, key }: Part, cost: number, now: number): PartAnswer {
     const state = this.#keys.look(policy, key, now);
-    const waits = policy.limits.map(() => 0);
+    const waits = new Array<number>(policy.limits.length);
     const blockedUs = blockedFor(state);
     const wait = Math.max(peek(policy.limits, state, cost, waits), blockedUs);
     return { state, wait, waits, blockedUs, receipt: undefined, holdsPermit: false };
@@ -223,7 +260,7 @@ export class MemoryKeys {
         place,
         state: stateAt(place, now),
         wait: 0,
-        waits: policy.limits.map(() => 0),
+        waits: new Array(policy.limits.length),
         blockedUs: 0,
         receipt: undefined,
         holdsPermit: false,

@@ -1,6 +1,6 @@
 -- Fast paths for short policies: one bucket whose units return after whole microseconds, or one fixed window. Most
--- policies are short. The results are those of the general path, in a third of its time. Each function returns nothing if
--- the stored value needs the general path.
+-- policies are short. The results are those of the general path, in a third of its time. Each function returns nothing
+-- if the stored value needs the general path.
 
 local ceil, max, pack, unpackNumbers, match, LARGEST, now, reply, filled, write = ...
 
