@@ -235,11 +235,7 @@ class Runner {
       const answer = await this.#call("settle", call, (settle) => settle(held, used));
       if (resent !== undefined) await this.#world.finish(resent);
       const settled = resent !== undefined || answer.settled;
-      // A store does not look for the record of a key that has only permits now, so that may stay open.
-      const targets = [this.#model.targetsOf(hold.requests), tried?.taken ?? []].flat();
-      const staysOpen = targets.some(({ limits }) => limits.every(({ isPermit }) => isPermit));
-      if (staysOpen) this.#open.splice(-1 - step.back, 1);
-      if (this.#settle(open, used) && !staysOpen) assert.ok(settled, "the settlement was lost");
+      if (this.#settle(open, used)) assert.ok(settled, "the settlement was lost");
     } else if (step.kind === "extend") {
       const isHeld = await this.#call("extend", call, (extend) => extend(held));
       if (this.#hasCandidate(tried)) this.#candidates.extend(tried);

@@ -120,7 +120,7 @@ function settle(context: CallContext, held: Held, used: Used): Eventual<Settleme
   if (held.ttlMs !== 0) for (const one of list.requests) list.addOtherUnits(one, KEEP);
   applyUsed(list, used);
   const send = () =>
-    onceThere(change("settle", parts, held.id), (outcomes) => ({
+    onceThere(change("settle", parts, held), (outcomes) => ({
       ...list.decision(),
       settled: outcomes.some(({ done }) => done) || isUnlimited(list),
       pending: false,
@@ -140,7 +140,7 @@ function extend(context: CallContext, held: Held): Eventual<boolean> {
     return !target.fixed && !parts[0]!.policy.shadow && (!decision || holds({ decision }));
   };
   const needed = new Set(list.requests.filter(isNeeded).flatMap(({ parts }) => parts));
-  return onceThere(change("extend", list.parts, held.id), (outcomes) => {
+  return onceThere(change("extend", list.parts, held), (outcomes) => {
     const groups = groupsOf(list.parts);
     return outcomes.every(
       ({ done }, index) =>
@@ -152,9 +152,12 @@ function extend(context: CallContext, held: Held): Eventual<boolean> {
 function change(
   kind: "settle" | "extend",
   parts: readonly CallPart[],
-  id: string,
+  { id, ttlMs, permitTtlMs = -1 }: Held & Partial<Reservation>,
 ): Eventual<Outcome[]> {
-  return inGroups(parts, (groups) => runAll(groups, (own) => ({ kind, parts: own, id })));
+  const hasNoRecord = ttlMs === permitTtlMs;
+  return inGroups(parts, (groups) =>
+    runAll(groups, (own) => ({ kind, parts: own, id, hasNoRecord })),
+  );
 }
 
 function heldList(context: CallContext, held: Held): PartList {

@@ -200,6 +200,8 @@ export interface HeldCommand {
   readonly kind: "settle" | "extend";
   readonly parts: readonly Part[];
   readonly id: string;
+  /** Whether the reservation seems to have had only permits. The limits may have changed since. */
+  readonly hasNoRecord?: boolean;
 }
 
 /**

@@ -38,6 +38,6 @@ export function reusedId(id: string): TidegateError {
 }
 
 /** Whether a command must look for records. Permits alone have no estimate to settle. */
-export function needsRecords({ kind, parts }: HeldCommand): boolean {
-  return kind === "extend" || !parts.every(({ policy }) => hasOnlyPermits(policy));
+export function needsRecords({ kind, parts, hasNoRecord }: HeldCommand): boolean {
+  return kind === "extend" || !hasNoRecord || !parts.every(({ policy }) => hasOnlyPermits(policy));
 }

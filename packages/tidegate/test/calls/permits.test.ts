@@ -333,3 +333,15 @@ test("trap 40: only a denial for lack of permits has a short hint instead of its
   assert.equal((await limiter.reserve(job)).retryAfterMs, 60_000);
   assert.equal((await limiter.reserve({ ...job, cost: 2 })).retryAfterMs, null);
 });
+
+test("a reservation is settled, and stays so, after a change to limits with only permits", async () => {
+  const permits = concurrency({ limit: 2, ttl: "10s" });
+  const bucket = tokenBucket({ capacity: 9, refill: "1/1d" });
+  for (const limits of [[bucket], [bucket, permits]]) {
+    const { limiter } = createTestLimiter({ api: { limits } });
+    const reservation = await limiter.reserve({ policy: "api", key: "k" });
+    limiter.setPolicy("api", { limits: [permits] });
+    assert.equal((await limiter.settle(reservation)).settled, true);
+    assert.equal((await limiter.settle(reservation)).settled, true);
+  }
+});
