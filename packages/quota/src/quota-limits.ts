@@ -11,7 +11,8 @@ export interface QuotaLimit {
 
 /** The limit that admits all requests. */
 export const UNLIMITED: QuotaLimit = { capacity: 1, perSecond: Number.POSITIVE_INFINITY };
-const BLOCKED: QuotaLimit = { capacity: 1, perSecond: 0 };
+/** The limit that admits no request. */
+export const BLOCKED: QuotaLimit = { capacity: 1, perSecond: 0 };
 
 /**
  * Returns a function that finds the bucket of a key, at a time in microseconds since the epoch. Limits other than one

@@ -30,6 +30,8 @@ export interface FieldProblem {
   readonly wrong?: string | undefined;
   /** The last name of the path is unknown. This is its kind, such as "option". */
   readonly unknown?: string | undefined;
+  /** Whether the value is the name of a plan that the policy lacks. */
+  readonly isUnknownPlan?: boolean;
   /** The function that has an unknown option, if the path does not show its place. */
   readonly owner?: string | undefined;
   /** A message that does not start with the path. A path of several names precedes it. */

@@ -1,5 +1,6 @@
 // The requests of this process that wait in schedule(). Each stands in the line of one of its keys: the last one that
 // denied it. Only the first of a line asks the limiter, so a key that is exhausted holds up no other key.
+// A list that moves on keeps its place in its earlier lines for a while. Otherwise it might never find all keys free.
 
 import type { Decision } from "../decision.ts";
 import type { Timer } from "../ports/timer.ts";
@@ -22,6 +23,10 @@ export class Waiter {
   after: Waiter | undefined;
   /** Whether `wake` was called since the last pause. */
   isWoken = false;
+  /** For a list: the milliseconds for which each key has denied it. */
+  waitedMs: Map<string, number> | undefined;
+  /** Each gives up one of its places in other lines. */
+  releases: (() => void)[] | undefined;
   #resume: (() => void) | undefined;
 
   constructor(names: readonly string[], arrival: number) {
@@ -33,6 +38,11 @@ export class Waiter {
     this.isWoken = true;
     this.#resume?.();
   };
+
+  addWait(name: string, ms: number): void {
+    this.waitedMs ??= new Map();
+    this.waitedMs.set(name, (this.waitedMs.get(name) ?? 0) + Math.max(ms, 0));
+  }
 
   /** Waits for `wake`, but no longer than `ms`. */
   async pause(timer: Timer, ms?: number): Promise<void> {
@@ -77,6 +87,25 @@ export class WaitingLines {
     this.size += 1;
     waiter.line = line;
     return line;
+  }
+
+  /** Keeps a place in the other lines of a list, each for as long as it has waited there. */
+  keepPlaces(waiter: Waiter, timer: Timer): void {
+    this.releasePlaces(waiter);
+    const others = [...(waiter.waitedMs ?? [])].filter(([name]) => name !== waiter.line!.name);
+    waiter.releases = others.map(([name, ms]) => {
+      const place = Object.assign(new Waiter([], waiter.arrival), { wake: waiter.wake });
+      this.join(place, name);
+      const cancel = timer.after(Math.ceil(ms), () => this.leave(place));
+      return () => {
+        cancel();
+        this.leave(place);
+      };
+    });
+  }
+
+  releasePlaces({ releases = [] }: Waiter): void {
+    for (const release of releases) release();
   }
 
   leave(waiter: Waiter): void {

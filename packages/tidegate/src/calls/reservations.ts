@@ -152,7 +152,7 @@ function extend(context: CallContext, held: Held): Eventual<boolean> {
 function change(
   kind: "settle" | "extend",
   parts: readonly CallPart[],
-  { id, ttlMs, permitTtlMs = -1 }: Held & Partial<Reservation>,
+  { id, ttlMs, permitTtlMs = -1 }: Held & { readonly permitTtlMs?: number },
 ): Eventual<Outcome[]> {
   const hasNoRecord = ttlMs === permitTtlMs;
   return inGroups(parts, (groups) =>

@@ -112,6 +112,7 @@ class Turns {
     const decision = await this.#findTurn(job).finally(() => {
       forget?.();
       this.#lines.leave(waiter);
+      this.#lines.releasePlaces(waiter);
     });
     if (!decision.allowed) return decision;
     const reservation = decision as Reservation;
@@ -156,7 +157,7 @@ class Turns {
     const isFull = lines.size >= MAX_WAITERS;
     if (isFull && options.retry !== false && lines.ahead(waiter)) return overloaded(job.requests);
     if (isFull || options.retry === false) return this.#ask(job, false);
-    for (let permitPauseMs = PERMIT_PAUSE_MS; ; ) {
+    for (let permitPauseMs = PERMIT_PAUSE_MS, lastName = ""; ; ) {
       if (!(await this.#comeFirst(job))) {
         // If the line waits only for an answer of the store, the limits may have room for this request too.
         const { denial } = waiter.line!;
@@ -173,14 +174,19 @@ class Turns {
       );
       const leftMs = this.#leftMs(job);
       if (isPermit ? leftMs <= 0 : leftMs < decision.retryAfterMs) return decision;
-      lines.join(waiter, waiter.names[index]!).denial = decision.parts?.[index] ?? decision;
+      const name = waiter.names[index]!;
+      lines.join(waiter, name).denial = decision.parts?.[index] ?? decision;
+      if (name !== lastName) lines.keepPlaces(waiter, this.#timer);
+      lastName = name;
       const pauseMs = Math.min(
         decision.retryAfterMs,
         leftMs,
         isPermit ? permitPauseMs : MAX_PAUSE_MS,
       );
       if (isPermit) permitPauseMs *= 2;
+      const sinceUs = this.#clock.now();
       await waiter.pause(this.#timer, Math.max(Math.ceil(pauseMs), 1));
+      if (waiter.names.length > 1) waiter.addWait(name, (this.#clock.now() - sinceUs) / 1_000);
     }
   }
 

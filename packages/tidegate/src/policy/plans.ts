@@ -44,7 +44,13 @@ export function findPlan(plans: Plans, field: FieldName, name: string, code?: Er
   const names = [...plans.keys()];
   const expected = names.length > 0 ? joinWords(names) : "left out: the policy has no plans";
   throw invalid(
-    { path: pathOf(field), expected, got: show(name), remedy: didYouMean(name, names) },
+    {
+      path: pathOf(field),
+      expected,
+      got: show(name),
+      remedy: didYouMean(name, names),
+      isUnknownPlan: typeof name === "string",
+    },
     code,
   );
 }

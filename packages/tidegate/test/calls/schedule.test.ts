@@ -157,6 +157,38 @@ test("an exhausted key does not hold up other lists that share a key with it", a
   assert.deepEqual(log, ["a 0", "c 0", "b 3600000"]);
 });
 
+for (const [kind, request] of Object.entries({
+  buckets: { ...bucket, cost: 3 },
+  permits: { ...slots, cost: 2 },
+})) {
+  test(`a list gets its turn although later requests keep both of its ${kind} busy`, async () => {
+    const { timer, log, schedule } = create({ isShared: true, workMs: 300 });
+    const [left, right] = [request, { ...request, key: "other" }];
+    schedule("a", left);
+    await timer.advanceMs(100);
+    schedule("b", right);
+    schedule("L", [left, right]);
+    schedule("x".repeat(30), left);
+    schedule("y".repeat(30), right);
+    await timer.advanceMs(20_000);
+    const place = log.findIndex((line) => line.startsWith("L"));
+    assert.ok(place >= 2 && place <= 5, log.join());
+    assert.deepEqual([log.length, timer.size], [63, 0]);
+  });
+}
+
+test("a list holds up a key only for as long as it has waited for it", async () => {
+  const { limiter, timer, log, schedule } = create();
+  const hour = { policy: "hour", key: "ann" };
+  await limiter.check({ ...bucket, cost: 3 });
+  schedule("L", [bucket, hour]);
+  await timer.advanceMs(50);
+  await limiter.check(hour);
+  schedule("a", bucket);
+  await timer.advanceMs(3_600_000);
+  assert.deepEqual(log, ["a 200", "L 3600000"]);
+});
+
 test("maxWait denies at once if the wait is known to be longer, and else when it ends", async () => {
   const { timer, log, schedule } = create({ workMs: 1_000 });
   schedule("ab", { policy: "hour", key: "k" }, { maxWait: "1m" });

@@ -74,11 +74,13 @@ export function describeLists(serve: Serve): void {
     const { limiter } = createSetup(undefined, {
       saas: { limits: month(10), plans: { pro: month(100) } },
     });
+    const warnings: string[] = [];
     const server = await serve({
       guards: [
         {
           limiter,
           key: byUser,
+          onWarning: ({ code, message }) => warnings.push(`${code} ${message}`),
           policy: async () => "saas",
           plan: async (request) => request.header("x-plan"),
           limits: async (request) => (request.header("x-own") ? month(50) : null),
@@ -94,7 +96,11 @@ export function describeLists(serve: Serve): void {
     assert.deepEqual(await quotaOf({}), [10, 6]);
     assert.deepEqual(await quotaOf({ "x-plan": "pro" }), [100, 92]);
     assert.deepEqual(await quotaOf({ "x-own": "1" }), [50, 38]);
-    assert.equal((await get(server, { "x-plan": "gold" })).status, 500);
+    assert.deepEqual(warnings, []);
+    assert.deepEqual(await quotaOf({ "x-plan": "gold", "x-user": "eve" }), [10, 6]);
+    assert.deepEqual(await quotaOf({ "x-plan": "por", "x-user": "eve" }), [10, 2]);
+    assert.match(warnings.join(), /^TIDEGATE_UNKNOWN_PLAN .* saas .*got "gold"$/);
+    assert.equal((await get(server, { "x-plan": "pro", "x-own": "1" })).status, 500);
   });
 
   it("keeps a shadow policy of a list out of the headers", async () => {

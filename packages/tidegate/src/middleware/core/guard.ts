@@ -159,14 +159,14 @@ export class Guard<Request extends object, Response> {
     keys: readonly unknown[],
     knownCost?: Later<Cost>,
   ): Promise<GuardResult> {
-    const { limiter, plan, limits } = this.#options;
+    const { plan, limits } = this.#options;
     // Both at once, so that no rejection lacks its handler.
     const [given, found] = await Promise.all([knownCost, Promise.all(keys)]);
     const valid = found.map(validateKey);
     const cost = given ?? (await this.#costOf(request));
     validateCost(cost);
     const questions = policies.map(async (policy, index) =>
-      createQuestion(limiter, {
+      this.#questionOf({
         policy,
         key: valid[index]!,
         cost,
@@ -176,6 +176,18 @@ export class Guard<Request extends object, Response> {
       }),
     );
     return this.#decideLater(request, response, await Promise.all(questions));
+  }
+
+  /** As at a gate, a caller whose plan does not exist is neither locked out nor unlimited. */
+  #questionOf(request: Question["request"]): Question {
+    try {
+      return createQuestion(this.#options.limiter, request);
+    } catch (error) {
+      if (!(error instanceof TidegateError && error.problem?.isUnknownPlan)) throw error;
+      const message = `The limits of policy ${request.policy} apply in place of an unknown plan: ${error.message}`;
+      reportOnce(this.#settings.warn, "TIDEGATE_UNKNOWN_PLAN", message, request.policy);
+      return createQuestion(this.#options.limiter, { ...request, plan: undefined });
+    }
   }
 
   #costOf(request: Request): Later<Cost> {
@@ -215,7 +227,7 @@ export class Guard<Request extends object, Response> {
     if (this.#options.limiter.connecting === undefined)
       return this.#conclude(request, response, asked, decision);
     // A client of the service receives the override of a key only with its decision. The override may have a queue.
-    const questions = asked.map((one) => createQuestion(this.#options.limiter, one.request));
+    const questions = asked.map((one) => this.#questionOf(one.request));
     if (decision.delayMs > 0 && !("id" in decision)) {
       const exchange = this.#framework.exchange(request, response);
       await new Promise<void>((resolve) => systemTimer.after(decision.delayMs, resolve));

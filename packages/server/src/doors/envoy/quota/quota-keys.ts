@@ -2,13 +2,13 @@
 
 import { hash } from "node:crypto";
 import type { PolicyOptions } from "tidegate";
-import { type QuotaKey, quotaLimits, UNLIMITED } from "tidegate-quota";
+import { BLOCKED, type QuotaKey, quotaLimits, UNLIMITED } from "tidegate-quota";
 import { toMs } from "../../../base/dates.ts";
 import type { DoorContext } from "../../door.ts";
 
 /** Returns a function that creates the key for the node `nodeName`. */
 export function createQuotaKeys(
-  { node, timers }: DoorContext,
+  { node, timers, limiter }: DoorContext,
   nodeName: string,
 ): (policy: string, key: string) => QuotaKey {
   const { policies } = node.control;
@@ -22,11 +22,26 @@ export function createQuotaKeys(
     // Only overrides need the date.
     return compiled.get(options)!(key, options.overrides?.length ? nowUs() : 0);
   };
+  let looks = 0;
   return (policy, key) => {
     const options = policies.byName.get(policy)?.options;
     const isLocal = options !== undefined && policies.coordinationOf(options) === "local";
     const scope = isLocal ? nodeName : options?.regions && region;
     const id = hash("sha256", JSON.stringify([scope, policy, key]), "base64url").slice(0, 20);
-    return { id, limit: () => limitOf(policy, key) };
+    let lookAtMs = 0;
+    let blockedUntilMs = 0;
+    const look = async () => {
+      // Each look in flight postpones the next by a millisecond, so that many keys do not flood the store.
+      lookAtMs = timers.now() + looks++;
+      // Only a blocked key is denied a cost of 0.
+      const status = await limiter.peek({ policy, key, cost: 0 }).catch(() => undefined);
+      looks -= 1;
+      blockedUntilMs = status?.allowed === false ? timers.now() + (status.retryAfterMs ?? 0) : 0;
+    };
+    const limit = () => {
+      if (timers.now() >= lookAtMs) void look();
+      return timers.now() < blockedUntilMs ? BLOCKED : limitOf(policy, key);
+    };
+    return { id, limit };
   };
 }

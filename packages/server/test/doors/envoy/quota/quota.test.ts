@@ -183,6 +183,21 @@ test("assignments follow overrides, a reload and shadow mode", async (context) =
   await envoy.gets("ann", "ALLOW_ALL");
 });
 
+test("assignments follow the call block, and its end", async (context) => {
+  const rights = ["check", "block", "reset"] as const;
+  const configuration = await configure(undefined, {
+    access: { callers: {}, anonymous: { rights } },
+  });
+  const { service } = await startTestService(context, configuration);
+  const [envoy, http] = [connect(context, service), createHttpClient(service.addresses.http.port)];
+  await envoy.gets("ann", "100, 100/s");
+  await http("POST", "/v1/block", { policy: "api", key: "ann", duration: "1h" });
+  await envoy.gets("ann", "DENY_ALL");
+  await envoy.gets("bob", "100, 100/s");
+  await http("POST", "/v1/reset", { policy: "api", key: "ann" });
+  await envoy.gets("ann", "100, 100/s");
+});
+
 test("the order of its entries does not change a bucket; metrics count its requests", async (context) => {
   const { service } = await startTestService(context, await configure());
   const envoy = connect(context, service);
