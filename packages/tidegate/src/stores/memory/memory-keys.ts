@@ -158,9 +158,11 @@ export class MemoryKeys {
     return true;
   }
 
-  charge(part: Part, units: number, now: number): void {
+  charge(part: Part, units: number, now: number, storesChoice = false): void {
     const located = this.locate([part], now);
     const { state, place } = located[0]!;
+    if (storesChoice && !hasOnlyPermits(part.policy))
+      place.table.choose(place.slot, part.policy.choice);
     chargeTo(part.policy.limits, state, units);
     place.table.weigh(place.slot);
     this.#keys.trim(part.policy, located, now);
