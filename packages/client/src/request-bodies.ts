@@ -3,13 +3,14 @@
 import type { CheckRequest, Held, KeyRequest, Requests } from "tidegate";
 import {
   listOf,
-  refuseOptionsIn,
+  refuseOtherFields,
   requestsOf,
   validateCost,
   validateId,
   validateKey,
   validateRequest,
   validateRequests,
+  withoutId,
 } from "tidegate/internal";
 import { requestError } from "tidegate/validation";
 import { MAX_REQUESTS } from "./protocol.ts";
@@ -24,20 +25,15 @@ export function keyBody(request: KeyRequest): KeyRequest {
   if (policy !== undefined && typeof policy !== "string")
     throw requestError("policy", "a policy's name", policy);
   validateKey(key);
+  refuseOtherFields(request);
   return { policy, key, plan, limits };
 }
 
-function costBody(request: CheckRequest): CheckRequest {
+export function checkBody(request: CheckRequest): CheckRequest {
   const { policy, key, plan, limits } = keyBody(request);
   const { cost } = request;
   if (cost !== undefined) validateCost(cost);
   return { policy, key, cost, plan, limits };
-}
-
-export function checkBody(request: CheckRequest): CheckRequest {
-  const body = costBody(request);
-  refuseOptionsIn(request);
-  return body;
 }
 
 export function requestsBody(requests: Requests): RequestsBody {
@@ -49,7 +45,7 @@ export function requestsBody(requests: Requests): RequestsBody {
 export function bodiesWithIds(
   requests: readonly (CheckRequest & { readonly id?: string | undefined })[],
 ) {
-  const bodies = bodiesOf(requests, (request) => withId(costBody(request), request.id));
+  const bodies = bodiesOf(requests, (request) => withId(checkBody(withoutId(request)), request.id));
   if (bodies.length <= MAX_REQUESTS) return bodies;
   throw requestError("requests", `at most ${MAX_REQUESTS}`, bodies.length);
 }

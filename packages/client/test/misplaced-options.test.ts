@@ -33,6 +33,22 @@ const MISTAKES: [call: (limiter: Limiter) => Promise<unknown>, message: string][
     (limiter) => limiter.schedule([{ ...request, maxWait: 0 }] as never, work),
     "requests[0].maxWait must be an option of the call, not of its request, got 0",
   ],
+  [
+    (limiter) => limiter.reserve({ ...request, costs: 5 } as never),
+    'unknown field "costs" of the request; did you mean "cost"?',
+  ],
+  [
+    (limiter) => limiter.check([request, { ...request, plna: "pro" }] as never),
+    'unknown field "plna" of requests[1]; did you mean "plan"?',
+  ],
+  [
+    (limiter) => limiter.checkAll([{ ...request, id: "a", costs: 5 }] as never),
+    'unknown field "costs" of requests[0]; did you mean "cost"?',
+  ],
+  [
+    (limiter) => limiter.reset({ ...request, limit: [] } as never),
+    'unknown field "limit" of the request; did you mean "limits"?',
+  ],
 ];
 
 const LIMITERS: Record<string, () => Limiter> = {
@@ -50,3 +66,13 @@ for (const [name, create] of Object.entries(LIMITERS)) {
       await assert.rejects(call(limiter), { code: "INVALID_REQUEST", message });
   });
 }
+
+test("an override or a candidate does not change how a plain check treats other fields", async () => {
+  const limits = [fixedWindow({ limit: 9, window: "1h" })];
+  const api = { limits, candidate: limits, overrides: [{ key: "b", blocked: true }] };
+  const limiter = createLimiter<string>({ policies: { api } });
+  const wider = { ...request, name: "Ada" };
+  assert.ok((await limiter.check(wider)).allowed && limiter.checkNow(wider)!.allowed);
+  assert.equal((await limiter.peek({ ...request, cost: 0 })).candidate!.remaining, 7);
+  await limiter.close();
+});

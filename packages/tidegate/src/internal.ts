@@ -12,7 +12,7 @@ export { positiveInteger, validateOptions, validatePort } from "./options/option
 export { IS_NODE } from "./platform/node-module.ts";
 export {
   listOf,
-  refuseOptionsIn,
+  refuseOtherFields,
   requestsOf,
   validateCallOptions,
   validateCost,
@@ -20,6 +20,7 @@ export {
   validateKey,
   validateRequest,
   validateRequests,
+  withoutId,
 } from "./policy/request.ts";
 export { createSystemId, systemRandom, systemScheduler, systemTimer } from "./runtime/system.ts";
 export { createSystemClock } from "./runtime/system-clock.ts";

@@ -12,6 +12,7 @@ import type {
 } from "../limiter.ts";
 import {
   type CheckRequest,
+  fieldsOf,
   type Held,
   type KeyRequest,
   listOf,
@@ -74,7 +75,8 @@ export class Candidates {
     { id, chargeDenied = false }: CheckOptions = {},
   ): void {
     const tried = this.#tried(requests, chargeDenied ? { ...decision, allowed: true } : decision);
-    if (tried.length > 0) this.#calls.check(tried, { id, chargeDenied }).catch(ignore);
+    if (tried.length > 0)
+      this.#calls.check(tried.map(fieldsOf), { id, chargeDenied }).catch(ignore);
   }
 
   async reserve(

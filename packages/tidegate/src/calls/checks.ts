@@ -10,6 +10,7 @@ import type {
   Requests,
 } from "../limiter.ts";
 import {
+  fieldsOf,
   refuseList,
   requestError,
   validateCallOptions,
@@ -37,10 +38,7 @@ export function createChecks(
 
   /** Returns the entry of a plain request, which needs no PartList; undefined for all others. */
   function plainEntry(request: CheckRequest): LimiterPolicy | undefined {
-    // A list has no key.
-    if (typeof request?.key !== "string" || typeof request.cost === "object") return undefined;
-    const { plan, limits, id } = request as CheckRequest & { id?: unknown };
-    if (plan !== undefined || limits !== undefined || id !== undefined) return undefined;
+    if (!isPlainRequest(request)) return undefined;
     const entry = find(request.policy);
     return entry.direct === undefined ? undefined : entry;
   }
@@ -49,7 +47,8 @@ export function createChecks(
     if (options !== undefined) validateCallOptions("check", options);
     const isPlain = options === undefined || (options.id === undefined && !options.chargeDenied);
     const entry = isPlain ? plainEntry(requests as CheckRequest) : undefined;
-    if (entry === undefined) return decideList(listFor(context, requests), options);
+    if (entry === undefined)
+      return decideList(listFor(context, isPlain ? lenient(requests) : requests), options);
     const { key, cost = 1 } = requests as CheckRequest & { cost?: number };
     const counted = validateKey(key);
     if (cost !== 1) validateUnits(cost);
@@ -81,7 +80,7 @@ export function createChecks(
     },
     checkNow(requests) {
       const entry = plainEntry(requests as CheckRequest);
-      if (entry === undefined) return decideListNow(listFor(context, requests));
+      if (entry === undefined) return decideListNow(listFor(context, lenient(requests)));
       const { store, direct } = entry;
       const { key, cost = 1 } = requests as CheckRequest & { cost?: number };
       const counted = validateKey(key);
@@ -98,6 +97,20 @@ export function createChecks(
   };
 }
 
+function isPlainRequest(request: CheckRequest & { readonly id?: unknown }): boolean {
+  // A list has no key.
+  if (typeof request?.key !== "string" || typeof request.cost === "object") return false;
+  return request.plan === undefined && request.limits === undefined && request.id === undefined;
+}
+
+/**
+ * Drops the unknown fields of a plain request. To search for them would slow a plain check by 3.6 %, and a new override
+ * must not turn such a check into an error.
+ */
+function lenient(requests: Requests): Requests {
+  return isPlainRequest(requests as CheckRequest) ? fieldsOf(requests as CheckRequest) : requests;
+}
+
 async function checkAll(
   context: CallContext,
   requests: readonly (CheckRequest & Pick<IdOptions, "id">)[],
@@ -108,7 +121,7 @@ async function checkAll(
   validateRequests(requests, (request) => {
     refuseList(request);
     validateId(request?.id);
-    lists.push(listFor(context, request?.id === undefined ? request : withoutId(request)));
+    lists.push(listFor(context, withoutId(request)));
   });
   // Each is decided and reported, even if another one fails or the caller aborts.
   const answers = lists.map((list, index) => orRejected(() => decideList(list, requests[index])));

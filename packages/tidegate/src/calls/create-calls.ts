@@ -1,7 +1,6 @@
 // The calls of a limiter: the basic ones, repeated for candidates, and schedule() on top of them.
 
 import type { Limiter } from "../limiter.ts";
-import { withoutId } from "../policy/request.ts";
 import type { Telemetry } from "../ports/telemetry.ts";
 import type { CallContext } from "./call-context.ts";
 import { Candidates, createBasicCalls } from "./candidates.ts";
@@ -39,8 +38,7 @@ export function createCalls(
     },
     checkAll: (requests, options) =>
       tried.after(own.checkAll(requests, options), (decisions) => {
-        for (const [index, one] of requests.entries())
-          tried.check(withoutId(one), decisions[index]!, one);
+        for (const [index, one] of requests.entries()) tried.check(one, decisions[index]!, one);
       }),
     reserve,
     settle(held, used, options) {

@@ -8,7 +8,7 @@ import { costOf } from "../policy/limit-set.ts";
 import type { Policy } from "../policy/policy.ts";
 import {
   listOf,
-  refuseOptionsIn,
+  refuseOtherFields,
   requestError,
   validateCost,
   validateKey,
@@ -83,7 +83,7 @@ export class PartList {
     const key = validateKey(request.key);
     const { cost = 1 } = request;
     validateCost(cost);
-    refuseOptionsIn(request);
+    refuseOtherFields(request);
     const { entries } = this.#context;
     let target = entries.target(entry, request, cost);
     // The time to retry after an override depends on the cost of all requests for the key.

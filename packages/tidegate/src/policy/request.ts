@@ -84,12 +84,20 @@ function noRequest(value: unknown): TidegateError {
   return requestError("request", "an object with policy and key", value);
 }
 
-/** Throws if a request has an option of its call, which would have no effect there. */
-export function refuseOptionsIn(request: CheckRequest): void {
-  const { id, ttl, maxWait } = request as { id?: unknown; ttl?: unknown; maxWait?: unknown };
-  if (id === undefined && ttl === undefined && maxWait === undefined) return;
-  const [name, value] = Object.entries({ id, ttl, maxWait }).find(([, one]) => one !== undefined)!;
-  throw requestError(name, "an option of the call, not of its request", value);
+const FIELDS = ["policy", "key", "cost", "plan", "limits"];
+
+/** Throws if a request has a misspelt field, or an option of its call. Neither would have an effect. */
+export function refuseOtherFields(request: KeyRequest): void {
+  for (const name in request) {
+    const value = request[name as "key"];
+    if (value === undefined || FIELDS.includes(name)) continue;
+    if (Object.values(CALL_OPTIONS).flat().includes(name))
+      throw requestError(name, "an option of the call, not of its request", value);
+    throw invalid(
+      { ...unknownKey([name], FIELDS, "field"), owner: "the request" },
+      "INVALID_REQUEST",
+    );
+  }
 }
 
 const CALL_OPTIONS = {
@@ -167,14 +175,19 @@ export function listOf<Request>(requests: Request | readonly Request[]): readonl
 
 /** Returns the requests of a reservation, in the form in which they were reserved. */
 export function requestsOf(held: Held): Requests {
-  if (!("requests" in held) || held.requests === undefined) return withoutId(held as CheckRequest);
+  if (!("requests" in held) || held.requests === undefined) return fieldsOf(held as CheckRequest);
   // A list of one has `parts`.
   const isSingle = held.requests.length === 1 && "allowed" in held && !("parts" in held);
   return isSingle ? held.requests[0]! : held.requests;
 }
 
-/** Returns only the fields of a request, such as those of a `checkAll` without its id. */
-export function withoutId({ policy, key, cost, plan, limits }: CheckRequest): CheckRequest {
+/** Returns a request of `checkAll` without its id. */
+export function withoutId(request: CheckRequest & { readonly id?: unknown }): CheckRequest {
+  return request?.id === undefined ? request : ({ ...request, id: undefined } as CheckRequest);
+}
+
+/** Returns only the fields of a request. */
+export function fieldsOf({ policy, key, cost, plan, limits }: CheckRequest): CheckRequest {
   return { policy, key, cost, plan, limits };
 }
 

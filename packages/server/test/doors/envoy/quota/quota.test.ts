@@ -184,17 +184,18 @@ test("assignments follow overrides, a reload and shadow mode", async (context) =
 });
 
 test("assignments follow the call block, and its end", async (context) => {
-  const rights = ["check", "block", "reset"] as const;
-  const configuration = await configure(undefined, {
-    access: { callers: {}, anonymous: { rights } },
-  });
-  const { service } = await startTestService(context, configuration);
-  const [envoy, http] = [connect(context, service), createHttpClient(service.addresses.http.port)];
+  const access = {
+    callers: { envoy: { rights: ["check"], tokenHash: [hashToken("secret")] } },
+    anonymous: { rights: ["block", "reset"] },
+  } as const;
+  const { service, http } = await startTestService(context, await configure(undefined, { access }));
+  const envoy = connect(context, service, "secret");
   await envoy.gets("ann", "100, 100/s");
-  await http("POST", "/v1/block", { policy: "api", key: "ann", duration: "1h" });
+  const ann = { policy: "api", key: "ann" };
+  assert.equal((await http("POST", "/v1/block", { ...ann, duration: "1h" })).status, 200);
   await envoy.gets("ann", "DENY_ALL");
   await envoy.gets("bob", "100, 100/s");
-  await http("POST", "/v1/reset", { policy: "api", key: "ann" });
+  await http("POST", "/v1/reset", ann);
   await envoy.gets("ann", "100, 100/s");
 });
 
