@@ -69,10 +69,10 @@ const CALLS: readonly (readonly [
   [
     "Reserve",
     { ...A, cost: 5, ttl_ms: 30_000, id: "mine" },
-    ["reserve", { ...A, cost: 5 }, { ttl: 30_000, id: "mine" }],
+    ["reserve", { ...A, cost: 5 }, { ttl: 30_000, id: "mine" }, {}],
     RESERVED,
   ],
-  ["Reserve", { requests: [A] }, ["reserve", [A], {}], RESERVED],
+  ["Reserve", { requests: [A] }, ["reserve", [A], {}, {}], RESERVED],
   [
     "Settle",
     { reservation, used: [{ cost: 0 }] },

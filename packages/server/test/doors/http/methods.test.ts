@@ -39,13 +39,13 @@ const CALLS: readonly (readonly [
   [
     "reserve",
     { ...A, cost: 5, ttl: "30s", id: "mine" },
-    ["reserve", { ...A, cost: 5 }, { ttl: "30s", id: "mine" }],
+    ["reserve", { ...A, cost: 5 }, { ttl: "30s", id: "mine" }, {}],
     RESERVED,
   ],
   [
     "reserve",
-    { requests: [{ ...A, plan: "pro" }] },
-    ["reserve", [{ ...A, plan: "pro" }], {}],
+    { requests: [{ ...A, plan: "pro" }], willRetry: true, newId: "n" },
+    ["reserve", [{ ...A, plan: "pro" }], {}, { willRetry: true, newId: "n" }],
     RESERVED,
   ],
   [
@@ -128,7 +128,7 @@ test("every field of a decision is written, and ids are returned unchanged", asy
     answer.text,
     /"resetAfterMs":100,"delayMs":250,"soft":true,"nearLimit":true,"shadow":true,"source":"local","id":/,
   );
-  assert.deepEqual(limiter.calls, [["reserve", A, { id }]]);
+  assert.deepEqual(limiter.calls, [["reserve", A, { id }, {}]]);
 });
 
 const many = (count: number) => Array.from({ length: count }, () => A);
