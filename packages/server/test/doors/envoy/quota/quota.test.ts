@@ -183,6 +183,22 @@ test("assignments follow overrides, a reload and shadow mode", async (context) =
   await envoy.gets("ann", "ALLOW_ALL");
 });
 
+test("assignments follow the call block, and its end", async (context) => {
+  const access = {
+    callers: { envoy: { rights: ["check"], tokenHash: [hashToken("secret")] } },
+    anonymous: { rights: ["block", "reset"] },
+  } as const;
+  const { service, http } = await startTestService(context, await configure(undefined, { access }));
+  const envoy = connect(context, service, "secret");
+  await envoy.gets("ann", "100, 100/s");
+  const ann = { policy: "api", key: "ann" };
+  assert.equal((await http("POST", "/v1/block", { ...ann, duration: "1h" })).status, 200);
+  await envoy.gets("ann", "DENY_ALL");
+  await envoy.gets("bob", "100, 100/s");
+  await http("POST", "/v1/reset", ann);
+  await envoy.gets("ann", "100, 100/s");
+});
+
 test("the order of its entries does not change a bucket; metrics count its requests", async (context) => {
   const { service } = await startTestService(context, await configure());
   const envoy = connect(context, service);
