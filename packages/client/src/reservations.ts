@@ -8,10 +8,9 @@ import {
   validateCallOptions,
   validateCost,
 } from "tidegate/internal";
+import { MAX_RECORD_MS } from "tidegate/validation";
 import { failOpen, type Remote, type RequestDenials } from "./remote.ts";
 import { durationBody, heldBody, listIn, requestsBody, withId } from "./request-bodies.ts";
-
-const MAX_TTL_MS = 86_400_000;
 
 export function createReservations(
   remote: Remote,
@@ -41,7 +40,7 @@ export function createReservations(
         const body = { ...withId(asked, id), ttl: durationBody(ttl), willRetry, newId };
         const late = async (granted: Reservation | undefined) => {
           const isUsed = (await answer.catch(() => undefined))?.allowed;
-          end(granted ?? { ...asked, id: newId!, ttlMs: MAX_TTL_MS }, isUsed ? undefined : 0);
+          end(granted ?? { ...asked, id: newId!, ttlMs: MAX_RECORD_MS }, isUsed ? undefined : 0);
         };
         const answer: Promise<Reservation> = remote.call(
           { method: "reserve", body },

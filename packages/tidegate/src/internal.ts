@@ -20,6 +20,7 @@ export {
   validateKey,
   validateRequest,
   validateRequests,
+  withoutId,
 } from "./policy/request.ts";
 export { createSystemId, systemRandom, systemScheduler, systemTimer } from "./runtime/system.ts";
 export { createSystemClock } from "./runtime/system-clock.ts";

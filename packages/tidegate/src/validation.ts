@@ -65,11 +65,17 @@ export { type CompiledPolicy, compilePolicy, readPolicy } from "./policy/compile
 export { countedKey } from "./policy/counted-key.ts";
 export type { LimitSet } from "./policy/limit-set.ts";
 export { validateOverride, writtenLimits } from "./policy/overrides.ts";
-export { COORDINATIONS, createPolicy, FAILURE_ANSWERS, PARTITIONS } from "./policy/policy.ts";
 export {
-  MAX_EVERY,
+  COORDINATIONS,
+  createPolicy,
+  FAILURE_ANSWERS,
+  MAX_RECORD_MS,
+  PARTITIONS,
+} from "./policy/policy.ts";
+export {
   MAX_ID_LENGTH,
   MAX_KEY_LENGTH,
+  MAX_LIST_REQUESTS,
   type ReserveHints,
   requestError,
 } from "./policy/request.ts";

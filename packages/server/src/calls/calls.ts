@@ -25,6 +25,7 @@ import {
   requestWithId,
   reserveRequest,
   settleRequest,
+  singleOf,
 } from "./requests.ts";
 
 export interface ServiceCall<Input extends CallInput, Result> {
@@ -135,10 +136,6 @@ function oneOrList(input: CallInput): Requests {
   const stray = REQUEST_FIELDS.find((field) => input[field] !== undefined);
   if (stray === undefined) return input.requests;
   throw requestError(stray, "left out beside requests: each request has its own", input[stray]);
-}
-
-function singleOf({ policy, key, cost, plan, limits }: CallInput): CheckRequest {
-  return { policy, key: key!, cost, plan, limits };
 }
 
 /** Beside `requests`, the policy and key are those of the reservation's decision. They are ignored. */

@@ -2,10 +2,11 @@
 
 import type { CheckRequest, Cost, Limit } from "tidegate";
 import {
-  MAX_EVERY,
   MAX_ID_LENGTH,
   MAX_KEY_LENGTH,
   MAX_LIMITS,
+  MAX_LIST_REQUESTS,
+  MAX_RECORD_MS,
   MAX_UNITS,
 } from "tidegate/validation";
 import * as v from "valibot";
@@ -17,7 +18,6 @@ export const MAX_BATCH = 1_000;
 export const MAX_CALL_BYTES = 524_288;
 /** The most units of one cost, and options of one limit. */
 export const MAX_MEMBERS = 64;
-const DAY_MS = 86_400_000;
 
 /** The fields of one request, or a list of requests. */
 export type CallInput = {
@@ -26,6 +26,11 @@ export type CallInput = {
   readonly requests?: readonly CheckRequest[] | undefined;
   readonly id?: string | undefined;
 };
+
+/** Returns only the fields of an input's single request. */
+export function singleOf({ policy, key, cost, plan, limits }: CallInput): CheckRequest {
+  return { policy, key: key!, cost, plan, limits };
+}
 
 /** A list of at most `maxItems`. */
 export function boundedList<Item extends v.GenericSchema>(
@@ -112,7 +117,9 @@ export const checkAllRequest = resource("CheckAllRequest", {
   requests: boundedList(requestWithId, MAX_BATCH, "requests"),
 });
 
-export const requests = about(boundedList(plainRequest, MAX_EVERY, "requests"), { minItems: 1 });
+export const requests = about(boundedList(plainRequest, MAX_LIST_REQUESTS, "requests"), {
+  minItems: 1,
+});
 
 const ONE_OR_LIST = "The fields of one request, with at least its key; or else `requests`";
 
@@ -144,11 +151,11 @@ export const blockRequest = resource("BlockRequest", {
   duration: duration("How long the key is denied, at most 1d"),
 });
 
-const isTtl = (value: unknown) => isNumber(value) && value >= 0 && value <= DAY_MS;
+const isTtl = (value: unknown) => isNumber(value) && value >= 0 && value <= MAX_RECORD_MS;
 
-export const ttlMs = about(v.custom<number>(isTtl, `a number from 0 to ${DAY_MS}`), {
+export const ttlMs = about(v.custom<number>(isTtl, `a number from 0 to ${MAX_RECORD_MS}`), {
   ...AMOUNT,
-  maximum: DAY_MS,
+  maximum: MAX_RECORD_MS,
   description: "Milliseconds for which the reservation can be settled; 0 if it holds nothing",
 });
 
@@ -175,7 +182,7 @@ export const heldRequest = resource(
 
 const isUsed = (value: unknown) =>
   Array.isArray(value)
-    ? value.length <= MAX_EVERY && value.every((one) => one === null || isCost(one))
+    ? value.length <= MAX_LIST_REQUESTS && value.every((one) => one === null || isCost(one))
     : isCost(value);
 
 const costReference = { $ref: "#/components/schemas/Cost" };

@@ -61,7 +61,7 @@ export interface ReserveHints {
 }
 
 /** The most requests that are decided as one. Envoy Gateway allows 256 rules on a route. */
-export const MAX_EVERY = 256;
+export const MAX_LIST_REQUESTS = 256;
 
 /**
  * Maximum length of a key, in UTF-16 code units. Long keys are counted by their hash, which takes 0.3 ms for the
@@ -161,8 +161,8 @@ export function validateCost(cost: unknown, field: FieldName = "cost"): void {
 /** Returns one request, or a list of them, as a list. Throws if the list is empty or too long. */
 export function listOf<Request>(requests: Request | readonly Request[]): readonly Request[] {
   if (!Array.isArray(requests)) return [requests as Request];
-  if (requests.length >= 1 && requests.length <= MAX_EVERY) return requests;
-  throw requestError("requests", `a list of 1 to ${MAX_EVERY} requests`, requests.length);
+  if (requests.length >= 1 && requests.length <= MAX_LIST_REQUESTS) return requests;
+  throw requestError("requests", `a list of 1 to ${MAX_LIST_REQUESTS} requests`, requests.length);
 }
 
 /** Returns the requests of a reservation, in the form in which they were reserved. */

@@ -1,7 +1,7 @@
 // envoy.service.ratelimit.v3.RateLimitService. After a gRPC error, Envoy admits the request by default. So only a wrong
 // token or right gets one; any fault that Envoy's client could cause is answered with a denial.
 
-import { MAX_EVERY, messageOf, requestError, show } from "tidegate/validation";
+import { MAX_LIST_REQUESTS, messageOf, requestError, show } from "tidegate/validation";
 import type { Caller } from "../../access/caller.ts";
 import { ProblemError } from "../../base/problem.ts";
 import { CALLS, describeDecision } from "../../calls/calls.ts";
@@ -83,8 +83,8 @@ export class RateLimitService implements GrpcService {
     const asked = questions.filter(
       (one): one is DescriptorCall => one !== undefined && this.#mayAsk(caller, one),
     );
-    if (asked.length > MAX_EVERY)
-      throw requestError("descriptors", `at most ${MAX_EVERY} with a limit`, asked.length);
+    if (asked.length > MAX_LIST_REQUESTS)
+      throw requestError("descriptors", `at most ${MAX_LIST_REQUESTS} with a limit`, asked.length);
     if (asked.length > 0) {
       const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, call.metadata);
       const chargeDenied = domain.chargeDenied === true;

@@ -1,6 +1,6 @@
 // Decodes the RateLimitRequest of proto/envoy/service/ratelimit/v3/rls.proto. Texts are Latin-1: see descriptor-key.ts.
 
-import { MAX_EVERY, MAX_UNITS } from "tidegate/validation";
+import { MAX_LIST_REQUESTS, MAX_UNITS } from "tidegate/validation";
 import { bytesTag, varintTag, WireError, WireReader } from "../../net/protobuf/wire-reader.ts";
 
 export interface RateLimitRequest {
@@ -30,9 +30,9 @@ interface LimitOverride {
 }
 
 /** Maximum of descriptors and entries in a request. */
-const MAX_ITEMS = 32 * MAX_EVERY;
+const MAX_ITEMS = 32 * MAX_LIST_REQUESTS;
 /** The limiter adds up the costs of equal descriptors. */
-const MAX_COST = Math.floor(MAX_UNITS / MAX_EVERY);
+const MAX_COST = Math.floor(MAX_UNITS / MAX_LIST_REQUESTS);
 
 /** @throws WireError */
 export function readRequest(message: Buffer): RateLimitRequest {

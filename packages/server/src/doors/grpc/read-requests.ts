@@ -3,13 +3,14 @@
 // the contract; a property test compares this decoder with it. Each decoder throws WireError for an invalid message.
 
 import type { CheckRequest, Cost, Limit } from "tidegate";
-import { MAX_EVERY } from "tidegate/validation";
+import { MAX_LIST_REQUESTS } from "tidegate/validation";
 import {
   type CallInput,
   limits,
   MAX_BATCH,
   MAX_CALL_BYTES,
   MAX_MEMBERS,
+  singleOf,
   ttlMs,
 } from "../../calls/requests.ts";
 import { jsonOrText, readJson } from "../../net/http/read-json.ts";
@@ -54,7 +55,7 @@ export function decodeCheckRequest(bytes: Buffer): CallInput {
 
 /** Reads a GetStatusRequest or ResetRequest. */
 export function decodeStatusRequest(bytes: Buffer): CheckRequest {
-  return requestOf(readFields(new WireReader(bytes)));
+  return singleOf(readFields(new WireReader(bytes)));
 }
 
 /** Reads a ReserveRequest. */
@@ -66,7 +67,7 @@ export function decodeReserveRequest(bytes: Buffer) {
 /** Reads a RefundRequest. */
 export function decodeRefundRequest(bytes: Buffer) {
   const fields = readFields(new WireReader(bytes));
-  return { ...requestOf(fields), id: fields.id };
+  return { ...singleOf(fields), id: fields.id };
 }
 
 /** Reads a BlockRequest. The limiter rejects a duration of 0. */
@@ -83,7 +84,7 @@ export function decodeHeldRequest(bytes: Buffer) {
   reader.readFields((field) => {
     if (field === FIRST) held = readNested(reader, []);
     if (field !== USED) return;
-    requireRoom("used", used, MAX_EVERY);
+    requireRoom("used", used, MAX_LIST_REQUESTS);
     used.push(readNested(reader, ["used", used.length]).cost ?? null);
   });
   const { id = "", requests = [], milliseconds } = held;
@@ -172,9 +173,9 @@ function withUnit(reader: WireReader, path: string, units: [string, number][] = 
 
 function withRequest(reader: WireReader, path: string, requests: CheckRequest[] = []) {
   if (path !== "") throw new WireError(`${path}requests must be left out: a list has no lists`);
-  requireRoom("requests", requests, MAX_EVERY);
+  requireRoom("requests", requests, MAX_LIST_REQUESTS);
   const fields = readNested(reader, ["requests", requests.length], requests.at(-1)?.policy);
-  requests.push(requestOf(fields));
+  requests.push(singleOf(fields));
   return requests;
 }
 
@@ -187,10 +188,6 @@ function parseLimits(json: string, { size }: WireReader, place: ListPlace): read
   if (size > MAX_CALL_BYTES)
     throw new WireError(`a message with limits_json may have ${MAX_CALL_BYTES} bytes at most`);
   return readJson(limits, jsonOrText(json), [...place, "limits"]);
-}
-
-function requestOf({ policy, key, cost, plan, limits }: RequestFields): CheckRequest {
-  return { policy, key, cost, plan, limits };
 }
 
 /** Beside a list, an empty key counts as absent. */

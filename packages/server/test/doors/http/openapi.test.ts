@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { Ajv2020, type ValidateFunction } from "ajv/dist/2020.js";
-import { MAX_EVERY } from "tidegate/validation";
+import { MAX_LIST_REQUESTS } from "tidegate/validation";
 import { MAX_BATCH } from "../../../src/calls/requests.ts";
 import { ALL_RIGHTS, startDoors } from "../../door-support.ts";
 import { gossipWith } from "../../node/peers/support.ts";
@@ -59,7 +59,7 @@ test("the service has each route of the document, with its method", async (conte
 
 test("the document has the limits of the service", () => {
   const most = (name: string) => openApi.components.schemas[name]!.properties.requests!.maxItems;
-  assert.deepEqual([most("CheckAllRequest"), most("CheckRequest")], [MAX_BATCH, MAX_EVERY]);
+  assert.deepEqual([most("CheckAllRequest"), most("CheckRequest")], [MAX_BATCH, MAX_LIST_REQUESTS]);
 });
 
 test("every reference resolves, and every example matches its schema", () => {

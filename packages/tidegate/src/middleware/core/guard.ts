@@ -192,17 +192,15 @@ export class Guard<Request extends object, Response> {
   ): Promise<Decision | undefined> {
     const { limiter, refundWhen } = this.#options;
     const framework = this.#framework;
-    if (typeof refundWhen !== "function" || questions[0]!.request.cost === 0) {
-      return questions.every(({ isPlain }) => isPlain)
-        ? limiter.check(requestsOf(questions))
-        : hold(limiter, questions, framework.exchange(request, response));
-    }
+    const mayRefund = typeof refundWhen === "function" && questions[0]!.request.cost !== 0;
+    if (!mayRefund && questions.every(({ isPlain }) => isPlain))
+      return limiter.check(requestsOf(questions));
+    const exchange = framework.exchange(request, response);
+    if (!mayRefund) return hold(limiter, questions, exchange);
     const wants = () => refundWhen(request, framework.outcome?.(response) ?? response);
     const report = (message: string) =>
       reportOnce(this.#settings.warn, "TIDEGATE_REFUND_WHEN", message);
-    return hold(limiter, questions, framework.exchange(request, response), () =>
-      wantsRefund(wants, report),
-    );
+    return hold(limiter, questions, exchange, () => wantsRefund(wants, report));
   }
 
   async #decideLater(

@@ -5,7 +5,7 @@ import type { Cost, Limiter } from "../../limiter.ts";
 import { DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "../../options/client-address.ts";
 import { MAX_UNITS, optionError, validateNumber, validateOptions } from "../../options/options.ts";
 import { type FieldName, show } from "../../options/problem.ts";
-import { MAX_EVERY, validateCost } from "../../policy/request.ts";
+import { MAX_LIST_REQUESTS, validateCost } from "../../policy/request.ts";
 import { emitWarning, type Warning } from "../../runtime/warnings.ts";
 import { HEADER_VERSIONS, type HeaderVersion } from "./rate-limit-headers.ts";
 
@@ -134,9 +134,9 @@ export function validateSettings(
 /** Returns the option `policy`, or the result of its function, as a list. */
 export function policyList(policy: string | readonly string[]): readonly string[] {
   if (typeof policy === "string") return [policy];
-  const isList = Array.isArray(policy) && policy.length > 0 && policy.length <= MAX_EVERY;
+  const isList = Array.isArray(policy) && policy.length > 0 && policy.length <= MAX_LIST_REQUESTS;
   if (isList && new Set(policy).size === policy.length) return policy;
-  const expected = `a policy's name, a list of 1 to ${MAX_EVERY} different names, or a function that returns either`;
+  const expected = `a policy's name, a list of 1 to ${MAX_LIST_REQUESTS} different names, or a function that returns either`;
   throw optionError("policy", expected, policy);
 }
 
