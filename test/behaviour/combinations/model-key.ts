@@ -39,10 +39,11 @@ export class ModelKey {
   charge(limit: ModelLimit, cost: number, nowMs: number): Charge {
     const room = (limit.isSoft ? 1 : 2) * limit.size - this.used(limit, nowMs);
     const charge = { limit, units: Math.min(cost, Math.max(room, 0)), endMs: limit.endOf(nowMs) };
-    // A full log keeps its debt in one entry, whose time moves on.
+    // A full log keeps its debt in one entry, whose time moves on. The units of one instant share an entry.
     const entries = this.#live(limit, nowMs).filter(({ units }) => units > 0);
-    if (limit.isLog && charge.units > 0 && entries.length > limit.size)
-      entries.at(-1)!.endMs = charge.endMs;
+    const ends = [...new Set(entries.map(({ endMs }) => endMs))];
+    if (limit.isLog && charge.units > 0 && ends.length > limit.size)
+      for (const entry of entries) if (entry.endMs === ends.at(-1)) entry.endMs = charge.endMs;
     this.charges.push(charge);
     return charge;
   }

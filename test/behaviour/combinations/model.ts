@@ -156,6 +156,8 @@ export class Model {
   /** Like take(), for a check with `chargeDenied`. */
   charge(requests: readonly Request[], answer: Answer | undefined): void {
     const targets = this.targetsOf(requests);
+    // The store is asked even if an override blocks another key of the list.
+    if (this.isExact) for (const target of targets) this.#startBlock(target);
     // The time to retry includes the charge.
     const { retryAfterMs: _, ...decision } = answer ?? {};
     const taken = this.take(requests, answer && (decision as Answer), {})?.taken ?? [];

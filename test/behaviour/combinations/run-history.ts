@@ -42,7 +42,7 @@ export async function findFault(name: string, kind: WorldKind, seed: number) {
     const { answers, isExact } = await run(history.steps);
     // An exact model notices a look that writes. Otherwise, the same history without its looks does.
     // With gossip, a look draws the node's share for the round, which changes no count.
-    if (isExact || kind.coordination === "gossip") return undefined;
+    if (isExact || kind.coordination === "gossip" || kind.isRandom) return undefined;
     lines.push("Again, without the looks:");
     const unseen = await run(history.steps.filter((step) => !isLook(step)));
     const at = answers.findIndex((answer, index) => answer !== unseen.answers[index]);

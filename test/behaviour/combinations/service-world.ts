@@ -118,5 +118,5 @@ export function serviceWorld(coordination: CoordinationName): WorldKind {
       },
     };
   }
-  return { coordination, canWait: false, open };
+  return { coordination, canWait: false, isRandom: coordination === "hybrid", open };
 }

@@ -136,7 +136,8 @@ export function policyList(policy: string | readonly string[]): readonly string[
   if (typeof policy === "string") return [policy];
   const isList = Array.isArray(policy) && policy.length > 0 && policy.length <= MAX_LIST_REQUESTS;
   if (isList && new Set(policy).size === policy.length) return policy;
-  const expected = `a policy's name, a list of 1 to ${MAX_LIST_REQUESTS} different names, or a function that returns either`;
+  const list = `a list of 1 to ${MAX_LIST_REQUESTS} different names`;
+  const expected = `a policy's name, ${list}, or a function that returns either`;
   throw optionError("policy", expected, policy);
 }
 
