@@ -12,7 +12,7 @@ export { positiveInteger, validateOptions, validatePort } from "./options/option
 export { IS_NODE } from "./platform/node-module.ts";
 export {
   listOf,
-  refuseOptionsIn,
+  refuseOtherFields,
   requestsOf,
   validateCallOptions,
   validateCost,
