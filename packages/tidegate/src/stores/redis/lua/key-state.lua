@@ -11,12 +11,12 @@ local function isBucket(limit) return limit.kind == 'tb' and not limit.queues en
 -- Advances a key to now. Returns the longest wait of its block and its hard limits, and the waits above 0 by limit; nil
 -- if there are none.
 local function peek(state, cost)
-  local longest, waits, limits, s = state.extras.isShared and 0 or blockedFor(state), nil, state.limits, state.s
-  local kinds, ats = state.policy.kinds, state.policy.ats
+  local longest, waits, policy = state.extras.isShared and 0 or blockedFor(state), nil, state.policy
+  local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
   for i = 1, #limits do
     local limit, kind, at = limits[i], kinds[i], ats[i]
     kind.advance(limit, s, at)
-    local wait = kind.wait(limit, s, at, cost)
+    local wait = cost > 0 and kind.wait(limit, s, at, cost) or 0
     if wait > 0 then
       waits = waits or {}
       waits[i] = wait
@@ -34,8 +34,8 @@ end
 
 -- Takes a cost from all limits. `taken` is optional, and receives the units by limit.
 local function takeFrom(state, cost, permit, taken)
-  local limits, s = state.limits, state.s
-  local kinds, ats = state.policy.kinds, state.policy.ats
+  local policy = state.policy
+  local limits, s, kinds, ats = state.limits, state.s, policy.kinds, policy.ats
   for i = 1, #limits do
     local limit = limits[i]
     local units = limit.soft and ownUnits(limit, kinds[i], s, ats[i], cost) or cost
@@ -43,11 +43,11 @@ local function takeFrom(state, cost, permit, taken)
     if taken then taken[i] = units end
   end
   -- Without a permit, concurrency limits give nothing.
-  local isCharged = cost > 0 and (permit or state.policy.hasCounts)
-  if isCharged and state.extras ~= state.policy.extras then choose(state) end
+  if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then choose(state) end
 end
 
-local function charge(state, units)
+local function charge(state, units, storesChoice)
+  if storesChoice and state.policy.hasCounts then choose(state) end
   local s, kinds, ats = state.s, state.policy.kinds, state.policy.ats
   for i, limit in ipairs(state.limits) do
     kinds[i].advance(limit, s, ats[i])
@@ -103,12 +103,12 @@ end
 
 -- Calls `release` or `extend` on all limits with permits. Returns whether any of them held the permit.
 local function changePermit(state, name, permit)
-  local found, limits, kinds, ats = false, state.limits, state.policy.kinds, state.policy.ats
+  local found, limits, s, policy = false, state.limits, state.s, state.policy
   for i = 1, #limits do
-    local change = kinds[i][name]
-    if change then
-      kinds[i].advance(limits[i], state.s, ats[i])
-      if change(limits[i], state.s, ats[i], permit) then found = true end
+    local limit, kind, at = limits[i], policy.kinds[i], policy.ats[i]
+    if kind[name] then
+      kind.advance(limit, s, at)
+      if kind[name](limit, s, at, permit) then found = true end
     end
   end
   return found
@@ -119,15 +119,15 @@ local function waitNumber(wait) return wait == NEVER and -1 or wait end
 -- Appends the answer for a part to the reply. It has details if there are waits or units.
 local function append(state, flags, wait, waits, units, refunds, blockedUs)
   local policy, s, n = state.policy, state.s, filled + 1
-  local hasDetails = wait > 0 or waits or units
+  local hasDetails, width = wait > 0 or waits or units, policy.width
   reply[n] = hasDetails and flags + DETAILS or flags
-  for i = 1, policy.width do reply[n + i] = s[i] end
-  filled = n + policy.width
+  for i = 1, width do reply[n + i] = s[i] end
+  filled = n + width
   if not hasDetails then return end
   reply[filled + 1], reply[filled + 2] = waitNumber(wait), blockedUs or blockedFor(state)
   filled = filled + 2
   for i, limit in ipairs(state.limits) do
-    local mark = units and s[policy.ats[i] + (policy.kinds[i].mark or 0)] or 0
+    local mark = units and s[policy.marks[i]] or 0
     if refunds and isBucket(limit) then mark = placeTaken(refunds[i], mark) end
     reply[filled + 1] = waitNumber(waits and waits[i] or 0)
     reply[filled + 2] = units and units[i] or 0
