@@ -43,16 +43,9 @@ export function findPlan(plans: Plans, field: FieldName, name: string, code?: Er
   if (plan !== undefined) return plan;
   const names = [...plans.keys()];
   const expected = names.length > 0 ? joinWords(names) : "left out: the policy has no plans";
-  throw invalid(
-    {
-      path: pathOf(field),
-      expected,
-      got: show(name),
-      remedy: didYouMean(name, names),
-      isUnknownPlan: typeof name === "string",
-    },
-    code,
-  );
+  const remedy = didYouMean(name, names);
+  const isUnknownPlan = typeof name === "string";
+  throw invalid({ path: pathOf(field), expected, got: show(name), remedy, isUnknownPlan }, code);
 }
 
 /**

@@ -89,14 +89,12 @@ const FIELDS = ["policy", "key", "cost", "plan", "limits"];
 /** Throws if a request has a misspelt field, or an option of its call. Neither would have an effect. */
 export function refuseOtherFields(request: KeyRequest): void {
   for (const name in request) {
-    const value = request[name as "key"];
-    if (value === undefined || FIELDS.includes(name)) continue;
+    const value = FIELDS.includes(name) ? undefined : request[name as "key"];
+    if (value === undefined) continue;
     if (Object.values(CALL_OPTIONS).flat().includes(name))
       throw requestError(name, "an option of the call, not of its request", value);
-    throw invalid(
-      { ...unknownKey([name], FIELDS, "field"), owner: "the request" },
-      "INVALID_REQUEST",
-    );
+    const problem = unknownKey([name], FIELDS, "field");
+    throw invalid({ ...problem, owner: "the request" }, "INVALID_REQUEST");
   }
 }
 
