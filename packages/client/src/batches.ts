@@ -2,7 +2,7 @@
 // the deadline, and none is sent again if the service may have carried it out.
 
 import { type CheckRequest, TidegateError } from "tidegate";
-import { Deadline, PendingCall, type Timing, withoutId } from "tidegate/internal";
+import { Deadline, fieldsOf, PendingCall, type Timing } from "tidegate/internal";
 import { messageOf, requestError } from "tidegate/validation";
 import { CONNECT_MS, type Endpoint, RefusedError } from "./endpoint.ts";
 import type { Mirror } from "./mirror.ts";
@@ -30,7 +30,7 @@ export class UnavailableError extends TidegateError {
 
   /** Sends a peek to the addresses that the batch has not tried. Returns undefined if none answers in time. */
   async peek(request: CheckRequest): Promise<BatchAnswer | undefined> {
-    return this.#rest?.send({ method: "peek", body: withoutId(request) }, 1).catch(() => undefined);
+    return this.#rest?.send({ method: "peek", body: fieldsOf(request) }, 1).catch(() => undefined);
   }
 }
 

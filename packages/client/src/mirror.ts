@@ -14,7 +14,7 @@ import {
   type Telemetry,
   TidegateError,
 } from "tidegate";
-import { withoutId } from "tidegate/internal";
+import { fieldsOf } from "tidegate/internal";
 import { countedKey, messageOf } from "tidegate/validation";
 import type { ClientSettings } from "./client-options.ts";
 import { createFallbackStore, createSheddingStore } from "./fallback-store.ts";
@@ -52,7 +52,7 @@ export class Mirror {
   /** Returns the denial of a request that was shed. Undefined if it needs none, as under a shadow policy. */
   async shed(request: CheckRequest): Promise<Decision | undefined> {
     if (this.#shedding === undefined) return undefined;
-    return denialOf(await this.#shedding.peek(withoutId(request)));
+    return denialOf(await this.#shedding.peek(fieldsOf(request)));
   }
 
   /** Whether the client has no information about this policy, not even that it does not exist. */

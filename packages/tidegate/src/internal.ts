@@ -11,6 +11,7 @@ export { isUnavailable, OVERLOADED } from "./errors.ts";
 export { positiveInteger, validateOptions, validatePort } from "./options/options.ts";
 export { IS_NODE } from "./platform/node-module.ts";
 export {
+  fieldsOf,
   listOf,
   refuseOtherFields,
   requestsOf,
