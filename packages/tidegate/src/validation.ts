@@ -64,13 +64,8 @@ export { asTrustAnchors } from "./options/trust-anchors.ts";
 export { type CompiledPolicy, compilePolicy, readPolicy } from "./policy/compile-policy.ts";
 export { countedKey } from "./policy/counted-key.ts";
 export type { LimitSet } from "./policy/limit-set.ts";
-<<<<<<< HEAD
 export { OverrideTable } from "./policy/override-table.ts";
 export { effectText, validateOverride, writtenLimits } from "./policy/overrides.ts";
-export { COORDINATIONS, createPolicy, FAILURE_ANSWERS, PARTITIONS } from "./policy/policy.ts";
-=======
-export { validateOverride, writtenLimits } from "./policy/overrides.ts";
->>>>>>> next
 export {
   COORDINATIONS,
   createPolicy,
