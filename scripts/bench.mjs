@@ -8,7 +8,10 @@ import { ensurePackages } from "./setup/packages.mjs";
 import { runWithRedis } from "./testing/run-with-redis.mjs";
 
 const names = process.argv.slice(2).filter((argument) => !argument.startsWith("--"));
-if (names.length === 0 || names.some((name) => ["service", "latency", "size"].includes(name))) {
+if (
+  names.length === 0 ||
+  names.some((name) => ["service", "doors", "latency", "size"].includes(name))
+) {
   ensurePackages();
   process.env.TIDEGATE_BENCH_PEERS = JSON.stringify(installPeers());
 }

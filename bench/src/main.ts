@@ -11,17 +11,27 @@ import { requirePlaces, writePages, writeTables } from "./pages/write-pages.ts";
 import { describeMachine } from "./report/machine.ts";
 import { sectionToMarkdown } from "./report/markdown.ts";
 import type { Section } from "./report/section.ts";
+import { createDoorsBenchmark } from "./service/doors.ts";
 
 const FULL: Effort = { rounds: 7, sliceMs: 300, quick: false };
 const QUICK: Effort = { rounds: 3, sliceMs: 100, quick: true };
 const RESULTS = `${HERE}bench/results.json`;
 const KNOWN = [...WHOLE_RUN, ...LONG_SCENARIOS];
+/** These take the path of another checkout, and only print. */
+const COMPARISONS = new Map<string | undefined, (other?: string) => Benchmark>([
+  [
+    "against",
+    (other) =>
+      createAgainstBenchmark(other ?? refuse("against needs the path of another checkout")),
+  ],
+  ["doors", createDoorsBenchmark],
+]);
 
 const names = process.argv.slice(2).filter((name) => name !== "--quick" && name !== "--resume");
 const effort = process.argv.includes("--quick") ? QUICK : FULL;
 const resumes = process.argv.includes("--resume");
 if (resumes && names.length > 0) refuse("--resume continues a whole run, so it takes no names");
-const chosen = names[0] === "against" ? [against(names.slice(1))] : names.map(named);
+const chosen = COMPARISONS.has(names[0]) ? [comparison(names)] : names.map(named);
 const machine = describeMachine();
 console.log(`${machine}\n`);
 const commit = describeCheckout(HERE);
@@ -88,10 +98,10 @@ function named(name: string): Benchmark {
   return KNOWN.find((one) => one.name === name) ?? refuse(`unknown benchmark "${name}"`);
 }
 
-function against([path, ...more]: readonly string[]): Benchmark {
-  if (path === undefined || more.length > 0) refuse("against needs one path, of another checkout");
+function comparison([name, path, ...more]: readonly string[]): Benchmark {
+  if (more.length > 0) refuse(`${name} takes one path, of another checkout`);
   try {
-    return createAgainstBenchmark(resolve(path));
+    return COMPARISONS.get(name)!(path && resolve(path));
   } catch (error) {
     refuse(`${path} is no checkout of this repository: ${(error as Error).message}`);
   }
@@ -99,6 +109,8 @@ function against([path, ...more]: readonly string[]): Benchmark {
 
 function refuse(problem: string): never {
   const known = KNOWN.map(({ name }) => name).join(", ");
-  console.error(`${problem}.\nThe arguments are ${known}, against PATH, --quick and --resume.`);
+  console.error(
+    `${problem}.\nThe arguments are ${known}, against PATH, doors [PATH], --quick and --resume.`,
+  );
   process.exit(2);
 }

@@ -5,30 +5,27 @@ import { freePort } from "../../../test/support/free-port.ts";
 import { startTidegate, type TidegateProcess } from "../../../test/support/tidegate-process.ts";
 import type { Benchmark, Effort } from "../benchmark.ts";
 import { encodeBatch, encodeFields } from "../grpc/messages.ts";
-import { cpuMsOf } from "../process/cpu-time.ts";
-import type { Goal, Measurement, Section } from "../report/section.ts";
-import { median } from "../report/statistics.ts";
+import type { Section } from "../report/section.ts";
 import { answerService } from "./answers.ts";
-import { grpcLoad, httpLoad, type Load, respLoad } from "./loads.ts";
-import * as names from "./names.ts";
+import { grpcLoad, respLoad } from "./loads.ts";
+import { GUBERNATOR, THROTTLE, THROTTLECRAB } from "./names.ts";
 import { type Peer, pinServer, startGubernator, startThrottlecrab } from "./peers.ts";
+import {
+  CONFIGURATION,
+  checkLimitTarget,
+  ENVOY_GOALS,
+  envoyTargets,
+  HTTP_GOALS,
+  httpTargets,
+  KEY,
+  LIMIT,
+  MANY,
+  measure,
+  type Target,
+  throttlecrabHttpTarget,
+} from "./targets.ts";
 
-const { CHECK_LIMIT, ENVOY_ONE, ENVOY_THREE, GATE, HTTP_CHECK, THROTTLE, THROTTLECRAB } = names;
-const KEY = "user:42";
-/** Capacity, and units per second. No load reaches it. */
-const LIMIT = 1_000_000;
-const POLICY = `{ limits: [{ algorithm: token-bucket, capacity: ${LIMIT}, refill: ${LIMIT}/s }] }`;
-const CONFIGURATION = `
-policies: { a: ${POLICY}, b: ${POLICY}, c: ${POLICY} }
-gates: { web: { policy: a, key: address } }
-envoy: { domains: { edge: { descriptors: [{ key: a, policy: a }, { key: b, policy: b }, { key: c, policy: c }] } } }
-`;
-const MANY = { connections: 8, streams: 32 };
 const ONE = { connections: 1, streams: 1 };
-const CPU = "server CPU per request";
-
-/** A contender: its name, its server and its load. */
-type Target = readonly [string, { readonly pid: number }, Load];
 
 export const serviceBenchmark: Benchmark = {
   name: "service",
@@ -60,15 +57,7 @@ async function* grpcSections(
   { service, crab, gubernator }: { service: TidegateProcess; crab: Peer; gubernator: Peer },
   effort: Effort,
 ): AsyncIterable<Section> {
-  const ours = (path: string, message: Buffer, shape = MANY) => {
-    return grpcLoad({ port: service.grpcPort, path, message }, shape);
-  };
   const checks = async (shape: typeof MANY): Promise<Target[]> => {
-    const check = await ours(
-      "/tidegate.v1.RateLimiter/CheckLimit",
-      encodeFields(["a", KEY]),
-      shape,
-    );
     // key, max_burst, count_per_period, period in seconds, quantity
     const throttle = encodeFields([KEY, LIMIT, LIMIT, 1, 1]);
     // name, unique_key, hits, limit, duration in milliseconds
@@ -77,34 +66,26 @@ async function* grpcSections(
       return grpcLoad({ port, path, message }, shape);
     };
     return [
-      [CHECK_LIMIT, service, check],
+      await checkLimitTarget(service, shape),
       [THROTTLECRAB, crab, await theirs(crab.port, "/throttlecrab.RateLimiter/Throttle", throttle)],
       [
-        names.GUBERNATOR,
+        GUBERNATOR,
         gubernator,
         await theirs(gubernator.port, "/pb.gubernator.V1/GetRateLimits", limits),
       ],
     ];
   };
-  const envoy = (...keys: string[]) => {
-    const descriptors = keys.map((key) => encodeFields([encodeFields([key, KEY])]));
-    // The descriptors repeat field 2.
-    const repeated = descriptors.map((one) => Buffer.from([0x12, one.length, ...one]));
-    const message = Buffer.concat([encodeFields(["edge"]), ...repeated]);
-    return ours("/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit", message);
-  };
   const batch = encodeBatch(
     "c",
     Array.from({ length: 100 }, (_, index) => `user:${index}`),
   );
-  const batches = await ours("/tidegate.v1.RateLimiter/CheckLimits", batch, {
-    ...MANY,
-    streams: 2,
-  });
+  const batches = await grpcLoad(
+    { port: service.grpcPort, path: "/tidegate.v1.RateLimiter/CheckLimits", message: batch },
+    { ...MANY, streams: 2 },
+  );
   const targets: Target[] = [
     ...(await checks(MANY)),
-    [ENVOY_ONE, service, await envoy("a")],
-    [ENVOY_THREE, service, await envoy("a", "b", "c")],
+    ...(await envoyTargets(service)),
     ["Tidegate, CheckLimits with 100 keys", service, batches],
   ];
   yield {
@@ -113,10 +94,7 @@ async function* grpcSections(
       "h2load repeats one call, 32 at once on each of 8 connections; for CheckLimits 2 at once. All servers decide " +
       "in memory and admit. A server has one core, and the load generator another.",
     ...(await measure(targets, effort)),
-    goals: [
-      cpuGoal("Envoy, one descriptor ÷ `CheckLimit`", [ENVOY_ONE, CHECK_LIMIT], 1.4),
-      cpuGoal("Envoy, three descriptors ÷ `CheckLimit`", [ENVOY_THREE, CHECK_LIMIT], 2.5),
-    ],
+    goals: ENVOY_GOALS,
   };
   yield {
     title: "Service over gRPC, one call at a time",
@@ -126,20 +104,12 @@ async function* grpcSections(
 }
 
 async function httpSection(service: TidegateProcess, crab: Peer, effort: Effort): Promise<Section> {
-  const throttle = { key: KEY, max_burst: LIMIT, count_per_period: LIMIT, period: 1, quantity: 1 };
-  const targets: Target[] = [
-    [HTTP_CHECK, service, httpLoad(service.httpPort, "/v1/check", { policy: "a", key: KEY })],
-    [GATE, service, httpLoad(service.httpPort, "/gate/web")],
-    [THROTTLECRAB, crab, httpLoad(crab.port, "/throttle", throttle)],
-  ];
+  const targets = [...httpTargets(service), throttlecrabHttpTarget(crab)];
   return {
     title: "Service over HTTP",
     how: "h2load repeats one request on 32 connections of HTTP/1.1. The cores are as for gRPC.",
     ...(await measure(targets, effort)),
-    goals: [
-      cpuGoal("HTTP `/v1/check` ÷ throttlecrab", [HTTP_CHECK, THROTTLECRAB], 1.3),
-      cpuGoal("HTTP gate ÷ throttlecrab", [GATE, THROTTLECRAB], 1.2),
-    ],
+    goals: HTTP_GOALS,
   };
 }
 
@@ -161,29 +131,4 @@ async function* respSections(ours: Peer, crab: Peer, effort: Effort): AsyncItera
       "wait for delayed acknowledgements of TCP, and the ratio does not compare processor time.",
     ...(await measure(targets(16), effort)),
   };
-}
-
-function cpuGoal(title: string, [contender, against]: [string, string], atMost: number): Goal {
-  return { title, contender, against, column: CPU, atMost };
-}
-
-/** Measures the targets in turn, in the other direction every other round. The first one is the comparator. */
-async function measure(targets: readonly Target[], { rounds, sliceMs }: Effort) {
-  const rows = targets.map((target) => ({ target, values: [] as number[], us: [] as number[] }));
-  // Time for V8 to optimize the server's code.
-  for (const [, , load] of targets) await load(8 * sliceMs);
-  for (let round = 0; round < rounds; round += 1) {
-    for (const { target, values, us } of round % 2 === 0 ? rows : rows.toReversed()) {
-      const [, { pid }, load] = target;
-      const beforeMs = cpuMsOf(pid);
-      const { requests, perSecond } = await load(2 * sliceMs);
-      values.push(perSecond);
-      us.push((1_000 * (cpuMsOf(pid) - beforeMs)) / requests);
-    }
-  }
-  const measurements = rows.map(({ target: [contender], values, us }): Measurement => {
-    const columns = [{ title: CPU, unit: "µs", value: median(us) }] as const;
-    return { contender, unit: "per second", values, columns };
-  });
-  return { measurements, comparator: targets[0]![0], isInverse: true };
 }
