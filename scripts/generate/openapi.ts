@@ -149,12 +149,12 @@ async function operationOf(
     return route.answer(input, createCaller("example", [{ rights: RIGHTS }]), context);
   };
   const answer = await ask(example);
-  const examples: Json = { usual: { value: JSON.parse(answer.json) } };
+  const examples: Json = { usual: { value: JSON.parse(answer.body) } };
   if (name === "check") {
     await ask({ ...example, key: "user:7", cost: 100 });
     const requests = [API, { policy: "org", key: "org:7" }];
-    examples.list = { value: JSON.parse((await ask({ requests })).json) };
-    examples.denied = { value: JSON.parse((await ask({ ...example, key: "user:7" })).json) };
+    examples.list = { value: JSON.parse((await ask({ requests })).body) };
+    examples.denied = { value: JSON.parse((await ask({ ...example, key: "user:7" })).body) };
   }
   const headers = Object.keys(HEADERS).map((one) => [one, { $ref: `#/components/headers/${one}` }]);
   const operation = {

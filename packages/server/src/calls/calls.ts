@@ -82,6 +82,14 @@ export const CHECK_NOW = call(CALLS.check.right, checkRequest, (limiter, input) 
   input.id === undefined ? limiter.checkNow(oneOrList(input)) : undefined,
 );
 
+/** A check that returns a promise only if memory cannot decide. */
+export const CHECK_SOON = call(
+  CALLS.check.right,
+  checkRequest,
+  (limiter, input, caller) =>
+    CHECK_NOW.run(limiter, input, caller) ?? CALLS.check.run(limiter, input, caller),
+);
+
 /** The parts of the service that a call needs. */
 export interface CallParts {
   readonly limiter: Limiter;

@@ -54,7 +54,7 @@ export async function startAdminServer(
     },
   };
   const hint = "this port has /metrics, /healthz, /readyz, /admin/v1, and the dashboard at /";
-  const server = createWebServer(context, createRouter(routes, hint, context));
+  const server = createWebServer(context, createRouter(routes, hint, context).listener);
   return {
     address: await listen(server, port),
     drain(graceMs) {

@@ -36,10 +36,9 @@ export const gateDoor: Door<typeof gateSchema> = {
     }),
   }),
   async open(context, { gates }) {
-    const { createGateHandler } = await import("./gate-route.ts");
+    const { createGateRoute } = await import("./gate-route.ts");
     let current = new Map(Object.entries(gates));
-    const handler = createGateHandler(context, (name) => current.get(name));
-    context.httpRoutes[`${GATE_PREFIX}*`] = handler;
+    context.httpRoutes[`${GATE_PREFIX}*`] = createGateRoute(context, (name) => current.get(name));
     return {
       reload(settings) {
         current = new Map(Object.entries(settings.gates));

@@ -1,50 +1,55 @@
 // GET /gate/NAME: answers a proxy with a status, from the headers of a request alone.
 
-import type { IncomingMessage, ServerResponse } from "node:http";
+import type { IncomingMessage } from "node:http";
 import { type CheckRequest, type Decision, denialProblem, rateLimitHeaders } from "tidegate";
 import { show } from "tidegate/validation";
 import { TokenNeeded } from "../../access/access.ts";
+import { andThen } from "../../base/now-or-later.ts";
 import { PROBLEM_TYPE, ProblemError } from "../../base/problem.ts";
 import { CALLS, describeDecision } from "../../calls/calls.ts";
-import { sendBody } from "../../net/http/answer.ts";
-import { get, type HttpHandler, pathOf } from "../../net/http/router.ts";
+import type { HttpAnswer } from "../../net/http/answer.ts";
+import { type AnsweringRoute, pathOf } from "../../net/http/router.ts";
 import type { DoorContext } from "../door.ts";
 import { gateKey } from "./gate-key.ts";
 import { GATE_PREFIX, type Gate } from "./gate-settings.ts";
 
 type GateLookup = (name: string) => Gate | undefined;
+type GateRequest = Pick<IncomingMessage, "socket" | "url" | "headers">;
 
-/** Creates the handler of all gates. It rejects with a ProblemError if the proxy is configured wrongly. */
-export function createGateHandler(context: DoorContext, gateOf: GateLookup): HttpHandler {
-  const { metrics, timers, tracing } = context;
+/** Creates the route of all gates. It throws a ProblemError if the proxy is configured wrongly. */
+export function createGateRoute(context: DoorContext, gateOf: GateLookup): AnsweringRoute {
+  const { limiter, metrics, timers, tracing } = context;
   const observe = metrics.timer("http", "gate");
-  return get(async (request, response) => {
-    const startedMs = timers.now();
-    const { headers } = request;
-    response.setHeader("Cache-Control", "no-store");
-    // A proxy may announce the body of its client and never send it. The next request would be read as that body.
-    if (Number(headers["content-length"]) > 0 || headers["transfer-encoding"] !== undefined)
-      response.setHeader("Connection", "close");
-    const gate = authorizedGate(context, gateOf, request);
-    const { policy, cost } = gate;
-    const asked = {
-      policy,
-      key: gateKey(gate, headers),
-      cost,
-      plan: planOf(context, gate, request),
-    };
-    const endSpan = tracing?.http(request.method!, `${GATE_PREFIX}{name}`, headers);
-    const decision = await answer(context, gate, asked, response);
-    endSpan?.(response.statusCode, decision);
-    observe(timers.now() - startedMs);
-  });
+  return {
+    method: "GET",
+    prepare({ headers }, response) {
+      // A proxy may announce the body of its client and never send it. The next request would be read as that body.
+      if (Number(headers["content-length"]) > 0 || headers["transfer-encoding"] !== undefined)
+        response.setHeader("Connection", "close");
+    },
+    answer(request) {
+      const startedMs = timers.now();
+      const { headers } = request;
+      const gate = authorizedGate(context, gateOf, request);
+      const { policy, cost } = gate;
+      const asked = {
+        policy,
+        key: gateKey(gate, headers),
+        cost,
+        plan: planOf(context, gate, request),
+      };
+      const endSpan = tracing?.http(request.method!, `${GATE_PREFIX}{name}`, headers);
+      return andThen(limiter.checkNow(asked) ?? limiter.check(asked), (decision) => {
+        const answer = answerOf(context, gate, asked, decision);
+        endSpan?.(answer.status, decision);
+        observe(timers.now() - startedMs);
+        return answer;
+      });
+    },
+  };
 }
 
-function authorizedGate(
-  { access }: DoorContext,
-  gateOf: GateLookup,
-  request: IncomingMessage,
-): Gate {
+function authorizedGate({ access }: DoorContext, gateOf: GateLookup, request: GateRequest): Gate {
   const { socket, headers } = request;
   // Not Authorization: proxies pass on that header of their client.
   const token = headers["tidegate-token"];
@@ -68,7 +73,7 @@ function authorizedGate(
 function planOf(
   { node }: DoorContext,
   { policy, plan, planHeader }: Gate,
-  request: IncomingMessage,
+  request: GateRequest,
 ): string | undefined {
   if (planHeader === undefined) return plan;
   const { policies, problems } = node.control;
@@ -86,24 +91,18 @@ function planOf(
   return plan;
 }
 
-/** Sends the decision and returns it. */
-async function answer(
-  { limiter, readiness, node }: DoorContext,
+function answerOf(
+  { limiter, node }: DoorContext,
   { deniedStatus = 429 }: Gate,
   request: CheckRequest,
-  response: ServerResponse,
-): Promise<Decision> {
-  const decision = await limiter.check(request);
-  const headers = rateLimitHeaders(decision, describeDecision(limiter, decision, request));
+  decision: Decision,
+): HttpAnswer {
+  const limits = rateLimitHeaders(decision, describeDecision(limiter, decision, request));
+  const headers = { "Cache-Control": "no-store", ...limits };
   // Without a body, because nginx does not reuse a connection after a body that it has not read.
-  if (decision.allowed) sendBody(response, readiness, 200, "", { ...headers });
-  else {
-    const problem = { ...denialProblem(decision), instance: node.denialId(decision, request) };
-    const status = problem.status === 429 ? deniedStatus : problem.status;
-    sendBody(response, readiness, status, JSON.stringify({ ...problem, status }), {
-      ...headers,
-      "Content-Type": PROBLEM_TYPE,
-    });
-  }
-  return decision;
+  if (decision.allowed) return { status: 200, body: "", headers, result: decision };
+  const problem = { ...denialProblem(decision), instance: node.denialId(decision, request) };
+  const status = problem.status === 429 ? deniedStatus : problem.status;
+  const body = JSON.stringify({ ...problem, status });
+  return { status, body, headers: { ...headers, "Content-Type": PROBLEM_TYPE }, result: decision };
 }

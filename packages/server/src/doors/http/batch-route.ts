@@ -71,7 +71,10 @@ export const BATCH_ROUTE: LimiterRoute = {
     const answers = await Promise.all(calls.map((call) => run(context, caller, call)));
     const current = catalogOf(context.node.control.policies.inForce, caller);
     const isKnown = current.version === catalogVersion;
-    return { json: JSON.stringify({ answers, catalog: isKnown ? undefined : current }) };
+    return {
+      status: 200,
+      body: JSON.stringify({ answers, catalog: isKnown ? undefined : current }),
+    };
   },
 };
 

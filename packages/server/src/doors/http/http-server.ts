@@ -1,15 +1,16 @@
 // Listens on the HTTP port and on the Unix socket, and drains their connections. routes.ts answers the requests.
 
-import type { Server as HttpListener, RequestListener } from "node:http";
+import type { Server as HttpListener } from "node:http";
 import { Server, type Socket } from "node:net";
 import { PROBLEM_TYPE, ProblemError, type ProblemName } from "../../base/problem.ts";
 import type { Timers } from "../../base/timers.ts";
+import type { Router } from "../../net/http/router.ts";
 import { createWebServer, MAX_HEADER_BYTES } from "../../net/http/web-server.ts";
 import type { PortSettings } from "../../net/listen-error.ts";
 import { listen } from "../../net/tcp-server.ts";
 import { listenOnSocket } from "../../net/unix-socket.ts";
 import type { DoorContext, OpenDoor } from "../door.ts";
-import { createListener } from "./routes.ts";
+import { createHttpRouter } from "./routes.ts";
 
 const KEEP_ALIVE_TIMEOUT_MS = 72_000;
 /** While the service stops, connections stay open this long for requests that are already on their way. */
@@ -24,12 +25,12 @@ export async function startHttpServer(
   port: PortSettings,
   socket?: string,
 ): Promise<OpenDoor> {
-  const listener = createListener(context);
-  const tcp = createServer(context, listener);
+  const router = createHttpRouter(context);
+  const tcp = createServer(context, router);
   const address = await listen(tcp.server, port);
   const all = [tcp];
   if (socket !== undefined) {
-    const unix = createServer({ ...context, secure: undefined }, listener);
+    const unix = createServer({ ...context, secure: undefined }, router);
     await listenOnSocket(unix.server, socket).catch(async (error: unknown) => {
       await tcp.drain(0);
       throw error;
@@ -44,8 +45,17 @@ export async function startHttpServer(
   };
 }
 
-function createServer(context: DoorContext, listener: RequestListener) {
-  const server = createWebServer(context, listener, { keepAliveTimeout: KEEP_ALIVE_TIMEOUT_MS });
+/** Returns a server that does not listen yet. Without `answer`, it has no lane. */
+export function createServer(
+  context: DoorContext,
+  { listener, answer }: Pick<Router, "listener"> & Partial<Router>,
+) {
+  const { readiness, timers } = context;
+  const lane = answer && { answer, readiness, timers };
+  const server = createWebServer(context, listener, {
+    keepAliveTimeout: KEEP_ALIVE_TIMEOUT_MS,
+    lane,
+  });
   server.on("clientError", answerClientError);
   let closed: Promise<void> | undefined;
   return {

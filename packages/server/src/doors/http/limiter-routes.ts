@@ -4,9 +4,17 @@ import { type CheckRequest, type Decision, rateLimitHeaders } from "tidegate";
 import { countedKey } from "tidegate/validation";
 import type { GenericSchema } from "valibot";
 import type { Caller, Right } from "../../access/caller.ts";
-import { CALLS, describeDecision, runCall, type ServiceCall } from "../../calls/calls.ts";
+import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
+import {
+  CALLS,
+  CHECK_SOON,
+  describeDecision,
+  runCall,
+  type ServiceCall,
+} from "../../calls/calls.ts";
 import { type CallInput, MAX_CALL_BYTES, requestQuery } from "../../calls/requests.ts";
 import * as results from "../../calls/results.ts";
+import type { HttpAnswer } from "../../net/http/answer.ts";
 import { readJson, readQuery } from "../../net/http/read-json.ts";
 import type { DoorContext } from "../door.ts";
 import { decisionJson, decisionsJson, withProblem } from "./decision-json.ts";
@@ -26,22 +34,14 @@ export interface LimiterRoute {
    * @param input the parsed body, or the query string.
    * @throws ProblemError if the input is invalid or the caller lacks the right, or the TidegateError of the limiter.
    */
-  answer(input: unknown, caller: Caller, context: DoorContext): Promise<WrittenAnswer>;
-}
-
-export interface WrittenAnswer {
-  readonly json: string;
-  /** Set if the response has a single decision. */
-  readonly headers?: Readonly<Record<string, string>> | undefined;
-  /** The result of the limiter. */
-  readonly result?: unknown;
+  answer(input: unknown, caller: Caller, context: DoorContext): NowOrLater<HttpAnswer>;
 }
 
 const toJson = (result: object) => JSON.stringify(result);
 
 /** By the last part of the path, which is also the `method` label of the metric. */
 export const LIMITER_ROUTES: Readonly<Record<string, LimiterRoute>> = {
-  check: route(CALLS.check, decisionJson, results.decision, {
+  check: route(CHECK_SOON, decisionJson, results.decision, {
     summary: "Decide one request, or a list as one, and take the cost if it is allowed",
     description:
       "Returns 200 for allowed and for denied requests; see `allowed`. If one request of a list is denied, nothing " +
@@ -96,7 +96,7 @@ interface RouteOptions<Input> extends Pick<LimiterRoute, "summary" | "descriptio
 }
 
 function route<Input extends CallInput, Result>(
-  call: ServiceCall<Input, Promise<Result>>,
+  call: ServiceCall<Input, NowOrLater<Result>>,
   write: (result: Result) => string,
   response: GenericSchema,
   options: RouteOptions<Input>,
@@ -107,21 +107,20 @@ function route<Input extends CallInput, Result>(
     right: call.right,
     body: call.input,
     response,
-    async answer(given, caller, context) {
+    answer(given, caller, context) {
       const input = query ? readQuery(query, given as string) : readJson(call.input, given);
-      const result = await runCall(context, caller, call, input);
-      const json = write(result);
-      if (!isDecision(result)) return { json, result };
-      const request = requestOf(result, input);
-      const headers = {
-        ...rateLimitHeaders(result, describeDecision(context.limiter, result, request)),
-      };
-      if (result.allowed || !takes) return { json, headers, result };
-      return {
-        json: withProblem(json, result, context.node.denialId(result, request)),
-        headers,
-        result,
-      };
+      return andThen(runCall(context, caller, call, input), (result): HttpAnswer => {
+        let body = write(result);
+        if (!isDecision(result)) return { status: 200, body, headers: undefined, result };
+        const request = requestOf(result, input);
+        const headers = rateLimitHeaders(
+          result,
+          describeDecision(context.limiter, result, request),
+        );
+        if (takes && !result.allowed)
+          body = withProblem(body, result, context.node.denialId(result, request));
+        return { status: 200, body, headers, result };
+      });
     },
   };
 }

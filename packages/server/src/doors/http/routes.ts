@@ -2,11 +2,18 @@
 // send the answer of the route.
 
 import { readFile } from "node:fs/promises";
-import type { RequestListener } from "node:http";
+import type { Caller } from "../../access/caller.ts";
+import { andThen } from "../../base/now-or-later.ts";
 import { ProblemError } from "../../base/problem.ts";
-import { sendBody } from "../../net/http/answer.ts";
+import { orProblem, sendBody } from "../../net/http/answer.ts";
 import { receiveJson } from "../../net/http/receive-json.ts";
-import { createRouter, get, type HttpHandler, only, queryOf } from "../../net/http/router.ts";
+import {
+  type AnsweringRoute,
+  createRouter,
+  get,
+  queryOf,
+  type Router,
+} from "../../net/http/router.ts";
 import type { DoorContext } from "../door.ts";
 import { createProbes } from "../probes.ts";
 import { BATCH_ROUTE } from "./batch-route.ts";
@@ -19,8 +26,7 @@ const CLIENT_LEFT = 499;
 
 const OPENAPI = new URL("../../../openapi.json", import.meta.url);
 
-/** Creates the request handler of the HTTP port. */
-export function createListener(context: DoorContext): RequestListener {
+export function createHttpRouter(context: DoorContext): Router {
   // One text for all responses: a client may ask a thousand times and read none.
   let document: Promise<string> | undefined;
   const routes = {
@@ -29,7 +35,7 @@ export function createListener(context: DoorContext): RequestListener {
     ...Object.fromEntries(
       Object.entries(V1_ROUTES).map(([name, route]) => [
         `/v1/${name}`,
-        handlerOf(context, name, route),
+        routeOf(context, name, route),
       ]),
     ),
     "/openapi.json": get(async (_, response) => {
@@ -43,30 +49,36 @@ export function createListener(context: DoorContext): RequestListener {
   return createRouter(routes, "/openapi.json lists all paths", context);
 }
 
-function handlerOf(
+function routeOf(
   context: DoorContext,
   name: string,
   { query, maxBytes, answer }: LimiterRoute,
-): HttpHandler {
-  const { access, tracing, timers, readiness, metrics } = context;
+): AnsweringRoute {
+  const { access, tracing, timers, metrics, unexpected } = context;
   const observe = metrics.timer("http", name);
-  const handler: HttpHandler = async (request, response) => {
-    const caller = access.identify(request.socket, request.headers);
-    const endSpan = tracing?.http(request.method!, `/v1/${name}`, request.headers);
-    let result: unknown;
-    if (endSpan !== undefined)
-      response.on("close", () =>
-        endSpan(response.headersSent ? response.statusCode : CLIENT_LEFT, result),
-      );
-    const input = query ? queryOf(request) : await receiveJson(request, maxBytes);
+  const decide = (input: unknown, caller: Caller) => {
     const startedMs = timers.now();
-    try {
-      const written = await answer(input, caller, context);
-      result = written.result;
-      sendBody(response, readiness, 200, written.json, written.headers);
-    } finally {
+    const decided = orProblem(() => answer(input, caller, context), unexpected);
+    return andThen(decided, (written) => {
       observe(timers.now() - startedMs);
-    }
+      return written;
+    });
   };
-  return query ? get(handler) : only(["POST"], handler);
+  return {
+    method: query ? "GET" : "POST",
+    answer(request) {
+      const { socket, headers } = request;
+      const caller = access.identify(socket, headers);
+      const endSpan = tracing?.http(request.method!, `/v1/${name}`, headers);
+      const run = () => {
+        const input = query ? queryOf(request) : receiveJson(request, maxBytes);
+        return andThen(input, (given) => decide(given, caller));
+      };
+      if (endSpan === undefined) return run();
+      return andThen(orProblem(run, unexpected), (written) => {
+        endSpan(socket.writable ? written.status : CLIENT_LEFT, written.result);
+        return written;
+      });
+    },
+  };
 }

@@ -1,45 +1,72 @@
 // Sends the responses of the HTTP port and the admin port.
 
 import type { ServerResponse } from "node:http";
-import { PROBLEM_TYPE, type ProblemError } from "../../base/problem.ts";
+import type { RateLimitHeaders } from "tidegate";
+import type { NowOrLater } from "../../base/now-or-later.ts";
+import { PROBLEM_TYPE, problemOf } from "../../base/problem.ts";
 
 /** Media type of all responses except problems. */
 const JSON_TYPE = "application/json; charset=utf-8";
 export const NO_STORE = { "Cache-Control": "no-store" };
 const CHALLENGE = { "WWW-Authenticate": 'Bearer realm="tidegate"' };
 
-/** Sends a body, by default JSON. While the service drains, it closes the connection, so that the client moves on. */
+export interface HttpAnswer<Body = string> {
+  readonly status: number;
+  /** By default JSON. */
+  readonly body: Body;
+  readonly headers?: RateLimitHeaders | Readonly<Record<string, string>> | undefined;
+  /** The result of the limiter, for the span. */
+  readonly result?: unknown;
+}
+
+/** Returns the header fields. While the service drains, they close the connection, so that the client moves on. */
+export function fieldsOf({ body, headers }: HttpAnswer<string | Buffer>, draining: boolean) {
+  const fields: Record<string, string | number> = {
+    "Content-Type": JSON_TYPE,
+    "Content-Length": Buffer.byteLength(body),
+    ...headers,
+  };
+  if (draining) fields.Connection = "close";
+  return fields;
+}
+
 export function sendBody(
   response: ServerResponse,
   readiness: { readonly draining: boolean },
   status: number,
   body: string | Buffer,
-  headers?: Readonly<Record<string, string>>,
+  headers?: HttpAnswer["headers"],
 ): void {
-  const all: Record<string, string | number> = {
-    "Content-Type": JSON_TYPE,
-    "Content-Length": Buffer.byteLength(body),
-    ...headers,
-  };
-  if (readiness.draining) all.Connection = "close";
-  response.writeHead(status, all);
+  response.writeHead(status, fieldsOf({ status, body, headers }, readiness.draining));
   response.end(body);
 }
 
-/** Sends a problem. One that passes by itself (503) says when to try again. */
-export function sendProblem(
-  response: ServerResponse,
-  readiness: { readonly draining: boolean },
-  { details: problem }: ProblemError,
-): void {
+/** Answers an error as a problem. One that passes by itself (503) says when to try again. */
+export function problemAnswer(error: unknown, unexpected: (error: unknown) => void): HttpAnswer {
+  const problem = problemOf(error, unexpected).details;
   const retry = problem.status === 503 ? { "Retry-After": "1" } : undefined;
   const challenge = problem.status === 401 ? CHALLENGE : undefined;
-  const all = {
+  const headers = {
     ...NO_STORE,
     "X-Content-Type-Options": "nosniff",
     ...retry,
     ...challenge,
     "Content-Type": PROBLEM_TYPE,
   };
-  sendBody(response, readiness, problem.status, JSON.stringify(problem), all);
+  return { status: problem.status, body: JSON.stringify(problem), headers };
+}
+
+/** Returns the answer of `work`, or its error as a problem. */
+export function orProblem(
+  work: () => NowOrLater<HttpAnswer>,
+  unexpected: (error: unknown) => void,
+): NowOrLater<HttpAnswer> {
+  try {
+    const answer = work();
+    return answer instanceof Promise
+      ? answer.catch((error) => problemAnswer(error, unexpected))
+      : answer;
+  } catch (error) {
+    return problemAnswer(error, unexpected);
+  }
 }

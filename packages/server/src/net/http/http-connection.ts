@@ -2,6 +2,7 @@
 
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import { Server as TlsServer } from "node:tls";
 import {
   type Account,
   ARRIVAL_MS,
@@ -18,7 +19,7 @@ export const http = process.getBuiltinModule("node:http");
 /** Requests of a connection that may wait for the response to an earlier one. */
 const MAX_PIPELINED = 32;
 /** Memory of the objects of a request and its response. */
-const REQUEST_BYTES = 4_096;
+export const REQUEST_BYTES = 4_096;
 /** Memory of a field of a header, besides its text. */
 const FIELD_BYTES = 128;
 /** With larger buffers of the parser, a connection ends in order. A proxy's clients could grow them until its cut. */
@@ -27,30 +28,49 @@ const LINE_FEED = 0x0a;
 /** The parser cannot be stopped within its input, and 64 KiB may be thousands of requests. So it gets slices. */
 const SLICE_BYTES = 1_024;
 
+/** A connection of node:http, or of the lane. */
+export interface HttpTenant extends Tenant {
+  /** Whether a whole request has arrived and waits for its response. */
+  readonly isAnswering: boolean;
+}
+
 /**
- * Puts the connections of a server under the budget. Its handler must ignore requests of a destroyed socket. Returns a
- * function that closes all connections, except those whose whole request has arrived and waits for its response.
+ * Puts the connections of a server under the budget. Its handler must ignore requests of a destroyed socket.
+ * @param front serves each connection until it calls `toHttp`.
+ * @returns the open connections.
  */
-export function watchHttp(server: Server, budget: ConnectionBudget, rules: PortRules): () => void {
-  const connections = new Map<Socket, HttpConnection>();
+export function watchHttp(
+  server: Server,
+  budget: ConnectionBudget,
+  rules: PortRules,
+  front?: (account: Account, toHttp: () => void) => HttpTenant,
+): ReadonlyMap<Socket, HttpTenant> {
+  const connections = new Map<Socket, HttpTenant>();
   // The parser of a closed connection keeps its buffers while it waits for the next one.
   http.setMaxIdleHTTPParsers(8);
   server.timeout = 2 * ARRIVAL_MS;
+  const event = server instanceof TlsServer ? "secureConnection" : "connection";
+  const [attach] = server.listeners(event) as [(socket: Socket) => void];
+  server.off(event, attach);
   budget.watch(server, rules, (account) => {
-    connections.set(account.socket, new HttpConnection(account));
-    account.socket.on("close", () => connections.delete(account.socket));
+    const { socket } = account;
+    const toHttp = () => {
+      attach.call(server, socket);
+      connections.set(socket, new HttpConnection(account));
+    };
+    if (front === undefined) toHttp();
+    else connections.set(socket, front(account, toHttp));
+    socket.on("close", () => connections.delete(socket));
   });
   const begin = (request: IncomingMessage, response: ServerResponse) => {
-    connections.get(request.socket)!.begin(request, response);
+    (connections.get(request.socket) as HttpConnection).begin(request, response);
   };
   server.prependListener("request", begin);
   // As node:http does by default, but then without the event "request".
   server
     .on("checkExpectation", begin)
     .on("checkExpectation", (_, response) => response.writeHead(417).end());
-  return () => {
-    for (const [socket, { isAnswering }] of connections) if (!isAnswering) socket.destroy();
-  };
+  return connections;
 }
 
 interface PendingResponse {
@@ -60,7 +80,7 @@ interface PendingResponse {
   bytes: number;
 }
 
-class HttpConnection implements Tenant {
+class HttpConnection implements HttpTenant {
   readonly #account: Account;
   readonly #update = () => this.#account.update();
   /** Oldest first. Finished ones leave with the next measurement. */

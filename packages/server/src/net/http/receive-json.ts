@@ -2,7 +2,9 @@
 
 import { isUtf8 } from "node:buffer";
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
+import type { NowOrLater } from "../../base/now-or-later.ts";
 import { ProblemError } from "../../base/problem.ts";
+import type { PlainRequest } from "./plain-request.ts";
 
 /** Maximum size of a body, in bytes. */
 const BODY_LIMIT = 65_536;
@@ -11,9 +13,13 @@ const BODY_LIMIT = 65_536;
  * Receives and parses the body.
  * @throws ProblemError if the body is too large, compressed, or not JSON in UTF-8.
  */
-export function receiveJson(request: IncomingMessage, maxBytes = BODY_LIMIT): Promise<unknown> {
+export function receiveJson(
+  request: IncomingMessage | PlainRequest,
+  maxBytes = BODY_LIMIT,
+): NowOrLater<unknown> {
+  validateHeaders(request.headers);
+  if ("body" in request) return parse(request.body);
   return new Promise((resolve, reject) => {
-    validateHeaders(request.headers);
     const chunks: Buffer[] = [];
     let length = 0;
     request.on("data", (chunk: Buffer) => {
@@ -48,6 +54,7 @@ function parse(body: Buffer): unknown {
 
 function validateHeaders(headers: IncomingHttpHeaders): void {
   const { "content-type": type = "", "content-encoding": encoding = "identity" } = headers;
+  if (type === "application/json" && encoding === "identity") return;
   if (!/^application\/json\s*(;|$)/i.test(type)) {
     throw new ProblemError("unsupported-media-type", "The body must be application/json.");
   }

@@ -1,14 +1,32 @@
 // Finds the handler of a request by its path and method, and answers errors as problems.
 
 import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
-import { ProblemError, problemOf } from "../../base/problem.ts";
-import { sendProblem } from "./answer.ts";
+import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
+import { ProblemError } from "../../base/problem.ts";
+import { type HttpAnswer, orProblem, problemAnswer, sendBody } from "./answer.ts";
+import type { LaneOptions } from "./lane.ts";
+import type { PlainRequest } from "./plain-request.ts";
 
-/** If it rejects, the caller gets the error as a problem. */
-export type HttpHandler = (request: IncomingMessage, response: ServerResponse) => Promise<void>;
+/** If it throws or rejects, the caller gets the error as a problem. */
+export type HttpHandler = (request: IncomingMessage, response: ServerResponse) => NowOrLater<void>;
 
-/** Handlers by path. A path that ends with "*" is a prefix. */
-export type HttpRoutes = Record<string, HttpHandler>;
+/** A route that returns its answer. So it serves both the lane and node:http. */
+export interface AnsweringRoute {
+  readonly method: "GET" | "POST";
+  answer(request: PlainRequest | IncomingMessage): NowOrLater<HttpAnswer>;
+  /** Runs first, for a request that came through node:http. */
+  readonly prepare?: (request: IncomingMessage, response: ServerResponse) => void;
+}
+
+/** Routes by path. A path that ends with "*" is a prefix. */
+export type HttpRoutes = Record<string, HttpHandler | AnsweringRoute>;
+
+export interface Router {
+  readonly listener: RequestListener;
+  readonly answer: LaneOptions["answer"];
+}
+
+const METHODS = { GET: ["GET", "HEAD"], POST: ["POST"] };
 
 interface RouterOptions {
   readonly readiness: { readonly draining: boolean };
@@ -20,30 +38,49 @@ export function createRouter(
   routes: HttpRoutes,
   hint: string,
   { readiness, unexpected }: RouterOptions,
-): RequestListener {
+): Router {
   const exact = new Map(Object.entries(routes));
-  const prefixes = [...exact].filter(([path]) => path.endsWith("*"));
-  const unknown = () => Promise.reject(new ProblemError("not-found", `Unknown path; ${hint}.`));
-  return (request, response) => {
-    const path = pathOf(request);
-    const handler =
-      exact.get(path) ?? prefixes.find(([start]) => path.startsWith(start.slice(0, -1)))?.[1];
-    (handler ?? unknown)(request, response).catch((error: unknown) => {
-      sendProblem(response, readiness, problemOf(error, unexpected));
-    });
+  const prefixes = [...exact].flatMap(([path, route]) =>
+    path.endsWith("*") ? { start: path.slice(0, -1), route } : [],
+  );
+  const find = (path: string) =>
+    exact.get(path) ?? prefixes.find(({ start }) => path.startsWith(start))?.route;
+  const send = (response: ServerResponse, { status, body, headers }: HttpAnswer) =>
+    sendBody(response, readiness, status, body, headers);
+  const handle: HttpHandler = (request, response) => {
+    const route = find(pathOf(request));
+    if (route === undefined) throw new ProblemError("not-found", `Unknown path; ${hint}.`);
+    if (typeof route === "function") return route(request, response);
+    requireMethod(METHODS[route.method], response);
+    route.prepare?.(request, response);
+    return andThen(route.answer(request), (answer) => send(response, answer));
+  };
+  return {
+    listener(request, response) {
+      const fail = (error: unknown) => send(response, problemAnswer(error, unexpected));
+      try {
+        handle(request, response)?.catch(fail);
+      } catch (error) {
+        fail(error);
+      }
+    },
+    answer(request) {
+      const route = find(pathOf(request));
+      if (typeof route !== "object" || route.method !== request.method) return undefined;
+      return orProblem(() => route.answer(request), unexpected);
+    },
   };
 }
 
-/** Returns a handler that accepts only these methods. */
-export function only(methods: readonly string[], handler: HttpHandler): HttpHandler {
-  return (request, response) =>
-    methods.includes(request.method!)
-      ? handler(request, response)
-      : Promise.reject(wrongMethod(methods, response));
+export function get(handler: HttpHandler): HttpHandler {
+  return (request, response) => {
+    requireMethod(METHODS.GET, response);
+    return handler(request, response);
+  };
 }
 
-export function get(handler: HttpHandler): HttpHandler {
-  return only(["GET", "HEAD"], handler);
+function requireMethod(methods: readonly string[], response: ServerResponse): void {
+  if (!methods.includes(response.req.method!)) throw wrongMethod(methods, response);
 }
 
 /** Sets the header Allow, and returns the problem. */
@@ -54,10 +91,11 @@ export function wrongMethod(methods: readonly string[], response: ServerResponse
   return new ProblemError("method-not-allowed", detail);
 }
 
-export function pathOf({ url }: IncomingMessage): string {
-  return url!.split("?", 1)[0]!;
+export function pathOf({ url }: Pick<IncomingMessage, "url">): string {
+  const end = url!.indexOf("?");
+  return end === -1 ? url! : url!.slice(0, end);
 }
 
-export function queryOf(request: IncomingMessage): string {
+export function queryOf(request: Pick<IncomingMessage, "url">): string {
   return request.url!.slice(pathOf(request).length + 1);
 }

@@ -5,6 +5,7 @@ import { createServer as createSecureServer } from "node:https";
 import { ARRIVAL_MS, HIGH_WATER_MARK } from "../account.ts";
 import type { Listening } from "../tcp-server.ts";
 import { http, watchHttp } from "./http-connection.ts";
+import { Lane, type LaneOptions } from "./lane.ts";
 
 /** A gate gets the cookies of the proxy's client. By default, nginx accepts 32 KiB of headers, and Envoy 60 KiB. */
 export const MAX_HEADER_BYTES = 65_536;
@@ -18,11 +19,16 @@ const LIMITS = {
   highWaterMark: HIGH_WATER_MARK,
 };
 
+export interface WebServer extends Server {
+  /** Closes all connections, except those whose whole request has arrived and waits for its response. */
+  closeUnlessAnswering(): void;
+}
+
 export function createWebServer(
   { secure, budget, access }: Listening,
   listener: RequestListener,
-  own: ServerOptions = {},
-): Server & { readonly closeUnlessAnswering: () => void } {
+  { lane, ...own }: ServerOptions & { readonly lane?: LaneOptions | undefined } = {},
+): WebServer {
   const settings = { ...LIMITS, ...own };
   const server =
     secure === undefined
@@ -31,5 +37,19 @@ export function createWebServer(
   server.on("request", (request, response) => {
     if (!request.socket.destroyed) listener(request, response);
   });
-  return Object.assign(server, { closeUnlessAnswering: watchHttp(server, budget, access) });
+  const connections = watchHttp(
+    server,
+    budget,
+    access,
+    lane && ((account, toHttp) => new Lane(account, server, lane, toHttp)),
+  );
+  return Object.assign(server, {
+    closeUnlessAnswering() {
+      for (const [socket, { isAnswering }] of connections) if (!isAnswering) socket.destroy();
+    },
+    // That of node:http would miss the connections in the lane.
+    closeAllConnections() {
+      for (const socket of connections.keys()) socket.destroy();
+    },
+  });
 }
