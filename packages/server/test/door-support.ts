@@ -135,12 +135,12 @@ export async function countTimed(metrics: MetricRegistry, transport: string) {
   return Array.from(counts, ([, method, count]) => [method!, Number(count)] as const);
 }
 
-/** Starts HTTP and gRPC over a fake limiter, and closes them after the test. */
-export async function startDoors(
+/** Creates the parts that doors need, over a fake limiter. */
+export function createDoorContext(
   context: Pick<TestContext, "after">,
   overrides: Partial<DoorContext> = {},
   inForce: PolicySet = { policies: {} },
-): Promise<Doors> {
+) {
   const limiter = createFakeLimiter();
   const unexpected: unknown[] = [];
   const budget = new ConnectionBudget(systemTimers);
@@ -179,6 +179,13 @@ export async function startDoors(
     unexpected: (error: unknown) => void unexpected.push(error),
     ...overrides,
   };
+  return { options, limiter, unexpected };
+}
+
+/** Starts HTTP and gRPC over a fake limiter, and closes them after the test. */
+export async function startDoors(...given: Parameters<typeof createDoorContext>): Promise<Doors> {
+  const [context] = given;
+  const { options, limiter, unexpected } = createDoorContext(...given);
   const free = { name: "a test", setting: "port", host: "127.0.0.1", port: 0 };
   const httpServer = await startHttpServer(options, free);
   const grpcServer = await startGrpcServer(options, free);

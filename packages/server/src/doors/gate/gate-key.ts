@@ -5,7 +5,7 @@ import { posix } from "node:path";
 import { unescape as percentDecode } from "node:querystring";
 import { addressKey, DEFAULT_IPV6_PREFIX, forwardedAddress } from "tidegate/validation";
 import { ProblemError } from "../../base/problem.ts";
-import { escapePart, joinParts } from "../key-forms.ts";
+import { escapePart, joinParts, type KeyPart } from "../key-forms.ts";
 import type { Gate } from "./gate-settings.ts";
 
 /**
@@ -13,21 +13,21 @@ import type { Gate } from "./gate-settings.ts";
  * @throws ProblemError if the proxy did not send an X-Forwarded header that the key needs.
  */
 export function gateKey({ key, trustedHops }: Gate, headers: IncomingHttpHeaders): string {
-  const parts = key.flatMap((part) => {
-    if (part === "address") return clientAddress(headers, trustedHops);
-    if (part === "path") return normalPath(required(headers, "X-Forwarded-Uri"));
-    if (part === "method") return required(headers, "X-Forwarded-Method").toUpperCase();
-    // No other part is empty, so a client cannot send a header that has the key of an address.
-    return (
-      headers[part.slice("header:".length)]?.toString() || ["", clientAddress(headers, trustedHops)]
-    );
-  });
-  return joinParts(parts.map(escapePart));
+  return joinParts(key.map((part) => escapedPart(part, headers, trustedHops)));
 }
 
-/** `trustedHops` counts the proxies in front of the one that asks the gate. */
+function escapedPart(part: KeyPart, headers: IncomingHttpHeaders, trustedHops: number): string {
+  if (part === "address") return clientAddress(headers, trustedHops);
+  if (part === "path") return escapePart(normalPath(required(headers, "x-forwarded-uri")));
+  if (part === "method") return escapePart(required(headers, "x-forwarded-method").toUpperCase());
+  const value = headers[part.slice("header:".length)]?.toString();
+  // No other part is empty, so a client cannot send a header that has the key of an address.
+  return value ? escapePart(value) : `|${clientAddress(headers, trustedHops)}`;
+}
+
+/** The result needs no escapes. `trustedHops` counts the proxies in front of the one that asks the gate. */
 function clientAddress(headers: IncomingHttpHeaders, trustedHops: number): string {
-  const address = forwardedAddress(required(headers, "X-Forwarded-For"), trustedHops + 1);
+  const address = forwardedAddress(required(headers, "x-forwarded-for"), trustedHops + 1);
   return addressKey(address, DEFAULT_IPV6_PREFIX) ?? "unknown";
 }
 
@@ -36,9 +36,10 @@ function normalPath(uri: string): string {
   return posix.resolve("/", percentDecode(uri.split(/[?#]/, 1)[0]!)).toLowerCase();
 }
 
-function required(headers: IncomingHttpHeaders, name: string): string {
-  const value = headers[name.toLowerCase()];
+function required(headers: IncomingHttpHeaders, field: string): string {
+  const value = headers[field];
   if (value) return value.toString();
+  const name = field.replace(/\b[a-z]/g, (letter) => letter.toUpperCase());
   const detail = `The key of this gate needs the header ${name}. Set it in the proxy; see docs/gates.md.`;
   throw new ProblemError("invalid-request", detail, name);
 }

@@ -1,0 +1,67 @@
+// Holds the lane to node:http: for the same input, the routes see the same requests, and the client gets the same bytes.
+// For a million requests: TIDEGATE_LANE_REQUESTS=1000000 npm run test:long -- THIS_FILE
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { createSeededRandom } from "../../../../../test/support/seeded-random.ts";
+import { sized } from "../../../../../test/support/size.ts";
+import { type Conversation, drawConversation } from "./conversations.ts";
+import { type MemorySocket, openMemoryPort, settle } from "./memory-socket.ts";
+
+const REQUESTS = Number(process.env.TIDEGATE_LANE_REQUESTS ?? sized(30_000, 4_000));
+const AT_ONCE = 50;
+const DATE = /Date: \w{3}, \d\d \w{3} \d{4} [\d:]{8} GMT\r\n/g;
+
+function stateOf({ output, seen, writable }: MemorySocket) {
+  return {
+    output: output.replace(DATE, "Date\r\n"),
+    seen: seen.map((one) => ({ ...one })),
+    writable,
+  };
+}
+
+/** Returns the state of each connection before and after the client has closed its side. */
+async function play(port: ReturnType<typeof openMemoryPort>, all: readonly Conversation[]) {
+  const clients = all.map((conversation) => ({ ...conversation, socket: port.connect() }));
+  await settle();
+  const steps = Math.max(...all.map(({ pieces }) => pieces.length));
+  for (let step = 0; step < steps; step += 1) {
+    for (const { socket, pieces, isHasty } of clients) {
+      const due = isHasty ? pieces.slice(step * steps) : pieces.slice(step, step + 1);
+      for (const piece of due) socket.receive(piece);
+    }
+    await settle();
+  }
+  for (const { socket, lingers } of clients) if (!lingers) socket.push(null);
+  await settle();
+  port.timers.advance(1_000);
+  await settle();
+  const before = clients.map(({ socket }) => stateOf(socket));
+  for (const { socket } of clients) socket.push(null);
+  await settle();
+  return clients.map(({ socket }, index) => {
+    const states = [before[index], stateOf(socket)];
+    socket.destroy();
+    return { states, inLane: socket.inLane };
+  });
+}
+
+test("the lane and node:http see the same requests and give the same answers", async (context) => {
+  const [lane, alone] = [openMemoryPort(context, true), openMemoryPort(context, false)];
+  const count = { requests: 0, inLane: 0 };
+  for (let seed = 1; count.requests < REQUESTS; seed += 1) {
+    const random = createSeededRandom(seed);
+    const all = Array.from({ length: AT_ONCE }, () => drawConversation(random));
+    const [ours, theirs] = await Promise.all([play(lane, all), play(alone, all)]);
+    for (const [index, conversation] of all.entries()) {
+      const { states, inLane } = ours[index]!;
+      count.requests += conversation.requests;
+      count.inLane += inLane;
+      const where = { seed, conversation };
+      assert.deepEqual({ where, states }, { where, states: theirs[index]!.states });
+    }
+  }
+  context.diagnostic(`The lane answered ${count.inLane} of ${count.requests} requests.`);
+  assert.ok(count.inLane > count.requests / 3);
+  assert.deepEqual([lane.unexpected, alone.unexpected], [[], []]);
+});

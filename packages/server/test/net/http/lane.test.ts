@@ -1,0 +1,173 @@
+// The lane obeys the rules of every port: the budget, rights, timeouts, back-pressure and draining.
+
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import type { Decision } from "tidegate";
+import type { DoorContext } from "../../../src/doors/door.ts";
+import { ConnectionBudget } from "../../../src/net/connection-budget.ts";
+import { countTimed, createFakeLimiter } from "../../door-support.ts";
+import { createManualTimers, decisionWith } from "../../service-support.ts";
+import { type MemorySocket, openMemoryPort, settle } from "./memory-socket.ts";
+
+const gate = (more = "") =>
+  `GET /gate/web HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 192.0.2.100\r\n${more}\r\n`;
+const post = (path: string, key: string, more = "") => {
+  const body = JSON.stringify({ key });
+  const fields = `Host: a\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n${more}`;
+  return `POST ${path} HTTP/1.1\r\n${fields}\r\n${body}`;
+};
+const statuses = ({ output }: MemorySocket) =>
+  Array.from(output.matchAll(/HTTP\/1.1 (\d+)/g), ([, status]) => Number(status));
+
+async function send(socket: MemorySocket, ...pieces: string[]): Promise<MemorySocket> {
+  for (const piece of pieces) {
+    socket.receive(piece);
+    await settle();
+  }
+  return socket;
+}
+
+/** Opens a port whose checks wait until the test calls their function in `waiting`. */
+function openSlowPort(context: TestContext, overrides: Partial<DoorContext> = {}) {
+  const waiting: (() => void)[] = [];
+  const check = (request: unknown) =>
+    new Promise<Decision>((resolve) =>
+      waiting.push(() => resolve(decisionWith(request as Decision))),
+    );
+  const limiter = { ...createFakeLimiter(), check };
+  return { ...openMemoryPort(context, true, { limiter, ...overrides }), waiting };
+}
+
+const CLIENTS = {
+  nginx: gate("X-Forwarded-Method: GET\r\nX-Forwarded-Uri: /a?b=c\r\nX-Plan: free\r\n"),
+  Envoy: gate(
+    "content-length: 0\r\nx-envoy-internal: true\r\nx-envoy-expected-rq-timeout-ms: 200\r\n",
+  ),
+  Traefik: gate('Sec-Ch-Ua: "A";v="8"\r\nCookie: a=b; c=d\r\nAccept-Encoding: gzip\r\n'),
+  curl: post("/v1/check", "k", "User-Agent: curl/8.5.0\r\nAccept: */*\r\n"),
+  fetch: post(
+    "/v1/check",
+    "k",
+    "connection: keep-alive\r\naccept-language: *\r\nsec-fetch-mode: cors\r\n",
+  ),
+};
+
+for (const [client, request] of Object.entries(CLIENTS)) {
+  test(`requests of ${client} stay in the lane, also in two pieces`, async (context) => {
+    const { connect, timers } = openMemoryPort(context, true);
+    const socket = await send(connect(), request, request.slice(0, -9), request.slice(-9));
+    timers.advance(5_000);
+    await send(socket, request);
+    assert.deepEqual([statuses(socket), socket.inLane], [[200, 200, 200], 3]);
+  });
+}
+
+test("after another request, a connection never returns to the lane; both are timed", async (context) => {
+  const { connect, metrics } = openMemoryPort(context, true);
+  const socket = await send(connect(), gate(), gate("Host: b\r\n"), gate());
+  assert.deepEqual([statuses(socket), socket.inLane], [[200, 200, 200], 1]);
+  assert.equal(new Map(await countTimed(metrics, "http")).get("gate"), 3);
+});
+
+test("each request needs its own token, and a revoked token fails at once", async (context) => {
+  const { connect, access } = openMemoryPort(context, true);
+  const reset = post("/v1/reset", "k", "Authorization: Bearer shop\r\n");
+  const socket = await send(connect(), reset, post("/v1/reset", "k"), reset);
+  access.update({ access: { callers: {} } });
+  await send(socket, reset, gate());
+  assert.deepEqual([statuses(socket), socket.inLane], [[200, 401, 200, 401, 401], 5]);
+});
+
+test("a stranger is asked to leave after 10 s", async (context) => {
+  const clock = createManualTimers();
+  const { connect, access } = openMemoryPort(context, true, {
+    budget: new ConnectionBudget(clock),
+  });
+  access.update({ access: { callers: {} } });
+  const socket = await send(connect(), gate());
+  clock.advance(11_000);
+  await send(socket, gate());
+  assert.match(socket.output, /401.*keep-alive.*401.*Connection: close/s);
+  assert.ok(socket.destroyed);
+});
+
+test("the budget counts unfinished requests, and those that wait for the store", async (context) => {
+  const large = gate(`Cookie: ${"x".repeat(15_000)}\r\n`);
+  for (const [input, isCut] of [
+    [gate(), false],
+    [large.slice(0, -2), true],
+    [large, true],
+  ] as const) {
+    const budget = new ConnectionBudget(createManualTimers(), 200_000);
+    const { connect } = openSlowPort(context, { budget });
+    for (let count = 0; count < 10; count += 1) await send(connect(), input);
+    assert.equal(budget.refused.connections > 0, isCut);
+  }
+});
+
+test("a silent or slow client gets the timeouts of node:http", async (context) => {
+  const { connect, timers } = openMemoryPort(context, true);
+  const [silent, slow] = [connect(), await send(connect(), gate(), gate().slice(0, 30))];
+  timers.advance(400);
+  await send(slow, gate().slice(30, 40));
+  timers.advance(100);
+  await Promise.all([send(silent, gate()), send(slow, gate().slice(40))]);
+  assert.deepEqual([statuses(silent), silent.inLane], [[200], 0]);
+  assert.deepEqual([statuses(slow), slow.inLane], [[200, 200], 1]);
+});
+
+test("an idle connection ends after 73 s, and one that waits for an answer after 20 s", async (context) => {
+  const { connect, waiting } = openSlowPort(context);
+  const lifeMs = (socket: MemorySocket) => {
+    let totalMs = 0;
+    for (; !socket.destroyed && totalMs < 1e6; socket.emit("timeout")) totalMs += socket.timeoutMs;
+    return totalMs;
+  };
+  const idle = await send(connect(), gate());
+  waiting.pop()!();
+  await settle();
+  idle.emit("timeout");
+  await send(idle, gate());
+  waiting.pop()!();
+  const busy = await send(connect(), gate());
+  assert.deepEqual([lifeMs(idle), lifeMs(busy)], [73_000, 20_000]);
+});
+
+test("requests behind one that waits for the store are answered after it", async (context) => {
+  const { connect, waiting } = openSlowPort(context);
+  const socket = await send(connect(), ...["a", "b", "c"].map((key) => post("/v1/check", key)));
+  assert.equal(waiting.length, 1);
+  while (waiting.length > 0) {
+    waiting.pop()!();
+    await settle();
+  }
+  assert.deepEqual(socket.output.match(/(?<="key":")\w/g), ["a", "b", "c"]);
+});
+
+test("a client that does not read is no longer read", async (context) => {
+  const socket = openMemoryPort(context, true).connect();
+  socket.isReading = false;
+  await send(socket, ...Array.from({ length: 30 }, () => gate()));
+  assert.ok(socket.inLane > 0 && socket.seen.length < 10 && socket.isPaused());
+});
+
+test("a drain answers the request in flight and closes all connections", async (context) => {
+  const readiness = { draining: false } as { draining: boolean } & DoorContext["readiness"];
+  const { connect, drain, waiting, timers } = openSlowPort(context, { readiness });
+  const [idle, busy, stuck] = [
+    connect(),
+    await send(connect(), gate()),
+    await send(connect(), gate()),
+  ];
+  readiness.draining = true;
+  const drained = drain(10_000);
+  timers.advance(200);
+  await drained;
+  assert.deepEqual([idle.destroyed, busy.destroyed], [true, false]);
+  waiting[0]!();
+  await settle();
+  assert.match(busy.output, /^HTTP\/1.1 200.*Connection: close/s);
+  assert.deepEqual([busy.destroyed, stuck.destroyed], [true, false]);
+  await drain(0);
+  assert.ok(stuck.destroyed);
+});

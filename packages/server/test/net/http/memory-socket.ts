@@ -1,0 +1,135 @@
+// The HTTP port without a network: sockets in memory, over a fake limiter, with or without the lane.
+
+import type { IncomingMessage } from "node:http";
+import { Duplex } from "node:stream";
+import type { TestContext } from "node:test";
+import type { CheckRequest, Limiter } from "tidegate";
+import { hashToken } from "../../../src/access/token.ts";
+import type { DoorContext } from "../../../src/doors/door.ts";
+import { createGateRoute } from "../../../src/doors/gate/gate-route.ts";
+import type { Gate } from "../../../src/doors/gate/gate-settings.ts";
+import { createServer } from "../../../src/doors/http/http-server.ts";
+import { createHttpRouter } from "../../../src/doors/http/routes.ts";
+import type { PlainRequest } from "../../../src/net/http/plain-request.ts";
+import type { Router } from "../../../src/net/http/router.ts";
+import { createDoorContext, createFakeLimiter } from "../../door-support.ts";
+import { createManualTimers, decisionWith } from "../../service-support.ts";
+
+/** A request as a route got it. */
+type SeenRequest = Pick<IncomingMessage, "method" | "url" | "headers"> & { body: string };
+
+/** The server's end of a connection. */
+export class MemorySocket extends Duplex {
+  /** All bytes that the client has received, in latin1. */
+  output = "";
+  readonly seen: SeenRequest[] = [];
+  /** The number of requests that the lane answered. */
+  inLane = 0;
+  timeoutMs = 0;
+  isReading = true;
+
+  constructor() {
+    super({ highWaterMark: 1_024 });
+  }
+
+  get bytesWritten(): number {
+    return this.output.length;
+  }
+
+  receive(text: string): void {
+    if (!this.destroyed) this.push(Buffer.from(text, "latin1"));
+  }
+
+  setTimeout(ms: number): void {
+    this.timeoutMs = ms;
+  }
+
+  destroySoon(): void {
+    this.end(() => this.destroy());
+  }
+
+  override _read(): void {}
+
+  override _write(chunk: Buffer, _: string, done: () => void): void {
+    if (!this.isReading) return;
+    this.output += chunk.toString("latin1");
+    done();
+  }
+}
+
+const GATE = { policy: "api", cost: 1, trustedHops: 0 };
+const GATES = new Map([
+  ["web", { ...GATE, key: ["address"] }],
+  ["keyed", { ...GATE, key: ["header:x-api-key", "method", "path"], deniedStatus: 499 }],
+]) as Map<string, Gate>;
+
+/** The decision depends on the key alone. Keys of even length need a promise, as with a shared store. */
+function createLimiter(): Limiter {
+  const decide = ({ key = "" }: Partial<CheckRequest>) => {
+    const allowed = key.length % 3 > 0;
+    return decisionWith({ key, allowed, retryAfterMs: allowed ? 0 : 1_000 });
+  };
+  return {
+    ...createFakeLimiter(),
+    check: async (request) => decide(request as CheckRequest),
+    checkNow(request) {
+      const { key = "" } = request as Partial<CheckRequest>;
+      return key.length % 2 === 1 ? decide({ key }) : undefined;
+    },
+  };
+}
+
+/** Anonymous callers may check. The token "shop" may also reset. */
+export function openMemoryPort(
+  context: TestContext,
+  hasLane: boolean,
+  overrides: Partial<DoorContext> = {},
+) {
+  const timers = createManualTimers();
+  const { options, unexpected } = createDoorContext(context, {
+    timers,
+    limiter: createLimiter(),
+    ...overrides,
+  });
+  const shop = { tokenHash: [hashToken("shop")], rights: ["reset"] } as const;
+  options.access.update({ access: { anonymous: { rights: ["check"] }, callers: { shop } } });
+  options.httpRoutes["/gate/*"] = createGateRoute(options, (name) => GATES.get(name));
+  const { listener, answer } = recording(createHttpRouter(options));
+  const { server, drain } = createServer(options, hasLane ? { listener, answer } : { listener });
+  const connect = () => {
+    const socket = new MemorySocket();
+    server.emit("connection", socket);
+    return socket;
+  };
+  return { ...options, timers, unexpected, connect, drain };
+}
+
+function recording({ listener, answer }: Router): Router {
+  const record = (
+    { socket, method, url, headers }: PlainRequest | IncomingMessage,
+    body: string,
+  ) => {
+    const seen = { method, url, headers, body };
+    (socket as Duplex as MemorySocket).seen.push(seen);
+    return seen;
+  };
+  return {
+    listener(request, response) {
+      const seen = record(request, "");
+      request.on("data", (chunk: Buffer) => (seen.body += chunk.toString("latin1")));
+      listener(request, response);
+    },
+    answer(request) {
+      const answered = answer(request);
+      if (answered === undefined) return undefined;
+      record(request, request.body.toString("latin1"));
+      (request.socket as Duplex as MemorySocket).inLane += 1;
+      return answered;
+    },
+  };
+}
+
+/** Resolves when the server has done all that it can do without more input. */
+export async function settle(): Promise<void> {
+  for (let turn = 0; turn < 3; turn += 1) await new Promise(setImmediate);
+}
