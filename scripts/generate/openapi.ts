@@ -237,11 +237,10 @@ export function adminDocument(): Json {
       return { name, in: "path", required: true, schema: { type: "string" } };
     });
     const operations = Object.entries(methods).map(([method, route]) => {
-      const { name, summary, query, body, response } = route;
+      const { name, summary, query, body, response, fileType } = route;
       const parameters = [...inPath, ...components.parametersOf(query)];
       const content: Json = json(components.of(response));
-      if (parameters.some((one) => one.name === "format"))
-        content["application/yaml"] = { schema: { type: "string" } };
+      if (fileType !== undefined) content[fileType] = { schema: { type: "string" } };
       const operation = {
         operationId: name,
         summary,

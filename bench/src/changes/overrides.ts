@@ -1,70 +1,169 @@
-// Measures how many overrides one service accepts at run time, and how long a change delays its checks.
+// Gives a service 100,000 overrides, from a file or at run time, and measures how long its work on them delays checks.
 
-import { startTidegate } from "../../../test/support/tidegate-process.ts";
+import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Worker } from "node:worker_threads";
+import { eventually } from "../../../test/support/eventually.ts";
+import { freePort } from "../../../test/support/free-port.ts";
+import { startRedis } from "../../../test/support/redis-server.ts";
+import { startTidegate, type TidegateProcess } from "../../../test/support/tidegate-process.ts";
 import type { Effort } from "../benchmark.ts";
 import { count } from "../report/figures.ts";
-import type { Section } from "../report/section.ts";
-import { OVERRIDES, POLICIES, send } from "./requests.ts";
+import type { Measurement, Section } from "../report/section.ts";
+import { OVERRIDES, send } from "./requests.ts";
 
 const GOAL = 100_000;
-const CONTENDER = "one policy";
-const WAIT = "slowest check";
+const BATCH = 1_000;
+const MEMORY = "most memory";
+const WORK = ["idle", "all overrides", "a block", "a changed policy", "search and export"] as const;
 
-/** Adds overrides until the service refuses one, the goal is reached, or the time is over. */
+const daily = (limit: number) => [
+  { algorithm: "calendar-window", limit, per: "day", timeZone: "Europe/Berlin" },
+];
+const POLICY = { limits: daily(1_000_000_000), plans: { free: daily(100), pro: daily(10_000) } };
+
+/** A way to keep overrides. */
+interface Keeper {
+  readonly name: string;
+  /** Of each node. */
+  readonly settings: readonly string[];
+  /** The path of the `overridesFile`, if there is one. */
+  readonly csv?: string;
+}
+
 export async function overridesSection({ quick }: Effort): Promise<Section> {
-  const seconds = quick ? 3 : 20;
-  const service = await startTidegate(POLICIES);
-  const check = () => send("POST", service.httpPort, "/v1/check", { policy: "api", key: "other" });
-  let end: string | undefined;
-  let accepted = 0;
-  let slowestMs = 0;
-  async function change(): Promise<void> {
-    const endMs = performance.now() + 1_000 * seconds;
-    while (end === undefined) {
-      const override = { key: `user:${accepted}`, blocked: true, reason: "benchmark" };
-      try {
-        await send("PUT", service.adminPort, OVERRIDES, override);
-        accepted += 1;
-      } catch (error) {
-        // Without a response, the service has not refused the change: it has failed.
-        if (error instanceof TypeError) throw error;
-        end = "the service refused one";
-      }
-      if (accepted === GOAL) end = `there were ${count(GOAL)}`;
-      if (performance.now() > endMs) end = `${seconds} s were over`;
-    }
-  }
-  async function probe(): Promise<void> {
-    while (end === undefined) {
-      const startedMs = performance.now();
-      await check();
-      slowestMs = Math.max(slowestMs, performance.now() - startedMs);
-    }
-  }
+  const size = quick ? 2_000 : GOAL;
+  const directory = mkdtempSync(join(tmpdir(), "tidegate-overrides-"));
+  const redis = await startRedis();
+  const ports = [await freePort(), await freePort()];
+  const members = ports.map((port) => `127.0.0.1:${port}`).join(", ");
+  const asPeer = (port: number) =>
+    `coordination: gossip\npeers: { port: ${port}, members: [${members}], secret: the secret of this benchmark }`;
+  const keepers: Keeper[] = [
+    { name: "from an overridesFile", settings: [""], csv: join(directory, "customers.csv") },
+    { name: "at run time, in a file", settings: [""] },
+    { name: "at run time, in Redis", settings: [`store: ${redis.url}`, `store: ${redis.url}`] },
+    { name: "at run time, by gossip", settings: ports.map(asPeer) },
+  ];
+  const measurements: Measurement[] = [];
   try {
-    for (let warmUp = 0; warmUp < 200; warmUp += 1) await check();
-    await Promise.all([change(), probe()]);
+    for (const keeper of keepers) measurements.push(await measure(keeper, size));
   } finally {
-    await service.stop();
+    await redis.stop();
+    rmSync(directory, { recursive: true });
   }
-  const columns = [{ title: WAIT, unit: "ms", value: slowestMs }] as const;
-  return {
-    title: "Overrides at run time",
-    how: `The admin API got one override after another, until ${end}. Meanwhile a client sent checks over HTTP.`,
-    valuesTitle: "overrides",
-    measurements: [{ contender: CONTENDER, unit: "units", values: [accepted], columns }],
-    goals: [
-      {
-        title: `overrides on one service, added until ${end}`,
-        contender: CONTENDER,
-        atLeast: GOAL,
-      },
-      {
-        title: "the slowest answer during those changes",
-        contender: CONTENDER,
-        column: WAIT,
+  const goals = keepers.flatMap(({ name: contender }) => [
+    { title: `overrides ${contender}`, contender, atLeast: GOAL },
+    ...WORK.slice(1, 4).map((column) => {
+      return {
+        title: `${contender}: the slowest check during ${column}`,
+        contender,
+        column,
         atMost: 20,
-      },
-    ],
+      };
+    }),
+    { title: `${contender}: ${MEMORY} of a node`, contender, column: MEMORY, atMost: 300e6 },
+  ]);
+  const how =
+    `${count(size)} keys get a plan with a calendar window: by an edit of a file that had as many, or in batches of ` +
+    `${count(BATCH)}. With Redis and gossip there are two nodes. Meanwhile a client sends one check after another ` +
+    "to the node that gets the changes. The columns have its slowest answer; `idle` is the noise of the machine.";
+  return {
+    title: "Many overrides",
+    how,
+    valuesTitle: "overrides on each node",
+    measurements,
+    goals,
   };
+}
+
+async function measure({ name, settings, csv }: Keeper, size: number): Promise<Measurement> {
+  const keys = Array.from({ length: size }, (_, index) => `customer:${1_000_000 + index}`);
+  const writeCsv = (plan: string) => {
+    writeFileSync(
+      `${csv}.new`,
+      `key,plan,until\n${keys.map((key) => `${key},${plan},\n`).join("")}`,
+    );
+    renameSync(`${csv}.new`, csv!);
+  };
+  if (csv !== undefined) writeCsv("free");
+  const policies = JSON.stringify({ api: { ...POLICY, overridesFile: csv } });
+  const nodes = await Promise.all(
+    settings.map((one) => startTidegate(`${one}\npolicies: ${policies}`)),
+  );
+  const [{ adminPort, httpPort }] = nodes as [TidegateProcess];
+  const get = (port: number, path: string) => fetch(`http://127.0.0.1:${port}${path}`);
+  const totalOf = async (node: TidegateProcess, query: string) =>
+    ((await (await get(node.adminPort, `${OVERRIDES}?${query}`)).json()) as { total: number })
+      .total;
+  const everywhere = (key: string, limit: number) =>
+    eventually(
+      async () => {
+        for (const node of nodes) {
+          const answer = await send("POST", node.httpPort, "/v1/check", {
+            policy: "api",
+            key,
+            cost: 0,
+          });
+          if (answer.limit !== limit) throw new Error(`${key} has the limit ${answer.limit}`);
+        }
+      },
+      60_000,
+      100,
+    );
+  const reason = "benchmark";
+  const work: Record<(typeof WORK)[number], () => Promise<unknown>> = {
+    idle: () => sleep(size / 25),
+    async "all overrides"() {
+      if (csv !== undefined) writeCsv("pro");
+      for (let from = 0; csv === undefined && from < size; from += BATCH) {
+        const set = keys.slice(from, from + BATCH).map((key) => ({ key, plan: "pro" }));
+        await send("PATCH", adminPort, OVERRIDES, { set, reason });
+      }
+      await everywhere(keys.at(-1)!, 10_000);
+    },
+    async "a block"() {
+      await send("PUT", adminPort, OVERRIDES, { key: "intruder", blocked: true, reason });
+      await everywhere("intruder", 0);
+    },
+    async "a changed policy"() {
+      const definition = { ...POLICY, plans: { ...POLICY.plans, pro: daily(20_000) } };
+      await send("PUT", adminPort, "/admin/v1/policies/api", { definition, reason });
+      await everywhere(keys[0]!, 20_000);
+    },
+    async "search and export"() {
+      const paths = [
+        "/admin/v1/changes?search=42",
+        "/admin/v1/policies?format=yaml",
+        `${OVERRIDES}?format=csv`,
+      ];
+      for (const path of [`${OVERRIDES}?search=42`, ...paths])
+        await (await get(adminPort, path)).arrayBuffer();
+    },
+  };
+  const probe = new Worker(new URL("./probe.ts", import.meta.url), { workerData: httpPort });
+  const slowest = () =>
+    new Promise<number>((resolve) => probe.once("message", resolve).postMessage(""));
+  try {
+    await sleep(size / 100);
+    await slowest();
+    const columns: NonNullable<Measurement["columns"]>[number][] = [];
+    for (const title of WORK) {
+      await work[title]();
+      columns.push({ title, unit: "ms", value: await slowest() });
+    }
+    const totals = await Promise.all(nodes.map((node) => totalOf(node, "search=pro")));
+    columns.push({ title: MEMORY, unit: "bytes", value: Math.max(...nodes.map(peakBytes)) });
+    return { contender: name, unit: "units", values: [Math.min(...totals)], columns };
+  } finally {
+    await probe.terminate();
+    await Promise.all(nodes.map((node) => node.stop()));
+  }
+}
+
+/** Returns the highest resident size that a process has had. It needs Linux. */
+function peakBytes({ pid }: TidegateProcess): number {
+  return 1_024 * Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))![1]);
 }

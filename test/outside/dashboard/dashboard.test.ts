@@ -5,7 +5,7 @@ import { createHash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import type { Locator } from "playwright-core";
-import type { PolicyList } from "../../../packages/server/src/node/resources.ts";
+import type { OverridePage, PolicyList } from "../../../packages/server/src/node/resources.ts";
 import { eventually } from "../../support/eventually.ts";
 import type { TidegateProcess } from "../../support/tidegate-process.ts";
 import {
@@ -27,6 +27,9 @@ const KEY_PAGE = `key?policy=api&key=${KEY}`;
 
 const policyOf = async (node: TidegateProcess) =>
   (await admin<PolicyList>(node, "policies")).policies[0]!;
+
+const overrideOf = async (node: TidegateProcess) =>
+  (await admin<OverridePage>(node, "policies/api/overrides")).overrides[0]!;
 
 /** Uses up a key, and returns its first denial. */
 async function exhaust(node: TidegateProcess, key = KEY) {
@@ -68,7 +71,7 @@ test("a denied customer is found and gets a higher limit, by keyboard alone", as
   await see(page, "3 of 1,000 used");
   assert.ok(await hasFocus(button));
   assert.equal((await check(node, KEY)).allowed, true);
-  assert.ok((await policyOf(node)).overrides[0]!.until, "an override ends by default");
+  assert.ok((await overrideOf(node)).until, "an override ends by default");
   await enter(page.getByRole("button", { name: "Block" }), "\n");
   await see(page, "replaces the override “1,000 at once");
 });
@@ -177,11 +180,11 @@ test("an override for more than one key needs a confirmation", async (t) => {
   await save(page);
   assert.equal((await check(node, "10.1.2.3")).allowed, false);
   assert.equal((await check(node, KEY)).allowed, true);
-  const { until } = (await policyOf(node)).overrides[0]!;
+  const { until } = await overrideOf(node);
   await press(page, "Edit");
   await confirmation.check();
   await save(page);
-  assert.equal((await policyOf(node)).overrides[0]!.until, until, "an edit keeps the end");
+  assert.equal((await overrideOf(node)).until, until, "an edit keeps the end");
 });
 
 test("an override gets a plan, or limits that apply alone", async (t) => {
@@ -199,7 +202,7 @@ test("an override gets a plan, or limits that apply alone", async (t) => {
   await page.getByLabel("Other limits").check();
   await page.getByLabel("Only these limits").check();
   await save(page);
-  assert.match((await policyOf(node)).overrides[0]!.summary, /^only 3 at once/);
+  assert.match((await overrideOf(node)).summary, /^only 3 at once/);
 });
 
 test("a candidate is tried, enforced, downloaded and reverted", async (t) => {

@@ -78,3 +78,16 @@ export async function inSlices<Result>(
     endMs = timers.now() + SLICE_MS;
   }
 }
+
+/** Like map(), with a step for each item. */
+export function* mapSteps<Item, Result>(
+  items: readonly Item[],
+  map: (item: Item) => Result,
+): Steps<Result[]> {
+  const results: Result[] = [];
+  for (const item of items) {
+    results.push(map(item));
+    yield;
+  }
+  return results;
+}

@@ -91,8 +91,14 @@ export const change = resource("Change", {
   conflict: flag("Whether a change from the other side of a partition has replaced it"),
 });
 
-export const changeList = resource("ChangeList", {
+const page = {
   revision: count(),
+  total: count("Number of matches on all pages"),
+  next: v.optional(text("Pass it as `after` to get the next page. Absent on the last one")),
+};
+
+export const changeList = resource("ChangeList", {
+  ...page,
   changes: listOf(change, "Newest first"),
 });
 
@@ -100,6 +106,17 @@ const overrideEntry = resource("Override", {
   ...overrideEntries,
   summary: text(),
   origin: v.optional(origin),
+});
+
+export const overrideList = resource("OverrideList", {
+  ...page,
+  overrides: listOf(overrideEntry, "Overrides that have not ended, by key"),
+});
+
+export const batchResult = resource("BatchResult", {
+  revision: count(),
+  changed: count("Number of keys that were changed. The others were as requested already, or are conflicts"),
+  conflicts: listOf(v.strictObject({ key: text(), detail: text() }), "Keys that were left as they are"),
 });
 
 const rate = v.optional(
@@ -116,7 +133,7 @@ const policyEntry = resource("Policy", {
   rate,
   candidateRate: rate,
   origin: v.optional(origin),
-  overrides: listOf(overrideEntry, "Overrides that have not ended"),
+  overrideCount: count(),
 });
 
 export const policyList = resource("PolicyList", {
@@ -243,6 +260,8 @@ export type Origin = v.InferOutput<typeof origin>;
 export type ChangeEntry = v.InferOutput<typeof change>;
 export type ChangeList = v.InferOutput<typeof changeList>;
 export type OverrideEntry = v.InferOutput<typeof overrideEntry>;
+export type OverridePage = v.InferOutput<typeof overrideList>;
+export type BatchResult = v.InferOutput<typeof batchResult>;
 export type PolicyEntry = v.InferOutput<typeof policyEntry>;
 export type PolicyList = v.InferOutput<typeof policyList>;
 export type Outcomes = v.InferOutput<typeof outcomes>;

@@ -38,7 +38,7 @@ export function addAdminCommands(
   withReason(add(program, "reset <policy> <key>", "reset")).description(
     "Clear the counts of a key. This cannot be undone.",
   );
-  add(program, "changes", "listChanges").description(
+  withPage(add(program, "changes", "listChanges"), "policy, key, author, reason or summary").description(
     "List the changes made while the service runs, newest first.",
   );
   withReason(add(program, "undo <id>", "undo")).description("Undo a change.");
@@ -49,9 +49,9 @@ function addPolicy(program: Command, add: Add): void {
     .command("policy")
     .description("Show and change the policies of a running service.");
   add(policy, "list", "listPolicies").description("List the policies in force.");
-  add(policy, "export", "exportPolicies").description(
-    "Print the policies and overrides in force as a file to commit.",
-  );
+  add(policy, "export", "exportPolicies")
+    .description("Print the policies and overrides in force as a file to commit.")
+    .option("--directory <directory>", "for the CSV files of policies with many plans (default: the current one)");
   withRevision(add(policy, "set <policy>", "setPolicy"))
     .description("Add a policy, or change one. Counts and overrides stay.")
     .option("--limit <limit>", `replaces the limits, ${LIMIT}`, collect)
@@ -65,7 +65,7 @@ function addPolicy(program: Command, add: Add): void {
 
 function addOverride(program: Command, add: Add): void {
   const override = program.command("override").description("Give a key or pattern other limits.");
-  add(override, "list [policy]", "listOverrides").description(
+  withPage(add(override, "list [policy]", "listOverrides"), 'key or plan; or "blocked"').description(
     "List the overrides and blocks in force.",
   );
   withEnd(add(override, "set <policy> <key>", "setOverride"))
@@ -83,6 +83,12 @@ function addOverride(program: Command, add: Add): void {
   withRevision(add(override, "remove <policy> <key>", "removeOverride")).description(
     "Remove an override or a block.",
   );
+}
+
+function withPage(command: Command, fields: string): Command {
+  return command
+    .option("--search <text>", `a part of the ${fields}`)
+    .option("--first <number>", "list at most so many (default: 100)", wholeNumber(1, MAX_UNITS));
 }
 
 function withReason(command: Command): Command {

@@ -8,6 +8,7 @@ import type {
   Explanation,
   Origin,
   Outlook,
+  OverridePage,
   PolicyList,
 } from "../../node/resources.ts";
 import { writeTable } from "../summary.ts";
@@ -55,26 +56,28 @@ export function writePolicies({ revision, policies }: PolicyList): string {
   return `Policies at revision ${revision}:\n${writeTable(rows)}`;
 }
 
-export function writeOverrides({ revision, policies }: PolicyList): string {
-  const rows = policies.flatMap(({ name, overrides }) => {
-    return overrides.map(
-      ({ key, summary, origin }) =>
-        [name, [`${quote(key)}: ${summary}`, sayOrigin(origin)]] as const,
-    );
-  });
+export function writeOverrides({ revision, policies }: { readonly revision: number; readonly policies: readonly (OverridePage & { name: string })[] }): string {
+  const rows = policies.flatMap(({ name, overrides, total }) => [
+    ...overrides.map(({ key, summary, origin }) => [name, [`${quote(key)}: ${summary}`, sayOrigin(origin)]] as const),
+    [name, sayRest(total - overrides.length)] as const,
+  ]).filter(([, lines]) => lines.length > 0);
   return rows.length === 0
     ? "No overrides.\n"
     : `Overrides at revision ${revision}:\n${writeTable(rows)}`;
 }
 
-export function writeChanges({ changes }: ChangeList): string {
+export function writeChanges({ changes, total }: ChangeList): string {
   const rows = changes.map((change) => {
     const conflict = change.conflict
       ? ["conflict: replaced by a change from the other side of a partition"]
       : [];
     return [change.id, [sayChange(change), sayOrigin(change), ...conflict]] as const;
   });
-  return rows.length === 0 ? "No changes.\n" : writeTable(rows);
+  return rows.length === 0 ? "No changes.\n" : writeTable([...rows, ["", sayRest(total - rows.length)]]);
+}
+
+function sayRest(count: number): string[] {
+  return count > 0 ? [`${sayNumber(count)} more; pass --search or --first`] : [];
 }
 
 export function writeChange(change: ChangeEntry): string {

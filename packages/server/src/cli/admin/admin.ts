@@ -1,11 +1,11 @@
 // Runs the admin commands. Each is a call of the admin API.
 
-import { readFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import type { Cost, Limit } from "tidegate";
 import { messageOf, optionError, unknownName } from "tidegate/validation";
 import { parse } from "yaml";
-import type { ChangeEntry, ChangeList, Explanation, PolicyList } from "../../node/resources.ts";
+import type { ChangeEntry, ChangeList, Explanation, OverridePage, PolicyList } from "../../node/resources.ts";
 import {
   askService,
   refusalError,
@@ -36,6 +36,9 @@ interface AdminOptions {
   readonly unlimited?: boolean;
   readonly for?: string;
   readonly until?: string;
+  readonly search?: string;
+  readonly first?: number;
+  readonly directory?: string;
 }
 
 /** @throws CommandError if the service does not answer or refuses the call. */
@@ -78,7 +81,19 @@ export class AdminActions {
   }
 
   async exportPolicies(): Promise<string> {
-    return (await this.#ask("/policies?format=yaml")).text;
+    const { text } = await this.#ask("/policies?format=yaml");
+    const files = new Map<string, string>();
+    for (const [, name, policy] of text.matchAll(/^ {4}overridesFile: (([\w.-]+)\.overrides\.csv)$/gm))
+      files.set(name!, (await this.#ask(`${pathOf(policy!)}/overrides?format=csv`)).text);
+    // Otherwise a key could be in both files, or in neither.
+    if (files.size > 0 && text !== (await this.#ask("/policies?format=yaml")).text)
+      throw new Error("the policies changed during the export; repeat it");
+    for (const [name, rows] of files) {
+      const path = resolve(this.#context.directory, this.#options.directory ?? ".", name);
+      writeFileSync(path, rows);
+      this.#context.stderr.write(`Wrote ${path}; keep it beside the configuration file.\n`);
+    }
+    return text;
   }
 
   async setPolicy(policy: string): Promise<string> {
@@ -111,7 +126,10 @@ export class AdminActions {
       const names = all.map(({ name }) => name);
       throw new Error(unknownName("policy", policy, "this service", names));
     }
-    return this.#show({ revision, policies }, writeOverrides);
+    const pages = [];
+    for (const { name } of policies.filter(({ overrideCount }) => overrideCount > 0))
+      pages.push({ name, ...(await this.#getPages<"overrides", OverridePage>(`${pathOf(name)}/overrides`, "overrides")) });
+    return this.#show({ revision, policies: pages }, writeOverrides);
   }
 
   setOverride(policy: string, key: string): Promise<string> {
@@ -134,7 +152,7 @@ export class AdminActions {
   }
 
   async listChanges(): Promise<string> {
-    return this.#show(await this.#get<ChangeList>("/changes"), writeChanges);
+    return this.#show(await this.#getPages<"changes", ChangeList>("/changes", "changes"), writeChanges);
   }
 
   undo(id: string): Promise<string> {
@@ -152,6 +170,20 @@ export class AdminActions {
     const json = { ...fields, reason, author, revision };
     const response = await this.#ask(path, { method, json });
     return this.#show(response.body as ChangeEntry, writeChange);
+  }
+
+  /** Returns the first items as one page. */
+  async #getPages<Name extends string, Page extends Record<Name, readonly object[]> & { next?: string | undefined }>(path: string, name: Name): Promise<Page> {
+    const { search = "", first = 100 } = this.#options;
+    const items: object[] = [];
+    let page: Page | undefined;
+    do {
+      const limit = `${Math.min(first - items.length, 1_000)}`;
+      const query = new URLSearchParams({ search, limit, ...(page && { after: page.next! }) });
+      page = await this.#get<Page>(`${path}?${query}`);
+      items.push(...page[name]);
+    } while (page.next !== undefined && items.length < first);
+    return { ...page, [name]: items };
   }
 
   async #get<Body>(path: string): Promise<Body> {

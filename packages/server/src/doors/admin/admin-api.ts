@@ -14,7 +14,6 @@ import { ADMIN_ROUTES } from "./admin-routes.ts";
 
 const OPENAPI = new URL("../../../admin-openapi.json", import.meta.url);
 const HEADERS = { ...NO_STORE, "X-Content-Type-Options": "nosniff" };
-const YAML = { ...HEADERS, "Content-Type": "application/yaml; charset=utf-8" };
 
 const PATTERNS = Object.entries(ADMIN_ROUTES).map(([path, methods]) => {
   return { pattern: new RegExp(`^/admin/v1${path.replace(/\{\w+\}/, "([^/]+)")}$`), methods };
@@ -27,15 +26,15 @@ export function createAdminApi({ node, access }: DoorContext): HttpHandler {
     const caller = access.admin(request);
     const [path, query] = [pathOf(request), queryOf(request)];
     if (path === "/admin/v1/openapi.json")
-      return JSON.parse(await readFile(OPENAPI, "utf8")) as object;
+      return [await readFile(OPENAPI, "utf8")] as const;
     const route = PATTERNS.find(({ pattern }) => pattern.test(path));
     if (route === undefined) {
       throw new ProblemError("not-found", "Unknown path; /admin/v1/openapi.json lists all paths.");
     }
     const handler = route.methods[request.method!];
     if (handler === undefined) throw wrongMethod(Object.keys(route.methods), response);
-    const body = request.method === "GET" ? undefined : await receiveJson(request);
-    return handler.answer({
+    const body = request.method === "GET" ? undefined : await receiveJson(request, handler.maxBytes);
+    const result = await handler.answer({
       node,
       caller,
       query,
@@ -43,14 +42,14 @@ export function createAdminApi({ node, access }: DoorContext): HttpHandler {
       status,
       name: route.pattern.exec(path)![1] ?? "",
     });
+    return Buffer.isBuffer(result) ? ([result, `${handler.fileType}; charset=utf-8`] as const) : ([JSON.stringify(result)] as const);
   }
   return async (request, response) => {
-    const result = await answer(request, response).catch((error: unknown) => {
+    const [body, type] = await answer(request, response).catch((error: unknown) => {
       // Here, options come from the caller.
       if (!(error instanceof TidegateError) || error.code !== "INVALID_OPTION") throw error;
       throw new ProblemError("invalid-request", error.message, error.field);
     });
-    if (typeof result === "string") sendBody(response, node.readiness, 200, result, YAML);
-    else sendBody(response, node.readiness, 200, JSON.stringify(result), HEADERS);
+    sendBody(response, node.readiness, 200, body, type === undefined ? HEADERS : { ...HEADERS, "Content-Type": type });
   };
 }

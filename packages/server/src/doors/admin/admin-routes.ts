@@ -3,30 +3,33 @@
 import { countedKey, requestError, show, unknownName, validateName } from "tidegate/validation";
 import type { OutputOf, Schema } from "tidegate-schema";
 import type { GenericSchema } from "valibot";
-import { Document, isScalar, visit } from "yaml";
 import type { Caller } from "../../access/caller.ts";
 import { toMs } from "../../base/dates.ts";
 import { ProblemError } from "../../base/problem.ts";
+import { inSlices, mapSteps } from "../../base/timers.ts";
 import { requestQuery } from "../../calls/requests.ts";
 import { readQuery } from "../../net/http/read-json.ts";
 import type { ChangeLog } from "../../node/control/change-log.ts";
 import {
   defineOverride,
   definePolicy,
-  defineWithOverrides,
 } from "../../node/control/definitions.ts";
 import {
   type Authorship,
   changesOf,
   type Edit,
-  listChanges,
   showChange,
   undoOf,
 } from "../../node/control/edits.ts";
 import { readDenialId } from "../../node/denial-ids.ts";
 import { explain } from "../../node/insight/explain.ts";
-import { showPolicy } from "../../node/insight/policy-list.ts";
+import { overridesAt, pageOfChanges, pageOfOverrides } from "../../node/insight/pages.ts";
+import { showOverride, showPolicy } from "../../node/insight/policy-list.ts";
 import {
+  type BatchResult,
+  batchResult,
+  type OverridePage,
+  overrideList,
   type ChangeEntry,
   type ChangeList,
   change,
@@ -39,7 +42,12 @@ import {
   serviceStatus,
 } from "../../node/resources.ts";
 import type { ServiceNode } from "../../node/service-node.ts";
+import { editsOf } from "./batch-edits.ts";
+import { exportCsv, exportYaml } from "./export.ts";
 import {
+  batchRequest,
+  changesQuery,
+  overridesQuery,
   changeRequest,
   explainQuery,
   keyRequest,
@@ -68,9 +76,15 @@ export interface AdminRoute {
   readonly query?: GenericSchema;
   readonly body?: Schema;
   readonly response: GenericSchema;
-  /** Returns an object for JSON, or a text of YAML. */
-  answer(call: AdminCall): object | string | Promise<object>;
+  /** Maximum size of the body, if it is not the usual one. */
+  readonly maxBytes?: number;
+  /** The media type of an answer that is no JSON. */
+  readonly fileType?: string;
+  /** Returns an object for JSON, or the bytes of a file. */
+  answer(call: AdminCall): Promise<object>;
 }
+
+const PAGE = 100;
 
 /** By path and method. */
 export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, AdminRoute>>>> = {
@@ -94,7 +108,8 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
   "/policies": {
     GET: {
       name: "listPolicies",
-      summary: "The policies and overrides in force",
+      summary: "The policies in force; as YAML, with their overrides",
+      fileType: "application/yaml",
       query: policiesQuery,
       response: policyList,
       answer: listPolicies,
@@ -105,6 +120,19 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
     DELETE: edit("Return to the policy in the file, or remove it", changeRequest, revertPolicy),
   },
   "/policies/{policy}/overrides": {
+    GET: {
+      name: "listOverrides",
+      summary: "The overrides in force, page by page",
+      query: overridesQuery,
+      response: overrideList,
+      fileType: "text/csv",
+      answer: listOverrides,
+    },
+    PATCH: {
+      ...edit("Set and remove many overrides; safe to repeat", batchRequest, changeOverrides),
+      response: batchResult,
+      maxBytes: 2 ** 20,
+    },
     PUT: edit(
       "Give a key other limits or a plan; or no limit, or a block",
       overrideRequest,
@@ -118,7 +146,8 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
   "/changes": {
     GET: {
       name: "listChanges",
-      summary: "The recorded changes",
+      summary: "The recorded changes, page by page",
+      query: changesQuery,
       response: changeList,
       answer: getChanges,
     },
@@ -137,7 +166,7 @@ interface EditCall extends AdminCall {
 function edit<S extends Schema<ChangeFields>>(
   summary: string,
   body: S,
-  apply: (call: EditCall, fields: FieldsOf<S>) => Promise<ChangeEntry>,
+  apply: (call: EditCall, fields: FieldsOf<S>) => Promise<object>,
 ): AdminRoute {
   return {
     name: apply.name,
@@ -194,46 +223,56 @@ async function getExplanation(call: AdminCall): Promise<Explanation> {
   }
   const { policy, key, cost, plan: chosen, ...denial } = denied;
   // The plan may have been removed since.
-  const plan = Object.keys(findPolicy(call, policy).plans ?? {}).find((name) => name === chosen);
+  const plan = Object.keys(findPolicy(call, policy).definition.plans ?? {}).find((name) => name === chosen);
   return { ...(await explain(node, { policy, key, cost, plan })), denial };
 }
 
-function listPolicies(call: AdminCall): PolicyList | string {
-  const { policies } = call.node.control;
+async function listPolicies(call: AdminCall): Promise<PolicyList | Buffer> {
+  const { control, timers } = call.node;
+  const { policies } = control;
   const { revision } = policies;
   const names = policyNames(call);
-  const format = new URLSearchParams(call.query).get("format") ?? "json";
-  if (format === "json")
-    return { revision, policies: names.map((name) => showPolicy(policies, name, nowOf(call))) };
-  if (format !== "yaml") throw requestError("format", '"json" or "yaml"', format);
-  const all = names.map((name) => {
-    const { definition, overrides } = policies.byName.get(name)!;
-    return [
-      name,
-      defineWithOverrides({
-        ...definition,
-        overrides: Array.from(overrides.entries(), ({ options }) => options),
-      }),
-    ];
-  });
-  const file = new Document(
-    { policies: Object.fromEntries(all) },
-    { aliasDuplicateObjects: false },
-  );
-  file.commentBefore = ` The policies of revision ${revision}. Settings such as store and access are not included.`;
-  visit(file, {
-    Map(_, map) {
-      map.flow = map.items.every(({ value }) => isScalar(value));
-    },
-  });
-  return file.toString({ lineWidth: 120 });
+  if (readQuery(policiesQuery, call.query).format !== "yaml") return { revision, policies: names.map((name) => showPolicy(policies, name)) };
+  return inSlices(exportYaml(policies, names, nowOf(call)), timers);
 }
 
-function getChanges({ node: { control }, caller }: AdminCall): ChangeList {
-  const changes = listChanges(control.changes.log).filter(({ policy }) =>
-    caller.may("admin", policy),
-  );
-  return { revision: control.policies.revision, changes };
+async function listOverrides(call: AdminCall): Promise<OverridePage | Buffer> {
+  const { search = "", key, after, limit = PAGE, format } = readQuery(overridesQuery, call.query);
+  const { control, timers } = call.node;
+  const { revision } = control.policies;
+  const policy = findPolicy(call, call.name);
+  if (format === "csv") {
+    if (new URLSearchParams(call.query).size > 1) throw requestError("format", "the only parameter if it is csv", call.query);
+    return inSlices(exportCsv(control.policies, call.name, nowOf(call)), timers);
+  }
+  const all = key === undefined ? overridesAt(policy, nowOf(call)) : [policy.overrides.get(key) ?? []].flat();
+  const { items, total, hasMore } = await inSlices(pageOfOverrides(all, { search, after, limit }), timers);
+  const overrides = await inSlices(mapSteps(items, (one) => showOverride(control.policies, call.name, one)), timers);
+  return { revision, total, next: hasMore ? items.at(-1)!.key : undefined, overrides };
+}
+
+async function getChanges({ node: { control, timers }, caller, query }: AdminCall): Promise<ChangeList> {
+  const { search = "", after: id, limit = PAGE } = readQuery(changesQuery, query);
+  const { log } = control.changes;
+  const { revision } = control.policies;
+  const after = id === undefined ? undefined : log.find(id);
+  if (id !== undefined && after === undefined) throw requestError("after", "the id of a change", id);
+  const steps = pageOfChanges(log, (policy) => caller.may("admin", policy), { search, after, limit });
+  const { items, total, hasMore } = await inSlices(steps, timers);
+  return { revision, total, next: hasMore ? items.at(-1)!.id : undefined, changes: items.map((one) => showChange(log, one)) };
+}
+
+async function changeOverrides(call: EditCall, lists: FieldsOf<typeof batchRequest>): Promise<BatchResult> {
+  const policy = requireRight(call, call.name);
+  const { changes, policies } = call.node.control;
+  let conflicts: BatchResult["conflicts"][number][] = [];
+  const stored = await changes.update(function* (log) {
+    findPolicy(call, policy);
+    conflicts = [];
+    const edits = yield* editsOf({ policy, ...lists, ...call.by }, policies, nowOf(call), conflicts);
+    return yield* changesOf(log, edits, policies, nowOf(call));
+  });
+  return { revision: policies.revision, changed: stored.length, conflicts };
 }
 
 function setPolicy(call: EditCall, { definition }: FieldsOf<typeof policyRequest>) {
@@ -255,7 +294,7 @@ function setOverride(call: EditCall, fields: FieldsOf<typeof overrideRequest>) {
   const policy = requireRight(call, call.name);
   return record(call, () => {
     // Only now: another node may have added the policy a moment ago.
-    const value = defineOverride(readOverride(findPolicy(call, policy), fields, nowOf(call)));
+    const value = defineOverride(readOverride(findPolicy(call, policy).definition, fields, nowOf(call)));
     return { kind: "override", policy, key: fields.key, value, ...call.by };
   });
 }
@@ -321,7 +360,7 @@ function requireRight({ caller }: AdminCall, policy: string): string {
 
 function findPolicy(call: AdminCall, name: string) {
   const policy = call.node.control.policies.byName.get(requireRight(call, name));
-  if (policy !== undefined) return policy.options;
+  if (policy !== undefined) return policy;
   throw new ProblemError(
     "unknown-policy",
     unknownName("policy", name, "this service", policyNames(call)),

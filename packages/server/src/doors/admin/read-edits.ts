@@ -2,13 +2,15 @@
 // policies as the file, and an export is a valid file.
 
 import type { OverrideOptions, PolicyOptions } from "tidegate";
-import { describeProblem, formatPath, requestError } from "tidegate/validation";
+import { describeProblem, type FieldPath, formatPath, requestError } from "tidegate/validation";
 import {
   described,
   duration,
   type Entries,
   type OutputOf,
   optional,
+  list,
+  override,
   overrideEntries,
   parse,
   parsePart,
@@ -51,9 +53,9 @@ function changeBody<Own extends Entries>(title: string, own: Own) {
 
 export const changeRequest = changeBody("ChangeRequest", {});
 
-export const keyRequest = changeBody("KeyRequest", {
-  key: about(text("a text that is not empty", /[\s\S]/), { minLength: 1 }),
-});
+const key = about(text("a text that is not empty", /[\s\S]/), { minLength: 1 });
+
+export const keyRequest = changeBody("KeyRequest", { key });
 
 const definition = withRun<typeof policyDefinition>(policyDefinition, (input, report) => {
   if (!Object.hasOwn(Object(input), "overrides")) return parsePart(policyDefinition, input, report);
@@ -69,25 +71,58 @@ export const overrideRequest = changeBody("OverrideRequest", {
   for: optional(duration(), { description: 'A duration such as "2h", instead of until' }),
 });
 
+/** The most overrides in a request, and on a page. */
+export const MAX_OVERRIDES = 1_000;
+
+/** Its items are checked later, in slices. */
+const unread = withRun(override, (input) => input as OverrideOptions);
+const batchOf = <Item>(item: Schema<Item>, name: string, description: string) =>
+  optional(list(item, `a list of at most ${MAX_OVERRIDES} ${name}`, { most: MAX_OVERRIDES }), { description });
+
+export const batchRequest = changeBody("BatchRequest", {
+  set: batchOf(unread, "overrides", "Overrides to add or replace. One whose `until` has passed is removed"),
+  remove: batchOf(key, "keys", "Keys whose overrides are removed"),
+});
+
+const pageEntries = {
+  after: v.optional(about(v.string(), "The `next` of the page before")),
+  limit: v.optional(
+    about(v.custom<number>((limit) => Number.isInteger(limit) && Number(limit) >= 1 && Number(limit) <= MAX_OVERRIDES, `a whole number from 1 to ${MAX_OVERRIDES}`), {
+      type: "integer", minimum: 1, maximum: MAX_OVERRIDES, description: "Size of the page; default 100" }),
+  ),
+};
+
+export const changesQuery = v.strictObject({
+  search: v.optional(about(v.string(), "A part of the policy, key, author, reason or summary, in any case")),
+  ...pageEntries,
+});
+
+export const overridesQuery = v.strictObject({
+  search: v.optional(about(v.string(), 'A part of the key or of the plan, in any case; or "blocked", or "unlimited"')),
+  key: v.optional(about(v.string(), "Only the override with this key or pattern")),
+  ...pageEntries,
+  format: v.optional(about(v.picklist(["json", "csv"], '"json" or "csv"'), "csv: the `overridesFile` of the export, without pages")),
+});
+
 export const explainQuery = v.strictObject({
   ...v.partial(requestQuery).entries,
   id: v.optional(about(v.string(), "The `instance` of a denial, instead of the other parameters")),
 });
 
 export const policiesQuery = v.strictObject({
-  format: v.optional(v.picklist(["json", "yaml"])),
+  format: v.optional(v.picklist(["json", "yaml"], '"json" or "yaml"')),
 });
 
 /**
- * @param skipped number of keys to leave out at the start of the paths in errors.
+ * @param pathOf changes the paths in errors.
  * @throws ProblemError with a line for each problem.
  */
-export function readBody<S extends Schema>(schema: S, body: unknown, skipped = 0): OutputOf<S> {
+export function readBody<S extends Schema>(schema: S, body: unknown, pathOf = (path: FieldPath) => path): OutputOf<S> {
   const { value, problems } = parse(schema, body);
   if (problems.length === 0) return value;
   const shown = problems
     .slice(0, MAX_PROBLEMS)
-    .map((one) => ({ ...one, path: one.path.slice(skipped) }));
+    .map((one) => ({ ...one, path: pathOf(one.path) }));
   const field = formatPath(shown[0]!.path).slice(0, 200) || undefined;
   const lines = shown.map((one) =>
     describeProblem(one.path.length > 0 ? one : { ...one, path: ["The body"] }),
@@ -106,7 +141,7 @@ export function readOverride(
       throw requestError("until", "left out if there is for", override.until);
     override.until = toIso(nowMs + durationMs);
   }
-  readBody(policy, { limits, plans, overrides: [override] }, 2);
+  readBody(policy, { limits, plans, overrides: [override] }, (path) => path.slice(2));
   if (toMs(override.until ?? nowMs + 1) <= nowMs)
     throw requestError("until", "in the future", override.until);
   return override;

@@ -6,7 +6,7 @@ import { canonicalKey } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
 import type { Steps } from "../../base/timers.ts";
 import { DIGEST_RANGE, type LogEntry, type LogPage, PAGE_BYTES } from "../cluster/cluster.ts";
-import type { ChangeEntry, OverrideDefinition } from "../resources.ts";
+import type { ChangeEntry, Origin, OverrideDefinition } from "../resources.ts";
 
 export interface Change extends Omit<ChangeEntry, "canUndo" | "conflict"> {
   /** Whether `before` and `after` were set at run time. Otherwise they are from the file. */
@@ -16,6 +16,8 @@ export interface Change extends Omit<ChangeEntry, "canUndo" | "conflict"> {
   readonly replaces?: string | undefined;
   /** Hash of the definition that the file had for the target then. */
   readonly fileDigest?: string | undefined;
+  /** The key's plan from an earlier change. It returns when this override ends, so that a block downgrades nobody. */
+  readonly covers?: (Origin & Pick<Change, "after">) | undefined;
 }
 
 /** The policy, override or key that a change is about. */
@@ -162,10 +164,18 @@ export function inOrder(a: Change, b: Change): number {
 }
 
 /** Returns when the last change of a target stops being in force, in milliseconds since the epoch. */
-export function endOf({ kind, isSet, after }: Change): number {
-  if (!isSet) return 0;
-  const until = kind === "override" ? (after as OverrideDefinition).until : undefined;
-  return until === undefined ? Number.POSITIVE_INFINITY : toMs(until);
+export function endOf({ isSet, after, covers }: Change): number {
+  return isSet ? Math.max(untilOf(after), covers ? untilOf(covers.after) : 0) : 0;
+}
+
+/** Returns the last change of a target as it is in force at a time; undefined if it is not. */
+export function inForceAt(change: Change | undefined, ms: number): Change | undefined {
+  if (change === undefined || endOf(change) <= ms) return undefined;
+  return untilOf(change.after) > ms ? change : { ...change, ...change.covers, covers: undefined };
+}
+
+function untilOf(definition: Change["after"]): number {
+  return toMs((definition as OverrideDefinition).until ?? Number.POSITIVE_INFINITY);
 }
 
 export function sizeOf(change: Change): number {

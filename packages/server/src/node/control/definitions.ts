@@ -24,6 +24,11 @@ export function defineOverride({
   return unlimited === true ? { unlimited, ...end } : { blocked: true, ...end };
 }
 
+/** Whether an override only assigns a plan, as a row of an `overridesFile` does. */
+export function isPlanOnly({ plan, limits }: OverrideDefinition): boolean {
+  return plan !== undefined && limits === undefined;
+}
+
 /** Returns a policy with its overrides, as a file has it. */
 export function defineWithOverrides(options: PolicyOptions): object {
   const overrides = (options.overrides ?? []).map((one) => ({

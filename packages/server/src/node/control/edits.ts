@@ -12,10 +12,10 @@ import {
   type ChangeLog,
   type ChangeTarget,
   endOf,
-  inOrder,
+  inForceAt,
   sizeOf,
 } from "./change-log.ts";
-import { summarizeOverride, summarizePolicy } from "./definitions.ts";
+import { isPlanOnly, summarizeOverride, summarizePolicy } from "./definitions.ts";
 import { digestOf } from "./file-policies.ts";
 import type { LivePolicies } from "./live-policies.ts";
 
@@ -70,7 +70,11 @@ function draftOf(
   policies: LivePolicies,
   nowMs: number,
 ): Omit<Change, "revision" | "at"> {
-  const { value, revision: _, ...fields } = edit;
+  const { value: _, revision: __, ...fields } = edit;
+  const last = log.latest(edit);
+  const current = inForceAt(last, nowMs);
+  const wasSet = current !== undefined;
+  const value = edit.value ?? current?.covers?.after ?? null;
   const id = drawBytes(6).toString("hex");
   const caveat = policies.findCaveat(edit, value);
   const but = caveat === undefined ? "" : `, but ${caveat}`;
@@ -78,8 +82,6 @@ function draftOf(
     const unchanged = { before: null, after: null, wasSet: false, isSet: false };
     return { id, ...unchanged, ...fields, summary: `counts cleared${but}` };
   }
-  const last = log.latest(edit);
-  const wasSet = last !== undefined && endOf(last) > nowMs;
   const written = policies.inFile(edit.policy, edit.key);
   refuseConflict(log, edit, last, wasSet);
   if (value === null && !wasSet && edit.undoes === undefined) {
@@ -90,14 +92,22 @@ function draftOf(
   return {
     id,
     ...fields,
-    summary: summarize(edit, written, policies.byName.get(edit.policy)?.options) + but,
+    summary: summarize({ ...edit, value }, written, policies.byName.get(edit.policy)?.options) + but,
     fileDigest: digestOf(written),
-    before: wasSet ? last.after : written,
+    before: current?.after ?? written,
     after: value ?? written,
     wasSet,
     isSet: value !== null,
     replaces: last?.id,
+    covers: value === null || isPlanOnly(value as OverrideDefinition) ? undefined : planIn(current),
   };
+}
+
+/** Returns the plan that a change assigns or covers. */
+function planIn(change: Change | undefined): Change["covers"] {
+  if (change === undefined || !isPlanOnly(change.after as OverrideDefinition)) return change?.covers;
+  const { id, revision, at, author, caller, reason, after } = change;
+  return { id, revision, at, author, caller, reason, after };
 }
 
 /** Returns the edit that undoes a change. */
@@ -123,15 +133,10 @@ export function undoOf(log: ChangeLog, change: Change): Edit {
 
 /** Returns a change as the API shows it. */
 export function showChange(log: ChangeLog, change: Change): ChangeEntry {
-  const { wasSet, isSet, replaces, fileDigest, ...shown } = change;
+  const { wasSet, isSet, replaces, fileDigest, covers, ...shown } = change;
   const last = log.latest(change) ?? change;
   const conflict = change.kind !== "reset" && change !== last && !log.isReplaced(change);
   return { ...shown, canUndo: canUndo(change, last), conflict };
-}
-
-/** Returns the changes as the API shows them, newest first. */
-export function listChanges(log: ChangeLog): ChangeEntry[] {
-  return log.changes.toSorted((a, b) => inOrder(b, a)).map((change) => showChange(log, change));
 }
 
 /** A change can be undone while its result is in force, also after later changes were undone. */
@@ -197,7 +202,7 @@ function* refuseTooMany(log: ChangeLog, changes: readonly Change[], nowMs: numbe
   throw new ProblemError("conflict", detail);
 }
 
-function subjectOf({ policy, key }: ChangeTarget): string {
+export function subjectOf({ policy, key }: ChangeTarget): string {
   return key === undefined ? `The policy ${policy}` : `The override for ${show(key)} in ${policy}`;
 }
 

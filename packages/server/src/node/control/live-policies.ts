@@ -11,7 +11,7 @@ import type { LimiterSettings } from "../policy-settings.ts";
 import type { OverrideDefinition, PolicyDefinition } from "../resources.ts";
 import { sayUnusedOptions } from "../store/store-settings.ts";
 import { factsOf, type ServiceTelemetry } from "../traffic/service-telemetry.ts";
-import { type Change, type ChangeLog, type ChangeTarget, endOf } from "./change-log.ts";
+import { type Change, type ChangeLog, type ChangeTarget, endOf, inForceAt } from "./change-log.ts";
 import type { ChangesSettings } from "./changes-settings.ts";
 import { definitionIn, digestOf, type FilePolicy, indexPolicy } from "./file-policies.ts";
 import { LivePolicy, type PolicyChecks } from "./live-policy.ts";
@@ -120,7 +120,7 @@ export class LivePolicies {
     const isFromFile =
       this.byName.get(policy)?.overrides.get(key) ===
       this.#builds.get(policy)?.file?.overrides.get(canonicalKey(key));
-    return isFromFile ? undefined : this.#options.log.latest({ kind: "override", policy, key });
+    return isFromFile ? undefined : inForceAt(this.#options.log.latest({ kind: "override", policy, key }), this.#nowMs());
   }
 
   /** @throws TidegateError INVALID_OPTION if the policy does not work with a new definition; null is the file's. */
@@ -336,7 +336,10 @@ export class LivePolicies {
     const nowMs = this.#nowMs();
     let count = 0;
     for (const change of this.#options.log.latestIn(build.name)) {
-      if (change.kind === "override" && this.#isInForce(change, nowMs)) count += 1;
+      if (change.kind === "override" && endOf(change) > nowMs) {
+        count += 1;
+        this.#nextEndMs = Math.min(this.#nextEndMs, endOf(change));
+      }
       yield;
     }
     const problem =
@@ -352,26 +355,21 @@ export class LivePolicies {
     const nowMs = this.#nowMs();
     for (const key of keys) {
       const { options } = policy;
-      const change = this.#options.log.latest({ kind: "override", policy: name, key });
+      const change = inForceAt(this.#options.log.latest({ kind: "override", policy: name, key }), nowMs);
       const canonical = canonicalKey(key);
       note(build, canonical, undefined);
       const override =
-        (change && this.#isInForce(change, nowMs) && overrideOf(build, change)) ||
+        (change && overrideOf(build, change)) ||
         file?.overrides.get(canonical);
       const endMs = toMs(override?.until ?? Number.POSITIVE_INFINITY);
       policy.overrides.set(key, endMs > nowMs ? override : undefined);
-      if (endMs > nowMs) this.#nextEndMs = Math.min(this.#nextEndMs, endMs);
+      // A change that does not fit ends too, and so does its problem.
+      for (const ms of [endMs, change ? endOf(change) : 0]) if (ms > nowMs) this.#nextEndMs = Math.min(this.#nextEndMs, ms);
       // The limiter uses the table already, and must know its units before the next request.
       if (policy.options !== options && policy === this.byName.get(name))
         this.#publish(name, policy);
       yield;
     }
-  }
-
-  #isInForce(change: Change, nowMs: number): boolean {
-    const endMs = endOf(change);
-    if (endMs > nowMs) this.#nextEndMs = Math.min(this.#nextEndMs, endMs);
-    return endMs > nowMs;
   }
 
   #set(build: Build): void {

@@ -6,7 +6,7 @@ import { toIso, toMs } from "../../base/dates.ts";
 import { ProblemError } from "../../base/problem.ts";
 import { createQueue } from "../../base/queue.ts";
 import { drawBytes } from "../../base/random.ts";
-import { inSlices, type Steps, type Timers } from "../../base/timers.ts";
+import { inSlices, mapSteps, type Steps, type Timers } from "../../base/timers.ts";
 import { withoutOverlap } from "../../base/without-overlap.ts";
 import {
   type Cluster,
@@ -309,18 +309,6 @@ function refuse(outcome: string): (error: unknown) => never {
   return (error) => {
     throw new ProblemError("not-stored", `${outcome}: ${messageOf(error)}.`);
   };
-}
-
-function* mapSteps<Item, Result>(
-  items: readonly Item[],
-  map: (item: Item) => Result,
-): Steps<Result[]> {
-  const results: Result[] = [];
-  for (const item of items) {
-    results.push(map(item));
-    yield;
-  }
-  return results;
 }
 
 const entriesOf = (changes: readonly Change[]) => mapSteps(changes, entryOf);

@@ -12,7 +12,7 @@ import {
 import type { LivePolicies } from "../control/live-policies.ts";
 import type { Origin, OverrideEntry, PolicyEntry } from "../resources.ts";
 
-export function showPolicy(policies: LivePolicies, name: string, nowMs: number): PolicyEntry {
+export function showPolicy(policies: LivePolicies, name: string): PolicyEntry {
   const { options, change, overrides } = policies.byName.get(name)!;
   const { limits, plans, candidate } = options;
   return {
@@ -27,9 +27,7 @@ export function showPolicy(policies: LivePolicies, name: string, nowMs: number):
     rate: rateOf(limits),
     candidateRate: candidate && rateOf(candidate),
     origin: originOf(change),
-    overrides: [...overrides.entries()]
-      .filter(({ untilUs }) => untilUs > 1_000 * nowMs)
-      .map((one) => showOverride(policies, name, one.options)),
+    overrideCount: overrides.size,
   };
 }
 

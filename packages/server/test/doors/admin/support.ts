@@ -8,9 +8,11 @@ import type { TestContext } from "node:test";
 import { Ajv2020 } from "ajv/dist/2020.js";
 import type { Decision } from "tidegate";
 import type {
+  BatchResult,
   ChangeEntry,
   ChangeList,
   Explanation,
+  OverridePage,
   PolicyList,
   ServiceStatus,
 } from "../../../src/node/resources.ts";
@@ -62,6 +64,9 @@ export function adminOf(port: number, token?: string) {
       call<Explanation>("GET", `/explain?${new URLSearchParams(query)}`),
     override: (fields: object, policy = "api") =>
       call("PUT", `/policies/${policy}/overrides`, fields),
+    overrides: (query: Record<string, string> = {}) =>
+      call<OverridePage>("GET", `/policies/api/overrides?${new URLSearchParams(query)}`),
+    batch: (fields: object) => call<BatchResult>("PATCH", "/policies/api/overrides", fields),
     undo: ({ id }: { id: string }) => call("POST", `/changes/${id}/undo`, {}),
   };
 }

@@ -13,7 +13,7 @@ import { throughPeers } from "../../../src/node/cluster/through-peers.ts";
 import { ThroughRedis } from "../../../src/node/cluster/through-redis.ts";
 import { ChangeFile } from "../../../src/node/control/change-file.ts";
 import { type Change, type ChangeLog, inOrder } from "../../../src/node/control/change-log.ts";
-import { listChanges } from "../../../src/node/control/edits.ts";
+import { showChange } from "../../../src/node/control/edits.ts";
 import { Problems } from "../../../src/node/control/problems.ts";
 import { SharedLog } from "../../../src/node/control/shared-log.ts";
 import { temporaryDirectory } from "../../doors/admin/support.ts";
@@ -122,8 +122,8 @@ test("both sides of a partition accept changes, and a replaced one is marked", a
   network.isCut = (a, b) => a + b === 1;
   assert.deepEqual(await exchange(), ["aba", "aba", "aba"]);
   assert.deepEqual(
-    listChanges(logs[1]!.log).map(({ conflict }) => conflict),
-    [false, false, true],
+    logs[1]!.log.changes.toSorted(inOrder).map((one) => showChange(logs[1]!.log, one).conflict),
+    [true, false, false],
   );
 });
 

@@ -1,6 +1,5 @@
 // The record of changes, with undo.
 
-import { useResource } from "./api.js";
 import {
   Byline,
   Card,
@@ -11,8 +10,7 @@ import {
   PageHead,
   PolicyLink,
   ProblemNotice,
-  Rows,
-  useFilter,
+  useSearch,
 } from "./components.js";
 import { plural, withLocalTimes } from "./format.js";
 import { html } from "./html.js";
@@ -22,15 +20,11 @@ import { useService } from "./service.js";
 
 export function ChangesPage() {
   const { open, version } = useService();
-  /** @type {ReturnType<typeof useResource<ChangeList>>} */
-  const { data, problem } = useResource("changes", version, 10_000);
-  const filter = useFilter("Filter changes");
+  /** @type {ReturnType<typeof useSearch<ChangeList>>} */
+  const { data, problem, field, rows } = useSearch("changes", version, "Filter changes");
   const head = html`<${PageHead} title="Changes" note="Made while the service runs, newest first" />`;
   if (data === undefined) return html`${head}<${Loading} problem=${problem} />`;
   const undone = new Set(data.changes.map(({ undoes }) => undoes));
-  const found = data.changes.filter(({ policy, key, author, caller, reason, summary }) =>
-    filter.matches(policy, key, author, caller, reason, summary),
-  );
   /** @param {ChangeEntry} change */
   const row = (change) => html`<li key=${change.id} class="entry">
     <div>
@@ -53,8 +47,8 @@ export function ChangesPage() {
     ${change.canUndo && html`<button onClick=${() => open(undoForm(change, data.revision))}>Undo</button>`}
   </li>`;
   return html`${head}<${ProblemNotice} problem=${problem} />
-    <${Card} title=${plural(found.length, "change")} aside=${filter.field}>
-      <${Rows} items=${found} row=${row} empty="No changes found." />
+    <${Card} title=${plural(data.total, "change")} aside=${field}>
+      ${rows(data.changes.map(row), "No changes found.")}
     <//>`;
 }
 

@@ -1,6 +1,7 @@
 // Small components that several pages use.
 
 import { useEffect, useState } from "preact/hooks";
+import { useResource } from "./api.js";
 import { exact, linkTo, localTime, percent, short } from "./format.js";
 import { html } from "./html.js";
 
@@ -112,6 +113,37 @@ export function useFilter(label) {
     matches: (/** @type {(string | undefined)[]} */ ...values) =>
       values.some((value) => value?.toLowerCase().includes(text.toLowerCase())),
   };
+}
+
+/** The most items that the service sends at once. */
+const MAX_PAGE = 1_000;
+
+/**
+ * Polls the start of a list that the service searches. Returns the search field, and a function that renders the rows.
+ * @template {{ total: number }} Page
+ * @param {string} path @param {unknown} version @param {string} label
+ */
+export function useSearch(path, version, label) {
+  const [search, setSearch] = useState("");
+  const [limit, setLimit] = useState(25);
+  const query = new URLSearchParams({ search, limit: String(limit) });
+  /** @type {ReturnType<typeof useResource<Page>>} */
+  const resource = useResource(`${path}?${query}`, version, 10_000);
+  const field = html`<input type="search" class="filter" aria-label=${label} placeholder=${label}
+    value=${search} onInput=${withValue(setSearch)} />`;
+  /** @param {readonly Children[]} items @param {string} empty */
+  const rows = (items, empty) => {
+    if (items.length === 0) return html`<p class="empty">${empty}</p>`;
+    const left = (resource.data?.total ?? 0) - items.length;
+    const more =
+      items.length < MAX_PAGE
+        ? html`<button class="more" onClick=${() => setLimit(Math.min(2 * limit, MAX_PAGE))}>
+            Show more (${exact(left)} left)
+          </button>`
+        : html`<p class="empty">Filter to find the other ${exact(left)}.</p>`;
+    return html`<ul class="rows">${items}</ul>${left > 0 && more}`;
+  };
+  return { ...resource, field, rows };
 }
 
 /** Returns a listener that passes the value of its field. @param {(value: string) => void} receive */

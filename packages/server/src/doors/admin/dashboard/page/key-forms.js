@@ -1,6 +1,7 @@
 // The forms that change a key: override, block and reset.
 
 import { useState } from "preact/hooks";
+import { useResource } from "./api.js";
 import { Facts, Key, withValue } from "./components.js";
 import { localTime, otherMatches, withLocalTimes } from "./format.js";
 import { html } from "./html.js";
@@ -126,9 +127,12 @@ function OtherLimits({ plans, existing, hasLimits }) {
 
 /** A key has one override, so a block for an hour ends a raise. @param {{ policy: string, value: string }} props */
 function Replaced({ policy, value }) {
-  const { overrides = [] } = useService().policies.find(({ name }) => name === policy) ?? {};
-  const replaced = overrides.find(({ key, origin }) => origin && key === value);
-  if (replaced === undefined) return undefined;
+  const path = `policies/${policy}/overrides?${new URLSearchParams({ key: value })}`;
+  /** @type {ReturnType<typeof useResource<import("../../../../node/resources.ts").OverridePage>>} */
+  const { data } = useResource(path, useService().version, 10_000);
+  const replaced = data?.overrides.find(({ key, origin }) => origin && key === value);
+  // A plan returns by itself.
+  if (replaced === undefined || (replaced.plan && !replaced.limits)) return undefined;
   return html`<p class="notice warn">
     This replaces the override “${withLocalTimes(replaced.summary)}”. Only an undo brings it back.
   </p>`;

@@ -42,7 +42,7 @@ function Dashboard() {
   const status = useResource("status", undefined);
   const revisions = new Set(status.data?.nodes.map((node) => `${node.revision} ${node.fileHash}`));
   const version = [saved?.id, ...revisions].sort().join();
-  // The list can be large. Between changes, it is polled for overrides that have ended.
+  // Between changes, it is polled for the number of overrides, which may end.
   /** @type {ReturnType<typeof useResource<PolicyList>>} */
   const policies = useResource("policies", version, 10_000);
   const problem = status.problem ?? policies.problem;

@@ -46,12 +46,12 @@ export function OverviewPage() {
 }
 
 /** @param {{ policy: PolicyEntry }} props */
-function PolicyCard({ policy: { name, coordination, summary, definition, overrides } }) {
+function PolicyCard({ policy: { name, coordination, summary, definition, overrideCount } }) {
   const traffic = useTraffic(name);
   const badges = html`
     ${definition.shadow && html`<span class="badge warn">shadow</span>`}
     ${definition.candidate && html`<span class="badge candidate">candidate</span>`}
-    ${overrides.length > 0 && html`<span class="badge">${plural(overrides.length, "override")}</span>`}
+    ${overrideCount > 0 && html`<span class="badge">${plural(overrideCount, "override")}</span>`}
     <span class="badge">${coordination}</span>`;
   return html`<${Card} title=${html`<${PolicyLink} name=${name} />`} aside=${badges}>
     <p class="muted grow">${summary}</p>
@@ -62,9 +62,22 @@ function PolicyCard({ policy: { name, coordination, summary, definition, overrid
 
 /** A plain link would not send the token. */
 async function downloadPolicies() {
-  const { data, problem } = await call("policies?format=yaml", { read: "blob" });
-  if (problem) return problem;
-  const href = URL.createObjectURL(data);
-  Object.assign(document.createElement("a"), { href, download: "policies.yaml" }).click();
+  const { data, problem } = await download("policies?format=yaml", "policies.yaml");
+  const text = (await data?.text()) ?? "";
+  for (const [, name = "", policy] of text.matchAll(/^ {4}overridesFile: ((.+)\.overrides\.csv)$/gm)) {
+    const file = await download(`policies/${policy}/overrides?format=csv`, name);
+    if (file.problem) return file.problem;
+  }
+  return problem;
+}
+
+/** @param {string} path @param {string} name */
+async function download(path, name) {
+  /** @type {Awaited<ReturnType<typeof call<Blob>>>} */
+  const answer = await call(path, { read: "blob" });
+  if (answer.data === undefined) return answer;
+  const href = URL.createObjectURL(answer.data);
+  Object.assign(document.createElement("a"), { href, download: name }).click();
   URL.revokeObjectURL(href);
+  return answer;
 }

@@ -6,10 +6,10 @@ import {
   Card,
   Facts,
   KeyLink,
+  Loading,
   PageHead,
-  Rows,
   trafficFacts,
-  useFilter,
+  useSearch,
 } from "./components.js";
 import { exact, percent, plural, withLocalTimes } from "./format.js";
 import { html } from "./html.js";
@@ -39,7 +39,7 @@ export function PolicyPage({ query }) {
       <${TopKeys} title="Most used" unit="units" tone="accent" policy=${name} keys=${traffic?.mostUsed} />
       ${policy.definition.candidate && candidateKeys}
     </div>
-    <${Overrides} policy=${policy} />`;
+    <${Overrides} key=${policy.name} policy=${policy} />`;
 }
 
 /** @param {{ policy: PolicyEntry }} props */
@@ -104,9 +104,11 @@ function Charts({ policy: { name, definition, rate, candidateRate } }) {
 }
 
 /** @param {{ policy: PolicyEntry }} props */
-function Overrides({ policy: { name, definition, overrides } }) {
-  const { open, revision } = useService();
-  const filter = useFilter("Filter overrides");
+function Overrides({ policy: { name, definition, overrideCount } }) {
+  const { open, version, revision: latest } = useService();
+  /** @type {ReturnType<typeof useSearch<import("../../../../node/resources.ts").OverridePage>>} */
+  const { data, problem, field, rows } = useSearch(`policies/${name}/overrides`, version, "Filter overrides");
+  const revision = data?.revision ?? latest;
   const draft = { policy: name, revision, limits: definition.limits };
   /** @param {OverrideEntry} existing */
   const row = (existing) => {
@@ -122,10 +124,9 @@ function Overrides({ policy: { name, definition, overrides } }) {
       </div>
     </li>`;
   };
-  const found = overrides.filter(({ key }) => filter.matches(key));
-  const aside = html`${overrides.length > 0 && filter.field}
+  const aside = html`${overrideCount > 0 && field}
     <button onClick=${() => open(overrideForm(draft))}>Add override</button>`;
   return html`<${Card} title="Overrides" aside=${aside}>
-    <${Rows} items=${found} row=${row} empty="No overrides found." />
+    ${data ? rows(data.overrides.map(row), "No overrides found.") : html`<${Loading} problem=${problem} />`}
   <//>`;
 }

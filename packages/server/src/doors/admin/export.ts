@@ -1,0 +1,110 @@
+// Writes the policies in force as a configuration file, and the plans of many keys as an `overridesFile`.
+
+import type { OverrideOptions } from "tidegate";
+import { Document, isScalar, visit } from "yaml";
+import type { Steps } from "../../base/timers.ts";
+import { writeOverridesCsv } from "../../config/overrides-csv.ts";
+import { defineOverride, isPlanOnly } from "../../node/control/definitions.ts";
+import type { LivePolicies } from "../../node/control/live-policies.ts";
+import { overridesAt } from "../../node/insight/pages.ts";
+import type { OverrideDefinition } from "../../node/resources.ts";
+
+/** If more keys of a policy have only a plan, they go into a file of their own. */
+const MAX_PLANS_IN_YAML = 100;
+
+export function* exportYaml(
+  policies: LivePolicies,
+  names: readonly string[],
+  nowMs: number,
+): Steps<Buffer> {
+  const pieces = new Pieces();
+  pieces.add(
+    `# The policies of revision ${policies.revision}. Settings such as store and access are not included.\n\npolicies:\n`,
+  );
+  for (const name of names) {
+    const policy = policies.byName.get(name);
+    if (policy === undefined) continue;
+    let plans = 0;
+    for (const one of lasting(policies, name, nowMs)) {
+      if (isPlanOnly(one)) plans += 1;
+      yield;
+    }
+    const file = plans > MAX_PLANS_IN_YAML ? { overridesFile: `${name}.overrides.csv` } : undefined;
+    pieces.add(writeYaml({ [name]: { ...policy.definition, ...file } }).replace(/^(?=.)/gm, "  "));
+    let heading = "    overrides:\n";
+    for (const one of lasting(policies, name, nowMs)) {
+      yield;
+      if (file !== undefined && isPlanOnly(one)) continue;
+      pieces.add(`${heading}      - ${writeFlow({ key: one.key, ...defineOverride(one) })}\n`);
+      heading = "";
+    }
+    yield;
+  }
+  return pieces.join();
+}
+
+export function* exportCsv(policies: LivePolicies, name: string, nowMs: number): Steps<Buffer> {
+  const pieces = new Pieces();
+  pieces.add(writeOverridesCsv([], true));
+  for (const one of lasting(policies, name, nowMs)) {
+    if (isPlanOnly(one))
+      pieces.add(
+        writeOverridesCsv([{ key: one.key, ...defineOverride(one) } as OverrideOptions], false),
+      );
+    yield;
+  }
+  return pieces.join();
+}
+
+/** Returns the overrides in force. If a change covers a plan only for a while, returns the plan: the change stays anyway. */
+function* lasting(policies: LivePolicies, name: string, nowMs: number): Generator<OverrideOptions> {
+  const policy = policies.byName.get(name);
+  for (const one of policy ? overridesAt(policy, nowMs) : []) {
+    const change =
+      one.until === undefined || isPlanOnly(one) ? undefined : policies.changeOf(name, one.key);
+    const below =
+      change &&
+      ((change.covers?.after ?? policies.inFile(name, one.key)) as OverrideDefinition | null);
+    yield below && isPlanOnly(below) ? { key: one.key, ...below } : one;
+  }
+}
+
+function writeYaml(value: object): string {
+  const file = new Document(value, { aliasDuplicateObjects: false });
+  visit(file, {
+    Map(_, map) {
+      map.flow = map.items.every(({ value }) => isScalar(value));
+    },
+  });
+  return file.toString({ lineWidth: 118 });
+}
+
+/** Writes one line of YAML. A Document would take ten seconds for 100,000 overrides. */
+function writeFlow(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.map(writeFlow).join(", ")}]`;
+  // YAML forbids some characters that JSON allows.
+  if (typeof value !== "object")
+    return JSON.stringify(value).replace(/[\x7f-\x9f\u2028\u2029\ufeff-\uffff]/g, escaped);
+  const entries = Object.entries(value!).filter(([, one]) => one !== undefined);
+  return `{ ${entries.map(([name, one]) => `${name}: ${writeFlow(one)}`).join(", ")} }`;
+}
+
+const escaped = (character: string) =>
+  `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
+
+/** A long text, encoded piece by piece. */
+class Pieces {
+  readonly #done: Buffer[] = [];
+  #text = "";
+
+  add(text: string): void {
+    this.#text += text;
+    if (this.#text.length < 65_536) return;
+    this.#done.push(Buffer.from(this.#text));
+    this.#text = "";
+  }
+
+  join(): Buffer {
+    return Buffer.concat([...this.#done, Buffer.from(this.#text)]);
+  }
+}

@@ -1,0 +1,80 @@
+// Pages of the overrides and of the changes. Each searches all of them, in slices.
+
+import type { OverrideOptions } from "tidegate";
+import type { Steps } from "../../base/timers.ts";
+import { type Change, type ChangeLog, inOrder } from "../control/change-log.ts";
+import type { LivePolicy } from "../control/live-policy.ts";
+
+interface Page<Item> {
+  readonly items: Item[];
+  /** Number of matches on all pages. */
+  readonly total: number;
+  readonly hasMore: boolean;
+}
+
+interface Search<Cursor> {
+  /** A text to find, in any case; "" matches all. */
+  readonly search: string;
+  readonly after: Cursor | undefined;
+  readonly limit: number;
+}
+
+/** Returns the overrides that have not ended. */
+export function* overridesAt({ overrides }: LivePolicy, nowMs: number): Generator<OverrideOptions> {
+  for (const { options, untilUs } of overrides.entries())
+    if (untilUs > 1_000 * nowMs) yield options;
+}
+
+/** By key. The search finds a part of a key or of a plan's name, and the words "blocked" and "unlimited". */
+export function pageOfOverrides(
+  all: Iterable<OverrideOptions>,
+  { after, ...search }: Search<string>,
+): Steps<Page<OverrideOptions>> {
+  const textsOf = ({ key, plan, blocked, unlimited }: OverrideOptions) => [
+    key,
+    blocked ? "blocked" : unlimited ? "unlimited" : plan,
+  ];
+  const order = (a: OverrideOptions, b: OverrideOptions) =>
+    a.key < b.key ? -1 : a.key > b.key ? 1 : 0;
+  return pageOf(all, textsOf, order, {
+    ...search,
+    after: after === undefined ? undefined : { key: after },
+  });
+}
+
+/** Newest first. */
+export function pageOfChanges(
+  log: ChangeLog,
+  mayRead: (policy: string) => boolean,
+  search: Search<Change>,
+): Steps<Page<Change>> {
+  const textsOf = ({ policy, key, author, caller, reason, summary }: Change) =>
+    mayRead(policy) ? [policy, key, author, caller, reason, summary] : [];
+  return pageOf(log.changes.toReversed(), textsOf, (a, b) => (a === b ? 0 : inOrder(b, a)), search);
+}
+
+function* pageOf<Item>(
+  all: Iterable<Item>,
+  textsOf: (item: Item) => (string | undefined)[],
+  order: (a: Item, b: Item) => number,
+  { search, after, limit }: Search<Item>,
+): Steps<Page<Item>> {
+  const wanted = search.toLowerCase();
+  const matches = (text: string | undefined) =>
+    text !== undefined && (wanted === "" || text.toLowerCase().includes(wanted));
+  let items: Item[] = [];
+  let [total, later] = [0, 0];
+  let last: Item | undefined;
+  for (const item of all) {
+    yield;
+    if (!textsOf(item).some(matches)) continue;
+    total += 1;
+    if (after !== undefined && order(item, after) <= 0) continue;
+    later += 1;
+    if (last === undefined || order(item, last) < 0) items.push(item);
+    if (items.length < 2 * limit) continue;
+    items = items.sort(order).slice(0, limit);
+    last = items.at(-1);
+  }
+  return { items: items.sort(order).slice(0, limit), total, hasMore: later > limit };
+}

@@ -1,0 +1,251 @@
+// Many overrides: batches, pages, the export, and the work for one change.
+
+import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { eventually } from "../../../../../test/support/eventually.ts";
+import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
+import { runAdmin } from "../../../src/cli/admin/admin.ts";
+import type { Context } from "../../../src/cli/context.ts";
+import { createConfiguration, loadConfiguration } from "../../../src/configuration.ts";
+import type { ChangeList } from "../../../src/node/resources.ts";
+import { createManualTimers } from "../../service-support.ts";
+import { bucket, startNode, temporaryDirectory } from "./support.ts";
+
+const api = { limits: bucket(1), plans: { pro: bucket(5), team: bucket(9) } };
+const keysOf = (count: number) => Array.from({ length: count }, (_, index) => `c${index}`);
+const onPlan = (plan: string, keys: readonly string[]) => keys.map((key) => ({ key, plan }));
+
+async function start(context: TestContext, own: object = {}, settings: object = {}) {
+  const timers = createManualTimers();
+  const { policies } = await createConfiguration({ policies: { api: { ...api, ...own } } });
+  const node = await startNode(
+    context,
+    { policies, ...settings },
+    "store" in settings ? {} : { timers },
+  );
+  const limitOf = async (key: string) => (await node.check(key, 0)).limit;
+  return { ...node, timers, limitOf };
+}
+
+test("a batch sets and removes plans, and can be repeated", async (context) => {
+  const node = await start(context);
+  const set = onPlan("pro", keysOf(1_000));
+  assert.deepEqual(await node.batch({ set }), { revision: 1_000, changed: 1_000, conflicts: [] });
+  assert.deepEqual(await node.batch({ set }), { revision: 1_000, changed: 0, conflicts: [] });
+  const ended = { key: "c3", plan: "pro", until: "2020-01-01T00:00:00Z" };
+  const next = { set: [...onPlan("team", ["c1"]), ended], remove: ["c2", "unknown"] };
+  assert.equal((await node.batch(next)).changed, 3);
+  assert.deepEqual(await Promise.all(keysOf(4).map(node.limitOf)), [5, 9, 1, 1]);
+  assert.equal((await node.policies())[0]!.overrideCount, 998);
+});
+
+test("a batch with a wrong item changes nothing, and names it", async (context) => {
+  const node = await start(context);
+  const [good] = onPlan("pro", ["a"]);
+  const cases: [object, RegExp][] = [
+    [{ set: [good, { key: "b", plan: "por" }] }, /400 .*overrides\.b\.plan must be pro or team/],
+    [{ set: [good, { key: "b", plna: "pro" }] }, /400 set\[1\]\.plna/],
+    [{ set: [good, null] }, /400 set\[1\] must be/],
+    [
+      { set: [good], remove: ["a"] },
+      /400 remove\[0\] has the key "a", which the request has twice/,
+    ],
+    [{ set: onPlan("pro", keysOf(1_001)) }, /400 set must be a list of at most 1000 overrides/],
+  ];
+  for (const [fields, error] of cases) await assert.rejects(node.batch(fields), error);
+  assert.equal((await node.overrides()).total, 0);
+});
+
+test("a batch lifts no block and no limits of others, unless it has the revision", async (context) => {
+  const node = await start(context, { overrides: [{ key: "c0", blocked: true }] });
+  await node.override({ key: "c1", blocked: true, author: "billing" });
+  await node.override({ key: "c2", limits: bucket(3), author: "Grace" });
+  await node.override({ key: "c3", limits: bucket(3), author: "billing" });
+  const set = onPlan("pro", keysOf(4));
+  const { conflicts, revision } = await node.batch({ set, author: "billing" });
+  assert.deepEqual(
+    conflicts.map(({ key }) => key),
+    ["c0", "c1", "c2"],
+  );
+  assert.match(conflicts[2]!.detail, /was set by Grace: 3 at once/);
+  assert.equal((await node.batch({ remove: keysOf(3) })).conflicts.length, 3);
+  await assert.rejects(node.batch({ set, revision: 1 }), /409 .* was changed by Grace/);
+  assert.equal((await node.batch({ set, revision })).changed, 3);
+});
+
+test("a plan returns when the blocks that cover it end, or are removed", async (context) => {
+  const node = await start(context);
+  const { revision } = await node.batch({ set: onPlan("pro", ["a", "b"]), author: "billing" });
+  await node.override({ key: "a", blocked: true, for: "1m", revision });
+  await node.override({ key: "a", blocked: true, for: "2m", revision: revision + 1 });
+  await node.override({ key: "b", blocked: true, revision });
+  assert.partialDeepStrictEqual(await node.batch({ set: onPlan("pro", ["a"]) }), {
+    changed: 0,
+    conflicts: [],
+  });
+  assert.match(
+    await node.call<string>("GET", "/policies?format=yaml"),
+    /"a", plan: "pro".*\n.*"b", blocked/,
+  );
+  assert.equal(
+    (await node.call("DELETE", "/policies/api/overrides", { key: "b" })).summary,
+    "plan pro",
+  );
+  node.timers.advance(121_000);
+  await eventually(async () =>
+    assert.partialDeepStrictEqual((await node.overrides()).overrides, [
+      { key: "a", plan: "pro", origin: { author: "billing" } },
+      { key: "b", plan: "pro" },
+    ]),
+  );
+  await node.call("DELETE", "/policies/api/overrides", { key: "a" });
+  assert.deepEqual([await node.limitOf("a"), await node.limitOf("b")], [1, 5]);
+});
+
+test("pages have each override once, also while others are added and removed", async (context) => {
+  const keys = keysOf(250);
+  const node = await start(context, { overrides: onPlan("pro", keys.slice(0, 100)) });
+  await node.batch({ set: onPlan("team", keys.slice(100)) });
+  const seen: string[] = [];
+  for (let after: string | undefined = ""; after !== undefined; ) {
+    const page = await node.overrides({ limit: "30", after });
+    seen.push(...page.overrides.map(({ key }) => key));
+    await node.batch({ set: [{ key: `a${seen.length}`, blocked: true }], remove: seen.slice(-5) });
+    after = page.next;
+  }
+  assert.deepEqual(seen, keys.toSorted());
+  const totalOf = async (query: Record<string, string>) => (await node.overrides(query)).total;
+  assert.deepEqual(
+    await Promise.all(
+      [{ search: "PRO" }, { search: "blocked" }, { search: "c9" }, { key: "c9" }].map((one) =>
+        totalOf(one as never),
+      ),
+    ),
+    [100, 9, 11, 1],
+  );
+  await assert.rejects(
+    node.overrides({ limit: "1001" }),
+    /400 limit must be a whole number from 1 to 1000/,
+  );
+});
+
+test("changes are searched, and listed page by page", async (context) => {
+  const node = await start(context);
+  await node.batch({ set: onPlan("pro", keysOf(150)) });
+  const list = (query: string) => node.call<ChangeList>("GET", `/changes?${query}`);
+  const first = await list("");
+  const second = await list(`after=${first.next}`);
+  assert.deepEqual([first.total, second.next], [150, undefined]);
+  assert.deepEqual(
+    [...first.changes, ...second.changes].map(({ key }) => key),
+    keysOf(150).reverse(),
+  );
+  assert.equal((await list("search=C14")).total, 11);
+});
+
+test("the service reads its own export, with any keys", async (context) => {
+  const odd = [
+    'a,"b"',
+    " c\n",
+    "=1+1",
+    "007",
+    "true",
+    "ü\u0085\u2028\ufeff",
+    "vip-*",
+    "10.0.0.0/8",
+  ];
+  const node = await start(context);
+  const until = "2099-01-01T00:00:00.000Z";
+  await node.batch({
+    set: [...onPlan("pro", [...keysOf(200), ...odd]), { key: "u", plan: "team", until }],
+  });
+  await node.batch({
+    set: odd.slice(0, -1).map((key) => ({ key: `${key}2`, limits: bucket(2), until })),
+  });
+  const directory = temporaryDirectory(context);
+  const stdout = { write: (text: string) => writeFileSync(join(directory, "tidegate.yaml"), text) };
+  const cli = { directory, stdout, stderr: { write() {} }, environment: {} } as unknown as Context;
+  await runAdmin(
+    "exportPolicies",
+    [],
+    { url: `http://127.0.0.1:${node.service.addresses.admin.port}` },
+    cli,
+  );
+  assert.match(
+    readFileSync(join(directory, "api.overrides.csv"), "utf8"),
+    /^key,plan,until\r?\nc0,pro,/,
+  );
+  const loaded = await loadConfiguration({ directory, environment: {} });
+  assert.ok("configuration" in loaded, JSON.stringify(loaded));
+  const again = await startNode(context, { policies: loaded.configuration.policies });
+  const shown = async ({ overrides }: Pick<typeof node, "overrides">) =>
+    (await overrides({ limit: "1000" })).overrides.map(({ origin: _, ...rest }) => rest);
+  assert.deepEqual(await shown(again), await shown(node));
+});
+
+test("a change of the policy keeps all overrides, and one that removes their plan is refused", async (context) => {
+  const node = await start(context);
+  await node.batch({ set: onPlan("pro", keysOf(500)) });
+  const change = (plans: object) =>
+    node.call("PUT", "/policies/api", { definition: { ...api, plans } });
+  await assert.rejects(change({ team: bucket(9) }), /400 .*overrides\.c0\.plan must be team/);
+  await change({ pro: bucket(7) });
+  assert.equal(await node.limitOf("c499"), 7);
+});
+
+test("ranges and patterns leave as they came, and a unit of one override is counted", async (context) => {
+  const node = await start(context);
+  const patterns = ["10.0.0.0/8", "10.1.0.0/16", "10.*", "*.3"];
+  await node.batch({ set: patterns.map((key, index) => ({ key, limits: bucket(2 + index) })) });
+  const limits = [];
+  for (const key of ["10.1.0.0/16", "10.0.0.0/8", "10.*", "*.3"]) {
+    await node.batch({ remove: [key] });
+    limits.push(await node.limitOf("10.1.2.3"));
+  }
+  assert.deepEqual(limits, [2, 4, 5, 1]);
+  await node.override({
+    key: "ai",
+    limits: [{ ...bucket(50)[0], name: "tokens", unit: "tokens" }],
+  });
+  const { json } = await node.http("POST", "/v1/check", {
+    policy: "api",
+    key: "ai",
+    cost: { tokens: 51 },
+  });
+  assert.partialDeepStrictEqual(json, { allowed: false, limitName: "tokens" });
+});
+
+test("a node that joins gets all overrides, and a change keeps the leases of other keys", {
+  skip: withoutRedis,
+}, async (context) => {
+  const redis = await startRedis();
+  context.after(() => redis.stop());
+  const own = {
+    coordination: "hybrid",
+    deadline: "10s",
+    limits: [{ algorithm: "token-bucket", capacity: 1_000_000, refill: "1/s" }],
+    syncInterval: "10s",
+  };
+  const first = await start(context, own, { store: redis.url });
+  for (const prefix of "ab")
+    await first.batch({
+      set: onPlan(
+        "pro",
+        keysOf(1_000).map((key) => prefix + key),
+      ),
+    });
+  const second = await start(context, own, { store: redis.url });
+  assert.equal((await second.overrides()).total, 2_000);
+  const leased = async () =>
+    (await second.status()).nodes.map(({ leases }) => leases.api ?? 0).reduce((a, b) => a + b);
+  await eventually(async () => {
+    await second.check("busy");
+    assert.ok((await leased()) > 2);
+  });
+  const before = await leased();
+  await second.override({ key: "other", blocked: true });
+  await second.check("busy");
+  assert.equal(await leased(), before - 1);
+});
