@@ -115,8 +115,13 @@ export const overrideList = resource("OverrideList", {
 
 export const batchResult = resource("BatchResult", {
   revision: count(),
-  changed: count("Number of keys that were changed. The others were as requested already, or are conflicts"),
-  conflicts: listOf(v.strictObject({ key: text(), detail: text() }), "Keys that were left as they are"),
+  changed: count(
+    "Number of keys that were changed. The others were as requested already, or are conflicts",
+  ),
+  conflicts: listOf(
+    v.strictObject({ key: text(), detail: text() }),
+    "Keys that were left as they are",
+  ),
 });
 
 const rate = v.optional(

@@ -38,9 +38,10 @@ export function addAdminCommands(
   withReason(add(program, "reset <policy> <key>", "reset")).description(
     "Clear the counts of a key. This cannot be undone.",
   );
-  withPage(add(program, "changes", "listChanges"), "policy, key, author, reason or summary").description(
-    "List the changes made while the service runs, newest first.",
-  );
+  withPage(
+    add(program, "changes", "listChanges"),
+    "policy, key, author, reason or summary",
+  ).description("List the changes made while the service runs, newest first.");
   withReason(add(program, "undo <id>", "undo")).description("Undo a change.");
 }
 
@@ -51,7 +52,10 @@ function addPolicy(program: Command, add: Add): void {
   add(policy, "list", "listPolicies").description("List the policies in force.");
   add(policy, "export", "exportPolicies")
     .description("Print the policies and overrides in force as a file to commit.")
-    .option("--directory <directory>", "for the CSV files of policies with many plans (default: the current one)");
+    .option(
+      "--directory <directory>",
+      "for the CSV files of policies with many plans (default: the current one)",
+    );
   withRevision(add(policy, "set <policy>", "setPolicy"))
     .description("Add a policy, or change one. Counts and overrides stay.")
     .option("--limit <limit>", `replaces the limits, ${LIMIT}`, collect)
@@ -65,9 +69,10 @@ function addPolicy(program: Command, add: Add): void {
 
 function addOverride(program: Command, add: Add): void {
   const override = program.command("override").description("Give a key or pattern other limits.");
-  withPage(add(override, "list [policy]", "listOverrides"), 'key or plan; or "blocked"').description(
-    "List the overrides and blocks in force.",
-  );
+  withPage(
+    add(override, "list [policy]", "listOverrides"),
+    'key or plan; or "blocked"',
+  ).description("List the overrides and blocks in force.");
   withEnd(add(override, "set <policy> <key>", "setOverride"))
     .description("Set other limits or a plan for a key or pattern. Counts stay.")
     .option(

@@ -56,11 +56,22 @@ export function writePolicies({ revision, policies }: PolicyList): string {
   return `Policies at revision ${revision}:\n${writeTable(rows)}`;
 }
 
-export function writeOverrides({ revision, policies }: { readonly revision: number; readonly policies: readonly (OverridePage & { name: string })[] }): string {
-  const rows = policies.flatMap(({ name, overrides, total }) => [
-    ...overrides.map(({ key, summary, origin }) => [name, [`${quote(key)}: ${summary}`, sayOrigin(origin)]] as const),
-    [name, sayRest(total - overrides.length)] as const,
-  ]).filter(([, lines]) => lines.length > 0);
+export function writeOverrides({
+  revision,
+  policies,
+}: {
+  readonly revision: number;
+  readonly policies: readonly (OverridePage & { name: string })[];
+}): string {
+  const rows = policies
+    .flatMap(({ name, overrides, total }) => [
+      ...overrides.map(
+        ({ key, summary, origin }) =>
+          [name, [`${quote(key)}: ${summary}`, sayOrigin(origin)]] as const,
+      ),
+      [name, sayRest(total - overrides.length)] as const,
+    ])
+    .filter(([, lines]) => lines.length > 0);
   return rows.length === 0
     ? "No overrides.\n"
     : `Overrides at revision ${revision}:\n${writeTable(rows)}`;
@@ -73,7 +84,9 @@ export function writeChanges({ changes, total }: ChangeList): string {
       : [];
     return [change.id, [sayChange(change), sayOrigin(change), ...conflict]] as const;
   });
-  return rows.length === 0 ? "No changes.\n" : writeTable([...rows, ["", sayRest(total - rows.length)]]);
+  return rows.length === 0
+    ? "No changes.\n"
+    : writeTable([...rows, ["", sayRest(total - rows.length)]]);
 }
 
 function sayRest(count: number): string[] {

@@ -5,7 +5,13 @@ import { resolve } from "node:path";
 import type { Cost, Limit } from "tidegate";
 import { messageOf, optionError, unknownName } from "tidegate/validation";
 import { parse } from "yaml";
-import type { ChangeEntry, ChangeList, Explanation, OverridePage, PolicyList } from "../../node/resources.ts";
+import type {
+  ChangeEntry,
+  ChangeList,
+  Explanation,
+  OverridePage,
+  PolicyList,
+} from "../../node/resources.ts";
 import {
   askService,
   refusalError,
@@ -83,7 +89,9 @@ export class AdminActions {
   async exportPolicies(): Promise<string> {
     const { text } = await this.#ask("/policies?format=yaml");
     const files = new Map<string, string>();
-    for (const [, name, policy] of text.matchAll(/^ {4}overridesFile: (([\w.-]+)\.overrides\.csv)$/gm))
+    for (const [, name, policy] of text.matchAll(
+      /^ {4}overridesFile: (([\w.-]+)\.overrides\.csv)$/gm,
+    ))
       files.set(name!, (await this.#ask(`${pathOf(policy!)}/overrides?format=csv`)).text);
     // Otherwise a key could be in both files, or in neither.
     if (files.size > 0 && text !== (await this.#ask("/policies?format=yaml")).text)
@@ -128,7 +136,13 @@ export class AdminActions {
     }
     const pages = [];
     for (const { name } of policies.filter(({ overrideCount }) => overrideCount > 0))
-      pages.push({ name, ...(await this.#getPages<"overrides", OverridePage>(`${pathOf(name)}/overrides`, "overrides")) });
+      pages.push({
+        name,
+        ...(await this.#getPages<"overrides", OverridePage>(
+          `${pathOf(name)}/overrides`,
+          "overrides",
+        )),
+      });
     return this.#show({ revision, policies: pages }, writeOverrides);
   }
 
@@ -152,7 +166,10 @@ export class AdminActions {
   }
 
   async listChanges(): Promise<string> {
-    return this.#show(await this.#getPages<"changes", ChangeList>("/changes", "changes"), writeChanges);
+    return this.#show(
+      await this.#getPages<"changes", ChangeList>("/changes", "changes"),
+      writeChanges,
+    );
   }
 
   undo(id: string): Promise<string> {
@@ -173,7 +190,10 @@ export class AdminActions {
   }
 
   /** Returns the first items as one page. */
-  async #getPages<Name extends string, Page extends Record<Name, readonly object[]> & { next?: string | undefined }>(path: string, name: Name): Promise<Page> {
+  async #getPages<
+    Name extends string,
+    Page extends Record<Name, readonly object[]> & { next?: string | undefined },
+  >(path: string, name: Name): Promise<Page> {
     const { search = "", first = 100 } = this.#options;
     const items: object[] = [];
     let page: Page | undefined;

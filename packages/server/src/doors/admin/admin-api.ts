@@ -25,15 +25,15 @@ export function createAdminApi({ node, access }: DoorContext): HttpHandler {
   async function answer(request: IncomingMessage, response: ServerResponse) {
     const caller = access.admin(request);
     const [path, query] = [pathOf(request), queryOf(request)];
-    if (path === "/admin/v1/openapi.json")
-      return [await readFile(OPENAPI, "utf8")] as const;
+    if (path === "/admin/v1/openapi.json") return [await readFile(OPENAPI, "utf8")] as const;
     const route = PATTERNS.find(({ pattern }) => pattern.test(path));
     if (route === undefined) {
       throw new ProblemError("not-found", "Unknown path; /admin/v1/openapi.json lists all paths.");
     }
     const handler = route.methods[request.method!];
     if (handler === undefined) throw wrongMethod(Object.keys(route.methods), response);
-    const body = request.method === "GET" ? undefined : await receiveJson(request, handler.maxBytes);
+    const body =
+      request.method === "GET" ? undefined : await receiveJson(request, handler.maxBytes);
     const result = await handler.answer({
       node,
       caller,
@@ -42,7 +42,9 @@ export function createAdminApi({ node, access }: DoorContext): HttpHandler {
       status,
       name: route.pattern.exec(path)![1] ?? "",
     });
-    return Buffer.isBuffer(result) ? ([result, `${handler.fileType}; charset=utf-8`] as const) : ([JSON.stringify(result)] as const);
+    return Buffer.isBuffer(result)
+      ? ([result, `${handler.fileType}; charset=utf-8`] as const)
+      : ([JSON.stringify(result)] as const);
   }
   return async (request, response) => {
     const [body, type] = await answer(request, response).catch((error: unknown) => {
@@ -50,6 +52,12 @@ export function createAdminApi({ node, access }: DoorContext): HttpHandler {
       if (!(error instanceof TidegateError) || error.code !== "INVALID_OPTION") throw error;
       throw new ProblemError("invalid-request", error.message, error.field);
     });
-    sendBody(response, node.readiness, 200, body, type === undefined ? HEADERS : { ...HEADERS, "Content-Type": type });
+    sendBody(
+      response,
+      node.readiness,
+      200,
+      body,
+      type === undefined ? HEADERS : { ...HEADERS, "Content-Type": type },
+    );
   };
 }

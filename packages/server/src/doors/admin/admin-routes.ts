@@ -1,19 +1,14 @@
 // The routes under /admin/v1. A caller sees and changes only the policies that its right `admin` is for.
 
-import { countedKey, requestError, show, unknownName, validateName } from "tidegate/validation";
+import { countedKey, requestError, show, validateName } from "tidegate/validation";
 import type { OutputOf, Schema } from "tidegate-schema";
 import type { GenericSchema } from "valibot";
-import type { Caller } from "../../access/caller.ts";
-import { toMs } from "../../base/dates.ts";
 import { ProblemError } from "../../base/problem.ts";
 import { inSlices, mapSteps } from "../../base/timers.ts";
 import { requestQuery } from "../../calls/requests.ts";
 import { readQuery } from "../../net/http/read-json.ts";
 import type { ChangeLog } from "../../node/control/change-log.ts";
-import {
-  defineOverride,
-  definePolicy,
-} from "../../node/control/definitions.ts";
+import { defineOverride, definePolicy } from "../../node/control/definitions.ts";
 import {
   type Authorship,
   changesOf,
@@ -28,46 +23,35 @@ import { showOverride, showPolicy } from "../../node/insight/policy-list.ts";
 import {
   type BatchResult,
   batchResult,
-  type OverridePage,
-  overrideList,
   type ChangeEntry,
   type ChangeList,
   change,
   changeList,
   type Explanation,
   explanation,
+  type OverridePage,
+  overrideList,
   type PolicyList,
   policyList,
   type ServiceStatus,
   serviceStatus,
 } from "../../node/resources.ts";
-import type { ServiceNode } from "../../node/service-node.ts";
+import { type AdminCall, findPolicy, nowOf, policyNames, requireRight } from "./admin-call.ts";
 import { editsOf } from "./batch-edits.ts";
 import { exportCsv, exportYaml } from "./export.ts";
 import {
   batchRequest,
-  changesQuery,
-  overridesQuery,
   changeRequest,
+  changesQuery,
   explainQuery,
   keyRequest,
   overrideRequest,
+  overridesQuery,
   policiesQuery,
   policyRequest,
   readBody,
   readOverride,
 } from "./read-edits.ts";
-
-export interface AdminCall {
-  readonly node: ServiceNode;
-  readonly caller: Caller;
-  /** The variable part of the path: a policy, or the id of a change. */
-  readonly name: string;
-  readonly query: string;
-  readonly body: unknown;
-  /** Collects the status of all nodes. */
-  readonly status: () => Promise<Omit<ServiceStatus, "caller">>;
-}
 
 export interface AdminRoute {
   /** Its id in the OpenAPI document. */
@@ -223,7 +207,9 @@ async function getExplanation(call: AdminCall): Promise<Explanation> {
   }
   const { policy, key, cost, plan: chosen, ...denial } = denied;
   // The plan may have been removed since.
-  const plan = Object.keys(findPolicy(call, policy).definition.plans ?? {}).find((name) => name === chosen);
+  const plan = Object.keys(findPolicy(call, policy).definition.plans ?? {}).find(
+    (name) => name === chosen,
+  );
   return { ...(await explain(node, { policy, key, cost, plan })), denial };
 }
 
@@ -232,7 +218,8 @@ async function listPolicies(call: AdminCall): Promise<PolicyList | Buffer> {
   const { policies } = control;
   const { revision } = policies;
   const names = policyNames(call);
-  if (readQuery(policiesQuery, call.query).format !== "yaml") return { revision, policies: names.map((name) => showPolicy(policies, name)) };
+  if (readQuery(policiesQuery, call.query).format !== "yaml")
+    return { revision, policies: names.map((name) => showPolicy(policies, name)) };
   return inSlices(exportYaml(policies, names, nowOf(call)), timers);
 }
 
@@ -242,34 +229,64 @@ async function listOverrides(call: AdminCall): Promise<OverridePage | Buffer> {
   const { revision } = control.policies;
   const policy = findPolicy(call, call.name);
   if (format === "csv") {
-    if (new URLSearchParams(call.query).size > 1) throw requestError("format", "the only parameter if it is csv", call.query);
+    if (new URLSearchParams(call.query).size > 1)
+      throw requestError("format", "the only parameter if it is csv", call.query);
     return inSlices(exportCsv(control.policies, call.name, nowOf(call)), timers);
   }
-  const all = key === undefined ? overridesAt(policy, nowOf(call)) : [policy.overrides.get(key) ?? []].flat();
-  const { items, total, hasMore } = await inSlices(pageOfOverrides(all, { search, after, limit }), timers);
-  const overrides = await inSlices(mapSteps(items, (one) => showOverride(control.policies, call.name, one)), timers);
+  const all =
+    key === undefined ? overridesAt(policy, nowOf(call)) : [policy.overrides.get(key) ?? []].flat();
+  const { items, total, hasMore } = await inSlices(
+    pageOfOverrides(all, { search, after, limit }),
+    timers,
+  );
+  const overrides = await inSlices(
+    mapSteps(items, (one) => showOverride(control.policies, call.name, one)),
+    timers,
+  );
   return { revision, total, next: hasMore ? items.at(-1)!.key : undefined, overrides };
 }
 
-async function getChanges({ node: { control, timers }, caller, query }: AdminCall): Promise<ChangeList> {
+async function getChanges({
+  node: { control, timers },
+  caller,
+  query,
+}: AdminCall): Promise<ChangeList> {
   const { search = "", after: id, limit = PAGE } = readQuery(changesQuery, query);
   const { log } = control.changes;
   const { revision } = control.policies;
   const after = id === undefined ? undefined : log.find(id);
-  if (id !== undefined && after === undefined) throw requestError("after", "the id of a change", id);
-  const steps = pageOfChanges(log, (policy) => caller.may("admin", policy), { search, after, limit });
+  if (id !== undefined && after === undefined)
+    throw requestError("after", "the id of a change", id);
+  const steps = pageOfChanges(log, (policy) => caller.may("admin", policy), {
+    search,
+    after,
+    limit,
+  });
   const { items, total, hasMore } = await inSlices(steps, timers);
-  return { revision, total, next: hasMore ? items.at(-1)!.id : undefined, changes: items.map((one) => showChange(log, one)) };
+  return {
+    revision,
+    total,
+    next: hasMore ? items.at(-1)!.id : undefined,
+    changes: items.map((one) => showChange(log, one)),
+  };
 }
 
-async function changeOverrides(call: EditCall, lists: FieldsOf<typeof batchRequest>): Promise<BatchResult> {
+async function changeOverrides(
+  call: EditCall,
+  lists: FieldsOf<typeof batchRequest>,
+): Promise<BatchResult> {
   const policy = requireRight(call, call.name);
   const { changes, policies } = call.node.control;
   let conflicts: BatchResult["conflicts"][number][] = [];
   const stored = await changes.update(function* (log) {
     findPolicy(call, policy);
     conflicts = [];
-    const edits = yield* editsOf({ policy, ...lists, ...call.by }, policies, nowOf(call), conflicts);
+    const edits = yield* editsOf(
+      { policy, ...lists, ...call.by },
+      policies,
+      nowOf(call),
+      conflicts,
+    );
     return yield* changesOf(log, edits, policies, nowOf(call));
   });
   return { revision: policies.revision, changed: stored.length, conflicts };
@@ -294,7 +311,9 @@ function setOverride(call: EditCall, fields: FieldsOf<typeof overrideRequest>) {
   const policy = requireRight(call, call.name);
   return record(call, () => {
     // Only now: another node may have added the policy a moment ago.
-    const value = defineOverride(readOverride(findPolicy(call, policy).definition, fields, nowOf(call)));
+    const value = defineOverride(
+      readOverride(findPolicy(call, policy).definition, fields, nowOf(call)),
+    );
     return { kind: "override", policy, key: fields.key, value, ...call.by };
   });
 }
@@ -352,24 +371,3 @@ async function record(
   );
   return showChange(changes.log, changes.log.find(stored!.id) ?? stored!);
 }
-
-function requireRight({ caller }: AdminCall, policy: string): string {
-  if (caller.may("admin", policy)) return policy;
-  throw new ProblemError("forbidden", `${caller.name} lacks the right "admin" for this policy.`);
-}
-
-function findPolicy(call: AdminCall, name: string) {
-  const policy = call.node.control.policies.byName.get(requireRight(call, name));
-  if (policy !== undefined) return policy;
-  throw new ProblemError(
-    "unknown-policy",
-    unknownName("policy", name, "this service", policyNames(call)),
-    "policy",
-  );
-}
-
-function policyNames({ node, caller }: AdminCall): string[] {
-  return [...node.control.policies.byName.keys()].filter((name) => caller.may("admin", name));
-}
-
-const nowOf = ({ node }: AdminCall) => toMs(node.timers.timestamp());

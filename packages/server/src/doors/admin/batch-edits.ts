@@ -2,7 +2,6 @@
 // lifts a block by accident.
 
 import { isDeepStrictEqual } from "node:util";
-import type { OverrideOptions } from "tidegate";
 import { canonicalKey, invalid, show } from "tidegate/validation";
 import { override } from "tidegate-schema";
 import { toMs } from "../../base/dates.ts";
@@ -16,7 +15,7 @@ import { readBody } from "./read-edits.ts";
 
 export interface Batch extends Authorship {
   readonly policy: string;
-  readonly set?: readonly OverrideOptions[] | undefined;
+  readonly set?: readonly unknown[] | undefined;
   readonly remove?: readonly string[] | undefined;
   readonly revision: number | undefined;
 }

@@ -7,9 +7,9 @@ import {
   described,
   duration,
   type Entries,
+  list,
   type OutputOf,
   optional,
-  list,
   override,
   overrideEntries,
   parse,
@@ -75,33 +75,61 @@ export const overrideRequest = changeBody("OverrideRequest", {
 export const MAX_OVERRIDES = 1_000;
 
 /** Its items are checked later, in slices. */
-const unread = withRun(override, (input) => input as OverrideOptions);
+const unread = withRun(override, (input) => input);
 const batchOf = <Item>(item: Schema<Item>, name: string, description: string) =>
-  optional(list(item, `a list of at most ${MAX_OVERRIDES} ${name}`, { most: MAX_OVERRIDES }), { description });
+  optional(list(item, `a list of at most ${MAX_OVERRIDES} ${name}`, { most: MAX_OVERRIDES }), {
+    description,
+  });
 
 export const batchRequest = changeBody("BatchRequest", {
-  set: batchOf(unread, "overrides", "Overrides to add or replace. One whose `until` has passed is removed"),
+  set: batchOf(
+    unread,
+    "overrides",
+    "Overrides to add or replace. One whose `until` has passed is removed",
+  ),
   remove: batchOf(key, "keys", "Keys whose overrides are removed"),
 });
 
 const pageEntries = {
   after: v.optional(about(v.string(), "The `next` of the page before")),
   limit: v.optional(
-    about(v.custom<number>((limit) => Number.isInteger(limit) && Number(limit) >= 1 && Number(limit) <= MAX_OVERRIDES, `a whole number from 1 to ${MAX_OVERRIDES}`), {
-      type: "integer", minimum: 1, maximum: MAX_OVERRIDES, description: "Size of the page; default 100" }),
+    about(
+      v.custom<number>(
+        (limit) => Number.isInteger(limit) && Number(limit) >= 1 && Number(limit) <= MAX_OVERRIDES,
+        `a whole number from 1 to ${MAX_OVERRIDES}`,
+      ),
+      {
+        type: "integer",
+        minimum: 1,
+        maximum: MAX_OVERRIDES,
+        description: "Size of the page; default 100",
+      },
+    ),
   ),
 };
 
 export const changesQuery = v.strictObject({
-  search: v.optional(about(v.string(), "A part of the policy, key, author, reason or summary, in any case")),
+  search: v.optional(
+    about(v.string(), "A part of the policy, key, author, reason or summary, in any case"),
+  ),
   ...pageEntries,
 });
 
 export const overridesQuery = v.strictObject({
-  search: v.optional(about(v.string(), 'A part of the key or of the plan, in any case; or "blocked", or "unlimited"')),
+  search: v.optional(
+    about(
+      v.string(),
+      'A part of the key or of the plan, in any case; or "blocked", or "unlimited"',
+    ),
+  ),
   key: v.optional(about(v.string(), "Only the override with this key or pattern")),
   ...pageEntries,
-  format: v.optional(about(v.picklist(["json", "csv"], '"json" or "csv"'), "csv: the `overridesFile` of the export, without pages")),
+  format: v.optional(
+    about(
+      v.picklist(["json", "csv"], '"json" or "csv"'),
+      "csv: the `overridesFile` of the export, without pages",
+    ),
+  ),
 });
 
 export const explainQuery = v.strictObject({
@@ -117,12 +145,14 @@ export const policiesQuery = v.strictObject({
  * @param pathOf changes the paths in errors.
  * @throws ProblemError with a line for each problem.
  */
-export function readBody<S extends Schema>(schema: S, body: unknown, pathOf = (path: FieldPath) => path): OutputOf<S> {
+export function readBody<S extends Schema>(
+  schema: S,
+  body: unknown,
+  pathOf = (path: FieldPath) => path,
+): OutputOf<S> {
   const { value, problems } = parse(schema, body);
   if (problems.length === 0) return value;
-  const shown = problems
-    .slice(0, MAX_PROBLEMS)
-    .map((one) => ({ ...one, path: pathOf(one.path) }));
+  const shown = problems.slice(0, MAX_PROBLEMS).map((one) => ({ ...one, path: pathOf(one.path) }));
   const field = formatPath(shown[0]!.path).slice(0, 200) || undefined;
   const lines = shown.map((one) =>
     describeProblem(one.path.length > 0 ? one : { ...one, path: ["The body"] }),

@@ -25,7 +25,7 @@ export function defineOverride({
 }
 
 /** Whether an override only assigns a plan, as a row of an `overridesFile` does. */
-export function isPlanOnly({ plan, limits }: OverrideDefinition): boolean {
+export function isPlanOnly({ plan, limits }: Pick<OverrideOptions, "plan" | "limits">): boolean {
   return plan !== undefined && limits === undefined;
 }
 

@@ -92,7 +92,8 @@ function draftOf(
   return {
     id,
     ...fields,
-    summary: summarize({ ...edit, value }, written, policies.byName.get(edit.policy)?.options) + but,
+    summary:
+      summarize({ ...edit, value }, written, policies.byName.get(edit.policy)?.options) + but,
     fileDigest: digestOf(written),
     before: current?.after ?? written,
     after: value ?? written,
@@ -105,7 +106,8 @@ function draftOf(
 
 /** Returns the plan that a change assigns or covers. */
 function planIn(change: Change | undefined): Change["covers"] {
-  if (change === undefined || !isPlanOnly(change.after as OverrideDefinition)) return change?.covers;
+  if (change === undefined || !isPlanOnly(change.after as OverrideDefinition))
+    return change?.covers;
   const { id, revision, at, author, caller, reason, after } = change;
   return { id, revision, at, author, caller, reason, after };
 }

@@ -120,7 +120,9 @@ export class LivePolicies {
     const isFromFile =
       this.byName.get(policy)?.overrides.get(key) ===
       this.#builds.get(policy)?.file?.overrides.get(canonicalKey(key));
-    return isFromFile ? undefined : inForceAt(this.#options.log.latest({ kind: "override", policy, key }), this.#nowMs());
+    return isFromFile
+      ? undefined
+      : inForceAt(this.#options.log.latest({ kind: "override", policy, key }), this.#nowMs());
   }
 
   /** @throws TidegateError INVALID_OPTION if the policy does not work with a new definition; null is the file's. */
@@ -355,16 +357,18 @@ export class LivePolicies {
     const nowMs = this.#nowMs();
     for (const key of keys) {
       const { options } = policy;
-      const change = inForceAt(this.#options.log.latest({ kind: "override", policy: name, key }), nowMs);
+      const change = inForceAt(
+        this.#options.log.latest({ kind: "override", policy: name, key }),
+        nowMs,
+      );
       const canonical = canonicalKey(key);
       note(build, canonical, undefined);
-      const override =
-        (change && overrideOf(build, change)) ||
-        file?.overrides.get(canonical);
+      const override = (change && overrideOf(build, change)) || file?.overrides.get(canonical);
       const endMs = toMs(override?.until ?? Number.POSITIVE_INFINITY);
       policy.overrides.set(key, endMs > nowMs ? override : undefined);
       // A change that does not fit ends too, and so does its problem.
-      for (const ms of [endMs, change ? endOf(change) : 0]) if (ms > nowMs) this.#nextEndMs = Math.min(this.#nextEndMs, ms);
+      for (const ms of [endMs, change ? endOf(change) : 0])
+        if (ms > nowMs) this.#nextEndMs = Math.min(this.#nextEndMs, ms);
       // The limiter uses the table already, and must know its units before the next request.
       if (policy.options !== options && policy === this.byName.get(name))
         this.#publish(name, policy);

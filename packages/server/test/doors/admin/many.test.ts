@@ -19,7 +19,7 @@ const onPlan = (plan: string, keys: readonly string[]) => keys.map((key) => ({ k
 
 async function start(context: TestContext, own: object = {}, settings: object = {}) {
   const timers = createManualTimers();
-  const { policies } = await createConfiguration({ policies: { api: { ...api, ...own } } });
+  const { policies } = await createConfiguration({ policies: { api: { ...api, ...own } }, ...settings });
   const node = await startNode(
     context,
     { policies, ...settings },
@@ -46,7 +46,7 @@ test("a batch with a wrong item changes nothing, and names it", async (context) 
   const [good] = onPlan("pro", ["a"]);
   const cases: [object, RegExp][] = [
     [{ set: [good, { key: "b", plan: "por" }] }, /400 .*overrides\.b\.plan must be pro or team/],
-    [{ set: [good, { key: "b", plna: "pro" }] }, /400 set\[1\]\.plna/],
+    [{ set: [good, { key: "b", plna: "pro" }] }, /400 unknown key "plna" of set\[1\]/],
     [{ set: [good, null] }, /400 set\[1\] must be/],
     [
       { set: [good], remove: ["a"] },
@@ -224,7 +224,7 @@ test("a node that joins gets all overrides, and a change keeps the leases of oth
   context.after(() => redis.stop());
   const own = {
     coordination: "hybrid",
-    deadline: "10s",
+    deadline: "1s",
     limits: [{ algorithm: "token-bucket", capacity: 1_000_000, refill: "1/s" }],
     syncInterval: "10s",
   };

@@ -64,7 +64,9 @@ function PolicyCard({ policy: { name, coordination, summary, definition, overrid
 async function downloadPolicies() {
   const { data, problem } = await download("policies?format=yaml", "policies.yaml");
   const text = (await data?.text()) ?? "";
-  for (const [, name = "", policy] of text.matchAll(/^ {4}overridesFile: ((.+)\.overrides\.csv)$/gm)) {
+  for (const [, name = "", policy] of text.matchAll(
+    /^ {4}overridesFile: ((.+)\.overrides\.csv)$/gm,
+  )) {
     const file = await download(`policies/${policy}/overrides?format=csv`, name);
     if (file.problem) return file.problem;
   }

@@ -107,7 +107,11 @@ function Charts({ policy: { name, definition, rate, candidateRate } }) {
 function Overrides({ policy: { name, definition, overrideCount } }) {
   const { open, version, revision: latest } = useService();
   /** @type {ReturnType<typeof useSearch<import("../../../../node/resources.ts").OverridePage>>} */
-  const { data, problem, field, rows } = useSearch(`policies/${name}/overrides`, version, "Filter overrides");
+  const { data, problem, field, rows } = useSearch(
+    `policies/${name}/overrides`,
+    version,
+    "Filter overrides",
+  );
   const revision = data?.revision ?? latest;
   const draft = { policy: name, revision, limits: definition.limits };
   /** @param {OverrideEntry} existing */
