@@ -3,7 +3,7 @@
 import type { OverrideOptions } from "tidegate";
 import { Document, isScalar, visit } from "yaml";
 import type { Steps } from "../../base/timers.ts";
-import { writeOverridesCsv } from "../../config/overrides-csv.ts";
+import { CSV_HEADER, fitsCsv, writeCsvRows } from "../../config/overrides-csv.ts";
 import { defineOverride, isPlanOnly } from "../../node/control/definitions.ts";
 import type { LivePolicies } from "../../node/control/live-policies.ts";
 import { overridesAt } from "../../node/insight/pages.ts";
@@ -26,7 +26,7 @@ export function* exportYaml(
     if (policy === undefined) continue;
     let plans = 0;
     for (const one of lasting(policies, name, nowMs)) {
-      if (isPlanOnly(one)) plans += 1;
+      if (fitsCsv(one)) plans += 1;
       yield;
     }
     const file = plans > MAX_PLANS_IN_YAML ? { overridesFile: `${name}.overrides.csv` } : undefined;
@@ -34,7 +34,7 @@ export function* exportYaml(
     let heading = "    overrides:\n";
     for (const one of lasting(policies, name, nowMs)) {
       yield;
-      if (file !== undefined && isPlanOnly(one)) continue;
+      if (file !== undefined && fitsCsv(one)) continue;
       pieces.add(`${heading}      - ${writeFlow({ key: one.key, ...defineOverride(one) })}\n`);
       heading = "";
     }
@@ -45,12 +45,9 @@ export function* exportYaml(
 
 export function* exportCsv(policies: LivePolicies, name: string, nowMs: number): Steps<Buffer> {
   const pieces = new Pieces();
-  pieces.add(writeOverridesCsv([], true));
+  pieces.add(CSV_HEADER);
   for (const one of lasting(policies, name, nowMs)) {
-    if (isPlanOnly(one))
-      pieces.add(
-        writeOverridesCsv([{ key: one.key, ...defineOverride(one) } as OverrideOptions], false),
-      );
+    if (fitsCsv(one)) pieces.add(writeCsvRows([one]));
     yield;
   }
   return pieces.join();

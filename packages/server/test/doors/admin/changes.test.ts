@@ -204,7 +204,7 @@ test("trap 20: each admin call needs the right admin for its policy", async (con
       .replace("{policy}", "api")
       .replace("{id}", id)
       .replace("explain", "explain?policy=api&key=a");
-    const hasKey = /overrides|reset/.test(path) && method !== "patch";
+    const hasKey = /overrides|reset/.test(path) && method !== "PATCH";
     const value = hasKey ? { blocked: true } : { definition: { limits: bucket(1) } };
     const body =
       method === "GET"

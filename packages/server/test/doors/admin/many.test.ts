@@ -47,7 +47,7 @@ test("a batch with a wrong item changes nothing, and names it", async (context) 
   const cases: [object, RegExp][] = [
     [{ set: [good, { key: "b", plan: "por" }] }, /400 .*overrides\.b\.plan must be pro or team/],
     [{ set: [good, { key: "b", plna: "pro" }] }, /400 unknown key "plna" of set\[1\]/],
-    [{ set: [good, null] }, /400 set\[1\] must be/],
+    [{ set: [good, null] }, /400 set\[1\]\.key is missing/],
     [
       { set: [good], remove: ["a"] },
       /400 remove\[0\] has the key "a", which the request has twice/,
@@ -244,8 +244,7 @@ test("a node that joins gets all overrides, and a change keeps the leases of oth
     await second.check("busy");
     assert.ok((await leased()) > 2);
   });
-  const before = await leased();
   await second.override({ key: "other", blocked: true });
-  await second.check("busy");
-  assert.equal(await leased(), before - 1);
+  await redis.stop();
+  assert.equal((await second.check("busy")).source, "lease");
 });
