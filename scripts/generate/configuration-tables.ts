@@ -1,16 +1,11 @@
 // The tables of docs/configuration.md, from the declarations of the settings and from the table of algorithms.
 
 import { ALGORITHMS, type AlgorithmOption, joinWords } from "tidegate/validation";
-import {
-  type Entries,
-  notesOf,
-  overrideEntries,
-  policyEntries,
-  type Schema,
-} from "tidegate-schema";
+import { type Entries, notesOf, overrideEntries, type Schema } from "tidegate-schema";
 import { getDefault } from "valibot";
 import { entriesOf } from "../../packages/server/src/config/settings.ts";
 import { configurationSchema, SETTINGS } from "../../packages/server/src/configuration.ts";
+import { filePolicyEntries } from "../../packages/server/src/node/policy-settings.ts";
 
 const code = (text: unknown) => `\`${text}\``;
 
@@ -73,7 +68,7 @@ export function configurationTables(): Record<string, string> {
   });
   return {
     keys: table(["key", "default", "meaning"], rowsOf(entries)),
-    policy: table(["key of a policy", "default", "meaning"], rowsOf(policyEntries)),
+    policy: table(["key of a policy", "default", "meaning"], rowsOf(filePolicyEntries)),
     limit: table(["key of a limit", "algorithm", "required", "meaning"], limitRows()),
     override: table(["key of an override", "default", "meaning"], rowsOf(overrideEntries)),
     gossip: table(["key", "default", "meaning"], ofGossip),

@@ -46,6 +46,7 @@ export {
   policy,
   policyEntries,
   policyName,
+  policyWith,
 } from "./policies.ts";
 export { redactText } from "./redact.ts";
 export {

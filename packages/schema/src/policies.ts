@@ -8,6 +8,7 @@ import {
   canonicalKey,
   compilePolicy,
   createPolicy,
+  effectText,
   FAILURE_ANSWERS,
   MAX_KEY_LENGTH,
   NAME_PATTERN,
@@ -177,20 +178,28 @@ export const policyEntries = {
   }),
 } satisfies Record<keyof PolicyOptions, Schema>;
 
+/** Returns the schema of a policy with its overrides. `entries` may have more than `policyEntries`. */
+export function policyWith(entries: typeof policyEntries): Schema<PolicyOptions> {
+  return refine(
+    section(entries, `{ limits: [${LIMIT_EXAMPLE}] }`),
+    ({ limits, plans = {}, overrides = [] }, report, isWrong) => {
+      const read = (own: OverrideOptions[], start?: readonly [string, number]) =>
+        attempt(
+          () => readPolicy("p", { limits, plans, overrides: own }, ""),
+          without(start ? 4 : 2, report, start),
+        );
+      if (read([]) === undefined || isWrong(["plans"])) return;
+      const valid = new Set<string>();
+      for (const [index, one] of overrides.entries()) {
+        const effect = effectText(one);
+        if (effect && !valid.has(effect) && read([one], ["overrides", index])) valid.add(effect);
+      }
+    },
+  );
+}
+
 /** A policy with its overrides. */
-export const policy: Schema<PolicyOptions> = refine(
-  section(policyEntries, `{ limits: [${LIMIT_EXAMPLE}] }`),
-  ({ limits, plans = {}, overrides = [] }, report, isWrong) => {
-    const read = (own: OverrideOptions[], start?: readonly [string, number]) =>
-      attempt(
-        () => readPolicy("p", { limits, plans, overrides: own }, ""),
-        without(start ? 4 : 2, report, start),
-      );
-    if (read([]) === undefined || isWrong(["plans"])) return;
-    for (const [index, one] of overrides.entries())
-      if (one.plan ?? one.limits) read([one], ["overrides", index]);
-  },
-);
+export const policy: Schema<PolicyOptions> = policyWith(policyEntries);
 
 /**
  * Compiles a policy as a limiter on this node does. That stops at the first wrong option, so this tries again without

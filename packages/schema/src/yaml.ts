@@ -2,26 +2,21 @@
 // It collects all problems, and throws none.
 
 import { isUtf8 } from "node:buffer";
-import { describeProblem } from "tidegate/validation";
 import {
-  isAlias,
-  isMap,
-  isScalar,
-  isSeq,
-  LineCounter,
-  type Node,
-  parseDocument,
-  visit,
-  type YAMLError,
-  type YAMLMap,
-} from "yaml";
+  CORE_SCHEMA,
+  EVENT_ID,
+  type Event,
+  getScalarValue,
+  parseEvents,
+  SCALAR_STYLE,
+  YAMLException,
+} from "js-yaml";
+import { describeProblem } from "tidegate/validation";
 import type { FileProblem, Place } from "./file-problem.ts";
 import type { Path, SchemaProblem } from "./parse.ts";
 import { redactText } from "./redact.ts";
 import { Unquoted } from "./values.ts";
 
-const MAX_FILE_BYTES = 1_048_576;
-const MAX_SYNTAX_ERRORS = 5;
 /** Enough for 32 levels of Envoy's descriptors, each with a map and a list. */
 const MAX_DEPTH = 72;
 
@@ -29,16 +24,21 @@ const MAX_DEPTH = 72;
 export interface YamlOptions {
   /** The content that an empty file lacks, for its message, such as "`domain`". */
   readonly least: string;
+  /** The largest size of the file. Default: 1 MiB. */
+  readonly maxBytes?: number;
   /** The most values, with every alias written out. Aliases can make a small file fill the memory. */
   readonly maxValues: number;
   /** Whether the map at a path is read as Envoy's tools do: with merge keys, and without keys that have no value. */
   readonly isLenient?: (path: Path) => boolean;
 }
 
+/** The index of a value's first event. A tree of objects would double the memory for a large file. */
+type Node = number;
+
 /** The key and the value of an entry. The item of a list is its own key. */
 type Nodes = { readonly key: Node; readonly value: Node };
 
-/** A parsed file: YAML 1.2 in UTF-8, with one document of at most 1 MiB. */
+/** A parsed file: YAML 1.2 in UTF-8, with one document. */
 export class YamlFile {
   /** The content, for `parse`; aliases share their part of it. Undefined if the file cannot be read as YAML. */
   readonly data: unknown;
@@ -46,10 +46,14 @@ export class YamlFile {
   readonly problems: FileProblem[] = [];
   readonly #name: string;
   readonly #options: YamlOptions;
-  readonly #lines = new LineCounter();
+  #text = "";
+  #events: readonly Event[] = [];
+  /** For each node, the event after it and its content. */
+  #next = new Int32Array();
+  #lineStarts: number[] | undefined;
   readonly #targets = new Map<Node, Node>();
-  /** The nodes in each map and list of `data`. */
-  readonly #nodes = new Map<unknown, ReadonlyMap<string | number, Nodes>>();
+  /** The entries of lenient maps, and of the maps and lists on the way to a problem. */
+  readonly #entries = new Map<Node, ReadonlyMap<string | number, Nodes>>();
   /** The data of each anchor, by its depth and mode, with the number of its keys and values. */
   readonly #anchored = new Map<string, { readonly data: unknown; readonly count: number }>();
   #root: Node | undefined;
@@ -60,9 +64,8 @@ export class YamlFile {
     this.#name = name;
     this.#options = options;
     this.#valuesLeft = options.maxValues;
-    const text = this.#decode(bytes);
-    this.#root = text === undefined ? undefined : this.#parse(text);
-    const data = this.#root && this.#convert(this.#root, []);
+    this.#root = this.#decode(bytes) ? this.#parse() : undefined;
+    const data = this.#root === undefined ? undefined : this.#convert(this.#root, []);
     this.data = this.#valuesLeft < 0 ? undefined : data;
   }
 
@@ -76,73 +79,84 @@ export class YamlFile {
 
   /** Returns the place of the value at a path, or of its key. If the file lacks it, that of its nearest parent. */
   placeOf(path: Path, atKey = false): Place {
-    let [data, found] = [this.data, this.#root];
+    let [parent, found] = [this.#root, this.#root];
     for (const key of path) {
-      const nodes = this.#nodes.get(data)?.get(key);
-      if (nodes === undefined) break;
-      found = atKey ? nodes.key : nodes.value;
-      data = (data as Record<string | number, unknown>)[key];
+      if (parent === undefined) break;
+      if (!this.#entries.has(parent)) this.#entries.set(parent, this.#ownEntries(parent));
+      const nodes = this.#entries.get(parent)!.get(key);
+      if (nodes !== undefined) found = atKey ? nodes.key : nodes.value;
+      parent = nodes?.value;
     }
-    return this.#placeAt(found);
+    return this.#placeAt(this.#offsetOf(found));
   }
 
-  #decode(bytes: Uint8Array): string | undefined {
-    if (bytes.length > MAX_FILE_BYTES)
-      return this.#add(
-        0,
-        `the file must have ${MAX_FILE_BYTES} bytes at most, got ${bytes.length}`,
-      );
-    const text = new TextDecoder().decode(bytes);
-    if (isUtf8(bytes)) return text;
+  #decode(bytes: Uint8Array): boolean | undefined {
+    const { maxBytes = 2 ** 20 } = this.#options;
+    if (bytes.length > maxBytes)
+      return this.#addAt(0, `the file must have ${maxBytes} bytes at most, got ${bytes.length}`);
+    this.#text = new TextDecoder().decode(bytes);
+    if (isUtf8(bytes)) return true;
     const mark = 256 * bytes[0]! + bytes[1]!;
     const is = mark === 0xfffe || mark === 0xfeff ? "is UTF-16" : "has bytes that are not";
-    const lines = text.split("\ufffd", 1)[0]!.split("\n");
-    const place = { file: this.#name, line: lines.length, column: lines.at(-1)!.length + 1 };
-    this.problems.push({
-      message: `the file must be in UTF-8, but ${is}: save it as UTF-8`,
-      place,
-    });
-    return undefined;
+    return this.#addAt(
+      this.#text.indexOf("\ufffd"),
+      `the file must be in UTF-8, but ${is}: save it as UTF-8`,
+    );
   }
 
-  #parse(text: string): Node | undefined {
-    const document = parseDocument(text, {
-      lineCounter: this.#lines,
-      prettyErrors: false,
-      stringKeys: true,
-      // The parser would compare every key with every other.
-      uniqueKeys: false,
-      resolveKnownTags: false,
-      logLevel: "error",
-    });
-    const { explicit, version } = document.directives.yaml;
-    if (explicit && version !== "1.2")
-      this.#add(0, `the file must be YAML 1.2, got %YAML ${version}: leave the line out`);
-    for (const fault of [...document.errors, ...document.warnings].slice(0, MAX_SYNTAX_ERRORS))
-      this.#add(fault.pos[0], describeSyntax(fault));
+  #parse(): Node | undefined {
+    try {
+      this.#events = parseEvents(this.#text, {});
+    } catch (error) {
+      if (!(error instanceof YAMLException)) throw error;
+      return this.#addAt(error.mark?.position ?? 0, describeSyntax(error.reason));
+    }
+    this.#link();
+    const [document] = this.#events;
+    for (const one of document?.type === EVENT_ID.DOCUMENT ? document.directives : [])
+      if (one.kind === "yaml" && one.version !== "1.2")
+        this.#addAt(0, `the file must be YAML 1.2, got %YAML ${one.version}: leave the line out`);
+    if (this.#next[0]! < this.#events.length) {
+      const second = this.#text.lastIndexOf(
+        "\n---",
+        this.#offsetOf(this.#next[0]! + 1) || undefined,
+      );
+      this.#addAt(second + 1, "the file must hold one document: leave `---` out");
+    }
     if (this.problems.length > 0) return undefined;
-    // One pass finds the targets of all aliases. The parser would need one pass for each.
+    return document
+      ? 1
+      : this.#addAt(0, `the file is empty: write at least ${this.#options.least}`);
+  }
+
+  /** Finds the end of each node and the target of each alias, and reports tags. */
+  #link(): void {
+    this.#next = Int32Array.from(this.#events, (_, node) => node + 1);
+    const open: Node[] = [];
     const anchors = new Map<string, Node>();
-    visit(document, {
-      Alias: (_, alias) => {
-        const { source } = alias;
-        if (anchors.has(source)) this.#targets.set(alias, anchors.get(source)!);
-        else
-          this.#add(alias, redactText(`*${source} refers to nothing: no &${source} is before it`));
-      },
-      Value: (_, node) => {
-        if (node.anchor !== undefined) anchors.set(node.anchor, node as Node);
-      },
-    });
-    if (this.problems.length > 0) return undefined;
-    const { least } = this.#options;
-    return document.contents ?? this.#add(0, `the file is empty: write at least ${least}`);
+    for (const [node, event] of this.#events.entries()) {
+      if (event.type === EVENT_ID.POP) this.#next[open.pop()!] = node + 1;
+      else if (event.type !== EVENT_ID.SCALAR && event.type !== EVENT_ID.ALIAS) open.push(node);
+      if ("tagStart" in event && event.tagStart >= 0) {
+        const tag = this.#text.slice(event.tagStart, event.tagEnd);
+        if (tag !== "!!str")
+          this.#addAt(
+            event.tagStart,
+            `tags such as ! and !! are not supported: ${redactText(tag)}`,
+          );
+      }
+      if (!hasAnchor(event)) continue;
+      const name = this.#text.slice(event.anchorStart, event.anchorEnd);
+      if (event.type !== EVENT_ID.ALIAS) anchors.set(name, node);
+      else if (anchors.has(name)) this.#targets.set(node, anchors.get(name)!);
+      else this.#add(node, redactText(`*${name} refers to nothing: no &${name} is before it`));
+    }
   }
 
   /** The aliases of an anchor share its data. So counting them takes no time, however much they stand for. */
   #convert(node: Node, path: Path): unknown {
-    if (node.anchor === undefined) return this.#build(node, path);
-    const id = `${node.range} ${path.length} ${this.#options.isLenient?.(path)}`;
+    if (!hasAnchor(this.#events[node]!)) return this.#build(node, path);
+    const id = `${node} ${path.length} ${this.#options.isLenient?.(path)}`;
     const known = this.#anchored.get(id);
     if (known) return this.#spend(node, path.length, known.count) ? known.data : null;
     const before = this.#valuesLeft;
@@ -153,38 +167,36 @@ export class YamlFile {
 
   #build(node: Node, path: Path): unknown {
     if (!this.#spend(node, path.length)) return null;
-    if (isScalar(node)) {
-      const { value, source } = node;
-      return value === null || typeof value === "string" ? value : new Unquoted(value, source!);
-    }
-    const nodes = isSeq(node)
-      ? new Map(node.items.map((item, index) => [index, this.#nodesOf(item, item)]))
-      : this.#entriesOf(node as YAMLMap, path);
-    const entries = Array.from<[string | number, Nodes], [string | number, unknown]>(
-      nodes,
-      ([name, { key, value }]) => {
-        const isBare = !isSeq(node) && value === key;
-        return [name, isBare ? null : this.#convert(value, [...path, name])];
-      },
+    const { type } = this.#events[node]!;
+    if (type === EVENT_ID.SCALAR) return this.#scalarOf(node);
+    const convert = (name: string | number, { value }: Nodes) =>
+      this.#convert(value, [...path, name]);
+    if (type === EVENT_ID.SEQUENCE)
+      return Array.from(this.#ownEntries(node), (entry) => convert(...entry));
+    return Object.fromEntries(
+      Array.from(this.#entriesOf(node, path), (entry) => [entry[0], convert(...entry)]),
     );
-    const data = isSeq(node) ? entries.map(([, value]) => value) : Object.fromEntries(entries);
-    this.#nodes.set(data, nodes);
-    return data;
+  }
+
+  /** Returns undefined for a map or a list. */
+  #scalarOf(node: Node): string | Unquoted | null | undefined {
+    const event = this.#events[node]!;
+    if (event.type !== EVENT_ID.SCALAR) return undefined;
+    const source = getScalarValue(this.#text, event);
+    if (event.style !== SCALAR_STYLE.PLAIN || event.tagStart >= 0) return source;
+    const { value } = CORE_SCHEMA.resolveImplicitScalarTag(source);
+    return value === null || typeof value === "string" ? value : new Unquoted(value, source);
   }
 
   /** Returns the entries of a map, with those that its merge key adds. */
-  #entriesOf(map: YAMLMap, path: Path): Map<string | number, Nodes> {
-    const own = new Map<string, Nodes>();
-    for (const { key, value } of map.items) {
-      if (!isScalar(key) || !this.#spend(key, path.length)) continue;
-      const name = String(key.value);
-      const first = own.get(name);
-      if (first === undefined) own.set(name, this.#nodesOf(key, value));
-      else {
-        const wrong = `is written twice, first in line ${this.#placeAt(first.key).line}`;
-        this.#add(key, describeProblem({ path: [...path, name], wrong }));
-      }
-    }
+  #entriesOf(map: Node, path: Path): ReadonlyMap<string | number, Nodes> {
+    const own = this.#ownEntries(map, (key, name, first) => {
+      if (name === undefined)
+        return this.#add(key, "a key must be a text, and not a map, a list or an alias");
+      const wrong = `is written twice, first in line ${this.#placeAt(this.#offsetOf(first)).line}`;
+      this.#add(key, describeProblem({ path: [...path, name], wrong }));
+    });
+    if (!this.#spend(map, path.length, own.size)) return new Map();
     const merge = own.get("<<");
     own.delete("<<");
     if (this.#options.isLenient?.(path) !== true) {
@@ -192,22 +204,43 @@ export class YamlFile {
         this.#add(merge.key, "<< is a merge key, which YAML 1.2 does not have: write the keys out");
       return own;
     }
-    const bases = isSeq(merge?.value) ? merge.value.items.toReversed() : merge ? [merge.value] : [];
-    const inherited = bases.flatMap((base) => {
-      const { value } = this.#nodesOf(base, base);
-      if (!isMap(value))
+    const isList = merge && this.#events[merge.value]!.type === EVENT_ID.SEQUENCE;
+    const bases = isList
+      ? [...this.#ownEntries(merge.value).values()].reverse()
+      : merge
+        ? [merge]
+        : [];
+    const inherited = bases.flatMap(({ value }) => {
+      if (this.#events[value]!.type !== EVENT_ID.MAPPING)
         return this.#add(value, "<< must be followed by a map, or a list of maps") ?? [];
-      return [...(this.#nodes.get(this.#convert(value, [...path, "<<"])) ?? [])];
+      this.#convert(value, [...path, "<<"]);
+      return [...(this.#entries.get(value) ?? [])];
     });
-    const hasValue = ({ key, value }: Nodes) =>
-      value !== key && !(isScalar(value) && value.value === null);
-    return new Map([...new Map([...inherited, ...own])].filter(([, nodes]) => hasValue(nodes)));
+    const all = [...new Map([...inherited, ...own])];
+    this.#entries.set(map, new Map(all.filter(([, { value }]) => this.#scalarOf(value) !== null)));
+    return this.#entries.get(map)!;
   }
 
-  /** Follows an alias. A key without a value, as in `{ a }`, stands for its value. */
-  #nodesOf(key: unknown, value: unknown): Nodes {
-    const target = isAlias(value) ? this.#targets.get(value) : value;
-    return { key: key as Node, value: (target ?? key) as Node };
+  /** Returns the entries of a map or a list, and follows aliases. `skipped` gets keys that are repeated or no texts. */
+  #ownEntries(
+    node: Node,
+    skipped?: (key: Node, name?: string, first?: Node) => void,
+  ): Map<string | number, Nodes> {
+    const own = new Map<string | number, Nodes>();
+    const isMap = this.#events[node]!.type === EVENT_ID.MAPPING;
+    for (let key = node + 1; key < this.#next[node]! - 1; ) {
+      const value = isMap ? this.#next[key]! : key;
+      const event = this.#events[key]!;
+      const name = !isMap
+        ? own.size
+        : event.type === EVENT_ID.SCALAR
+          ? getScalarValue(this.#text, event)
+          : undefined;
+      if (name === undefined || own.has(name)) skipped?.(key, name as string, own.get(name!)?.key);
+      else own.set(name, { key, value: this.#targets.get(value) ?? value });
+      key = this.#next[value]!;
+    }
+    return own;
   }
 
   /** Counts values. Returns false if the file has too many, or is too deep. */
@@ -220,21 +253,57 @@ export class YamlFile {
     return false;
   }
 
-  #placeAt(at: Node | number | undefined): Place {
-    const { line, col } = this.#lines.linePos(typeof at === "number" ? at : (at?.range?.[0] ?? 0));
-    return { file: this.#name, line: Math.max(line, 1), column: Math.max(col, 1) };
+  #offsetOf(node = 0): number {
+    const event = this.#events[node];
+    if (event?.type === EVENT_ID.ALIAS) return event.anchorStart - 1;
+    if (event?.type !== EVENT_ID.SCALAR) return event && "start" in event ? event.start : 0;
+    if (event.valueStart >= 0) return event.valueStart - Number(QUOTED.includes(event.style));
+    // An empty value has no position. It stands behind the colon of its key, or else at the node before it.
+    let before = node;
+    while (before > 0 && endOf(this.#events[before]!) < 0) before -= 1;
+    const end = Math.max(0, endOf(this.#events[before]!));
+    const colon = /^["']?: */.exec(this.#text.slice(end, end + 9));
+    return colon ? end + colon[0].length : this.#offsetOf(before);
   }
 
-  #add(at: Node | number, message: string): undefined {
-    this.problems.push({ message, place: this.#placeAt(at) });
+  #placeAt(offset: number): Place {
+    this.#lineStarts ??= [0, ...Array.from(this.#text.matchAll(/\n/g), ({ index }) => index + 1)];
+    let [line, most] = [1, this.#lineStarts.length];
+    while (line < most) {
+      const middle = (line + most) >> 1;
+      if (this.#lineStarts[middle]! <= offset) line = middle + 1;
+      else most = middle;
+    }
+    return { file: this.#name, line, column: offset - this.#lineStarts[line - 1]! + 1 };
+  }
+
+  #add(node: Node, message: string): undefined {
+    this.#addAt(this.#offsetOf(node), message);
+  }
+
+  #addAt(offset: number, message: string): undefined {
+    this.problems.push({ message, place: this.#placeAt(offset) });
   }
 }
 
-function describeSyntax({ code, message }: YAMLError): string {
-  if (code === "TAB_AS_INDENT") return "YAML is not indented with tabs: use spaces";
-  if (code === "RESOURCE_EXHAUSTION") return "the file is nested too deeply";
-  if (code === "MULTIPLE_DOCS") return "the file must hold one document: leave `---` out";
-  if (code === "TAG_RESOLVE_FAILED")
-    return `tags such as ! and !! are not supported: ${redactText(message)}`;
-  return `not valid YAML: ${redactText(message)}`;
+const QUOTED: readonly number[] = [SCALAR_STYLE.SINGLE_QUOTED, SCALAR_STYLE.DOUBLE_QUOTED];
+
+function endOf(event: Event): number {
+  return "valueEnd" in event ? event.valueEnd : "start" in event ? event.start : -1;
+}
+
+/** True also for an alias. */
+function hasAnchor(event: Event): event is Extract<Event, { anchorStart: number }> {
+  return "anchorStart" in event && event.anchorStart >= 0;
+}
+
+function describeSyntax(reason: string): string {
+  if (reason.startsWith("tab char")) return "YAML is not indented with tabs: use spaces";
+  if (reason.startsWith("nesting")) return "the file is nested too deeply";
+  if (reason === "deficient indentation")
+    return "not valid YAML: close the bracket or quote before this line, or indent the line";
+  const remedy = reason.startsWith("bad indentation")
+    ? ': check the spaces, and quote a text that has ": " or starts with @'
+    : "";
+  return `not valid YAML: ${redactText(reason)}${remedy}`;
 }

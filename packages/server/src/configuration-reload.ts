@@ -2,15 +2,17 @@
 // lacks settings.
 
 import { isDeepStrictEqual } from "node:util";
-import { messageOf } from "tidegate/validation";
+import type { OverrideOptions } from "tidegate";
+import { messageOf, show } from "tidegate/validation";
 import { type FileProblem, formatProblem, notesOf } from "tidegate-schema";
 import { hasOwnAccess } from "./access/access-settings.ts";
+import { inSlices, nextTurn, type Steps } from "./base/timers.ts";
 import { valueAt } from "./config/settings.ts";
 import { SETTLE_MS } from "./config/watch-files.ts";
 import { type Configuration, configurationSchema, SETTINGS } from "./configuration.ts";
 import { NAMED_DOORS, policyRulesOf } from "./doors/doors.ts";
 import type { Control } from "./node/control/control.ts";
-import type { Logger } from "./telemetry/logger.ts";
+import type { Surroundings } from "./telemetry/surroundings.ts";
 
 /** The configuration file after a change: valid, or with its problems. */
 export type Reloaded = {
@@ -35,7 +37,7 @@ export function createReload(
   running: Configuration,
   open: ReadonlyMap<string, unknown>,
   { policies, problems }: Control,
-  logger: Logger,
+  { logger, timers }: Surroundings,
 ): (loaded: Reloaded) => Promise<Configuration | undefined> {
   let applied = running;
   const closed = NAMED_DOORS.flatMap(([name, door]) =>
@@ -45,30 +47,40 @@ export function createReload(
     ...SETTINGS.map(({ name }) => name),
     ...closed.filter((key) => RELOADED.includes(key)),
   ];
+  /** The configuration of the last reload, if it was applied. */
+  let accepted: Configuration | undefined;
   const refuse = (messages: readonly string[]) => {
-    const shown = messages.slice(0, MAX_PROBLEMS).map((one) => `the file is not applied: ${one}`);
-    problems.set("file", shown);
+    problems.set(
+      "file",
+      messages.map((one) => `the file is not applied: ${one}`),
+    );
+    accepted = undefined;
     return undefined;
   };
   return async (loaded) => {
-    if ("problems" in loaded) return refuse(loaded.problems.map(formatProblem));
+    if ("problems" in loaded)
+      return refuse(loaded.problems.slice(0, MAX_PROBLEMS).map(formatProblem));
     const { configuration: next, warnings = [], mayBeCut } = loaded;
-    const refusals = findRefusals(applied, next, mayBeCut);
+    if (next === accepted) return undefined;
+    const refusals = await inSlices(findRefusals(applied, next, mayBeCut), timers);
     if (refusals.length > 0) return refuse(refusals);
     const { fileHash } = policies;
+    // Each of these steps takes some milliseconds with thousands of rules.
+    await nextTurn(timers);
+    const isSame = isDeepStrictEqual({ ...applied, policies: {} }, { ...next, policies: {} });
+    await nextTurn(timers);
+    const rules = policyRulesOf(next, running);
+    await nextTurn(timers);
     try {
-      const names = await policies.setFile(next, policyRulesOf(next, running));
+      const names = await policies.setFile(next, rules);
       if (names.length > 0)
         logger.info({ policies: names, fileHash: policies.fileHash }, "reloaded the policies");
     } catch (error) {
       return refuse([messageOf(error)]);
     }
-    if (
-      policies.fileHash !== fileHash ||
-      !isDeepStrictEqual({ ...applied, policies: {} }, { ...next, policies: {} })
-    )
+    if (policies.fileHash !== fileHash || !isSame)
       for (const warning of warnings) logger.warn({ warning }, "check the configuration");
-    applied = next;
+    [applied, accepted] = [next, next];
     const restarts = fixed
       .filter((name) => !isDeepStrictEqual(valueAt(running, name), valueAt(next, name)))
       .map((name) => `${name} was changed in the file; restart to apply it`);
@@ -79,19 +91,20 @@ export function createReload(
 }
 
 /** Returns the reasons not to apply `next`. A reload never opens a service; other removals wait for the writer. */
-export function findRefusals(
+export function* findRefusals(
   applied: Configuration,
   next: Configuration,
   mayBeCut = false,
-): string[] {
-  const guards = findMissing("", guardsOf(applied), guardsOf(next));
+): Steps<string[]> {
+  const guards: string[] = [];
+  yield* findMissing("", guardsOf(applied), guardsOf(next), guards);
   if (guards.length > 0)
     return guards.map(
       (name) => `${name} is missing; complete the file, or restart to run without ${name}`,
     );
-  const removed = (mayBeCut ? RELOADED : []).flatMap((key) =>
-    findMissing(key, valueAt(applied, key), valueAt(next, key)),
-  );
+  const removed: string[] = [];
+  for (const key of mayBeCut ? RELOADED : [])
+    yield* findMissing(key, valueAt(applied, key), valueAt(next, key), removed);
   if (removed.length === 0) return [];
   return [
     `it removes ${removed.slice(0, MAX_PATHS).join(", ")}, and may be half written; ` +
@@ -103,19 +116,48 @@ function guardsOf(configuration: Configuration) {
   return { access: hasOwnAccess(configuration) || undefined, tls: configuration.tls.cert };
 }
 
-/** Returns the paths that `after` lacks. In a list, only the end can be cut off. */
-function findMissing(path: string, before: unknown, after: unknown): string[] {
-  if (before !== undefined && after === undefined) return [path];
+/** Adds the paths that `after` lacks to `found`. In a list, only the end can be cut off. */
+function* findMissing(path: string, before: unknown, after: unknown, found: string[]): Steps {
+  if (before !== undefined && after === undefined) return void found.push(path);
   // The fields of a limit differ by its algorithm.
-  if (typeof before !== "object" || before === null || "algorithm" in before) return [];
-  if (Array.isArray(before)) {
-    const { length } = after as unknown[];
-    if (length < before.length) return [`an entry of ${path}`];
-    if (length > before.length) return [];
-    return findMissing(`${path}[${length - 1}]`, before.at(-1), (after as unknown[]).at(-1));
+  if (typeof before !== "object" || before === null || "algorithm" in before) return;
+  if (!Array.isArray(before)) {
+    for (const name of Object.keys(before)) {
+      const inner = path === "" ? name : `${path}.${name}`;
+      yield* findMissing(inner, valueAt(before, [name]), valueAt(after, [name]), found);
+      yield;
+    }
+    return;
   }
-  return Object.entries(before).flatMap(([name, value]) => {
-    const other = (after as Record<string, unknown>)[name];
-    return findMissing(path === "" ? name : `${path}.${name}`, value, other);
-  });
+  const list = after as OverrideOptions[];
+  if (before[0]?.key && path.endsWith(".overrides")) yield* findLost(path, before, list, found);
+  else if (list.length < before.length) found.push(`an entry of ${path}`);
+  else if (list.length === before.length)
+    yield* findMissing(`${path}[${list.length - 1}]`, before.at(-1), list.at(-1), found);
+}
+
+/** Compares overrides by key: half of a new CSV file may have more rows than the old file, and in another order. */
+function* findLost(
+  path: string,
+  before: readonly OverrideOptions[],
+  after: readonly OverrideOptions[],
+  found: string[],
+): Steps {
+  const byKey = new Map<string, OverrideOptions>();
+  for (const one of after) {
+    byKey.set(one.key, one);
+    yield;
+  }
+  for (const old of before) {
+    const now = byKey.get(old.key);
+    // The last row may end inside the name of its plan, as in "pro" for "pro-plus".
+    const isShorter =
+      now === after.at(-1) && now?.plan !== old.plan && old.plan?.startsWith(now?.plan ?? " ");
+    if (now === undefined || isShorter) found.push(`${path}[${show(old.key)}]`);
+    // An override that has gained a field was edited, and not cut.
+    else if (Object.keys(now).every((field) => field in old) && !isDeepStrictEqual(old, now))
+      yield* findMissing(`${path}[${show(old.key)}]`, old, now, found);
+    if (found.length >= MAX_PATHS) return;
+    yield;
+  }
 }

@@ -11,10 +11,11 @@ import {
   section,
   sortProblems,
 } from "tidegate-schema";
+import { YamlFile } from "tidegate-schema/yaml";
 import { ADMIN_TOKEN_VARIABLE, accessFeature } from "./access/access-settings.ts";
 import { tlsFeature } from "./access/tls-settings.ts";
 import { CONFIG_VARIABLE, findSlips } from "./config/environment.ts";
-import { findFile, type LoadOptions } from "./config/find-file.ts";
+import { findFile, type LoadOptions, MAX_FILE_BYTES } from "./config/find-file.ts";
 import { type Feature, Loading } from "./config/loading.ts";
 import { settingsOf, valueAt } from "./config/settings.ts";
 import { DOOR_FEATURES, doorSchema } from "./doors/doors.ts";
@@ -107,8 +108,8 @@ export const EXAMPLE_POLICIES: Configuration["policies"] = {
 export type LoadedConfiguration = {
   /** Sentences about settings that are valid but look like mistakes. */
   readonly warnings: readonly string[];
-  /** Full paths of the other files and folders with limits, which the file names. */
-  readonly paths: readonly string[];
+  /** The file, and the other files and folders with limits that it names: each full path with its version. */
+  readonly versions: readonly (readonly [string, string])[];
 } & (
   | {
       readonly configuration: Configuration;
@@ -123,12 +124,13 @@ export type LoadedConfiguration = {
 /** Reads the file and the variables, without the checks across settings. `load.settings` has their valid part. */
 export async function readSettings(options: LoadOptions) {
   const found = findFile(options);
-  // Without the YAML parser, the service starts 10 % faster.
   const file =
     found.bytes &&
-    new (await import("tidegate-schema/yaml")).YamlFile(found.name, found.bytes, {
+    new YamlFile(found.name, found.bytes, {
       least: "`policies`, as in docs/configuration.md",
-      maxValues: 1_000_000,
+      maxBytes: MAX_FILE_BYTES,
+      // A file without aliases has at most one value for every two bytes.
+      maxValues: Math.max(1_000_000, Math.ceil(found.bytes.length / 2)),
       isLenient: (path) => path.length > 2 && path[0] === "envoy" && path[1] === "domains",
     });
   const data = file || found.problem ? file?.data : { policies: EXAMPLE_POLICIES };
@@ -141,7 +143,8 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
   await load.run(FEATURES);
   const warnings = [...findSlips(options.environment, VARIABLES), ...(found.warnings ?? [])];
   const problems = sortProblems([found.problem ?? [], load.problems].flat());
-  if (problems.length > 0) return { problems, warnings, paths: load.watched };
+  const versions = [found.version, ...load.watched];
+  if (problems.length > 0) return { problems, warnings, versions };
   const more = load.unused.splice(MAX_UNUSED).length;
   if (more > 0) load.unused.push(`${more} more settings have no effect`);
   return {
@@ -149,7 +152,7 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
     file: found.bytes && found.name,
     variables: [...load.variables.values()],
     warnings: [...warnings, ...load.warnings, ...load.unused],
-    paths: load.watched,
+    versions,
   };
 }
 

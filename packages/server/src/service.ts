@@ -116,7 +116,7 @@ export async function startService(
     await close();
     logger.info({ clean }, "stopped");
   }
-  const reload = createReload(configuration, doors, node.control, logger);
+  const reload = createReload(configuration, doors, node.control, around);
   const reloads = createQueue();
   let drained: Promise<void> | undefined;
   return {

@@ -87,7 +87,7 @@ function follow(
   let used = readPemFiles(files) as TlsTexts;
   use(used);
   const paths = [files.cert, files.key, files.ca].filter((path) => path !== undefined);
-  return watchFiles(paths, timers, () => {
+  return watchFiles(new Map(paths.map((path) => [path, ""])), timers, () => {
     try {
       const read = readPemFiles(files) as TlsTexts;
       if (read.cert === used.cert && read.key === used.key && read.ca === used.ca) return;

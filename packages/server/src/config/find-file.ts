@@ -5,9 +5,13 @@ import { resolve } from "node:path";
 import { show } from "tidegate/validation";
 import { type FileProblem, whyUnreadable } from "tidegate-schema";
 import { CONFIG_VARIABLE, type Environment } from "./environment.ts";
+import { readVersionOf } from "./watch-files.ts";
 
 /** The file to read if none is named. */
 export const DEFAULT_FILE = "tidegate.yaml";
+
+/** For the main file and each `overridesFile`. Twice the size of all changes made at run time, so an export fits. */
+export const MAX_FILE_BYTES = 256 * 2 ** 20;
 
 /** The sources of a configuration. */
 export interface LoadOptions {
@@ -21,6 +25,8 @@ export interface LoadOptions {
 /** Has neither `bytes` nor `problem` if no file is named, and there is none. */
 export interface FoundFile {
   readonly name: string;
+  /** Its full path, and its version before it was read. */
+  readonly version: [string, string];
   readonly bytes?: Uint8Array;
   readonly problem?: FileProblem;
   readonly warnings?: readonly string[];
@@ -29,14 +35,16 @@ export interface FoundFile {
 export function findFile({ file, environment, directory }: LoadOptions): FoundFile {
   const named = file ?? (environment[CONFIG_VARIABLE]?.trim() || undefined);
   const name = named ?? DEFAULT_FILE;
+  const path = resolve(directory, name);
+  const version: FoundFile["version"] = [path, readVersionOf(path)];
   try {
-    return { name, bytes: readFileSync(resolve(directory, name)) };
+    return { name, version, bytes: readFileSync(path) };
   } catch (error) {
     if (named === undefined && (error as NodeJS.ErrnoException).code === "ENOENT")
-      return { name, warnings: findOtherNames(directory) };
+      return { name, version, warnings: findOtherNames(directory) };
     const by = named === file ? "" : ` (from ${CONFIG_VARIABLE})`;
     const message = `the file ${show(name)}${by} cannot be read: ${whyUnreadable(error)}`;
-    return { name, problem: { message } };
+    return { name, version, problem: { message } };
   }
 }
 

@@ -1,6 +1,7 @@
 // One load of the settings. Variables override the file, and the file overrides the defaults. Then each feature
 // completes and checks its part. The load remembers the origin of each value for the messages.
 
+import { resolve } from "node:path";
 import { describeProblem } from "tidegate/validation";
 import {
   type Entries,
@@ -20,6 +21,7 @@ import {
   settingsOf,
   valueAt,
 } from "./settings.ts";
+import { readVersionOf, type Versions } from "./watch-files.ts";
 
 /** The part of the configuration that belongs to one feature. `Settings` also has the keys of others that it reads. */
 export interface Feature<Settings> {
@@ -58,7 +60,9 @@ export class Loading<Settings = unknown> {
   /** Likewise, about settings without effect. Only the first of these are listed. */
   readonly unused: string[] = [];
   /** The configuration is loaded again when one of these files or folders changes. */
-  watched: readonly string[] = [];
+  readonly watched: Versions = new Map();
+  /** By policy: its `overridesFile`, the index of the first override from there, and the line of each. */
+  readonly rows = new Map<string, { file: string; start: number; lines: readonly number[] }>();
   /** The variables in use, by the name of their setting. */
   readonly variables = new Map<string, string>();
   readonly #schema: Schema;
@@ -111,6 +115,20 @@ export class Loading<Settings = unknown> {
     for (const feature of features) feature.check?.(this.settings, this);
     if (this.problems.length > 0) return;
     this.warnings.push(...features.flatMap((feature) => feature.warn?.(this.settings) ?? []));
+  }
+
+  /** Call it before a file is read. Returns its full path. */
+  watch(name: string): string {
+    const path = resolve(this.sources.directory, name);
+    if (!this.watched.has(path)) this.watched.set(path, readVersionOf(path));
+    return path;
+  }
+
+  /** Names an override by its path, or by its line in a CSV file. */
+  nameOverride(policy: string, index: number): string {
+    const rows = this.rows.get(policy);
+    const line = rows?.lines[index - rows.start];
+    return line ? `the row at ${rows!.file}:${line}` : `policies.${policy}.overrides[${index}]`;
   }
 
   /** Whether the file or a variable sets a value at this path, be it valid or not. */

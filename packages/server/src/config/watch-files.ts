@@ -1,6 +1,7 @@
 // Watches files by polling. Events of the file system miss a swapped link, as in a ConfigMap of Kubernetes, and changes
 // on network mounts.
 
+import { type BigIntStats, statSync } from "node:fs";
 import { stat } from "node:fs/promises";
 import type { Timers } from "../base/timers.ts";
 
@@ -8,30 +9,35 @@ export const POLL_FILES_MS = 250;
 /** Files that have stayed the same for this long count as complete. */
 export const SETTLE_MS = 5_000;
 
+/** The version of each file just before it was read, by its full path. "" stands for an unknown version. */
+export type Versions = Map<string, string>;
+
 /**
- * Calls `changed` when the files have changed and then stayed the same for one poll, so that a writer can finish. Also
- * calls it once at the start: the files may have changed since the caller read them.
- * @param paths the caller may change this list later.
- * @param settled is called after `changed`, if the files then stay the same for SETTLE_MS.
+ * Calls `changed` when the files differ from `known`, and have stayed the same for one poll, so that a writer can finish.
+ * @param known is updated before each call. The caller may also change it.
+ * @param settled is called when the files have stayed the same for SETTLE_MS.
  * @returns a function that ends the watch.
  */
 export function watchFiles(
-  paths: readonly string[],
+  known: Versions,
   timers: Pick<Timers, "every">,
   changed: () => void,
   settled?: () => void,
 ): () => void {
   let seen: string | undefined;
-  let reported: string | undefined;
   let isPolling = false;
   let unchangedPolls = 0;
   return timers.every(POLL_FILES_MS, async () => {
     if (isPolling) return;
     isPolling = true;
-    const version = (await Promise.all(paths.map(versionOf))).join();
+    const paths = [...known.keys()];
+    const versions = await Promise.all(
+      paths.map((path) => stat(path, { bigint: true }).then(versionOf, () => MISSING)),
+    );
     isPolling = false;
-    if (version === seen && version !== reported) {
-      reported = version;
+    const version = versions.join();
+    if (version === seen && version !== paths.map((path) => known.get(path)).join()) {
+      for (const [index, path] of paths.entries()) known.set(path, versions[index]!);
       changed();
     }
     unchangedPolls = version === seen ? unchangedPolls + 1 : 0;
@@ -40,9 +46,16 @@ export function watchFiles(
   });
 }
 
-function versionOf(path: string): Promise<string> {
-  return stat(path, { bigint: true }).then(
-    ({ ino, size, ctimeNs }) => `${ino} ${size} ${ctimeNs}`,
-    () => "missing",
-  );
+const MISSING = "missing";
+
+export function readVersionOf(path: string): string {
+  try {
+    return versionOf(statSync(path, { bigint: true }));
+  } catch {
+    return MISSING;
+  }
+}
+
+function versionOf({ ino, size, ctimeNs }: BigIntStats): string {
+  return `${ino} ${size} ${ctimeNs}`;
 }

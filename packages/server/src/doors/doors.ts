@@ -71,7 +71,7 @@ const policiesFitDoors: Feature<DoorSettings> = {
       for (const [index, { key }] of (options.overrides ?? []).entries()) {
         const misfit = findMisfit(keyForms.get(name), key, true);
         if (misfit)
-          loading.unused.push(`policies.${name}.overrides[${index}] has no effect on ${misfit}`);
+          loading.unused.push(`${loading.nameOverride(name, index)} has no effect on ${misfit}`);
       }
     }
   },

@@ -7,13 +7,15 @@ import {
   LIMIT_EXAMPLE,
   named,
   optional,
-  policy,
+  policyEntries,
   policyName,
+  policyWith,
   type SectionOf,
   text,
 } from "tidegate-schema";
 import { toMs } from "../base/dates.ts";
 import { systemTimers } from "../base/timers.ts";
+import { fileName } from "../config/file-name.ts";
 import type { Feature, Loading } from "../config/loading.ts";
 import type { SettingPath } from "../config/settings.ts";
 import {
@@ -30,8 +32,16 @@ const MAX_NAMES = 12;
 /** A setting that names a policy. `requirePolicy` checks that it exists. */
 export const policyReference = text("a policy's name");
 
+/** The entries of a policy in the file. The load replaces `overridesFile` by its rows. */
+export const filePolicyEntries = {
+  ...policyEntries,
+  overridesFile: optional(fileName("the name of a CSV file"), {
+    description: "[a CSV file](#many-customers) that gives keys their plans, beside `overrides`",
+  }),
+};
+
 const schema = {
-  policies: optional(named(policyName, policy, EXAMPLE), {
+  policies: optional(named(policyName, policyWith(filePolicyEntries), EXAMPLE), {
     default: {},
     reloads: true,
     description: "at least one [policy](#policies), by name",
@@ -78,6 +88,16 @@ export function allLimitsOf({ limits, plans = {}, overrides = [] }: PolicyOption
 
 export const policyFeature = {
   schema,
+  async complete(settings, loading) {
+    const policies = { ...settings.policies };
+    for (const [name, one] of Object.entries(policies)) {
+      const { overridesFile, ...options } = one as PolicyOptions & { overridesFile?: string };
+      if (overridesFile === undefined) continue;
+      const { withRowsOf } = await import("./overrides-files.ts");
+      policies[name] = { ...options, overrides: withRowsOf(overridesFile, name, options, loading) };
+    }
+    return { policies };
+  },
   check(settings, loading) {
     const all = Object.entries(settings.policies);
     if (all.length === 0 && !loading.isSet("envoy.files")) {
@@ -127,7 +147,7 @@ function warnAboutPolicy(
   for (const [index, { until }] of (options.overrides ?? []).entries()) {
     if (until !== undefined && toMs(until) <= nowMs)
       loading.unused.push(
-        `policies.${name}.overrides[${index}] has no effect, because it ended at ${until}`,
+        `${loading.nameOverride(name, index)} has no effect, because it ended at ${until}`,
       );
   }
   warnAboutWindows(`policies.${name}.limits`, options.limits, loading);

@@ -50,18 +50,28 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     "1:1: << is a merge key, which YAML 1.2 does not have: write the keys out",
   ],
   ["alias to nothing", `${POLICIES}host: *h\n`, "2:7: *h refers to nothing: no &h is before it"],
+  [
+    "a list as a key",
+    `${POLICIES}[a]: 1\n`,
+    "2:1: a key must be a text, and not a map, a list or an alias",
+  ],
   // Syntax.
   ["tab", `policies:\n\tapi: 1\n`, "2:1: YAML is not indented with tabs: use spaces"],
   [
     "open bracket",
     "policies: [1, 2\nstore: memory\n",
-    "2:1: not valid YAML: Flow sequence in block collection must be sufficiently indented and end with a ]",
+    "2:1: not valid YAML: close the bracket or quote before this line, or indent the line",
   ],
-  ["open quote", "store: 'memory\n", "2:1: not valid YAML: Missing closing 'quote"],
+  [
+    "open quote",
+    "store: 'memory\n",
+    "2:1: not valid YAML: close the bracket or quote before this line, or indent the line",
+  ],
   [
     "reserved character",
     "store: @x\n",
-    "1:8: not valid YAML: Plain value cannot start with reserved character @",
+    "1:8: not valid YAML: bad indentation of a mapping entry: " +
+      'check the spaces, and quote a text that has ": " or starts with @',
   ],
   [
     "two documents",
@@ -73,15 +83,11 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     `%YAML 1.1\n---\n${POLICIES}`,
     "1:1: the file must be YAML 1.2, got %YAML 1.1: leave the line out",
   ],
-  [
-    "tag",
-    `${POLICIES}host: !x a\n`,
-    "2:7: tags such as ! and !! are not supported: Unresolved tag: !x",
-  ],
+  ["tag", `${POLICIES}host: !x a\n`, "2:7: tags such as ! and !! are not supported: !x"],
   [
     "binary",
     `${POLICIES}host: !!binary aGk=\n`,
-    "2:7: tags such as ! and !! are not supported: Unresolved tag: tag:yaml.org,2002:binary",
+    "2:7: tags such as ! and !! are not supported: !!binary",
   ],
   [
     "CRLF keeps columns",

@@ -67,7 +67,7 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
     policy(`{ priority: 1, limits: [${LIMIT}] }`),
     '1:20: unknown key "priority" of policies.api; known are limits, plans, coordination, nearLimit, shadow, ' +
       "blockFor, idTtl, overrides, deadline, onStoreFailure, syncInterval, leaseFraction, maxOvershoot, partition, " +
-      "regions, candidate",
+      "regions, candidate, overridesFile",
   ],
   [
     "limits misspelt",

@@ -1,9 +1,12 @@
 // Files that are no text, or that would exhaust the memory of a naive parser.
 
 import assert from "node:assert/strict";
+import { truncateSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
 import { onlyLong } from "../../../../test/support/size.ts";
-import { problemsOf } from "./support.ts";
+import { loadConfiguration } from "../../src/configuration.ts";
+import { inDirectory, POLICIES, problemsOf, refused } from "./support.ts";
 
 test("reports the position of bytes that are not UTF-8", async () => {
   const bytes = Buffer.concat([
@@ -22,10 +25,18 @@ test("recognizes UTF-16", async () => {
   ]);
 });
 
-test("rejects a file that is too large without parsing it", async () => {
-  assert.deepEqual(await problemsOf(new Uint8Array(1_048_577)), [
-    "f.yaml:1:1: the file must have 1048576 bytes at most, got 1048577",
-  ]);
+test("rejects files that are too large without parsing them", async () => {
+  const files = { "a.yaml": POLICIES.replace("limits", "overridesFile: large, limits"), large: "" };
+  await inDirectory(files, async (directory) => {
+    truncateSync(join(directory, "large"), 2 ** 28 + 1);
+    const problemsIn = async (file: string) =>
+      refused(await loadConfiguration({ file, environment: {}, directory })).join();
+    assert.equal(
+      await problemsIn("large"),
+      "large:1:1: the file must have 268435456 bytes at most, got 268435457",
+    );
+    assert.match(await problemsIn("a.yaml"), /overridesFile .* it has more than 268435456 bytes$/);
+  });
 });
 
 test("rejects very deep nesting", async () => {
@@ -56,7 +67,7 @@ test("a hundred thousand keys are rejected quickly", { skip: onlyLong }, async (
   assert.equal((await problemsOf(text)).length, 100_001);
 });
 
-/** As many overrides as fit into a file, each as `write` writes it. */
+/** Ten thousand overrides, each as `write` writes it. */
 const manyOverrides = (write: (index: number) => string) => {
   const lines = Array.from({ length: 10_000 }, (_, index) => `      - ${write(index)}\n`);
   const limits = "    limits:\n      - &l { algorithm: fixed-window, limit: 1, window: 1s }\n";

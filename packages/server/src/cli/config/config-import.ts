@@ -1,5 +1,6 @@
 // `tidegate config import PATH…`: prints files of envoyproxy/ratelimit as a tidegate.yaml with the same meaning.
 
+import { resolve } from "node:path";
 import { Document, isScalar, visit } from "yaml";
 import { readRatelimitFiles } from "../../doors/envoy/ratelimit/ratelimit-files.ts";
 import { defineWithOverrides } from "../../node/control/definitions.ts";
@@ -8,7 +9,9 @@ import { reportProblems, reportWarnings } from "../report-problems.ts";
 
 /** Returns 0, or 2 if the files have problems. */
 export function importConfig(paths: readonly string[], context: Context): number {
-  const { policies, domains, problems, warnings } = readRatelimitFiles(paths, context.directory);
+  const { policies, domains, problems, warnings } = readRatelimitFiles(paths, (name) =>
+    resolve(context.directory, name),
+  );
   if (problems.length > 0) {
     reportProblems({ problems, warnings }, context);
     return EXIT.unusable;

@@ -1,29 +1,38 @@
-// Loads the configuration again whenever one of its files changes.
+// Loads the configuration again whenever one of its files changes. A worker thread does that, so no request waits.
 
-import { resolve } from "node:path";
+import { once } from "node:events";
+import { extname } from "node:path";
+import { MessageChannel, Worker } from "node:worker_threads";
 import { messageOf } from "tidegate/validation";
-import type { Timers } from "../../base/timers.ts";
-import { DEFAULT_FILE, type LoadOptions } from "../../config/find-file.ts";
+import { receivePieces } from "../../base/pieces.ts";
+import { createQueue } from "../../base/queue.ts";
+import { inSlices, systemTimers, type Timers } from "../../base/timers.ts";
+import type { LoadOptions } from "../../config/find-file.ts";
 import { watchFiles } from "../../config/watch-files.ts";
-import { loadConfiguration } from "../../configuration.ts";
+import type { LoadedConfiguration } from "../../configuration.ts";
 import type { Reloaded } from "../../configuration-reload.ts";
 import { withChangesFile } from "../../node/control/changes-settings.ts";
 
 /**
  * Starts to watch. `reload` also loads a file that has not changed, and takes it as complete.
- * @param options `file` is undefined if there is none yet.
+ * @param options `file` is undefined if there is none yet. `versions` are those of the first load.
  */
 export function followFile(
-  options: LoadOptions,
+  { versions, ...options }: LoadOptions & Pick<LoadedConfiguration, "versions">,
   timers: Timers,
-  apply: (loaded: Reloaded) => void,
+  apply: (loaded: Reloaded) => unknown,
 ): { readonly reload: () => void; readonly stop: () => void } {
   let { file } = options;
-  const watched = [resolve(options.directory, file ?? DEFAULT_FILE)];
-  let last: Promise<Reloaded> = Promise.resolve({ problems: [] });
+  const watched = new Map(versions);
+  const queue = createQueue();
+  /** The last load, while it may be half written. */
+  let unsettled: Reloaded | undefined;
+  /** Changes during a load cause only one more. */
+  let waiting: { isFresh: boolean } | undefined;
   async function load(isFresh: boolean): Promise<Reloaded> {
-    const loaded = await loadConfiguration({ ...options, file });
-    watched.splice(1, watched.length, ...loaded.paths);
+    const loaded = await loadInWorker({ ...options, file });
+    watched.clear();
+    for (const [path, version] of loaded.versions) watched.set(path, version);
     if ("problems" in loaded) return loaded;
     // The first file replaces the example policies at once.
     const mayBeCut = isFresh && file !== undefined;
@@ -31,14 +40,43 @@ export function followFile(
     file = loaded.file;
     return { ...loaded, configuration: withChangesFile(loaded.configuration, options), mayBeCut };
   }
-  const failed = (error: unknown) => ({ problems: [{ message: messageOf(error) }] });
-  const reload = (isFresh: boolean) => {
-    last = last.then(() => load(isFresh)).catch(failed);
-    last.then(apply);
-  };
-  const settled = () => last.then((loaded) => apply({ ...loaded, mayBeCut: false }));
+  const failed = (error: unknown): Reloaded => ({ problems: [{ message: messageOf(error) }] });
+  function reload(isFresh: boolean): void {
+    if (waiting === undefined)
+      queue(async () => {
+        const { isFresh } = waiting!;
+        [waiting, unsettled] = [undefined, undefined];
+        const loaded = await load(isFresh).catch(failed);
+        if (loaded.mayBeCut) unsettled = loaded;
+        await apply(loaded);
+      });
+    waiting = { isFresh };
+  }
+  const settled = () =>
+    queue(async () => {
+      if (unsettled && !waiting) await apply({ ...unsettled, mayBeCut: false });
+    });
   return {
     reload: () => reload(false),
     stop: watchFiles(watched, timers, () => reload(true), settled),
   };
+}
+
+async function loadInWorker(options: LoadOptions): Promise<LoadedConfiguration> {
+  const extension = extname(import.meta.url);
+  const { port1, port2: port } = new MessageChannel();
+  const worker = new Worker(new URL(`./load-worker${extension}`, import.meta.url), {
+    workerData: { options: { ...options, environment: { ...options.environment } }, port },
+    transferList: [port],
+    execArgv: extension === ".ts" ? ["--conditions=@tidegate/source"] : [],
+    // With the default, the garbage of a large file takes 100 MB more.
+    resourceLimits: { maxYoungGenerationSizeMb: 8 },
+  });
+  try {
+    // Its memory is free before this thread needs more.
+    await once(worker, "exit");
+    return (await inSlices(receivePieces(port1), systemTimers)) as LoadedConfiguration;
+  } finally {
+    port1.close();
+  }
 }

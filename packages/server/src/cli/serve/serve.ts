@@ -56,7 +56,7 @@ export async function serve(
     else log.error({ reason }, "cannot start");
     return EXIT.failed;
   }
-  follower = followFile(source, systemTimers, service.reload);
+  follower = followFile({ ...source, versions: loaded.versions }, systemTimers, service.reload);
   if (banner || stdout.isTTY === true) await showBanner(service, loaded, context);
   await stopped;
   follower.stop();

@@ -40,11 +40,10 @@ export async function importFiles(
   const { files, fileDefaults, domains = {}, ...others } = envoy ?? {};
   if (files === undefined) return {};
   const { readRatelimitFiles } = await import("./ratelimit/ratelimit-files.ts");
-  const imported = readRatelimitFiles(files, loading.sources.directory);
+  const imported = readRatelimitFiles(files, (name) => loading.watch(name));
   const place = loading.sources.file?.placeOf(["envoy", "files"]);
   for (const problem of imported.problems) loading.problems.push({ place, ...problem });
   for (const warning of imported.warnings) loading.warnings.push(warning);
-  loading.watched = imported.paths;
   for (const name of Object.keys(domains).filter((one) => imported.domains.has(one)))
     loading.report(["envoy", "domains", name], {
       wrong: "is also in envoy.files: keep one of them",

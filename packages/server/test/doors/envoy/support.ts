@@ -38,8 +38,9 @@ export function writeFiles(context: TestContext, files: Record<string, string>):
 }
 
 export async function serveFiles(context: TestContext, files: Record<string, string>) {
-  const source = { directory: writeFiles(context, files), environment: {} };
-  const loaded = await loadConfiguration(source);
+  const options = { directory: writeFiles(context, files), environment: {} };
+  const loaded = await loadConfiguration(options);
+  const source = { ...options, versions: loaded.versions };
   if ("problems" in loaded) assert.fail(loaded.problems.map(formatProblem).join("\n"));
   const anyPorts = {
     ports: { http: 0, grpc: 0, admin: 0 },

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { hashToken } from "../../../src/access/token.ts";
+import { inSlices, systemTimers } from "../../../src/base/timers.ts";
 import { followFile } from "../../../src/cli/serve/follow-file.ts";
 import { POLL_FILES_MS } from "../../../src/config/watch-files.ts";
 import type { Configuration } from "../../../src/configuration.ts";
@@ -52,6 +53,9 @@ envoy:
     - { domain: edge, policy: login }
 `;
 
+const refusalsOf = (...all: Parameters<typeof findRefusals>) =>
+  inSlices(findRefusals(...all), systemTimers);
+
 async function serve(context: TestContext, text: string) {
   const started = await serveFiles(context, { "tidegate.yaml": text });
   const { service } = started;
@@ -73,7 +77,7 @@ test("a file that is cut after any line does not apply at once", async () => {
       const cut = await load(whole.slice(0, count).join("\n"));
       if ("problems" in cut) continue;
       valid += 1;
-      assert.notDeepEqual(findRefusals(applied, cut.configuration, true), [], whole[count]);
+      assert.notDeepEqual(await refusalsOf(applied, cut.configuration, true), [], whole[count]);
     }
     assert.ok(valid > 10);
   }
@@ -84,7 +88,7 @@ test("other numbers, another algorithm and more rules apply at once", async () =
     .replace("token-bucket, capacity: 9, refill: 9/s", "token-bucket, capacity: 5, refill: 5/s")
     .replace("fixed-window, limit: 9, window: 1h", "token-bucket, capacity: 9, refill: 1/h");
   const [before, after] = [accepted(await load(RULES)), accepted(await load(next + ACCESS))];
-  assert.deepEqual(findRefusals(before, after, true), []);
+  assert.deepEqual(await refusalsOf(before, after, true), []);
 });
 
 test("a reload never removes access, also if an earlier reload has added it", async (context) => {
@@ -99,14 +103,14 @@ test("TIDEGATE_ADMIN_TOKEN does not hide that access is missing", async () => {
   const environment = { TIDEGATE_ADMIN_TOKEN: "0123456789abcdef" };
   const open = accepted(await load(RULES, environment));
   const closed = accepted(await load(RULES + ACCESS, environment));
-  assert.match(findRefusals(closed, open).join(), /^access is missing/);
-  assert.deepEqual(findRefusals(open, open), []);
+  assert.match((await refusalsOf(closed, open)).join(), /^access is missing/);
+  assert.deepEqual(await refusalsOf(open, open), []);
 });
 
 test("a reload never removes TLS", async () => {
   const plain = accepted(await load(POLICIES));
   const secure: Configuration = { ...plain, tls: { ...plain.tls, cert: "a", key: "b" } };
-  assert.match(findRefusals(secure, plain).join(), /^tls is missing/);
+  assert.match((await refusalsOf(secure, plain)).join(), /^tls is missing/);
 });
 
 for (const end of ["the file has settled", "SIGHUP"]) {

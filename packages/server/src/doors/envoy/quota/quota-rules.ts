@@ -1,7 +1,7 @@
 // The rules of `envoy.quotas`, which give Envoy's buckets a policy and a key.
 
 import type { Limit, PolicyOptions } from "tidegate";
-import { createPolicy, writtenLimits } from "tidegate/validation";
+import { createPolicy, effectText, writtenLimits } from "tidegate/validation";
 import { sayNumber } from "../../../base/words.ts";
 import type { LimiterSettings } from "../../../node/policy-settings.ts";
 import type { EnvoySettings, QuotaRule } from "../envoy-settings.ts";
@@ -55,7 +55,8 @@ export function isTokenBucket(
   name: string,
   { limits, plans, overrides = [] }: PolicyOptions,
 ): boolean {
-  const others = overrides.map((one) =>
+  const different = new Map(overrides.map((one) => [effectText(one), one]));
+  const others = Array.from(different.values(), (one) =>
     writtenLimits(name, (one.plan && plans?.[one.plan]) || limits, one),
   );
   return [limits, ...others].every((list) => {

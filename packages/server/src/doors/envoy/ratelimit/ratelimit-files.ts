@@ -1,7 +1,7 @@
 // Finds the configuration files of envoyproxy/ratelimit, and converts them to policies and domains.
 
 import { readdirSync, readFileSync, statSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { join } from "node:path";
 import type { PolicyOptions } from "tidegate";
 import { messageOf, show } from "tidegate/validation";
 import type { FileProblem } from "tidegate-schema";
@@ -13,19 +13,18 @@ export interface RatelimitFiles {
   readonly domains: ReadonlyMap<string, Domain>;
   readonly problems: readonly FileProblem[];
   readonly warnings: readonly string[];
-  /** Full paths of the files and their folders, to watch them. */
-  readonly paths: readonly string[];
 }
 
-/** Reads files, and all files below folders that are not hidden. `names` are relative to `directory`. */
-export function readRatelimitFiles(names: readonly string[], directory: string): RatelimitFiles {
+/** Reads files, and all files below folders that are not hidden. `resolve` returns the full path of a name. */
+export function readRatelimitFiles(
+  names: readonly string[],
+  resolve: (name: string) => string,
+): RatelimitFiles {
   const imported = new RatelimitImport();
   const problems: FileProblem[] = [];
-  const paths: string[] = [];
   const skipped: string[] = [];
   const list = (name: string, isNamed: boolean): string[] => {
-    const path = resolve(directory, name);
-    paths.push(path);
+    const path = resolve(name);
     const stats = statSync(path);
     if (!stats.isDirectory()) {
       // envoyproxy/ratelimit reads every file, whatever its name.
@@ -44,7 +43,7 @@ export function readRatelimitFiles(names: readonly string[], directory: string):
       if (found.length === 0)
         problems.push({ message: `the folder ${show(name)} has no file with a domain` });
       for (const one of found) {
-        const bytes = readFileSync(resolve(directory, one));
+        const bytes = readFileSync(resolve(one));
         for (const problem of imported.add(one, bytes)) problems.push(problem);
       }
     } catch (error) {
@@ -52,5 +51,5 @@ export function readRatelimitFiles(names: readonly string[], directory: string):
     }
   }
   const { warnings, ...read } = imported.finish();
-  return { ...read, warnings: [...warnings, ...skipped], problems, paths };
+  return { ...read, warnings: [...warnings, ...skipped], problems };
 }

@@ -42,7 +42,12 @@ export class RatelimitImport {
 
   /** Adds a file, and returns its problems. Files with the same domain are merged. */
   add(name: string, bytes: Uint8Array): FileProblem[] {
-    const options = { least: "`domain`", maxValues: 500_000, isLenient: () => true };
+    const options = {
+      least: "`domain`",
+      maxBytes: 8 * 2 ** 20,
+      maxValues: 500_000,
+      isLenient: () => true,
+    };
     const file = new YamlFile(name, bytes, options);
     if (file.data === undefined) return file.problems;
     const { value, problems } = parse(ratelimitFile, file.data);

@@ -1,0 +1,115 @@
+// `overridesFile`: its rows, its problems, and the files that the export writes.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import fc from "fast-check";
+import { CSV_HEADER, fitsCsv, readCsvRows, writeCsvRows } from "../../src/config/overrides-csv.ts";
+import { loadConfiguration } from "../../src/configuration.ts";
+import { accepted, inDirectory, refused } from "./support.ts";
+
+const YAML = `policies:
+  api:
+    limits: &l [{ algorithm: fixed-window, limit: 1, window: 1s }]
+    plans: { pro: *l, pro-plus: *l }
+    overridesFile: c.csv
+    overrides: [{ key: "2001:db8::/32", blocked: true }]
+`;
+
+function load(csv: string | Uint8Array, yaml = YAML) {
+  return inDirectory({ "tidegate.yaml": yaml, "c.csv": csv }, (directory) =>
+    loadConfiguration({ environment: {}, directory }),
+  );
+}
+
+const UNTIL = "2099-01-31T12:00:00+01:00";
+
+for (const [writer, csv] of Object.entries({
+  "a program": `key,plan,until\n007,pro,\n"a,""b""",pro-plus,${UNTIL}`,
+  "a spreadsheet": `\ufeffKey;Plan;Until\r\n007;pro;\r\n"a,""b""";pro-plus;${UNTIL}\r\n;;\r\n\r\n`,
+  "a database": `"plan","until","key"\n"pro",,"007"\n"pro-plus","2099-01-31 12:00:00+01","a,""b"""\n`,
+})) {
+  test(`the rows that ${writer} writes follow the overrides of the policy`, async () => {
+    const { overrides, ...others } = accepted(await load(csv)).policies.api!;
+    assert.deepEqual(overrides, [
+      { key: "2001:db8::/32", blocked: true },
+      { key: "007", plan: "pro" },
+      { key: 'a,"b"', plan: "pro-plus", until: UNTIL },
+    ]);
+    assert.deepEqual(Object.keys(others), ["limits", "plans"]);
+  });
+}
+
+const H = CSV_HEADER;
+
+for (const [name, csv, expected] of [
+  ["an empty file", "", /^c.csv:1:1: the first line must name .* the file is empty$/],
+  ["no header", "a,pro,\n", /^c.csv:1:1: the first line must name .*, got "a,pro,"$/],
+  ["an unknown column", "key,plan,untill\n", /^c.csv:1:1: the first line must name/],
+  ["a short row", `${H}a,pro,\nb,pr`, /^c.csv:3:1: the row must have 3 fields .*, got 2$/],
+  ["an open quote", `${H}\n"a,pro,\nb,pro,\n`, /^c.csv:3:1: not valid CSV: put quotes/],
+  ["Latin-1", Buffer.from(`${H}\u00fc,pro,\n`, "latin1"), /^c.csv:2:1: the file must be in UTF-8/],
+  ["an unknown plan", `${H}"a\r\nb",pro,\r\nc,pr0,`, /^c.csv:4:1: plan must be .*"pr0".*mean.*pro/],
+  ["an empty key", `${H},pro,`, /^c.csv:2:1: key must be a key or pattern/],
+  ["a day without a time", `${H}a,pro,2099-01-01`, /^c.csv:2:1: until must be a time with its/],
+  [
+    "a repeated key",
+    `${H}a,pro,\na,pro,`,
+    /^c.csv:3:1: key "a" is .* first as the row at c.csv:2$/,
+  ],
+  ["a key of the YAML", `${H}2001:DB8::/32,pro,`, /^c.csv:2:1: .* policies.api.overrides\[0\]$/],
+] as const) {
+  test(`reports ${name} with its line`, async () => {
+    const problems = refused(await load(csv));
+    assert.equal(problems.length, 1, problems.join("\n"));
+    assert.match(problems[0]!, expected);
+  });
+}
+
+test("a missing file is reported at its setting, and is watched", async () => {
+  const loaded = await load(H, YAML.replace("c.csv", "d.csv"));
+  assert.match(refused(loaded).join(), /^tidegate.yaml:5:20: .*overridesFile .*no such file$/);
+  assert.match(loaded.versions.join(), /d\.csv,missing$/);
+});
+
+test("only the first hundred problems are listed", async () => {
+  const problems = refused(await load(H + "a,gold,\n".repeat(150)));
+  assert.equal(problems.length, 101);
+  assert.equal(problems[0], "c.csv has 150 problems; the first 100 are listed");
+});
+
+test("warnings name the line of a row", async () => {
+  const gate = "gates: { web: { policy: api, key: address } }";
+  const { warnings } = await load(`${H}192.0.2.1,pro,2020-01-01T00:00:00Z\nann,pro,`, YAML + gate);
+  assert.match(warnings.join("\n"), /^the row at c.csv:2 has no effect, because it ended/m);
+  assert.match(warnings.join("\n"), /^the row at c.csv:3 has no effect on gates.web/m);
+});
+
+test("rows that are written page by page are read back, whatever their keys are", () => {
+  const unit = fc.constantFrom(...'a ,;\t"\r\n\0\ufeff\ufffd#=\u{1f600}');
+  const key = fc.oneof(
+    fc.string({ unit, minLength: 1 }),
+    fc.string({ unit: "binary", minLength: 1 }),
+  );
+  const row = fc.record(
+    { key, plan: fc.constant("pro"), until: fc.constant(UNTIL) },
+    { requiredKeys: ["key", "plan"], noNullPrototype: true },
+  );
+  fc.assert(
+    fc.property(fc.array(fc.array(row)), (pages) => {
+      const rows: object[] = [];
+      const bytes = Buffer.from(H + pages.map(writeCsvRows).join(""));
+      assert.equal(
+        readCsvRows(bytes, (one) => rows.push(one)),
+        undefined,
+      );
+      assert.deepEqual(rows, pages.flat());
+    }),
+  );
+});
+
+test("only a plan for a key that UTF-8 can encode fits into a row", () => {
+  assert.ok(fitsCsv({ key: "a", plan: "pro", until: 1 }));
+  assert.ok(!fitsCsv({ key: "\ud800", plan: "pro" }));
+  assert.ok(!fitsCsv({ key: "a", plan: "pro", limits: [] }));
+  assert.ok(!fitsCsv({ key: "a", blocked: true }));
+});
