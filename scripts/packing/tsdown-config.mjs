@@ -43,7 +43,12 @@ const commonJs = {
 };
 
 /** The service finds its files relative to its modules, so each module stays a file in its place. */
-const service = { ...common, entry: [...sources, "./src/cli/main.ts"], unbundle: true, dts: false };
+const service = {
+  ...common,
+  entry: [...sources, "./src/cli/main.ts", "./src/cli/serve/load-worker.ts"],
+  unbundle: true,
+  dts: false,
+};
 
 /** Its types need only one file. */
 const serviceTypes = { ...common, dts: { dtsOnly: true } };

@@ -33,10 +33,10 @@ export interface YamlOptions {
 }
 
 /** The index of a value's first event. A tree of objects would double the memory for a large file. */
-type Node = number;
+type NodeId = number;
 
 /** The key and the value of an entry. The item of a list is its own key. */
-type Nodes = { readonly key: Node; readonly value: Node };
+type Nodes = { readonly key: NodeId; readonly value: NodeId };
 
 /** A parsed file: YAML 1.2 in UTF-8, with one document. */
 export class YamlFile {
@@ -51,12 +51,12 @@ export class YamlFile {
   /** For each node, the event after it and its content. */
   #next = new Int32Array();
   #lineStarts: number[] | undefined;
-  readonly #targets = new Map<Node, Node>();
+  readonly #targets = new Map<NodeId, NodeId>();
   /** The entries of lenient maps, and of the maps and lists on the way to a problem. */
-  readonly #entries = new Map<Node, ReadonlyMap<string | number, Nodes>>();
+  readonly #entries = new Map<NodeId, ReadonlyMap<string | number, Nodes>>();
   /** The data of each anchor, by its depth and mode, with the number of its keys and values. */
   readonly #anchored = new Map<string, { readonly data: unknown; readonly count: number }>();
-  #root: Node | undefined;
+  #root: NodeId | undefined;
   #valuesLeft: number;
 
   /** @param name of the file, for its places. */
@@ -104,7 +104,7 @@ export class YamlFile {
     );
   }
 
-  #parse(): Node | undefined {
+  #parse(): NodeId | undefined {
     try {
       this.#events = parseEvents(this.#text, {});
     } catch (error) {
@@ -132,8 +132,8 @@ export class YamlFile {
   /** Finds the end of each node and the target of each alias, and reports tags. */
   #link(): void {
     this.#next = Int32Array.from(this.#events, (_, node) => node + 1);
-    const open: Node[] = [];
-    const anchors = new Map<string, Node>();
+    const open: NodeId[] = [];
+    const anchors = new Map<string, NodeId>();
     for (const [node, event] of this.#events.entries()) {
       if (event.type === EVENT_ID.POP) this.#next[open.pop()!] = node + 1;
       else if (event.type !== EVENT_ID.SCALAR && event.type !== EVENT_ID.ALIAS) open.push(node);
@@ -154,7 +154,7 @@ export class YamlFile {
   }
 
   /** The aliases of an anchor share its data. So counting them takes no time, however much they stand for. */
-  #convert(node: Node, path: Path): unknown {
+  #convert(node: NodeId, path: Path): unknown {
     if (!hasAnchor(this.#events[node]!)) return this.#build(node, path);
     const id = `${node} ${path.length} ${this.#options.isLenient?.(path)}`;
     const known = this.#anchored.get(id);
@@ -165,7 +165,7 @@ export class YamlFile {
     return data;
   }
 
-  #build(node: Node, path: Path): unknown {
+  #build(node: NodeId, path: Path): unknown {
     if (!this.#spend(node, path.length)) return null;
     const { type } = this.#events[node]!;
     if (type === EVENT_ID.SCALAR) return this.#scalarOf(node);
@@ -179,7 +179,7 @@ export class YamlFile {
   }
 
   /** Returns undefined for a map or a list. */
-  #scalarOf(node: Node): string | Unquoted | null | undefined {
+  #scalarOf(node: NodeId): string | Unquoted | null | undefined {
     const event = this.#events[node]!;
     if (event.type !== EVENT_ID.SCALAR) return undefined;
     const source = getScalarValue(this.#text, event);
@@ -189,7 +189,7 @@ export class YamlFile {
   }
 
   /** Returns the entries of a map, with those that its merge key adds. */
-  #entriesOf(map: Node, path: Path): ReadonlyMap<string | number, Nodes> {
+  #entriesOf(map: NodeId, path: Path): ReadonlyMap<string | number, Nodes> {
     const own = this.#ownEntries(map, (key, name, first) => {
       if (name === undefined)
         return this.#add(key, "a key must be a text, and not a map, a list or an alias");
@@ -223,8 +223,8 @@ export class YamlFile {
 
   /** Returns the entries of a map or a list, and follows aliases. `skipped` gets keys that are repeated or no texts. */
   #ownEntries(
-    node: Node,
-    skipped?: (key: Node, name?: string, first?: Node) => void,
+    node: NodeId,
+    skipped?: (key: NodeId, name?: string, first?: NodeId) => void,
   ): Map<string | number, Nodes> {
     const own = new Map<string | number, Nodes>();
     const isMap = this.#events[node]!.type === EVENT_ID.MAPPING;
@@ -244,7 +244,7 @@ export class YamlFile {
   }
 
   /** Counts values. Returns false if the file has too many, or is too deep. */
-  #spend(node: Node, depth: number, count = 1): boolean {
+  #spend(node: NodeId, depth: number, count = 1): boolean {
     if (this.#valuesLeft < 0) return false;
     this.#valuesLeft = depth > MAX_DEPTH ? -1 : this.#valuesLeft - count;
     if (this.#valuesLeft >= 0) return true;
@@ -277,7 +277,7 @@ export class YamlFile {
     return { file: this.#name, line, column: offset - this.#lineStarts[line - 1]! + 1 };
   }
 
-  #add(node: Node, message: string): undefined {
+  #add(node: NodeId, message: string): undefined {
     this.#addAt(this.#offsetOf(node), message);
   }
 

@@ -13,7 +13,7 @@ export const SETTLE_MS = 5_000;
 export type Versions = Map<string, string>;
 
 /**
- * Calls `changed` when the files differ from `known`, and have stayed the same for one poll, so that a writer can finish.
+ * Calls `changed` when the files differ from `known`, and have stayed the same for one poll: a writer can finish.
  * @param known is updated before each call. The caller may also change it.
  * @param settled is called when the files have stayed the same for SETTLE_MS.
  * @returns a function that ends the watch.

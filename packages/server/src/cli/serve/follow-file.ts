@@ -1,7 +1,6 @@
 // Loads the configuration again whenever one of its files changes. A worker thread does that, so no request waits.
 
 import { once } from "node:events";
-import { extname } from "node:path";
 import { MessageChannel, Worker } from "node:worker_threads";
 import { messageOf } from "tidegate/validation";
 import { receivePieces } from "../../base/pieces.ts";
@@ -12,6 +11,8 @@ import { watchFiles } from "../../config/watch-files.ts";
 import type { LoadedConfiguration } from "../../configuration.ts";
 import type { Reloaded } from "../../configuration-reload.ts";
 import { withChangesFile } from "../../node/control/changes-settings.ts";
+
+const WORKER = new URL("./load-worker.ts", import.meta.url);
 
 /**
  * Starts to watch. `reload` also loads a file that has not changed, and takes it as complete.
@@ -63,12 +64,11 @@ export function followFile(
 }
 
 async function loadInWorker(options: LoadOptions): Promise<LoadedConfiguration> {
-  const extension = extname(import.meta.url);
   const { port1, port2: port } = new MessageChannel();
-  const worker = new Worker(new URL(`./load-worker${extension}`, import.meta.url), {
+  const worker = new Worker(WORKER, {
     workerData: { options: { ...options, environment: { ...options.environment } }, port },
     transferList: [port],
-    execArgv: extension === ".ts" ? ["--conditions=@tidegate/source"] : [],
+    execArgv: WORKER.pathname.endsWith(".ts") ? ["--conditions=@tidegate/source"] : [],
     // With the default, the garbage of a large file takes 100 MB more.
     resourceLimits: { maxYoungGenerationSizeMb: 8 },
   });
