@@ -10,18 +10,25 @@ const POLICIES = `policies: { api: { limits: ${LIMITS}, plans: { pro: ${LIMITS} 
 test("one of 100,000 overrides is found and removed, and no page loads them all", async (t) => {
   const node = await startNode(t, POLICIES);
   for (let from = 0; from < 100_000; from += 1_000) {
-    const set = Array.from({ length: 1_000 }, (_, index) => ({ key: `org:${from + index}`, plan: "pro" }));
-    const { status } = await fetch(`http://127.0.0.1:${node.adminPort}/admin/v1/policies/api/overrides`, {
-      method: "PATCH",
-      headers: { "content-type": "application/json" },
-      body: JSON.stringify({ set, reason: "nightly sync", author: "billing" }),
-    });
+    const set = Array.from({ length: 1_000 }, (_, index) => ({
+      key: `org:${from + index}`,
+      plan: "pro",
+    }));
+    const { status } = await fetch(
+      `http://127.0.0.1:${node.adminPort}/admin/v1/policies/api/overrides`,
+      {
+        method: "PATCH",
+        headers: { "content-type": "application/json" },
+        body: JSON.stringify({ set, reason: "nightly sync", author: "billing" }),
+      },
+    );
     assert.equal(status, 200);
   }
   const page = await openDashboard(t, node);
   const sizes: number[] = [];
   page.on("response", (response) => {
-    if (response.url().includes("/admin/v1/")) sizes.push(Number(response.headers()["content-length"]));
+    if (response.url().includes("/admin/v1/"))
+      sizes.push(Number(response.headers()["content-length"]));
   });
   await see(page, "100,000 overrides");
   await visit(page, "policy?name=api");
@@ -29,7 +36,6 @@ test("one of 100,000 overrides is found and removed, and no page loads them all"
   await see(page, "Show more (99,950 left)");
   await page.getByLabel("Filter overrides").fill("ORG:7777");
   await see(page, "org:77779");
-  await page.screenshot({ path: "/tmp/shot.png", fullPage: true }); // SHOT
   await press(page, "Remove");
   await save(page);
   await visit(page, "changes");

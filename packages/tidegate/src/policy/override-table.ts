@@ -67,15 +67,13 @@ export class OverrideTable {
   set(key: string, options: OverrideOptions | undefined): void {
     const name = canonicalKey(key);
     const before = this.#entries.get(name);
-    const shapes = this.#shapes.byText;
     // The new one first, so that an effect that stays is not compiled again.
     const entry = options && this.#hold(options);
     if (before !== undefined) {
-      const count = shapes.size;
       this.#patterns.delete(before.key);
       this.#effects.release(effectText(before.options));
       this.#shapes.release(shapeOf(before.options));
-      if (shapes.size < count) this.#option = undefined;
+      this.#noteShape(shapeOf(before.options));
     }
     if (entry === undefined) this.#entries.delete(name);
     else {
@@ -84,10 +82,16 @@ export class OverrideTable {
     }
   }
 
+  /** Call it before a shape may come, and after one may have gone. Blocks need a sample only if there is no other. */
+  #noteShape(shape: string): void {
+    const { byText } = this.#shapes;
+    if (shape === "" ? byText.size === 0 : !byText.has(shape)) this.#option = undefined;
+  }
+
   #hold(options: OverrideOptions): TableEntry {
     const { key, untilUs, kind } = readOverride([], options);
     const shape = shapeOf(options);
-    if (!this.#shapes.byText.has(shape)) this.#option = undefined;
+    this.#noteShape(shape);
     this.#shapes.hold(shape, options);
     return {
       key,

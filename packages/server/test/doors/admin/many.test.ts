@@ -19,7 +19,10 @@ const onPlan = (plan: string, keys: readonly string[]) => keys.map((key) => ({ k
 
 async function start(context: TestContext, own: object = {}, settings: object = {}) {
   const timers = createManualTimers();
-  const { policies } = await createConfiguration({ policies: { api: { ...api, ...own } }, ...settings });
+  const { policies } = await createConfiguration({
+    policies: { api: { ...api, ...own } },
+    ...settings,
+  });
   const node = await startNode(
     context,
     { policies, ...settings },
