@@ -36,6 +36,10 @@ config: |
       limits:
         - { algorithm: token-bucket, capacity: 5, refill: 5/m }
 
+# A volume with files that config names, such as overridesFile: /mnt/tidegate/customers.csv. Running pods reload them.
+# For example { persistentVolumeClaim: { claimName: customers } }, or up to 1 MiB { configMap: { name: customers } }.
+files: {}
+
 access:
   # Name of a Secret whose keys become variables: TIDEGATE_ADMIN_TOKEN, and those that config names as tokenVariable.
   tokenSecret: ""

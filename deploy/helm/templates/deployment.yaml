@@ -132,6 +132,9 @@ spec:
           volumeMounts:
             - { name: config, mountPath: /etc/tidegate, readOnly: true }
             - { name: changes, mountPath: /var/lib/tidegate }
+            {{- if .Values.files }}
+            - { name: files, mountPath: /mnt/tidegate, readOnly: true }
+            {{- end }}
             {{- if $access.tlsSecret }}
             - { name: tls, mountPath: /etc/tls, readOnly: true }
             {{- end }}
@@ -153,6 +156,10 @@ spec:
           {{- else }}
           emptyDir: { sizeLimit: 64Mi }
           {{- end }}
+        {{- with .Values.files }}
+        - name: files
+          {{- toYaml . | nindent 10 }}
+        {{- end }}
         {{- with $access.tlsSecret }}
         - name: tls
           secret: { secretName: {{ . }} }

@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { EXAMPLE_POLICIES, VARIABLES } from "../../src/configuration.ts";
-import { accepted, load, POLICIES } from "./support.ts";
+import { EXAMPLE_POLICIES, loadConfiguration, VARIABLES } from "../../src/configuration.ts";
+import { accepted, inDirectory, load, POLICIES } from "./support.ts";
 
 const documentation = readFileSync(
   new URL("../../../../docs/configuration.md", import.meta.url),
@@ -17,8 +17,12 @@ const blocks = [...documentation.matchAll(/^```yaml[^\n]*\n(.*?)^```$/gms)].map(
 
 test("every example of docs/configuration.md is valid", async () => {
   assert.ok(blocks.length >= 5, `found ${blocks.length}`);
+  const csv = /^```csv.*?\n(.*?)^```$/ms.exec(documentation)![1]!;
   for (const block of blocks) {
-    const loaded = await load(block);
+    const files = { "tidegate.yaml": block, "customers.csv": csv };
+    const loaded = await inDirectory(files, (directory) =>
+      loadConfiguration({ environment: {}, directory }),
+    );
     accepted(loaded);
     assert.deepEqual(loaded.warnings, []);
   }
