@@ -143,7 +143,7 @@ export function createDoorContext(
 ) {
   const limiter = createFakeLimiter();
   const unexpected: unknown[] = [];
-  const budget = new ConnectionBudget(systemTimers);
+  const budget = new ConnectionBudget(overrides.timers ?? systemTimers);
   context.after(budget.stop);
   const around = {
     budget,

@@ -1,4 +1,4 @@
-// Converts between milliseconds since the epoch and ISO 8601.
+// Converts between milliseconds since the epoch and texts.
 
 /** The end of the year 9999. */
 const MAX_MS = 253_402_300_799_999;
@@ -9,4 +9,13 @@ export function toIso(ms: number): string {
 
 export function toMs(time: string | number): number {
   return typeof time === "number" ? time : Date.parse(time.trim());
+}
+
+let latest = { second: 0, text: "" };
+
+/** Returns the current time for the header Date. */
+export function httpDate(): string {
+  const second = Math.floor(Date.now() / 1_000);
+  if (second !== latest.second) latest = { second, text: new Date(1_000 * second).toUTCString() };
+  return latest.text;
 }

@@ -22,11 +22,6 @@ export function createGateRoute(context: DoorContext, gateOf: GateLookup): Answe
   const observe = metrics.timer("http", "gate");
   return {
     method: "GET",
-    prepare({ headers }, response) {
-      // A proxy may announce the body of its client and never send it. The next request would be read as that body.
-      if (Number(headers["content-length"]) > 0 || headers["transfer-encoding"] !== undefined)
-        response.setHeader("Connection", "close");
-    },
     answer(request) {
       const startedMs = timers.now();
       const { headers } = request;

@@ -4,6 +4,7 @@ import type { Server as HttpListener } from "node:http";
 import { Server, type Socket } from "node:net";
 import { PROBLEM_TYPE, ProblemError, type ProblemName } from "../../base/problem.ts";
 import type { Timers } from "../../base/timers.ts";
+import { KEEP_ALIVE_MS } from "../../net/http/lane.ts";
 import type { Router } from "../../net/http/router.ts";
 import { createWebServer, MAX_HEADER_BYTES } from "../../net/http/web-server.ts";
 import type { PortSettings } from "../../net/listen-error.ts";
@@ -12,7 +13,6 @@ import { listenOnSocket } from "../../net/unix-socket.ts";
 import type { DoorContext, OpenDoor } from "../door.ts";
 import { createHttpRouter } from "./routes.ts";
 
-const KEEP_ALIVE_TIMEOUT_MS = 72_000;
 /** While the service stops, connections stay open this long for requests that are already on their way. */
 const LEAVE_MS = 200;
 
@@ -53,7 +53,7 @@ export function createServer(
   const { readiness, timers } = context;
   const lane = answer && { answer, readiness, timers };
   const server = createWebServer(context, listener, {
-    keepAliveTimeout: KEEP_ALIVE_TIMEOUT_MS,
+    keepAliveTimeout: KEEP_ALIVE_MS,
     lane,
   });
   server.on("clientError", answerClientError);

@@ -10,17 +10,17 @@ const JSON_TYPE = "application/json; charset=utf-8";
 export const NO_STORE = { "Cache-Control": "no-store" };
 const CHALLENGE = { "WWW-Authenticate": 'Bearer realm="tidegate"' };
 
-export interface HttpAnswer<Body = string> {
+export interface HttpAnswer {
   readonly status: number;
   /** By default JSON. */
-  readonly body: Body;
+  readonly body: string;
   readonly headers?: RateLimitHeaders | Readonly<Record<string, string>> | undefined;
   /** The result of the limiter, for the span. */
   readonly result?: unknown;
 }
 
 /** Returns the header fields. While the service drains, they close the connection, so that the client moves on. */
-export function fieldsOf({ body, headers }: HttpAnswer<string | Buffer>, draining: boolean) {
+export function fieldsOf(body: string | Buffer, headers: HttpAnswer["headers"], draining: boolean) {
   const fields: Record<string, string | number> = {
     "Content-Type": JSON_TYPE,
     "Content-Length": Buffer.byteLength(body),
@@ -37,7 +37,7 @@ export function sendBody(
   body: string | Buffer,
   headers?: HttpAnswer["headers"],
 ): void {
-  response.writeHead(status, fieldsOf({ status, body, headers }, readiness.draining));
+  response.writeHead(status, fieldsOf(body, headers, readiness.draining));
   response.end(body);
 }
 

@@ -4,7 +4,6 @@ import type { IncomingMessage, RequestListener, ServerResponse } from "node:http
 import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
 import { ProblemError } from "../../base/problem.ts";
 import { type HttpAnswer, orProblem, problemAnswer, sendBody } from "./answer.ts";
-import type { LaneOptions } from "./lane.ts";
 import type { PlainRequest } from "./plain-request.ts";
 
 /** If it throws or rejects, the caller gets the error as a problem. */
@@ -14,8 +13,6 @@ export type HttpHandler = (request: IncomingMessage, response: ServerResponse) =
 export interface AnsweringRoute {
   readonly method: "GET" | "POST";
   answer(request: PlainRequest | IncomingMessage): NowOrLater<HttpAnswer>;
-  /** Runs first, for a request that came through node:http. */
-  readonly prepare?: (request: IncomingMessage, response: ServerResponse) => void;
 }
 
 /** Routes by path. A path that ends with "*" is a prefix. */
@@ -23,7 +20,8 @@ export type HttpRoutes = Record<string, HttpHandler | AnsweringRoute>;
 
 export interface Router {
   readonly listener: RequestListener;
-  readonly answer: LaneOptions["answer"];
+  /** For the lane. Returns undefined, and does nothing, if no AnsweringRoute fits. Never throws or rejects. */
+  readonly answer: (request: PlainRequest) => NowOrLater<HttpAnswer> | undefined;
 }
 
 const METHODS = { GET: ["GET", "HEAD"], POST: ["POST"] };
@@ -40,11 +38,9 @@ export function createRouter(
   { readiness, unexpected }: RouterOptions,
 ): Router {
   const exact = new Map(Object.entries(routes));
-  const prefixes = [...exact].flatMap(([path, route]) =>
-    path.endsWith("*") ? { start: path.slice(0, -1), route } : [],
-  );
+  const prefixes = [...exact].filter(([path]) => path.endsWith("*"));
   const find = (path: string) =>
-    exact.get(path) ?? prefixes.find(({ start }) => path.startsWith(start))?.route;
+    exact.get(path) ?? prefixes.find(([start]) => path.startsWith(start.slice(0, -1)))?.[1];
   const send = (response: ServerResponse, { status, body, headers }: HttpAnswer) =>
     sendBody(response, readiness, status, body, headers);
   const handle: HttpHandler = (request, response) => {
@@ -52,7 +48,10 @@ export function createRouter(
     if (route === undefined) throw new ProblemError("not-found", `Unknown path; ${hint}.`);
     if (typeof route === "function") return route(request, response);
     requireMethod(METHODS[route.method], response);
-    route.prepare?.(request, response);
+    const { "content-length": length, "transfer-encoding": encoding } = request.headers;
+    // A proxy may announce the body of its client and never send it. The next request would be read as that body.
+    if (route.method === "GET" && (Number(length) > 0 || encoding !== undefined))
+      response.setHeader("Connection", "close");
     return andThen(route.answer(request), (answer) => send(response, answer));
   };
   return {

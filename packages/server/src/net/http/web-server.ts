@@ -1,8 +1,8 @@
 // Creates an HTTP server, with or without TLS, under the budget of connections.
 
-import type { RequestListener, Server, ServerOptions } from "node:http";
+import type { RequestListener, ServerOptions } from "node:http";
 import { createServer as createSecureServer } from "node:https";
-import { ARRIVAL_MS, HIGH_WATER_MARK } from "../account.ts";
+import { type Account, ARRIVAL_MS, HIGH_WATER_MARK } from "../account.ts";
 import type { Listening } from "../tcp-server.ts";
 import { http, watchHttp } from "./http-connection.ts";
 import { Lane, type LaneOptions } from "./lane.ts";
@@ -19,16 +19,11 @@ const LIMITS = {
   highWaterMark: HIGH_WATER_MARK,
 };
 
-export interface WebServer extends Server {
-  /** Closes all connections, except those whose whole request has arrived and waits for its response. */
-  closeUnlessAnswering(): void;
-}
-
 export function createWebServer(
   { secure, budget, access }: Listening,
   listener: RequestListener,
   { lane, ...own }: ServerOptions & { readonly lane?: LaneOptions | undefined } = {},
-): WebServer {
+) {
   const settings = { ...LIMITS, ...own };
   const server =
     secure === undefined
@@ -37,13 +32,10 @@ export function createWebServer(
   server.on("request", (request, response) => {
     if (!request.socket.destroyed) listener(request, response);
   });
-  const connections = watchHttp(
-    server,
-    budget,
-    access,
-    lane && ((account, toHttp) => new Lane(account, server, lane, toHttp)),
-  );
+  const front = lane && ((account: Account, toHttp: () => void) => new Lane(account, lane, toHttp));
+  const connections = watchHttp(server, budget, access, front);
   return Object.assign(server, {
+    /** Spares connections whose whole request has arrived and waits for its response. */
     closeUnlessAnswering() {
       for (const [socket, { isAnswering }] of connections) if (!isAnswering) socket.destroy();
     },

@@ -7,7 +7,7 @@ export interface Conversation {
   readonly pieces: readonly string[];
   /** Whether the client sends all pieces without a pause. Only clients with usual requests do. */
   readonly isHasty: boolean;
-  /** Whether the client waits for a second before it closes its side. */
+  /** Whether the client waits for two seconds before it closes its side. */
   readonly lingers: boolean;
 }
 

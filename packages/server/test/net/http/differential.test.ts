@@ -34,7 +34,7 @@ async function play(port: ReturnType<typeof openMemoryPort>, all: readonly Conve
   }
   for (const { socket, lingers } of clients) if (!lingers) socket.push(null);
   await settle();
-  port.timers.advance(1_000);
+  port.timers.advance(2_000);
   await settle();
   const before = clients.map(({ socket }) => stateOf(socket));
   for (const { socket } of clients) socket.push(null);

@@ -79,13 +79,10 @@ test("each request needs its own token, and a revoked token fails at once", asyn
 });
 
 test("a stranger is asked to leave after 10 s", async (context) => {
-  const clock = createManualTimers();
-  const { connect, access } = openMemoryPort(context, true, {
-    budget: new ConnectionBudget(clock),
-  });
+  const { connect, access, timers } = openMemoryPort(context, true);
   access.update({ access: { callers: {} } });
   const socket = await send(connect(), gate());
-  clock.advance(11_000);
+  timers.advance(11_000);
   await send(socket, gate());
   assert.match(socket.output, /401.*keep-alive.*401.*Connection: close/s);
   assert.ok(socket.destroyed);
@@ -108,29 +105,28 @@ test("the budget counts unfinished requests, and those that wait for the store",
 test("a silent or slow client gets the timeouts of node:http", async (context) => {
   const { connect, timers } = openMemoryPort(context, true);
   const [silent, slow] = [connect(), await send(connect(), gate(), gate().slice(0, 30))];
-  timers.advance(400);
+  timers.advance(1_500);
   await send(slow, gate().slice(30, 40));
-  timers.advance(100);
+  timers.advance(500);
   await Promise.all([send(silent, gate()), send(slow, gate().slice(40))]);
   assert.deepEqual([statuses(silent), silent.inLane], [[200], 0]);
   assert.deepEqual([statuses(slow), slow.inLane], [[200, 200], 1]);
 });
 
-test("an idle connection ends after 73 s, and one that waits for an answer after 20 s", async (context) => {
-  const { connect, waiting } = openSlowPort(context);
-  const lifeMs = (socket: MemorySocket) => {
-    let totalMs = 0;
-    for (; !socket.destroyed && totalMs < 1e6; socket.emit("timeout")) totalMs += socket.timeoutMs;
-    return totalMs;
+test("a connection ends 73 s after its last answer, or after 20 s without one", async (context) => {
+  const { connect, waiting, timers } = openSlowPort(context);
+  const [idle, busy] = [await send(connect(), gate()), await send(connect(), gate())];
+  const endedAfter = (seconds: number) => {
+    timers.advance(1_000 * seconds);
+    return [idle.destroyed, busy.destroyed];
   };
-  const idle = await send(connect(), gate());
-  waiting.pop()!();
+  timers.advance(10_000);
+  waiting[0]!();
   await settle();
-  idle.emit("timeout");
-  await send(idle, gate());
-  waiting.pop()!();
-  const busy = await send(connect(), gate());
-  assert.deepEqual([lifeMs(idle), lifeMs(busy)], [73_000, 20_000]);
+  assert.deepEqual(endedAfter(10), [false, false]);
+  assert.deepEqual(endedAfter(1), [false, true]);
+  assert.deepEqual(endedAfter(62), [false, true]);
+  assert.deepEqual(endedAfter(1), [true, true]);
 });
 
 test("requests behind one that waits for the store are answered after it", async (context) => {

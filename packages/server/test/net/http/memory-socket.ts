@@ -25,7 +25,6 @@ export class MemorySocket extends Duplex {
   readonly seen: SeenRequest[] = [];
   /** The number of requests that the lane answered. */
   inLane = 0;
-  timeoutMs = 0;
   isReading = true;
 
   constructor() {
@@ -40,9 +39,8 @@ export class MemorySocket extends Duplex {
     if (!this.destroyed) this.push(Buffer.from(text, "latin1"));
   }
 
-  setTimeout(ms: number): void {
-    this.timeoutMs = ms;
-  }
+  /** node:http calls it. No test waits for its timeouts. */
+  readonly setTimeout = () => this;
 
   destroySoon(): void {
     this.end(() => this.destroy());
