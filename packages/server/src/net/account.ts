@@ -38,7 +38,7 @@ export interface Tenant {
   /** Frees that memory after a cut, before the socket closes. */
   release?(): void;
   /** Called every second, with the time since the last input. */
-  tick?(idleMs: number): void;
+  checkIdle?(idleMs: number): void;
 }
 
 /** The budget, as its accounts see it. */
@@ -129,7 +129,7 @@ export class Account {
 
   /** Call it every second. */
   tick(): void {
-    this.tenant?.tick?.(this.#ledger.nowMs - this.activeMs);
+    this.tenant?.checkIdle?.(this.#ledger.nowMs - this.activeMs);
     const isOver = this.rank === RANK.stranger && this.#ledger.nowMs - this.#sinceMs > this.#lifeMs;
     if (isOver && !this.#renew()) this.socket.destroy();
     else this.update();

@@ -26,7 +26,7 @@ export class Lane implements HttpTenant {
   readonly #toHttp: () => void;
   /** The start of the next request. A new connection has begun its first one. */
   #start: Buffer | undefined = Buffer.alloc(0);
-  /** Whether that request had begun at the last tick. */
+  /** Whether that request had begun a second ago. */
   #isLate = false;
   /** Memory of the request that waits for its answer; 0 if there is none. */
   #pendingBytes = 0;
@@ -54,7 +54,7 @@ export class Lane implements HttpTenant {
   }
 
   /** A slow request gets the timeouts of node:http. The others are equal to its own, with its margin of a second. */
-  tick(idleMs: number): void {
+  checkIdle(idleMs: number): void {
     if (this.#isLate) this.#handOver();
     else if (this.#start !== undefined) this.#isLate = true;
     else if (idleMs > (this.isAnswering ? 2 * ARRIVAL_MS : KEEP_ALIVE_MS + 1_000))

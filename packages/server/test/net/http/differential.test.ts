@@ -1,4 +1,4 @@
-// Holds the lane to node:http: for the same input, the routes see the same requests, and the client gets the same bytes.
+// Holds the lane to node:http: the routes see the same requests, and the client gets the same bytes.
 // For a million requests: TIDEGATE_LANE_REQUESTS=1000000 npm run test:long -- THIS_FILE
 
 import assert from "node:assert/strict";
