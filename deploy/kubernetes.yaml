@@ -215,7 +215,7 @@ spec:
         - name: config
           configMap: { name: tidegate }
         - name: changes
-          emptyDir: { sizeLimit: 64Mi }
+          emptyDir: { sizeLimit: 512Mi }
 ---
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler

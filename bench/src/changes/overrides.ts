@@ -98,21 +98,6 @@ async function measure({ name, settings, csv }: Keeper, size: number): Promise<M
   const totalOf = async (node: TidegateProcess, query: string) =>
     ((await (await get(node.adminPort, `${OVERRIDES}?${query}`)).json()) as { total: number })
       .total;
-  const everywhere = (key: string, limit: number) =>
-    eventually(
-      async () => {
-        for (const node of nodes) {
-          const answer = await send("POST", node.httpPort, "/v1/check", {
-            policy: "api",
-            key,
-            cost: 0,
-          });
-          if (answer.limit !== limit) throw new Error(`${key} has the limit ${answer.limit}`);
-        }
-      },
-      60_000,
-      100,
-    );
   const reason = "benchmark";
   const work: Record<(typeof WORK)[number], () => Promise<unknown>> = {
     idle: () => sleep(size / 25),
@@ -122,16 +107,16 @@ async function measure({ name, settings, csv }: Keeper, size: number): Promise<M
         const set = keys.slice(from, from + BATCH).map((key) => ({ key, plan: "pro" }));
         await send("PATCH", adminPort, OVERRIDES, { set, reason });
       }
-      await everywhere(keys.at(-1)!, 10_000);
+      await untilAllHave(nodes, keys.at(-1)!, 10_000);
     },
     async "a block"() {
       await send("PUT", adminPort, OVERRIDES, { key: "intruder", blocked: true, reason });
-      await everywhere("intruder", 0);
+      await untilAllHave(nodes, "intruder", 0);
     },
     async "a changed policy"() {
       const definition = { ...POLICY, plans: { ...POLICY.plans, pro: daily(20_000) } };
       await send("PUT", adminPort, "/admin/v1/policies/api", { definition, reason });
-      await everywhere(keys[0]!, 20_000);
+      await untilAllHave(nodes, keys[0]!, 20_000);
     },
     async "search and export"() {
       const paths = [
@@ -161,6 +146,20 @@ async function measure({ name, settings, csv }: Keeper, size: number): Promise<M
     await probe.terminate();
     await Promise.all(nodes.map((node) => node.stop()));
   }
+}
+
+function untilAllHave(
+  nodes: readonly TidegateProcess[],
+  key: string,
+  limit: number,
+): Promise<void> {
+  const look = async () => {
+    for (const { httpPort } of nodes) {
+      const answer = await send("POST", httpPort, "/v1/check", { policy: "api", key, cost: 0 });
+      if (answer.limit !== limit) throw new Error(`${key} has the limit ${answer.limit}`);
+    }
+  };
+  return eventually(look, 60_000, 100);
 }
 
 /** Returns the highest resident size that a process has had. It needs Linux. */

@@ -154,7 +154,7 @@ spec:
           {{- with .Values.changes.volumeClaim }}
           persistentVolumeClaim: { claimName: {{ . }} }
           {{- else }}
-          emptyDir: { sizeLimit: 64Mi }
+          emptyDir: { sizeLimit: 512Mi }
           {{- end }}
         {{- with .Values.files }}
         - name: files

@@ -116,22 +116,35 @@ export async function startService(
     await close();
     logger.info({ clean }, "stopped");
   }
-  const reload = createReload(configuration, doors, node.control, around);
-  const reloads = createQueue();
+  const reload = createReloads(
+    createReload(configuration, doors, node.control, around),
+    access,
+    doors,
+  );
   let drained: Promise<void> | undefined;
   return {
     addresses,
     ready: node.ready,
     storeAnswers: () => node.storeWatch.check(),
-    reload: (loaded) =>
-      reloads(async () => {
-        const next = drained ? undefined : await reload(loaded);
-        if (next === undefined) return;
-        access.update(next);
-        for (const door of doors.values()) door.reload?.(next);
-      }),
+    reload: async (loaded) => (drained ? undefined : reload(loaded)),
     drain: () => (drained ??= drain(configuration.drain.timeout)),
   };
+}
+
+/** Applies one file after another: first its policies, and then the callers and doors that use them. */
+function createReloads(
+  applyPolicies: ReturnType<typeof createReload>,
+  access: Access,
+  doors: ReadonlyMap<string, OpenDoor<Configuration>>,
+): Service["reload"] {
+  const queue = createQueue();
+  return (loaded) =>
+    queue(async () => {
+      const next = await applyPolicies(loaded);
+      if (next === undefined) return;
+      access.update(next);
+      for (const door of doors.values()) door.reload?.(next);
+    });
 }
 
 /** Loads OpenTelemetry only if it is used. */

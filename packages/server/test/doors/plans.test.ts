@@ -161,7 +161,7 @@ test("a change cannot remove a plan that an override, a gate or a rule uses", as
     [edge(rule("a", { plan: "pro" })), /descriptors\[0\].plan must be a plan of the policy api/],
     [
       { policies: { api: { ...API, overrides: [{ key: "a", plan: "pro" }] } } },
-      /overrides\[0\].plan must be/,
+      /overrides.a.plan must be/,
     ],
   ] as const) {
     const { admin } = await serve(context, sections);

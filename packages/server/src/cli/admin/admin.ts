@@ -99,7 +99,9 @@ export class AdminActions {
     for (const [name, rows] of files) {
       const path = resolve(this.#context.directory, this.#options.directory ?? ".", name);
       writeFileSync(path, rows);
-      this.#context.stderr.write(`Wrote ${path}; put it into the working directory of the service.\n`);
+      this.#context.stderr.write(
+        `Wrote ${path}; put it into the working directory of the service.\n`,
+      );
     }
     return text;
   }

@@ -19,7 +19,8 @@ export function* exportYaml(
 ): Steps<Buffer> {
   const pieces = new Pieces();
   pieces.add(
-    `# The policies of revision ${policies.revision}. Settings such as store and access are not included.\n\npolicies:\n`,
+    `# The policies of revision ${policies.revision}. ` +
+      "Settings such as store and access are not included.\n\npolicies:\n",
   );
   for (const name of names) {
     const policy = policies.byName.get(name);
@@ -53,7 +54,7 @@ export function* exportCsv(policies: LivePolicies, name: string, nowMs: number):
   return pieces.join();
 }
 
-/** Returns the overrides in force. If a change covers a plan only for a while, returns the plan: the change stays anyway. */
+/** Returns the overrides in force; the plan, if a change covers it only for a while. That change stays anyway. */
 function* lasting(policies: LivePolicies, name: string, nowMs: number): Generator<OverrideOptions> {
   const policy = policies.byName.get(name);
   for (const one of policy ? overridesAt(policy, nowMs) : []) {
@@ -76,9 +77,13 @@ function writeYaml(value: object): string {
   return file.toString({ lineWidth: 118 });
 }
 
+/** Words, durations and rates that need no quotes. */
+const PLAIN = /^(?!(true|false|null|yes|no|on|off)$)([a-z][\w-]*|\d+\/?\d*(ms|[smhd]))$/;
+
 /** Writes one line of YAML. A Document would take ten seconds for 100,000 overrides. */
 function writeFlow(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(writeFlow).join(", ")}]`;
+  if (typeof value === "string" && PLAIN.test(value)) return value;
   // YAML forbids some characters that JSON allows.
   if (typeof value !== "object")
     return JSON.stringify(value).replace(/[\x7f-\x9f\u2028\u2029\ufeff-\uffff]/g, escaped);

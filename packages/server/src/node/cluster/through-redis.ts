@@ -28,11 +28,12 @@ const NODE_TTL_MS = 60_000;
 
 /**
  * The log is a head, and a sorted set of changes by position. Redis may evict either: the other then counts as no log.
- * Both are read by a script, so that a proxy finds them on one server.
+ * The head has the digest, the last position, the count, the secret and `compactedAt`. Both are read by a script, so
+ * that a proxy finds them on one server.
  */
 const HEAD = `
-local head = redis.call('HMGET', KEYS[1], 'digest', 'position', 'count', 'secret', 'compactedAt')
-local isLost = tonumber(head[3]) ~= redis.call('ZCARD', KEYS[2])
+local head = cjson.decode(redis.call('MGET', KEYS[1])[1] or '[]')
+local isLost = head[3] ~= redis.call('ZCARD', KEYS[2])
 if isLost then head = { 0, 0, 0, '', '' } end
 local digest, position = tonumber(head[1]), tonumber(head[2])`;
 
@@ -66,8 +67,8 @@ for i = 5, #ARGV, 2 do
   end
   digest = digest % ${DIGEST_RANGE}
 end
-redis.call('HSET', KEYS[1], 'digest', string.format('%.0f', digest), 'position', position,
-  'count', redis.call('ZCARD', KEYS[2]), 'secret', head[4], 'compactedAt', head[5])
+head[1], head[2], head[3] = string.format('%.0f', digest), position, redis.call('ZCARD', KEYS[2])
+redis.call('SET', KEYS[1], cjson.encode(head))
 return 1`;
 
 const HEARTBEAT = `

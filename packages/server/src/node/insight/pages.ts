@@ -5,7 +5,7 @@ import type { Steps } from "../../base/timers.ts";
 import { type Change, type ChangeLog, inOrder } from "../control/change-log.ts";
 import type { LivePolicy } from "../control/live-policy.ts";
 
-interface Page<Item> {
+interface Found<Item> {
   readonly items: Item[];
   /** Number of matches on all pages. */
   readonly total: number;
@@ -29,7 +29,7 @@ export function* overridesAt({ overrides }: LivePolicy, nowMs: number): Generato
 export function pageOfOverrides(
   all: Iterable<OverrideOptions>,
   { after, ...search }: Search<string>,
-): Steps<Page<OverrideOptions>> {
+): Steps<Found<OverrideOptions>> {
   const textsOf = ({ key, plan, blocked, unlimited }: OverrideOptions) => [
     key,
     blocked ? "blocked" : unlimited ? "unlimited" : plan,
@@ -47,7 +47,7 @@ export function pageOfChanges(
   log: ChangeLog,
   mayRead: (policy: string) => boolean,
   search: Search<Change>,
-): Steps<Page<Change>> {
+): Steps<Found<Change>> {
   const textsOf = ({ policy, key, author, caller, reason, summary }: Change) =>
     mayRead(policy) ? [policy, key, author, caller, reason, summary] : [];
   return pageOf(log.changes.toReversed(), textsOf, (a, b) => (a === b ? 0 : inOrder(b, a)), search);
@@ -58,7 +58,7 @@ function* pageOf<Item>(
   textsOf: (item: Item) => (string | undefined)[],
   order: (a: Item, b: Item) => number,
   { search, after, limit }: Search<Item>,
-): Steps<Page<Item>> {
+): Steps<Found<Item>> {
   const wanted = search.toLowerCase();
   const matches = (text: string | undefined) =>
     text !== undefined && (wanted === "" || text.toLowerCase().includes(wanted));

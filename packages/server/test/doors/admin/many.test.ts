@@ -90,7 +90,7 @@ test("a plan returns when the blocks that cover it end, or are removed", async (
   });
   assert.match(
     await node.call<string>("GET", "/policies?format=yaml"),
-    /"a", plan: "pro".*\n.*"b", blocked/,
+    /key: a, plan: pro.*\n.*key: b, blocked/,
   );
   assert.equal(
     (await node.call("DELETE", "/policies/api/overrides", { key: "b" })).summary,

@@ -242,7 +242,7 @@ test("among thousands of changes, a node reads only the new one", async (context
   assert.deepEqual([reads.changes, reader.blocked.has("a")], [1, true]);
 });
 
-test("the file gets a line for a change, survives a cut line, and is written again if it is deleted", async (context) => {
+test("the file gets a line for a change, and survives a cut line and its deletion", async (context) => {
   const path = join(temporaryDirectory(context), "changes.jsonl");
   const open = async () => {
     const file = new ChangeFile(path);

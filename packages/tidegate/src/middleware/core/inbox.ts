@@ -15,7 +15,7 @@ interface WaitingMessage {
 }
 
 /** The steps for one message. */
-interface Steps<Answer, Result extends RequestOutcome> {
+interface InboxSteps<Answer, Result extends RequestOutcome> {
   admit(exchange: ManualExchange<Result>): Promise<Admission<Answer>> | "proceed";
   /** Calls the handler, and ends the exchange if it is watched. */
   deliver(exchange: ManualExchange<Result>): void;
@@ -43,7 +43,7 @@ export class Inbox<Result extends RequestOutcome> {
 
   async receive<Answer>(
     data: unknown,
-    { admit, deliver, refuse }: Steps<Answer, Result>,
+    { admit, deliver, refuse }: InboxSteps<Answer, Result>,
   ): Promise<void> {
     const exchange = new ManualExchange<Result>();
     const place: WaitingMessage = { bytes: this.#waiting.size === 0 ? 0 : sizeOf(data) };

@@ -80,7 +80,7 @@ test("shadow: always admits, sets shadow if the limits deny, and then takes noth
         const shadow = !hard.allowed;
         const retryAfterMs = 0;
         // All other fields, including `remaining`, are those of a denial.
-        assert.deepEqual(decision, { ...hard, allowed: true, retryAfterMs, shadow });
+        assert.deepEqual(decision, { ...hard, allowed: true, retryAfterMs, delayMs: 0, shadow });
         seen[shadow ? "shadowed" : "admitted"] += 1;
       });
     }),
