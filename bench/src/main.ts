@@ -12,6 +12,7 @@ import { describeMachine } from "./report/machine.ts";
 import { sectionToMarkdown } from "./report/markdown.ts";
 import type { Section } from "./report/section.ts";
 import { createDoorsBenchmark } from "./service/doors.ts";
+import { createProxiesBenchmark } from "./service/proxies.ts";
 
 const FULL: Effort = { rounds: 7, sliceMs: 300, quick: false };
 const QUICK: Effort = { rounds: 3, sliceMs: 100, quick: true };
@@ -25,6 +26,7 @@ const COMPARISONS = new Map<string | undefined, (other?: string) => Benchmark>([
       createAgainstBenchmark(other ?? refuse("against needs the path of another checkout")),
   ],
   ["doors", createDoorsBenchmark],
+  ["proxies", createProxiesBenchmark],
 ]);
 
 const names = process.argv.slice(2).filter((name) => name !== "--quick" && name !== "--resume");
@@ -110,7 +112,7 @@ function comparison([name, path, ...more]: readonly string[]): Benchmark {
 function refuse(problem: string): never {
   const known = KNOWN.map(({ name }) => name).join(", ");
   console.error(
-    `${problem}.\nThe arguments are ${known}, against PATH, doors [PATH], --quick and --resume.`,
+    `${problem}.\nThe arguments are ${known}, against PATH, doors [PATH], proxies [PATH], --quick and --resume.`,
   );
   process.exit(2);
 }

@@ -1,4 +1,4 @@
-// Installs other rate limit services, to compare with in benchmarks, load generators and a bundler.
+// Installs other rate limit services, to compare with in benchmarks, load generators, nginx and a bundler.
 
 import { join } from "node:path";
 import { buildCargoProgram, cargoDirectory } from "./cargo-programs.mjs";
@@ -18,12 +18,14 @@ const ESBUILD = "esbuild@0.28.2";
 export function installPeers() {
   const inDebian = downloadPrograms({
     h2load: "nghttp2-client",
+    nginx: "nginx",
     "redis-benchmark": "redis-tools",
     protoc: "protobuf-compiler",
   });
   const crab = inDebian ?? buildCargoProgram(THROTTLECRAB);
   return {
     h2load: found(inDebian, DEBIAN_BIN, "h2load"),
+    nginx: found(inDebian, DEBIAN_BIN, "nginx"),
     "redis-benchmark": found(inDebian, DEBIAN_BIN, "redis-benchmark"),
     ghz: found(buildGoProgram(GHZ), goDirectory(GHZ), "ghz"),
     esbuild: installEsbuild(),

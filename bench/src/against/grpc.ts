@@ -59,7 +59,8 @@ export async function measureGrpc(
   }
 }
 
-async function readTotals({ adminPort }: TidegateProcess) {
+/** Returns a service's decisions and its processor time so far. */
+export async function readTotals({ adminPort }: TidegateProcess) {
   const lines = (await (await fetch(`http://127.0.0.1:${adminPort}/metrics`)).text()).split("\n");
   const sum = (name: string) => {
     return lines

@@ -1,11 +1,11 @@
 // `npm run bench -- doors [PATH]`: the processor time of one request through each door, with all goals in one table.
 
-import { describeCheckout, HERE } from "../against/checkout.ts";
 import type { Benchmark } from "../benchmark.ts";
 import { CHECK_LIMIT } from "./names.ts";
 import { startThrottlecrab } from "./peers.ts";
 import {
   checkLimitTarget,
+  checkoutsOf,
   cpuGoal,
   ENVOY_GOALS,
   envoyTargets,
@@ -19,11 +19,9 @@ import {
 
 /** @param other path of a checkout whose doors are measured in the same run. */
 export function createDoorsBenchmark(other?: string): Benchmark {
-  const suffixes = new Map([[HERE, ""]]);
+  const checkouts = checkoutsOf(other);
   const goals = [...ENVOY_GOALS, ...HTTP_GOALS];
-  if (other !== undefined) {
-    const suffix = `, at ${describeCheckout(other)}`;
-    suffixes.set(other, suffix);
+  for (const [, suffix] of checkouts.slice(1)) {
     goals.unshift(
       cpuGoal("`CheckLimit` ÷ the other checkout's", [CHECK_LIMIT, CHECK_LIMIT + suffix], 1.05),
     );
@@ -35,7 +33,7 @@ export function createDoorsBenchmark(other?: string): Benchmark {
       const servers: { stop(): Promise<void> }[] = [crab];
       const targets: Target[] = [];
       try {
-        for (const [checkout, suffix] of suffixes) {
+        for (const [checkout, suffix] of checkouts) {
           const service = await startCheckout(checkout);
           servers.push(service);
           const own = [

@@ -2,6 +2,7 @@
 
 import { fileURLToPath } from "node:url";
 import { startTidegate, type TidegateProcess } from "../../../test/support/tidegate-process.ts";
+import { describeCheckout, HERE } from "../against/checkout.ts";
 import type { Effort } from "../benchmark.ts";
 import { encodeFields } from "../grpc/messages.ts";
 import { cpuMsOf } from "../process/cpu-time.ts";
@@ -34,6 +35,15 @@ export const HTTP_GOALS = [
   cpuGoal("HTTP `/v1/check` ÷ throttlecrab", [HTTP_CHECK, THROTTLECRAB], 1.3),
   cpuGoal("HTTP gate ÷ throttlecrab", [GATE, THROTTLECRAB], 1.2),
 ];
+
+/** Returns this checkout and perhaps another one, each with the end of its contenders' names. */
+export function checkoutsOf(other: string | undefined): [checkout: string, suffix: string][] {
+  if (other === undefined) return [[HERE, ""]];
+  return [
+    [HERE, ""],
+    [other, `, at ${describeCheckout(other)}`],
+  ];
+}
 
 /** Starts the service of a checkout on the core of the servers. Nothing needs to be installed there. */
 export async function startCheckout(checkout: string): Promise<TidegateProcess> {

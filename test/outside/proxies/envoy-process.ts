@@ -17,6 +17,8 @@ export interface EnvoyOptions {
   readonly filters?: readonly object[];
   /** Default: everything goes to the cluster "app". It answers 200, with the query's parameters as headers. */
   readonly routes?: readonly object[];
+  /** Port of another application for the cluster "app". */
+  readonly appPort?: number;
 }
 
 export interface EnvoyProcess {
@@ -43,7 +45,7 @@ export async function startEnvoy(options: EnvoyOptions): Promise<EnvoyProcess> {
   await once(app.listen(0, "127.0.0.1").unref(), "listening");
   const adminPort = await freePort();
   const adminUrl = `http://127.0.0.1:${adminPort}`;
-  const resources = resourcesOf(options, (app.address() as AddressInfo).port);
+  const resources = resourcesOf(options, options.appPort ?? (app.address() as AddressInfo).port);
   const kill = spawnEnvoy(
     JSON.stringify({ admin: address(adminPort), static_resources: resources }),
   );
