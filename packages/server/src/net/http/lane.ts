@@ -2,6 +2,7 @@
 // anything else, it hands the connection to node:http for good, with all input that it has not answered. Its gain is in
 // docs/decisions/0054-a-lane-in-front-of-node-http.md.
 
+import type { Socket } from "node:net";
 import { httpDate } from "../../base/dates.ts";
 import type { Timers } from "../../base/timers.ts";
 import { type Account, ARRIVAL_MS, CALL_WORK } from "../account.ts";
@@ -20,6 +21,17 @@ const KEEP_ALIVE = `Connection: keep-alive\r\nKeep-Alive: timeout=${KEEP_ALIVE_M
 /** Memory of a request in flight, for each of its bytes: the input, its text, and the objects of its fields. */
 const BYTES_PER_BYTE = 4;
 
+const corked: Socket[] = [];
+
+/** Reads from all connections before it writes to any. Clients then wake up less often, which saves a fifth. */
+function corkForTurn(socket: Socket, timers: LaneOptions["timers"]): void {
+  socket.cork();
+  if (corked.push(socket) > 1) return;
+  timers.afterTurn(() => {
+    for (const one of corked.splice(0)) one.uncork();
+  });
+}
+
 export class Lane implements HttpTenant {
   readonly #account: Account;
   readonly #options: LaneOptions;
@@ -30,7 +42,6 @@ export class Lane implements HttpTenant {
   #isLate = false;
   /** Memory of the request that waits for its answer; 0 if there is none. */
   #pendingBytes = 0;
-  readonly #uncork = () => this.#account.socket.uncork();
   readonly #listeners = Object.entries({
     data: (chunk: Buffer) => this.#read(chunk),
     end: () => this.#end(),
@@ -106,9 +117,7 @@ export class Lane implements HttpTenant {
     const fields = fieldsOf(body, headers, draining);
     let head = `HTTP/1.1 ${status} ${http.STATUS_CODES[status] ?? "unknown"}\r\n`;
     for (const name in fields) head += `${name}: ${fields[name]}\r\n`;
-    // Read from all connections before writing to any. Clients then wake up less often, which saves a fifth.
-    socket.cork();
-    this.#options.timers.afterTurn(this.#uncork);
+    corkForTurn(socket, this.#options.timers);
     socket.write(`${head}Date: ${httpDate()}\r\n${draining ? "" : KEEP_ALIVE}\r\n${body}`);
     if (draining) socket.destroySoon();
   }
