@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { isDeepStrictEqual } from "node:util";
 import { createSeededRandom } from "../../../../../test/support/seeded-random.ts";
 import { sized } from "../../../../../test/support/size.ts";
 import { type Conversation, drawConversation } from "./conversations.ts";
@@ -57,8 +58,9 @@ test("the lane and node:http see the same requests and give the same answers", a
       const { states, inLane } = ours[index]!;
       count.requests += conversation.requests;
       count.inLane += inLane;
-      const where = { seed, conversation };
-      assert.deepEqual({ where, states }, { where, states: theirs[index]!.states });
+      if (isDeepStrictEqual(states, theirs[index]!.states)) continue;
+      context.diagnostic(`Seed ${seed}: ${JSON.stringify(conversation)}`);
+      assert.deepEqual(states, theirs[index]!.states);
     }
   }
   context.diagnostic(`The lane answered ${count.inLane} of ${count.requests} requests.`);

@@ -5,6 +5,7 @@ import { type TestContext, test } from "node:test";
 import type { Decision } from "tidegate";
 import type { DoorContext } from "../../../src/doors/door.ts";
 import { ConnectionBudget } from "../../../src/net/connection-budget.ts";
+import type { Tracing } from "../../../src/telemetry/tracing.ts";
 import { countTimed, createFakeLimiter } from "../../door-support.ts";
 import { createManualTimers, decisionWith } from "../../service-support.ts";
 import { type MemorySocket, openMemoryPort, settle } from "./memory-socket.ts";
@@ -138,6 +139,18 @@ test("requests behind one that waits for the store are answered after it", async
     await settle();
   }
   assert.deepEqual(socket.output.match(/(?<="key":")\w/g), ["a", "b", "c"]);
+});
+
+test("a span has the status of the answer, or 499 if the client has left", async (context) => {
+  const ended: number[] = [];
+  const tracing = { http: () => (status: number) => ended.push(status) } as unknown as Tracing;
+  const { connect, waiting } = openSlowPort(context, { tracing });
+  const [, leaver] = [await send(connect(), gate()), await send(connect(), post("/v1/check", "k"))];
+  await send(connect(), post("/v1/reset", "k"));
+  leaver.destroy();
+  for (const answer of waiting) answer();
+  await settle();
+  assert.deepEqual(ended, [401, 200, 499]);
 });
 
 test("a client that does not read is no longer read", async (context) => {
