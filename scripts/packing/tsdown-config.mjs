@@ -1,6 +1,7 @@
 // Settings of tsdown for the package in the working directory. Its entry points are those of its package.json.
 
 import { readFileSync } from "node:fs";
+import { keepPlaces, listLicences } from "./command-bundle.mjs";
 
 const manifest = JSON.parse(readFileSync("package.json", "utf8"));
 const sources = Object.values(manifest.exports).flatMap((paths) => paths["@tidegate/source"] ?? []);
@@ -42,16 +43,31 @@ const commonJs = {
   define: { "import.meta.url": "__filename" },
 };
 
-/** The service finds its files relative to its modules, so each module stays a file in its place. */
+/** For programs that embed the service. They share the library with it, so no dependency is bundled. */
 const service = {
   ...common,
-  entry: [...sources, "./src/cli/main.ts", "./src/cli/serve/load-worker.ts"],
-  unbundle: true,
   dts: false,
+  plugins: [keepPlaces],
+  outputOptions: { chunkFileNames: "chunks/[name]-[hash].js" },
+};
+
+/** Whether an import is of a dependency that only some commands or settings need. These stay packages. */
+const isLoadedLater = (id) =>
+  !/^(tidegate|commander$|pino$|valibot$)/.test(id) &&
+  Object.keys(manifest.dependencies).some((name) => `${id}/`.startsWith(`${name}/`));
+
+/** Most of the time to start went into finding and loading modules. docs/decisions/0055-large-files-and-the-start.md */
+const command = {
+  ...service,
+  entry: ["./src/cli/main.ts", "./src/cli/serve/load-worker.ts"],
+  deps: { neverBundle: isLoadedLater, alwaysBundle: (id) => !isLoadedLater(id), onlyBundle: false },
+  inputOptions: { resolve: { conditionNames: ["@tidegate/source", "node", "default"] } },
+  plugins: [keepPlaces, listLicences],
+  outputOptions: { chunkFileNames: "cli/chunks/[name]-[hash].js" },
 };
 
 /** Its types need only one file. */
 const serviceTypes = { ...common, dts: { dtsOnly: true } };
 
 // biome-ignore lint/style/noDefaultExport: tsdown reads the default export.
-export default manifest.bin === undefined ? [library, commonJs] : [service, serviceTypes];
+export default manifest.bin === undefined ? [library, commonJs] : [service, command, serviceTypes];

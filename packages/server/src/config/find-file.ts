@@ -27,7 +27,7 @@ export interface FoundFile {
   readonly name: string;
   /** Its full path, and its version before it was read. */
   readonly version: [string, string];
-  readonly bytes?: Uint8Array;
+  readonly bytes?: Buffer;
   readonly problem?: FileProblem;
   readonly warnings?: readonly string[];
 }

@@ -1,18 +1,14 @@
-// Loads the configuration again whenever one of its files changes. A worker thread does that, so no request waits.
+// Loads the configuration again whenever one of its files changes.
 
-import { once } from "node:events";
-import { MessageChannel, Worker } from "node:worker_threads";
 import { messageOf } from "tidegate/validation";
-import { receivePieces } from "../../base/pieces.ts";
 import { createQueue } from "../../base/queue.ts";
-import { inSlices, systemTimers, type Timers } from "../../base/timers.ts";
+import type { Timers } from "../../base/timers.ts";
 import type { LoadOptions } from "../../config/find-file.ts";
 import { watchFiles } from "../../config/watch-files.ts";
 import type { LoadedConfiguration } from "../../configuration.ts";
 import type { Reloaded } from "../../configuration-reload.ts";
 import { withChangesFile } from "../../node/control/changes-settings.ts";
-
-const WORKER = new URL("./load-worker.ts", import.meta.url);
+import { loadAside } from "./load-aside.ts";
 
 /**
  * Starts to watch. `reload` also loads a file that has not changed, and takes it as complete.
@@ -31,7 +27,7 @@ export function followFile(
   /** Changes during a load cause only one more. */
   let waiting: { isFresh: boolean } | undefined;
   async function load(isFresh: boolean): Promise<Reloaded> {
-    const loaded = await loadInWorker({ ...options, file });
+    const loaded = await loadAside({ ...options, file });
     watched.clear();
     for (const [path, version] of loaded.versions) watched.set(path, version);
     if ("problems" in loaded) return loaded;
@@ -61,22 +57,4 @@ export function followFile(
     reload: () => reload(false),
     stop: watchFiles(watched, timers, () => reload(true), settled),
   };
-}
-
-async function loadInWorker(options: LoadOptions): Promise<LoadedConfiguration> {
-  const { port1, port2: port } = new MessageChannel();
-  const worker = new Worker(WORKER, {
-    workerData: { options: { ...options, environment: { ...options.environment } }, port },
-    transferList: [port],
-    execArgv: WORKER.pathname.endsWith(".ts") ? ["--conditions=@tidegate/source"] : [],
-    // With the default, the garbage of a large file takes 100 MB more.
-    resourceLimits: { maxYoungGenerationSizeMb: 8 },
-  });
-  try {
-    // Its memory is free before this thread needs more.
-    await once(worker, "exit");
-    return (await inSlices(receivePieces(port1), systemTimers)) as LoadedConfiguration;
-  } finally {
-    port1.close();
-  }
 }

@@ -1,4 +1,4 @@
-// The worker thread of follow-file.ts: loads the configuration once, sends it, and ends.
+// The worker thread of load-aside.ts: loads the configuration once, sends it, and ends.
 
 import { type MessagePort, workerData } from "node:worker_threads";
 import { sendPieces } from "../../base/pieces.ts";

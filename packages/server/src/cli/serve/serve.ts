@@ -4,12 +4,7 @@ import { TidegateError } from "tidegate";
 import { formatProblem } from "tidegate-schema";
 import { systemTimers } from "../../base/timers.ts";
 import { readVersion } from "../../base/version.ts";
-import {
-  type Configuration,
-  type LoadedConfiguration,
-  loadConfiguration,
-  SETTINGS,
-} from "../../configuration.ts";
+import { type Configuration, type LoadedConfiguration, SETTINGS } from "../../configuration.ts";
 import { ListenError } from "../../net/listen-error.ts";
 import { withChangesFile } from "../../node/control/changes-settings.ts";
 import type { Service } from "../../service.ts";
@@ -17,7 +12,9 @@ import { createLogger, type Logger } from "../../telemetry/logger.ts";
 import { type Context, EXIT } from "../context.ts";
 import { reportProblems, reportWarnings } from "../report-problems.ts";
 import { stopSignal } from "../stop-signal.ts";
+import { boundHeap } from "./bound-heap.ts";
 import { followFile } from "./follow-file.ts";
+import { loadFirst } from "./load-aside.ts";
 
 type Accepted = Extract<LoadedConfiguration, { configuration: Configuration }>;
 
@@ -31,10 +28,11 @@ export async function serve(
 ): Promise<number> {
   const { environment, directory, stdout, stderr } = context;
   const log = stderr.isTTY === true ? undefined : logEverything();
+  boundHeap(`${process.execArgv} ${environment.NODE_OPTIONS}`);
   let follower: ReturnType<typeof followFile> | undefined;
   const stopped = stopSignal(() => follower?.reload());
   const [loaded, { startService }] = await Promise.all([
-    loadConfiguration({ file, environment, directory }),
+    loadFirst({ file, environment, directory }),
     import("../../service.ts"),
   ]);
   for (const warning of loaded.warnings) log?.warn({ warning }, "check the configuration");

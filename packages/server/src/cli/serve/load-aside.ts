@@ -1,0 +1,36 @@
+// Loads the configuration in a worker thread. No request waits for it, and its memory is returned when it ends.
+
+import { once } from "node:events";
+import { MessageChannel, Worker } from "node:worker_threads";
+import { receivePieces } from "../../base/pieces.ts";
+import { inSlices, systemTimers } from "../../base/timers.ts";
+import { findFile, type LoadOptions } from "../../config/find-file.ts";
+import { type LoadedConfiguration, loadConfiguration } from "../../configuration.ts";
+
+const WORKER = new URL("./load-worker.ts", import.meta.url);
+const MAX_SMALL_BYTES = 256 * 1_024;
+
+/** For the start. A small file does not pay for a thread. */
+export function loadFirst(options: LoadOptions): Promise<LoadedConfiguration> {
+  const { bytes } = findFile(options);
+  const isLarge = bytes && (bytes.length > MAX_SMALL_BYTES || bytes.includes("overridesFile"));
+  return isLarge ? loadAside(options) : loadConfiguration(options);
+}
+
+export async function loadAside(options: LoadOptions): Promise<LoadedConfiguration> {
+  const { port1, port2: port } = new MessageChannel();
+  const worker = new Worker(WORKER, {
+    workerData: { options: { ...options, environment: { ...options.environment } }, port },
+    transferList: [port],
+    execArgv: WORKER.pathname.endsWith(".ts") ? ["--conditions=@tidegate/source"] : [],
+    // With the default, the garbage of a large file takes 100 MB more.
+    resourceLimits: { maxYoungGenerationSizeMb: 8 },
+  });
+  try {
+    // Its memory is free before this thread needs more.
+    await once(worker, "exit");
+    return (await inSlices(receivePieces(port1), systemTimers)) as LoadedConfiguration;
+  } finally {
+    port1.close();
+  }
+}

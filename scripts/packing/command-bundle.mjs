@@ -1,0 +1,45 @@
+// Plugins for the bundle of the `tidegate` command, which has the code of its dependencies.
+
+import { readdirSync, readFileSync } from "node:fs";
+import { posix, relative, resolve, sep } from "node:path";
+
+const DIST = "<dist>";
+
+/**
+ * The service finds its files relative to its modules. So `import.meta.url` of a module stays the address that it would
+ * have in dist/ without a bundle, whichever chunk has its code.
+ */
+export const keepPlaces = {
+  name: "keep-places",
+  transform(code, id) {
+    const path = relative(resolve("src"), id).replaceAll(sep, "/");
+    if (path.startsWith("..") || !code.includes("import.meta.url")) return undefined;
+    return code
+      .replaceAll('.ts", import.meta.url', '.js", import.meta.url')
+      .replaceAll("import.meta.url", `new URL("${DIST}/${path}", import.meta.url)`);
+  },
+  renderChunk(code, { fileName }) {
+    return code.replaceAll(DIST, posix.relative(posix.dirname(fileName), ".") || ".");
+  },
+};
+
+/** Writes the licence of each package that has code in the bundle. Fails if one has no licence file. */
+export const listLicences = {
+  name: "list-licences",
+  generateBundle(_, bundle) {
+    const ids = Object.values(bundle).flatMap(({ moduleIds = [] }) => moduleIds);
+    const folders = ids.flatMap(
+      (id) => /^.*\/node_modules\/(@[^/]+\/)?[^/]+/.exec(id.replaceAll(sep, "/"))?.[0] ?? [],
+    );
+    const texts = Array.from(new Set(folders), (folder) => {
+      const { name, version } = JSON.parse(readFileSync(`${folder}/package.json`, "utf8"));
+      const files = readdirSync(folder).filter((file) => /^(licen[cs]e|notice)/i.test(file));
+      if (files.length === 0) this.error(`${name} has no licence file: keep it out of the bundle`);
+      const text = files
+        .map((file) => readFileSync(`${folder}/${file}`, "utf8").trim())
+        .join("\n\n");
+      return `## ${name} ${version}\n\n${text}\n`;
+    });
+    this.emitFile({ type: "asset", fileName: "LICENSES.txt", source: texts.sort().join("\n") });
+  },
+};
