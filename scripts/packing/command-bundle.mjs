@@ -23,6 +23,21 @@ export const keepPlaces = {
   },
 };
 
+/** An import of one of Node's modules also loads all its lazy parts, such as Web Crypto. `getBuiltinModule` does not. */
+export const getBuiltins = {
+  name: "get-builtins",
+  renderChunk(code) {
+    return code.replace(
+      /^import (?:(\w[\w$]*),? )?(\{.*\} )?from ("node:.*");$/gm,
+      (_, all, names, id) =>
+        [all, names?.replaceAll(" as ", ": ")]
+          .filter(Boolean)
+          .map((target) => `const ${target.trim()} = globalThis.process.getBuiltinModule(${id});`)
+          .join(" "),
+    );
+  },
+};
+
 /** Writes the licence of each package that has code in the bundle. Fails if one has no licence file. */
 export const listLicences = {
   name: "list-licences",

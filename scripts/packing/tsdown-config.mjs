@@ -1,7 +1,7 @@
 // Settings of tsdown for the package in the working directory. Its entry points are those of its package.json.
 
 import { readFileSync } from "node:fs";
-import { keepPlaces, listLicences } from "./command-bundle.mjs";
+import { getBuiltins, keepPlaces, listLicences } from "./command-bundle.mjs";
 
 const manifest = JSON.parse(readFileSync("package.json", "utf8"));
 const sources = Object.values(manifest.exports).flatMap((paths) => paths["@tidegate/source"] ?? []);
@@ -62,8 +62,23 @@ const command = {
   entry: ["./src/cli/main.ts", "./src/cli/serve/load-worker.ts"],
   deps: { neverBundle: isLoadedLater, alwaysBundle: (id) => !isLoadedLater(id), onlyBundle: false },
   inputOptions: { resolve: { conditionNames: ["@tidegate/source", "node", "default"] } },
-  plugins: [keepPlaces, listLicences],
-  outputOptions: { chunkFileNames: "cli/chunks/[name]-[hash].js" },
+  plugins: [keepPlaces, getBuiltins, listLicences],
+  outputOptions: {
+    chunkFileNames: "cli/chunks/[name]-[hash].js",
+    comments: false,
+    // Each group has these modules and their imports, except for those of the groups before it.
+    codeSplitting: {
+      groups: [
+        { name: "program", test: /server.src.cli.program\.ts$/, priority: 3 },
+        { name: "settings", test: /server.src.(configuration|base.pieces)\.ts$/, priority: 2 },
+        {
+          name: "start",
+          test: /server.src.(service|cli.serve.serve|doors.*(http|grpc|admin)-server|doors.*gate-route)\.ts$/,
+          priority: 1,
+        },
+      ],
+    },
+  },
 };
 
 /** Its types need only one file. */

@@ -1,44 +1,78 @@
 // Measures the time from the start of `tidegate serve` to the first 200 of /readyz, beside a Node process that starts
 // and ends.
 
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { packPackages } from "../../../test/support/packed.ts";
 import { startTidegate } from "../../../test/support/tidegate-process.ts";
 import type { Benchmark } from "../benchmark.ts";
 import { barsOf, show } from "../report/figures.ts";
 import { ratio } from "../report/section.ts";
 
-const SERVE = "tidegate serve, until it is ready";
+const SERVE = "tidegate serve from its package, until it is ready";
+const UNCACHED = "the same without a compile cache, as in a new container";
+const SOURCES = "tidegate serve from its sources";
 const BARE = "node -e 0, until it has ended";
 const CONFIGURATION =
   "policies: { api: { limits: [{ algorithm: token-bucket, capacity: 100, refill: 10/s }] } }";
 
+/** Returns the command of the service's package. It is unpacked below node_modules, to find its dependencies. */
+async function unpack(directory: string): Promise<string> {
+  const tarballs = await packPackages(directory, ["server"]);
+  execFileSync("tar", ["-xzf", tarballs.get("server")!, "-C", directory]);
+  return join(directory, "package", "bin", "tidegate.js");
+}
+
+async function timeStart(command?: string): Promise<number> {
+  const service = await startTidegate(CONFIGURATION, 2, command);
+  // Not stop(): a killed process writes no compile cache.
+  await service.drain();
+  return service.readyMs;
+}
+
 export const startBenchmark: Benchmark = {
   name: "start",
   async *run({ rounds }) {
-    const ours: number[] = [];
-    const bare: number[] = [];
-    for (let round = 0; round < rounds; round += 1) {
-      const service = await startTidegate(CONFIGURATION, 2);
-      ours.push(service.readyMs);
-      // Not stop(): a killed process writes no compile cache.
-      await service.drain();
-      const startedMs = performance.now();
-      await once(spawn(process.execPath, ["-e", "0"], { stdio: "ignore" }), "exit");
-      bare.push(performance.now() - startedMs);
+    const directory = mkdtempSync(
+      fileURLToPath(new URL("../../../node_modules/.start-", import.meta.url)),
+    );
+    const times: Record<string, number[]> = {
+      [SERVE]: [],
+      [UNCACHED]: [],
+      [SOURCES]: [],
+      [BARE]: [],
+    };
+    try {
+      const command = await unpack(directory);
+      await timeStart(command);
+      for (let round = 0; round < rounds; round += 1) {
+        times[SERVE]!.push(await timeStart(command));
+        process.env.NODE_DISABLE_COMPILE_CACHE = "1";
+        times[UNCACHED]!.push(await timeStart(command));
+        delete process.env.NODE_DISABLE_COMPILE_CACHE;
+        times[SOURCES]!.push(await timeStart());
+        const startedMs = performance.now();
+        await once(spawn(process.execPath, ["-e", "0"], { stdio: "ignore" }), "exit");
+        times[BARE]!.push(performance.now() - startedMs);
+      }
+    } finally {
+      rmSync(directory, { recursive: true });
     }
     yield {
       title: "From start to ready",
-      how:
-        "The service from its sources, with a configuration file and the memory store. /readyz is polled every 2 ms. " +
-        "The first start may have an empty compile cache.",
-      measurements: [
-        { contender: SERVE, unit: "ms", values: ours },
-        { contender: BARE, unit: "ms", values: bare },
-      ],
+      how: "The service with a configuration file and the memory store. /readyz is polled every 2 ms.",
+      measurements: Object.entries(times).map(([contender, values]) => ({
+        contender,
+        unit: "ms",
+        values,
+      })),
       comparator: BARE,
       goals: [
         { title: "start to ready ÷ `node -e 0`", contender: SERVE, against: BARE, atMost: 5 },
+        { title: "the same in a new container", contender: UNCACHED, against: BARE, atMost: 5 },
       ],
     };
   },

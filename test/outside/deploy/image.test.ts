@@ -37,6 +37,7 @@ const EXPECTED = [
   /^usr\/share\/doc\/[^/]+\/copyright$/,
   /^opt\/tidegate\/packages\/(?!client)\w+\/(package\.json|LICENSE)$/,
   /^opt\/tidegate\/packages\/(?!client)\w+\/dist\/.*\.(js|lua)$/,
+  /^opt\/tidegate\/packages\/server\/dist\/LICENSES\.txt$/,
   /^opt\/tidegate\/packages\/server\/(bin|proto)\/.*\.(js|proto)$/,
   /^opt\/tidegate\/packages\/simulator\/(scenarios\/.*\.yaml|scenario\.schema\.json)$/,
   /^opt\/tidegate\/(packages\/server\/dist\/.*\/dashboard|node_modules\/uplot)\/.*\.css$/,

@@ -134,6 +134,12 @@ test("the files for Redis, variables, annotations and the user id reach the pods
   assert.match(render([...REDIS, "--set-json", "userId=1000660000"]), /runAsUser: 1000660000\n/);
 });
 
+test("the volume of `files` is mounted at /mnt/tidegate", () => {
+  const text = render([...REDIS, "--set", "files.configMap.name=customers"]);
+  assert.match(text, /name: files, mountPath: \/mnt\/tidegate, readOnly: true/);
+  assert.match(text, /- name: files\n {10}configMap:\n {12}name: customers\n/);
+});
+
 test("a chart that is not enabled creates nothing, and needs no settings", () => {
   assert.equal(render([...OPTIONS["all monitoring"]!, "--set", "enabled=false"]).trim(), "");
   assert.equal(render(["--set", "enabled=false"]).trim(), "");

@@ -244,6 +244,31 @@ test("an installed package serves the dashboard", async (t) => {
   await assertServesDashboard(service.adminPort);
 });
 
+test("an installed package loads an overridesFile in its worker thread", async (t) => {
+  const csv = join(elsewhere, "customers.csv");
+  writeFileSync(csv, "key,plan\nann,pro\n");
+  const limits = (limit: number) => `[{ algorithm: fixed-window, limit: ${limit}, window: 1s }]`;
+  const yaml = `policies: { api: { limits: ${limits(1)}, plans: { pro: ${limits(9)} }, overridesFile: ${csv} } }`;
+  const command = join(elsewhere, "node_modules/tidegate-server/bin/tidegate.js");
+  const service = await startTidegate(yaml, undefined, command);
+  t.after(() => service.stop());
+  const response = await fetch(`http://127.0.0.1:${service.httpPort}/v1/check`, {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify({ policy: "api", key: "ann" }),
+  });
+  assert.partialDeepStrictEqual(await response.json(), { limit: 9 });
+});
+
+test("the service has the licence of each package in its bundle", () => {
+  const text = readFileSync(
+    join(elsewhere, "node_modules/tidegate-server/dist/LICENSES.txt"),
+    "utf8",
+  );
+  for (const name of ["commander", "js-yaml", "pino", "sonic-boom", "valibot"])
+    assert.match(text, RegExp(`^## ${name} [\\d.]+\n\n[^#]*Copyright`, "m"));
+});
+
 test("the tidegate command runs from an unpacked package beside its dependencies", async () => {
   const unpacked = join(elsewhere, "unpacked");
   mkdirSync(unpacked);

@@ -1,5 +1,5 @@
-// Passes a large value from one thread to another in pieces. Receiving 100,000 overrides as one message takes the
-// receiver about 70 ms without a pause.
+// Passes a large value from one thread to another in pieces. Receiving 100,000 overrides takes about 80 ms, and
+// one message allows no pause.
 
 import { type MessagePort, receiveMessageOnPort } from "node:worker_threads";
 import type { Steps } from "./timers.ts";

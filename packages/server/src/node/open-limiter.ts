@@ -128,10 +128,15 @@ async function createOrClose(
   parts: Pick<WatchedLimiter, "telemetry" | "gossip"> & Pick<NodeSurroundings, "store">,
   { clock, timer }: NodeSurroundings,
 ): Promise<Limiter> {
-  const { policies, coordination, defaultPolicy, expectedNodes, region } = configuration;
+  const { coordination, defaultPolicy, expectedNodes, region } = configuration;
+  // The overrides follow before a door opens, and are compiled only then. But peers may send counts at once.
+  const policies = Object.entries(configuration.policies).map(([name, one]) => [
+    name,
+    parts.gossip ? one : { ...one, overrides: [] },
+  ]);
   try {
     return createLimiter({
-      policies,
+      policies: Object.fromEntries(policies),
       coordination,
       defaultPolicy,
       expectedNodes,

@@ -111,10 +111,12 @@ export const policyFeature = {
     for (const [name, options] of all) {
       const coordination = coordinationOf(settings, options);
       const isPossible = settings.store !== "memory" || !needsStore(coordination);
+      // The rows of a CSV file are checked already, and only choose plans.
+      const overrides = options.overrides?.slice(0, loading.rows.get(name)?.start) ?? [];
       if (isKnown && isPossible && !loading.isWrong(["policies", name]))
         checkPolicy(
           name,
-          options,
+          { ...options, overrides },
           { coordination, region: settings.region ?? "" },
           ({ path, ...problem }) => loading.report(path, problem),
         );

@@ -27,6 +27,6 @@ export function boundHeap(nodeOptions: string): void {
     }
     if (isLarge || sizeOf("old_space") < LARGE_OLD_BYTES) return;
     isLarge = true;
-    setFlagsFromString("--heap-growing-percent=25");
+    setFlagsFromString("--heap-growing-percent=15");
   }).observe({ type: "gc" });
 }

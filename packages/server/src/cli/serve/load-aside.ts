@@ -23,11 +23,10 @@ export async function loadAside(options: LoadOptions): Promise<LoadedConfigurati
     workerData: { options: { ...options, environment: { ...options.environment } }, port },
     transferList: [port],
     execArgv: WORKER.pathname.endsWith(".ts") ? ["--conditions=@tidegate/source"] : [],
-    // With the default, the garbage of a large file takes 100 MB more.
+    // The default lets it grow to 128 MB.
     resourceLimits: { maxYoungGenerationSizeMb: 8 },
   });
   try {
-    // Its memory is free before this thread needs more.
     await once(worker, "exit");
     return (await inSlices(receivePieces(port1), systemTimers)) as LoadedConfiguration;
   } finally {

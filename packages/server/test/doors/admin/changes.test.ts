@@ -117,6 +117,7 @@ test("a wrong change names its field, and is not recorded", async (context) => {
     [{ coordination: "hybrid" }, /400 .*coordination .*restart it with a Redis/],
     [{ plans: { pro: bucket(0) } }, /400 definition.plans.pro\[0\].capacity must be/],
     [{ overrides: [] }, /400 definition.overrides must be left out/],
+    [{ overridesFile: "/etc/passwd" }, /400 unknown key "overridesFile"/],
     [{ partition: "share" }, /400 .*partition must be left out/],
   ];
   for (const [fields, error] of policies) {
