@@ -121,8 +121,11 @@ export type LoadedConfiguration = {
   | { readonly problems: readonly FileProblem[] }
 );
 
-/** Reads the file and the variables, without the checks across settings. `load.settings` has their valid part. */
-export async function readSettings(options: LoadOptions) {
+/**
+ * Reads the file and the variables, without the checks across settings. `load.settings` has their valid part.
+ * @param instead replaces keys of the file.
+ */
+export function readSettings(options: LoadOptions, instead?: object) {
   const found = findFile(options);
   const file =
     found.bytes &&
@@ -134,12 +137,19 @@ export async function readSettings(options: LoadOptions) {
       isLenient: (path) => path.length > 2 && path[0] === "envoy" && path[1] === "domains",
     });
   const data = file || found.problem ? file?.data : { policies: EXAMPLE_POLICIES };
-  return { found, load: new Loading(configurationSchema, { ...options, data, file }) };
+  return {
+    found,
+    load: new Loading(configurationSchema, {
+      ...options,
+      data: instead ? { ...(data as object), ...instead } : data,
+      file,
+    }),
+  };
 }
 
 /** Loads and checks a configuration. All problems are returned together; none is thrown. */
 export async function loadConfiguration(options: LoadOptions): Promise<LoadedConfiguration> {
-  const { found, load } = await readSettings(options);
+  const { found, load } = readSettings(options);
   await load.run(FEATURES);
   const warnings = [...findSlips(options.environment, VARIABLES), ...(found.warnings ?? [])];
   const problems = sortProblems([found.problem ?? [], load.problems].flat());

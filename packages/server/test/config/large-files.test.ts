@@ -51,7 +51,7 @@ test("a large value arrives unchanged, and in many steps", () => {
 });
 
 test("the worker thread loads the same configuration as this thread", async (context) => {
-  const count = sized(2_000, 100_000);
+  const count = sized(100_000, 2_000);
   const files = withRows(CSV_HEADER + linesOf(count, (index) => `org:${index},pro,`));
   const options = { directory: writeFiles(context, files), environment: { TIDEGATE_REGION: "eu" } };
   const loaded = await loadAside(options);
@@ -60,23 +60,21 @@ test("the worker thread loads the same configuration as this thread", async (con
 });
 
 test("a file may have more than a MiB, and overrides with limits of their own", async () => {
-  const [count, padding] = sized([1_100, 1_000], [100_000, 0]);
+  const count = sized(100_000, 1_100);
   const override = (index: number) =>
-    `      - { key: "${"k".repeat(padding!)}${index}", limits: [{ algorithm: fixed-window, limit: 2, window: 1h }] }`;
-  const { policies } = accepted(
-    await load(`${POLICY}    overrides:\n${linesOf(count!, override)}`),
-  );
+    `      - { key: "${"k".repeat(1_100_000 / count)}${index}", limits: [{ algorithm: fixed-window, limit: 2, window: 1h }] }`;
+  const { policies } = accepted(await load(`${POLICY}    overrides:\n${linesOf(count, override)}`));
   assert.equal(policies.api!.overrides!.length, count);
 });
 
 test("the import of thousands of Envoy rules is a valid file", async (context) => {
-  const count = sized(100, 4_000);
+  const count = sized(4_000, 100);
   const rule = (index: number) =>
     `  - { key: customer, value: "${"c".repeat(99)}${index}", rate_limit: { unit: minute, requests_per_unit: 9 } }`;
   const directory = writeFiles(context, {
     "e.yaml": `domain: edge\ndescriptors:\n${linesOf(count, rule)}`,
   });
-  const { stdout } = await runHere(["config", "import", "e.yaml"], { directory });
+  const { stdout } = await runHere(["config", "import", "e.yaml"], {}, directory);
   assert.equal(Object.keys(accepted(await load(stdout)).policies).length, count + 1);
 });
 
@@ -120,7 +118,7 @@ test("an edited CSV file applies while the service runs, and a wrong one does no
   context.after(followFile(source, systemTimers, service.reload).stop);
   const assertLimit = async (limit: number) => {
     const response = await http("POST", "/v1/check", { policy: "api", key: "ann", cost: 0 });
-    assert.partialDeepStrictEqual(response.body, { limit });
+    assert.partialDeepStrictEqual(response.json, { limit });
   };
   writeFileSync(join(source.directory, "c.csv"), "key,plan\nann,gold");
   await eventually(() => assert.match(JSON.stringify(log.lines), /not applied: c.csv:2:1: plan/));

@@ -11,7 +11,7 @@ export async function ready(url: string | undefined, context: Context): Promise<
   try {
     // The certificate of the local service rarely has the name 127.0.0.1.
     const request = { isProbe: url === undefined };
-    const response = await askService(context, url ?? (await findUrl(context)), "/readyz", request);
+    const response = await askService(context, url ?? findUrl(context), "/readyz", request);
     const answer = response.body as ReadinessAnswer | null | undefined;
     if (answer?.ready === false) throw new CommandError(reasonIn(answer));
     if (answer?.ready !== true) throw refusalError(response);
@@ -27,9 +27,13 @@ export async function ready(url: string | undefined, context: Context): Promise<
   }
 }
 
-async function findUrl({ environment, directory }: Context): Promise<string> {
+/** To check thousands of rules could take longer than a probe may. */
+const WITHOUT_RULES = { policies: {}, envoy: {} };
+
+function findUrl({ environment, directory }: Context): string {
   // Other settings may be wrong: the file may have changed since the service started.
-  const { host, ports, tls } = (await readSettings({ environment, directory })).load.settings;
+  const { host, ports, tls } = readSettings({ environment, directory }, WITHOUT_RULES).load
+    .settings;
   // "::" includes IPv4. A container may have neither the address ::1 nor the name localhost.
   const address = { host: host === "::" ? "127.0.0.1" : host, port: ports.http };
   return `${tls.cert ? "https" : "http"}://${authority(address)}`;
