@@ -23,7 +23,7 @@ export const keepPlaces = {
   },
 };
 
-/** An import of one of Node's modules also loads all its lazy parts, such as Web Crypto. `getBuiltinModule` does not. */
+/** An import of a module of Node also loads its lazy parts, such as Web Crypto. `getBuiltinModule` does not. */
 export const getBuiltins = {
   name: "get-builtins",
   renderChunk(code) {

@@ -61,8 +61,9 @@ test("the worker thread loads the same configuration as this thread", async (con
 
 test("a file may have more than a MiB, and overrides with limits of their own", async () => {
   const count = sized(100_000, 1_100);
+  const limits = "[{ algorithm: fixed-window, limit: 2, window: 1h }]";
   const override = (index: number) =>
-    `      - { key: "${"k".repeat(1_100_000 / count)}${index}", limits: [{ algorithm: fixed-window, limit: 2, window: 1h }] }`;
+    `      - { key: "${"k".repeat(1_100_000 / count)}${index}", limits: ${limits} }`;
   const { policies } = accepted(await load(`${POLICY}    overrides:\n${linesOf(count, override)}`));
   assert.equal(policies.api!.overrides!.length, count);
 });
