@@ -14,7 +14,7 @@ export function escapePart(text: string): string {
 
 /** Joins escaped parts with "|". A key that the limiter would reject as too long becomes its hash. */
 export function joinParts(parts: readonly string[]): string {
-  const key = parts.join("|");
+  const key = parts.length === 1 ? parts[0]! : parts.join("|");
   return key.length > MAX_KEY_LENGTH ? countedKey(key) : key;
 }
 

@@ -29,10 +29,21 @@ export interface AskOptions {
 }
 
 /**
- * Writes the answers into the questions.
+ * Writes the answers into the questions. Returns undefined if memory has decided all of them.
  * @throws the limiter's error for a check or a peek.
  */
-export async function askLimiter(
+export function askLimiter(
+  questions: readonly DescriptorCall[],
+  options: AskOptions,
+): Promise<void> | undefined {
+  // Nearly every request has only plain checks. The steps and their promises would make it a fifth slower.
+  for (const { kind, alternative, hits } of questions)
+    if (kind !== "check" || alternative || (options.chargeDenied && hits > 1))
+      return askInSteps(questions, options);
+  return check(options.limiter, questions);
+}
+
+async function askInSteps(
   questions: readonly DescriptorCall[],
   { limiter, chargeDenied, refundFailed }: AskOptions,
 ): Promise<void> {
@@ -59,11 +70,22 @@ export async function askLimiter(
   if (checks.length === 0) return;
   if (charged.some(({ isDenied }) => isDenied)) return void (await askEach(checks, limiter.peek));
   if (questions.some(({ isDenied }) => isDenied)) return;
+  return check(limiter, checks);
+}
+
+function check(limiter: Limiter, checks: readonly DescriptorCall[]): Promise<void> | undefined {
   // A single request is faster than a list of one.
-  if (checks.length === 1) return answer(checks[0]!, await limiter.check(checks[0]!.request));
-  const { parts } = await limiter.check(checks.map(({ request }) => request));
-  for (const [index, part] of parts!.entries())
-    if (part !== undefined) answer(checks[index]!, part);
+  const requests = checks.length === 1 ? checks[0]!.request : checks.map(({ request }) => request);
+  const decision = limiter.checkNow(requests);
+  if (decision !== undefined) return void answerAll(checks, decision);
+  return limiter.check(requests).then((later) => answerAll(checks, later));
+}
+
+function answerAll(checks: readonly DescriptorCall[], decision: Decision): void {
+  for (let index = 0; index < checks.length; index += 1) {
+    const own = checks.length === 1 ? decision : decision.parts![index];
+    if (own !== undefined) answer(checks[index]!, own);
+  }
 }
 
 async function findExhausted(

@@ -27,32 +27,39 @@ export function questionsOf(
   misses: Misses,
   limiter: Limiter,
 ): (DescriptorCall | undefined)[] {
-  const replaced: string[] = [];
+  let replaced: string[] | undefined;
+  let overrides: DescriptorCall[] | undefined;
   const questions = request.descriptors.map((descriptor) => {
     descriptor.cost ??= request.cost;
     try {
-      if (descriptor.limit !== undefined) return overrideOf(descriptor, domain, limiter);
+      if (descriptor.limit !== undefined) {
+        const question = overrideOf(descriptor, domain, limiter);
+        overrides ??= [];
+        if (question.request.limits !== undefined) overrides.push(question);
+        return question;
+      }
     } catch (error) {
       misses.ignoredOverride(messageOf(error));
     }
     const found = findRule(domain.tree, descriptor.entries);
-    if (found === undefined) misses.noRule();
-    const { policy, replaces = [], alternative } = found?.rule ?? {};
-    replaced.push(...replaces);
+    if (found === undefined) return void misses.noRule();
+    const { policy, replaces, alternative } = found.rule;
+    if (replaces !== undefined) {
+      replaced ??= [];
+      replaced.push(...replaces);
+    }
     if (policy === undefined) return undefined;
-    const question = questionOf(descriptor, policy, found!.key, found!.rule);
+    const question = questionOf(descriptor, policy, found.key, found.rule);
     if (alternative === true) question.alternative = "open";
     return question;
   });
-  useLowestOverrides(
-    questions.filter((one): one is DescriptorCall => one?.request.limits !== undefined),
-  );
-  return questions.map((one) => (one && replaced.includes(one.request.policy) ? undefined : one));
+  if (overrides !== undefined) useLowestOverrides(overrides);
+  if (replaced === undefined) return questions;
+  return questions.map((one) => (one && replaced!.includes(one.request.policy) ? undefined : one));
 }
 
 /** Overrides with the same key share a count, so they need the same limit. */
 function useLowestOverrides(overrides: readonly DescriptorCall[]): void {
-  if (overrides.length < 2) return;
   for (const same of Map.groupBy(overrides, ({ request }) => request.key).values()) {
     const lists = same.map(({ request }) => request.limits!);
     const limits = lists.reduce((a, b) => (unitsOf(a) <= unitsOf(b) ? a : b));

@@ -48,18 +48,26 @@ export class RateLimitService implements GrpcService {
 
   readonly rejected = (reason: string) => this.#misses.rejected(reason);
 
-  readonly handle = async (message: Buffer, call: ServerCall): Promise<void> => {
+  readonly handle = (message: Buffer, call: ServerCall): void => {
     const { timers } = this.#context;
     const startedMs = timers.now();
+    const reply = (response: Buffer) => {
+      call.reply(response);
+      this.#observe(timers.now() - startedMs);
+    };
+    const fail = (error: unknown) => {
+      if (!(error instanceof ProblemError)) return reply(this.refuse(messageOf(error)));
+      this.rejected(error.message);
+      call.end(statusOf(error, this.#context.unexpected));
+      this.#observe(timers.now() - startedMs);
+    };
     try {
-      call.reply(await this.#respond(message, call));
+      const response = this.#respond(message, call);
+      if (response instanceof Promise) response.then(reply).catch(fail);
+      else reply(response);
     } catch (error) {
-      if (error instanceof ProblemError) {
-        this.rejected(error.message);
-        call.end(statusOf(error, this.#context.unexpected));
-      } else call.reply(this.refuse(messageOf(error)));
+      fail(error);
     }
-    this.#observe(timers.now() - startedMs);
   };
 
   readonly refuse = (reason: string): Buffer => {
@@ -67,7 +75,7 @@ export class RateLimitService implements GrpcService {
     return writeResponse([DENIED], false);
   };
 
-  async #respond(message: Buffer, call: ServerCall): Promise<Buffer> {
+  #respond(message: Buffer, call: ServerCall): Buffer | Promise<Buffer> {
     const { access, limiter, tracing } = this.#context;
     const caller = access.identify(call.socket, call.head);
     const request = readRequest(message);
@@ -85,13 +93,16 @@ export class RateLimitService implements GrpcService {
     );
     if (asked.length > MAX_LIST_REQUESTS)
       throw requestError("descriptors", `at most ${MAX_LIST_REQUESTS} with a limit`, asked.length);
-    if (asked.length > 0) {
-      const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, call.metadata);
-      const chargeDenied = domain.chargeDenied === true;
-      await askLimiter(asked, { limiter, chargeDenied, refundFailed: this.#refundFailed });
+    const write = () => writeResponse(questions.map(this.#statusOf), domain.headers !== false);
+    if (asked.length === 0) return write();
+    const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, call.metadata);
+    const finish = () => {
       endSpan?.(STATUS.ok, (asked.find(({ isDenied }) => isDenied) ?? asked[0]!).decision);
-    }
-    return writeResponse(questions.map(this.#statusOf), domain.headers !== false);
+      return write();
+    };
+    const chargeDenied = domain.chargeDenied === true;
+    const answered = askLimiter(asked, { limiter, chargeDenied, refundFailed: this.#refundFailed });
+    return answered === undefined ? finish() : answered.then(finish);
   }
 
   /**

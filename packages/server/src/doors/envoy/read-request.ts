@@ -38,45 +38,46 @@ const MAX_COST = Math.floor(MAX_UNITS / MAX_LIST_REQUESTS);
 export function readRequest(message: Buffer): RateLimitRequest {
   const reader = new WireReader(message);
   const request: RateLimitRequest = { domain: "", descriptors: [], cost: 1 };
-  let items = 0;
-  const count = () => {
-    items += 1;
-    if (items > MAX_ITEMS)
-      throw new WireError(`a request must have at most ${MAX_ITEMS} descriptors and entries`);
-  };
-  reader.readFields((field) => {
+  let room = MAX_ITEMS;
+  for (let field = reader.nextField(); field !== 0; field = reader.nextField()) {
     if (field === bytesTag(1)) request.domain = reader.latin1();
-    else if (field === bytesTag(2)) request.descriptors.push(readDescriptor(reader, count));
     else if (field === varintTag(3)) request.cost = reader.uint32() || 1;
-  });
+    else if (field === bytesTag(2)) {
+      const descriptor = readDescriptor(reader, room);
+      room -= 1 + descriptor.entries.length;
+      request.descriptors.push(descriptor);
+    }
+  }
   return request;
 }
 
-function readDescriptor(reader: WireReader, count: () => void): Descriptor {
-  const descriptor: Descriptor = {
-    entries: [],
-    limit: undefined,
-    cost: undefined,
-    isRefund: false,
-  };
-  count();
-  reader.readNested((field) => {
-    if (field === bytesTag(1)) {
-      count();
-      descriptor.entries.push(readEntry(reader));
-    } else if (field === bytesTag(2)) descriptor.limit = readOverride(reader);
+/** @param room the number of items that the request may still have. */
+function readDescriptor(reader: WireReader, room: number): Descriptor {
+  const entries: DescriptorEntry[] = [];
+  const descriptor: Descriptor = { entries, limit: undefined, cost: undefined, isRefund: false };
+  const outerEnd = reader.enter();
+  while (entries.length < room) {
+    const field = reader.nextField();
+    if (field === bytesTag(1)) entries.push(readEntry(reader));
+    else if (field === bytesTag(2)) descriptor.limit = readOverride(reader);
     else if (field === bytesTag(3)) descriptor.cost = readNumber(reader);
     else if (field === varintTag(4)) descriptor.isRefund = reader.int64() !== 0;
-  });
-  return descriptor;
+    else if (field === 0) {
+      reader.leave(outerEnd);
+      return descriptor;
+    }
+  }
+  throw new WireError(`a request must have at most ${MAX_ITEMS} descriptors and entries`);
 }
 
 function readEntry(reader: WireReader): DescriptorEntry {
   const entry = { key: "", value: "" };
-  reader.readNested((field) => {
+  const outerEnd = reader.enter();
+  for (let field = reader.nextField(); field !== 0; field = reader.nextField()) {
     if (field === bytesTag(1)) entry.key = reader.latin1();
     else if (field === bytesTag(2)) entry.value = reader.latin1();
-  });
+  }
+  reader.leave(outerEnd);
   return entry;
 }
 

@@ -50,14 +50,21 @@ export function findRule(
   let branch: Branch | undefined;
   for (const { key, value } of entries) {
     const branches: Branches | undefined = (branch?.next ?? tree).get(key);
-    branch =
-      branches?.exact.get(value) ?? branches?.patterns.find(({ parts }) => matches(parts, value));
+    branch = branches && findBranch(branches, value);
     if (branch === undefined) return undefined;
     const { shared, ipv6Prefix } = branch.rule;
     if (branch.parts.length === 1 || shared === true) continue;
     values.push(ipv6Prefix === undefined ? value : (addressKey(value, ipv6Prefix) ?? value));
   }
   return branch && { rule: branch.rule, key: keyOf(values) };
+}
+
+function findBranch({ exact, patterns }: Branches, value: string): Branch | undefined {
+  const found = exact.size > 0 ? exact.get(value) : undefined;
+  if (found !== undefined) return found;
+  for (const one of patterns)
+    if (one.rule.value === undefined || matches(one.parts, value)) return one;
+  return undefined;
 }
 
 /** No regular expression: with several "*", a long value could make it backtrack for minutes. */

@@ -22,6 +22,8 @@ export interface DescriptorStatus {
   readonly hasNoUnits?: boolean;
 }
 
+type Decided = Required<DescriptorStatus>;
+
 const OK = 1;
 const OVER_LIMIT = 2;
 /** More than a status takes, and more than a header takes besides its value. */
@@ -33,16 +35,18 @@ const writer = new WireWriter();
 
 /** @param hasHeaders whether to send `RateLimit` and `RateLimit-Policy`. The advice to retry does not depend on it. */
 export function writeResponse(statuses: readonly DescriptorStatus[], hasHeaders: boolean): Buffer {
-  const denied = statuses.filter(({ isDenied }) => isDenied);
+  const isDenied = statuses.some((status) => status.isDenied);
   writer.begin();
   writer.reserve(ITEM_BYTES * statuses.length);
-  writer.int64(varintTag(1), denied.length > 0 ? OVER_LIMIT : OK);
+  writer.int64(varintTag(1), isDenied ? OVER_LIMIT : OK);
   for (const status of statuses) writeStatus(status);
-  const bound = denied.length > 0 ? strictest(denied) : hasHeaders && strictest(statuses);
+  const bound = isDenied || hasHeaders ? strictest(statuses, isDenied) : undefined;
   const decided = bound ? rateLimitHeaders(bound.decision, bound.description) : {};
-  const headers = denied.some(({ hasNoUnits }) => hasNoUnits) ? NO_RETRY : decided;
-  for (const [name, value] of Object.entries(headers)) {
-    if (name.startsWith("RateLimit") ? !hasHeaders : denied.length === 0) continue;
+  const isHopeless = isDenied && statuses.some((status) => status.isDenied && status.hasNoUnits);
+  const headers = isHopeless ? NO_RETRY : decided;
+  for (const name in headers) {
+    if (name === "RateLimit" || name === "RateLimit-Policy" ? !hasHeaders : !isDenied) continue;
+    const value = headers[name as keyof RateLimitHeaders]!;
     writer.reserve(ITEM_BYTES + value.length);
     const header = writer.startMessage(bytesTag(3));
     writer.string(bytesTag(1), name);
@@ -53,13 +57,18 @@ export function writeResponse(statuses: readonly DescriptorStatus[], hasHeaders:
 }
 
 /** Returns the status with the longest wait, or else with the fewest remaining units. Shadow policies do not count. */
-function strictest(statuses: readonly DescriptorStatus[]): Required<DescriptorStatus> | undefined {
-  const waitOf = ({ retryAfterMs }: Decision) => retryAfterMs ?? Number.MAX_VALUE;
-  return statuses
-    .filter((status): status is Required<DescriptorStatus> => status.description?.shadow === false)
-    .sort(
-      ({ decision: a }, { decision: b }) => waitOf(b) - waitOf(a) || a.remaining - b.remaining,
-    )[0];
+function strictest(statuses: readonly DescriptorStatus[], isDenied: boolean): Decided | undefined {
+  let bound: Decided | undefined;
+  for (const status of statuses as readonly Decided[]) {
+    if (status.isDenied !== isDenied || status.description?.shadow !== false) continue;
+    if (bound === undefined || isStricter(status.decision, bound.decision)) bound = status;
+  }
+  return bound;
+}
+
+function isStricter(a: Decision, b: Decision): boolean {
+  const longerMs = (a.retryAfterMs ?? Number.MAX_VALUE) - (b.retryAfterMs ?? Number.MAX_VALUE);
+  return longerMs === 0 ? a.remaining < b.remaining : longerMs > 0;
 }
 
 function writeStatus({ isDenied, decision, description, hasNoUnits }: DescriptorStatus): void {
@@ -87,7 +96,8 @@ function writeWindow({ name, algorithm, windowMs }: LimitDescription, policy: st
   let seconds = Math.ceil(windowMs / 1_000);
   // A calendar month is described by its shortest length.
   if (algorithm === "calendar-window" && seconds === 28 * DAY_SECONDS) seconds = 30 * DAY_SECONDS;
-  const unit = UNITS.find((one) => seconds % one.seconds === 0)!;
+  // The comparison saves most of the divisions, which are slow.
+  const unit = UNITS.find((one) => seconds >= one.seconds && seconds % one.seconds === 0)!;
   writer.int64(varintTag(2), unit.code);
   if (name !== policy) writer.string(bytesTag(3), name);
   if (seconds > unit.seconds) writeNumber(4, seconds / unit.seconds);

@@ -86,7 +86,7 @@ export class WireReader {
     if (end - from === expected.length && isAsciiEqual(buffer, from, expected)) return expected;
     let index = from;
     while (index < end && buffer[index]! < 0x80) index += 1;
-    if (index === end && end - from <= SHORT) return shortAscii(buffer, from, end);
+    if (index === end && end - from <= SHORT) return shortLatin1(buffer, from, end);
     if (index < end && !isUtf8(buffer.subarray(from, end))) {
       throw new WireError(`${field} must be a string in UTF-8`);
     }
@@ -96,9 +96,10 @@ export class WireReader {
   /** Reads a string that may have any bytes, one character for each. */
   latin1(): string {
     const end = this.lengthDelimitedEnd();
-    const text = this.#buffer.toString("latin1", this.position, end);
+    const from = this.position;
     this.position = end;
-    return text;
+    if (end - from <= SHORT) return shortLatin1(this.#buffer, from, end);
+    return this.#buffer.toString("latin1", from, end);
   }
 
   /**
@@ -121,14 +122,25 @@ export class WireReader {
     try {
       for (let field = this.nextField(); field !== 0; field = this.nextField()) read(field);
     } finally {
-      this.end = outerEnd;
-      this.#valueStart = -1;
+      this.leave(outerEnd);
     }
   }
 
   /** Like `readFields`, for the message that is the value of the current field. */
   readNested(read: (field: number) => void): void {
     this.readFields(read, this.lengthDelimitedEnd());
+  }
+
+  /** Limits `nextField` to the message in the current field, without a callback. Pass the result to `leave`. */
+  enter(): number {
+    const outerEnd = this.end;
+    this.end = this.lengthDelimitedEnd();
+    return outerEnd;
+  }
+
+  leave(outerEnd: number): void {
+    this.end = outerEnd;
+    this.#valueStart = -1;
   }
 
   #skip(wireType: number, depth = 0): void {
@@ -159,7 +171,7 @@ export class WireReader {
 }
 
 /** Twice as fast as Buffer.toString for short strings (measured: 78 and 165 ns). V8 would make ropes of longer ones. */
-function shortAscii(buffer: Buffer, from: number, end: number): string {
+function shortLatin1(buffer: Buffer, from: number, end: number): string {
   let text = "";
   let at = from;
   for (; end - at >= 4; at += 4) {
