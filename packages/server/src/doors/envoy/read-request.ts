@@ -40,7 +40,7 @@ export function readRequest(message: Buffer): RateLimitRequest {
   const request: RateLimitRequest = { domain: "", descriptors: [], cost: 1 };
   let room = MAX_ITEMS;
   for (let field = reader.nextField(); field !== 0; field = reader.nextField()) {
-    if (field === bytesTag(1)) request.domain = reader.latin1();
+    if (field === bytesTag(1)) request.domain = reader.name();
     else if (field === varintTag(3)) request.cost = reader.uint32() || 1;
     else if (field === bytesTag(2)) {
       const descriptor = readDescriptor(reader, room);
@@ -74,7 +74,7 @@ function readEntry(reader: WireReader): DescriptorEntry {
   const entry = { key: "", value: "" };
   const outerEnd = reader.enter();
   for (let field = reader.nextField(); field !== 0; field = reader.nextField()) {
-    if (field === bytesTag(1)) entry.key = reader.latin1();
+    if (field === bytesTag(1)) entry.key = reader.name();
     else if (field === bytesTag(2)) entry.value = reader.latin1();
   }
   reader.leave(outerEnd);

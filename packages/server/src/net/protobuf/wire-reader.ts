@@ -16,6 +16,9 @@ export const varintTag = (field: number): number => tag(field, WIRE.varint);
 
 const MAX_GROUP_DEPTH = 64;
 const SHORT = 12;
+const LONGEST_NAME = 64;
+/** A new name replaces the one in its place, so they take at most 20 kB. */
+const recentNames = new Array<string>(256).fill("");
 
 /** A cursor over one message. */
 export class WireReader {
@@ -91,6 +94,24 @@ export class WireReader {
       throw new WireError(`${field} must be a string in UTF-8`);
     }
     return buffer.toString("utf8", from, end);
+  }
+
+  /** Like `latin1`, for a name that many requests have. It reuses the string, which saves creating and hashing it. */
+  name(): string {
+    const start = this.position;
+    const end = this.lengthDelimitedEnd();
+    const from = this.position;
+    const length = end - from;
+    const place = (31 * length + 7 * this.#buffer[from]! + this.#buffer[end - 1]!) & 0xff;
+    const known = recentNames[place]!;
+    if (known.length === length && isAsciiEqual(this.#buffer, from, known)) {
+      this.position = end;
+      return known;
+    }
+    this.position = start;
+    const name = this.latin1();
+    if (length <= LONGEST_NAME) recentNames[place] = name;
+    return name;
   }
 
   /** Reads a string that may have any bytes, one character for each. */

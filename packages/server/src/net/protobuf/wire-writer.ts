@@ -1,6 +1,9 @@
 // Writes the protobuf wire format. All messages share one Buffer, which grows if necessary, so that only the finished
 // message is allocated. Integers must be from 0 to 2^53 - 1.
 
+// The global Buffer is a getter.
+import { Buffer } from "node:buffer";
+
 const FIRST_SIZE = 16_384;
 const LARGEST_KEPT = 1_048_576;
 const NATIVE_ABOVE = 24;
