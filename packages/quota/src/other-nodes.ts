@@ -1,7 +1,8 @@
 // This node's copy of the claims of all other nodes. It outlasts a log that loses its data.
 
-import { type ClaimLog, PAGE_ENTRIES } from "./claim-log.ts";
+import { type ClaimLog, type ClaimPage, PAGE_ENTRIES } from "./claim-log.ts";
 import { type Claim, COUNTED_MS, emptyClaim } from "./divided-limit.ts";
+import type { Job, JobQueue } from "./job-queue.ts";
 
 /** After this long without a message, the demand of a node no longer counts. Its shares count until they expire. */
 export const SILENT_MS = 1_000;
@@ -54,7 +55,7 @@ export class OtherNodes {
   }
 
   /** Appends this node's claims, and reads all earlier ones. Calls `changed` for each limit with a new claim. */
-  async exchange(claims: ReadonlyMap<string, Claim>, changed: (id: string) => void): Promise<void> {
+  async exchange(claims: ReadonlyMap<string, Claim>, changed: (id: string) => void, jobs: JobQueue): Promise<void> {
     const rows = Array.from(claims, ([id, one]): ClaimRow => {
       return [id, one.share, one.envoys, one.measured, one.demand, one.waiting];
     });
@@ -64,19 +65,25 @@ export class OtherNodes {
       const page = await this.#log(text, this.#position);
       this.#logMs += Math.min(SILENT_MS / 2, this.#now() - this.#readAtMs);
       this.#readAtMs = this.#now();
-      for (const [position, ageMs, entry] of page) {
-        this.#position = position;
-        this.#store(JSON.parse(entry), this.#logMs - ageMs, changed);
-      }
+      await jobs.run(this.#read(page, changed));
       if (page.length < PAGE_ENTRIES) return;
     }
   }
 
-  deleteExpired(changed: (id: string) => void): void {
+  *#read(page: ClaimPage, changed: (id: string) => void): Job {
+    for (const [position, ageMs, entry] of page) {
+      this.#position = position;
+      this.#store(JSON.parse(entry), this.#logMs - ageMs, changed);
+      yield;
+    }
+  }
+
+  *deleteExpired(changed: (id: string) => void): Job {
     const oldestMs = this.#logMs - COUNTED_MS;
     for (const [name, { seenMs, claims }] of this.#nodes) {
       if (seenMs < oldestMs) this.#nodes.delete(name);
       for (const [id, { atMs }] of claims) if (atMs < oldestMs && claims.delete(id)) changed(id);
+      yield;
     }
   }
 

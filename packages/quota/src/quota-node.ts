@@ -4,6 +4,7 @@
 import type { Timer } from "tidegate";
 import type { ClaimLog } from "./claim-log.ts";
 import { type Claim, DividedLimit, WHOLE } from "./divided-limit.ts";
+import { type Job, JobQueue } from "./job-queue.ts";
 import { OtherNodes } from "./other-nodes.ts";
 import {
   type EnvoyLink,
@@ -11,6 +12,7 @@ import {
   type QuotaKey,
   type QuotaStream,
   type StreamOwner,
+  type Usage,
 } from "./quota-stream.ts";
 
 /** Options of a `QuotaNode`. */
@@ -43,6 +45,7 @@ export class QuotaNode {
   overflows = 0;
   readonly #options: QuotaNodeOptions;
   readonly #others: OtherNodes;
+  readonly #jobs: JobQueue;
   readonly #limits = new Map<string, DividedLimit>();
   readonly #streams = new Set<EnvoyStream>();
   /** Limits whose claims, and whose assignments, may have to change. */
@@ -57,7 +60,8 @@ export class QuotaNode {
   constructor(options: QuotaNodeOptions) {
     this.#options = options;
     this.#others = new OtherNodes(options.name, options.log, this.#owner.now);
-    this.#tick(0);
+    this.#jobs = new JobQueue(options.timer);
+    this.#owner.run(this.#tick(0));
   }
 
   /** Number of buckets that hold a share. */
@@ -71,13 +75,11 @@ export class QuotaNode {
     this.#streams.add(stream);
     this.#openStreams += 1;
     return {
-      report: (usages) => {
-        stream.report(usages);
-        this.#exchangeSoon();
-      },
+      report: (usages) => this.#jobs.run(this.#report(stream, usages)),
       close: () => {
         if (!stream.isClosed) this.#openStreams -= 1;
-        stream.close();
+        stream.isClosed = true;
+        this.#owner.run(stream.leaveAll());
       },
     };
   }
@@ -101,7 +103,13 @@ export class QuotaNode {
       this.#toAssign.add(id);
       this.#exchangeSoon();
     },
+    run: (job) => void this.#jobs.run(job),
   };
+
+  *#report(stream: EnvoyStream, usages: Iterable<Usage | undefined>): Job {
+    yield* stream.report(usages);
+    this.#exchangeSoon();
+  }
 
   get #nodes(): number {
     return Math.max(this.#options.expectedNodes ?? 1, this.#others.count + 1);
@@ -117,55 +125,70 @@ export class QuotaNode {
     return this.#limits.get(id);
   }
 
-  #tick(count: number): void {
-    const nowMs = this.#owner.now();
-    this.#cancelTick = this.#options.timer.after(TICK_MS, () => this.#tick(count + 1));
+  *#tick(count: number): Job {
+    if (this.#isClosed) return;
+    // The next tick waits for this one, so at most two are in the queue.
+    const next = () => this.#owner.run(this.#tick(count + 1));
+    this.#cancelTick = this.#options.timer.after(TICK_MS, next);
     // Envoys get their answers even if the log hangs.
-    this.#assign();
-    for (const stream of this.#streams) stream.resume(nowMs);
-    if (count % TICKS_PER_SWEEP === 0) this.#sweep(nowMs);
+    yield* this.#assign();
+    const nowMs = this.#owner.now();
+    for (const stream of this.#streams) yield* stream.resume(nowMs);
+    if (count % TICKS_PER_SWEEP === 0) yield* this.#sweep(nowMs);
     this.#exchangeSoon();
   }
 
-  #sweep(nowMs: number): void {
-    this.#others.deleteExpired(this.#owner.changed);
+  *#sweep(nowMs: number): Job {
+    yield* this.#others.deleteExpired(this.#owner.changed);
     for (const stream of this.#streams) {
-      stream.deleteExpired(nowMs);
+      yield* stream.deleteExpired(nowMs);
       if (stream.isClosed && stream.size === 0) this.#streams.delete(stream);
     }
-    for (const [id, divided] of this.#limits) if (divided.refresh()) this.#owner.changed(id);
+    for (const [id, divided] of this.#limits) {
+      if (divided.refresh()) this.#owner.changed(id);
+      yield;
+    }
   }
 
   #exchangeSoon(): void {
     if (this.#isExchanging || this.#isClosed) return;
     this.#isExchanging = true;
-    this.#options.timer.after(GATHER_MS, () => void this.#exchange(this.#takeClaims()));
+    this.#options.timer.after(GATHER_MS, () => void this.#exchange());
   }
 
-  async #exchange(first: ReadonlyMap<string, Claim>): Promise<void> {
-    for (let claims = first; !this.#isClosed; ) {
+  async #exchange(): Promise<void> {
+    const claims = new Map<string, Claim>();
+    await this.#jobs.run(this.#takeClaims(claims));
+    while (!this.#isClosed) {
+      let failure: QuotaNode["failure"];
       try {
-        await this.#others.exchange(claims, this.#owner.changed);
-        this.failure = undefined;
-        for (const [id, { share }] of claims) this.#grant(id, share);
+        await this.#others.exchange(claims, this.#owner.changed, this.#jobs);
       } catch (cause) {
-        // The log may come back empty.
-        if (!this.failure)
-          for (const divided of this.#limits.values()) divided.published = undefined;
-        this.failure = { cause };
+        failure = { cause };
       }
-      this.#assign();
-      claims = this.#takeClaims();
+      await this.#jobs.run(this.#exchanged(claims, failure));
       if (claims.size === 0) break;
     }
     this.#isExchanging = false;
   }
 
-  /** Returns the claims that have changed; none while the log is unavailable, so that all grants stay. */
-  #takeClaims(): ReadonlyMap<string, Claim> {
-    const claims = new Map<string, Claim>();
+  /** Assigns shares after an exchange, and replaces its claims by the next ones. */
+  *#exchanged(claims: Map<string, Claim>, failure: QuotaNode["failure"]): Job {
+    if (failure === undefined) for (const [id, { share }] of claims) this.#grant(id, share);
+    // The log may come back empty.
+    else if (!this.failure)
+      for (const divided of this.#limits.values()) divided.published = undefined;
+    this.failure = failure;
+    yield* this.#assign();
+    claims.clear();
+    yield* this.#takeClaims(claims);
+  }
+
+  /** Adds the claims that have changed; none while the log is unavailable, so that all grants stay. */
+  *#takeClaims(claims: Map<string, Claim>): Job {
     for (const id of this.#toClaim) {
       if (claims.size === MAX_CLAIMS) break;
+      yield;
       this.#toClaim.delete(id);
       const divided = this.#limits.get(id)!;
       if (divided.members.size === 0) this.#limits.delete(id);
@@ -179,7 +202,6 @@ export class QuotaNode {
       divided.granted = Math.min(divided.granted, claim.share);
       claims.set(id, claim);
     }
-    return claims;
   }
 
   /** Call it only with a claim that is in the log. */
@@ -191,8 +213,7 @@ export class QuotaNode {
     this.#toAssign.add(id);
   }
 
-  #assign(): void {
-    const nowMs = this.#owner.now();
+  *#assign(): Job {
     // Without the log, each node may use an equal part of the room that the others had left.
     const part = this.failure === undefined ? 0 : 1 / this.#nodes;
     for (const id of this.#toAssign) {
@@ -200,11 +221,12 @@ export class QuotaNode {
       if (divided === undefined) continue;
       const others = this.#others.claimOn(id);
       const granted = Math.max(divided.granted, Math.floor(part * (WHOLE - others.share)));
-      divided.assign(others, granted, nowMs);
+      yield* divided.assign(others, granted, this.#owner.now());
       this.#toClaim.add(id);
+      yield;
     }
     this.#toAssign.clear();
-    for (const stream of this.#streams) stream.flush();
+    for (const stream of this.#streams) yield* stream.flush();
   }
 }
 

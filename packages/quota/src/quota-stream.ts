@@ -8,6 +8,7 @@ import {
   REPORT_MS,
   WHOLE,
 } from "./divided-limit.ts";
+import type { Job } from "./job-queue.ts";
 import { SILENT_MS } from "./other-nodes.ts";
 import { type QuotaLimit, UNLIMITED } from "./quota-limits.ts";
 
@@ -38,16 +39,19 @@ export interface Assignment extends QuotaLimit {
 
 /** The connection to an Envoy. */
 export interface EnvoyLink {
-  /** Sends assignments by bucket. Undefined abandons the bucket. */
-  send(assignments: ReadonlyMap<string, Assignment | undefined>): void;
+  /** Sends assignments by bucket. Undefined abandons the bucket. It may return steps, which the node runs. */
+  send(assignments: ReadonlyMap<string, Assignment | undefined>): Iterable<undefined> | undefined;
   /** Calls `received` when Envoy has received all earlier messages. */
   confirm(received: () => void): void;
 }
 
 /** The connection of one Envoy to a `QuotaNode`. */
 export interface QuotaStream {
-  /** Takes one message of Envoy. */
-  report(usages: readonly Usage[]): void;
+  /**
+   * Takes one message of Envoy, after all earlier ones. The node may pause after each item, also an undefined one.
+   * Rejects, and counts nothing, if the iterator throws.
+   */
+  report(usages: Iterable<Usage | undefined>): Promise<void>;
   /**
    * The stream has ended. Envoy has stopped, or goes on with its shares. They count until they expire if the demand
    * exceeds the limit. Otherwise they are free at once: it does no harm if other Envoys have them too.
@@ -64,6 +68,7 @@ export interface StreamOwner {
   /** Returns the share for a bucket that could not join. */
   equalShare(): number;
   changed(id: string): void;
+  run(job: Job): void;
 }
 
 interface ReportedBucket extends Member {
@@ -85,7 +90,7 @@ const WITHIN_LIMIT = 1.02;
 /** Estimates the memory of a bucket, with its limit and its key. */
 const bytesOf = (name: string) => 1_200 + 3 * name.length;
 
-export class EnvoyStream implements QuotaStream {
+export class EnvoyStream {
   isClosed = false;
   readonly #owner: StreamOwner;
   readonly #link: EnvoyLink;
@@ -109,56 +114,74 @@ export class EnvoyStream implements QuotaStream {
     return this.#counted.size;
   }
 
-  report(usages: readonly Usage[]): void {
-    const nowMs = this.#owner.now();
+  *report(message: Iterable<Usage | undefined>): Job {
+    const usages: Usage[] = [];
+    for (const usage of message) {
+      if (this.isClosed) return;
+      if (usage !== undefined) usages.push(usage);
+      yield;
+    }
     // Envoy has lost a stream. If its node has just died, its demand would count twice until that node is silent.
     if (this.#isFirst && usages.some(({ seconds }) => seconds > 0))
-      this.#postponed = { usages, untilMs: nowMs + SILENT_MS };
-    else for (const usage of usages) this.#count(usage, nowMs);
+      this.#postponed = { usages, untilMs: this.#owner.now() + SILENT_MS };
+    else yield* this.#countAll(usages);
     this.#isFirst = false;
   }
 
-  close(): void {
-    this.isClosed = true;
+  /** Call it after `isClosed` is set. */
+  *leaveAll(): Job {
     this.#postponed = undefined;
     for (const bucket of this.#byName.values()) {
       if (bucket.isWithinLimit) this.#delete(bucket);
       else this.#leave(bucket);
+      yield;
     }
   }
 
   /** Counts a postponed report if its time has come. */
-  resume(nowMs: number): void {
+  *resume(nowMs: number): Job {
     if (this.#postponed === undefined || nowMs < this.#postponed.untilMs) return;
-    for (const usage of this.#postponed.usages) this.#count(usage, nowMs);
+    yield* this.#countAll(this.#postponed.usages);
     this.#postponed = undefined;
   }
 
-  deleteExpired(nowMs: number): void {
-    for (const bucket of this.#counted)
+  *deleteExpired(nowMs: number): Job {
+    for (const bucket of this.#counted) {
       if (nowMs - bucket.reportedMs >= COUNTED_MS) this.#delete(bucket);
+      yield;
+    }
   }
 
   /** Sends all new assignments in one message. */
-  flush(): void {
+  *flush(): Job {
     if (this.isClosed) return;
-    if (this.#outbox.size > 0) this.#link.send(this.#outbox);
+    if (this.#outbox.size > 0) yield* this.#link.send(this.#outbox) ?? [];
     this.#outbox.clear();
     if (this.#isConfirming) return;
     const smaller = [...this.#unconfirmed].filter(({ share, counted }) => share < counted);
     this.#unconfirmed.clear();
     if (smaller.length === 0) return;
     this.#isConfirming = true;
-    this.#link.confirm(() => {
-      this.#isConfirming = false;
-      for (const bucket of smaller) {
-        if (this.#unconfirmed.has(bucket)) continue;
-        bucket.counted = bucket.share;
-        if (bucket.share === 0) this.#delete(bucket);
-        else this.#owner.changed(bucket.id);
-      }
-      this.flush();
-    });
+    this.#link.confirm(() => this.#owner.run(this.#confirmed(smaller)));
+  }
+
+  *#confirmed(smaller: readonly ReportedBucket[]): Job {
+    this.#isConfirming = false;
+    for (const bucket of smaller) {
+      if (this.#unconfirmed.has(bucket)) continue;
+      bucket.counted = bucket.share;
+      if (bucket.share === 0) this.#delete(bucket);
+      else this.#owner.changed(bucket.id);
+      yield;
+    }
+    yield* this.flush();
+  }
+
+  *#countAll(usages: readonly Usage[]): Job {
+    for (const usage of usages) {
+      this.#count(usage, this.#owner.now());
+      yield;
+    }
   }
 
   #count(usage: Usage, nowMs: number): void {

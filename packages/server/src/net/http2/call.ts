@@ -2,7 +2,7 @@
 
 import type { Socket } from "node:net";
 import { gunzipSync } from "node:zlib";
-import { type Account, CALL_WORK } from "../account.ts";
+import { type Account, CALL_WORK, PIECE_BYTES } from "../account.ts";
 import { ERROR, readUint32 } from "./frames.ts";
 import type { HeaderField } from "./hpack.ts";
 import { literal } from "./hpack.ts";
@@ -23,6 +23,8 @@ export interface CallOwner {
   abandoned: number;
   /** Counts bytes that a call keeps. */
   hold(bytes: number): void;
+  /** Sends WINDOW_UPDATE if the call needs it. */
+  acknowledge(call: Http2Stream): void;
   /** Sends RST_STREAM. */
   reset(id: number, code: number): void;
   /** Sends a PING. `answered` runs when the client has answered it. */
@@ -60,6 +62,8 @@ export class Http2Stream implements ServerCall, Outgoing {
   isOver = false;
   /** Bytes received since the last WINDOW_UPDATE. */
   unacknowledged = 0;
+  /** Messages that the handler still works on. */
+  pending = 0;
   /** Time of the start. */
   readonly startedMs: number;
   readonly #owner: CallOwner;
@@ -307,7 +311,18 @@ export class Http2Stream implements ServerCall, Outgoing {
     if (method?.kind === "unary") {
       this.#isRunning = true;
       method.handle(message, this);
-    } else this.#handler?.message(message);
+      return;
+    }
+    const handled = this.#handler?.message(message);
+    if (handled === undefined) return;
+    const bytes = message.length + PIECE_BYTES;
+    this.pending += 1;
+    this.#owner.hold(bytes);
+    void handled.then(() => {
+      this.pending -= 1;
+      this.#owner.hold(-bytes);
+      this.#owner.acknowledge(this);
+    });
   }
 
   /** Returns the message, decompressed if necessary. Ends the call if that fails. */

@@ -120,6 +120,13 @@ export class Connection implements CallOwner, Tenant {
     for (const call of this.#calls.values()) call.cancel();
   }
 
+  acknowledge(call: Http2Stream): void {
+    if (call.isReceived || call.isOver || call.pending > 0) return;
+    if (call.unacknowledged <= STREAM_WINDOW / 2) return;
+    this.#updateWindow(call.id, call.unacknowledged);
+    call.unacknowledged = 0;
+  }
+
   reset(id: number, code: number): void {
     this.#output.frame(FRAME.reset, 0, id, 4);
     this.#output.uint32(code);
@@ -231,10 +238,7 @@ export class Connection implements CallOwner, Tenant {
     }
     call.isReceived = isLast;
     call.unacknowledged += length;
-    if (!isLast && call.unacknowledged > STREAM_WINDOW / 2) {
-      this.#updateWindow(id, call.unacknowledged);
-      call.unacknowledged = 0;
-    }
+    this.acknowledge(call);
     this.#deliver(call, buffer, first, last);
   }
 

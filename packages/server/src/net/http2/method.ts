@@ -24,8 +24,11 @@ export interface ServerCall {
 
 /** Receives the events of a streaming call. */
 export interface StreamHandler {
-  /** The bytes are valid only during the call. */
-  message(bytes: Buffer): void;
+  /**
+   * The bytes are valid only during the call. Until a returned promise resolves, they count as memory of the
+   * connection, and the client gets no more window for the stream.
+   */
+  message(bytes: Buffer): Promise<void> | undefined;
   /** The client has sent its last message. */
   ended?(): void;
   /** The call is over, whatever the reason. */

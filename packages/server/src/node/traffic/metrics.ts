@@ -16,13 +16,20 @@ export async function* trafficMetrics(
   telemetry: ServiceTelemetry,
   timers: Pick<Timers, "afterTurn">,
 ): AsyncGenerator<Metric> {
-  yield* requestMetrics(telemetry);
-  yield* failureMetrics(telemetry);
-  yield* leaseMetrics(telemetry, await lastOf(telemetry.heldUnits(), timers));
+  const series = telemetry.series();
+  yield* requestMetrics(telemetry, series);
+  yield* failureMetrics(telemetry, series);
+  const held = new Map<PolicyCounts | undefined, number>();
+  for (const [policy, units] of (await lastOf(telemetry.heldUnits(), timers)) ?? []) {
+    const counts = telemetry.policies.get(policy)?.counts;
+    held.set(counts, (held.get(counts) ?? 0) + units);
+  }
+  yield* leaseMetrics(series, held);
 }
 
-function* requestMetrics(telemetry: ServiceTelemetry): Generator<Metric> {
-  const { policies } = telemetry;
+type Series = ReadonlyMap<string, PolicyCounts>;
+
+function* requestMetrics(telemetry: ServiceTelemetry, policies: Series): Generator<Metric> {
   yield {
     name: "rate_limiter_request_total",
     help: "Requests decided. Calls of GetStatus are not counted.",
@@ -39,7 +46,7 @@ function* requestMetrics(telemetry: ServiceTelemetry): Generator<Metric> {
     policies,
     "rate_limiter_soft_limited_total",
     "Requests that were admitted above a soft limit.",
-    ({ softLimited, facts }) => ifAny(softLimited, facts.soft),
+    ({ softLimited, facts }) => ifAny(softLimited, facts.some(({ soft }) => soft)),
   );
   yield ofPolicies(
     policies,
@@ -51,13 +58,13 @@ function* requestMetrics(telemetry: ServiceTelemetry): Generator<Metric> {
     policies,
     "rate_limiter_shadow_denied_total",
     "Requests that were admitted only because the policy is in shadow mode.",
-    ({ shadowDenied, facts }) => ifAny(shadowDenied, facts.shadow),
+    ({ shadowDenied, facts }) => ifAny(shadowDenied, facts.some(({ shadow }) => shadow)),
   );
   yield ofPolicies(
     policies,
     "rate_limiter_candidate_denied_total",
     "Requests that the candidate of the policy would have denied.",
-    ({ candidateDenied, facts }) => ifAny(candidateDenied, facts.hasCandidate === true),
+    ({ candidateDenied, facts }) => ifAny(candidateDenied, facts.some((one) => one.hasCandidate)),
   );
   yield {
     name: "rate_limiter_active_clients",
@@ -94,7 +101,7 @@ function* requestMetrics(telemetry: ServiceTelemetry): Generator<Metric> {
 function requestSamples([policy, { facts, allowed, denied }]: [string, PolicyCounts]): Sample[] {
   return SOURCES.flatMap((source, index) => {
     const counts = [allowed[index]!, denied[index]!] as const;
-    if (source !== facts.source && counts[0] + counts[1] === 0) return [];
+    if (counts[0] + counts[1] === 0 && !facts.some((one) => one.source === source)) return [];
     return [
       { labels: { policy, allowed: "true", source }, value: counts[0] },
       { labels: { policy, allowed: "false", source }, value: counts[1] },
@@ -104,7 +111,7 @@ function requestSamples([policy, { facts, allowed, denied }]: [string, PolicyCou
 
 /** Creates a counter with one series per policy. `read` returns undefined for a policy without a series. */
 function ofPolicies(
-  policies: ReadonlyMap<string, PolicyCounts>,
+  policies: Series,
   name: string,
   help: string,
   read: (counts: PolicyCounts) => number | undefined,
@@ -121,7 +128,7 @@ function ifAny(count: number, isPossible: boolean): number | undefined {
   return isPossible || count !== 0 ? count : undefined;
 }
 
-function* failureMetrics({ policies, storeCalls, circuits }: ServiceTelemetry): Generator<Metric> {
+function* failureMetrics({ storeCalls, circuits }: ServiceTelemetry, policies: Series): Generator<Metric> {
   yield {
     name: "rate_limiter_redis_operations_total",
     help: "Calls to Redis. One script call can decide many requests.",
@@ -146,7 +153,7 @@ function* failureMetrics({ policies, storeCalls, circuits }: ServiceTelemetry): 
     samples: Array.from(policies).flatMap(([policy, { facts, allowed, denied }]) => {
       return DEGRADED_MODES.flatMap(([source, mode]) => {
         const value = allowed[source]! + denied[source]!;
-        const isConfigured = isStored(facts) && facts.onStoreFailure === mode;
+        const isConfigured = facts.some((one) => isStored(one) && one.onStoreFailure === mode);
         return isConfigured || value !== 0 ? [{ labels: { policy, mode }, value }] : [];
       });
     }),
@@ -155,16 +162,16 @@ function* failureMetrics({ policies, storeCalls, circuits }: ServiceTelemetry): 
     policies,
     "rate_limiter_late_answers_total",
     "Requests that the store admitted after their deadline. Their units stay charged.",
-    ({ lateAnswers, facts }) => ifAny(lateAnswers, isStored(facts)),
+    ({ lateAnswers, facts }) => ifAny(lateAnswers, facts.some(isStored)),
   );
 }
 
 function* leaseMetrics(
-  { policies }: ServiceTelemetry,
-  held: ReadonlyMap<string, number> | undefined,
+  policies: Series,
+  held: ReadonlyMap<PolicyCounts | undefined, number>,
 ): Generator<Metric> {
   const leasing = Array.from(policies).filter(([, { facts, leases }]) => {
-    return facts.source === "lease" || leases[0] !== 0;
+    return facts.some(({ source }) => source === "lease") || leases.some((count) => count !== 0);
   });
   const ofEvents = (read: (counts: PolicyCounts) => Float64Array) => {
     return leasing.flatMap(([policy, counts]) => {
@@ -189,12 +196,12 @@ function* leaseMetrics(
     policies,
     "rate_limiter_lease_waits_total",
     "Requests that waited for a lease. Memory decided all other requests with the source lease.",
-    ({ leaseWaits, facts }) => ifAny(leaseWaits, facts.source === "lease"),
+    ({ leaseWaits, facts }) => ifAny(leaseWaits, facts.some((one) => one.source === "lease")),
   );
   yield {
     name: "rate_limiter_lease_held_units",
     help: "Leased units that this node can still spend.",
     type: "gauge",
-    samples: leasing.map(([policy]) => ({ labels: { policy }, value: held?.get(policy) ?? 0 })),
+    samples: leasing.map(([policy, one]) => ({ labels: { policy }, value: held.get(one) ?? 0 })),
   };
 }

@@ -1,5 +1,5 @@
 // The counters of the service. They are plain numbers, which costs some tens of nanoseconds per decision, and become
-// metrics only in a scrape. Labels come from the configuration, so their number is bounded. Keys are never labels.
+// metrics only in a scrape. Labels come from the configuration, and their number is bounded. Keys are never labels.
 
 import type {
   CircuitChange,
@@ -23,6 +23,7 @@ import { PlainHistogram } from "../../telemetry/plain-histogram.ts";
 import type { ServiceGossip } from "../peers/service-gossip.ts";
 import { allLimitsOf } from "../policy-settings.ts";
 import { StoreCircuits } from "../store/store-circuits.ts";
+import { BusiestPolicies, OTHER_POLICIES } from "./busiest-policies.ts";
 import { DistinctKeys, hashOf } from "./distinct-keys.ts";
 import { Traffic } from "./traffic.ts";
 
@@ -96,10 +97,15 @@ export interface NodeListeners {
   readonly logger?: Logger;
 }
 
+/** The busiest policies are chosen anew each minute. */
+const ROTATIONS_PER_ROUND = 6;
+
+/** The counters under one value of the label `policy`. */
 export class PolicyCounts {
-  facts: PolicyFacts;
-  /** Undefined before the first request. */
-  traffic: Traffic | undefined;
+  /** Of each policy that may count here. */
+  facts: readonly PolicyFacts[] = [];
+  /** Requests that Envoys have decided by their quotas. */
+  readonly quota = { allowed: 0, denied: 0 };
   candidateDenied = 0;
   /** One counter per source, in the order of SOURCES; so is `denied`. */
   readonly allowed = new Float64Array(SOURCES.length);
@@ -117,26 +123,37 @@ export class PolicyCounts {
   readonly leaseUnits = new Float64Array(LEASE_EVENTS.length);
   /** Checks that waited for a lease. */
   leaseWaits = 0;
+}
 
-  constructor(facts: PolicyFacts) {
-    this.facts = facts;
-  }
+class WatchedPolicy {
+  readonly own = new PolicyCounts();
+  /** Receives its events: `own`, or the counters of all other policies. */
+  counts = this.own;
+  /** Undefined before the first request. */
+  traffic: Traffic | undefined;
+  /** In this round of BusiestPolicies. */
+  requests = 0;
+  overflows = 0;
 }
 
 /** Counts the events of the library in memory. */
 export class ServiceTelemetry implements Telemetry {
   readonly keys = new DistinctKeys();
-  readonly policies = new Map<string, PolicyCounts>();
+  readonly policies = new Map<string, WatchedPolicy>();
   /** Calls to the store, by operation. */
   readonly storeCalls = new Map<string, { ok: number; error: number }>();
   readonly circuits: StoreCircuits;
   readonly #listeners: NodeListeners;
   /** Counts events of policies that are not configured. Never exported, because labels come from the configuration. */
-  readonly #others = new PolicyCounts(factsOf({ limits: [] }, "local"));
+  readonly #unknown = new WatchedPolicy();
+  readonly #busiest = new BusiestPolicies();
+  /** Counts for the policies without series of their own. Undefined until there is one. */
+  #others: PolicyCounts | undefined;
+  #rotations = 0;
   /** Adds up the units of all leases, by policy. Yields the sums so far; the last ones are the total. */
   heldUnits: () => Iterable<ReadonlyMap<string, number>> = () => [];
   #lastName = "";
-  #lastCounts = this.#others;
+  #last = this.#unknown;
 
   /** @param policies all configured policies; their counters start at 0 before the first request. */
   constructor(policies: Readonly<Record<string, PolicyFacts>>, listeners: NodeListeners = {}) {
@@ -154,21 +171,53 @@ export class ServiceTelemetry implements Telemetry {
 
   /** Adds or changes a policy; without facts, removes it. */
   setPolicy(name: string, facts: PolicyFacts | undefined): void {
-    const counts = this.policies.get(name);
-    if (facts === undefined) this.policies.delete(name);
-    else if (counts === undefined) this.policies.set(name, new PolicyCounts(facts));
-    else counts.facts = facts;
     this.#lastName = "";
+    if (facts === undefined) {
+      this.policies.delete(name);
+      this.#busiest.delete(name);
+      return;
+    }
+    const policy = this.policies.get(name) ?? new WatchedPolicy();
+    if (!this.policies.has(name)) this.#busiest.add(name);
+    this.policies.set(name, policy);
+    policy.own.facts = [facts];
+    this.#route(name, policy);
   }
 
   /** Call this every ten seconds. */
   rotate(): void {
     this.keys.rotate();
     for (const { traffic } of this.policies.values()) traffic?.rotate();
+    this.#rotations += 1;
+    if (this.#rotations % ROTATIONS_PER_ROUND !== 0) return;
+    this.#busiest.advance(this.policies);
+    for (const [name, policy] of this.policies) {
+      policy.requests = 0;
+      this.#route(name, policy);
+    }
+  }
+
+  #route(name: string, policy: WatchedPolicy): void {
+    const isOwn = this.#busiest.has(name);
+    if (!isOwn) this.#others ??= new PolicyCounts();
+    policy.counts = isOwn ? policy.own : this.#others!;
+    policy.traffic?.setDetailed(isOwn);
+  }
+
+  /** Returns the counters by their label. */
+  series(): Map<string, PolicyCounts> {
+    const series = new Map<string, PolicyCounts>();
+    for (const [name, { own }] of this.policies)
+      if (this.#busiest.isShown(name)) series.set(name, own);
+    if (this.#others === undefined) return series;
+    this.#others.facts = Array.from(this.policies.values(), ({ own }) => own.facts[0]!);
+    return series.set(OTHER_POLICIES, this.#others);
   }
 
   decided(decision: Decision, cost = 1): void {
-    const counts = this.#countsOf(decision.policy);
+    const policy = this.#find(decision.policy);
+    const { counts } = policy;
+    policy.requests += 1;
     const bySource = decision.allowed ? counts.allowed : counts.denied;
     const index = SOURCE_INDEX[decision.source];
     bySource[index] = bySource[index]! + 1;
@@ -178,34 +227,41 @@ export class ServiceTelemetry implements Telemetry {
     counts.remaining.observe(decision.remaining);
     const { key } = decision;
     const hash = hashOf(key);
-    const { keys, outcomes, top } = trafficOf(counts);
+    const { keys, outcomes, top } = trafficOf(policy);
     this.keys.addHash(hash);
-    keys.addHash(hash);
+    keys?.addHash(hash);
     if (IS_DEGRADED[index]) outcomes.degraded += 1;
     if (decision.allowed) {
       outcomes.allowed += 1;
-      top.mostUsed.add(key, hash, cost);
+      top?.mostUsed.add(key, hash, cost);
     } else {
       outcomes.denied += 1;
-      top.mostDenied.add(key, hash, 1);
+      top?.mostDenied.add(key, hash, 1);
     }
   }
 
   alsoCharged(policy: string, key: string, cost: number): void {
-    const { keys, outcomes, top } = trafficOf(this.#countsOf(policy));
-    keys.add(key);
+    const { keys, outcomes, top } = trafficOf(this.#find(policy));
+    const hash = hashOf(key);
+    keys?.addHash(hash);
     outcomes.allowed += 1;
-    top.mostUsed.add(key, hashOf(key), cost);
+    top?.mostUsed.add(key, hash, cost);
+  }
+
+  quotaReported(name: string, { allowed, denied }: PolicyCounts["quota"]): void {
+    const policy = this.#find(name);
+    policy.requests += allowed + denied;
+    policy.counts.quota.allowed += allowed;
+    policy.counts.quota.denied += denied;
   }
 
   candidateDecided(decision: Decision): void {
     const { policy, key, allowed } = decision;
     if (allowed || !isCounted(decision)) return;
-    const counts = this.#countsOf(policy);
-    const { outcomes, top } = trafficOf(counts);
-    counts.candidateDenied += 1;
+    const { outcomes, top } = trafficOf(this.#find(policy));
+    this.#countsOf(policy).candidateDenied += 1;
     outcomes.candidateDenied += 1;
-    top.mostCandidateDenied.add(key, hashOf(key), 1);
+    top?.mostCandidateDenied.add(key, hashOf(key), 1);
   }
 
   storeCalled(operation: string, status: "ok" | "error"): void {
@@ -222,6 +278,7 @@ export class ServiceTelemetry implements Telemetry {
   }
 
   overflowed(policy: string): void {
+    this.#find(policy).overflows += 1;
     this.#countsOf(policy).overflows += 1;
   }
 
@@ -268,16 +325,20 @@ export class ServiceTelemetry implements Telemetry {
     if (this.#listeners.gossip !== undefined) this.#listeners.gossip.counts.status = status;
   }
 
+  #countsOf(name: string): PolicyCounts {
+    return this.#find(name).counts;
+  }
+
   /** Most requests use the same policy as the one before, so the last lookup is cached. */
-  #countsOf(policy: string): PolicyCounts {
-    if (policy === this.#lastName) return this.#lastCounts;
-    this.#lastName = policy;
-    this.#lastCounts = this.policies.get(policy) ?? this.#others;
-    return this.#lastCounts;
+  #find(name: string): WatchedPolicy {
+    if (name === this.#lastName) return this.#last;
+    this.#lastName = name;
+    this.#last = this.policies.get(name) ?? this.#unknown;
+    return this.#last;
   }
 }
 
-function trafficOf(counts: PolicyCounts): Traffic {
-  counts.traffic ??= new Traffic();
-  return counts.traffic;
+function trafficOf(policy: WatchedPolicy): Traffic {
+  policy.traffic ??= new Traffic(policy.counts === policy.own);
+  return policy.traffic;
 }

@@ -34,10 +34,12 @@ export class TopKeys {
 
   /** Returns the keys with the counts that are certainly theirs. */
   list(): KeyCount[] {
-    return this.#keys.flatMap((key, place) => {
+    const list: KeyCount[] = [];
+    for (let place = 0; place < SETS * WAYS; place += 1) {
       const count = this.#counts[place]! - this.#inherited[place]!;
-      return count > 0 ? { key, count } : [];
-    });
+      if (count > 0) list.push({ key: this.#keys[place]!, count });
+    }
+    return list;
   }
 
   clear(): void {

@@ -14,6 +14,7 @@ const SHOWN_KEYS = 20;
 /** More than are shown: a key may be high in the sum, though it is in no single interval or node. */
 const KEPT_KEYS = 50;
 const BUSIEST_KEYS = 3;
+const NO_KEYS = byRanking((): readonly KeyCount[] => []);
 
 interface Interval extends Outcomes {
   /** By the hashes of the keys, which are shorter. */
@@ -24,38 +25,57 @@ interface Interval extends Outcomes {
 export interface TrafficReport extends Rankings<readonly KeyCount[]> {
   /** Newest first. The first has not ended yet. */
   readonly intervals: readonly Interval[];
-  /** The sketch of DistinctKeys, in base64. */
+  /** The sketch of DistinctKeys, in base64. Empty without details; the one interval is then the last minute. */
   readonly keys: string;
 }
 
 export class Traffic {
   outcomes = { allowed: 0, denied: 0, degraded: 0, candidateDenied: 0 };
-  readonly keys = new DistinctKeys();
-  readonly top = byRanking(() => new TopKeys());
+  keys: DistinctKeys | undefined;
+  top: Rankings<TopKeys> | undefined;
   #intervals: readonly Interval[] = [];
   #rankings: readonly Rankings<readonly KeyCount[]>[] = [];
 
+  constructor(isDetailed: boolean) {
+    this.setDetailed(isDetailed);
+  }
+
+  /** Keys and history take 80 kB. Without them, only the outcomes of the last minute are kept. */
+  setDetailed(isDetailed: boolean): void {
+    this.keys = isDetailed ? (this.keys ?? new DistinctKeys()) : undefined;
+    this.top = isDetailed ? (this.top ?? byRanking(() => new TopKeys())) : undefined;
+    if (!isDetailed) this.#rankings = [];
+  }
+
   /** Ends the current interval. */
   rotate(): void {
+    const { keys, top } = this;
     const { interval, rankings } = this.#current();
-    this.#intervals = [interval, ...this.#intervals].slice(0, MAX_INTERVALS);
+    this.#intervals = [interval, ...this.#intervals].slice(0, top ? MAX_INTERVALS : GENERATIONS - 1);
+    this.outcomes = { allowed: 0, denied: 0, degraded: 0, candidateDenied: 0 };
+    if (top === undefined) return;
     this.#rankings = [rankings, ...this.#rankings].slice(0, GENERATIONS - 1);
-    this.outcomes = sum([]);
-    this.keys.rotate();
-    for (const name of RANKINGS) this.top[name].clear();
+    keys!.rotate();
+    for (const name of RANKINGS) top[name].clear();
   }
 
   report(): TrafficReport {
     const { interval, rankings } = this.#current();
+    const intervals = [interval, ...this.#intervals];
+    if (this.keys === undefined) {
+      const minute = { ...sum(intervals.slice(0, GENERATIONS)), busiest: [] };
+      return { ...rankings, intervals: [minute], keys: "" };
+    }
     return {
       ...addRankings([rankings, ...this.#rankings], KEPT_KEYS),
-      intervals: [interval, ...this.#intervals],
+      intervals,
       keys: Buffer.from(this.keys.sketch()).toString("base64"),
     };
   }
 
   #current() {
-    const rankings = byRanking((name) => highestCounts(this.top[name].list(), KEPT_KEYS));
+    const { top } = this;
+    const rankings = top ? byRanking((name) => highestCounts(top[name].list(), KEPT_KEYS)) : NO_KEYS;
     const busiest = rankings.mostUsed.slice(0, BUSIEST_KEYS).map(({ key, count }) => {
       return { key: hashOf(key).toString(36), count };
     });
@@ -69,8 +89,9 @@ export function addTraffic(
   reports: readonly TrafficReport[],
   timers: Pick<Timers, "timestamp">,
 ): PolicyTraffic {
-  const keys = new DistinctKeys();
-  for (const report of reports) keys.addSketch(Buffer.from(report.keys, "base64"));
+  const detailed = reports.filter((report) => report.keys !== "");
+  const keys = detailed.length === 0 ? undefined : new DistinctKeys();
+  for (const report of detailed) keys!.addSketch(Buffer.from(report.keys, "base64"));
   const series: TrafficPoint[] = [];
   const seconds = ROTATE_EVERY_MS / 1_000;
   for (
@@ -89,7 +110,7 @@ export function addTraffic(
   return {
     policy,
     ...sum(reports.flatMap(({ intervals }) => intervals.slice(0, GENERATIONS))),
-    distinctKeys: reports.length === 0 ? 0 : keys.estimate(),
+    distinctKeys: keys?.estimate() ?? 0,
     ...addRankings(reports, SHOWN_KEYS),
     series,
   };

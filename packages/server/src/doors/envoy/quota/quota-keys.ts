@@ -23,6 +23,7 @@ export function createQuotaKeys(
     return compiled.get(options)!(key, options.overrides?.length ? nowUs() : 0);
   };
   let looks = 0;
+  let secondEndsMs = 0;
   return (policy, key) => {
     const options = policies.byName.get(policy)?.options;
     const isLocal = options !== undefined && policies.coordinationOf(options) === "local";
@@ -31,11 +32,12 @@ export function createQuotaKeys(
     let lookAtMs = 0;
     let blockedUntilMs = 0;
     const look = async () => {
-      // Each look in flight postpones the next by a millisecond, so that many keys do not flood the store.
-      lookAtMs = timers.now() + looks++;
+      const nowMs = timers.now();
+      if (nowMs >= secondEndsMs) [looks, secondEndsMs] = [0, nowMs + 1_000];
+      // Each earlier look in this second postpones the next by a millisecond, so that many keys do not flood the store.
+      lookAtMs = nowMs + looks++;
       // Only a blocked key is denied a cost of 0.
       const status = await limiter.peek({ policy, key, cost: 0 }).catch(() => undefined);
-      looks -= 1;
       blockedUntilMs = status?.allowed === false ? timers.now() + (status.retryAfterMs ?? 0) : 0;
     };
     const limit = () => {

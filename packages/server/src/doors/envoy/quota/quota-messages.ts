@@ -1,6 +1,7 @@
 // Reads and writes the messages of proto/envoy/service/quota/v3/rlqs.proto.
 
 import type { Assignment } from "tidegate-quota";
+import type { Steps } from "../../../base/timers.ts";
 import { bytesTag, varintTag, WireReader } from "../../../net/protobuf/wire-reader.ts";
 import { WireWriter } from "../../../net/protobuf/wire-writer.ts";
 import { MAX_UINT32 } from "../units.ts";
@@ -17,17 +18,19 @@ export interface BucketReport {
 }
 
 const DAY_SECONDS = 86_400;
+const ACTIONS_PER_STEP = 100;
 const [ALLOW_ALL, DENY_ALL] = [0, 1];
 
 /** @throws WireError if the message is invalid. */
-export function readReports(message: Buffer): { domain: string; reports: BucketReport[] } {
+export function* readReports(message: Buffer): Steps<{ domain: string; reports: BucketReport[] }> {
   const reader = new WireReader(message);
   const reports: BucketReport[] = [];
   let domain = "";
-  reader.readFields((field) => {
+  for (let field = reader.nextField(); field !== 0; field = reader.nextField()) {
     if (field === bytesTag(1)) domain = reader.string("domain", "");
     if (field === bytesTag(2)) reports.push(readReport(reader));
-  });
+    yield;
+  }
   return { domain, reports };
 }
 
@@ -77,7 +80,11 @@ export function nameOf(id: BucketId): string {
 const writer = new WireWriter();
 
 /** Writes assignments, by the names from `nameOf`. Undefined abandons a bucket. */
-export function writeActions(assignments: ReadonlyMap<string, Assignment | undefined>): Buffer {
+export function* writeActions(
+  assignments: ReadonlyMap<string, Assignment | undefined>,
+): Steps<Buffer> {
+  const pieces: Buffer[] = [];
+  let count = 0;
   writer.begin();
   for (const [name, assignment] of assignments) {
     writer.reserve(3 * name.length + 64);
@@ -86,8 +93,13 @@ export function writeActions(assignments: ReadonlyMap<string, Assignment | undef
       if (assignment === undefined) nested(3, () => undefined);
       else nested(2, () => writeAssignment(assignment));
     });
+    if (++count % ACTIONS_PER_STEP !== 0) continue;
+    // The writer is shared, so it keeps nothing during a pause.
+    pieces.push(writer.finish());
+    yield;
+    writer.begin();
   }
-  return writer.finish();
+  return Buffer.concat([...pieces, writer.finish()]);
 }
 
 function nested(field: number, write: () => void): void {

@@ -1,7 +1,7 @@
 // envoy.service.rate_limit_quota.v3.RateLimitQuotaService: Envoy reports its usage, and receives its share of a limit.
 
 import { messageOf, show } from "tidegate/validation";
-import { type ClaimLog, QuotaNode, type Usage } from "tidegate-quota";
+import { type ClaimLog, QuotaNode } from "tidegate-quota";
 import { drawBytes } from "../../../base/random.ts";
 import { within } from "../../../base/timers.ts";
 import { CALLS } from "../../../calls/calls.ts";
@@ -11,11 +11,12 @@ import { STATUS } from "../../../net/http2/status.ts";
 import type { DoorContext, GrpcService } from "../../door.ts";
 import type { EnvoySection, QuotaRule } from "../envoy-settings.ts";
 import { createQuotaKeys } from "./quota-keys.ts";
-import { type BucketReport, nameOf, readReports, writeActions } from "./quota-messages.ts";
+import { nameOf, readReports, writeActions } from "./quota-messages.ts";
 import { matchQuota } from "./quota-rules.ts";
 import { QuotaTelemetry } from "./quota-telemetry.ts";
 
 const LOG_DEADLINE_MS = 1_000;
+const IGNORED: StreamHandler = { message: () => undefined };
 
 export class QuotaService implements GrpcService {
   readonly name = "envoy.service.rate_limit_quota.v3.RateLimitQuotaService";
@@ -40,7 +41,7 @@ export class QuotaService implements GrpcService {
 
   reload(envoy: EnvoySection | undefined): void {
     this.#rules = envoy?.quotas ?? [];
-    this.#telemetry.setPolicies(this.#rules.map(({ policy }) => policy));
+    this.#telemetry.policies = new Set(this.#rules.map(({ policy }) => policy));
   }
 
   close(): void {
@@ -50,13 +51,15 @@ export class QuotaService implements GrpcService {
 
   #open(call: ServerCall): StreamHandler {
     const { access, timers, node } = this.#context;
-    if (node.readiness.draining)
-      call.end({ code: STATUS.unavailable, details: "the service is stopping" });
-    if (
-      node.readiness.draining ||
-      !this.#attempt(call, () => access.identify(call.socket, call.head))
-    ) {
-      return { message: () => undefined };
+    try {
+      if (node.readiness.draining) {
+        call.end({ code: STATUS.unavailable, details: "the service is stopping" });
+        return IGNORED;
+      }
+      access.identify(call.socket, call.head);
+    } catch (error) {
+      this.#reject(call, error);
+      return IGNORED;
     }
     const { expectedNodes } = node.configuration;
     const { messages } = this.#telemetry;
@@ -67,54 +70,50 @@ export class QuotaService implements GrpcService {
       expectedNodes,
     });
     const stream = this.#node.open({
-      send(assignments) {
+      *send(assignments) {
         messages.sent += 1;
-        call.send(writeActions(assignments));
+        call.send(yield* writeActions(assignments));
       },
       confirm: (received) => call.confirm(received),
     });
-    let domain = "";
-    const receive = (bytes: Buffer) => {
-      messages.received += 1;
-      const message = readReports(bytes);
-      // The protocol needs the domain only in the first message.
-      domain ||= message.domain;
-      stream.report(this.#usagesOf(call, domain, message.reports));
-    };
+    const known = { domain: "" };
+    let counted = Promise.resolve();
     return {
-      message: (bytes) => this.#attempt(call, () => receive(bytes)),
-      ended: () => call.end(),
+      message: (bytes) => {
+        messages.received += 1;
+        const usages = this.#usagesOf(call, Buffer.from(bytes), known);
+        counted = stream.report(usages).catch((error) => this.#reject(call, error));
+        return counted;
+      },
+      ended: () => void counted.then(() => call.end()),
       closed: stream.close,
     };
   }
 
-  /** Ends the call, and returns false, if `work` throws. */
-  #attempt(call: ServerCall, work: () => void): boolean {
-    try {
-      work();
-      return true;
-    } catch (error) {
-      const status = statusOf(error, this.#context.unexpected);
-      this.#telemetry.problem(
-        "rejected",
-        `a quota stream was rejected, so its Envoy gets no limits: ${messageOf(error)}`,
-      );
-      call.end(status);
-      return false;
-    }
+  #reject(call: ServerCall, error: unknown): void {
+    this.#telemetry.problem(
+      "rejected",
+      `a quota stream was rejected, so its Envoy gets no limits: ${messageOf(error)}`,
+    );
+    call.end(statusOf(error, this.#context.unexpected));
   }
 
-  #usagesOf(call: ServerCall, domain: string, reports: readonly BucketReport[]): Usage[] {
-    const { access } = this.#context;
+  /** @param known the protocol needs the domain only in the first message. */
+  *#usagesOf(call: ServerCall, bytes: Buffer, known: { domain: string }) {
+    const { access, node } = this.#context;
+    const message = yield* readReports(bytes);
+    known.domain ||= message.domain;
+    const { domain } = known;
     // A token may be revoked while its stream is open.
     const caller = access.identify(call.socket, call.head);
-    return reports.flatMap(({ id, ...counts }): Usage | [] => {
+    for (const { id, ...counts } of message.reports) {
       if (id === undefined) {
         this.#telemetry.problem(
           "invalid",
           "a quota bucket gets no limit, because its id is empty or not UTF-8",
         );
-        return [];
+        yield;
+        continue;
       }
       const match = matchQuota(this.#rules, domain, id);
       if (match === undefined) {
@@ -126,10 +125,10 @@ export class QuotaService implements GrpcService {
         );
       } else {
         access.require(caller, CALLS.check.right, match.policy);
-        this.#telemetry.count(match.policy, counts);
+        node.telemetry.quotaReported(match.policy, counts);
       }
-      return { ...counts, bucket: nameOf(id), key: match && this.#keyOf(match.policy, match.key) };
-    });
+      yield { ...counts, bucket: nameOf(id), key: match && this.#keyOf(match.policy, match.key) };
+    }
   }
 
   readonly #log: ClaimLog = async (text, after) => {

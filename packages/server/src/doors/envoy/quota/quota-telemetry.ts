@@ -2,35 +2,24 @@
 
 import { messageOf } from "tidegate/validation";
 import type { QuotaNode } from "tidegate-quota";
+import { OTHER_POLICIES } from "../../../node/traffic/busiest-policies.ts";
 import { by, type Metric } from "../../../telemetry/exposition.ts";
 import type { DoorContext } from "../../door.ts";
 
 type ProblemKind = "rejected" | "invalid" | "unmatched" | "full" | "log";
-type RequestCounts = { allowed: number; denied: number };
 
 export class QuotaTelemetry {
   readonly messages = { received: 0, sent: 0 };
   readonly stop: () => void;
   readonly #context: DoorContext;
-  #requests = new Map<string, RequestCounts>();
+  /** The policies that have a rule. */
+  policies: ReadonlySet<string> = new Set();
   #overflows = 0;
 
   constructor(context: DoorContext, node: () => QuotaNode | undefined) {
     this.#context = context;
     this.stop = context.timers.every(1_000, () => this.#showProblems(node()));
     context.metrics.add(() => this.#metrics(node()));
-  }
-
-  setPolicies(names: readonly string[]): void {
-    this.#requests = new Map(
-      names.map((name) => [name, this.#requests.get(name) ?? { allowed: 0, denied: 0 }]),
-    );
-  }
-
-  count(policy: string, { allowed, denied }: RequestCounts): void {
-    const total = this.#requests.get(policy)!;
-    total.allowed += allowed;
-    total.denied += denied;
   }
 
   problem(kind: ProblemKind, text: string): void {
@@ -47,14 +36,17 @@ export class QuotaTelemetry {
   }
 
   *#metrics(node: QuotaNode | undefined): Generator<Metric> {
-    if (this.#requests.size === 0) return;
+    if (this.policies.size === 0) return;
+    const series = [...this.#context.node.telemetry.series()].filter(
+      ([policy]) => policy === OTHER_POLICIES || this.policies.has(policy),
+    );
     yield {
       name: "rate_limiter_quota_requests_total",
       help: "Requests that Envoys have decided by their shares, and reported.",
       type: "counter",
-      samples: [...this.#requests].flatMap(([policy, { allowed, denied }]) => [
-        { labels: { policy, allowed: "true" }, value: allowed },
-        { labels: { policy, allowed: "false" }, value: denied },
+      samples: series.flatMap(([policy, { quota }]) => [
+        { labels: { policy, allowed: "true" }, value: quota.allowed },
+        { labels: { policy, allowed: "false" }, value: quota.denied },
       ]),
     };
     yield {
