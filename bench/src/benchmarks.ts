@@ -13,6 +13,7 @@ import { rareKeysBenchmark } from "./hybrid/rare-keys.ts";
 import { memoryBenchmark } from "./memory/benchmark.ts";
 import { middlewareBenchmark } from "./middleware/benchmark.ts";
 import { quotaBenchmark } from "./quota/benchmark.ts";
+import { quotaReportBenchmark } from "./quota/large-report.ts";
 import { quotaRestartBenchmark } from "./quota/rolling-restart.ts";
 import { serviceBenchmark } from "./service/benchmark.ts";
 import { latencyBenchmark } from "./service/latency.ts";
@@ -41,4 +42,5 @@ export const LONG_SCENARIOS: readonly Benchmark[] = [
   gossipBenchmark,
   quotaBenchmark,
   quotaRestartBenchmark,
+  quotaReportBenchmark,
 ];

@@ -6,7 +6,7 @@ import type { Timer } from "tidegate";
 /** Work that yields wherever it may pause. */
 export type Job = Generator<undefined, void, undefined>;
 
-const SLICE_MS = 3;
+const SLICE_MS = 2;
 
 export class JobQueue {
   readonly #timer: Timer & { now(): number };
@@ -30,8 +30,7 @@ export class JobQueue {
     for (const one of this.#jobs) {
       try {
         do {
-          this.#usedMs = this.#timer.now() - startMs;
-          if (this.#usedMs < SLICE_MS) continue;
+          if (this.#timer.now() - startMs < SLICE_MS) continue;
           this.#usedMs = 0;
           this.#timer.after(0, () => this.#continue());
           return;

@@ -55,7 +55,11 @@ export class OtherNodes {
   }
 
   /** Appends this node's claims, and reads all earlier ones. Calls `changed` for each limit with a new claim. */
-  async exchange(claims: ReadonlyMap<string, Claim>, changed: (id: string) => void, jobs: JobQueue): Promise<void> {
+  async exchange(
+    claims: ReadonlyMap<string, Claim>,
+    changed: (id: string) => void,
+    jobs: JobQueue,
+  ): Promise<void> {
     const rows = Array.from(claims, ([id, one]): ClaimRow => {
       return [id, one.share, one.envoys, one.measured, one.demand, one.waiting];
     });

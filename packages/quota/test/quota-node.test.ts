@@ -19,6 +19,7 @@ function createWorld() {
   const world = {
     limit: { capacity: 100, perSecond: 100 },
     log: memoryClaimLog(timer.now),
+    timer,
     emptyLog: () => memoryClaimLog(timer.now),
     pass: (seconds: number) => time.runUntil(time.nowUs + 1e6 * seconds),
     node(options: Partial<QuotaNodeOptions> = {}) {
@@ -51,7 +52,7 @@ function createWorld() {
         received: [] as (Assignment | undefined)[],
         rate: () => Math.round(envoy.received.at(-1)?.perSecond ?? 0),
         report: (usage: Partial<Usage> = {}, ids = ["a"]) =>
-          stream.report(ids.map((id) => ({ ...usageOf(id), ...usage }))),
+          void stream.report(ids.map((id) => ({ ...usageOf(id), ...usage }))),
         /** Reports a demand per second. */
         wants: (rate: number, ids?: string[]) =>
           envoy.report({ allowed: 5 * rate, seconds: 5 }, ids),
@@ -241,4 +242,51 @@ test("if memory is full, buckets get equal shares and are not stored", async () 
     [25, 100],
   );
   assert.deepEqual([node.buckets, node.overflows], [1, 1]);
+});
+
+test("other work runs between the slices of a large report, and reports keep their order", async () => {
+  const world = createWorld();
+  // Each reading of the clock takes 0.1 ms, so a slice has 20 of them.
+  const readings = { all: 0, inTurn: 0, most: 0 };
+  const node = world.node({
+    timer: {
+      ...world.timer,
+      now() {
+        readings.most = Math.max(readings.most, ++readings.inTurn);
+        return world.timer.now() + 0.1 * readings.all++;
+      },
+      after: (ms, work) =>
+        world.timer.after(ms, () => {
+          readings.inTurn = 0;
+          work();
+        }),
+    },
+  });
+  const ids = Array.from({ length: 200 }, (_, index) => `${index}`);
+  const envoy = world.envoy(node);
+  envoy.report({}, ids);
+  envoy.report({ key: { id: "later", limit: () => ({ capacity: 7, perSecond: 7 }) } }, ["199"]);
+  assert.equal(node.buckets, 0);
+  await world.pass(1.1);
+  assert.deepEqual([envoy.messages, envoy.received.length, envoy.rate()], [1, 200, 7]);
+  envoy.close();
+  await world.pass(14);
+  assert.equal(node.buckets, 0);
+  assert.ok(readings.most < 50, String(readings.most));
+});
+
+test("a report that fails counts nothing, and the next one is counted", async () => {
+  const world = createWorld();
+  const node = world.node();
+  const stream = node.open({ send: () => undefined, confirm: () => undefined });
+  const key = { id: "a", limit: () => world.limit };
+  const usage = { bucket: "a", key, allowed: 1, denied: 0, seconds: 0 };
+  function* broken() {
+    yield usage;
+    throw new Error("cut off");
+  }
+  await assert.rejects(stream.report(broken()), /cut off/);
+  assert.equal(node.buckets, 0);
+  await stream.report([usage]);
+  assert.equal(node.buckets, 1);
 });

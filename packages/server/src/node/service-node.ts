@@ -4,7 +4,7 @@ import { hostname } from "node:os";
 import type { CheckRequest, Decision } from "tidegate";
 import { countedKey } from "tidegate/validation";
 import type { ClaimLog } from "tidegate-quota";
-import { lastOf, nextTurn, type Timers } from "../base/timers.ts";
+import { inSlices, lastOf, mapSteps, type Timers } from "../base/timers.ts";
 import { readVersion } from "../base/version.ts";
 import { withoutOverlap } from "../base/without-overlap.ts";
 import { type Cluster, type OwnNode, singleNode } from "./cluster/cluster.ts";
@@ -148,17 +148,16 @@ async function openCluster(
   });
 }
 
-/** Pauses after each policy, so that a report does not delay checks. */
+/** Works in slices, so that a report does not delay checks. */
 async function writeReport(
   { control, telemetry, overload, readiness, storeName, timers }: NodeParts,
   identity: Pick<NodeStatus, "name" | "startedAt">,
 ): Promise<NodeReport> {
   const traffic: Record<string, TrafficReport> = {};
-  for (const [policy, counts] of telemetry.policies) {
-    if (counts.traffic === undefined) continue;
-    traffic[policy] = counts.traffic.report();
-    await nextTurn(timers);
-  }
+  const steps = mapSteps([...telemetry.policies], ([name, policy]) => {
+    if (policy.traffic !== undefined) traffic[name] = policy.traffic.report();
+  });
+  await inSlices(steps, timers);
   const held = [...((await lastOf(telemetry.heldUnits(), timers)) ?? [])];
   const leases = Object.fromEntries(held.filter(([policy]) => telemetry.policies.has(policy)));
   const { revision, fileHash } = control.policies;

@@ -38,7 +38,7 @@ export function createHealthService(services: readonly string[]): HealthService 
     if (readName(message, call) !== undefined) call.reply(encodeList(names, status));
   };
   const watch = (call: ServerCall) => ({
-    message(bytes: Buffer) {
+    message(bytes: Buffer): undefined {
       const name = readName(bytes, call);
       if (name === undefined) return;
       const isKnown = names.includes(name);

@@ -1,6 +1,7 @@
 // The status of all nodes: each reports its own, and the node that is asked adds them up.
 
 import { messageOf } from "tidegate/validation";
+import { inSlices, mapSteps, nextTurn } from "../../base/timers.ts";
 import type { NodeStatus, ServiceStatus } from "../resources.ts";
 import type { NodeReport, ServiceNode } from "../service-node.ts";
 import { addTraffic } from "../traffic/traffic.ts";
@@ -13,18 +14,20 @@ export async function collectStatus(node: ServiceNode): Promise<Omit<ServiceStat
       if (text === undefined)
         degraded.push(`Node ${name} does not report; its traffic is missing here.`);
       else reports.push(JSON.parse(text));
+      await nextTurn(node.timers);
     }
   } catch (error) {
     degraded.push(`Only the traffic of this node is shown, because ${messageOf(error)}.`);
   }
   reports.push(await node.report());
   const nodes = reports.map(({ status }) => status).sort((a, b) => (a.name < b.name ? -1 : 1));
-  const traffic = Array.from(node.control.policies.byName.keys(), (policy) => {
+  const steps = mapSteps([...node.control.policies.byName.keys()], (policy) => {
     const own = reports.flatMap((one) =>
       Object.hasOwn(one.traffic, policy) ? one.traffic[policy]! : [],
     );
     return addTraffic(policy, own, node.timers);
   });
+  const traffic = await inSlices(steps, node.timers);
   degraded.unshift(...nodes.flatMap(findStoreFaults));
   if (traffic.some((one) => one.degraded > 0)) {
     degraded.push(

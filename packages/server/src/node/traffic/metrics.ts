@@ -46,7 +46,7 @@ function* requestMetrics(telemetry: ServiceTelemetry, policies: Series): Generat
     policies,
     "rate_limiter_soft_limited_total",
     "Requests that were admitted above a soft limit.",
-    ({ softLimited, facts }) => ifAny(softLimited, facts.some(({ soft }) => soft)),
+    ({ softLimited, facts }) => ifAny(softLimited, facts.soft),
   );
   yield ofPolicies(
     policies,
@@ -58,13 +58,13 @@ function* requestMetrics(telemetry: ServiceTelemetry, policies: Series): Generat
     policies,
     "rate_limiter_shadow_denied_total",
     "Requests that were admitted only because the policy is in shadow mode.",
-    ({ shadowDenied, facts }) => ifAny(shadowDenied, facts.some(({ shadow }) => shadow)),
+    ({ shadowDenied, facts }) => ifAny(shadowDenied, facts.shadow),
   );
   yield ofPolicies(
     policies,
     "rate_limiter_candidate_denied_total",
     "Requests that the candidate of the policy would have denied.",
-    ({ candidateDenied, facts }) => ifAny(candidateDenied, facts.some((one) => one.hasCandidate)),
+    ({ candidateDenied, facts }) => ifAny(candidateDenied, facts.hasCandidate === true),
   );
   yield {
     name: "rate_limiter_active_clients",
@@ -101,7 +101,7 @@ function* requestMetrics(telemetry: ServiceTelemetry, policies: Series): Generat
 function requestSamples([policy, { facts, allowed, denied }]: [string, PolicyCounts]): Sample[] {
   return SOURCES.flatMap((source, index) => {
     const counts = [allowed[index]!, denied[index]!] as const;
-    if (counts[0] + counts[1] === 0 && !facts.some((one) => one.source === source)) return [];
+    if (source !== facts.source && counts[0] + counts[1] === 0) return [];
     return [
       { labels: { policy, allowed: "true", source }, value: counts[0] },
       { labels: { policy, allowed: "false", source }, value: counts[1] },
@@ -128,7 +128,8 @@ function ifAny(count: number, isPossible: boolean): number | undefined {
   return isPossible || count !== 0 ? count : undefined;
 }
 
-function* failureMetrics({ storeCalls, circuits }: ServiceTelemetry, policies: Series): Generator<Metric> {
+function* failureMetrics(telemetry: ServiceTelemetry, policies: Series): Generator<Metric> {
+  const { storeCalls, circuits } = telemetry;
   yield {
     name: "rate_limiter_redis_operations_total",
     help: "Calls to Redis. One script call can decide many requests.",
@@ -153,7 +154,7 @@ function* failureMetrics({ storeCalls, circuits }: ServiceTelemetry, policies: S
     samples: Array.from(policies).flatMap(([policy, { facts, allowed, denied }]) => {
       return DEGRADED_MODES.flatMap(([source, mode]) => {
         const value = allowed[source]! + denied[source]!;
-        const isConfigured = facts.some((one) => isStored(one) && one.onStoreFailure === mode);
+        const isConfigured = isStored(facts) && facts.onStoreFailure === mode;
         return isConfigured || value !== 0 ? [{ labels: { policy, mode }, value }] : [];
       });
     }),
@@ -162,7 +163,7 @@ function* failureMetrics({ storeCalls, circuits }: ServiceTelemetry, policies: S
     policies,
     "rate_limiter_late_answers_total",
     "Requests that the store admitted after their deadline. Their units stay charged.",
-    ({ lateAnswers, facts }) => ifAny(lateAnswers, facts.some(isStored)),
+    ({ lateAnswers, facts }) => ifAny(lateAnswers, isStored(facts)),
   );
 }
 
@@ -171,7 +172,7 @@ function* leaseMetrics(
   held: ReadonlyMap<PolicyCounts | undefined, number>,
 ): Generator<Metric> {
   const leasing = Array.from(policies).filter(([, { facts, leases }]) => {
-    return facts.some(({ source }) => source === "lease") || leases.some((count) => count !== 0);
+    return facts.source === "lease" || leases.some((count) => count !== 0);
   });
   const ofEvents = (read: (counts: PolicyCounts) => Float64Array) => {
     return leasing.flatMap(([policy, counts]) => {
@@ -196,7 +197,7 @@ function* leaseMetrics(
     policies,
     "rate_limiter_lease_waits_total",
     "Requests that waited for a lease. Memory decided all other requests with the source lease.",
-    ({ leaseWaits, facts }) => ifAny(leaseWaits, facts.some((one) => one.source === "lease")),
+    ({ leaseWaits, facts }) => ifAny(leaseWaits, facts.source === "lease"),
   );
   yield {
     name: "rate_limiter_lease_held_units",

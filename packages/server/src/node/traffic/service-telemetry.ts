@@ -102,8 +102,7 @@ const ROTATIONS_PER_ROUND = 6;
 
 /** The counters under one value of the label `policy`. */
 export class PolicyCounts {
-  /** Of each policy that may count here. */
-  facts: readonly PolicyFacts[] = [];
+  facts: PolicyFacts;
   /** Requests that Envoys have decided by their quotas. */
   readonly quota = { allowed: 0, denied: 0 };
   candidateDenied = 0;
@@ -123,17 +122,26 @@ export class PolicyCounts {
   readonly leaseUnits = new Float64Array(LEASE_EVENTS.length);
   /** Checks that waited for a lease. */
   leaseWaits = 0;
+
+  constructor(facts: PolicyFacts) {
+    this.facts = facts;
+  }
 }
 
-class WatchedPolicy {
-  readonly own = new PolicyCounts();
+interface WatchedPolicy {
+  readonly own: PolicyCounts;
   /** Receives its events: `own`, or the counters of all other policies. */
-  counts = this.own;
+  counts: PolicyCounts;
   /** Undefined before the first request. */
   traffic: Traffic | undefined;
   /** In this round of BusiestPolicies. */
-  requests = 0;
-  overflows = 0;
+  requests: number;
+  overflows: number;
+}
+
+function watch(facts: PolicyFacts): WatchedPolicy {
+  const own = new PolicyCounts(facts);
+  return { own, counts: own, traffic: undefined, requests: 0, overflows: 0 };
 }
 
 /** Counts the events of the library in memory. */
@@ -145,7 +153,7 @@ export class ServiceTelemetry implements Telemetry {
   readonly circuits: StoreCircuits;
   readonly #listeners: NodeListeners;
   /** Counts events of policies that are not configured. Never exported, because labels come from the configuration. */
-  readonly #unknown = new WatchedPolicy();
+  readonly #unknown = watch(factsOf({ limits: [] }, "local"));
   readonly #busiest = new BusiestPolicies();
   /** Counts for the policies without series of their own. Undefined until there is one. */
   #others: PolicyCounts | undefined;
@@ -177,10 +185,10 @@ export class ServiceTelemetry implements Telemetry {
       this.#busiest.delete(name);
       return;
     }
-    const policy = this.policies.get(name) ?? new WatchedPolicy();
+    const policy = this.policies.get(name) ?? watch(facts);
     if (!this.policies.has(name)) this.#busiest.add(name);
     this.policies.set(name, policy);
-    policy.own.facts = [facts];
+    policy.own.facts = facts;
     this.#route(name, policy);
   }
 
@@ -199,7 +207,7 @@ export class ServiceTelemetry implements Telemetry {
 
   #route(name: string, policy: WatchedPolicy): void {
     const isOwn = this.#busiest.has(name);
-    if (!isOwn) this.#others ??= new PolicyCounts();
+    if (!isOwn) this.#others ??= new PolicyCounts(policy.own.facts);
     policy.counts = isOwn ? policy.own : this.#others!;
     policy.traffic?.setDetailed(isOwn);
   }
@@ -209,9 +217,7 @@ export class ServiceTelemetry implements Telemetry {
     const series = new Map<string, PolicyCounts>();
     for (const [name, { own }] of this.policies)
       if (this.#busiest.isShown(name)) series.set(name, own);
-    if (this.#others === undefined) return series;
-    this.#others.facts = Array.from(this.policies.values(), ({ own }) => own.facts[0]!);
-    return series.set(OTHER_POLICIES, this.#others);
+    return this.#others === undefined ? series : series.set(OTHER_POLICIES, this.#others);
   }
 
   decided(decision: Decision, cost = 1): void {

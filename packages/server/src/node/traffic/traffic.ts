@@ -51,7 +51,10 @@ export class Traffic {
   rotate(): void {
     const { keys, top } = this;
     const { interval, rankings } = this.#current();
-    this.#intervals = [interval, ...this.#intervals].slice(0, top ? MAX_INTERVALS : GENERATIONS - 1);
+    this.#intervals = [interval, ...this.#intervals].slice(
+      0,
+      top ? MAX_INTERVALS : GENERATIONS - 1,
+    );
     this.outcomes = { allowed: 0, denied: 0, degraded: 0, candidateDenied: 0 };
     if (top === undefined) return;
     this.#rankings = [rankings, ...this.#rankings].slice(0, GENERATIONS - 1);
@@ -75,7 +78,9 @@ export class Traffic {
 
   #current() {
     const { top } = this;
-    const rankings = top ? byRanking((name) => highestCounts(top[name].list(), KEPT_KEYS)) : NO_KEYS;
+    const rankings = top
+      ? byRanking((name) => highestCounts(top[name].list(), KEPT_KEYS))
+      : NO_KEYS;
     const busiest = rankings.mostUsed.slice(0, BUSIEST_KEYS).map(({ key, count }) => {
       return { key: hashOf(key).toString(36), count };
     });

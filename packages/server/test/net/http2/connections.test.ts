@@ -2,12 +2,21 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
 import { Client, credentials } from "@grpc/grpc-js";
 import { FLAG, FRAME } from "../../../src/net/http2/frames.ts";
+import type { Method } from "../../../src/net/http2/method.ts";
 import { STATUS } from "../../../src/net/http2/status.ts";
 import { createManualTimers, until } from "../../service-support.ts";
-import { answerOf, connectRaw, frame, goAwayCode, head, startTestServer } from "./raw-client.ts";
+import {
+  answerOf,
+  connectRaw,
+  frame,
+  goAwayCode,
+  head,
+  prefixedWith,
+  startTestServer,
+} from "./raw-client.ts";
 
 const TLS = new URL("../../../../../test/fixtures/tls/", import.meta.url);
 const same = (bytes: Buffer) => bytes;
@@ -95,4 +104,33 @@ test("a connection that sends nothing, or does not speak HTTP/2, ends", async (c
   await until(() => ends.length === 1);
   timers.advance(12_000);
   await until(() => ends.length === 3);
+});
+
+async function openSlowStream(context: TestContext) {
+  const work = Promise.withResolvers<void>();
+  const open = () => ({ message: () => work.promise });
+  const methods = new Map<string, Method>([["/test/Slow", { kind: "stream", open }]]);
+  const client = await connectRaw(context, (await startTestServer(context, { methods })).port);
+  client.socket.write(head(1, "/test/Slow"));
+  const message = frame(FRAME.data, 0, 1, prefixedWith(0, Buffer.alloc(16_000)));
+  const send = (count: number) => client.socket.write(Buffer.concat(Array(count).fill(message)));
+  return { client, send, finish: work.resolve };
+}
+
+test("a stream gets no more window while its handler works", async (context) => {
+  const { client, send, finish } = await openSlowStream(context);
+  const has = (type: number, id: number) =>
+    client.frames.some((one) => one.type === type && one.id === id);
+  send(16);
+  client.socket.write(frame(FRAME.ping, 0, 0, Buffer.alloc(8)));
+  await until(() => has(FRAME.ping, 0));
+  assert.equal(has(FRAME.windowUpdate, 1), false);
+  finish();
+  await until(() => has(FRAME.windowUpdate, 1));
+});
+
+test("messages that wait for their handler count as memory of the connection", async (context) => {
+  const { client, send } = await openSlowStream(context);
+  send(1_100);
+  await until(() => client.isClosed);
 });

@@ -22,16 +22,20 @@ const ACTIONS_PER_STEP = 100;
 const [ALLOW_ALL, DENY_ALL] = [0, 1];
 
 /** @throws WireError if the message is invalid. */
-export function* readReports(message: Buffer): Steps<{ domain: string; reports: BucketReport[] }> {
+export function readDomain(message: Buffer): string {
   const reader = new WireReader(message);
-  const reports: BucketReport[] = [];
   let domain = "";
-  for (let field = reader.nextField(); field !== 0; field = reader.nextField()) {
+  reader.readFields((field) => {
     if (field === bytesTag(1)) domain = reader.string("domain", "");
-    if (field === bytesTag(2)) reports.push(readReport(reader));
-    yield;
-  }
-  return { domain, reports };
+  });
+  return domain;
+}
+
+/** Decodes one at a time: to keep 50,000 would make garbage collections long. @throws WireError */
+export function* readReports(message: Buffer): Generator<BucketReport> {
+  const reader = new WireReader(message);
+  for (let field = reader.nextField(); field !== 0; field = reader.nextField())
+    if (field === bytesTag(2)) yield readReport(reader);
 }
 
 function readReport(reader: WireReader): BucketReport {

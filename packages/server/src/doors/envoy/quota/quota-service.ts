@@ -11,7 +11,7 @@ import { STATUS } from "../../../net/http2/status.ts";
 import type { DoorContext, GrpcService } from "../../door.ts";
 import type { EnvoySection, QuotaRule } from "../envoy-settings.ts";
 import { createQuotaKeys } from "./quota-keys.ts";
-import { nameOf, readReports, writeActions } from "./quota-messages.ts";
+import { nameOf, readDomain, readReports, writeActions } from "./quota-messages.ts";
 import { matchQuota } from "./quota-rules.ts";
 import { QuotaTelemetry } from "./quota-telemetry.ts";
 
@@ -101,12 +101,11 @@ export class QuotaService implements GrpcService {
   /** @param known the protocol needs the domain only in the first message. */
   *#usagesOf(call: ServerCall, bytes: Buffer, known: { domain: string }) {
     const { access, node } = this.#context;
-    const message = yield* readReports(bytes);
-    known.domain ||= message.domain;
+    known.domain ||= readDomain(bytes);
     const { domain } = known;
     // A token may be revoked while its stream is open.
     const caller = access.identify(call.socket, call.head);
-    for (const { id, ...counts } of message.reports) {
+    for (const { id, ...counts } of readReports(bytes)) {
       if (id === undefined) {
         this.#telemetry.problem(
           "invalid",

@@ -117,6 +117,18 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
   });
 }
 
+test("each bucket of a large report gets its answer", async (context) => {
+  const { service } = await startTestService(context, await configure());
+  const envoy = connect(context, service);
+  const bucketQuotaUsages = Array.from({ length: 1_050 }, (_, user) => {
+    return { bucketId: { bucket: { name: "api", user: `${user}` } }, numRequestsAllowed: 1 };
+  });
+  envoy.stream.write(Reports.encode({ domain: "edge", bucketQuotaUsages }).finish());
+  await eventually(() =>
+    assert.deepEqual([...envoy.actions.values()], Array(1_050).fill("100, 100/s")),
+  );
+});
+
 test("peers go on sharing after the node with their log has stopped", async (context) => {
   const nodes = new Map<string, Service>();
   for (const _ of [0, 1, 2]) {
