@@ -4,16 +4,18 @@
 import { once } from "node:events";
 import { connect } from "node:http2";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { createConfiguration } from "../../../packages/server/src/configuration.ts";
-import { prefixed } from "../../../packages/server/src/net/http2/message-prefix.ts";
-import { bytesTag, varintTag } from "../../../packages/server/src/net/protobuf/wire-reader.ts";
-import { WireWriter } from "../../../packages/server/src/net/protobuf/wire-writer.ts";
-import { startService } from "../../../packages/server/src/service.ts";
+import { fileURLToPath } from "node:url";
+import protobuf from "protobufjs";
+import { createConfiguration, startService } from "tidegate-server";
 import type { Benchmark } from "../benchmark.ts";
 import { count } from "../report/figures.ts";
 
 const BUCKETS = 50_000;
 const PATH = "/envoy.service.rate_limit_quota.v3.RateLimitQuotaService/StreamRateLimitQuotas";
+const PROTO = new URL(
+  "../../../packages/server/proto/envoy/service/quota/v3/rlqs.proto",
+  import.meta.url,
+);
 /** Processor time to watch each phase for. It includes at least one sweep of all buckets. */
 const PHASE_MS = 2_500;
 const PHASES = ["the first report", "the next report", "the end of the stream"] as const;
@@ -96,24 +98,14 @@ async function longestTurnMs(forMs: number): Promise<number> {
 }
 
 function reportOf(buckets: number, seconds: number): Buffer {
-  const writer = new WireWriter();
-  const nested = (field: number, write: () => void) => {
-    const start = writer.startMessage(bytesTag(field));
-    write();
-    writer.endMessage(start);
-  };
-  writer.reserve(64 * buckets);
-  writer.string(bytesTag(1), "edge");
-  for (let user = 0; user < buckets; user += 1) {
-    const writeEntry = () => {
-      writer.string(bytesTag(1), "user");
-      writer.string(bytesTag(2), `customer-${user}`);
-    };
-    nested(2, () => {
-      nested(1, () => nested(1, writeEntry));
-      nested(2, () => writer.int64(varintTag(1), seconds));
-      writer.int64(varintTag(3), 1 + (user % 100));
-    });
-  }
-  return prefixed(writer.finish());
+  const Reports = protobuf.loadSync(fileURLToPath(PROTO)).lookupType("RateLimitQuotaUsageReports");
+  const bucketQuotaUsages = Array.from({ length: buckets }, (_, user) => ({
+    bucketId: { bucket: { user: `customer-${user}` } },
+    timeElapsed: { seconds },
+    numRequestsAllowed: 1 + (user % 100),
+  }));
+  const message = Reports.encode({ domain: "edge", bucketQuotaUsages }).finish();
+  const prefix = Buffer.alloc(5);
+  prefix.writeUInt32BE(message.length, 1);
+  return Buffer.concat([prefix, message]);
 }

@@ -1,7 +1,7 @@
 // The rule that divides the limit of one key among Envoys: take, then give. A share grows only into room that the other
 // Envoys have confirmed to be free, and that this node has claimed before any other node.
 
-import type { Job } from "./job-queue.ts";
+import type { QuotaJob } from "./job-queue.ts";
 import type { QuotaLimit } from "./quota-limits.ts";
 
 /** Shares are whole millionths of a limit, so that their sums are exact. */
@@ -108,7 +108,7 @@ export class DividedLimit {
   }
 
   /** Moves the members towards their targets, within the share `granted`. */
-  *assign(others: Claim, granted: number, nowMs: number): Job {
+  *assign(others: Claim, granted: number, nowMs: number): QuotaJob {
     const own = this.#sum();
     const need = {
       isAwaited: own.waiting + others.waiting > 0,

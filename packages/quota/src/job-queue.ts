@@ -4,13 +4,13 @@
 import type { Timer } from "tidegate";
 
 /** Work that yields wherever it may pause. */
-export type Job = Generator<undefined, void, undefined>;
+export type QuotaJob = Generator<undefined, void, undefined>;
 
 const SLICE_MS = 2;
 
 export class JobQueue {
   readonly #timer: Timer & { now(): number };
-  readonly #jobs = new Set<{ job: Job; resolve(): void; reject(error: unknown): void }>();
+  readonly #jobs = new Set<{ job: QuotaJob; resolve(): void; reject(error: unknown): void }>();
   /** Time of all steps since the last pause. Many short jobs may share one turn of the event loop. */
   #usedMs = 0;
 
@@ -19,7 +19,7 @@ export class JobQueue {
   }
 
   /** Starts the job at once if no other one waits. */
-  run(job: Job): Promise<void> {
+  run(job: QuotaJob): Promise<void> {
     return new Promise((resolve, reject) => {
       if (this.#jobs.add({ job, resolve, reject }).size === 1) this.#continue();
     });

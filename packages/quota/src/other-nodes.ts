@@ -2,7 +2,7 @@
 
 import { type ClaimLog, type ClaimPage, PAGE_ENTRIES } from "./claim-log.ts";
 import { type Claim, COUNTED_MS, emptyClaim } from "./divided-limit.ts";
-import type { Job, JobQueue } from "./job-queue.ts";
+import type { JobQueue, QuotaJob } from "./job-queue.ts";
 
 /** After this long without a message, the demand of a node no longer counts. Its shares count until they expire. */
 export const SILENT_MS = 1_000;
@@ -74,7 +74,7 @@ export class OtherNodes {
     }
   }
 
-  *#read(page: ClaimPage, changed: (id: string) => void): Job {
+  *#read(page: ClaimPage, changed: (id: string) => void): QuotaJob {
     for (const [position, ageMs, entry] of page) {
       this.#position = position;
       this.#store(JSON.parse(entry), this.#logMs - ageMs, changed);
@@ -82,7 +82,7 @@ export class OtherNodes {
     }
   }
 
-  *deleteExpired(changed: (id: string) => void): Job {
+  *deleteExpired(changed: (id: string) => void): QuotaJob {
     const oldestMs = this.#logMs - COUNTED_MS;
     for (const [name, { seenMs, claims }] of this.#nodes) {
       if (seenMs < oldestMs) this.#nodes.delete(name);

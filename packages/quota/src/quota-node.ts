@@ -4,7 +4,7 @@
 import type { Timer } from "tidegate";
 import type { ClaimLog } from "./claim-log.ts";
 import { type Claim, DividedLimit, WHOLE } from "./divided-limit.ts";
-import { type Job, JobQueue } from "./job-queue.ts";
+import { JobQueue, type QuotaJob } from "./job-queue.ts";
 import { OtherNodes } from "./other-nodes.ts";
 import {
   type EnvoyLink,
@@ -106,7 +106,7 @@ export class QuotaNode {
     run: (job) => void this.#jobs.run(job),
   };
 
-  *#report(stream: EnvoyStream, usages: Iterable<Usage | undefined>): Job {
+  *#report(stream: EnvoyStream, usages: Iterable<Usage | undefined>): QuotaJob {
     yield* stream.report(usages);
     this.#exchangeSoon();
   }
@@ -125,7 +125,7 @@ export class QuotaNode {
     return this.#limits.get(id);
   }
 
-  *#tick(count: number): Job {
+  *#tick(count: number): QuotaJob {
     if (this.#isClosed) return;
     // The next tick waits for this one, so at most two are in the queue.
     const next = () => this.#owner.run(this.#tick(count + 1));
@@ -138,7 +138,7 @@ export class QuotaNode {
     this.#exchangeSoon();
   }
 
-  *#sweep(nowMs: number): Job {
+  *#sweep(nowMs: number): QuotaJob {
     yield* this.#others.deleteExpired(this.#owner.changed);
     for (const stream of this.#streams) {
       yield* stream.deleteExpired(nowMs);
@@ -173,7 +173,7 @@ export class QuotaNode {
   }
 
   /** Assigns shares after an exchange, and replaces its claims by the next ones. */
-  *#exchanged(claims: Map<string, Claim>, failure: QuotaNode["failure"]): Job {
+  *#exchanged(claims: Map<string, Claim>, failure: QuotaNode["failure"]): QuotaJob {
     if (failure === undefined) for (const [id, { share }] of claims) this.#grant(id, share);
     // The log may come back empty.
     else if (!this.failure)
@@ -185,7 +185,7 @@ export class QuotaNode {
   }
 
   /** Adds the claims that have changed; none while the log is unavailable, so that all grants stay. */
-  *#takeClaims(claims: Map<string, Claim>): Job {
+  *#takeClaims(claims: Map<string, Claim>): QuotaJob {
     for (const id of this.#toClaim) {
       if (claims.size === MAX_CLAIMS) break;
       yield;
@@ -213,7 +213,7 @@ export class QuotaNode {
     this.#toAssign.add(id);
   }
 
-  *#assign(): Job {
+  *#assign(): QuotaJob {
     // Without the log, each node may use an equal part of the room that the others had left.
     const part = this.failure === undefined ? 0 : 1 / this.#nodes;
     for (const id of this.#toAssign) {

@@ -8,7 +8,7 @@ import {
   REPORT_MS,
   WHOLE,
 } from "./divided-limit.ts";
-import type { Job } from "./job-queue.ts";
+import type { QuotaJob } from "./job-queue.ts";
 import { SILENT_MS } from "./other-nodes.ts";
 import { type QuotaLimit, UNLIMITED } from "./quota-limits.ts";
 
@@ -68,7 +68,7 @@ export interface StreamOwner {
   /** Returns the share for a bucket that could not join. */
   equalShare(): number;
   changed(id: string): void;
-  run(job: Job): void;
+  run(job: QuotaJob): void;
 }
 
 interface ReportedBucket extends Member {
@@ -114,7 +114,7 @@ export class EnvoyStream {
     return this.#counted.size;
   }
 
-  *report(message: Iterable<Usage | undefined>): Job {
+  *report(message: Iterable<Usage | undefined>): QuotaJob {
     const usages: Usage[] = [];
     for (const usage of message) {
       if (this.isClosed) return;
@@ -129,7 +129,7 @@ export class EnvoyStream {
   }
 
   /** Call it after `isClosed` is set. */
-  *leaveAll(): Job {
+  *leaveAll(): QuotaJob {
     this.#postponed = undefined;
     for (const bucket of this.#byName.values()) {
       if (bucket.isWithinLimit) this.#delete(bucket);
@@ -139,13 +139,13 @@ export class EnvoyStream {
   }
 
   /** Counts a postponed report if its time has come. */
-  *resume(nowMs: number): Job {
+  *resume(nowMs: number): QuotaJob {
     if (this.#postponed === undefined || nowMs < this.#postponed.untilMs) return;
     yield* this.#countAll(this.#postponed.usages);
     this.#postponed = undefined;
   }
 
-  *deleteExpired(nowMs: number): Job {
+  *deleteExpired(nowMs: number): QuotaJob {
     for (const bucket of this.#counted) {
       if (nowMs - bucket.reportedMs >= COUNTED_MS) this.#delete(bucket);
       yield;
@@ -153,7 +153,7 @@ export class EnvoyStream {
   }
 
   /** Sends all new assignments in one message. */
-  *flush(): Job {
+  *flush(): QuotaJob {
     if (this.isClosed) return;
     if (this.#outbox.size > 0) yield* this.#link.send(this.#outbox) ?? [];
     this.#outbox.clear();
@@ -165,7 +165,7 @@ export class EnvoyStream {
     this.#link.confirm(() => this.#owner.run(this.#confirmed(smaller)));
   }
 
-  *#confirmed(smaller: readonly ReportedBucket[]): Job {
+  *#confirmed(smaller: readonly ReportedBucket[]): QuotaJob {
     this.#isConfirming = false;
     for (const bucket of smaller) {
       if (this.#unconfirmed.has(bucket)) continue;
@@ -177,7 +177,7 @@ export class EnvoyStream {
     yield* this.flush();
   }
 
-  *#countAll(usages: readonly Usage[]): Job {
+  *#countAll(usages: readonly Usage[]): QuotaJob {
     for (const usage of usages) {
       this.#count(usage, this.#owner.now());
       yield;

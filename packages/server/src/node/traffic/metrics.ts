@@ -27,9 +27,9 @@ export async function* trafficMetrics(
   yield* leaseMetrics(series, held);
 }
 
-type Series = ReadonlyMap<string, PolicyCounts>;
+type CountsByLabel = ReadonlyMap<string, PolicyCounts>;
 
-function* requestMetrics(telemetry: ServiceTelemetry, policies: Series): Generator<Metric> {
+function* requestMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): Generator<Metric> {
   yield {
     name: "rate_limiter_request_total",
     help: "Requests decided. Calls of GetStatus are not counted.",
@@ -111,7 +111,7 @@ function requestSamples([policy, { facts, allowed, denied }]: [string, PolicyCou
 
 /** Creates a counter with one series per policy. `read` returns undefined for a policy without a series. */
 function ofPolicies(
-  policies: Series,
+  policies: CountsByLabel,
   name: string,
   help: string,
   read: (counts: PolicyCounts) => number | undefined,
@@ -128,7 +128,7 @@ function ifAny(count: number, isPossible: boolean): number | undefined {
   return isPossible || count !== 0 ? count : undefined;
 }
 
-function* failureMetrics(telemetry: ServiceTelemetry, policies: Series): Generator<Metric> {
+function* failureMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): Generator<Metric> {
   const { storeCalls, circuits } = telemetry;
   yield {
     name: "rate_limiter_redis_operations_total",
@@ -168,7 +168,7 @@ function* failureMetrics(telemetry: ServiceTelemetry, policies: Series): Generat
 }
 
 function* leaseMetrics(
-  policies: Series,
+  policies: CountsByLabel,
   held: ReadonlyMap<PolicyCounts | undefined, number>,
 ): Generator<Metric> {
   const leasing = Array.from(policies).filter(([, { facts, leases }]) => {
