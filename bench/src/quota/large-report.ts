@@ -4,18 +4,12 @@
 import { once } from "node:events";
 import { connect } from "node:http2";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
-import protobuf from "protobufjs";
 import { createConfiguration, startService } from "tidegate-server";
 import type { Benchmark } from "../benchmark.ts";
 import { count } from "../report/figures.ts";
 
 const BUCKETS = 50_000;
 const PATH = "/envoy.service.rate_limit_quota.v3.RateLimitQuotaService/StreamRateLimitQuotas";
-const PROTO = new URL(
-  "../../../packages/server/proto/envoy/service/quota/v3/rlqs.proto",
-  import.meta.url,
-);
 /** Processor time to watch each phase for. It includes at least one sweep of all buckets. */
 const PHASE_MS = 2_500;
 const PHASES = ["the first report", "the next report", "the end of the stream"] as const;
@@ -97,14 +91,24 @@ async function longestTurnMs(forMs: number): Promise<number> {
   return longestMs;
 }
 
+/** Encodes a field of protobuf. The length and the number must be below 128. */
+const bytes = (field: number, value: Iterable<number>) => [
+  8 * field + 2,
+  [...value].length,
+  ...value,
+];
+const number = (field: number, value: number) => [8 * field, value];
+
+/** Encodes RateLimitQuotaUsageReports for gRPC. */
 function reportOf(buckets: number, seconds: number): Buffer {
-  const Reports = protobuf.loadSync(fileURLToPath(PROTO)).lookupType("RateLimitQuotaUsageReports");
-  const bucketQuotaUsages = Array.from({ length: buckets }, (_, user) => ({
-    bucketId: { bucket: { user: `customer-${user}` } },
-    timeElapsed: { seconds },
-    numRequestsAllowed: 1 + (user % 100),
-  }));
-  const message = Reports.encode({ domain: "edge", bucketQuotaUsages }).finish();
+  const usages = Array.from({ length: buckets }, (_, user) => {
+    const entry = [...bytes(1, Buffer.from("user")), ...bytes(2, Buffer.from(`customer-${user}`))];
+    const elapsed = bytes(2, number(1, seconds));
+    return Buffer.from(
+      bytes(2, [...bytes(1, bytes(1, entry)), ...elapsed, ...number(3, 1 + (user % 100))]),
+    );
+  });
+  const message = Buffer.concat([Buffer.from(bytes(1, Buffer.from("edge"))), ...usages]);
   const prefix = Buffer.alloc(5);
   prefix.writeUInt32BE(message.length, 1);
   return Buffer.concat([prefix, message]);
