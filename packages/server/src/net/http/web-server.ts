@@ -1,10 +1,11 @@
 // Creates an HTTP server, with or without TLS, under the budget of connections.
 
-import type { RequestListener, Server, ServerOptions } from "node:http";
+import type { RequestListener, ServerOptions } from "node:http";
 import { createServer as createSecureServer } from "node:https";
-import { ARRIVAL_MS, HIGH_WATER_MARK } from "../account.ts";
+import { type Account, ARRIVAL_MS, HIGH_WATER_MARK } from "../account.ts";
 import type { Listening } from "../tcp-server.ts";
 import { http, watchHttp } from "./http-connection.ts";
+import { Lane, type LaneOptions } from "./lane.ts";
 
 /** A gate gets the cookies of the proxy's client. By default, nginx accepts 32 KiB of headers, and Envoy 60 KiB. */
 export const MAX_HEADER_BYTES = 65_536;
@@ -21,8 +22,8 @@ const LIMITS = {
 export function createWebServer(
   { secure, budget, access }: Listening,
   listener: RequestListener,
-  own: ServerOptions = {},
-): Server & { readonly closeUnlessAnswering: () => void } {
+  { lane, ...own }: ServerOptions & { readonly lane?: LaneOptions | undefined } = {},
+) {
   const settings = { ...LIMITS, ...own };
   const server =
     secure === undefined
@@ -31,5 +32,16 @@ export function createWebServer(
   server.on("request", (request, response) => {
     if (!request.socket.destroyed) listener(request, response);
   });
-  return Object.assign(server, { closeUnlessAnswering: watchHttp(server, budget, access) });
+  const front = lane && ((account: Account, toHttp: () => void) => new Lane(account, lane, toHttp));
+  const connections = watchHttp(server, budget, access, front);
+  return Object.assign(server, {
+    /** Spares connections whose whole request has arrived and waits for its response. */
+    closeUnlessAnswering() {
+      for (const [socket, { isAnswering }] of connections) if (!isAnswering) socket.destroy();
+    },
+    // That of node:http would miss the connections in the lane.
+    closeAllConnections() {
+      for (const socket of connections.keys()) socket.destroy();
+    },
+  });
 }

@@ -16,13 +16,20 @@ export async function* trafficMetrics(
   telemetry: ServiceTelemetry,
   timers: Pick<Timers, "afterTurn">,
 ): AsyncGenerator<Metric> {
-  yield* requestMetrics(telemetry);
-  yield* failureMetrics(telemetry);
-  yield* leaseMetrics(telemetry, await lastOf(telemetry.heldUnits(), timers));
+  const series = telemetry.series();
+  yield* requestMetrics(telemetry, series);
+  yield* failureMetrics(telemetry, series);
+  const held = new Map<PolicyCounts | undefined, number>();
+  for (const [policy, units] of (await lastOf(telemetry.heldUnits(), timers)) ?? []) {
+    const counts = telemetry.policies.get(policy)?.counts;
+    held.set(counts, (held.get(counts) ?? 0) + units);
+  }
+  yield* leaseMetrics(series, held);
 }
 
-function* requestMetrics(telemetry: ServiceTelemetry): Generator<Metric> {
-  const { policies } = telemetry;
+type CountsByLabel = ReadonlyMap<string, PolicyCounts>;
+
+function* requestMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): Generator<Metric> {
   yield {
     name: "rate_limiter_request_total",
     help: "Requests decided. Calls of GetStatus are not counted.",
@@ -104,7 +111,7 @@ function requestSamples([policy, { facts, allowed, denied }]: [string, PolicyCou
 
 /** Creates a counter with one series per policy. `read` returns undefined for a policy without a series. */
 function ofPolicies(
-  policies: ReadonlyMap<string, PolicyCounts>,
+  policies: CountsByLabel,
   name: string,
   help: string,
   read: (counts: PolicyCounts) => number | undefined,
@@ -121,7 +128,8 @@ function ifAny(count: number, isPossible: boolean): number | undefined {
   return isPossible || count !== 0 ? count : undefined;
 }
 
-function* failureMetrics({ policies, storeCalls, circuits }: ServiceTelemetry): Generator<Metric> {
+function* failureMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): Generator<Metric> {
+  const { storeCalls, circuits } = telemetry;
   yield {
     name: "rate_limiter_redis_operations_total",
     help: "Calls to Redis. One script call can decide many requests.",
@@ -160,11 +168,11 @@ function* failureMetrics({ policies, storeCalls, circuits }: ServiceTelemetry): 
 }
 
 function* leaseMetrics(
-  { policies }: ServiceTelemetry,
-  held: ReadonlyMap<string, number> | undefined,
+  policies: CountsByLabel,
+  held: ReadonlyMap<PolicyCounts | undefined, number>,
 ): Generator<Metric> {
   const leasing = Array.from(policies).filter(([, { facts, leases }]) => {
-    return facts.source === "lease" || leases[0] !== 0;
+    return facts.source === "lease" || leases.some((count) => count !== 0);
   });
   const ofEvents = (read: (counts: PolicyCounts) => Float64Array) => {
     return leasing.flatMap(([policy, counts]) => {
@@ -195,6 +203,6 @@ function* leaseMetrics(
     name: "rate_limiter_lease_held_units",
     help: "Leased units that this node can still spend.",
     type: "gauge",
-    samples: leasing.map(([policy]) => ({ labels: { policy }, value: held?.get(policy) ?? 0 })),
+    samples: leasing.map(([policy, one]) => ({ labels: { policy }, value: held.get(one) ?? 0 })),
   };
 }
