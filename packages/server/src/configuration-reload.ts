@@ -22,6 +22,7 @@ export type Reloaded = {
 } & ({ readonly configuration: Configuration } | { readonly problems: readonly FileProblem[] });
 
 const MAX_PROBLEMS = 20;
+const MAX_NAMES = 100;
 const MAX_PATHS = 10;
 
 const RELOADED = Object.entries(configurationSchema.entries).flatMap(([key, schema]) =>
@@ -73,8 +74,9 @@ export function createReload(
     await nextTurn(timers);
     try {
       const names = await policies.setFile(next, rules);
+      const changed = { policies: names.slice(0, MAX_NAMES), count: names.length };
       if (names.length > 0)
-        logger.info({ policies: names, fileHash: policies.fileHash }, "reloaded the policies");
+        logger.info({ ...changed, fileHash: policies.fileHash }, "reloaded the policies");
     } catch (error) {
       return refuse([messageOf(error)]);
     }

@@ -20,7 +20,7 @@ export function keyOf(values: readonly string[]): string {
 
 /** Returns the UTF-8 bytes of a text as Latin-1, to compare it with the values of a request. */
 export function toBytes(text: string): string {
-  return Buffer.from(text).toString("latin1");
+  return /[^\x20-\x7e]/.test(text) ? Buffer.from(text).toString("latin1") : text;
 }
 
 function escapeValue(value: string): string {

@@ -22,6 +22,8 @@ interface Branch {
   readonly next: RuleTree;
 }
 
+const NO_RULES: RuleTree = new Map();
+
 export function createRuleTree(rules: readonly DescriptorRule[]): RuleTree {
   const tree = new Map<string, Branches>();
   for (const [key, own] of Map.groupBy(rules, (rule) => toBytes(rule.key))) {
@@ -30,7 +32,7 @@ export function createRuleTree(rules: readonly DescriptorRule[]): RuleTree {
       .map((rule) => ({
         rule,
         parts: toBytes(rule.value ?? "*").split("*"),
-        next: createRuleTree(rule.descriptors ?? []),
+        next: rule.descriptors ? createRuleTree(rule.descriptors) : NO_RULES,
       }));
     const exact = branches.filter(({ parts }) => parts.length === 1);
     tree.set(key, {
