@@ -1,6 +1,7 @@
 // Asks the limiter about the descriptors of one request: first the refunds, then the peeks, then all checks as one.
 
 import type { CheckRequest, Decision, Limiter } from "tidegate";
+import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
 
 /** One descriptor that has a policy, and later its answer. */
 export interface DescriptorCall {
@@ -29,13 +30,13 @@ export interface AskOptions {
 }
 
 /**
- * Writes the answers into the questions. Returns undefined if memory has decided all of them.
+ * Writes the answers into the questions. Returns a promise only if memory cannot decide them.
  * @throws the limiter's error for a check or a peek.
  */
 export function askLimiter(
   questions: readonly DescriptorCall[],
   options: AskOptions,
-): Promise<void> | undefined {
+): NowOrLater<void> {
   // Nearly every request has only plain checks. The steps and their promises would make it a fifth slower.
   for (const { kind, alternative, hits } of questions)
     if (kind !== "check" || alternative || (options.chargeDenied && hits > 1))
@@ -73,19 +74,15 @@ async function askInSteps(
   return check(limiter, checks);
 }
 
-function check(limiter: Limiter, checks: readonly DescriptorCall[]): Promise<void> | undefined {
+function check(limiter: Limiter, checks: readonly DescriptorCall[]): NowOrLater<void> {
   // A single request is faster than a list of one.
   const requests = checks.length === 1 ? checks[0]!.request : checks.map(({ request }) => request);
-  const decision = limiter.checkNow(requests);
-  if (decision !== undefined) return void answerAll(checks, decision);
-  return limiter.check(requests).then((later) => answerAll(checks, later));
-}
-
-function answerAll(checks: readonly DescriptorCall[], decision: Decision): void {
-  for (let index = 0; index < checks.length; index += 1) {
-    const own = checks.length === 1 ? decision : decision.parts![index];
-    if (own !== undefined) answer(checks[index]!, own);
-  }
+  return andThen(limiter.checkNow(requests) ?? limiter.check(requests), (decision) => {
+    for (let index = 0; index < checks.length; index += 1) {
+      const own = checks.length === 1 ? decision : decision.parts![index];
+      if (own !== undefined) answer(checks[index]!, own);
+    }
+  });
 }
 
 async function findExhausted(

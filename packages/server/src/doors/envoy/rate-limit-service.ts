@@ -3,6 +3,7 @@
 
 import { MAX_LIST_REQUESTS, messageOf, requestError, show } from "tidegate/validation";
 import type { Caller } from "../../access/caller.ts";
+import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
 import { ProblemError } from "../../base/problem.ts";
 import { CALLS, describeDecision } from "../../calls/calls.ts";
 import { statusOf } from "../../net/http2/error-status.ts";
@@ -75,7 +76,7 @@ export class RateLimitService implements GrpcService {
     return writeResponse([DENIED], false);
   };
 
-  #respond(message: Buffer, call: ServerCall): Buffer | Promise<Buffer> {
+  #respond(message: Buffer, call: ServerCall): NowOrLater<Buffer> {
     const { access, limiter, tracing } = this.#context;
     const caller = access.identify(call.socket, call.head);
     const request = readRequest(message);
@@ -96,13 +97,12 @@ export class RateLimitService implements GrpcService {
     const write = () => writeResponse(questions.map(this.#statusOf), domain.headers !== false);
     if (asked.length === 0) return write();
     const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, call.metadata);
-    const finish = () => {
-      endSpan?.(STATUS.ok, (asked.find(({ isDenied }) => isDenied) ?? asked[0]!).decision);
-      return write();
-    };
     const chargeDenied = domain.chargeDenied === true;
     const answered = askLimiter(asked, { limiter, chargeDenied, refundFailed: this.#refundFailed });
-    return answered === undefined ? finish() : answered.then(finish);
+    return andThen(answered, () => {
+      endSpan?.(STATUS.ok, (asked.find(({ isDenied }) => isDenied) ?? asked[0]!).decision);
+      return write();
+    });
   }
 
   /**
