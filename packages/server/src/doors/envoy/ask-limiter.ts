@@ -1,6 +1,7 @@
 // Asks the limiter about the descriptors of one request: first the refunds, then the peeks, then all checks as one.
 
 import type { CheckRequest, Decision, Limiter } from "tidegate";
+import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
 
 /** One descriptor that has a policy, and later its answer. */
 export interface DescriptorCall {
@@ -29,10 +30,21 @@ export interface AskOptions {
 }
 
 /**
- * Writes the answers into the questions.
+ * Writes the answers into the questions. Returns a promise only if memory cannot decide them.
  * @throws the limiter's error for a check or a peek.
  */
-export async function askLimiter(
+export function askLimiter(
+  questions: readonly DescriptorCall[],
+  options: AskOptions,
+): NowOrLater<void> {
+  // Nearly every request has only plain checks. The steps and their promises would make it a fifth slower.
+  for (const { kind, alternative, hits } of questions)
+    if (kind !== "check" || alternative || (options.chargeDenied && hits > 1))
+      return askInSteps(questions, options);
+  return check(options.limiter, questions);
+}
+
+async function askInSteps(
   questions: readonly DescriptorCall[],
   { limiter, chargeDenied, refundFailed }: AskOptions,
 ): Promise<void> {
@@ -59,11 +71,18 @@ export async function askLimiter(
   if (checks.length === 0) return;
   if (charged.some(({ isDenied }) => isDenied)) return void (await askEach(checks, limiter.peek));
   if (questions.some(({ isDenied }) => isDenied)) return;
+  return check(limiter, checks);
+}
+
+function check(limiter: Limiter, checks: readonly DescriptorCall[]): NowOrLater<void> {
   // A single request is faster than a list of one.
-  if (checks.length === 1) return answer(checks[0]!, await limiter.check(checks[0]!.request));
-  const { parts } = await limiter.check(checks.map(({ request }) => request));
-  for (const [index, part] of parts!.entries())
-    if (part !== undefined) answer(checks[index]!, part);
+  const requests = checks.length === 1 ? checks[0]!.request : checks.map(({ request }) => request);
+  return andThen(limiter.checkNow(requests) ?? limiter.check(requests), (decision) => {
+    for (let index = 0; index < checks.length; index += 1) {
+      const own = checks.length === 1 ? decision : decision.parts![index];
+      if (own !== undefined) answer(checks[index]!, own);
+    }
+  });
 }
 
 async function findExhausted(

@@ -16,6 +16,9 @@ export const varintTag = (field: number): number => tag(field, WIRE.varint);
 
 const MAX_GROUP_DEPTH = 64;
 const SHORT = 12;
+const LONGEST_NAME = 64;
+/** A new name replaces the one in its place, so they take at most 20 kB. */
+const recentNames = new Array<string>(256).fill("");
 
 /** A cursor over one message. */
 export class WireReader {
@@ -86,19 +89,38 @@ export class WireReader {
     if (end - from === expected.length && isAsciiEqual(buffer, from, expected)) return expected;
     let index = from;
     while (index < end && buffer[index]! < 0x80) index += 1;
-    if (index === end && end - from <= SHORT) return shortAscii(buffer, from, end);
+    if (index === end && end - from <= SHORT) return shortLatin1(buffer, from, end);
     if (index < end && !isUtf8(buffer.subarray(from, end))) {
       throw new WireError(`${field} must be a string in UTF-8`);
     }
     return buffer.toString("utf8", from, end);
   }
 
+  /** Like `latin1`, for a name that many requests have. It reuses the string, which saves creating and hashing it. */
+  name(): string {
+    const start = this.position;
+    const end = this.lengthDelimitedEnd();
+    const from = this.position;
+    const length = end - from;
+    const place = (31 * length + 7 * this.#buffer[from]! + this.#buffer[end - 1]!) & 0xff;
+    const known = recentNames[place]!;
+    if (known.length === length && isAsciiEqual(this.#buffer, from, known)) {
+      this.position = end;
+      return known;
+    }
+    this.position = start;
+    const name = this.latin1();
+    if (length <= LONGEST_NAME) recentNames[place] = name;
+    return name;
+  }
+
   /** Reads a string that may have any bytes, one character for each. */
   latin1(): string {
     const end = this.lengthDelimitedEnd();
-    const text = this.#buffer.toString("latin1", this.position, end);
+    const from = this.position;
     this.position = end;
-    return text;
+    if (end - from <= SHORT) return shortLatin1(this.#buffer, from, end);
+    return this.#buffer.toString("latin1", from, end);
   }
 
   /**
@@ -121,14 +143,25 @@ export class WireReader {
     try {
       for (let field = this.nextField(); field !== 0; field = this.nextField()) read(field);
     } finally {
-      this.end = outerEnd;
-      this.#valueStart = -1;
+      this.leave(outerEnd);
     }
   }
 
   /** Like `readFields`, for the message that is the value of the current field. */
   readNested(read: (field: number) => void): void {
     this.readFields(read, this.lengthDelimitedEnd());
+  }
+
+  /** Limits `nextField` to the message in the current field, without a callback. Pass the result to `leave`. */
+  enter(): number {
+    const outerEnd = this.end;
+    this.end = this.lengthDelimitedEnd();
+    return outerEnd;
+  }
+
+  leave(outerEnd: number): void {
+    this.end = outerEnd;
+    this.#valueStart = -1;
   }
 
   #skip(wireType: number, depth = 0): void {
@@ -159,7 +192,7 @@ export class WireReader {
 }
 
 /** Twice as fast as Buffer.toString for short strings (measured: 78 and 165 ns). V8 would make ropes of longer ones. */
-function shortAscii(buffer: Buffer, from: number, end: number): string {
+function shortLatin1(buffer: Buffer, from: number, end: number): string {
   let text = "";
   let at = from;
   for (; end - at >= 4; at += 4) {
