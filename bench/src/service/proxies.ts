@@ -29,7 +29,7 @@ const PROXIES = [
   {
     name: "Envoy",
     start: startLimitedEnvoy,
-    how: "Envoy has one worker and the rate limit filter with one descriptor, in front of that nginx without a limiter.",
+    how: "Envoy has one worker and the rate limit filter with one descriptor, in front of nginx alone.",
   },
 ];
 
