@@ -41,7 +41,7 @@ export class OverrideTable {
 
   /**
    * The value for a policy's `overrides`, with which the policy follows this table. As a list, it has a sample for each
-   * combination of plan, algorithms and units. If these change, it is a new value, and the policy must be set again.
+   * combination of algorithms and units. If these change, it is a new value, and the policy must be set again.
    */
   get option(): readonly OverrideOptions[] {
     const samples = () =>
@@ -82,7 +82,7 @@ export class OverrideTable {
     }
   }
 
-  /** Call it before a shape may come, and after one may have gone. Blocks need a sample only if there is no other. */
+  /** Call it before a shape may come, and after one may have gone. The empty one needs a sample only if alone. */
   #noteShape(shape: string): void {
     const { byText } = this.#shapes;
     if (shape === "" ? byText.size === 0 : !byText.has(shape)) this.#option = undefined;
@@ -103,8 +103,7 @@ export class OverrideTable {
   }
 }
 
-/** Returns a text that is equal for overrides that differ only in their key, their end and their numbers. */
-function shapeOf({ plan = "", limits, only }: OverrideOptions): string {
-  if (limits === undefined) return plan;
-  return `${plan} ${only} ${JSON.stringify(limits, ["algorithm", "name", "unit", "soft"])}`;
+/** Returns what an override adds to the algorithms and units of its policy, which has those of its plans already. */
+function shapeOf({ limits }: OverrideOptions): string {
+  return limits === undefined ? "" : JSON.stringify(limits, ["algorithm", "unit", "soft"]);
 }

@@ -48,18 +48,21 @@ export function* editsOf(
     const found = policies.byName.get(by.policy)?.overrides.get(key);
     const current = found === undefined ? null : defineOverride(found);
     const change = policies.changeOf(by.policy, key);
-    // A block that covers the wanted plan needs no change.
-    if ([current, change?.covers?.after].some((one) => isDeepStrictEqual(one, value))) continue;
+    if (isDeepStrictEqual(current, value)) continue;
     const edit = {
       kind: "override",
       key,
       value,
       ...by,
       revision: by.revision ?? policies.revision,
+      // Only a block gives the key its plan back.
+      covers: value === null && !current?.blocked ? null : undefined,
     } as const;
     const reason = current === null ? undefined : whyKept(by, current, change, value === null);
     if (reason === undefined) edits.push(edit);
-    else conflicts.push({ key, detail: `${subjectOf(edit)} ${reason}.` });
+    // A block that covers the wanted plan is no conflict.
+    else if (!isDeepStrictEqual(change?.covers?.after, value))
+      conflicts.push({ key, detail: `${subjectOf(edit)} ${reason}.` });
   }
   return edits;
 }

@@ -2,6 +2,7 @@
 
 import type { OverrideOptions } from "tidegate";
 import { Document, isScalar, visit } from "yaml";
+import { toMs } from "../../base/dates.ts";
 import type { Steps } from "../../base/timers.ts";
 import { CSV_HEADER, fitsCsv, writeCsvRows } from "../../config/overrides-csv.ts";
 import { defineOverride, isPlanOnly } from "../../node/control/definitions.ts";
@@ -54,7 +55,7 @@ export function* exportCsv(policies: LivePolicies, name: string, nowMs: number):
   return pieces.join();
 }
 
-/** Returns the overrides in force; the plan, if a change covers it only for a while. That change stays anyway. */
+/** Returns the overrides in force; the one below, if a change covers it for a while. That change stays anyway. */
 function* lasting(policies: LivePolicies, name: string, nowMs: number): Generator<OverrideOptions> {
   const policy = policies.byName.get(name);
   for (const one of policy ? overridesAt(policy, nowMs) : []) {
@@ -63,7 +64,8 @@ function* lasting(policies: LivePolicies, name: string, nowMs: number): Generato
     const below =
       change &&
       ((change.covers?.after ?? policies.inFile(name, one.key)) as OverrideDefinition | null);
-    yield below && isPlanOnly(below) ? { key: one.key, ...below } : one;
+    const returns = below && toMs(below.until ?? Number.POSITIVE_INFINITY) > toMs(one.until!);
+    yield returns ? { key: one.key, ...below } : one;
   }
 }
 

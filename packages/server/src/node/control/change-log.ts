@@ -153,8 +153,10 @@ export class ChangeLog {
 }
 
 function nameOfTarget({ kind, key = "" }: ChangeTarget): string {
-  // Most targets are overrides. Their name needs no memory of its own.
-  return kind === "override" ? canonicalKey(key) : `**${kind} ${canonicalKey(key)}`;
+  // Most targets are overrides. Their name needs no memory of its own. Only a removal can name a key with two stars.
+  return kind === "override" && !key.startsWith("**")
+    ? canonicalKey(key)
+    : `**${kind} ${canonicalKey(key)}`;
 }
 
 /** Orders changes by time. */

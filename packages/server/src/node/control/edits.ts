@@ -27,6 +27,8 @@ export interface Edit extends ChangeTarget {
   /** For a reset: the numbers of the key. */
   readonly before?: Change["before"];
   readonly undoes?: string;
+  /** The plan below the override, or null for none. Default: the plan that the key has now. */
+  readonly covers?: Change["covers"] | null;
 }
 
 export type Authorship = Pick<Origin, "author" | "caller" | "reason">;
@@ -70,11 +72,14 @@ function draftOf(
   policies: LivePolicies,
   nowMs: number,
 ): Omit<Change, "revision" | "at"> {
-  const { value: _, revision: __, ...fields } = edit;
+  const { value: _, revision: __, covers: below, ...fields } = edit;
   const last = log.latest(edit);
   const current = inForceAt(last, nowMs);
   const wasSet = current !== undefined;
-  const value = edit.value ?? current?.covers?.after ?? null;
+  const written = policies.inFile(edit.policy, edit.key);
+  // After an export, the file has this override too. The plan below it would lift a block of the file.
+  const toFile = below === null || isDeepStrictEqual(written, current?.after);
+  const value = edit.value ?? (toFile ? null : (current?.covers?.after ?? null));
   const id = drawBytes(6).toString("hex");
   const caveat = policies.findCaveat(edit, value);
   const but = caveat === undefined ? "" : `, but ${caveat}`;
@@ -82,13 +87,13 @@ function draftOf(
     const unchanged = { before: null, after: null, wasSet: false, isSet: false };
     return { id, ...unchanged, ...fields, summary: `counts cleared${but}` };
   }
-  const written = policies.inFile(edit.policy, edit.key);
   refuseConflict(log, edit, last, wasSet);
   if (value === null && !wasSet && edit.undoes === undefined) {
     const reason =
       written === null ? "does not exist" : "is from the configuration file; edit the file";
     throw new ProblemError("not-found", `${subjectOf(edit)} ${reason}.`);
   }
+  const plan = below === null ? undefined : (below ?? planIn(current));
   return {
     id,
     ...fields,
@@ -100,7 +105,7 @@ function draftOf(
     wasSet,
     isSet: value !== null,
     replaces: last?.id,
-    covers: value === null || isPlanOnly(value as OverrideDefinition) ? undefined : planIn(current),
+    covers: value === null || isPlanOnly(value as OverrideDefinition) ? undefined : plan,
   };
 }
 
@@ -123,6 +128,7 @@ export function undoOf(log: ChangeLog, change: Change): Edit {
   const last = log.latest(change)!;
   if (!canUndo(change, last)) throw conflict(last, `Undo that change first: ${last.id}.`);
   const value = wasSet ? (before as Change["after"]) : null;
+  const previous = log.find(change.replaces ?? "");
   return {
     kind,
     policy,
@@ -130,6 +136,7 @@ export function undoOf(log: ChangeLog, change: Change): Edit {
     value,
     revision: log.revision,
     undoes: id,
+    covers: previous && (previous.covers ?? null),
   };
 }
 

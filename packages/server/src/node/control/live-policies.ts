@@ -140,6 +140,8 @@ export class LivePolicies {
     );
     for (const { options } of before?.overrides.entries() ?? []) {
       if (options !== file?.overrides.get(canonicalKey(options.key))) policy.check(options);
+      const covered = this.changeOf(name, options.key)?.covers?.after;
+      if (covered) policy.check({ key: options.key, ...(covered as OverrideDefinition) });
       yield;
     }
   }

@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
+import type { Limit } from "tidegate";
+import { OverrideTable } from "tidegate/validation";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { startRedis, withoutRedis } from "../../../../../test/support/redis-server.ts";
 import { runAdmin } from "../../../src/cli/admin/admin.ts";
@@ -105,6 +107,65 @@ test("a plan returns when the blocks that cover it end, or are removed", async (
   );
   await node.call("DELETE", "/policies/api/overrides", { key: "a" });
   assert.deepEqual([await node.limitOf("a"), await node.limitOf("b")], [1, 5]);
+});
+
+test("a batch replaces and removes its own limits, also if they cover a plan", async (context) => {
+  const node = await start(context);
+  await node.batch({ set: onPlan("pro", ["a", "b"]) });
+  await node.batch({ set: ["a", "b"].map((key) => ({ key, limits: bucket(99) })) });
+  await node.batch({ set: onPlan("pro", ["a"]), remove: ["b"] });
+  assert.deepEqual([await node.limitOf("a"), await node.limitOf("b")], [5, 1]);
+});
+
+test("a covered plan cannot be removed from the policy, and an undo restores it", async (context) => {
+  const node = await start(context);
+  await node.batch({ set: onPlan("pro", ["a"]) });
+  await node.override({ key: "a", blocked: true, revision: 1 });
+  const definition = { ...api, plans: { team: bucket(9) } };
+  await assert.rejects(
+    node.call("PUT", "/policies/api", { definition }),
+    /400 .*overrides\.a\.plan must be team/,
+  );
+  await node.undo(await node.override({ key: "a", plan: "team", revision: 2 }));
+  await node.call("DELETE", "/policies/api/overrides", { key: "a" });
+  assert.equal(await node.limitOf("a"), 5);
+});
+
+test("a block that has moved to the file stays when its change is removed", async (context) => {
+  const node = await start(context, { overrides: [{ key: "a", blocked: true }] });
+  await node.batch({ set: onPlan("pro", ["a"]), revision: 0 });
+  await node.override({ key: "a", blocked: true, revision: 1 });
+  await node.call("DELETE", "/policies/api/overrides", { key: "a" });
+  assert.equal(await node.limitOf("a"), 0);
+});
+
+test("the export has a block of the file that is lifted for a while, and no plan that ends first", async (context) => {
+  const node = await start(context, { overrides: [{ key: "a", blocked: true }] });
+  await node.override({ key: "a", unlimited: true, for: "1h" });
+  await node.override({ key: "b", plan: "pro", for: "1m" });
+  await node.override({ key: "b", blocked: true, for: "1h", revision: 2 });
+  assert.match(
+    await node.call<string>("GET", "/policies?format=yaml"),
+    /key: a, blocked.*\n.*key: b, blocked/,
+  );
+});
+
+test("no key is taken for the policy itself", async (context) => {
+  const node = await start(context);
+  await node.call("PUT", "/policies/api", { definition: api });
+  await assert.rejects(node.call("DELETE", "/policies/api/overrides", { key: "**policy " }), /404/);
+});
+
+test("only other algorithms or units make the limiter compile a policy again", () => {
+  const table = new OverrideTable();
+  const limits = (fields: object) => [{ ...bucket(3)[0], ...fields }] as Limit[];
+  table.set("a", { key: "a", limits: limits({}) });
+  const { option } = table;
+  table.set("b", { key: "b", limits: limits({ name: "b" }) });
+  table.set("c", { key: "c", plan: "pro" });
+  assert.equal(table.option, option);
+  table.set("d", { key: "d", limits: limits({ unit: "tokens" }) });
+  assert.notEqual(table.option, option);
 });
 
 test("pages have each override once, also while others are added and removed", async (context) => {
