@@ -19,65 +19,68 @@ interface Range {
 /** "10.0/16", "10.0.0.0/255.0.0.0" and "10.0.0.0-10.0.0.255". */
 const OTHER_NOTATION = /^\d+(\.\d+){1,3}\/[\d.]+$|^\d+(\.\d+){3} ?- ?\d+(\.\d+){3}$/;
 
-/** A node of a binary tree. The path to it is the bits that all addresses below it share. */
-class Node<Entry> {
-  entry: Entry | undefined = undefined;
-  /** The nodes for the next bit. */
-  zero: Node<Entry> | undefined = undefined;
-  one: Node<Entry> | undefined = undefined;
+/** A node of a binary tree: the range of all nodes below it. It has an entry or two branches, so the tree stays small. */
+interface Node<Entry> extends Range {
+  entry: Entry | undefined;
+  /** By the next bit. */
+  readonly below: [Node<Entry> | undefined, Node<Entry> | undefined];
 }
 
 export class AddressRanges<Entry> {
-  readonly #ipv4 = new Node<Entry>();
-  readonly #ipv6 = new Node<Entry>();
-  #isEmpty = true;
+  /** By the number of groups in an address. */
+  readonly #roots: (Node<Entry> | undefined)[] = [];
 
-  /** Returns false if the range was added before. */
-  add(range: string, entry: Entry): boolean {
-    const { address, length } = parseRange(range)!;
-    let node = address.length === 2 ? this.#ipv4 : this.#ipv6;
-    for (let index = 0; index < length; index += 1) {
-      const branch = isSet(address, index) ? "one" : "zero";
-      node[branch] ??= new Node();
-      node = node[branch];
-    }
-    if (node.entry !== undefined) return false;
-    node.entry = entry;
-    this.#isEmpty = false;
-    return true;
-  }
-
-  delete(range: string): void {
-    const { address, length } = parseRange(range)!;
-    /** Returns undefined for a node that has become empty. */
-    const prune = (node: Node<Entry> | undefined, index: number): Node<Entry> | undefined => {
-      if (node === undefined) return undefined;
-      const branch = isSet(address, index) ? "one" : "zero";
-      if (index === length) node.entry = undefined;
-      else node[branch] = prune(node[branch], index + 1);
-      return (node.entry ?? node.one ?? node.zero) === undefined ? undefined : node;
+  /** Adds a range, or deletes it if there is no entry. Returns false if it was there. */
+  set(range: string, entry?: Entry): boolean {
+    const own = parseRange(range)!;
+    const { address } = own;
+    let isNew = true;
+    /** Returns the node that takes the place of `old`. */
+    const visit = (old: Node<Entry> | undefined): Node<Entry> | undefined => {
+      const length = sharedBits(old ?? own, own);
+      const node: Node<Entry> =
+        old?.length === length
+          ? old
+          : { address, length, entry: undefined, below: [undefined, undefined] };
+      const { below } = node;
+      if (old && node !== old) below[bitOf(old.address, length)] = old;
+      const bit = bitOf(address, length);
+      if (length < own.length) below[bit] = visit(below[bit]);
+      else {
+        isNew = node.entry === undefined;
+        if (isNew || entry === undefined) node.entry = entry;
+      }
+      return node.entry !== undefined || (below[0] && below[1]) ? node : (below[0] ?? below[1]);
     };
-    prune(address.length === 2 ? this.#ipv4 : this.#ipv6, 0);
+    this.#roots[address.length] = visit(this.#roots[address.length]);
+    return isNew;
   }
 
   /** Returns the entry of the smallest range, among those that `accepts` returns true for. */
   find(key: string, accepts?: (entry: Entry) => boolean): Entry | undefined {
-    const range = this.#isEmpty ? undefined : parseRange(key);
+    const range = this.#roots.length === 0 ? undefined : parseRange(key);
     if (range === undefined) return undefined;
-    const { address, length } = range;
     let found: Entry | undefined;
-    let node: Node<Entry> | undefined = address.length === 2 ? this.#ipv4 : this.#ipv6;
-    for (let index = 0; node !== undefined && index <= length; index += 1) {
+    let node = this.#roots[range.address.length];
+    while (node !== undefined && sharedBits(node, range) === node.length) {
       const { entry } = node;
       if (entry !== undefined && (accepts === undefined || accepts(entry))) found = entry;
-      node = isSet(address, index) ? node.one : node.zero;
+      node = node.below[bitOf(range.address, node.length)];
     }
     return found;
   }
 }
 
-function isSet(address: IpAddress, bit: number): boolean {
-  return (address[bit >> 4]! & (0x8000 >> (bit & 15))) !== 0;
+function bitOf(address: IpAddress, index: number): 0 | 1 {
+  return address[index >> 4]! & (0x8000 >> (index & 15)) ? 1 : 0;
+}
+
+/** Returns the length of the smallest range that contains both. */
+function sharedBits(a: Range, b: Range): number {
+  let group = 0;
+  while (group < 7 && a.address[group] === b.address[group]) group += 1;
+  const same = 16 * group + Math.clz32(a.address[group]! ^ b.address[group]!) - 16;
+  return Math.min(same, a.length, b.length);
 }
 
 /** Parses "10.1.2.3" or "2001:db8::/32"; undefined for any other key. */

@@ -51,7 +51,7 @@ export class KeyPatterns<Entry> {
   add(field: FieldName, pattern: string, entry: Entry): void {
     validatePattern(field, pattern);
     const added = isAddressRange(field, pattern)
-      ? this.#ranges.add(pattern, entry)
+      ? this.#ranges.set(pattern, entry)
       : pattern.includes("*")
         ? this.#setPattern(pattern, entry)
         : this.#addExact(pattern, entry);
@@ -61,7 +61,7 @@ export class KeyPatterns<Entry> {
 
   /** Deletes an entry that was added. */
   delete(pattern: string): void {
-    if (isAddressRange("key", pattern)) this.#ranges.delete(pattern);
+    if (isAddressRange("key", pattern)) this.#ranges.set(pattern);
     else if (!this.#exact.delete(pattern)) this.#setPattern(pattern);
     this.#size -= 1;
   }

@@ -251,3 +251,39 @@ test("finds the same entries as a linear scan", () => {
     { numRuns: sized(2_000) },
   );
 });
+
+test("finds the smallest range while ranges are added and deleted", () => {
+  // Ten bits on both sides of the border between two groups.
+  const bits = (minLength: number) =>
+    fc.string({ unit: fc.constantFrom("0", "1"), minLength, maxLength: 10 });
+  const agrees = fc.property(
+    fc.array(bits(0), { size: "large" }),
+    bits(10),
+    fc.boolean(),
+    (toggled, client, isV6) => {
+      const rangeOf = (prefix: string) => {
+        const value = Number.parseInt(prefix.padEnd(10, "0"), 2);
+        const [high, low] = [value >> 5, (value & 31) << 3];
+        const address = isV6
+          ? `${high.toString(16)}:${(low << 8).toString(16)}::`
+          : `0.${high}.${low}.0`;
+        return `${address}/${11 + prefix.length}`;
+      };
+      const patterns = new KeyPatterns<string>();
+      const held = new Set<string>();
+      for (const prefix of toggled) {
+        if (held.delete(prefix)) patterns.delete(rangeOf(prefix));
+        else {
+          held.add(prefix);
+          patterns.add("key", rangeOf(prefix), prefix);
+        }
+        const longest = [...held]
+          .filter((one) => client.startsWith(one))
+          .sort()
+          .at(-1);
+        assert.equal(patterns.find(rangeOf(client)), longest);
+      }
+    },
+  );
+  fc.assert(agrees, { numRuns: sized(1_000) });
+});

@@ -33,6 +33,10 @@ export function note({ problems }: Build, key: string, problem: string | undefin
 export function overrideOf(build: Build, change: Change): OverrideOptions | undefined {
   const key = change.key!;
   const override = { key, ...(change.after as OverrideDefinition) };
+  // A reload may remove the plan of 100,000 keys. An error for each would hold up all changes for seconds.
+  const { plans = {} } = build.policy!.definition;
+  if (build.problems.size >= MAX_NOTED && override.plan && !Object.hasOwn(plans, override.plan))
+    return undefined;
   try {
     build.policy!.check(override);
   } catch (error) {

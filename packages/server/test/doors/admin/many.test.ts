@@ -259,6 +259,22 @@ test("a change of the policy keeps all overrides, and one that removes their pla
   assert.equal(await node.limitOf("c499"), 7);
 });
 
+test("if a reload removes the plan of many keys, their blocks hold, and they get it back with the file", async (context) => {
+  const node = await start(context);
+  await node.batch({ set: onPlan("pro", keysOf(1_000)) });
+  await node.batch({
+    set: [...onPlan("pro", ["a"]), ...onPlan("team", ["b"]), { key: "c", blocked: true }],
+  });
+  for (const [plans, limit] of [
+    [{ team: bucket(9) }, 1],
+    [api.plans, 5],
+  ] as const) {
+    const configuration = await createConfiguration({ policies: { api: { ...api, plans } } });
+    await node.service.reload({ configuration });
+    assert.deepEqual(await Promise.all([..."abc"].map(node.limitOf)), [limit, 9, 0]);
+  }
+});
+
 test("ranges and patterns leave as they came, and a unit of one override is counted", async (context) => {
   const node = await start(context);
   const patterns = ["10.0.0.0/8", "10.1.0.0/16", "10.*", "*.3"];
