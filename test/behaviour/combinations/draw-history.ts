@@ -164,8 +164,14 @@ class Drawer {
     if (oneIn(features, 2))
       return { kind: "change", policy, options: { ...options, overrides: before.overrides! } };
     const override = drawOverride(features, policy, features.random.pick(KEYS), this.#nowMs);
-    const overrides = [...before.overrides!.filter(({ key }) => key !== override.key), override];
-    return { kind: "change", policy, options: { ...before, overrides }, override };
+    const others = before.overrides!.filter(({ key }) => key !== override.key);
+    const next = { ...before, overrides: [...others, override] };
+    // The admin API lays a plan and another override of one key over each other, so only a reload replaces them.
+    const earlier = before.overrides!.find(({ key }) => key === override.key);
+    const isLayered = earlier !== undefined && (earlier.plan ?? override.plan) !== undefined;
+    return isLayered
+      ? { kind: "reload", policy, options }
+      : { kind: "change", policy, options, override };
   }
 
   /** Requests for the same policy and key must choose the same limits. */

@@ -72,7 +72,10 @@ const definition = v.union([policyDefinition, overrideDefinition]);
 
 export const change = resource("Change", {
   ...origin.entries,
-  kind: v.picklist(["policy", "override", "reset"]),
+  kind: about(
+    v.picklist(["policy", "plan", "override", "reset"]),
+    "plan: an override that only assigns one. It changes apart from the other override of its key",
+  ),
   policy: text(),
   key: v.optional(text("Key or pattern; absent for a policy")),
   before: about(

@@ -85,9 +85,9 @@ function addOverride(program: Command, add: Add): void {
     .addOption(
       new Option("--unlimited", "admit all requests").conflicts(["limit", "plan", "only"]),
     );
-  withRevision(add(override, "remove <policy> <key>", "removeOverride")).description(
-    "Remove an override or a block.",
-  );
+  withRevision(add(override, "remove <policy> <key>", "removeOverride"))
+    .description("Remove an override or a block. The key keeps its plan.")
+    .option("--plan", "remove its plan instead");
 }
 
 function withPage(command: Command, fields: string): Command {

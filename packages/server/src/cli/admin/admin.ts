@@ -34,6 +34,7 @@ interface AdminOptions {
   readonly author?: string;
   readonly revision?: number;
   readonly cost?: Cost;
+  /** For a removal, a flag. */
   readonly plan?: string;
   readonly only?: boolean;
   readonly limit?: readonly string[];
@@ -160,7 +161,7 @@ export class AdminActions {
   }
 
   removeOverride(policy: string, key: string): Promise<string> {
-    return this.#change("DELETE", `${pathOf(policy)}/overrides`, { key });
+    return this.#change("DELETE", `${pathOf(policy)}/overrides`, { key, plan: this.#options.plan });
   }
 
   reset(policy: string, key: string): Promise<string> {

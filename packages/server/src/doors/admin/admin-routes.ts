@@ -8,7 +8,7 @@ import { inSlices, mapSteps } from "../../base/timers.ts";
 import { requestQuery } from "../../calls/requests.ts";
 import { readQuery } from "../../net/http/read-json.ts";
 import type { ChangeLog } from "../../node/control/change-log.ts";
-import { defineOverride, definePolicy } from "../../node/control/definitions.ts";
+import { defineOverride, definePolicy, isPlanOnly } from "../../node/control/definitions.ts";
 import {
   type Authorship,
   changesOf,
@@ -51,6 +51,7 @@ import {
   policyRequest,
   readBody,
   readOverride,
+  removalRequest,
 } from "./read-edits.ts";
 
 export interface AdminRoute {
@@ -122,7 +123,7 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
       overrideRequest,
       setOverride,
     ),
-    DELETE: edit("Remove an override that was set at run time", keyRequest, removeOverride),
+    DELETE: edit("Remove an override that was set at run time", removalRequest, removeOverride),
   },
   "/policies/{policy}/reset": {
     POST: edit("Clear the counts of a key; cannot be undone", keyRequest, reset),
@@ -220,7 +221,7 @@ async function listPolicies(call: AdminCall): Promise<PolicyList | Buffer> {
   const names = policyNames(call);
   if (readQuery(policiesQuery, call.query).format !== "yaml")
     return { revision, policies: names.map((name) => showPolicy(policies, name)) };
-  return inSlices(exportYaml(policies, names, nowOf(call)), timers);
+  return inSlices(exportYaml(control, names, nowOf(call)), timers);
 }
 
 async function listOverrides(call: AdminCall): Promise<OverridePage | Buffer> {
@@ -231,7 +232,7 @@ async function listOverrides(call: AdminCall): Promise<OverridePage | Buffer> {
   if (format === "csv") {
     if (new URLSearchParams(call.query).size > 1)
       throw requestError("format", "the only parameter if it is csv", call.query);
-    return inSlices(exportCsv(control.policies, call.name, nowOf(call)), timers);
+    return inSlices(exportCsv(control, call.name, nowOf(call)), timers);
   }
   const all =
     key === undefined ? overridesAt(policy, nowOf(call)) : [policy.overrides.get(key) ?? []].flat();
@@ -283,7 +284,7 @@ async function changeOverrides(
     conflicts = [];
     const edits = yield* editsOf(
       { policy, ...lists, ...call.by },
-      policies,
+      { log, policies },
       nowOf(call),
       conflicts,
     );
@@ -314,13 +315,25 @@ function setOverride(call: EditCall, fields: FieldsOf<typeof overrideRequest>) {
     const value = defineOverride(
       readOverride(findPolicy(call, policy).definition, fields, nowOf(call)),
     );
-    return { kind: "override", policy, key: fields.key, value, ...call.by };
+    return {
+      kind: isPlanOnly(value) ? "plan" : "override",
+      policy,
+      key: fields.key,
+      value,
+      ...call.by,
+    };
   });
 }
 
-function removeOverride(call: EditCall, { key }: FieldsOf<typeof keyRequest>) {
+function removeOverride(call: EditCall, { key, plan }: FieldsOf<typeof removalRequest>) {
   const policy = requireRight(call, call.name);
-  return record(call, () => ({ kind: "override", policy, key, value: null, ...call.by }));
+  return record(call, () => ({
+    kind: plan ? "plan" : "override",
+    policy,
+    key,
+    value: null,
+    ...call.by,
+  }));
 }
 
 async function reset(call: EditCall, { key }: FieldsOf<typeof keyRequest>) {

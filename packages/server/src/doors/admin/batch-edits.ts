@@ -4,10 +4,9 @@
 import { isDeepStrictEqual } from "node:util";
 import { canonicalKey, invalid, show } from "tidegate/validation";
 import { override } from "tidegate-schema";
-import { toMs } from "../../base/dates.ts";
 import type { Steps } from "../../base/timers.ts";
-import type { Change } from "../../node/control/change-log.ts";
-import { defineOverride, isPlanOnly } from "../../node/control/definitions.ts";
+import type { Change, ChangeLog } from "../../node/control/change-log.ts";
+import { defineOverride, isPlanOnly, untilOf } from "../../node/control/definitions.ts";
 import { type Authorship, type Edit, subjectOf } from "../../node/control/edits.ts";
 import type { LivePolicies } from "../../node/control/live-policies.ts";
 import type { BatchResult, OverrideDefinition } from "../../node/resources.ts";
@@ -26,7 +25,7 @@ export interface Batch extends Authorship {
  */
 export function* editsOf(
   { set = [], remove = [], ...by }: Batch,
-  policies: LivePolicies,
+  { log, policies }: { readonly log: ChangeLog; readonly policies: LivePolicies },
   nowMs: number,
   conflicts: BatchResult["conflicts"][number][],
 ): Steps<(Edit & Authorship)[]> {
@@ -41,41 +40,45 @@ export function* editsOf(
     if (keys.has(canonicalKey(key)))
       throw invalid({ path, wrong: `has the key ${show(key)}, which the request has twice` });
     keys.add(canonicalKey(key));
-    const value =
-      wanted && toMs(wanted.until ?? Number.POSITIVE_INFINITY) > nowMs
-        ? defineOverride(wanted)
-        : null;
-    const found = policies.byName.get(by.policy)?.overrides.get(key);
-    const current = found === undefined ? null : defineOverride(found);
-    const change = policies.changeOf(by.policy, key);
-    // A block that covers the wanted plan needs no change.
-    if ([current, change?.covers?.after].some((one) => isDeepStrictEqual(one, value))) continue;
-    const edit = {
-      kind: "override",
+    const value = wanted && untilOf(wanted) > nowMs ? defineOverride(wanted) : null;
+    const written = policies.inFile(by.policy, key) as OverrideDefinition | null;
+    const editOf = (kind: "plan" | "override", own: typeof value) => ({
+      kind,
       key,
-      value,
+      value: own,
       ...by,
-      revision: by.revision ?? policies.revision,
-    } as const;
-    const reason = current === null ? undefined : whyKept(by, current, change, value === null);
-    if (reason === undefined) edits.push(edit);
-    else conflicts.push({ key, detail: `${subjectOf(edit)} ${reason}.` });
+      revision: by.revision ?? log.revision,
+    });
+    const [plan, other] = [
+      log.inForce(editOf("plan", null), nowMs),
+      log.inForce(editOf("override", null), nowMs),
+    ];
+    const keep = (reason: string) =>
+      conflicts.push({ key, detail: `${subjectOf(editOf("override", null))} ${reason}.` });
+    if (value !== null && !isPlanOnly(value)) {
+      if (isDeepStrictEqual(other?.after ?? written, value)) continue;
+      const isFree = other ? isOwn(other, by) : written === null || isPlanOnly(written);
+      if (isFree || by.revision !== undefined) edits.push(editOf("override", value));
+      else keep(`${sayOrigin(other)}. To replace it, pass the revision that you have seen`);
+      continue;
+    }
+    // A key that gets a plan, or leaves, loses the limits that this author gave it before.
+    if (other !== undefined && isOwn(other, by)) edits.push(editOf("override", null));
+    if (value === null ? plan !== undefined : !isDeepStrictEqual(plan?.after ?? written, value))
+      edits.push(editOf("plan", value));
+    if (value === null && written !== null)
+      keep(`${sayOrigin(undefined)}, and stays until you edit the file`);
   }
   return edits;
 }
 
-/** Without a revision, a batch replaces only plans, and other limits of its own author. */
-function whyKept(
-  { author, caller, revision }: Omit<Batch, "set" | "remove">,
-  current: OverrideDefinition,
-  change: Change | undefined,
-  isRemoval: boolean,
-): string | undefined {
-  if (change === undefined && isRemoval) return "is from the configuration file; edit the file";
-  const isOwn = change?.author === author && change.caller === caller && !current.blocked;
-  if (revision !== undefined || isPlanOnly(current) || isOwn) return undefined;
-  const origin = change
+/** A block is nobody's own. */
+function isOwn({ author, caller, after }: Change, by: Authorship): boolean {
+  return author === by.author && caller === by.caller && !(after as OverrideDefinition).blocked;
+}
+
+function sayOrigin(change: Change | undefined): string {
+  return change
     ? `was set by ${change.author}: ${change.summary} (${change.reason})`
     : "is from the configuration file";
-  return `${origin}. To replace it, pass the revision that you have seen`;
 }

@@ -4,8 +4,10 @@ import type { OverrideOptions } from "tidegate";
 import { Document, isScalar, visit } from "yaml";
 import type { Steps } from "../../base/timers.ts";
 import { CSV_HEADER, fitsCsv, writeCsvRows } from "../../config/overrides-csv.ts";
-import { defineOverride, isPlanOnly } from "../../node/control/definitions.ts";
-import type { LivePolicies } from "../../node/control/live-policies.ts";
+import { endOf } from "../../node/control/change-log.ts";
+import type { Control } from "../../node/control/control.ts";
+import { defineOverride, untilOf } from "../../node/control/definitions.ts";
+import { layered, optionsOf } from "../../node/control/policy-build.ts";
 import { overridesAt } from "../../node/insight/pages.ts";
 import type { OverrideDefinition } from "../../node/resources.ts";
 
@@ -13,10 +15,11 @@ import type { OverrideDefinition } from "../../node/resources.ts";
 const MAX_PLANS_IN_YAML = 100;
 
 export function* exportYaml(
-  policies: LivePolicies,
+  control: Control,
   names: readonly string[],
   nowMs: number,
 ): Steps<Buffer> {
+  const { policies } = control;
   const pieces = new Pieces();
   pieces.add(
     `# The policies of revision ${policies.revision}. ` +
@@ -25,15 +28,20 @@ export function* exportYaml(
   for (const name of names) {
     const policy = policies.byName.get(name);
     if (policy === undefined) continue;
-    let plans = 0;
-    for (const one of lasting(policies, name, nowMs)) {
+    let [plans, covered] = [0, 0];
+    for (const one of lasting(control, name, nowMs)) {
       if (fitsCsv(one)) plans += 1;
+      if (one.isCovered) covered += 1;
       yield;
     }
     const file = plans > MAX_PLANS_IN_YAML ? { overridesFile: `${name}.overrides.csv` } : undefined;
     pieces.add(writeYaml({ [name]: { ...policy.definition, ...file } }).replace(/^(?=.)/gm, "  "));
+    if (covered > 0)
+      pieces.add(
+        `    # Left out: ${covered} blocks or limits that cover a key's override only for a while.\n`,
+      );
     let heading = "    overrides:\n";
-    for (const one of lasting(policies, name, nowMs)) {
+    for (const one of lasting(control, name, nowMs)) {
       yield;
       if (file !== undefined && fitsCsv(one)) continue;
       pieces.add(`${heading}      - ${writeFlow({ key: one.key, ...defineOverride(one) })}\n`);
@@ -44,26 +52,38 @@ export function* exportYaml(
   return pieces.join();
 }
 
-export function* exportCsv(policies: LivePolicies, name: string, nowMs: number): Steps<Buffer> {
+export function* exportCsv(control: Control, name: string, nowMs: number): Steps<Buffer> {
   const pieces = new Pieces();
   pieces.add(CSV_HEADER);
-  for (const one of lasting(policies, name, nowMs)) {
+  for (const one of lasting(control, name, nowMs)) {
     if (fitsCsv(one)) pieces.add(writeCsvRows([one]));
     yield;
   }
   return pieces.join();
 }
 
-/** Returns the overrides in force; the plan, if a change covers it only for a while. That change stays anyway. */
-function* lasting(policies: LivePolicies, name: string, nowMs: number): Generator<OverrideOptions> {
+/** Returns the overrides in force; the one below, if a change covers it only for a while. That change stays anyway. */
+function* lasting(
+  { policies, changes }: Control,
+  name: string,
+  nowMs: number,
+): Generator<OverrideOptions & { readonly isCovered?: true }> {
   const policy = policies.byName.get(name);
   for (const one of policy ? overridesAt(policy, nowMs) : []) {
-    const change =
-      one.until === undefined || isPlanOnly(one) ? undefined : policies.changeOf(name, one.key);
-    const below =
-      change &&
-      ((change.covers?.after ?? policies.inFile(name, one.key)) as OverrideDefinition | null);
-    yield below && isPlanOnly(below) ? { key: one.key, ...below } : one;
+    const { key } = one;
+    const cover = one.until === undefined ? undefined : policies.changeOf(name, key);
+    if (cover?.kind !== "override") {
+      yield one;
+      continue;
+    }
+    const written = policies.inFile(name, key) as OverrideDefinition | null;
+    const plan = changes.log.inForce({ kind: "plan", policy: name, key }, nowMs);
+    const below = layered(
+      written ? { key, ...written } : undefined,
+      plan && optionsOf(plan),
+      undefined,
+    );
+    yield below && untilOf(below) > endOf(cover) ? { ...below, isCovered: true } : one;
   }
 }
 

@@ -7,6 +7,7 @@ import {
   described,
   duration,
   type Entries,
+  flag,
   list,
   type OutputOf,
   optional,
@@ -56,6 +57,13 @@ export const changeRequest = changeBody("ChangeRequest", {});
 const key = about(text("a text that is not empty", /[\s\S]/), { minLength: 1 });
 
 export const keyRequest = changeBody("KeyRequest", { key });
+
+export const removalRequest = changeBody("RemovalRequest", {
+  key,
+  plan: optional(flag, {
+    description: "`true` removes the plan of the key, and leaves its block or its limits",
+  }),
+});
 
 const definition = withRun<typeof policyDefinition>(policyDefinition, (input, report) => {
   if (!Object.hasOwn(Object(input), "overrides")) return parsePart(policyDefinition, input, report);

@@ -6,7 +6,8 @@ import { canonicalKey } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
 import type { Steps } from "../../base/timers.ts";
 import { DIGEST_RANGE, type LogEntry, type LogPage, PAGE_BYTES } from "../cluster/cluster.ts";
-import type { ChangeEntry, Origin, OverrideDefinition } from "../resources.ts";
+import type { ChangeEntry, OverrideDefinition } from "../resources.ts";
+import { untilOf } from "./definitions.ts";
 
 export interface Change extends Omit<ChangeEntry, "canUndo" | "conflict"> {
   /** Whether `before` and `after` were set at run time. Otherwise they are from the file. */
@@ -16,11 +17,9 @@ export interface Change extends Omit<ChangeEntry, "canUndo" | "conflict"> {
   readonly replaces?: string | undefined;
   /** Hash of the definition that the file had for the target then. */
   readonly fileDigest?: string | undefined;
-  /** The key's plan from an earlier change. It returns when this override ends, so that a block downgrades nobody. */
-  readonly covers?: (Origin & Pick<Change, "after">) | undefined;
 }
 
-/** The policy, override or key that a change is about. */
+/** What a change is about. A key has a plan and another override, which change apart. */
 export type ChangeTarget = Pick<Change, "kind" | "policy" | "key">;
 
 export class ChangeLog {
@@ -53,6 +52,12 @@ export class ChangeLog {
   /** Returns the last change of a target. */
   latest(target: ChangeTarget): Change | undefined {
     return this.#latest.get(target.policy)?.get(nameOfTarget(target));
+  }
+
+  /** Returns the last change of a target, if it is in force at a time. */
+  inForce(target: ChangeTarget, ms: number): Change | undefined {
+    const last = this.latest(target);
+    return last !== undefined && endOf(last) > ms ? last : undefined;
   }
 
   /** Returns the last change of each target in a policy. */
@@ -153,8 +158,10 @@ export class ChangeLog {
 }
 
 function nameOfTarget({ kind, key = "" }: ChangeTarget): string {
-  // Most targets are overrides. Their name needs no memory of its own.
-  return kind === "override" ? canonicalKey(key) : `**${kind} ${canonicalKey(key)}`;
+  // Most targets are plans. Their name needs no memory of its own. Only a removal can name a key with two stars.
+  return kind === "plan" && !key.startsWith("**")
+    ? canonicalKey(key)
+    : `**${kind} ${canonicalKey(key)}`;
 }
 
 /** Orders changes by time. */
@@ -164,18 +171,8 @@ export function inOrder(a: Change, b: Change): number {
 }
 
 /** Returns when the last change of a target stops being in force, in milliseconds since the epoch. */
-export function endOf({ isSet, after, covers }: Change): number {
-  return isSet ? Math.max(untilOf(after), covers ? untilOf(covers.after) : 0) : 0;
-}
-
-/** Returns the last change of a target as it is in force at a time; undefined if it is not. */
-export function inForceAt(change: Change | undefined, ms: number): Change | undefined {
-  if (change === undefined || endOf(change) <= ms) return undefined;
-  return untilOf(change.after) > ms ? change : { ...change, ...change.covers, covers: undefined };
-}
-
-function untilOf(definition: Change["after"]): number {
-  return toMs((definition as OverrideDefinition).until ?? Number.POSITIVE_INFINITY);
+export function endOf({ isSet, after }: Change): number {
+  return isSet ? untilOf(after as OverrideDefinition) : 0;
 }
 
 export function sizeOf(change: Change): number {

@@ -29,6 +29,11 @@ export function isPlanOnly({ plan, limits }: Pick<OverrideOptions, "plan" | "lim
   return plan !== undefined && limits === undefined;
 }
 
+/** Returns the end of an override, in milliseconds since the epoch. */
+export function untilOf({ until }: Pick<OverrideOptions, "until">): number {
+  return toMs(until ?? Number.POSITIVE_INFINITY);
+}
+
 /** Returns a policy with its overrides, as a file has it. */
 export function defineWithOverrides(options: PolicyOptions): object {
   const overrides = (options.overrides ?? []).map((one) => ({

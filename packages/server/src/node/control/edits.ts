@@ -1,20 +1,13 @@
 // Turns the edits of an admin into changes: checks that they overwrite nobody, and that the result works.
 
 import { isDeepStrictEqual } from "node:util";
-import type { PolicyOptions } from "tidegate";
 import { show } from "tidegate/validation";
 import { ProblemError } from "../../base/problem.ts";
 import { drawBytes } from "../../base/random.ts";
 import type { Steps } from "../../base/timers.ts";
 import type { ChangeEntry, Origin, OverrideDefinition, PolicyDefinition } from "../resources.ts";
-import {
-  type Change,
-  type ChangeLog,
-  type ChangeTarget,
-  endOf,
-  inForceAt,
-  sizeOf,
-} from "./change-log.ts";
+import { findCaveat } from "./caveats.ts";
+import { type Change, type ChangeLog, type ChangeTarget, endOf, sizeOf } from "./change-log.ts";
 import { isPlanOnly, summarizeOverride, summarizePolicy } from "./definitions.ts";
 import { digestOf } from "./file-policies.ts";
 import type { LivePolicies } from "./live-policies.ts";
@@ -70,46 +63,44 @@ function draftOf(
   policies: LivePolicies,
   nowMs: number,
 ): Omit<Change, "revision" | "at"> {
-  const { value: _, revision: __, ...fields } = edit;
+  const { value, revision: _, ...fields } = edit;
   const last = log.latest(edit);
-  const current = inForceAt(last, nowMs);
+  const current = log.inForce(edit, nowMs);
   const wasSet = current !== undefined;
-  const value = edit.value ?? current?.covers?.after ?? null;
   const id = drawBytes(6).toString("hex");
-  const caveat = policies.findCaveat(edit, value);
+  const caveat = findCaveat(policies, edit, value);
   const but = caveat === undefined ? "" : `, but ${caveat}`;
   if (edit.kind === "reset") {
     const unchanged = { before: null, after: null, wasSet: false, isSet: false };
     return { id, ...unchanged, ...fields, summary: `counts cleared${but}` };
   }
-  const written = policies.inFile(edit.policy, edit.key);
+  const inFile = policies.inFile(edit.policy, edit.key);
+  // A plan and another override replace only their own kind.
+  const isOwnKind =
+    edit.kind === "policy" ||
+    (inFile && isPlanOnly(inFile as OverrideDefinition)) === (edit.kind === "plan");
+  const written = isOwnKind ? inFile : null;
   refuseConflict(log, edit, last, wasSet);
   if (value === null && !wasSet && edit.undoes === undefined) {
-    const reason =
-      written === null ? "does not exist" : "is from the configuration file; edit the file";
+    const hasPlan = edit.kind === "override" && log.inForce({ ...edit, kind: "plan" }, nowMs);
+    const missing =
+      inFile === null ? "does not exist" : "is from the configuration file; edit the file";
+    const reason = hasPlan
+      ? "is only a plan. To remove that, pass plan: true (--plan on the command line)"
+      : missing;
     throw new ProblemError("not-found", `${subjectOf(edit)} ${reason}.`);
   }
   return {
     id,
     ...fields,
-    summary:
-      summarize({ ...edit, value }, written, policies.byName.get(edit.policy)?.options) + but,
-    fileDigest: digestOf(written),
+    summary: summarize(edit, written, policies) + but,
+    fileDigest: digestOf(inFile),
     before: current?.after ?? written,
     after: value ?? written,
     wasSet,
     isSet: value !== null,
     replaces: last?.id,
-    covers: value === null || isPlanOnly(value as OverrideDefinition) ? undefined : planIn(current),
   };
-}
-
-/** Returns the plan that a change assigns or covers. */
-function planIn(change: Change | undefined): Change["covers"] {
-  if (change === undefined || !isPlanOnly(change.after as OverrideDefinition))
-    return change?.covers;
-  const { id, revision, at, author, caller, reason, after } = change;
-  return { id, revision, at, author, caller, reason, after };
 }
 
 /** Returns the edit that undoes a change. */
@@ -135,7 +126,7 @@ export function undoOf(log: ChangeLog, change: Change): Edit {
 
 /** Returns a change as the API shows it. */
 export function showChange(log: ChangeLog, change: Change): ChangeEntry {
-  const { wasSet, isSet, replaces, fileDigest, covers, ...shown } = change;
+  const { wasSet, isSet, replaces, fileDigest, ...shown } = change;
   const last = log.latest(change) ?? change;
   const conflict = change.kind !== "reset" && change !== last && !log.isReplaced(change);
   return { ...shown, canUndo: canUndo(change, last), conflict };
@@ -204,20 +195,24 @@ function* refuseTooMany(log: ChangeLog, changes: readonly Change[], nowMs: numbe
   throw new ProblemError("conflict", detail);
 }
 
-export function subjectOf({ policy, key }: ChangeTarget): string {
-  return key === undefined ? `The policy ${policy}` : `The override for ${show(key)} in ${policy}`;
+export function subjectOf({ kind, policy, key }: ChangeTarget): string {
+  return key === undefined ? `The policy ${policy}` : `The ${kind} for ${show(key)} in ${policy}`;
 }
 
 function summarize(
   { policy: name, key, value }: Edit,
   written: Change["after"],
-  policy: PolicyOptions | undefined,
+  policies: LivePolicies,
 ): string {
   const definition = value ?? written;
   if (definition === null) return "removed";
   const summary =
     key === undefined
       ? summarizePolicy(definition as PolicyDefinition)
-      : summarizeOverride({ key, ...(definition as OverrideDefinition) }, name, policy);
+      : summarizeOverride(
+          { key, ...(definition as OverrideDefinition) },
+          name,
+          policies.byName.get(name)?.definition,
+        );
   return value === null ? `as in the file: ${summary}` : summary;
 }

@@ -9,21 +9,25 @@ import { inSlices, type Steps, type Timers } from "../../base/timers.ts";
 import type { PeersSettings } from "../peers/peers-settings.ts";
 import type { LimiterSettings } from "../policy-settings.ts";
 import type { OverrideDefinition, PolicyDefinition } from "../resources.ts";
-import { sayUnusedOptions } from "../store/store-settings.ts";
 import { factsOf, type ServiceTelemetry } from "../traffic/service-telemetry.ts";
-import { type Change, type ChangeLog, type ChangeTarget, endOf, inForceAt } from "./change-log.ts";
+import { type Change, type ChangeLog, type ChangeTarget, endOf } from "./change-log.ts";
 import type { ChangesSettings } from "./changes-settings.ts";
+import { untilOf } from "./definitions.ts";
 import { definitionIn, digestOf, type FilePolicy, indexPolicy } from "./file-policies.ts";
 import { LivePolicy, type PolicyChecks } from "./live-policy.ts";
 import {
   type Build,
   findHidden,
+  isAboutOverride,
+  layered,
   note,
+  optionsOf,
   overriddenKeys,
   overrideOf,
+  REFUSED,
   sayRefused,
 } from "./policy-build.ts";
-import { findMisfit, type PolicyRules } from "./policy-rules.ts";
+import { findMisfit, type KeyForm, type PolicyRules } from "./policy-rules.ts";
 import type { Problems } from "./problems.ts";
 
 /** The settings that a node uses. */
@@ -49,6 +53,7 @@ export interface PolicySet {
 }
 
 const MAX_PROBLEMS = 20;
+const KEY_KINDS = ["plan", "override"] as const;
 
 export class LivePolicies {
   readonly byName = new Map<string, LivePolicy>();
@@ -117,56 +122,46 @@ export class LivePolicies {
 
   /** Returns the change that has set the override in force for a key; undefined if it is from the file. */
   changeOf(policy: string, key: string): Change | undefined {
-    const isFromFile =
-      this.byName.get(policy)?.overrides.get(key) ===
-      this.#builds.get(policy)?.file?.overrides.get(canonicalKey(key));
-    return isFromFile
-      ? undefined
-      : inForceAt(this.#options.log.latest({ kind: "override", policy, key }), this.#nowMs());
+    const written = this.#builds.get(policy)?.file?.overrides.get(canonicalKey(key));
+    if (this.byName.get(policy)?.overrides.get(key) === written) return undefined;
+    return this.#changesOf(policy, key, this.#nowMs()).findLast(Boolean);
+  }
+
+  /** Returns the changes in force of a key's plan and of its other override. */
+  #changesOf(policy: string, key: string, nowMs: number): (Change | undefined)[] {
+    return KEY_KINDS.map((kind) => this.#options.log.inForce({ kind, policy, key }, nowMs));
   }
 
   /** @throws TidegateError INVALID_OPTION if the policy does not work with a new definition; null is the file's. */
   *validate({ kind, policy: name, key = "" }: ChangeTarget, value: Change["after"]): Steps {
-    const before = this.byName.get(name);
-    if (kind === "override") {
-      if (value !== null) before?.check({ key, ...(value as OverrideDefinition) });
+    if (kind !== "policy") {
+      if (value !== null) this.byName.get(name)?.check({ key, ...(value as OverrideDefinition) });
       return;
     }
-    const file = this.#builds.get(name)?.file;
+    const { file, problems } = this.#builds.get(name) ?? {};
     const definition = (value as PolicyDefinition | null) ?? file?.definition;
     if (definition === undefined) return;
     const policy = yield* new LivePolicy(definition, this.#checksOf(name, this.#rules)).addFile(
       file,
     );
-    for (const { options } of before?.overrides.entries() ?? []) {
-      if (options !== file?.overrides.get(canonicalKey(options.key))) policy.check(options);
+    const nowMs = this.#nowMs();
+    for (const change of this.#options.log.latestIn(name)) {
+      // One that is refused already must not prevent the change.
+      const isRefused = problems?.get(canonicalKey(change.key ?? ""))?.includes(REFUSED);
+      if (isAboutOverride(change) && endOf(change) > nowMs && !isRefused)
+        policy.check(optionsOf(change));
       yield;
     }
+  }
+
+  /** Returns the keys that gates and Envoy build for a policy. */
+  keyFormsOf(policy: string): readonly KeyForm[] {
+    return this.#rules.keyForms.get(policy) ?? [];
   }
 
   /** Describes the keys that gates and Envoy build for a policy, if `key` fits none of them. */
   findMisfit(policy: string, key: string, isOverride: boolean): string | undefined {
     return findMisfit(this.#rules.keyForms.get(policy), key, isOverride);
-  }
-
-  /** Returns the reason why a new change does less than its author may expect. */
-  findCaveat({ kind, policy, key = "" }: ChangeTarget, value: Change["after"]): string | undefined {
-    if (kind === "policy") {
-      const options = value as PolicyDefinition | null;
-      return options ? sayUnusedOptions(options, this.coordinationOf(options)) : undefined;
-    }
-    if (kind === "override" && value === null) return undefined;
-    const form = this.#rules.keyForms
-      .get(policy)
-      ?.find((one) => !one.fits(key, kind === "override"));
-    if (form !== undefined) return `it has no effect on ${form.description}`;
-    if (kind === "reset")
-      return /.\*|\*./s.test(key)
-        ? "only for this exact key: a reset takes no patterns"
-        : undefined;
-    const isIgnored =
-      (value as OverrideDefinition).blocked && this.byName.get(policy)?.options.shadow;
-    return isIgnored ? "the policy has shadow: true, and admits blocked keys too" : undefined;
   }
 
   #checksOf(name: string, rules: PolicyRules): PolicyChecks {
@@ -217,10 +212,7 @@ export class LivePolicies {
         this.#set(yield* this.#build(name, build?.file, this.#rules));
         continue;
       }
-      yield* this.#followKeys(
-        build,
-        own.flatMap(({ kind, key }) => (kind === "override" ? key! : [])),
-      );
+      yield* this.#followKeys(build, overriddenKeys(own));
     }
   }
 
@@ -338,7 +330,7 @@ export class LivePolicies {
     const nowMs = this.#nowMs();
     let count = 0;
     for (const change of this.#options.log.latestIn(build.name)) {
-      if (change.kind === "override" && endOf(change) > nowMs) {
+      if (isAboutOverride(change) && endOf(change) > nowMs) {
         count += 1;
         this.#nextEndMs = Math.min(this.#nextEndMs, endOf(change));
       }
@@ -357,18 +349,19 @@ export class LivePolicies {
     const nowMs = this.#nowMs();
     for (const key of keys) {
       const { options } = policy;
-      const change = inForceAt(
-        this.#options.log.latest({ kind: "override", policy: name, key }),
-        nowMs,
+      const changes = this.#changesOf(name, key, nowMs);
+      note(build, canonicalKey(key), undefined);
+      const [plan, other] = changes.map((change) => change && overrideOf(build, change));
+      const written = file?.overrides.get(canonicalKey(key));
+      const override = layered(
+        written && untilOf(written) > nowMs ? written : undefined,
+        plan,
+        other,
       );
-      const canonical = canonicalKey(key);
-      note(build, canonical, undefined);
-      const override = (change && overrideOf(build, change)) || file?.overrides.get(canonical);
-      const endMs = toMs(override?.until ?? Number.POSITIVE_INFINITY);
-      policy.overrides.set(key, endMs > nowMs ? override : undefined);
+      policy.overrides.set(key, override);
       // A change that does not fit ends too, and so does its problem.
-      for (const ms of [endMs, change ? endOf(change) : 0])
-        if (ms > nowMs) this.#nextEndMs = Math.min(this.#nextEndMs, ms);
+      for (const one of [override, ...changes.map((change) => change?.after as OverrideDefinition)])
+        if (one) this.#nextEndMs = Math.min(this.#nextEndMs, untilOf(one));
       // The limiter uses the table already, and must know its units before the next request.
       if (policy.options !== options && policy === this.byName.get(name))
         this.#publish(name, policy);

@@ -4,7 +4,8 @@ import { isDeepStrictEqual } from "node:util";
 import type { OverrideOptions } from "tidegate";
 import { canonicalKey, messageOf } from "tidegate/validation";
 import type { OverrideDefinition } from "../resources.ts";
-import type { Change } from "./change-log.ts";
+import type { Change, ChangeTarget } from "./change-log.ts";
+import { isPlanOnly, untilOf } from "./definitions.ts";
 import { definitionIn, digestOf, type FilePolicy } from "./file-policies.ts";
 import type { LivePolicy } from "./live-policy.ts";
 import { findMisfit, type PolicyRules } from "./policy-rules.ts";
@@ -29,10 +30,43 @@ export function note({ problems }: Build, key: string, problem: string | undefin
   else if (problems.size < MAX_NOTED) problems.set(key, problem);
 }
 
+/**
+ * Returns the override in force for a key. Its plan and its other override each come from a change, or else from the
+ * file. So a block or a higher limit for an hour takes no plan away, and a new plan lifts no block.
+ */
+export function layered(
+  written: OverrideOptions | undefined,
+  plan: OverrideOptions | undefined,
+  other: OverrideOptions | undefined,
+): OverrideOptions | undefined {
+  const top = other ?? (written && !isPlanOnly(written) ? written : undefined);
+  const below = plan ?? written;
+  if (top === undefined || top === below) return below;
+  if (
+    top.limits === undefined ||
+    top.only ||
+    other?.plan !== undefined ||
+    below?.plan === undefined
+  )
+    return top;
+  const { until } = untilOf(below) < untilOf(top) ? below : top;
+  return { ...top, plan: below.plan, ...(until !== undefined && { until }) };
+}
+
+/** Whether a change is about the override of a key: its plan, or the rest. */
+export function isAboutOverride({ kind }: ChangeTarget): boolean {
+  return kind === "override" || kind === "plan";
+}
+
+/** Returns the override that a change has set. */
+export function optionsOf({ key, after }: Change): OverrideOptions {
+  return { key: key!, ...(after as OverrideDefinition) };
+}
+
 /** Returns undefined if the change does not fit. Reports that, and keys that no gate or Envoy rule builds. */
 export function overrideOf(build: Build, change: Change): OverrideOptions | undefined {
   const key = change.key!;
-  const override = { key, ...(change.after as OverrideDefinition) };
+  const override = optionsOf(change);
   try {
     build.policy!.check(override);
   } catch (error) {
@@ -46,12 +80,14 @@ export function overrideOf(build: Build, change: Change): OverrideOptions | unde
   return override;
 }
 
-export function* overriddenKeys(changes: Iterable<Change>): Generator<string> {
-  for (const { kind, key } of changes) if (kind === "override") yield key!;
+export function* overriddenKeys(changes: Iterable<ChangeTarget>): Generator<string> {
+  for (const one of changes) if (isAboutOverride(one)) yield one.key!;
 }
 
+export const REFUSED = "is not in force; undo it";
+
 export function sayRefused({ id }: Change, error: unknown): string {
-  return `change ${id} is not in force; undo it: ${messageOf(error)}`;
+  return `change ${id} ${REFUSED}: ${messageOf(error)}`;
 }
 
 /** Reports an edit of the file that has no effect, because an older change replaces it. */
@@ -61,9 +97,19 @@ export function findHidden(
 ): string | undefined {
   const written = definitionIn(file, key);
   if (digestOf(written) === fileDigest || isDeepStrictEqual(written, after)) return undefined;
+  // A plan and another override replace only their own kind.
+  if (
+    key !== undefined &&
+    written &&
+    isPlanOnly(written as OverrideDefinition) !== (kind === "plan")
+  )
+    return undefined;
   const [subject, command] =
     kind === "policy"
       ? [`policy ${policy}`, "policy revert"]
-      : [`the override for ${JSON.stringify(key)} in ${policy}`, "override remove"];
+      : [
+          `the override for ${JSON.stringify(key)} in ${policy}`,
+          `override remove${kind === "plan" ? " --plan" : ""}`,
+        ];
   return `${subject} was edited in the file, but a change by ${author} replaces it; \`tidegate ${command}\` ends that`;
 }

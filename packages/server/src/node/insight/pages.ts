@@ -30,10 +30,9 @@ export function pageOfOverrides(
   all: Iterable<OverrideOptions>,
   { after, ...search }: Search<string>,
 ): Steps<Found<OverrideOptions>> {
-  const textsOf = ({ key, plan, blocked, unlimited }: OverrideOptions) => [
-    key,
-    blocked ? "blocked" : unlimited ? "unlimited" : plan,
-  ];
+  const isKind = /^(blocked|unlimited)$/i.test(search.search);
+  const textsOf = ({ key, plan, blocked, unlimited }: OverrideOptions) =>
+    isKind ? [blocked ? "blocked" : unlimited ? "unlimited" : undefined] : [key, plan];
   const order = (a: OverrideOptions, b: OverrideOptions) =>
     a.key < b.key ? -1 : a.key > b.key ? 1 : 0;
   return pageOf(all, textsOf, order, {

@@ -61,50 +61,87 @@ test("a batch with a wrong item changes nothing, and names it", async (context) 
   assert.equal((await node.overrides()).total, 0);
 });
 
-test("a batch lifts no block and no limits of others, unless it has the revision", async (context) => {
+test("a batch changes plans below blocks and the limits of others, and replaces only its own limits", async (context) => {
   const node = await start(context, { overrides: [{ key: "c0", blocked: true }] });
   await node.override({ key: "c1", blocked: true, author: "billing" });
   await node.override({ key: "c2", limits: bucket(3), author: "Grace" });
   await node.override({ key: "c3", limits: bucket(3), author: "billing" });
-  const set = onPlan("pro", keysOf(4));
-  const { conflicts, revision } = await node.batch({ set, author: "billing" });
-  assert.deepEqual(
-    conflicts.map(({ key }) => key),
-    ["c0", "c1", "c2"],
+  const limits = () => Promise.all(keysOf(4).map(node.limitOf));
+  const batch = (fields: object) => node.batch({ ...fields, author: "billing" });
+  assert.deepEqual((await batch({ set: onPlan("pro", keysOf(4)) })).conflicts, []);
+  assert.deepEqual(await limits(), [0, 0, 3, 5]);
+  const set = keysOf(4).map((key) => ({ key, limits: bucket(7) }));
+  const { conflicts, revision } = await batch({ set });
+  assert.deepEqual(await limits(), [0, 0, 3, 7]);
+  assert.match(
+    conflicts.map(({ detail }) => detail).join(),
+    /c0.*file.*c1.*blocked.*c2.*by Grace: 3 at once/,
   );
-  assert.match(conflicts[2]!.detail, /was set by Grace: 3 at once/);
-  assert.equal((await node.batch({ remove: keysOf(3) })).conflicts.length, 3);
-  await assert.rejects(node.batch({ set, revision: 1 }), /409 .* was changed by Grace/);
-  assert.equal((await node.batch({ set, revision })).changed, 3);
+  await assert.rejects(batch({ set, revision: 1 }), /409 .* was changed by Grace/);
+  assert.match(
+    (await batch({ remove: keysOf(4), revision })).conflicts[0]!.detail,
+    /until you edit the file/,
+  );
+  assert.deepEqual(await limits(), [0, 0, 3, 1]);
+  await batch({ set, revision: (await node.overrides()).revision });
+  assert.deepEqual(await limits(), [7, 7, 7, 7]);
 });
 
-test("a plan returns when the blocks that cover it end, or are removed", async (context) => {
+test("a block takes no plan away, and an upgrade during it applies afterwards", async (context) => {
   const node = await start(context);
-  const { revision } = await node.batch({ set: onPlan("pro", ["a", "b"]), author: "billing" });
-  await node.override({ key: "a", blocked: true, for: "1m", revision });
-  await node.override({ key: "a", blocked: true, for: "2m", revision: revision + 1 });
-  await node.override({ key: "b", blocked: true, revision });
-  assert.partialDeepStrictEqual(await node.batch({ set: onPlan("pro", ["a"]) }), {
-    changed: 0,
-    conflicts: [],
-  });
-  assert.match(
-    await node.call<string>("GET", "/policies?format=yaml"),
-    /key: a, plan: pro.*\n.*key: b, blocked/,
+  const remove = (fields: object) => node.call("DELETE", "/policies/api/overrides", fields);
+  await node.batch({ set: onPlan("pro", ["a", "b"]), author: "billing" });
+  await node.override({ key: "a", blocked: true, for: "2m" });
+  const block = await node.override({ key: "b", blocked: true });
+  await node.batch({ set: onPlan("team", ["a"]), author: "billing" });
+  assert.match((await node.changes())[0]!.summary, /plan team, but only after the other override/);
+  const yaml = await node.call<string>("GET", "/policies?format=yaml");
+  assert.match(yaml, /# Left out: 1 .*key: a, plan: team.*key: b, blocked/s);
+  const definition = { ...api, plans: { team: bucket(9) } };
+  await assert.rejects(
+    node.call("PUT", "/policies/api", { definition }),
+    /overrides\.b\.plan must be team/,
   );
-  assert.equal(
-    (await node.call("DELETE", "/policies/api/overrides", { key: "b" })).summary,
-    "plan pro",
-  );
+  await node.undo(block);
   node.timers.advance(121_000);
   await eventually(async () =>
     assert.partialDeepStrictEqual((await node.overrides()).overrides, [
-      { key: "a", plan: "pro", origin: { author: "billing" } },
+      { key: "a", plan: "team", origin: { author: "billing" } },
       { key: "b", plan: "pro" },
     ]),
   );
-  await node.call("DELETE", "/policies/api/overrides", { key: "a" });
+  await assert.rejects(remove({ key: "a" }), /404 .* is only a plan/);
+  await remove({ key: "a", plan: true });
   assert.deepEqual([await node.limitOf("a"), await node.limitOf("b")], [1, 5]);
+  assert.match(
+    (await node.override({ key: "*", blocked: true })).summary,
+    /not for keys that have a plan/,
+  );
+});
+
+test("a raised limit keeps the other limits of the key's plan, from the file or from a change", async (context) => {
+  const month = (limit: number) => ({
+    algorithm: "fixed-window",
+    name: "month",
+    limit,
+    window: "36500d",
+  });
+  const burst = (capacity: number) => ({ ...bucket(capacity)[0], name: "burst" });
+  const plans = { pro: [burst(5), month(1_000)] };
+  const node = await start(context, {
+    limits: [burst(1), month(2)],
+    plans,
+    overrides: onPlan("pro", ["a"]),
+  });
+  await node.override({ key: "b", plan: "pro", for: "1m" });
+  const limitsOf = async (key: string) =>
+    (await node.explain({ policy: "api", key })).limits.map(({ limit }) => limit);
+  for (const key of ["a", "b"]) {
+    await node.override({ key, limits: [burst(50)], for: "1h" });
+    assert.deepEqual(await limitsOf(key), [50, 1_000]);
+  }
+  node.timers.advance(61_000);
+  await eventually(async () => assert.deepEqual(await limitsOf("b"), [50, 2]));
 });
 
 test("pages have each override once, also while others are added and removed", async (context) => {

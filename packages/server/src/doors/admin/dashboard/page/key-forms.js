@@ -131,24 +131,25 @@ function Replaced({ policy, value }) {
   /** @type {ReturnType<typeof useResource<import("../../../../node/resources.ts").OverridePage>>} */
   const { data } = useResource(path, useService().version, 10_000);
   const replaced = data?.overrides.find(({ key, origin }) => origin && key === value);
-  // A plan returns by itself.
+  // A plan stays.
   if (replaced === undefined || (replaced.plan && !replaced.limits)) return undefined;
   return html`<p class="notice warn">
     This replaces the override “${withLocalTimes(replaced.summary)}”. Only an undo brings it back.
   </p>`;
 }
 
-/** @param {Target} target @returns {Form} */
-export function removeOverrideForm(target) {
+/** @param {Target} target @param {OverrideEntry} override @returns {Form} */
+export function removeOverrideForm(target, override) {
+  const isPlan = override.plan !== undefined && override.limits === undefined;
   const others = otherMatches(target.key);
   return {
-    title: "Remove the override",
+    title: isPlan ? "Remove the plan" : "Remove the override",
     action: "Remove",
     content: html`${describe(target)}${others && html`<p class="notice warn">This affects ${others}.</p>`}`,
     method: "DELETE",
     path: `policies/${target.policy}/overrides`,
     revision: target.revision,
-    read: () => ({ key: target.key }),
+    read: () => ({ key: target.key, plan: isPlan }),
   };
 }
 

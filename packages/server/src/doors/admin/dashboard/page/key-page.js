@@ -86,7 +86,7 @@ function Override({ explanation: { override, policy, revision } }) {
   const { open } = useService();
   if (override === undefined) return undefined;
   const { key, origin, summary } = override;
-  const remove = () => open(removeOverrideForm({ policy, key, revision }));
+  const remove = () => open(removeOverrideForm({ policy, key, revision }, override));
   return html`<${Card} title="Override" aside=${origin && html`<button onClick=${remove}>Remove</button>`}>
     <div><${Key} value=${key} /><p class="lead">${withLocalTimes(summary)}</p><${Byline} origin=${origin} /></div>
   <//>`;

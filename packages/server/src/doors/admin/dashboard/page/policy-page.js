@@ -117,7 +117,7 @@ function Overrides({ policy: { name, definition, overrideCount } }) {
   /** @param {OverrideEntry} existing */
   const row = (existing) => {
     const { key, origin, summary, limits = definition.limits } = existing;
-    const remove = () => open(removeOverrideForm({ ...draft, key }));
+    const remove = () => open(removeOverrideForm({ ...draft, key }, existing));
     return html`<li key=${key} class="entry">
       <div>
         <${KeyLink} policy=${name} value=${key} /><p>${withLocalTimes(summary)}</p><${Byline} origin=${origin} />

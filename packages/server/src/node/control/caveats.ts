@@ -1,0 +1,37 @@
+// The reasons why a new change does less than its author may expect.
+
+import { canonicalKey } from "tidegate/validation";
+import type { OverrideDefinition, PolicyDefinition } from "../resources.ts";
+import { sayUnusedOptions } from "../store/store-settings.ts";
+import type { Change, ChangeTarget } from "./change-log.ts";
+import type { LivePolicies } from "./live-policies.ts";
+
+export function findCaveat(
+  policies: LivePolicies,
+  { kind, policy, key = "" }: ChangeTarget,
+  value: Change["after"],
+): string | undefined {
+  if (kind === "policy") {
+    const options = value as PolicyDefinition | null;
+    return options ? sayUnusedOptions(options, policies.coordinationOf(options)) : undefined;
+  }
+  if (kind !== "reset" && value === null) return undefined;
+  const form = policies.keyFormsOf(policy).find((one) => !one.fits(key, kind !== "reset"));
+  if (form !== undefined) return `it has no effect on ${form.description}`;
+  if (kind === "reset")
+    return /.\*|\*./s.test(key) ? "only for this exact key: a reset takes no patterns" : undefined;
+  const live = policies.byName.get(policy);
+  const current = live?.overrides.get(key);
+  if (kind === "plan")
+    return current?.blocked || current?.unlimited || current?.only
+      ? "only after the other override of the key has ended"
+      : undefined;
+  if (!(value as OverrideDefinition).blocked) return undefined;
+  if (live?.definition.shadow) return "the policy has shadow: true, and admits blocked keys too";
+  const hasOthers =
+    (live?.overrides.size ?? 0) > (current ? 1 : 0) && live?.definition.plans !== undefined;
+  const isMany = key.includes("*") || /\/(?!32$|128$)\d+$/.test(canonicalKey(key));
+  return hasOthers && isMany
+    ? "not for keys that have a plan or another override of their own"
+    : undefined;
+}
