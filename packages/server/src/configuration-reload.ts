@@ -109,7 +109,7 @@ export function* findRefusals(
     yield* findMissing(key, valueAt(applied, key), valueAt(next, key), removed);
   if (removed.length === 0) return [];
   return [
-    `it removes ${removed.slice(0, MAX_PATHS).join(", ")}, and may be half written; ` +
+    `it removes ${removed.slice(0, MAX_PATHS).join(", ")}${removed.length > MAX_PATHS ? " and more" : ""}, and may be half written; ` +
       `it applies when it has not changed for ${SETTLE_MS / 1_000}s, or on SIGHUP`,
   ];
 }

@@ -170,8 +170,8 @@ class Drawer {
     const earlier = before.overrides!.find(({ key }) => key === override.key);
     const isLayered = earlier !== undefined && (earlier.plan ?? override.plan) !== undefined;
     return isLayered
-      ? { kind: "reload", policy, options }
-      : { kind: "change", policy, options, override };
+      ? { kind: "reload", policy, options: next }
+      : { kind: "change", policy, options: next, override };
   }
 
   /** Requests for the same policy and key must choose the same limits. */

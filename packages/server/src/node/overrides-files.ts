@@ -38,7 +38,10 @@ export function withRowsOf(
     parsePart(overrideEntries.key, row.key, report, ["key"]);
     if (row.until) parsePart(overrideEntries.until, row.until, report, ["until"]);
     if (hasPlans && !Object.hasOwn(plans, row.plan)) {
-      const remedy = didYouMean(row.plan, names) ?? "add it to `plans`";
+      const remedy =
+        row.plan === ""
+          ? "delete the row of a key without a plan"
+          : (didYouMean(row.plan, names) ?? "add it to `plans`");
       report({ path: ["plan"], expected, got: show(row.plan), remedy });
     }
     if (count > before || !hasPlans) return;

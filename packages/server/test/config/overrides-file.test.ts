@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
+import { codeBlocks } from "../../../../test/support/code-blocks.ts";
 import { CSV_HEADER, fitsCsv, readCsvRows, writeCsvRows } from "../../src/config/overrides-csv.ts";
 import { loadConfiguration } from "../../src/configuration.ts";
 import { accepted, inDirectory, refused } from "./support.ts";
@@ -20,6 +21,13 @@ function load(csv: string | Uint8Array, yaml = YAML) {
     loadConfiguration({ environment: {}, directory }),
   );
 }
+
+test("the example of the documentation has two customers", async () => {
+  const blocks = codeBlocks("docs/configuration.md");
+  const index = blocks.findIndex(({ language }) => language === "csv");
+  const yaml = blocks[index - 1]!.code.replace("customers.csv", "c.csv");
+  assert.equal(accepted(await load(blocks[index]!.code, yaml)).policies.api!.overrides!.length, 2);
+});
 
 const UNTIL = "2099-01-31T12:00:00+01:00";
 

@@ -61,12 +61,21 @@ export async function openControl(options: ControlOptions, rules: PolicyRules): 
   };
 }
 
-function* controlMetrics({ revision }: LivePolicies, problems: Problems): Generator<Metric> {
+function* controlMetrics(
+  { revision, byName }: LivePolicies,
+  problems: Problems,
+): Generator<Metric> {
   yield {
     name: "rate_limiter_config_revision",
     help: "Revision of the last change made at run time that this node has applied.",
     type: "gauge",
     samples: revision,
+  };
+  yield {
+    name: "rate_limiter_overrides",
+    help: "Keys and patterns that have a plan, other limits or a block, in all policies.",
+    type: "gauge",
+    samples: [...byName.values()].reduce((sum, { overrides }) => sum + overrides.size, 0),
   };
   yield {
     name: "rate_limiter_config_problems",

@@ -10,7 +10,7 @@ import { runAdmin } from "../../../src/cli/admin/admin.ts";
 import type { Context } from "../../../src/cli/context.ts";
 import { createConfiguration, loadConfiguration } from "../../../src/configuration.ts";
 import type { ChangeList } from "../../../src/node/resources.ts";
-import { createManualTimers } from "../../service-support.ts";
+import { createHttpClient, createManualTimers } from "../../service-support.ts";
 import { bucket, startNode, temporaryDirectory } from "./support.ts";
 
 const api = { limits: bucket(1), plans: { pro: bucket(5), team: bucket(9) } };
@@ -42,6 +42,8 @@ test("a batch sets and removes plans, and can be repeated", async (context) => {
   assert.equal((await node.batch(next)).changed, 3);
   assert.deepEqual(await Promise.all(keysOf(4).map(node.limitOf)), [5, 9, 1, 1]);
   assert.equal((await node.policies())[0]!.overrideCount, 998);
+  const { text } = await createHttpClient(node.service.addresses.admin.port)("GET", "/metrics");
+  assert.match(text, /^rate_limiter_overrides 998$/m);
 });
 
 test("a batch with a wrong item changes nothing, and names it", async (context) => {
@@ -61,7 +63,7 @@ test("a batch with a wrong item changes nothing, and names it", async (context) 
   assert.equal((await node.overrides()).total, 0);
 });
 
-test("a batch changes plans below blocks and the limits of others, and replaces only its own limits", async (context) => {
+test("a batch changes plans below blocks and other limits, and replaces only its own limits", async (context) => {
   const node = await start(context, { overrides: [{ key: "c0", blocked: true }] });
   await node.override({ key: "c1", blocked: true, author: "billing" });
   await node.override({ key: "c2", limits: bucket(3), author: "Grace" });
