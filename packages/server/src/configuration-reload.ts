@@ -108,8 +108,9 @@ export function* findRefusals(
   for (const key of mayBeCut ? RELOADED : [])
     yield* findMissing(key, valueAt(applied, key), valueAt(next, key), removed);
   if (removed.length === 0) return [];
+  const more = removed.length > MAX_PATHS ? " and more" : "";
   return [
-    `it removes ${removed.slice(0, MAX_PATHS).join(", ")}${removed.length > MAX_PATHS ? " and more" : ""}, and may be half written; ` +
+    `it removes ${removed.slice(0, MAX_PATHS).join(", ")}${more}, and may be half written; ` +
       `it applies when it has not changed for ${SETTLE_MS / 1_000}s, or on SIGHUP`,
   ];
 }

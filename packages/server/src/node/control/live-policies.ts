@@ -145,8 +145,8 @@ export class LivePolicies {
       file,
     );
     const nowMs = this.#nowMs();
-    for (const change of this.#options.log.latestIn(name)) {
-      // One that is refused already must not prevent the change.
+    for (const change of this.byName.has(name) ? this.#options.log.latestIn(name) : []) {
+      // One that is not in force must not prevent the change.
       const isRefused = problems?.get(canonicalKey(change.key ?? ""))?.includes(REFUSED);
       if (isAboutOverride(change) && endOf(change) > nowMs && !isRefused)
         policy.check(optionsOf(change));
