@@ -19,7 +19,7 @@ interface Range {
 /** "10.0/16", "10.0.0.0/255.0.0.0" and "10.0.0.0-10.0.0.255". */
 const OTHER_NOTATION = /^\d+(\.\d+){1,3}\/[\d.]+$|^\d+(\.\d+){3} ?- ?\d+(\.\d+){3}$/;
 
-/** A node of a binary tree: the range of all nodes below it. It has an entry or two branches, so the tree stays small. */
+/** A node of a binary tree: the range of all nodes below it. It has an entry or two branches, which saves memory. */
 interface Node<Entry> extends Range {
   entry: Entry | undefined;
   /** By the next bit. */

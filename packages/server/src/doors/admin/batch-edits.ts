@@ -55,8 +55,9 @@ export function* editsOf(
     ];
     const keep = (reason: string) =>
       conflicts.push({ key, detail: `${subjectOf(editOf("override", null))} ${reason}.` });
-    if (value !== null && !isPlanOnly(value)) {
-      if (isDeepStrictEqual(other?.after ?? written, value)) continue;
+    // Also if it has ended: that must not take the key's plan away.
+    if (wanted !== undefined && !isPlanOnly(wanted)) {
+      if (isDeepStrictEqual(other?.after ?? (value && written), value)) continue;
       const isFree = other ? isOwn(other, by) : written === null || isPlanOnly(written);
       if (isFree || by.revision !== undefined) edits.push(editOf("override", value));
       else keep(`${sayOrigin(other)}. To replace it, pass the revision that you have seen`);

@@ -19,11 +19,10 @@ import {
   type Build,
   findHidden,
   isAboutOverride,
-  layered,
   note,
   optionsOf,
   overriddenKeys,
-  overrideOf,
+  overrideWith,
   REFUSED,
   sayRefused,
 } from "./policy-build.ts";
@@ -351,12 +350,11 @@ export class LivePolicies {
       const { options } = policy;
       const changes = this.#changesOf(name, key, nowMs);
       note(build, canonicalKey(key), undefined);
-      const [plan, other] = changes.map((change) => change && overrideOf(build, change));
       const written = file?.overrides.get(canonicalKey(key));
-      const override = layered(
+      const override = overrideWith(
+        build,
         written && untilOf(written) > nowMs ? written : undefined,
-        plan,
-        other,
+        changes,
       );
       policy.overrides.set(key, override);
       // A change that does not fit ends too, and so does its problem.

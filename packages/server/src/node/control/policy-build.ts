@@ -53,6 +53,24 @@ export function layered(
   return { ...top, plan: below.plan, ...(until !== undefined && { until }) };
 }
 
+/** Returns the override in force for a key, without the changes that do not fit. Reports those. */
+export function overrideWith(
+  build: Build,
+  written: OverrideOptions | undefined,
+  changes: readonly (Change | undefined)[],
+): OverrideOptions | undefined {
+  const [plan, other] = changes.map((change) => change && overrideOf(build, change));
+  const joined = layered(written, plan, other);
+  try {
+    // The file's limits were checked only with the file's plan.
+    if (plan && written?.limits) build.policy!.check(joined!);
+    return joined;
+  } catch (error) {
+    note(build, canonicalKey(written!.key), sayRefused(changes[0]!, error));
+    return layered(written, undefined, other);
+  }
+}
+
 /** Whether a change is about the override of a key: its plan, or the rest. */
 export function isAboutOverride({ kind }: ChangeTarget): boolean {
   return kind === "override" || kind === "plan";
@@ -64,7 +82,7 @@ export function optionsOf({ key, after }: Change): OverrideOptions {
 }
 
 /** Returns undefined if the change does not fit. Reports that, and keys that no gate or Envoy rule builds. */
-export function overrideOf(build: Build, change: Change): OverrideOptions | undefined {
+function overrideOf(build: Build, change: Change): OverrideOptions | undefined {
   const key = change.key!;
   const override = optionsOf(change);
   // A reload may remove the plan of 100,000 keys. An error for each would hold up all changes for seconds.

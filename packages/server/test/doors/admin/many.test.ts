@@ -91,6 +91,29 @@ test("a batch changes plans below blocks and other limits, and replaces only its
   assert.deepEqual(await limits(), [7, 7, 7, 7]);
 });
 
+test("an ended block in a batch keeps the plan, and lifts a block only with a revision", async (context) => {
+  const node = await start(context);
+  await node.batch({ set: onPlan("pro", ["a"]) });
+  const set = [{ key: "a", blocked: true, until: "2020-01-01T00:00:00Z" }];
+  assert.equal((await node.batch({ set })).changed, 0);
+  const { revision } = await node.override({ key: "a", blocked: true });
+  assert.equal((await node.batch({ set })).conflicts.length, 1);
+  await node.batch({ set, revision });
+  assert.equal(await node.limitOf("a"), 5);
+});
+
+test("a plan that does not fit the key's limits in the file is reported, and left out", async (context) => {
+  const named = (name: string) => ({ ...bucket(3)[0], name });
+  const plans = { ...api.plans, wide: keysOf(8).map(named) };
+  const node = await start(context, {
+    plans,
+    overrides: [{ key: "a", plan: "pro", limits: [named("own")] }],
+  });
+  await node.batch({ set: onPlan("wide", ["a"]) });
+  assert.equal(await node.limitOf("a"), 3);
+  assert.match((await node.status()).nodes[0]!.problems.join(), /not in force.*at most 8 limits/);
+});
+
 test("a block takes no plan away, and an upgrade during it applies afterwards", async (context) => {
   const node = await start(context);
   const remove = (fields: object) => node.call("DELETE", "/policies/api/overrides", fields);
@@ -298,7 +321,7 @@ test("a change of the policy keeps all overrides, and one that removes their pla
   assert.equal(await node.limitOf("c499"), 7);
 });
 
-test("if a reload removes the plan of many keys, their blocks hold, and they get it back with the file", async (context) => {
+test("a reload that removes the plan of many keys keeps blocks, and can be taken back", async (context) => {
   const node = await start(context);
   await node.batch({ set: onPlan("pro", keysOf(1_000)) });
   await node.batch({
