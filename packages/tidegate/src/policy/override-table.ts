@@ -7,6 +7,7 @@ import type { OverrideOptions } from "./policy.ts";
 
 interface TableEntry extends Override {
   readonly options: OverrideOptions;
+  readonly next: TableEntry | undefined;
 }
 
 /** For each text, the first override that had it, for as long as any has it. */
@@ -63,17 +64,20 @@ export class OverrideTable {
     return this.#entries.values();
   }
 
-  /** Adds or replaces the override for a key; deletes it without `options`. */
-  set(key: string, options: OverrideOptions | undefined): void {
+  /** Replaces the overrides of a key. Each applies when the one before has ended. */
+  set(key: string, ...overrides: readonly OverrideOptions[]): void {
     const name = canonicalKey(key);
     const before = this.#entries.get(name);
     // The new one first, so that an effect that stays is not compiled again.
-    const entry = options && this.#hold(options);
-    if (before !== undefined) {
-      this.#patterns.delete(before.key);
-      this.#effects.release(effectText(before.options));
-      this.#shapes.release(shapeOf(before.options));
-      this.#noteShape(shapeOf(before.options));
+    const entry = overrides.reduceRight<TableEntry | undefined>(
+      (next, one) => this.#hold(one, next),
+      undefined,
+    );
+    if (before !== undefined) this.#patterns.delete(before.key);
+    for (let old = before; old !== undefined; old = old.next) {
+      this.#effects.release(effectText(old.options));
+      this.#shapes.release(shapeOf(old.options));
+      this.#noteShape(shapeOf(old.options));
     }
     if (entry === undefined) this.#entries.delete(name);
     else {
@@ -88,7 +92,7 @@ export class OverrideTable {
     if (shape === "" ? byText.size === 0 : !byText.has(shape)) this.#option = undefined;
   }
 
-  #hold(options: OverrideOptions): TableEntry {
+  #hold(options: OverrideOptions, next: TableEntry | undefined): TableEntry {
     const { key, untilUs, kind } = readOverride([], options);
     const shape = shapeOf(options);
     this.#noteShape(shape);
@@ -99,6 +103,7 @@ export class OverrideTable {
       kind,
       effect: this.#effects.hold(effectText(options), options),
       options,
+      next,
     };
   }
 }

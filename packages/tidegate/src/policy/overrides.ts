@@ -19,6 +19,8 @@ export interface Override {
   readonly kind: "limits" | "unlimited" | "blocked";
   /** Has its plan and limits. Overrides with the same effect share it, so that it is compiled once. */
   readonly effect: OverrideOptions;
+  /** The override of the same key that follows it. Only an OverrideTable has such. */
+  readonly next?: Override | undefined;
 }
 
 /** Overrides as options. With `patterns`, they are those of an OverrideTable, and the list has only its samples. */
@@ -76,7 +78,9 @@ export function createOverrides(
     own.add(pathOf(field, "key"), key, { key, untilUs, kind, effect });
   }
   let now = 0;
-  const holds = ({ untilUs }: Override) => now < untilUs;
+  const current = (one?: Override): Override | undefined =>
+    one && now >= one.untilUs ? current(one.next) : one;
+  const holds = (one: Override) => current(one) !== undefined;
   return {
     sets,
     limitsOf({ effect }, chosen) {
@@ -85,7 +89,7 @@ export function createOverrides(
     },
     find(key, nowUs) {
       now = nowUs;
-      return patterns.find(key, holds);
+      return current(patterns.find(key, holds));
     },
     admitsFrom(key, holding, cost, chosen) {
       for (let from = holding.untilUs; from !== Number.POSITIVE_INFINITY; ) {

@@ -280,7 +280,8 @@ async function changeOverrides(
   const { changes, policies } = call.node.control;
   let conflicts: BatchResult["conflicts"][number][] = [];
   const stored = await changes.update(function* (log) {
-    findPolicy(call, policy);
+    // The overrides of a removed policy can still be removed.
+    if (lists.set?.length || ![...log.policies()].includes(policy)) findPolicy(call, policy);
     conflicts = [];
     const edits = yield* editsOf(
       { policy, ...lists, ...call.by },

@@ -22,7 +22,7 @@ import {
   note,
   optionsOf,
   overriddenKeys,
-  overrideWith,
+  overridesFrom,
   REFUSED,
   sayRefused,
 } from "./policy-build.ts";
@@ -350,15 +350,18 @@ export class LivePolicies {
       const { options } = policy;
       const changes = this.#changesOf(name, key, nowMs);
       note(build, canonicalKey(key), undefined);
-      const written = file?.overrides.get(canonicalKey(key));
-      const override = overrideWith(
+      const overrides = overridesFrom(
+        nowMs,
         build,
-        written && untilOf(written) > nowMs ? written : undefined,
+        file?.overrides.get(canonicalKey(key)),
         changes,
       );
-      policy.overrides.set(key, override);
+      policy.overrides.set(key, ...overrides);
       // A change that does not fit ends too, and so does its problem.
-      for (const one of [override, ...changes.map((change) => change?.after as OverrideDefinition)])
+      for (const one of [
+        ...overrides,
+        ...changes.map((change) => change?.after as OverrideDefinition),
+      ])
         if (one) this.#nextEndMs = Math.min(this.#nextEndMs, untilOf(one));
       // The limiter uses the table already, and must know its units before the next request.
       if (policy.options !== options && policy === this.byName.get(name))

@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { OverrideOptions } from "tidegate";
 import { canonicalKey, messageOf } from "tidegate/validation";
 import type { OverrideDefinition } from "../resources.ts";
-import type { Change, ChangeTarget } from "./change-log.ts";
+import { type Change, type ChangeTarget, endOf } from "./change-log.ts";
 import { isPlanOnly, untilOf } from "./definitions.ts";
 import { definitionIn, digestOf, type FilePolicy } from "./file-policies.ts";
 import type { LivePolicy } from "./live-policy.ts";
@@ -53,8 +53,25 @@ export function layered(
   return { ...top, plan: below.plan, ...(until !== undefined && { until }) };
 }
 
+/** Returns the overrides that a key has one after another, so that it is never without its plan in between. */
+export function overridesFrom(
+  ms: number,
+  build: Build,
+  written: OverrideOptions | undefined,
+  changes: readonly (Change | undefined)[],
+): OverrideOptions[] {
+  const lasting = changes.map((change) => (change && endOf(change) > ms ? change : undefined));
+  const first = overrideWith(
+    build,
+    written && untilOf(written) > ms ? written : undefined,
+    lasting,
+  );
+  if (first?.until === undefined) return first ? [first] : [];
+  return [first, ...overridesFrom(untilOf(first), build, written, lasting)];
+}
+
 /** Returns the override in force for a key, without the changes that do not fit. Reports those. */
-export function overrideWith(
+function overrideWith(
   build: Build,
   written: OverrideOptions | undefined,
   changes: readonly (Change | undefined)[],

@@ -1,0 +1,205 @@
+// A key's plan beside its block or its other limits.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { Limit } from "tidegate";
+import { createLimiter, manualClock, type PolicyOptions } from "tidegate";
+import { OverrideTable } from "tidegate/validation";
+import { eventually } from "../../../../../test/support/eventually.ts";
+import { api, keysOf, onPlan, start } from "./many-support.ts";
+import { bucket } from "./support.ts";
+
+test("a batch changes plans below blocks and other limits, and replaces only its own limits", async (context) => {
+  const node = await start(context, { overrides: [{ key: "c0", blocked: true }] });
+  await node.override({ key: "c1", blocked: true, author: "billing" });
+  await node.override({ key: "c2", limits: bucket(3), author: "Grace" });
+  await node.override({ key: "c3", limits: bucket(3), author: "billing" });
+  const limits = () => Promise.all(keysOf(4).map(node.limitOf));
+  const batch = (fields: object) => node.batch({ ...fields, author: "billing" });
+  assert.deepEqual((await batch({ set: onPlan("pro", keysOf(4)) })).conflicts, []);
+  assert.deepEqual(await limits(), [0, 0, 3, 5]);
+  const set = keysOf(4).map((key) => ({ key, limits: bucket(7) }));
+  const { conflicts, revision } = await batch({ set });
+  assert.deepEqual(await limits(), [0, 0, 3, 7]);
+  assert.match(
+    conflicts.map(({ detail }) => detail).join(),
+    /c0.*file.*c1.*blocked.*c2.*by Grace: 3 at once/,
+  );
+  await assert.rejects(batch({ set, revision: 1 }), /409 .* was changed by Grace/);
+  assert.match(
+    (await batch({ remove: keysOf(4), revision })).conflicts[0]!.detail,
+    /until you edit the file/,
+  );
+  assert.deepEqual(await limits(), [0, 0, 3, 1]);
+  await batch({ set, revision: (await node.overrides()).revision });
+  assert.deepEqual(await limits(), [7, 7, 7, 7]);
+});
+
+test("an ended block in a batch keeps the plan, and lifts a block only with a revision", async (context) => {
+  const node = await start(context);
+  await node.batch({ set: onPlan("pro", ["a"]) });
+  const set = [{ key: "a", blocked: true, until: "2020-01-01T00:00:00Z" }];
+  assert.equal((await node.batch({ set })).changed, 0);
+  const { revision } = await node.override({ key: "a", blocked: true });
+  assert.equal((await node.batch({ set })).conflicts.length, 1);
+  await node.batch({ set, revision });
+  assert.equal(await node.limitOf("a"), 5);
+});
+
+test("a plan that does not fit the key's limits in the file is reported, and left out", async (context) => {
+  const named = (name: string) => ({ ...bucket(3)[0], name });
+  const plans = { ...api.plans, wide: keysOf(8).map(named) };
+  const node = await start(context, {
+    plans,
+    overrides: [{ key: "a", plan: "pro", limits: [named("own")] }],
+  });
+  await node.batch({ set: onPlan("wide", ["a"]) });
+  assert.equal(await node.limitOf("a"), 3);
+  assert.match((await node.status()).nodes[0]!.problems.join(), /not in force.*at most 8 limits/);
+});
+
+test("a block takes no plan away, and an upgrade during it applies afterwards", async (context) => {
+  const node = await start(context);
+  const remove = (fields: object) => node.call("DELETE", "/policies/api/overrides", fields);
+  await node.batch({ set: onPlan("pro", ["a", "b"]), author: "billing" });
+  await node.override({ key: "a", blocked: true, for: "2m" });
+  const block = await node.override({ key: "b", blocked: true });
+  await node.batch({ set: onPlan("team", ["a"]), author: "billing" });
+  assert.match((await node.changes())[0]!.summary, /plan team, but only after the other override/);
+  const yaml = await node.call<string>("GET", "/policies?format=yaml");
+  assert.match(yaml, /# Left out: 1 .*key: a, plan: team.*key: b, blocked/s);
+  const definition = { ...api, plans: { team: bucket(9) } };
+  await assert.rejects(
+    node.call("PUT", "/policies/api", { definition }),
+    /overrides\.b\.plan must be team/,
+  );
+  await node.undo(block);
+  // It costs more than the policy's own limit, and a block hands over to the plan without a gap.
+  assert.ok((await node.check("a", 3)).retryAfterMs! > 0);
+  node.timers.advance(121_000);
+  await eventually(async () =>
+    assert.partialDeepStrictEqual((await node.overrides()).overrides, [
+      { key: "a", plan: "team", origin: { author: "billing" } },
+      { key: "b", plan: "pro" },
+    ]),
+  );
+  await assert.rejects(remove({ key: "a" }), /404 .* is only a plan/);
+  await remove({ key: "a", plan: true });
+  assert.deepEqual([await node.limitOf("a"), await node.limitOf("b")], [1, 5]);
+  assert.match(
+    (await node.override({ key: "*", blocked: true })).summary,
+    /not for keys that have a plan/,
+  );
+});
+
+test("a raised limit keeps the other limits of the key's plan, from the file or from a change", async (context) => {
+  const month = (limit: number) => ({
+    algorithm: "fixed-window",
+    name: "month",
+    limit,
+    window: "36500d",
+  });
+  const burst = (capacity: number) => ({ ...bucket(capacity)[0], name: "burst" });
+  const plans = { pro: [burst(5), month(1_000)] };
+  const node = await start(context, {
+    limits: [burst(1), month(2)],
+    plans,
+    overrides: onPlan("pro", ["a"]),
+  });
+  await node.override({ key: "b", plan: "pro", for: "1m" });
+  const limitsOf = async (key: string) =>
+    (await node.explain({ policy: "api", key })).limits.map(({ limit }) => limit);
+  for (const key of ["a", "b"]) {
+    await node.override({ key, limits: [burst(50)], for: "1h" });
+    assert.deepEqual(await limitsOf(key), [50, 1_000]);
+  }
+  node.timers.advance(61_000);
+  await eventually(async () => assert.deepEqual(await limitsOf("b"), [50, 2]));
+});
+
+test("a batch replaces and removes its own limits, also if they cover a plan", async (context) => {
+  const node = await start(context);
+  await node.batch({ set: onPlan("pro", ["a", "b"]) });
+  await node.batch({ set: ["a", "b"].map((key) => ({ key, limits: bucket(99) })) });
+  await node.batch({ set: onPlan("pro", ["a"]), remove: ["b"] });
+  assert.deepEqual([await node.limitOf("a"), await node.limitOf("b")], [5, 1]);
+});
+
+test("a covered plan cannot be removed from the policy, and an undo restores it", async (context) => {
+  const node = await start(context);
+  await node.batch({ set: onPlan("pro", ["a"]) });
+  await node.override({ key: "a", blocked: true, revision: 1 });
+  const definition = { ...api, plans: { team: bucket(9) } };
+  await assert.rejects(
+    node.call("PUT", "/policies/api", { definition }),
+    /400 .*overrides\.a\.plan must be team/,
+  );
+  await node.undo(await node.override({ key: "a", plan: "team", revision: 2 }));
+  await node.call("DELETE", "/policies/api/overrides", { key: "a" });
+  assert.equal(await node.limitOf("a"), 5);
+});
+
+test("a block that has moved to the file stays when its change is removed", async (context) => {
+  const node = await start(context, { overrides: [{ key: "a", blocked: true }] });
+  await node.batch({ set: onPlan("pro", ["a"]), revision: 0 });
+  await node.override({ key: "a", blocked: true, revision: 1 });
+  await node.call("DELETE", "/policies/api/overrides", { key: "a" });
+  assert.equal(await node.limitOf("a"), 0);
+});
+
+test("the export has a block of the file that is lifted for a while, and no plan that ends first", async (context) => {
+  const node = await start(context, { overrides: [{ key: "a", blocked: true }] });
+  await node.override({ key: "a", unlimited: true, for: "1h" });
+  await node.override({ key: "b", plan: "pro", for: "1m" });
+  await node.override({ key: "b", blocked: true, for: "1h", revision: 2 });
+  assert.match(
+    await node.call<string>("GET", "/policies?format=yaml"),
+    /key: a, blocked.*\n.*key: b, blocked/,
+  );
+});
+
+test("no key is taken for the policy itself", async (context) => {
+  const node = await start(context);
+  await node.call("PUT", "/policies/api", { definition: api });
+  await assert.rejects(node.call("DELETE", "/policies/api/overrides", { key: "**policy " }), /404/);
+});
+
+test("only other algorithms or units make the limiter compile a policy again", () => {
+  const table = new OverrideTable();
+  const limits = (fields: object) => [{ ...bucket(3)[0], ...fields }] as Limit[];
+  table.set("a", { key: "a", limits: limits({}) });
+  const { option } = table;
+  table.set("b", { key: "b", limits: limits({ name: "b" }) });
+  table.set("c", { key: "c", plan: "pro" });
+  assert.equal(table.option, option);
+  table.set("d", { key: "d", limits: limits({ unit: "tokens" }) });
+  assert.notEqual(table.option, option);
+});
+
+test("a plan applies from the instant at which a block ends", () => {
+  const clock = manualClock();
+  const table = new OverrideTable();
+  table.set(
+    "a",
+    { key: "a", blocked: true, until: clock.now() / 1_000 + 500 },
+    { key: "a", plan: "pro" },
+  );
+  const limiter = createLimiter({
+    clock,
+    policies: { api: { ...api, overrides: table.option } as PolicyOptions },
+  });
+  const check = () => limiter.checkNow({ policy: "api", key: "a", cost: 3 });
+  assert.partialDeepStrictEqual(check(), { allowed: false, retryAfterMs: 500 });
+  clock.advanceMs(500);
+  assert.partialDeepStrictEqual(check(), { allowed: true, limit: 5 });
+});
+
+test("a batch removes the overrides of a policy that is gone", async (context) => {
+  const node = await start(context);
+  await node.call("PUT", "/policies/old", { definition: api });
+  const batch = (fields: object) => node.call("PATCH", "/policies/old/overrides", fields);
+  await batch({ set: onPlan("pro", ["a", "b"]) });
+  await node.call("DELETE", "/policies/old", {});
+  assert.partialDeepStrictEqual(await batch({ remove: ["a", "b"] }), { changed: 2 });
+  await assert.rejects(batch({ set: onPlan("pro", ["a"]) }), /404/);
+});
