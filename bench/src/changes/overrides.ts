@@ -10,6 +10,7 @@ import { freePort } from "../../../test/support/free-port.ts";
 import { startRedis } from "../../../test/support/redis-server.ts";
 import { startTidegate, type TidegateProcess } from "../../../test/support/tidegate-process.ts";
 import type { Effort } from "../benchmark.ts";
+import { unpackService } from "../process/packed-service.ts";
 import { count } from "../report/figures.ts";
 import type { Measurement, Section } from "../report/section.ts";
 import { OVERRIDES, send } from "./requests.ts";
@@ -47,10 +48,12 @@ export async function overridesSection({ quick }: Effort): Promise<Section> {
     { name: "at run time, in Redis", settings: [`store: ${redis.url}`, `store: ${redis.url}`] },
     { name: "at run time, by gossip", settings: ports.map(asPeer) },
   ];
+  const { command, remove } = await unpackService();
   const measurements: Measurement[] = [];
   try {
-    for (const keeper of keepers) measurements.push(await measure(keeper, size));
+    for (const keeper of keepers) measurements.push(await measure(keeper, size, command));
   } finally {
+    remove();
     await redis.stop();
     rmSync(directory, { recursive: true });
   }
@@ -67,7 +70,7 @@ export async function overridesSection({ quick }: Effort): Promise<Section> {
     { title: `${contender}: ${MEMORY} of a node`, contender, column: MEMORY, atMost: 300e6 },
   ]);
   const how =
-    `${count(size)} keys get a plan with a calendar window: by an edit of a file that had as many, or in batches of ` +
+    `In the packed service, ${count(size)} keys get a plan with a calendar window: by an edit of a file that had as many, or in batches of ` +
     `${count(BATCH)}. With Redis and gossip there are two nodes. Meanwhile a client sends one check after another ` +
     "to the node that gets the changes. The columns have its slowest answer; `idle` is the noise of the machine.";
   return {
@@ -79,7 +82,11 @@ export async function overridesSection({ quick }: Effort): Promise<Section> {
   };
 }
 
-async function measure({ name, settings, csv }: Keeper, size: number): Promise<Measurement> {
+async function measure(
+  { name, settings, csv }: Keeper,
+  size: number,
+  command: string,
+): Promise<Measurement> {
   const keys = Array.from({ length: size }, (_, index) => `customer:${1_000_000 + index}`);
   const writeCsv = (plan: string) => {
     writeFileSync(
@@ -91,7 +98,7 @@ async function measure({ name, settings, csv }: Keeper, size: number): Promise<M
   if (csv !== undefined) writeCsv("free");
   const policies = JSON.stringify({ api: { ...POLICY, overridesFile: csv } });
   const nodes = await Promise.all(
-    settings.map((one) => startTidegate(`${one}\npolicies: ${policies}`)),
+    settings.map((one) => startTidegate(`${one}\npolicies: ${policies}`, 20, command)),
   );
   const [{ adminPort, httpPort }] = nodes as [TidegateProcess];
   const get = (port: number, path: string) => fetch(`http://127.0.0.1:${port}${path}`);

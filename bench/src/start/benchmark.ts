@@ -1,14 +1,11 @@
 // Measures the time from the start of `tidegate serve` to the first 200 of /readyz, beside a Node process that starts
 // and ends.
 
-import { execFileSync, spawn } from "node:child_process";
+import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
-import { join } from "node:path";
-import { fileURLToPath } from "node:url";
-import { packPackages } from "../../../test/support/packed.ts";
 import { startTidegate } from "../../../test/support/tidegate-process.ts";
 import type { Benchmark } from "../benchmark.ts";
+import { unpackService } from "../process/packed-service.ts";
 import { barsOf, show } from "../report/figures.ts";
 import { ratio } from "../report/section.ts";
 
@@ -18,13 +15,6 @@ const SOURCES = "tidegate serve from its sources";
 const BARE = "node -e 0, until it has ended";
 const CONFIGURATION =
   "policies: { api: { limits: [{ algorithm: token-bucket, capacity: 100, refill: 10/s }] } }";
-
-/** Returns the command of the service's package. It is unpacked below node_modules, to find its dependencies. */
-async function unpack(directory: string): Promise<string> {
-  const tarballs = await packPackages(directory, ["server"]);
-  execFileSync("tar", ["-xzf", tarballs.get("server")!, "-C", directory]);
-  return join(directory, "package", "bin", "tidegate.js");
-}
 
 async function timeStart(command?: string): Promise<number> {
   const service = await startTidegate(CONFIGURATION, 2, command);
@@ -36,9 +26,7 @@ async function timeStart(command?: string): Promise<number> {
 export const startBenchmark: Benchmark = {
   name: "start",
   async *run({ rounds }) {
-    const directory = mkdtempSync(
-      fileURLToPath(new URL("../../../node_modules/.start-", import.meta.url)),
-    );
+    const { command, remove } = await unpackService();
     const times: Record<string, number[]> = {
       [SERVE]: [],
       [UNCACHED]: [],
@@ -46,7 +34,6 @@ export const startBenchmark: Benchmark = {
       [BARE]: [],
     };
     try {
-      const command = await unpack(directory);
       await timeStart(command);
       for (let round = 0; round < rounds; round += 1) {
         times[SERVE]!.push(await timeStart(command));
@@ -59,7 +46,7 @@ export const startBenchmark: Benchmark = {
         times[BARE]!.push(performance.now() - startedMs);
       }
     } finally {
-      rmSync(directory, { recursive: true });
+      remove();
     }
     yield {
       title: "From start to ready",

@@ -1,7 +1,6 @@
 // Writes the policies in force as a configuration file, and the plans of many keys as an `overridesFile`.
 
 import type { OverrideOptions } from "tidegate";
-import { Document, isScalar, visit } from "yaml";
 import type { Steps } from "../../base/timers.ts";
 import { CSV_HEADER, fitsCsv, writeCsvRows } from "../../config/overrides-csv.ts";
 import { endOf } from "../../node/control/change-log.ts";
@@ -34,8 +33,9 @@ export function* exportYaml(
       if (one.isCovered) covered += 1;
       yield;
     }
-    const file = plans > MAX_PLANS_IN_YAML ? { overridesFile: `${name}.overrides.csv` } : undefined;
-    pieces.add(writeYaml({ [name]: { ...policy.definition, ...file } }).replace(/^(?=.)/gm, "  "));
+    const hasFile = plans > MAX_PLANS_IN_YAML;
+    pieces.add(writeBlock({ [name]: policy.definition }, "  "));
+    if (hasFile) pieces.add(`    overridesFile: ${name}.overrides.csv\n`);
     if (covered > 0)
       pieces.add(
         `    # Left out: ${covered} blocks or limits that cover a key's override only for a while.\n`,
@@ -43,7 +43,7 @@ export function* exportYaml(
     let heading = "    overrides:\n";
     for (const one of lasting(control, name, nowMs)) {
       yield;
-      if (file !== undefined && fitsCsv(one)) continue;
+      if (hasFile && fitsCsv(one)) continue;
       pieces.add(`${heading}      - ${writeFlow({ key: one.key, ...defineOverride(one) })}\n`);
       heading = "";
     }
@@ -87,20 +87,23 @@ function* lasting(
   }
 }
 
-function writeYaml(value: object): string {
-  const file = new Document(value, { aliasDuplicateObjects: false });
-  visit(file, {
-    Map(_, map) {
-      map.flow = map.items.every(({ value }) => isScalar(value));
-    },
+/** Writes a map in YAML, with a line for each item of a list. */
+function writeBlock(map: object, indent: string): string {
+  const lines = Object.entries(map).map(([name, value]) => {
+    if (value === undefined) return "";
+    const start = `${indent}${writeFlow(name)}:`;
+    if (typeof value !== "object" || Object.keys(value).length === 0)
+      return `${start} ${writeFlow(value)}\n`;
+    if (!Array.isArray(value)) return `${start}\n${writeBlock(value, `${indent}  `)}`;
+    return `${start}\n${value.map((item) => `${indent}  - ${writeFlow(item)}\n`).join("")}`;
   });
-  return file.toString({ lineWidth: 118 });
+  return lines.join("");
 }
 
 /** Words, durations and rates that need no quotes. */
 const PLAIN = /^(?!(true|false|null|yes|no|on|off)$)([a-z][\w-]*|\d+\/?\d*(ms|[smhd]))$/;
 
-/** Writes one line of YAML. A Document would take ten seconds for 100,000 overrides. */
+/** Writes one line of YAML. The package yaml takes ten seconds for 100,000 overrides, and 40 ms to load. */
 function writeFlow(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(writeFlow).join(", ")}]`;
   if (typeof value === "string" && PLAIN.test(value)) return value;
