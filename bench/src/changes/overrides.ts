@@ -70,7 +70,8 @@ export async function overridesSection({ quick }: Effort): Promise<Section> {
     { title: `${contender}: ${MEMORY} of a node`, contender, column: MEMORY, atMost: 300e6 },
   ]);
   const how =
-    `In the packed service, ${count(size)} keys get a plan with a calendar window: by an edit of a file that had as many, or in batches of ` +
+    `In the packed service, ${count(size)} keys get a plan with a calendar window: ` +
+    "by an edit of a file that had as many, or in batches of " +
     `${count(BATCH)}. With Redis and gossip there are two nodes. Meanwhile a client sends one check after another ` +
     "to the node that gets the changes. The columns have its slowest answer; `idle` is the noise of the machine.";
   return {

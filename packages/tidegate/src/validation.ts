@@ -63,6 +63,7 @@ export {
 export { asTrustAnchors } from "./options/trust-anchors.ts";
 export { type CompiledPolicy, compilePolicy, readPolicy } from "./policy/compile-policy.ts";
 export { countedKey } from "./policy/counted-key.ts";
+export { LargeMap } from "./policy/large-map.ts";
 export type { LimitSet } from "./policy/limit-set.ts";
 export { OverrideTable } from "./policy/override-table.ts";
 export { effectText, validateOverride, writtenLimits } from "./policy/overrides.ts";

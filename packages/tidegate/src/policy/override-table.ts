@@ -2,6 +2,7 @@
 
 import { canonicalKey } from "../options/address-ranges.ts";
 import { KeyPatterns } from "./key-patterns.ts";
+import { LargeMap } from "./large-map.ts";
 import { effectText, type Override, readOverride } from "./overrides.ts";
 import type { OverrideOptions } from "./policy.ts";
 
@@ -30,7 +31,7 @@ class FirstOverrides {
 
 /** The overrides of one policy, by key. Check each override with its policy before it is set. */
 export class OverrideTable {
-  readonly #entries = new Map<string, TableEntry>();
+  readonly #entries = new LargeMap<TableEntry>();
   readonly #patterns = new KeyPatterns<Override>();
   readonly #effects = new FirstOverrides();
   readonly #shapes = new FirstOverrides();

@@ -18,6 +18,7 @@ import { listen } from "../../net/tcp-server.ts";
 import { MEDIA_TYPES, type Metric } from "../../telemetry/exposition.ts";
 import type { DoorContext, OpenDoor } from "../door.ts";
 import { createProbes } from "../probes.ts";
+import { createAdminApi } from "./admin-api.ts";
 
 interface Content {
   readonly status: number;
@@ -37,8 +38,7 @@ export async function startAdminServer(
   context: DoorContext,
   port: PortSettings,
 ): Promise<OpenDoor> {
-  // The API and the dashboard are loaded by their first request, so that the service starts sooner.
-  let api: HttpHandler | undefined;
+  // The dashboard is loaded by its first request, so that the service starts sooner.
   const dashboard = page(context, async (request) => {
     return (await import("./dashboard/dashboard-files.ts")).readDashboardFile(pathOf(request));
   });
@@ -47,11 +47,7 @@ export async function startAdminServer(
     "/metrics": page(context, createMetricsPage(context)),
     "/": dashboard,
     "/dashboard/*": dashboard,
-    "/admin/*": async (request, response) => {
-      const { createAdminApi } = await import("./admin-api.ts");
-      api ??= createAdminApi(context);
-      await api(request, response);
-    },
+    "/admin/*": createAdminApi(context),
   };
   const hint = "this port has /metrics, /healthz, /readyz, /admin/v1, and the dashboard at /";
   const server = createWebServer(context, createRouter(routes, hint, context).listener);

@@ -2,7 +2,7 @@
 // union, in any order. So every copy, in Redis, in a file or on a peer, can restore every other.
 
 import { hash } from "node:crypto";
-import { canonicalKey } from "tidegate/validation";
+import { canonicalKey, LargeMap } from "tidegate/validation";
 import { toIso, toMs } from "../../base/dates.ts";
 import type { Steps } from "../../base/timers.ts";
 import { DIGEST_RANGE, type LogEntry, type LogPage, PAGE_BYTES } from "../cluster/cluster.ts";
@@ -35,9 +35,9 @@ export class ChangeLog {
   /** In the order of their arrival. */
   changes: Change[] = [];
   #lastAt = "";
-  readonly #byId = new Map<string, Change>();
+  readonly #byId = new LargeMap<Change>();
   /** By policy, and by the name of the target. */
-  readonly #latest = new Map<string, Map<string, Change>>();
+  readonly #latest = new Map<string, LargeMap<Change>>();
   /** By id: when a change was replaced by an author who had seen it. */
   readonly #replaced = new Map<string, string>();
 
@@ -82,7 +82,7 @@ export class ChangeLog {
 
   /** Whether the log neither has a change, nor has dropped it. */
   lacks({ id, at }: Change): boolean {
-    return at > this.compactedAt && !this.#byId.has(id);
+    return at > this.compactedAt && this.#byId.get(id) === undefined;
   }
 
   /** Adds a change that the log lacks. */
@@ -98,7 +98,7 @@ export class ChangeLog {
   }
 
   #index(change: Change): void {
-    const latest = this.#latest.get(change.policy) ?? new Map<string, Change>();
+    const latest = this.#latest.get(change.policy) ?? new LargeMap<Change>();
     const name = nameOfTarget(change);
     const last = latest.get(name);
     if (last === undefined || inOrder(change, last) > 0) latest.set(name, change);

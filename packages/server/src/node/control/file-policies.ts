@@ -2,7 +2,7 @@
 
 import { createHash, hash } from "node:crypto";
 import type { OverrideOptions, PolicyOptions } from "tidegate";
-import { canonicalKey } from "tidegate/validation";
+import { canonicalKey, LargeMap } from "tidegate/validation";
 import type { Steps } from "../../base/timers.ts";
 import type { PolicyDefinition } from "../resources.ts";
 import type { Change } from "./change-log.ts";
@@ -11,14 +11,14 @@ import { defineOverride, definePolicy } from "./definitions.ts";
 export interface FilePolicy {
   readonly definition: PolicyDefinition;
   /** By canonical key. */
-  readonly overrides: ReadonlyMap<string, OverrideOptions>;
+  readonly overrides: LargeMap<OverrideOptions>;
   /** Equal for policies with the same meaning. */
   readonly digest: string;
 }
 
 export function* indexPolicy(options: PolicyOptions): Steps<FilePolicy> {
   const definition = definePolicy(options);
-  const overrides = new Map<string, OverrideOptions>();
+  const overrides = new LargeMap<OverrideOptions>();
   const digest = createHash("sha256").update(JSON.stringify(definition));
   for (const one of options.overrides ?? []) {
     overrides.set(canonicalKey(one.key), one);

@@ -1,0 +1,19 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { LargeMap } from "../../src/policy/large-map.ts";
+
+test("a large map has each key once, across its parts", () => {
+  const [large, usual] = [new LargeMap<{ step: number }>(), new Map<string, { step: number }>()];
+  for (let step = 0; step < 120_000; step += 1) {
+    const key = `${(step * 7_919) % 50_000}`;
+    for (const map of [large, usual]) {
+      if (step > 60_000 && step % 3 === 0) map.delete(key);
+      else map.set(key, { step });
+    }
+  }
+  const stepsOf = (values: Iterable<{ step: number }>) =>
+    Array.from(values, ({ step }) => step).sort();
+  assert.equal(large.size, usual.size);
+  assert.deepEqual(stepsOf(large.values()), stepsOf(usual.values()));
+  for (const [key, { step }] of usual) assert.equal(large.get(key)?.step, step);
+});
