@@ -18,7 +18,6 @@ import { listen } from "../../net/tcp-server.ts";
 import { MEDIA_TYPES, type Metric } from "../../telemetry/exposition.ts";
 import type { DoorContext, OpenDoor } from "../door.ts";
 import { createProbes } from "../probes.ts";
-import { createAdminApi } from "./admin-api.ts";
 
 interface Content {
   readonly status: number;
@@ -32,13 +31,22 @@ const compress = promisify(gzip);
 const COMPRESSED = new WeakMap<Content, Promise<Buffer>>();
 /** Smaller bodies fit into one packet anyway. */
 const MIN_COMPRESSED = 1_024;
+const LOAD_API_MS = 1_000;
 
 /** @throws ListenError if the port is not available. */
 export async function startAdminServer(
   context: DoorContext,
   port: PortSettings,
 ): Promise<OpenDoor> {
-  // The dashboard is loaded by its first request, so that the service starts sooner.
+  // The API and the dashboard are loaded later, so that the service starts sooner. The API does not wait for its first
+  // request, because the two together would delay checks.
+  let api: Promise<HttpHandler> | undefined;
+  const loadApi = () => {
+    stopLoading();
+    api ??= import("./admin-api.ts").then(({ createAdminApi }) => createAdminApi(context));
+    return api;
+  };
+  const stopLoading = context.timers.every(LOAD_API_MS, () => loadApi().catch(context.unexpected));
   const dashboard = page(context, async (request) => {
     return (await import("./dashboard/dashboard-files.ts")).readDashboardFile(pathOf(request));
   });
@@ -47,13 +55,14 @@ export async function startAdminServer(
     "/metrics": page(context, createMetricsPage(context)),
     "/": dashboard,
     "/dashboard/*": dashboard,
-    "/admin/*": createAdminApi(context),
+    "/admin/*": async (request, response) => (await loadApi())(request, response),
   };
   const hint = "this port has /metrics, /healthz, /readyz, /admin/v1, and the dashboard at /";
   const server = createWebServer(context, createRouter(routes, hint, context).listener);
   return {
     address: await listen(server, port),
     drain(graceMs) {
+      stopLoading();
       // Probes and scrapes are answered until the end.
       if (graceMs > 0) return undefined;
       return new Promise((resolve) => {
