@@ -97,8 +97,9 @@ export class MemoryCommands {
     const { allowed, retryAfterMs } = outcome.decision;
     if (record !== undefined) {
       const ttlUs = allowed ? record.ttlUs : Math.min(record.ttlUs, denialTtlUs(retryAfterMs));
+      // Not for the id of a client, who could choose numbers that collide in the map.
       const isShort =
-        record.fresh === true && this.#records.find(shortName(record.id), now) === undefined;
+        command.freshPermit === true && this.#records.find(shortName(record.id), now) === undefined;
       const recorded = new Recorded(
         record.id,
         { asked: asked!, parts, ttlUs, isShort },
