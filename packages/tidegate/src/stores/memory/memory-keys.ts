@@ -115,7 +115,8 @@ export class MemoryKeys {
   ): readonly Refunds[] | undefined {
     if (!hasBucket(part.policy)) return undefined;
     const { noRefundsUs } = this.histories;
-    if (place && !isShared(place) && !this.histories.find(part.policy, part.key, now)) {
+    // A history that has ended must be replaced, or a step back of the clock would revive it.
+    if (place && !isShared(place) && !this.histories.find(part.policy, part.key, 0)) {
       const { table, slot } = place;
       table.setReceiptsUntil(slot, Math.max(table.receiptsUntil(slot), now + us));
       return noRefundsUs === 0 ? undefined : refundsOf(part.policy, noRefundsUs);
@@ -125,13 +126,15 @@ export class MemoryKeys {
     return history.refunds;
   }
 
-  /** Finds a key's history, or creates one that lasts as long as the key's receipts. */
+  /** Finds a key's history, or creates one that takes over the time of the key's receipts. Remember it afterwards. */
   historyOf(part: Part, now: number): KeyHistory {
     const { policy, key } = part;
-    return (
+    const history =
       this.histories.find(policy, key, now) ??
-      this.histories.create(policy, key, this.#receiptsUntil(part))
-    );
+      this.histories.create(policy, key, this.#receiptsUntil(part));
+    const place = this.#keys.findAnywhere(policy, key);
+    place?.table.setReceiptsUntil(place.slot, 0);
+    return history;
   }
 
   #receiptsUntil({ policy, key }: Part): number {

@@ -10,6 +10,7 @@ import {
   type Store,
   tokenBucket,
 } from "tidegate";
+import { createPolicy } from "tidegate/validation";
 
 const BUCKET = tokenBucket({ name: "bucket", capacity: 100, refill: "1/s" });
 const DAILY = fixedWindow({ name: "daily", limit: 1_000, window: "1d" });
@@ -73,4 +74,17 @@ it("random ids with the same beginning keep their own records", async () => {
   const [first, second] = [await limiter.reserve(request), await limiter.reserve(request)];
   assert.equal((await limiter.settle(second, 10)).remaining, 60);
   assert.equal((await limiter.settle(first, 20)).remaining, 70);
+});
+
+it("a step back of the clock does not revive refunds that a later take has dropped", () => {
+  const time = { us: 1_700_000_000_000_000 };
+  const store = memoryStore({ clock: { now: () => time.us }, sweepSlots: 0 });
+  const part = { policy: createPolicy("api", { limits: [BUCKET] }), key: "k", cost: 1 };
+  const take = () => store.run({ kind: "take", parts: [part], receiptUs: 10_000_000 }).receipts[0]!;
+  take();
+  store.run({ kind: "give", part, takenAt: Number.POSITIVE_INFINITY });
+  time.us += 10_000_000;
+  const [first] = take().marks;
+  time.us -= 1;
+  assert.deepEqual(take().marks, [first! + 1_000_000]);
 });
