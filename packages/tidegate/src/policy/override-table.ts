@@ -11,7 +11,7 @@ interface TableEntry extends Override {
   readonly next: TableEntry | undefined;
 }
 
-/** For each text, the first override that had it, for as long as any has it. */
+/** Keeps the first override for each text, until its last holder is released. */
 class FirstOverrides {
   readonly byText = new Map<string, { readonly first: OverrideOptions; holders: number }>();
 
@@ -77,8 +77,9 @@ export class OverrideTable {
     if (before !== undefined) this.#patterns.delete(before.key);
     for (let old = before; old !== undefined; old = old.next) {
       this.#effects.release(effectText(old.options));
-      this.#shapes.release(shapeOf(old.options));
-      this.#noteShape(shapeOf(old.options));
+      const shape = shapeOf(old.options);
+      this.#shapes.release(shape);
+      this.#noteShape(shape);
     }
     if (entry === undefined) this.#entries.delete(name);
     else {

@@ -14,7 +14,7 @@ export class ChangeFile {
   readonly #path: string;
   /** The file's first line; undefined if the file must be replaced. */
   #head: string | undefined;
-  /** The list of changes of which the file has the first `#count`. */
+  /** The log's list at the last save. The file has its first `#count` changes. */
   #changes: readonly Change[] = [];
   #count = 0;
   #exists = false;

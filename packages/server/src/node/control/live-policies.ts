@@ -145,7 +145,7 @@ export class LivePolicies {
     );
     const nowMs = this.#nowMs();
     for (const change of this.byName.has(name) ? this.#options.log.latestIn(name) : []) {
-      // One that is not in force must not prevent the change.
+      // A refused override must not prevent the new definition.
       const isRefused = problems?.get(canonicalKey(change.key ?? ""))?.includes(REFUSED);
       if (isAboutOverride(change) && endOf(change) > nowMs && !isRefused)
         policy.check(optionsOf(change));
