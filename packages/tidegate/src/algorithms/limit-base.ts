@@ -5,6 +5,11 @@ export interface LimitBase {
   readonly name: string | undefined;
   /** The unit of a cost that it counts. Absent if it has none. */
   readonly unit?: string;
+  /**
+   * A word in lower case, if the limit is counted apart from the other limits of its unit, in a part of its own. Limits
+   * with the same word and unit share that part.
+   */
+  readonly apart?: string;
   /** Maximum number of units: capacity, count or permits. */
   readonly limit: number;
   /**
@@ -21,6 +26,12 @@ export interface LimitBase {
   readonly rule: string;
   /** Length of the state, in numbers. All zeros are the state of an unused key. */
   readonly width: number;
+}
+
+/** Returns the end of the name under which a limit is counted: "", "/tokens", "/~share" or "/tokens~share". */
+export function suffixOf({ unit = "", apart }: LimitBase): string {
+  if (apart !== undefined) return `/${unit}~${apart}`;
+  return unit && `/${unit}`;
 }
 
 /** Returns the format of a policy's states: the rules of its limits, with their names if the application set them. */

@@ -124,7 +124,7 @@ export class PartList {
   addOtherUnits(resolved: Resolved, cost: number): void {
     const { entry, key, parts } = resolved;
     for (const policy of entry.units.values()) {
-      if (parts.some((part) => part.policy.unit === policy.unit)) continue;
+      if (parts.some((part) => part.policy.suffix === policy.suffix)) continue;
       // A policy and its candidate know each other's units.
       if (withoutUnit(policy.name) !== entry.limits.count) continue;
       const part = Object.assign(this.#partOf(policy, key, entry.store), { cost });
@@ -260,7 +260,8 @@ export function refuseMisspelt({ entry, target }: Resolved, cost: Cost, field: s
   const { policies } = target.limits;
   if (policies.every(({ unit }) => unit === undefined || Object.hasOwn(cost, unit))) return;
   const units = policies.flatMap(({ unit }) => unit ?? []);
-  const unknown = Object.keys(cost).find((unit) => !units.includes(unit) && !entry.units.has(unit));
+  const known = [...policies, ...entry.units.values()].map(({ unit }) => unit);
+  const unknown = Object.keys(cost).find((unit) => !known.includes(unit));
   if (unknown === undefined) return;
   throw requestError(field, `given in ${joinWords(units)}`, unknown, didYouMean(unknown, units));
 }

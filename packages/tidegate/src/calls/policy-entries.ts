@@ -36,8 +36,8 @@ export interface LimiterPolicy extends Target {
   readonly direct: Policy | undefined;
   readonly overrides: Overrides | undefined;
   readonly store: Store;
-  /** For each unit of the policy, its plans, its overrides and its candidate, now or earlier: limits that count it. */
-  readonly units: ReadonlyMap<string | undefined, Policy>;
+  /** For each suffix of the policy, its plans, its overrides and its candidate, now or earlier: limits that have it. */
+  readonly units: ReadonlyMap<string, Policy>;
   readonly plans: Plans;
   /** @throws TidegateError INVALID_REQUEST */
   readonly choose: (choice: LimitChoice) => LimitSet;
@@ -178,12 +178,13 @@ export class PolicyEntries {
    * ignores overrides.
    */
   limitsIn(store: Store, count: string, key?: string): Policy | undefined {
-    const [name, unit] = count.split("/") as [string, string?];
+    const name = withoutUnit(count);
+    const suffix = count.slice(name.length);
     const entry = this.#entries.get(name) ?? this.#candidates.get(name);
     if (entry?.store !== store) return undefined;
-    if (key === undefined) return entry.units.get(unit);
+    if (key === undefined) return entry.units.get(suffix);
     const { fixed, limits } = this.target(entry, { key });
-    return fixed === undefined ? limits.policies.find((one) => one.unit === unit) : undefined;
+    return fixed === undefined ? limits.policies.find((one) => one.suffix === suffix) : undefined;
   }
 
   /**
@@ -252,6 +253,7 @@ function createEntry(
   for (const policy of limits.policies) store.use?.(policy);
   const isDirect =
     overrides === undefined &&
+    limits.policies.length === 1 &&
     limits.policies.every(
       (one) => one.unit === undefined && !one.hasPermits && (one.blockUs === 0 || units.size === 1),
     );
@@ -273,14 +275,14 @@ function createEntry(
 }
 
 /**
- * Returns the first policy for each unit. Keys may still have counts of the `earlier` ones. The `others` only tell a
+ * Returns the first policy for each suffix. Keys may still have counts of the `earlier` ones. The `others` only tell a
  * known unit from a misspelt one.
  */
 function unitsIn(own: LimitSet[], earlier: Iterable<Policy>, others: LimitSet[]) {
-  const units = new Map<string | undefined, Policy>();
+  const units = new Map<string, Policy>();
   const of = (sets: LimitSet[]) => sets.flatMap(({ policies }) => policies);
   for (const policy of [...of(own), ...earlier, ...of(others)])
-    if (!units.has(policy.unit)) units.set(policy.unit, policy);
+    if (!units.has(policy.suffix)) units.set(policy.suffix, policy);
   return units;
 }
 
@@ -314,7 +316,7 @@ function describe(set: LimitSet): PolicyDescription {
   const limits = set.limits.map(({ unit }, index): LimitDescription => {
     const name = set.names[index]!;
     // A region has only its part of the limit.
-    const policy = set.policies.find((one) => one.unit === unit)!;
+    const policy = set.policies.find((one) => one.limitNames.includes(name))!;
     const { algorithm, limit, windowUs, soft } = policy.limits[policy.limitNames.indexOf(name)]!;
     const description = { name, algorithm, limit, windowMs: Math.ceil(windowUs / 1_000), soft };
     return Object.freeze(unit === undefined ? description : { ...description, unit });

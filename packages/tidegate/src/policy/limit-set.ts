@@ -1,7 +1,8 @@
 // The limits that apply to a request: those of its policy, a plan or an override. Stores count one number for each key,
-// so the limits of each unit become a Policy of their own.
+// so the limits of each unit become a Policy of their own, and so do limits that are counted apart.
 
 import type { CompiledLimit } from "../algorithms/dispatch.ts";
+import { suffixOf } from "../algorithms/limit-base.ts";
 import { isNever, type NamedLimits, type Policy, type PolicyBase, policyOf } from "./policy.ts";
 import type { Cost } from "./request.ts";
 
@@ -17,7 +18,7 @@ export interface LimitOrigin {
 
 /** Checked limits with their origin. */
 export interface LimitSet extends LimitOrigin, NamedLimits {
-  /** One for each unit. */
+  /** One for each suffix. */
   readonly policies: readonly Policy[];
 }
 
@@ -26,14 +27,11 @@ export function createLimitSet(
   { base, count, plan, choice }: LimitOrigin,
   { limits, names }: NamedLimits,
 ): LimitSet {
-  const policies = [...new Set(limits.map(({ unit }) => unit))].map((unit) => {
-    const isOwn = (_: unknown, index: number) => limits[index]!.unit === unit;
+  const suffixes = limits.map(suffixOf);
+  const policies = [...new Set(suffixes)].map((suffix) => {
+    const isOwn = (_: unknown, index: number) => suffixes[index] === suffix;
     const own = { limits: limits.filter(isOwn), names: names.filter(isOwn) };
-    return policyOf(base, own, {
-      name: unit === undefined ? count : `${count}/${unit}`,
-      unit,
-      choice,
-    });
+    return policyOf(base, own, { name: count + suffix, suffix, unit: own.limits[0]!.unit, choice });
   });
   return { base, count, plan, choice, limits, names, policies };
 }
@@ -78,17 +76,18 @@ export function placesOf(
   return places;
 }
 
-/** Returns the index of the limit with the same unit and the nearest window, or -1. Permits match only permits. */
+/** Returns the index of the limit with the same suffix and the nearest window, or -1. Permits match only permits. */
 function nearest(
   limits: readonly CompiledLimit[],
-  { unit, algorithm, windowUs }: CompiledLimit,
+  limit: CompiledLimit,
   taken: readonly number[],
 ): number {
   const distances = limits.map((old, index) => {
     const isAlike =
-      old.unit === unit && (old.algorithm === "concurrency") === (algorithm === "concurrency");
+      suffixOf(old) === suffixOf(limit) &&
+      (old.algorithm === "concurrency") === (limit.algorithm === "concurrency");
     return isAlike && !taken.includes(index)
-      ? Math.abs(Math.log(old.windowUs / windowUs))
+      ? Math.abs(Math.log(old.windowUs / limit.windowUs))
       : Number.POSITIVE_INFINITY;
   });
   const least = Math.min(...distances);

@@ -128,10 +128,12 @@ export interface OverrideOptions {
   readonly until?: string | number;
 }
 
-/** The limits of a policy that have one unit, checked. `limitNames[i]` names `limits[i]`. */
+/** The limits of a policy that are counted together, checked. `limitNames[i]` names `limits[i]`. */
 export interface Policy {
-  /** The name of its counts: that of the policy, and for limits with a unit also a slash and the unit. */
+  /** The name of its counts: that of the policy, and the suffix. */
   readonly name: string;
+  /** See suffixOf(). It is the same for all its limits. */
+  readonly suffix: string;
   /** The unit of all its limits. */
   readonly unit: string | undefined;
   /** Not frozen: V8 reads frozen arrays slowly. */
@@ -256,9 +258,9 @@ export function readLimits(name: string, field: FieldName, written: readonly Lim
 export function policyOf(
   { name, settings, region }: PolicyBase,
   whole: NamedLimits,
-  count: Pick<Policy, "name"> & Partial<Pick<Policy, "unit" | "choice">>,
+  count: Pick<Policy, "name"> & Partial<Pick<Policy, "suffix" | "unit" | "choice">>,
 ): Policy {
-  const { unit, choice = "" } = count;
+  const { suffix = "", unit, choice = "" } = count;
   const part = validateRegions(["policies", name, "regions"], settings.regions, region);
   const limits: CompiledLimit[] = whole.limits.map((limit) => {
     return part === undefined ? limit : partOfLimit(limit, part.weight, part.whole);
@@ -274,6 +276,7 @@ export function policyOf(
   const plain = blockUs === 0 && limits.every(isPlain);
   return Object.freeze({
     name: count.name,
+    suffix,
     unit,
     limits,
     limitNames,
