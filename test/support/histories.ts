@@ -3,7 +3,6 @@
 
 import fc from "fast-check";
 import {
-  type AlgorithmName,
   type CalendarWindowOptions,
   calendarWindow,
   concurrency,
@@ -21,6 +20,7 @@ import {
   type Policy,
   type PolicyOptions,
 } from "../../packages/tidegate/src/policy/policy.ts";
+import type { Algorithm } from "../../packages/tidegate/test/support/any-limit.ts";
 import { withChoice } from "../../packages/tidegate/test/support/with-choice.ts";
 
 /** One step of a history. */
@@ -161,7 +161,7 @@ function limitArbitraries(name: fc.Arbitrary<{ readonly name?: string }>, isLate
     concurrency: named(fc.record({ limit: capacityArbitrary, ttl: windowArbitrary })).map((rule) =>
       concurrency(rule),
     ),
-  } as const satisfies Record<AlgorithmName, fc.Arbitrary<Limit>>;
+  } as const satisfies Record<Algorithm, fc.Arbitrary<Limit>>;
 }
 
 const UNNAMED = limitArbitraries(fc.constant({}), false);
@@ -174,7 +174,7 @@ const NAMED = limitArbitraries(
   true,
 );
 
-export const ALGORITHMS = Object.keys(UNNAMED) as AlgorithmName[];
+export const ALGORITHMS = Object.keys(UNNAMED) as Algorithm[];
 
 const NOT_HELD = ALGORITHMS.filter((algorithm) => algorithm !== "concurrency");
 
@@ -215,7 +215,7 @@ function haveDifferentNames(limits: readonly Limit[]): boolean {
   return new Set(names).size === names.length;
 }
 
-const gapArbitrary = fc.oneof(
+export const gapArbitrary = fc.oneof(
   { arbitrary: fc.constant(0), weight: 3 },
   { arbitrary: fc.integer({ min: 1, max: 2_000 }), weight: 2 },
   { arbitrary: fc.integer({ min: 1_000, max: 2_000_000 }), weight: 4 },
@@ -237,7 +237,7 @@ const latestCostArbitrary = fc.oneof(
   { arbitrary: fc.constantFrom(1_999_999_999_999, MAX_UNITS), weight: 1 },
 );
 
-const CHECKED_ACTS: readonly Act[] = [
+export const CHECKED_ACTS: readonly Act[] = [
   ...(["check", "check", "check", "check", "peek", "reset", "refund", "named"] as const),
   ...(["every", "undo", "reserve", "settle", "settle"] as const),
 ];
@@ -271,10 +271,7 @@ function stepsArbitrary(acts: readonly Act[], cost: fc.Arbitrary<number>): fc.Ar
  * Histories of policies with this algorithm, alone or mixed with others.
  * @param restarts whether limiters also restart, repeat earlier groups, and borrow, and policies have blocks and names.
  */
-export function historyArbitrary(
-  algorithm: AlgorithmName,
-  restarts: boolean,
-): fc.Arbitrary<History> {
+export function historyArbitrary(algorithm: Algorithm, restarts: boolean): fc.Arbitrary<History> {
   const arbitraries = restarts ? NAMED : UNNAMED;
   const blocks = restarts ? SOME_BLOCKS : NO_BLOCKS;
   const checkedLimit = checkedLimits(arbitraries);
@@ -367,7 +364,7 @@ export const CHANGING_LIMITS: fc.Arbitrary<History> = fc.boolean().chain((held) 
 
 const writtenOptions = new WeakMap<Policy, PolicyOptions>();
 
-function policyOf(name: string, options: PolicyOptions, choice = ""): Policy {
+export function policyOf(name: string, options: PolicyOptions, choice = ""): Policy {
   const policy = withChoice(createPolicy(name, options), choice);
   writtenOptions.set(policy, options);
   return policy;

@@ -3,6 +3,7 @@
 
 import { type CheckRequest, createLimiter, type Decision, type Limiter } from "tidegate";
 import { createPolicy, type Policy } from "../../packages/tidegate/src/policy/policy.ts";
+import { withoutUnit } from "../../packages/tidegate/src/ports/parts.ts";
 import {
   type Command,
   KEEP,
@@ -130,7 +131,7 @@ export class Side {
       // Few costs and one id, which a reservation also uses. So a slot sometimes sees the same request again while
       // another does not.
       const requests = parts.map(({ policy, key, cost }) => {
-        return { policy: policy.name, key, cost: cost % 3 };
+        return { policy: withoutUnit(policy.name), key, cost: cost % 3 };
       });
       this.#whole = { policy: step.policy, requests, inSlots: step.id > 1 };
     }
@@ -155,11 +156,11 @@ interface Node {
 
 function openNode(history: History, clock: ManualClock, store: Store): Node {
   const again = (policy: Policy) =>
-    withChoice(createPolicy(policy.name, optionsOf(policy)), policy.choice);
+    withChoice(createPolicy(withoutUnit(policy.name), optionsOf(policy)), policy.choice);
   const slots = splitByKey(store);
   const open = (own: Policy, over: Store) => {
     const policies = Object.fromEntries(
-      [own, history.other].map((policy) => [policy.name, optionsOf(policy)]),
+      [own, history.other].map((policy) => [withoutUnit(policy.name), optionsOf(policy)]),
     );
     return createLimiter({ store: bareStore(over), clock, policies });
   };

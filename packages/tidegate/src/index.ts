@@ -8,6 +8,7 @@ export {
   calendarWindow,
 } from "./algorithms/calendar-window/definition.ts";
 export { type ConcurrencyOptions, concurrency } from "./algorithms/concurrency/definition.ts";
+export { type FairShareOptions, fairShare } from "./algorithms/fair-share/definition.ts";
 export { fixedWindow } from "./algorithms/fixed-window/definition.ts";
 export type { Receipt } from "./algorithms/key-state.ts";
 export { type LeakyBucketOptions, leakyBucket } from "./algorithms/leaky-bucket/definition.ts";

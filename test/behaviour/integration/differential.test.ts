@@ -5,7 +5,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
-import type { AlgorithmName } from "tidegate";
+import type { Algorithm } from "../../../packages/tidegate/test/support/any-limit.ts";
+import { FAIR_SHARES } from "../../support/fair-share-histories.ts";
 import {
   ALGORITHMS,
   BUSY_LEASES,
@@ -20,7 +21,7 @@ import { onlyLong, sized } from "../../support/size.ts";
 const HISTORIES = sized(2_000, 40);
 const SEEDS = JSON.parse(
   readFileSync(new URL("../../fixtures/differential-seeds.json", import.meta.url), "utf8"),
-) as { algorithm: AlgorithmName; seed: number; restarts: boolean; numRuns?: number }[];
+) as { algorithm: Algorithm; seed: number; restarts: boolean; numRuns?: number }[];
 
 /** Each test has its own Redis. A test that exceeds its time then ends with it, and cannot spoil the next ones. */
 async function startOwnRedis(context: TestContext): Promise<RedisServer> {
@@ -56,6 +57,12 @@ test("memory and Redis keep the same counts, blocks and choices while limits cha
 }, async (context) => {
   await holdEqual(await startOwnRedis(context), withLists(CHANGING_LIMITS), {
     numRuns: sized(500, 20),
+  });
+});
+
+test("memory and Redis divide a fair share alike", { skip: withoutRedis }, async (context) => {
+  await holdEqual(await startOwnRedis(context), withLists(FAIR_SHARES), {
+    numRuns: sized(400, 15),
   });
 });
 

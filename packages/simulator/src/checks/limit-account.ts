@@ -67,6 +67,7 @@ function usedOf(
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
+    case "fair-share":
       return bucketUse(limit.periodUs / limit.units, startUs, holdUs);
     case "fixed-window":
       return windowUse((atUs) => Math.floor(atUs / limit.windowUs));

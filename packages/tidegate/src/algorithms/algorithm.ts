@@ -63,7 +63,7 @@ export interface AlgorithmWords<Of extends Algorithm = Algorithm> {
   >;
   /**
    * Describes a limit, such as "100 at once, refilled at 10/s".
-   * @param texts the options, formatted for people by their kind.
+   * @param texts the options, formatted for people by their kind; "" if one has no value.
    */
   describe(
     texts: Readonly<Record<keyof Of["options"], string>>,

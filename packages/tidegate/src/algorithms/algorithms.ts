@@ -12,6 +12,7 @@ import {
   CONCURRENCY_WORDS,
   type ConcurrencyOptions,
 } from "./concurrency/definition.ts";
+import { FAIR_SHARE, FAIR_SHARE_WORDS, type FairShareOptions } from "./fair-share/definition.ts";
 import { FIXED_WINDOW, FIXED_WINDOW_WORDS } from "./fixed-window/definition.ts";
 import {
   LEAKY_BUCKET,
@@ -38,6 +39,7 @@ export type Limit =
   | ({ readonly algorithm: "sliding-log" } & WindowOptions)
   | ({ readonly algorithm: "leaky-bucket" } & LeakyBucketOptions)
   | ({ readonly algorithm: "calendar-window" } & CalendarWindowOptions)
+  | ({ readonly algorithm: "fair-share" } & FairShareOptions)
   | ({ readonly algorithm: "concurrency" } & ConcurrencyOptions)
   | ({ readonly algorithm: "burst" } & BurstOptions);
 
@@ -51,6 +53,7 @@ export const DEFINITIONS = {
   "sliding-log": SLIDING_LOG,
   "leaky-bucket": LEAKY_BUCKET,
   "calendar-window": CALENDAR_WINDOW,
+  "fair-share": FAIR_SHARE,
   concurrency: CONCURRENCY,
   burst: BURST,
 } satisfies Record<Limit["algorithm"], unknown>;
@@ -62,6 +65,7 @@ export const WORDS = {
   "sliding-log": SLIDING_LOG_WORDS,
   "leaky-bucket": LEAKY_BUCKET_WORDS,
   "calendar-window": CALENDAR_WINDOW_WORDS,
+  "fair-share": FAIR_SHARE_WORDS,
   concurrency: CONCURRENCY_WORDS,
   burst: BURST_WORDS,
 } satisfies Record<Limit["algorithm"], unknown>;

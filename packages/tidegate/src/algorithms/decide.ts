@@ -9,13 +9,14 @@ import {
   take,
   waitFor,
 } from "./dispatch.ts";
+import { keptForFairShare } from "./fair-share/arithmetic.ts";
 import { decideFixedWindow } from "./fixed-window/arithmetic.ts";
 import { type State, stateOfLimit } from "./state.ts";
 import { advanceTokenBucket, takeTokenBucket, waitTokenBucket } from "./token-bucket/arithmetic.ts";
 
-/** Whether `decide` supports a limit: it must be hard and have plain numbers as its state. */
+/** Whether `decide` supports a limit: it must be hard, and its state must be plain numbers of one key. */
 export function isPlain(limit: CompiledLimit): boolean {
-  return !limit.soft && !hasEntries(limit);
+  return !limit.soft && !hasEntries(limit) && limit.algorithm !== "fair-share";
 }
 
 /**
@@ -90,6 +91,8 @@ export function longestWait(limits: readonly CompiledLimit[], key: State, cost: 
 
 /** Returns the microseconds until all limits are unused. */
 export function longestReset(limits: readonly CompiledLimit[], key: State): number {
+  // The common bucket does not belong to the key.
+  if (limits[0]!.algorithm === "fair-share") return keptForFairShare(key);
   let longest = 0;
   for (let index = 0; index < limits.length; index += 1) {
     longest = Math.max(longest, resetAfterUs(limits[index]!, stateOfLimit(limits, key, index)));

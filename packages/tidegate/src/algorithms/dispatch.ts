@@ -10,6 +10,17 @@ import {
   waitConcurrency,
 } from "./concurrency/arithmetic.ts";
 import { EntryLog } from "./entry-log.ts";
+import {
+  advanceFairShare,
+  chargeFairShare,
+  type FairShareLimit,
+  followDateFairShare,
+  giveFairShare,
+  remainingFairShare,
+  resetAfterFairShare,
+  takeFairShare,
+  waitFairShare,
+} from "./fair-share/arithmetic.ts";
 import { advanceFixedWindow, type FixedWindowLimit } from "./fixed-window/arithmetic.ts";
 import type { LeakyBucketLimit } from "./leaky-bucket/arithmetic.ts";
 import { Permits } from "./permits.ts";
@@ -54,6 +65,7 @@ export type CompiledLimit =
   | SlidingLogLimit
   | LeakyBucketLimit
   | CalendarWindowLimit
+  | FairShareLimit
   | ConcurrencyLimit;
 
 /** Whether the state has entries beside its numbers: a log, or permits. */
@@ -83,6 +95,9 @@ export function advance(limit: CompiledLimit, state: State): void {
     case "calendar-window":
       advanceCalendarWindow(limit, state);
       break;
+    case "fair-share":
+      advanceFairShare(limit, state);
+      break;
     case "sliding-log":
       advanceSlidingLog(limit, state);
       break;
@@ -103,6 +118,8 @@ export function waitFor(limit: CompiledLimit, state: State, cost: number): numbe
       return waitCount(limit, state, cost, windowEnd(limit, state));
     case "sliding-window":
       return waitSlidingWindow(limit, state, cost);
+    case "fair-share":
+      return waitFairShare(limit, state, cost);
     case "sliding-log":
       return waitSlidingLog(limit, state, cost);
     case "concurrency":
@@ -124,6 +141,9 @@ export function take(limit: CompiledLimit, state: State, cost: number, permit = 
     case "sliding-window":
     case "calendar-window":
       takeCount(state, cost);
+      break;
+    case "fair-share":
+      takeFairShare(limit, state, cost);
       break;
     case "sliding-log":
       takeSlidingLog(state, cost);
@@ -147,6 +167,9 @@ export function charge(limit: CompiledLimit, state: State, units: number): void 
     case "calendar-window":
     case "sliding-window":
       takeCount(state, Math.max(Math.min(units, 2 * limit.limit - consumed(limit, state)), 0));
+      break;
+    case "fair-share":
+      chargeFairShare(limit, state, units);
       break;
     case "sliding-log":
       chargeSlidingLog(limit, state, units);
@@ -179,6 +202,9 @@ export function give(limit: CompiledLimit, state: State, units: number, mark: nu
     case "sliding-window":
       giveSlidingWindow(limit, state, units, mark);
       break;
+    case "fair-share":
+      giveFairShare(limit, state, units, mark);
+      break;
     case "sliding-log":
       giveSlidingLog(state, units, mark);
       break;
@@ -195,6 +221,8 @@ export function consumed(limit: CompiledLimit, state: State): number {
     case "token-bucket":
     case "leaky-bucket":
       return consumedTokenBucket(limit, state);
+    case "fair-share":
+      return limit.limit - remainingFairShare(limit, state);
     case "sliding-window":
       return consumedSlidingWindow(limit, state);
     case "fixed-window":
@@ -222,6 +250,8 @@ export function resetAfterUs(limit: CompiledLimit, state: State): number {
       return countOf(state) > 0 ? windowEnd(limit, state) - state.now : 0;
     case "sliding-window":
       return resetAfterSlidingWindow(limit, state);
+    case "fair-share":
+      return resetAfterFairShare(limit, state);
     case "sliding-log":
       return resetAfterSlidingLog(limit, state);
     case "concurrency":
@@ -260,6 +290,9 @@ export function followDate(limit: CompiledLimit, state: State, us: number): void
       break;
     case "concurrency":
       followDateConcurrency(state, us);
+      break;
+    case "fair-share":
+      followDateFairShare(state, us);
       break;
     case "sliding-log":
       followDateSlidingLog(state, us);

@@ -37,7 +37,10 @@ export function readPolicy(name: string, options: PolicyOptions, region: string)
     throw optionError(path("limits"), "set beside plans", undefined, remedy);
   }
   const origin = { base, count: name, plan: undefined, choice: "" };
-  const limits = createLimitSet(origin, readLimits(name, path("limits"), options.limits));
+  const limits = createLimitSet(
+    origin,
+    readLimits(name, path("limits"), options.limits, options.limits),
+  );
   const plans = createPlans(limits, options.plans);
   const overrides =
     options.overrides === undefined ? undefined : createOverrides(limits, plans, options.overrides);
@@ -49,7 +52,10 @@ export function readPolicy(name: string, options: PolicyOptions, region: string)
   const candidate =
     options.candidate === undefined
       ? undefined
-      : createLimitSet(tried, readLimits(name, path("candidate"), options.candidate));
+      : createLimitSet(
+          tried,
+          readLimits(name, path("candidate"), options.candidate, options.candidate),
+        );
   return { limits, plans, overrides, candidate };
 }
 
@@ -130,7 +136,10 @@ function requireLeasable(
   coordination: CoordinationName,
   field: FieldName,
 ): void {
-  const limits = policies.find(({ leasable }) => !leasable)?.limits;
+  // With "hybrid", the store decides a fair share.
+  const limits = policies.find(
+    ({ leasable, fairShare }) => !leasable && !(fairShare && coordination === "hybrid"),
+  )?.limits;
   if (limits === undefined) return;
   const other = limits.find((limit) => limit.soft || !hasTrait([limit], "leasable"));
   const names = Object.keys(DEFINITIONS).filter((algorithm) =>

@@ -3,6 +3,7 @@
 
 import type { CompiledLimit } from "../algorithms/dispatch.ts";
 import { suffixOf } from "../algorithms/limit-base.ts";
+import { invalid, show } from "../options/problem.ts";
 import { isNever, type NamedLimits, type Policy, type PolicyBase, policyOf } from "./policy.ts";
 import type { Cost } from "./request.ts";
 
@@ -31,6 +32,14 @@ export function createLimitSet(
   const policies = [...new Set(suffixes)].map((suffix) => {
     const isOwn = (_: unknown, index: number) => suffixes[index] === suffix;
     const own = { limits: limits.filter(isOwn), names: names.filter(isOwn) };
+    if (own.limits.length > 1 && own.limits[0]!.algorithm === "fair-share") {
+      const got = own.names.map(show).join(" and ");
+      throw invalid({
+        path: ["policies", base.name],
+        expected: "limited by one fair share for each unit",
+        got,
+      });
+    }
     return policyOf(base, own, { name: count + suffix, suffix, unit: own.limits[0]!.unit, choice });
   });
   return { base, count, plan, choice, limits, names, policies };

@@ -5,6 +5,7 @@ import type { Limit } from "../algorithms/algorithms.ts";
 import { compileLimits, MAX_LIMITS, validateLimit } from "../algorithms/limits.ts";
 import { optionError, validateFlag, validateName, validateOptions } from "../options/options.ts";
 import { type FieldName, pathOf } from "../options/problem.ts";
+import { completeShares } from "./fair-shares.ts";
 import { KeyPatterns } from "./key-patterns.ts";
 import { couldAdmit, createLimitSet, type LimitSet, placesOf, replaceLimits } from "./limit-set.ts";
 import { memoize } from "./memoize.ts";
@@ -112,17 +113,21 @@ export function effectText({ plan = "", limits, only }: OverrideOptions): string
 /**
  * Returns the limits in force under an override, as they are written.
  * @param below the limits of the override's plan, or else of the request or the policy.
+ * @param standard the policy's own limits. With them, fair shares get the options of their buckets.
  */
 export function writtenLimits(
   policy: string,
   below: readonly Limit[],
   { limits = [], only }: OverrideOptions,
+  standard?: readonly Limit[],
 ): Limit[] {
-  const own = limits.flatMap(validateLimit);
-  const all = only ? [] : below.flatMap(validateLimit);
+  const read = (list: readonly Limit[]) =>
+    (standard ? completeShares("limits", list, standard) : list).flatMap(validateLimit);
+  const own = read(limits);
+  const all = only ? [] : read(below);
   if (all.length === 0 || own.length === 0) return [...all, ...own];
   for (const [index, place] of placesOf(
-    readLimits(policy, "limits", below),
+    readLimits(policy, "limits", below, standard),
     compileLimits(own),
   ).entries()) {
     const name = all[place]?.name;
@@ -139,7 +144,8 @@ export function writtenLimits(
 export function validateOverride(field: FieldName, override: OverrideOptions): void {
   readOverride(field, override);
   new KeyPatterns().add(pathOf(field, "key"), override.key, override);
-  if (override.limits !== undefined) readLimits("p", pathOf(field, "limits"), override.limits);
+  if (override.limits !== undefined)
+    readLimits("p", pathOf(field, "limits"), override.limits, undefined);
 }
 
 const OPTIONS = ["key", "plan", "limits", "only", "unlimited", "blocked", "until"];
@@ -174,7 +180,7 @@ function readChange(
     plan === undefined ? standard : findPlan(plans, pathOf(field, "plan"), plan).assigned;
   if (written === undefined) return { limits: below };
   const path = pathOf(field, "limits");
-  const own = readLimits(standard.base.name, path, written);
+  const own = readLimits(standard.base.name, path, written, standard.base.settings.limits);
   if (only) return { limits: createLimitSet(standard, own) };
   const over = (set: LimitSet) => {
     const merged = replaceLimits(set, own.limits);

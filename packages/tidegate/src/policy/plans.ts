@@ -21,13 +21,13 @@ const MAX_LIST_LENGTH = 2_000;
 
 /** @throws TidegateError INVALID_OPTION */
 export function createPlans(standard: LimitSet, plans: PolicyOptions["plans"] = {}): Plans {
-  const { name } = standard.base;
+  const { name, settings } = standard.base;
   const path = ["policies", name, "plans"];
   if (typeof plans !== "object" || plans === null || Array.isArray(plans))
     throw optionError(path, "an object with a list of limits for each plan", plans);
   return new Map(
     Object.entries(plans).map(([plan, written]) => {
-      const limits = readLimits(name, [...path, plan], written);
+      const limits = readLimits(name, [...path, plan], written, settings.limits);
       const assigned = createLimitSet(
         { ...standard, plan: validateName([...path, plan], plan) },
         limits,
@@ -60,7 +60,7 @@ export function createChooser(standard: LimitSet, plans: Plans): (choice: LimitC
     if (known !== undefined) return known;
     const set = createLimitSet(
       { ...standard, choice },
-      readLimits(standard.base.name, "limits", limits),
+      readLimits(standard.base.name, "limits", limits, standard.base.settings.limits),
     );
     if (lists.size >= MAX_LISTS) lists.clear();
     lists.set(choice, set);

@@ -4,11 +4,11 @@ import type { Limit } from "../algorithms/algorithms.ts";
 import { hasTrait } from "../algorithms/algorithms.ts";
 import { isPlain } from "../algorithms/decide.ts";
 import type { CompiledLimit } from "../algorithms/dispatch.ts";
-import { rulesOf } from "../algorithms/limit-base.ts";
+import type { FairShareLimit } from "../algorithms/fair-share/arithmetic.ts";
+import { rulesOf, suffixOf } from "../algorithms/limit-base.ts";
 import { compileLimits, MAX_LIMITS } from "../algorithms/limits.ts";
 import { parseDuration, validateDuration } from "../options/duration.ts";
 import {
-  optionError,
   validateFlag,
   validateNumber,
   validateOptions,
@@ -16,6 +16,8 @@ import {
   validateWord,
 } from "../options/options.ts";
 import { type FieldName, invalid, pathOf, within } from "../options/problem.ts";
+import { completeShares } from "./fair-shares.ts";
+import { validateNearLimit } from "./near-limit.ts";
 import { validateRegions } from "./regions.ts";
 import { partOfLimit } from "./share.ts";
 
@@ -160,6 +162,8 @@ export interface Policy {
   readonly leasable: boolean;
   /** Whether it has a concurrency limit, whose permits a reservation holds. */
   readonly hasPermits: boolean;
+  /** Its only limit, if that is a fair share. All keys then take from one bucket. */
+  readonly fairShare: FairShareLimit | undefined;
   /** By limit: the highest number of remaining units that counts as near the limit. */
   readonly nearRemaining: readonly number[];
   readonly shadow: boolean;
@@ -180,7 +184,6 @@ export const MAX_WIDTH = 3 * MAX_LIMITS;
 /** The limit's name in the decisions for blocked keys. */
 export const BLOCKED = "blocked";
 
-const DEFAULT_NEAR_LIMIT = 0.8;
 const DEFAULT_ID_TTL_MS = 60_000;
 const FRACTION = { least: 0, most: 1 };
 /** The longest time that ids and reservations are remembered: a day. */
@@ -211,10 +214,10 @@ export type PolicySettings = Omit<
   "limits" | "plans" | "candidate" | "coordination" | "overrides"
 >;
 
-/** A policy without its limits, as a node in `region` applies it. */
+/** The options of a policy, as a node in `region` applies it. */
 export interface PolicyBase {
   readonly name: string;
-  readonly settings: PolicySettings;
+  readonly settings: PolicySettings & Pick<PolicyOptions, "limits">;
   readonly region: string;
 }
 
@@ -232,20 +235,30 @@ export function readBase(name: string, options: PolicyOptions, region: string): 
 }
 
 /**
- * Checks a policy's own limits, as one count whatever their units are.
+ * Checks a policy's own limits, as one count whatever their units are. A fair share must be the only one.
  * @throws TidegateError INVALID_OPTION naming the option by its path, e.g. "policies.api.limits[0]".
  */
 export function createPolicy(name: string, options: PolicyOptions, region = ""): Policy {
   const base = readBase(name, options, region);
-  return policyOf(base, readLimits(name, ["policies", name, "limits"], options.limits), { name });
+  const limits = readLimits(name, ["policies", name, "limits"], options.limits, options.limits);
+  const suffix = limits.limits[0]!.algorithm === "fair-share" ? suffixOf(limits.limits[0]!) : "";
+  return policyOf(base, limits, { name: name + suffix, suffix });
 }
 
 /** End of the name under which a candidate is counted. No name of a policy has this character. */
 export const CANDIDATE = "~candidate";
 
-/** Checks the limits of the policy `name`; `field` is their place in the options, for error messages. */
-export function readLimits(name: string, field: FieldName, written: readonly Limit[]): NamedLimits {
-  const limits = compileLimits(written, field);
+/**
+ * Checks the limits of the policy `name`; `field` is their place in the options, for error messages.
+ * @param own the policy's own limits, which have the buckets of fair shares. Undefined if the policy is unknown.
+ */
+export function readLimits(
+  name: string,
+  field: FieldName,
+  written: readonly Limit[],
+  own: readonly Limit[] | undefined,
+): NamedLimits {
+  const limits = compileLimits(own ? completeShares(field, written, own) : written, field);
   const names = limits.map((limit, index) => {
     return limit.name ?? (limits.length === 1 ? name : `${name}-${index + 1}`);
   });
@@ -262,7 +275,9 @@ export function policyOf(
 ): Policy {
   const { suffix = "", unit, choice = "" } = count;
   const part = validateRegions(["policies", name, "regions"], settings.regions, region);
-  const limits: CompiledLimit[] = whole.limits.map((limit) => {
+  const limits: CompiledLimit[] = whole.limits.map((named) => {
+    // A fair share keeps its one bucket under any name.
+    const limit = named.algorithm === "fair-share" ? { ...named, name: undefined } : named;
     return part === undefined ? limit : partOfLimit(limit, part.weight, part.whole);
   });
   const limitNames = [...whole.names];
@@ -298,6 +313,7 @@ export function policyOf(
     plain,
     leasable: plain && limits.every((limit) => hasTrait([limit], "leasable")),
     hasPermits: hasTrait(limits, "holdsPermits"),
+    fairShare: limits.find((limit) => limit.algorithm === "fair-share"),
     nearRemaining: limits.map(({ limit }) => Math.floor(limit - near * limit + 1e-6)),
     shadow,
     idTtlUs,
@@ -321,6 +337,7 @@ export function shareOfPolicy(policy: Policy, nodes: number): Policy {
     limits,
     rules,
     maxCost: maxCostOf(limits),
+    fairShare: limits.find((limit) => limit.algorithm === "fair-share"),
     identity: JSON.stringify([policy.identity, rules, limits.map(variantOf)]),
     nearRemaining: policy.nearRemaining.map((near) => Math.floor(near / nodes)),
   });
@@ -338,18 +355,10 @@ export function isNever({ maxCost }: Policy, cost: number): boolean {
 }
 
 /** Returns the properties that can differ between limits of the same rule. */
-function variantOf({ algorithm, limit, soft, windowUs }: CompiledLimit): unknown[] {
+function variantOf(compiled: CompiledLimit): unknown {
+  const { algorithm, limit, soft, windowUs } = compiled;
+  if (algorithm === "fair-share") return compiled;
   return [algorithm, limit, soft, algorithm === "concurrency" ? windowUs : 0];
-}
-
-/** Reads a share: "80%", or a number above 0 and up to 1. */
-function validateNearLimit(field: FieldName, value: unknown): number {
-  if (value === undefined) return DEFAULT_NEAR_LIMIT;
-  const percent =
-    typeof value === "string" ? /^(\d{1,3}(?:\.\d{1,3})?) ?%$/.exec(value.trim()) : null;
-  const share = percent === null ? value : Number(percent[1]) / 100;
-  if (typeof share === "number" && share > 0 && share <= 1) return share;
-  throw optionError(field, 'a share such as "80%" or 0.8, above 0 and up to 1', value);
 }
 
 /** The longest deadline. Tidegate's own Redis connection ends a call after a second anyway. */

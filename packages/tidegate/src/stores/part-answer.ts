@@ -6,6 +6,7 @@
 // means never. Without DETAILS nothing had a wait, each limit gave the whole cost, and the marks are in the state.
 
 import { markOf } from "../algorithms/dispatch.ts";
+import { waitFairShare } from "../algorithms/fair-share/arithmetic.ts";
 import type { Receipt } from "../algorithms/key-state.ts";
 import { briefState, type State, stateOfLimit } from "../algorithms/state.ts";
 import { createDecision, type Decision, type Source } from "../decision.ts";
@@ -90,6 +91,12 @@ function nextWait(reader: NumberReader): number {
   return wait < 0 ? Number.POSITIVE_INFINITY : wait;
 }
 
+/**
+ * By denial of a fair share: the microseconds until the key alone could be admitted. Its `retryAfterMs` may be longer,
+ * for a back-off or for other keys of its list.
+ */
+export const EARLIEST_US = new WeakMap<Decision, number>();
+
 /** Returns the outcome of a command from the answers for its parts. */
 export function outcomeOf(
   parts: readonly Part[],
@@ -113,6 +120,10 @@ export function outcomeOf(
       blockedUs,
       source,
     });
+    if (policy.fairShare && wait > 0) {
+      const earliestUs = waitFairShare(policy.fairShare, state, cost, 0, false);
+      EARLIEST_US.set(decisions[index]!, Math.max(earliestUs, blockedUs));
+    }
     receipts[index] = receipt;
     if (!decisions[index]!.allowed && wait > longest) [bound, longest] = [index, wait];
   }

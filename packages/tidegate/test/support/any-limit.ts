@@ -14,7 +14,8 @@ import {
 } from "tidegate";
 
 /** An algorithm's name in configuration. */
-export type Algorithm = AlgorithmName;
+/** The algorithms that count each key alone. */
+export type Algorithm = Exclude<AlgorithmName, "fair-share">;
 
 const unitsArbitrary = fc.oneof(
   { arbitrary: fc.integer({ min: 1, max: 12 }), weight: 6 },

@@ -29,7 +29,12 @@ export async function explain(
   const override = applied && showOverride(policies, request.policy, applied);
   const isFixed = Boolean(applied?.unlimited || applied?.blocked);
   const below = (plan === undefined ? ownLimits : options.plans?.[plan]) ?? options.limits;
-  const limits = writtenLimits(request.policy, below, applied ?? { key: request.key });
+  const limits = writtenLimits(
+    request.policy,
+    below,
+    applied ?? { key: request.key },
+    options.limits,
+  );
   const { retryAfterMs, source } = decision;
   const misfit = policies.findMisfit(request.policy, request.key, false);
   const note = misfit === undefined ? "" : ` This is no key of ${misfit}.`;

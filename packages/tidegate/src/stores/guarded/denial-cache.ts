@@ -4,6 +4,7 @@
 import type { Decision } from "../../decision.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { isNever, type Policy } from "../../policy/policy.ts";
+import { EARLIEST_US } from "../part-answer.ts";
 
 /** Maximum number of denials. The oldest are dropped first. */
 const MAX_DENIALS = 20_000;
@@ -52,8 +53,10 @@ export class DenialCache {
    */
   add(policy: Policy, key: string, cost: number, decision: Decision, askedAt: number): void {
     if (decision.allowed || policy.hasPermits) return;
-    const { retryAfterMs } = decision;
-    const until = retryAfterMs === null ? Number.POSITIVE_INFINITY : askedAt + retryAfterMs * 1_000;
+    const retryMs = decision.retryAfterMs ?? Number.POSITIVE_INFINITY;
+    const until = askedAt + (EARLIEST_US.get(decision) ?? retryMs * 1_000);
+    // The keys of a list can exceed a fair share together, although each of them fits.
+    if (retryMs === Number.POSITIVE_INFINITY && policy.fairShare) return;
     const known = this.#get(policy.name, key);
     if (known !== undefined && known.decision === undefined) {
       // The call began before the key changed, so its denial may be out of date. If the difference is longer than a
@@ -90,10 +93,11 @@ export class DenialCache {
     const never = retryAfterMs === null || (limit > 0 && cost > limit);
     // Another limit can never admit this cost, and its numbers are not cached.
     if (!never && isNever(policy, cost)) return undefined;
+    const ageMs = Math.floor((now - askedAt) / 1_000);
     return {
       ...decision,
-      retryAfterMs: never ? null : Math.ceil((until - now) / 1_000),
-      resetAfterMs: Math.max(decision.resetAfterMs - Math.floor((now - askedAt) / 1_000), 0),
+      retryAfterMs: never ? null : retryAfterMs - ageMs,
+      resetAfterMs: Math.max(decision.resetAfterMs - ageMs, 0),
       source: "cache",
     };
   }

@@ -60,6 +60,7 @@ export class MemoryCommands {
   followDate(us: number): void {
     this.#records.followDate(us);
     this.keys.histories.followDate(us);
+    this.keys.commons.followDate(us);
   }
 
   run(command: Exclude<Command, LeaseCommand>, now: number): Outcome {

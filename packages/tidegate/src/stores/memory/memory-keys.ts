@@ -4,6 +4,7 @@
 import { sameRules } from "../../algorithms/changed-limits.ts";
 import { peek } from "../../algorithms/decide.ts";
 import { blockedFor, extrasOf } from "../../algorithms/extras.ts";
+import { waitFairShare } from "../../algorithms/fair-share/arithmetic.ts";
 import {
   chargeTo,
   findPermit,
@@ -24,6 +25,7 @@ import { MAX_RECORD_MS, type Policy } from "../../policy/policy.ts";
 import { hasOnlyPermits, nameOfKey } from "../../ports/parts.ts";
 import type { Part, TakeCommand } from "../../ports/store.ts";
 import type { PartAnswer } from "../part-answer.ts";
+import { CommonBuckets } from "./common-buckets.ts";
 import { KeyHistories, type KeyHistory, refundsOf } from "./key-histories.ts";
 import { isShared, type KeyPlace, type KeySpace, permitName, stateAt } from "./key-space.ts";
 
@@ -46,6 +48,7 @@ interface Located extends PartAnswer {
 export class MemoryKeys {
   readonly #keys: KeySpace;
   readonly histories: KeyHistories;
+  readonly commons = new CommonBuckets();
   /** Called with the net units that a key was charged; below 0 if units were given back. */
   onCharge: ((policy: Policy, key: string, units: number) => void) | undefined;
 
@@ -66,7 +69,10 @@ export class MemoryKeys {
       const { policy, cost } = parts[index]!;
       const one = located[index]!;
       const { state, waits } = one;
-      const wait = Math.max(peek(policy.limits, state, cost, waits), deniedUs?.[index] ?? 0);
+      const own = policy.fairShare
+        ? this.#peekShare(parts, index, one)
+        : peek(policy.limits, state, cost, waits);
+      const wait = Math.max(own, deniedUs?.[index] ?? 0);
       one.blockedUs = blockedFor(state);
       one.wait = Math.max(wait, one.blockedUs);
       if (one.wait > 0 && !policy.shadow) admitted = false;
@@ -90,7 +96,10 @@ export class MemoryKeys {
         const name = one.holdsPermit ? permitName(place, key, permit) : "";
         this.onCharge?.(policy, key, cost);
         if (isCharged) place.table.choose(place.slot, policy.choice);
+        // An earlier part may have taken from the same fair share.
+        if (cost > 0) this.commons.join(policy, one.state);
         one.receipt = takeFrom(policy.limits, one.state, { cost, permit: name }, refunds);
+        if (cost > 0) this.commons.publish(policy, one.state);
         place.table.weigh(place.slot);
       }
       if (one.inserted) {
@@ -101,6 +110,18 @@ export class MemoryKeys {
     }
     this.#keys.trim(parts[0]!.policy, located, now);
     return located;
+  }
+
+  /** Returns the wait of a part with a fair share. The earlier parts may take from the same bucket. */
+  #peekShare(parts: readonly Part[], index: number, { state, waits }: Located): number {
+    const { policy, cost } = parts[index]!;
+    let ahead = 0;
+    for (const part of parts.slice(0, index))
+      if (part.policy.name === policy.name) ahead += part.cost;
+    // Also for a denial: it may begin the reserve, or follow a step of the clock.
+    this.commons.publish(policy, this.commons.join(policy, state));
+    waits[0] = waitFairShare(policy.fairShare!, state, cost, ahead);
+    return waits[0];
   }
 
   /**
@@ -153,7 +174,8 @@ export class MemoryKeys {
       history?.refunds ??
       (now < this.#receiptsUntil(part) ? refundsOf(policy, noRefundsUs) : undefined);
     const before = this.onCharge === undefined ? 0 : leftOf(policy.limits, state);
-    giveBack(policy.limits, state, returned, refunds);
+    giveBack(policy.limits, this.commons.join(policy, state), returned, refunds);
+    this.commons.publish(policy, state);
     this.onCharge?.(policy, key, before - leftOf(policy.limits, state));
     if (history !== undefined) this.histories.remember(history, 0, now);
     else if (refunds?.some((one) => totalOf(one) !== noRefundsUs))
@@ -166,7 +188,8 @@ export class MemoryKeys {
     const { state, place } = located[0]!;
     if (storesChoice && !hasOnlyPermits(part.policy))
       place.table.choose(place.slot, part.policy.choice);
-    chargeTo(part.policy.limits, state, units);
+    chargeTo(part.policy.limits, this.commons.join(part.policy, state), units);
+    this.commons.publish(part.policy, state);
     place.table.weigh(place.slot);
     this.#keys.trim(part.policy, located, now);
     this.onCharge?.(part.policy, part.key, units);
@@ -189,7 +212,7 @@ export class MemoryKeys {
 
   /** Answers for a cost, and changes nothing. */
   look({ policy, key }: Part, cost: number, now: number): PartAnswer {
-    const state = this.#keys.look(policy, key, now);
+    const state = this.commons.join(policy, this.#keys.look(policy, key, now));
     const waits = new Array<number>(policy.limits.length);
     const blockedUs = blockedFor(state);
     const wait = Math.max(peek(policy.limits, state, cost, waits), blockedUs);

@@ -126,6 +126,9 @@ export class ScriptBatch {
       commands = { name, own: NONE, position: 0, isListed: false };
       if (own === undefined) {
         own = { policy, keys: new Map() };
+        // The common bucket comes first, because a proxy chooses the server by the first key.
+        if (policy.fairShare && named.length === 0)
+          own.keys.set("", { ...commands, name: this.#nameOf(policy.name, ""), isListed: true });
         this.#groups.push(own);
         this.#byName.set(policy.name, [...named, own]);
         this.deadlineMs = Math.max(this.deadlineMs, policy.deadlineMs);
@@ -280,6 +283,10 @@ function capacitiesOf({ limits, blockUs }: Policy, nowUs: number): string {
   for (const limit of limits) {
     const { algorithm } = limit;
     text += `${text === "" ? "" : ";"}${limit.limit}${limit.soft ? "s" : ""}`;
+    if (algorithm === "fair-share") {
+      const { units, periodUs, weight, guaranteed } = limit;
+      text += `:${[units, periodUs, weight, guaranteed.units, guaranteed.periodUs]}`;
+    }
     if (algorithm === "concurrency") text += `:${limit.windowUs}`;
     if (algorithm === "calendar-window") text += `:${limit.calendar.boundariesAround(nowUs)}`;
   }

@@ -7,6 +7,9 @@ import { withoutUnit } from "../../ports/parts.ts";
 /** Version of the stored format. Values of other versions are never read. */
 const KEY_VERSION = "v2";
 
+/** End of the name under which a fair share is counted. */
+const SHARE = "~share";
+
 const NEEDS_ESCAPE = /[%}]|[\ud800-\udfff]/;
 const TO_ESCAPE = /[%}]|[\ud800-\udbff][\udc00-\udfff]|[\ud800-\udfff]/g;
 
@@ -28,7 +31,8 @@ export type HashTag = (request: { readonly policy: string; readonly key: string 
 
 /**
  * Creates the naming function for a prefix. With a `hashTag`, names are `tidegate:v2:{tag}:{api:user}`: Redis hashes
- * the first braces, and the second keep policy keys apart.
+ * the first braces, and the second keep policy keys apart. The tag of a fair share is always its own name, and
+ * the key "" stands for its common bucket: `tidegate:v2:{api/~share}`.
  */
 export function createKeyNames(prefix: string, hashTag: HashTag | undefined): KeyNames {
   const start = `${prefix}:${KEY_VERSION}`;
@@ -36,6 +40,10 @@ export function createKeyNames(prefix: string, hashTag: HashTag | undefined): Ke
     const policy = withoutUnit(withUnit);
     const unit = withUnit.slice(policy.length);
     const name = key.length > MAX_COUNTED || NEEDS_ESCAPE.test(key) ? nameOf(key) : key;
+    if (unit.endsWith(SHARE))
+      return key === ""
+        ? `${start}:{${withUnit}}`
+        : `${start}:{${withUnit}}:{${policy}:${name}}${unit}`;
     if (hashTag === undefined) return `${start}:{${policy}:${name}}${unit}`;
     const tag: unknown = hashTag({ policy, key });
     // Redis ignores an empty tag.
@@ -82,6 +90,11 @@ const encoder = new TextEncoder();
 export function tagOf(name: string): string {
   const open = name.indexOf("{");
   return open < 0 ? name : name.slice(open + 1, name.indexOf("}", open));
+}
+
+/** Returns the name by which a proxy without hash tags chooses the server: the first key of the script call. */
+export function routeOf(name: string): string {
+  return name.endsWith(SHARE) ? tagOf(name) : name;
 }
 
 /**

@@ -6,7 +6,7 @@ import { messageOf } from "../../errors.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import { type Timer, waitAtMost } from "../../ports/timer.ts";
 import type { RedisCommands } from "./client.ts";
-import { slotOf, tagOf } from "./key.ts";
+import { routeOf, slotOf, tagOf } from "./key.ts";
 import { CALL_TIMEOUT_MS } from "./open-ioredis.ts";
 
 /** Calls of one test. A shard with a fifth of the keys gets none of them in one test of a thousand. */
@@ -74,7 +74,7 @@ export class Shards {
       // A call for one policy key is right behind any proxy: its logs and records stay on the server of that key.
       const { sharesTags } = this.#options!;
       const keepsTags = !(await this.#areApart((text) => `{ping}:${text}`));
-      this.groupOf = keepsTags ? tagOf : (name) => name;
+      this.groupOf = keepsTags ? tagOf : routeOf;
       const message =
         "hashTag has no effect: the proxy in front of Redis ignores hash tags, so each key of a list is decided in a " +
         'step of its own. Set enable_hashtagging in Envoy, or hash_tag: "{}" in twemproxy.';

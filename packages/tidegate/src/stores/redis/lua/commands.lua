@@ -5,7 +5,7 @@ local now, reply, filled, ceil, max, min, sub, call, list, listAt, keyCount, ind
   noteDemand, grantOf, historyEnd, NEVER, KINDS, drop, NO_EXTRAS, absentOf, blockedFor, block, noteOf, releaseAbsent,
   layoutOf, carryReceipt, placeTaken, historyOf, writeAll, policyOf, states, stateOf, lookAt, answerNote, runChecks,
   TAKEN, HOLDS, isBucket, peek, takeFrom, charge, giveBack, keepRefunds, findPermit, changePermit, append, loadRecords,
-  readRecord, partText, writeRecord, changeRecord, readPart, repeatNumbers, receiptOf = ...
+  commons, writeCommons, readRecord, partText, writeRecord, changeRecord, readPart, repeatNumbers, receiptOf = ...
 
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000
@@ -88,8 +88,8 @@ end
 -- Lets the units of a key share a denial. Twin of joinUnits() in memory-keys.ts, which says how.
 local function joinUnits(first, last, delays)
   local waits, blocks = {}, {}
-  -- The unit follows the last brace.
-  local function nameAt(i) return string.match(stateOf(list[i]).key, '^.*}') end
+  -- The last braces have the policy and the key. A hash tag may come before them, and the unit after them.
+  local function nameAt(i) return string.match(stateOf(list[i]).key, '({[^}]*})[^}]*$') end
   for i = first, last, 3 do
     local name = nameAt(i)
     delays[i] = delays[i] or { wait = 0 }
@@ -116,11 +116,21 @@ local function peekAll(first, last)
   for i = first, last, 3 do
     local state = stateOf(list[i])
     local wait, waits = peek(state, list[i + 1])
+    local common = state.policy.common
+    if common then
+      -- Also for a denial: it may begin the reserve, or follow a step of the clock.
+      KINDS.fs.publish(state.limits[1], state.s)
+      common.ahead = common.ahead + list[i + 1]
+    end
     if wait > 0 or waits then
       delays = delays or {}
       delays[i] = { wait = wait, waits = waits }
       isJoined = isJoined or wait > 0 and (list[i + 2] or state.policy.blockUs > 0)
     end
+  end
+  for i = first, commons and last or 0, 3 do
+    local common = policyOf[list[i]].common
+    if common then common.ahead = 0 end
   end
   if not delays then return 0 end
   if isJoined then joinUnits(first, last, delays) end
@@ -374,5 +384,8 @@ while list[at] do
 end
 for position = 1, keyCount do
   local state = states[position]
+  -- A key does not store its copy of the common numbers, so a denial writes nothing.
+  for n = 1, state and state.policy.common and 5 or 0 do state.s[n] = 0 end
   if state then writeAll(state) end
 end
+if commons then writeCommons() end

@@ -1,10 +1,12 @@
 -- Runs a call: commands for any number of keys, those of each key in order.
 --
 -- KEYS  policy keys in the order of ARGV, then the keys of records, then those of logs and permits; all in one slot.
+--       The common bucket of a fair share is a policy key without commands, see common-buckets.lua.
 -- ARGV  number of policies, then for each policy:
 --         its choice and "@", if it has one, and its rules (the format of the stored numbers), with ";" between them;
 --         its capacities: "100", "100s" for a soft limit, behind ":" a permit's ttl in us, or the five boundaries of
---         calendar windows in us; then "!" and its `blockFor` in us, if it has one;
+--         calendar windows in us, or the refill, the weight and the guarantee of a fair share; then
+--         "!" and its `blockFor` in us, if it has one;
 --         the number of its keys, then for each key:
 --           "5", "1,5,?2"  checks of plain limits by their costs; with "?" they only peek;
 --           "l…"           a lease request, see leases.lua;
@@ -80,6 +82,7 @@ local function runGeneral()
     link('changed-limits')
     link('refunds')
     link('any-state')
+    link('common-buckets')
     link('key-state')
     link('records')
     link('commands')

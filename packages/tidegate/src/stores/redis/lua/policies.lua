@@ -31,7 +31,7 @@ local function limitOf(text, capacity)
     elseif rule == 'cc' then limit = { kind = rule }
     else
       local width
-      width, kind, window = match(rule, '^(%d)(%l+),?(%d*)')
+      width, kind, window = match(rule, '^(%d%d?)(%l+),?(%d*)')
       if not width then return nil end
       limit = { width = tonumber(width), kind = MAKE[kind] and kind, window = tonumber(window) }
     end
@@ -56,6 +56,13 @@ local function setWindow(limit, boundaries)
   return false
 end
 
+-- Sets the refill, the weight and the guarantee of a fair share.
+local function setShare(limit, text)
+  local numbers = cjson.decode('[' .. text .. ']')
+  limit.units, limit.period, limit.weight = unpack(numbers)
+  limit.guaranteed = numbers[4] > 0 and { units = numbers[4], period = numbers[5] }
+end
+
 -- Reads a policy from its texts in ARGV; nil if now is outside of its calendar windows.
 local function readPolicy(rules, capacities)
   local policy = {
@@ -74,6 +81,7 @@ local function readPolicy(rules, capacities)
     limit.soft = soft == 's'
     if limit.kind == 'cw' and not setWindow(limit, rest) then return nil end
     if limit.kind == 'cc' then limit.window = tonumber(rest) end
+    if limit.kind == 'fs' then setShare(limit, rest) end
     policy.hasEntries = policy.hasEntries or limit.kind == 'sl' or limit.kind == 'cc'
     policy.limits[i], policy.kinds[i], policy.ats[i] = limit, MAKE[limit.kind] and KINDS[limit.kind], policy.width + 1
     policy.width = policy.width + limit.width

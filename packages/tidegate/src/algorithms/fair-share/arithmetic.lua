@@ -1,0 +1,106 @@
+-- Fair shares in Redis. Twin of arithmetic.ts, which explains the rule. A fair share is the only limit of its policy,
+-- so its numbers begin at s[1]: taken, returned, filled at, clock, reserved until; tag, size, spent, changed at, expires
+-- at. The first five are copies of limit.common, which has a Redis key of its own: see lua/common-buckets.lua.
+
+local ceil, floor, max, min, now, NEVER, MAKE = ...
+
+function MAKE.fs()
+  local SCALE, DAY_US = 65536, 86400000000
+
+  local function leftAfter(rate, amount, us)
+    local left = amount - floor(us * rate.units * SCALE / rate.period)
+    return left > 0 and left or 0
+  end
+
+  local function timeFor(rate, amount) return amount > 0 and ceil(amount * rate.period / (rate.units * SCALE)) or 0 end
+
+  -- Returns the amount in use, the lead, the amount spent of the guarantee, the capacity and the slope.
+  local function read(limit, s)
+    local used, capacity = leftAfter(limit, s[1] - s[2], now - s[3]), limit.capacity * SCALE
+    if now < s[5] then capacity = capacity * 0.75 end
+    local lead = used > 0 and s[6] <= s[1] and s[6] > s[4] and s[6] - s[4] or 0
+    local spent = limit.guaranteed and leftAfter(limit.guaranteed, s[8], now - s[9]) or 0
+    return used, lead, spent, capacity, 1 / 16 + 16 * s[7] / (limit.weight * capacity)
+  end
+
+  local function burstOf(limit)
+    local own = limit.guaranteed
+    return floor(limit.capacity * SCALE / 4 * own.units * limit.period / (own.period * limit.units))
+  end
+
+  local function untilCovered(limit, spent, amount)
+    return timeFor(limit.guaranteed, spent - max(burstOf(limit) - amount, 0))
+  end
+
+  local function join(limit, s)
+    local common = limit.common
+    s[1], s[2], s[3], s[4], s[5] = common[1], common[2], common[3] < now and common[3] or now, common[4], common[5]
+    if limit.guaranteed and s[5] < now + DAY_US / 2 then s[5] = now + DAY_US end
+  end
+
+  local function publish(limit, s)
+    local common = limit.common
+    common[1], common[2], common[3], common[4], common[5] = s[1], s[2], s[3], s[4], s[5]
+  end
+
+  local function write(limit, s, used, lead, spent)
+    local keepUs = max(timeFor(limit, lead * SCALE), timeFor(limit.guaranteed, spent))
+    s[2], s[3], s[6], s[8], s[9], s[10] = s[1] - used, now, s[4] + lead, spent, now, now + min(keepUs, DAY_US)
+    publish(limit, s)
+  end
+
+  local function add(limit, s, used, lead, spent, amount, isCovered)
+    local isAnew = s[1] > 2 ^ 52
+    if isAnew then s[1] = used + lead end
+    if isAnew or used == 0 then s[4] = s[1] - lead end
+    s[1] = s[1] + amount
+    if isCovered then spent = spent + amount else lead = lead + ceil(amount / limit.weight) end
+    write(limit, s, used + amount, lead, spent)
+  end
+
+  return {
+    width = 10,
+    publish = publish,
+    advance = function(limit, s)
+      if now >= s[10] then s[6], s[7], s[8], s[9], s[10] = 0, 0, 0, 0, 0 end
+      if now < s[9] then s[9] = now end
+      join(limit, s)
+    end,
+    wait = function(limit, s, _, cost)
+      local ahead = limit.common.ahead
+      if cost + ahead > limit.capacity then return NEVER end
+      local own, lead, spent, capacity, slope = read(limit, s)
+      local amount, used, needed = cost * SCALE, own + ahead * SCALE, ceil(lead / slope)
+      local wait = timeFor(limit, used + (amount > needed and amount or needed) - capacity)
+      if wait == 0 then return 0 end
+      if needed > 0 and used + needed > capacity then wait = max(wait, floor((now - s[9]) / 4)) end
+      wait = min(wait, timeFor(limit, own))
+      if not limit.guaranteed then return wait end
+      return min(wait, max(untilCovered(limit, spent, amount), timeFor(limit, used + amount - limit.capacity * SCALE)))
+    end,
+    take = function(limit, s, _, cost)
+      -- Another key of the same call may have taken units since the advance.
+      join(limit, s)
+      local amount, size, used, lead, spent, capacity, slope = cost * SCALE, s[7], read(limit, s)
+      local isCovered = limit.guaranteed and untilCovered(limit, spent, amount) == 0
+      add(limit, s, used, lead, spent, amount, isCovered)
+      if isCovered then return end
+      s[4], s[7] = s[4] + max(floor(lead - slope * (capacity / 2 + size)), 0), max(amount, size - amount / 16)
+      limit.common[4] = s[4]
+    end,
+    charge = function(limit, s, _, units)
+      local used, lead, spent = read(limit, s)
+      local amount = min(units * SCALE, 2 * limit.capacity * SCALE - used)
+      if amount > 0 then add(limit, s, used, lead, spent, amount, limit.guaranteed and spent <= burstOf(limit)) end
+    end,
+    give = function(limit, s, _, units, mark)
+      local used, lead, spent = read(limit, s)
+      local later, owed = s[1] - mark, lead * limit.weight
+      local amount = min(units * SCALE, used, mark == NEVER and owed + spent or later < 0 and 0 or used - later)
+      if amount <= 0 then return end
+      local after = max(lead - ceil(amount / limit.weight), 0)
+      write(limit, s, used - amount, after, max(spent - max(amount - owed, 0), 0))
+    end,
+    reset = function(_, s) return s[10] - now end,
+  }
+end
