@@ -283,6 +283,12 @@ export function createFailClosed(
   };
 }
 
+/**
+ * By denial of a fair share: the microseconds until the key alone could be admitted. Its `retryAfterMs` may be longer,
+ * for a back-off or for other keys of its list.
+ */
+export const EARLIEST_US = new WeakMap<Decision, number>();
+
 /** The longest time that a denial is remembered under an id, in microseconds. Lua twin: commands.lua. */
 const MAX_DENIAL_US = 10_000_000;
 

@@ -9,7 +9,7 @@ import { markOf } from "../algorithms/dispatch.ts";
 import { waitFairShare } from "../algorithms/fair-share/arithmetic.ts";
 import type { Receipt } from "../algorithms/key-state.ts";
 import { briefState, type State, stateOfLimit } from "../algorithms/state.ts";
-import { createDecision, type Decision, type Source } from "../decision.ts";
+import { createDecision, type Decision, EARLIEST_US, type Source } from "../decision.ts";
 import type { Policy } from "../policy/policy.ts";
 import type { Outcome, Part } from "../ports/store.ts";
 
@@ -90,12 +90,6 @@ function nextWait(reader: NumberReader): number {
   const wait = next(reader);
   return wait < 0 ? Number.POSITIVE_INFINITY : wait;
 }
-
-/**
- * By denial of a fair share: the microseconds until the key alone could be admitted. Its `retryAfterMs` may be longer,
- * for a back-off or for other keys of its list.
- */
-export const EARLIEST_US = new WeakMap<Decision, number>();
 
 /** Returns the outcome of a command from the answers for its parts. */
 export function outcomeOf(

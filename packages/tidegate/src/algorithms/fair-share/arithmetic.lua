@@ -1,6 +1,6 @@
 -- Fair shares in Redis. Twin of arithmetic.ts, which explains the rule. A fair share is the only limit of its policy,
--- so its numbers begin at s[1]: taken, returned, filled at, clock, reserved until; tag, size, spent, changed at, expires
--- at. The first five are copies of limit.common, which has a Redis key of its own: see lua/common-buckets.lua.
+-- so its numbers begin at s[1]: taken, returned, filled at, clock, reserved until; tag, size, spent, changed at,
+-- expires at. The first five are copies of limit.common, see lua/common-buckets.lua.
 
 local ceil, floor, max, min, now, NEVER, MAKE = ...
 
@@ -38,15 +38,10 @@ function MAKE.fs()
     if limit.guaranteed and s[5] < now + DAY_US / 2 then s[5] = now + DAY_US end
   end
 
-  local function publish(limit, s)
-    local common = limit.common
-    common[1], common[2], common[3], common[4], common[5] = s[1], s[2], s[3], s[4], s[5]
-  end
-
   local function write(limit, s, used, lead, spent)
     local keepUs = max(timeFor(limit, lead * SCALE), timeFor(limit.guaranteed, spent))
     s[2], s[3], s[6], s[8], s[9], s[10] = s[1] - used, now, s[4] + lead, spent, now, now + min(keepUs, DAY_US)
-    publish(limit, s)
+    if keepUs == 0 then s[6], s[7], s[9], s[10] = 0, 0, 0, 0 end
   end
 
   local function add(limit, s, used, lead, spent, amount, isCovered)
@@ -60,7 +55,6 @@ function MAKE.fs()
 
   return {
     width = 10,
-    publish = publish,
     advance = function(limit, s)
       if now >= s[10] then s[6], s[7], s[8], s[9], s[10] = 0, 0, 0, 0, 0 end
       if now < s[9] then s[9] = now end
@@ -86,7 +80,6 @@ function MAKE.fs()
       add(limit, s, used, lead, spent, amount, isCovered)
       if isCovered then return end
       s[4], s[7] = s[4] + max(floor(lead - slope * (capacity / 2 + size)), 0), max(amount, size - amount / 16)
-      limit.common[4] = s[4]
     end,
     charge = function(limit, s, _, units)
       local used, lead, spent = read(limit, s)

@@ -188,6 +188,7 @@ function write(limit: FairShareLimit, state: State, used: number, lead: number, 
   // Expiry forgives the lead. The clock reaches the tag before that, unless the weights of all busy keys exceed SCALE.
   const keepUs = Math.max(timeFor(limit, lead * SCALE), timeFor(limit.guaranteed, spent));
   numbers[at + EXPIRES_AT] = now + Math.min(keepUs, DAY_US);
+  if (keepUs === 0) numbers.fill(0, at + TAG, at + limit.width);
 }
 
 /** Estimates how many requests of one unit the key can make now. If that is above 0, the next one is admitted. */

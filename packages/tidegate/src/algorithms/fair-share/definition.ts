@@ -87,8 +87,11 @@ export const FAIR_SHARE_WORDS: AlgorithmWords<typeof FAIR_SHARE> = {
     guaranteed: ["Rate that a key gets before the rest is shared", "100/s"],
   },
   describe({ capacity, refill, guaranteed }, { weight }) {
-    const bucket = capacity && refill && ` of ${capacity} at once, refilled at ${refill}`;
-    return `weight ${weight}${guaranteed && ` and ${guaranteed} guaranteed`} in a fair share${bucket}`;
+    const bucket =
+      capacity && refill
+        ? `${capacity} at once for all keys, refilled at ${refill}`
+        : "a fair share";
+    return `${bucket}, with weight ${weight}${guaranteed && ` and ${guaranteed} guaranteed`}`;
   },
 };
 

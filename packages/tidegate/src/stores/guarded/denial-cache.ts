@@ -1,10 +1,9 @@
 // Caches denials, so that a key under attack costs the store a call now and then instead of one per request. The cache
 // never admits a request. Each answer is one decision of the store, never a mix of several.
 
-import type { Decision } from "../../decision.ts";
+import { type Decision, EARLIEST_US } from "../../decision.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { isNever, type Policy } from "../../policy/policy.ts";
-import { EARLIEST_US } from "../part-answer.ts";
 
 /** Maximum number of denials. The oldest are dropped first. */
 const MAX_DENIALS = 20_000;

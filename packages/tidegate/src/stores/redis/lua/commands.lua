@@ -5,7 +5,8 @@ local now, reply, filled, ceil, max, min, sub, call, list, listAt, keyCount, ind
   noteDemand, grantOf, historyEnd, NEVER, KINDS, drop, NO_EXTRAS, absentOf, blockedFor, block, noteOf, releaseAbsent,
   layoutOf, carryReceipt, placeTaken, historyOf, writeAll, policyOf, states, stateOf, lookAt, answerNote, runChecks,
   TAKEN, HOLDS, isBucket, peek, takeFrom, charge, giveBack, keepRefunds, findPermit, changePermit, append, loadRecords,
-  commons, writeCommons, readRecord, partText, writeRecord, changeRecord, readPart, repeatNumbers, receiptOf = ...
+  commons, publish, writeCommons, readRecord, partText, writeRecord, changeRecord, readPart, repeatNumbers,
+  receiptOf = ...
 
 -- Longest life of a record: one day, in microseconds.
 local RECORD_US = 86400000000
@@ -119,7 +120,7 @@ local function peekAll(first, last)
     local common = state.policy.common
     if common then
       -- Also for a denial: it may begin the reserve, or follow a step of the clock.
-      KINDS.fs.publish(state.limits[1], state.s)
+      publish(common, state.s)
       common.ahead = common.ahead + list[i + 1]
     end
     if wait > 0 or waits then

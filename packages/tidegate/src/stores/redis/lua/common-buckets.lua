@@ -26,6 +26,11 @@ for i, named in ipairs(policies) do
   end
 end
 
+-- Copies the common numbers back from the state of a key.
+local function publish(common, s)
+  common[1], common[2], common[3], common[4], common[5] = s[1], s[2], s[3], s[4], s[5]
+end
+
 local function writeCommons()
   for _, common in pairs(commons) do
     local value = pack('<ddddd', unpack(common))
@@ -33,4 +38,4 @@ local function writeCommons()
   end
 end
 
-return commons, writeCommons
+return commons, publish, writeCommons

@@ -1,7 +1,7 @@
 -- Operations on all limits of one key, and their answers. Twin of algorithms/key-state.ts and memory-keys.ts.
 
 local max, min, now, reply, filled, NEVER, blockedFor, choose, placeOf, placeTaken, instantOf, addRefund, historyOf,
-  refundsOf = ...
+  refundsOf, publish = ...
 
 -- Flags of the answer for a part. stores/part-answer.ts documents its numbers.
 local TAKEN, DETAILS, HOLDS = 1, 2, 4
@@ -42,6 +42,7 @@ local function takeFrom(state, cost, permit, taken)
     if units > 0 then kinds[i].take(limit, s, ats[i], units, permit) end
     if taken then taken[i] = units end
   end
+  if policy.common and cost > 0 then publish(policy.common, s) end
   -- Without a permit, concurrency limits give nothing.
   if state.extras ~= policy.extras and cost > 0 and (permit or policy.hasCounts) then choose(state) end
 end
@@ -53,6 +54,7 @@ local function charge(state, units, storesChoice)
     kinds[i].advance(limit, s, ats[i])
     kinds[i].charge(limit, s, ats[i], ownUnits(limit, kinds[i], s, ats[i], units))
   end
+  if state.policy.common then publish(state.policy.common, s) end
 end
 
 -- Gives units back: those of a receipt, or without one those taken at `takenAt`, with NEVER for the units taken last.
@@ -77,6 +79,7 @@ local function giveBack(state, units, takenAt, marks, lacking)
       kind.give(limit, s, at, own, mark or takenAt)
     end
   end
+  if state.policy.common then publish(state.policy.common, s) end
   return true
 end
 
