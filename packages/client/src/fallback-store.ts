@@ -40,6 +40,7 @@ function storeOf(calls: Pick<Store, "decide" | "run">): Store {
   const store: Store = {
     ...calls,
     open: () => () => store,
+    adapts: true,
     split: (parts) => [parts],
     ping() {},
     attach() {},

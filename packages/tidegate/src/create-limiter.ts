@@ -14,7 +14,7 @@ import type { Gossip } from "./ports/gossip-context.ts";
 import type { Random } from "./ports/random.ts";
 import type { Scheduler } from "./ports/scheduler.ts";
 import type { Store } from "./ports/store.ts";
-import type { Telemetry, Warning } from "./ports/telemetry.ts";
+import type { Telemetry } from "./ports/telemetry.ts";
 import type { Timer } from "./ports/timer.ts";
 import { validateClock, withSteady } from "./runtime/steady-clock.ts";
 import { systemRandom, systemScheduler, systemTimer } from "./runtime/system.ts";
@@ -92,6 +92,7 @@ const OPTIONS = [
 ];
 
 const MAX_NODES = 10_000;
+const TOPIC_QUIET_US = 600_000_000;
 
 /**
  * Creates a limiter. Call it once, when the application starts. The compiler rejects a literal policy name that is not
@@ -112,7 +113,7 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
   const requireOpen = () => {
     if (closing !== undefined) throw new TidegateError("LIMITER_CLOSED", "the limiter is closed");
   };
-  const warn = warnOnce(telemetry);
+  const warn = warnOnce(telemetry, clock);
   // Waits must not follow a change of the date.
   const time = { timer, clock: { now: () => clock.steady() } };
   const context: CallContext = {
@@ -123,6 +124,7 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
     },
     decided: telemetry?.decided?.bind(telemetry),
     alsoCharged: telemetry?.alsoCharged?.bind(telemetry),
+    adapted: telemetry?.adapted?.bind(telemetry),
     warn,
     resender: new Resender({ ...time, warn }),
   };
@@ -151,12 +153,12 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
   };
 }
 
-/** Returns a function that reports each message once. */
-function warnOnce(telemetry: Telemetry | undefined): (warning: Warning) => void {
-  const reported = new Set<string>();
-  return (warning) => {
-    if (reported.has(warning.message)) return;
-    reported.add(warning.message);
+function warnOnce(telemetry: Telemetry | undefined, clock: SteadyClock): CallContext["warn"] {
+  const quietUntil = new Map<string, number>();
+  return (warning, topic) => {
+    const name = topic ?? warning.message;
+    if (clock.steady() < quietUntil.get(name)!) return;
+    quietUntil.set(name, clock.steady() + (topic ? TOPIC_QUIET_US : Number.POSITIVE_INFINITY));
     if (telemetry?.warned === undefined) emitWarning(warning);
     else telemetry.warned(warning);
   };

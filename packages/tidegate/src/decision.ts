@@ -1,6 +1,6 @@
 // Decision, the result of a check. A denial is a value, not an error.
 
-import { consumed, remainingOf, resetAfterUs, waitFor } from "./algorithms/dispatch.ts";
+import { consumed, remainingOf, resetAfterUs, sizeOf, waitFor } from "./algorithms/dispatch.ts";
 import { freshState } from "./algorithms/key-state.ts";
 import { delayLeakyBucket } from "./algorithms/leaky-bucket/arithmetic.ts";
 import { mapLimits, type State, stateOfLimit } from "./algorithms/state.ts";
@@ -51,7 +51,7 @@ export interface Decision {
   readonly key: string;
   /** Name of that limit: the one with the longest wait or, if all limits admitted, the fewest remaining units. */
   readonly limitName: string;
-  /** Its capacity, count or permits, in units. */
+  /** Its capacity, count or permits, in units. For an adaptive limit: the requests that it now allows in flight. */
   readonly limit: number;
   /** Units still available after this decision. */
   readonly remaining: number;
@@ -153,8 +153,10 @@ function createWhole(policy: Policy, key: string, state: State, verdict: KeyWait
   let remaining = Number.POSITIVE_INFINITY;
   let nearLimit = blockedUs > 0;
   for (let index = 0; index < limits.length; index += 1) {
-    const left = remainingOf(limits[index]!, stateOfLimit(limits, state, index));
-    if (left <= nearRemaining[index]!) nearLimit = true;
+    const limit = limits[index]!;
+    const own = stateOfLimit(limits, state, index);
+    const left = remainingOf(limit, own, cost);
+    if (left <= nearRemaining[index]! * (sizeOf(limit, own, cost) / limit.limit)) nearLimit = true;
     if (left < remaining) {
       remaining = left;
       bound = index;
@@ -167,19 +169,20 @@ function createWhole(policy: Policy, key: string, state: State, verdict: KeyWait
       return { ...createBlocked(policy.name, key, retryMs, leftMs, policy.shadow), source };
     }
     bound = Math.max(bound, 0);
-    remaining = remainingOf(limits[bound]!, stateOfLimit(limits, state, bound));
+    remaining = remainingOf(limits[bound]!, stateOfLimit(limits, state, bound), cost);
   }
   const limit = limits[bound]!;
+  const own = stateOfLimit(limits, state, bound);
   const allowed = wait === 0 || policy.shadow;
   return {
     allowed,
     policy: policy.name,
     key,
     limitName: policy.limitNames[bound]!,
-    limit: limit.limit,
+    limit: sizeOf(limit, own, cost),
     remaining,
     retryAfterMs: allowed ? 0 : wait === Number.POSITIVE_INFINITY ? null : Math.ceil(wait / 1_000),
-    resetAfterMs: Math.ceil(resetAfterUs(limit, stateOfLimit(limits, state, bound)) / 1_000),
+    resetAfterMs: Math.ceil(resetAfterUs(limit, own) / 1_000),
     delayMs:
       wait > 0 || policy.leasable || policy.shadow ? 0 : delayOf(policy, taken ? cost : 0, state),
     soft: waits !== undefined && wait === 0 && isBeyondSoft(policy, waits),
@@ -193,11 +196,22 @@ function createWhole(policy: Policy, key: string, state: State, verdict: KeyWait
  * Adds the numbers of every limit to the decision of a peek.
  * @param chosen the choice of the key's last charge. It is added if the policy has none.
  */
-export function withLimits(decision: Decision, policy: Policy, key: State, chosen = ""): Decision {
+export function withLimits(
+  decision: Decision,
+  policy: Policy,
+  key: State,
+  chosen = "",
+  cost = 0,
+): Decision {
   const limits = mapLimits(policy.limits, key, (limit, state): LimitStatus => {
-    const remaining = remainingOf(limit, state);
+    const remaining = remainingOf(limit, state, cost);
     const resetAfterMs = Math.ceil(resetAfterUs(limit, state) / 1_000);
-    return { name: policy.limitNames[state.index]!, limit: limit.limit, remaining, resetAfterMs };
+    return {
+      name: policy.limitNames[state.index]!,
+      limit: sizeOf(limit, state, cost),
+      remaining,
+      resetAfterMs,
+    };
   });
   return { ...decision, limits, ...(chosen !== "" && policy.choice === "" && { chosen }) };
 }

@@ -1,5 +1,7 @@
 // The public API of "tidegate".
 
+export type { Adaptation, BackendAnswer, WorkOutcome } from "./algorithms/adaptive/arithmetic.ts";
+export { type AdaptiveOptions, adaptive } from "./algorithms/adaptive/definition.ts";
 export type { AlgorithmName, Limit } from "./algorithms/algorithms.ts";
 export { type BurstOptions, burst } from "./algorithms/burst/definition.ts";
 export type { CalendarPeriod, CalendarStart } from "./algorithms/calendar-window/calendar.ts";
@@ -15,6 +17,7 @@ export type { WindowOptions } from "./algorithms/number-options.ts";
 export { slidingLog } from "./algorithms/sliding-log/definition.ts";
 export { slidingWindow } from "./algorithms/sliding-window/definition.ts";
 export { type TokenBucketOptions, tokenBucket } from "./algorithms/token-bucket/definition.ts";
+export { outcomeOfError, outcomeOfStatus } from "./calls/outcomes.ts";
 export { createLimiter, type LimiterOptions } from "./create-limiter.ts";
 export { type Decision, isCounted, type LimitStatus, type Source } from "./decision.ts";
 export { type ErrorCode, type FieldPath, type FieldProblem, TidegateError } from "./errors.ts";
@@ -32,12 +35,14 @@ export type {
   Limiter,
   PolicyDescription,
   PolicyName,
+  Priority,
   Requests,
   Reservation,
   ReserveOptions,
   Scheduled,
   ScheduleOptions,
   Settlement,
+  SettleOptions,
   Used,
   Work,
 } from "./limiter.ts";

@@ -2,6 +2,7 @@
 // API, and may change in any release.
 
 export type { CompiledLimit } from "./algorithms/dispatch.ts";
+export { validateSettleOptions } from "./calls/adapting.ts";
 export { abortable } from "./calls/call-context.ts";
 export { Resender } from "./calls/resender.ts";
 export type { Reservations } from "./calls/reservations.ts";
@@ -19,6 +20,7 @@ export {
   validateCost,
   validateId,
   validateKey,
+  validatePriority,
   validateRequest,
   validateRequests,
   withoutId,

@@ -1,5 +1,6 @@
 // The Limiter interface and its options and results. createLimiter() returns one; middlewares depend on nothing else.
 
+import type { WorkOutcome } from "./algorithms/adaptive/arithmetic.ts";
 import type { AlgorithmName, Limit } from "./algorithms/algorithms.ts";
 import type { Decision, LimitStatus } from "./decision.ts";
 import type { PolicyOptions } from "./policy/policy.ts";
@@ -9,10 +10,11 @@ import type {
   Held,
   KeyRequest,
   LimitChoice,
+  Priority,
   Requests,
 } from "./policy/request.ts";
 
-export type { CheckRequest, Cost, Held, KeyRequest, LimitChoice, Requests };
+export type { CheckRequest, Cost, Held, KeyRequest, LimitChoice, Priority, Requests };
 
 /**
  * A policy name that the compiler checks against `Name`: "apo" for "api" does not compile. A plain `string` is checked
@@ -28,7 +30,7 @@ export interface LimitDescription {
   readonly algorithm: AlgorithmName;
   /** Absent if the limit has none. */
   readonly unit?: string;
-  /** Capacity, count or permits, in units. For a leaky bucket: its queue plus one. */
+  /** Capacity, count or permits, in units. For a leaky bucket: its queue plus one. For an adaptive limit: `max`. */
   readonly limit: number;
   /**
    * Length of the window, time to refill an empty bucket, or ttl of a permit, in milliseconds, rounded up. For a
@@ -119,6 +121,14 @@ export interface Reservation extends Decision {
  */
 export type Used = Cost | undefined | readonly (Cost | undefined)[];
 
+/** The last argument of `settle`. Only adaptive limits use `outcome` and `latencyMs`. */
+export interface SettleOptions extends CallOptions {
+  /** How the work ended. Default: "success", or "other" if `used` is 0. */
+  readonly outcome?: WorkOutcome | undefined;
+  /** Replaces the time from the grant, and its `delayMs`, to the settlement. For a stream: the time to its first part. */
+  readonly latencyMs?: number | undefined;
+}
+
 /** Result of `settle`. The decision describes the keys after the settlement, like a `peek` with cost 0. */
 export interface Settlement extends Decision {
   /**
@@ -197,13 +207,14 @@ export interface Limiter<Name extends string = string> {
    * at most its limit. Settling again has no effect. A `check` with an `id` can be settled in the same way, within the
    * policy's `idTtl`.
    */
-  settle(reservation: Held, used?: Used, options?: CallOptions): Promise<Settlement>;
+  settle(reservation: Held, used?: Used, options?: SettleOptions): Promise<Settlement>;
   /** Restarts the ttl of a reservation and of its permits. Returns false if it was no longer held. */
   extend(reservation: Held, options?: CallOptions): Promise<boolean>;
   /**
    * Waits until the limits admit the requests, and for their `delayMs`. Then it runs `work`, extends the reservation
    * meanwhile, and settles it afterwards, also if `work` throws. Requests of this limiter for the same key go first
    * come, first served. Resolves with a denial if no turn comes within `maxWait`, or if too many requests wait.
+   * Adaptive limits get the outcome of the error that `work` throws, or of the HTTP response that it returns.
    */
   schedule<Value = undefined, Given extends string = string>(
     requests: Requests<PolicyName<Name, Given>>,

@@ -11,6 +11,7 @@ export {
   describeLimit,
   sayNumber,
 } from "./algorithms/words.ts";
+export { OUTCOMES } from "./calls/adapting.ts";
 export { type FieldPath, type FieldProblem, formatPath, messageOf } from "./errors.ts";
 export { canonicalKey } from "./options/address-ranges.ts";
 export {

@@ -1,5 +1,6 @@
 // The list of all algorithms. The library, the service, the client and the dashboard have no other.
 
+import { ADAPTIVE, ADAPTIVE_WORDS, type AdaptiveOptions } from "./adaptive/definition.ts";
 import type { AlgorithmTraits } from "./algorithm.ts";
 import { BURST, BURST_WORDS, type BurstOptions } from "./burst/definition.ts";
 import {
@@ -39,6 +40,7 @@ export type Limit =
   | ({ readonly algorithm: "leaky-bucket" } & LeakyBucketOptions)
   | ({ readonly algorithm: "calendar-window" } & CalendarWindowOptions)
   | ({ readonly algorithm: "concurrency" } & ConcurrencyOptions)
+  | ({ readonly algorithm: "adaptive"; readonly unit?: undefined } & AdaptiveOptions)
   | ({ readonly algorithm: "burst" } & BurstOptions);
 
 /** Algorithms, by their names in configuration and on the wire. A burst is two token buckets. */
@@ -52,6 +54,7 @@ export const DEFINITIONS = {
   "leaky-bucket": LEAKY_BUCKET,
   "calendar-window": CALENDAR_WINDOW,
   concurrency: CONCURRENCY,
+  adaptive: ADAPTIVE,
   burst: BURST,
 } satisfies Record<Limit["algorithm"], unknown>;
 
@@ -63,6 +66,7 @@ export const WORDS = {
   "leaky-bucket": LEAKY_BUCKET_WORDS,
   "calendar-window": CALENDAR_WINDOW_WORDS,
   concurrency: CONCURRENCY_WORDS,
+  adaptive: ADAPTIVE_WORDS,
   burst: BURST_WORDS,
 } satisfies Record<Limit["algorithm"], unknown>;
 

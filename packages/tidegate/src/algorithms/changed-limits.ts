@@ -1,7 +1,7 @@
 // Converts the state of a key to other limits, and loses no count: docs/decisions/0049-counts-that-stay.md. Lua twin:
 // lua/changed-limits.lua.
 
-import { type CompiledLimit, raise } from "./dispatch.ts";
+import { type CompiledLimit, isPermits, raise } from "./dispatch.ts";
 import {
   advanceExtras,
   endOf,
@@ -85,7 +85,7 @@ function isRenamed(
   own?: LimitCount,
 ): boolean {
   if (placed?.limit.rule !== rule) return false;
-  return own === undefined || (algorithm === "concurrency" && placed.numbers[0]! > own.numbers[0]!);
+  return own === undefined || (isPermits({ algorithm }) && placed.numbers[0]! > own.numbers[0]!);
 }
 
 function countsOf(limits: readonly CompiledLimit[], key: State): LimitCount[] {
@@ -102,9 +102,7 @@ function countsOf(limits: readonly CompiledLimit[], key: State): LimitCount[] {
 function withAbsent(extras: KeyExtras, absent: LimitCount[], now: number): KeyExtras {
   let { merged } = extras;
   while (absent.length > MAX_ABSENT) {
-    const ends = absent.map((one) =>
-      one.limit.algorithm === "concurrency" ? 2 ** 53 : endOf(one),
-    );
+    const ends = absent.map((one) => (isPermits(one.limit) ? 2 ** 53 : endOf(one)));
     const count = absent.splice(ends.indexOf(Math.min(...ends)), 1)[0]!;
     merged = {
       units: Math.max(unitsOf(merged, now), usedOf(count, now)),

@@ -1,5 +1,14 @@
 // Operations on one limit of any algorithm. They work on numbers only, without a clock or I/O.
 
+import {
+  type AdaptiveLimit,
+  advanceAdaptive,
+  followDateAdaptive,
+  limitAdaptive,
+  remainingAdaptive,
+  resetAfterAdaptive,
+  waitAdaptive,
+} from "./adaptive/arithmetic.ts";
 import { advanceCalendarWindow, type CalendarWindowLimit } from "./calendar-window/arithmetic.ts";
 import {
   advanceConcurrency,
@@ -54,17 +63,23 @@ export type CompiledLimit =
   | SlidingLogLimit
   | LeakyBucketLimit
   | CalendarWindowLimit
+  | AdaptiveLimit
   | ConcurrencyLimit;
 
+/** Whether the units of a limit are permits. */
+export function isPermits({ algorithm }: { readonly algorithm: string }): boolean {
+  return algorithm === "concurrency" || algorithm === "adaptive";
+}
+
 /** Whether the state has entries beside its numbers: a log, or permits. */
-export function hasEntries({ algorithm }: CompiledLimit): boolean {
-  return algorithm === "sliding-log" || algorithm === "concurrency";
+export function hasEntries(limit: CompiledLimit): boolean {
+  return limit.algorithm === "sliding-log" || isPermits(limit);
 }
 
 /** Creates the entries of a new key; undefined if the algorithm has none. */
 export function createEntries(limit: CompiledLimit): EntryLog | Permits | undefined {
   if (limit.algorithm === "sliding-log") return new EntryLog();
-  return limit.algorithm === "concurrency" ? new Permits() : undefined;
+  return isPermits(limit) ? new Permits() : undefined;
 }
 
 /** Brings the state to `now`. */
@@ -89,6 +104,9 @@ export function advance(limit: CompiledLimit, state: State): void {
     case "concurrency":
       advanceConcurrency(state);
       break;
+    case "adaptive":
+      advanceAdaptive(state);
+      break;
   }
 }
 
@@ -107,6 +125,8 @@ export function waitFor(limit: CompiledLimit, state: State, cost: number): numbe
       return waitSlidingLog(limit, state, cost);
     case "concurrency":
       return waitConcurrency(limit, state, cost);
+    case "adaptive":
+      return waitAdaptive(limit, state, cost);
   }
 }
 
@@ -130,6 +150,9 @@ export function take(limit: CompiledLimit, state: State, cost: number, permit = 
       break;
     case "concurrency":
       if (permit !== "") takeConcurrency(limit, state, cost, permit);
+      break;
+    case "adaptive":
+      if (permit !== "") takeConcurrency(limit, state, cost, permit, state.now);
       break;
   }
 }
@@ -202,12 +225,19 @@ export function consumed(limit: CompiledLimit, state: State): number {
       return countOf(state);
     case "sliding-log":
     case "concurrency":
+    case "adaptive":
       return state.numbers[state.at]!;
   }
 }
 
+/** Returns the size of a limit at `now`. That of an adaptive limit depends on the priority, which is in the cost. */
+export function sizeOf(limit: CompiledLimit, state: State, cost: number): number {
+  return limit.algorithm === "adaptive" ? limitAdaptive(limit, state, cost) : limit.limit;
+}
+
 /** Returns the units available at `now`. */
-export function remainingOf(limit: CompiledLimit, state: State): number {
+export function remainingOf(limit: CompiledLimit, state: State, cost = 0): number {
+  if (limit.algorithm === "adaptive") return remainingAdaptive(limit, state, cost);
   return Math.max(limit.limit - consumed(limit, state), 0);
 }
 
@@ -226,6 +256,8 @@ export function resetAfterUs(limit: CompiledLimit, state: State): number {
       return resetAfterSlidingLog(limit, state);
     case "concurrency":
       return resetAfterConcurrency(state);
+    case "adaptive":
+      return resetAfterAdaptive(state);
   }
 }
 
@@ -236,6 +268,7 @@ export function resetAfterUs(limit: CompiledLimit, state: State): number {
 export function lasting(limit: CompiledLimit, state: State): number {
   switch (limit.algorithm) {
     case "concurrency":
+    case "adaptive":
       return 0;
     case "calendar-window":
       return state.now < windowEnd(limit, state) ? countOf(state) : 0;
@@ -261,6 +294,10 @@ export function followDate(limit: CompiledLimit, state: State, us: number): void
     case "concurrency":
       followDateConcurrency(state, us);
       break;
+    case "adaptive":
+      followDateConcurrency(state, us);
+      followDateAdaptive(state, us);
+      break;
     case "sliding-log":
       followDateSlidingLog(state, us);
       break;
@@ -269,7 +306,7 @@ export function followDate(limit: CompiledLimit, state: State, us: number): void
 
 /** Takes units until at least `used` are in use, even beyond the limit. A concurrency limit takes none. */
 export function raise(limit: CompiledLimit, state: State, used: number): void {
-  if (used === 0 || limit.algorithm === "concurrency") return;
+  if (used === 0 || isPermits(limit)) return;
   advance(limit, state);
   const missing = used - consumed(limit, state);
   if (missing <= 0) return;

@@ -1,7 +1,7 @@
 // The extras of a key: its block, the choice of its last charge, and the counts of limits that are not in force. Most
 // keys have none. Lua twin: lua/extras.lua.
 
-import { type CompiledLimit, followDate, lasting, resetAfterUs } from "./dispatch.ts";
+import { type CompiledLimit, followDate, isPermits, lasting, resetAfterUs } from "./dispatch.ts";
 import type { State } from "./state.ts";
 
 /** Never changed: a key gets new extras instead. All instants are in microseconds. */
@@ -82,8 +82,8 @@ export function followDateExtras(extras: KeyExtras, us: number): KeyExtras {
 export function isLimiting(extras: KeyExtras, now: number): boolean {
   if (extras.blockedUntil > now || extras.merged.until > now) return true;
   return extras.absent.some((count) => {
-    const { algorithm, limit } = count.limit;
-    return algorithm === "concurrency" ? endOf(count) > now : usedOf(count, now) >= limit;
+    const { limit } = count;
+    return isPermits(limit) ? endOf(count) > now : usedOf(count, now) >= limit.limit;
   });
 }
 

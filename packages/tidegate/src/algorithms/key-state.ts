@@ -2,7 +2,6 @@
 // decide.ts is a shorter path for plain limits. Lua twin: lua/key-state.lua.
 
 import {
-  type ConcurrencyLimit,
   extendConcurrency,
   permitsOf,
   releaseConcurrency,
@@ -15,6 +14,7 @@ import {
   createEntries,
   give,
   hasEntries,
+  isPermits,
   markOf,
   remainingOf,
   take,
@@ -42,7 +42,7 @@ export function viewOf(limits: readonly CompiledLimit[], key: State): State {
   const entries =
     key.entries &&
     mapLimits(limits, key, (limit, state) => {
-      if (limit.algorithm === "concurrency") return viewOfPermits(state);
+      if (isPermits(limit)) return viewOfPermits(state);
       return (key.entries![state.index] as EntryLog | undefined)?.view();
     });
   const view = briefState(width, key.now, entries);
@@ -147,7 +147,7 @@ export function findPermit(
 
 /** Releases a permit, also from absent limits. Returns false if it is not held. */
 export function releasePermit(limits: readonly CompiledLimit[], key: State, id: string): boolean {
-  const release = (_: ConcurrencyLimit, state: State) => releaseConcurrency(state, id);
+  const release = (_: CompiledLimit, state: State) => releaseConcurrency(state, id);
   const released = mapPermits(limits, key, release);
   for (const count of extrasOf(key).absent) {
     released.push(...mapPermits([count.limit], stateOfCount(count, key.now), release));
@@ -164,10 +164,10 @@ export function extendPermit(limits: readonly CompiledLimit[], key: State, id: s
 function mapPermits<Result>(
   limits: readonly CompiledLimit[],
   key: State,
-  visit: (limit: ConcurrencyLimit, state: State) => Result,
+  visit: (limit: CompiledLimit, state: State) => Result,
 ): (Result | undefined)[] {
   return mapLimits(limits, key, (limit, state) => {
-    if (limit.algorithm !== "concurrency") return undefined;
+    if (!isPermits(limit)) return undefined;
     advance(limit, state);
     return visit(limit, state);
   });

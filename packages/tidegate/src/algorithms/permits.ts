@@ -4,11 +4,12 @@
 export interface PermitHeld {
   readonly units: number;
   readonly expiresAt: number;
+  /** When its work begins, if an adaptive limit measures that; otherwise 0. */
+  startsAt: number;
 }
 
-interface LinkedPermit {
+interface LinkedPermit extends PermitHeld {
   readonly id: string;
-  readonly units: number;
   expiresAt: number;
   before: LinkedPermit | undefined;
   after: LinkedPermit | undefined;
@@ -29,8 +30,15 @@ export class Permits {
   }
 
   /** Adds a permit, which must not be held yet. */
-  add(id: string, units: number, expiresAt: number): void {
-    const held: LinkedPermit = { id, units, expiresAt, before: undefined, after: undefined };
+  add(id: string, units: number, expiresAt: number, startsAt = 0): void {
+    const held: LinkedPermit = {
+      id,
+      units,
+      expiresAt,
+      startsAt,
+      before: undefined,
+      after: undefined,
+    };
     this.#held.set(id, held);
     this.#link(held);
   }
@@ -76,13 +84,16 @@ export class Permits {
 
   /** Moves every expiry by `us`. */
   followDate(us: number): void {
-    for (const held of this.#held.values()) held.expiresAt += us;
+    for (const held of this.#held.values()) {
+      held.expiresAt += us;
+      held.startsAt &&= held.startsAt + us;
+    }
   }
 
   copy(): Permits {
     const copy = new Permits();
     for (let held = this.#first; held !== undefined; held = held.after) {
-      copy.add(held.id, held.units, held.expiresAt);
+      copy.add(held.id, held.units, held.expiresAt, held.startsAt);
     }
     return copy;
   }

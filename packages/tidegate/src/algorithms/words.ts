@@ -60,6 +60,7 @@ function describeOne({ algorithm: name, ...written }: Limit): string {
 }
 
 function sayValue(kind: OptionRule["kind"], value: unknown): string {
+  if (value === undefined) return "";
   if (kind === "rate") return sayRate(value as Rate);
   if (kind === "duration") return sayLength(value as number);
   return kind === "integer" ? sayNumber(value as number) : String(value);

@@ -15,8 +15,9 @@ export interface CallContext {
   /** Reports a decision to the telemetry, except for `peek`. Undefined if there is no telemetry. */
   readonly decided: Telemetry["decided"] | undefined;
   readonly alsoCharged: Telemetry["alsoCharged"] | undefined;
-  /** Reports each message once. */
-  readonly warn: (warning: Warning) => void;
+  readonly adapted: Telemetry["adapted"] | undefined;
+  /** Reports each message once; or, if it has a topic, that topic once in ten minutes. */
+  readonly warn: (warning: Warning, topic?: string) => void;
   readonly resender: Resender;
 }
 

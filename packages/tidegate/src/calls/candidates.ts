@@ -8,6 +8,7 @@ import type {
   KeyStatus,
   Reservation,
   ReserveOptions,
+  SettleOptions,
   Used,
 } from "../limiter.ts";
 import {
@@ -53,6 +54,7 @@ export class Candidates {
       entryOf: (policy) => entries.candidateOf(entryOf(policy))!,
       decided: ({ parts: _, ...decision }) => telemetry?.candidateDecided?.(decision),
       alsoCharged: undefined,
+      adapted: undefined,
       warn: ignore,
     };
   }
@@ -88,10 +90,15 @@ export class Candidates {
     if (tried.length === 0) return;
     const held = await this.#calls.reserve(tried, { id: reservation.id, ttl: options?.ttl });
     // The caller settles no denied reservation.
-    if (!reservation.allowed) await this.#calls.settle(held);
+    if (!reservation.allowed) await this.#calls.settle(held, undefined, { outcome: "other" });
   }
 
-  async changeHeld(name: "settle" | "extend", held: Held, used?: Used): Promise<void> {
+  async changeHeld(
+    name: "settle" | "extend",
+    held: Held,
+    used?: Used,
+    { outcome, latencyMs }: SettleOptions = {},
+  ): Promise<void> {
     const requests = listOf(requestsOf(held));
     // An override may have begun since the candidate was charged.
     const isTried = (_: unknown, index: number) => {
@@ -107,7 +114,11 @@ export class Candidates {
     };
     if (tried.requests.length === 0) return;
     if (name === "extend") await this.#calls.extend(tried);
-    else await this.#calls.settle(tried, Array.isArray(used) ? used.filter(isTried) : used);
+    else
+      await this.#calls.settle(tried, Array.isArray(used) ? used.filter(isTried) : used, {
+        outcome,
+        latencyMs,
+      });
   }
 
   /** Adds the status under the candidate. */

@@ -100,7 +100,8 @@ export function createChecks(
 function isPlainRequest(request: CheckRequest & { readonly id?: unknown }): boolean {
   // A list has no key.
   if (typeof request?.key !== "string" || typeof request.cost === "object") return false;
-  return request.plan === undefined && request.limits === undefined && request.id === undefined;
+  const { plan, limits, priority, id } = request;
+  return plan === undefined && limits === undefined && priority === undefined && id === undefined;
 }
 
 /**
@@ -154,8 +155,8 @@ function listFor(context: CallContext, requests: Requests): PartList {
     list.parts.every(({ policy, cost }) => cost > 0 && policy.hasPermits && hasOnlyPermits(policy))
   ) {
     const message =
-      `A check of policy ${list.requests[0]!.entry.name} limits nothing by itself: it has only concurrency limits, ` +
-      "and a check holds no permit. Use schedule(), or reserve() and settle().";
+      `A check of policy ${list.requests[0]!.entry.name} limits nothing by itself: it has only concurrency or ` +
+      "adaptive limits, and a check holds no permit. Use schedule(), or reserve() and settle().";
     context.warn({ code: "TIDEGATE_NO_PERMIT_HELD", message });
   }
   return list.joinBlocks();

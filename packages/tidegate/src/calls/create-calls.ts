@@ -43,7 +43,7 @@ export function createCalls(
     reserve,
     settle(held, used, options) {
       const settlement = waiting.settling(held, own.settle(held, used, options));
-      return tried.after(settlement, () => tried.changeHeld("settle", held, used));
+      return tried.after(settlement, () => tried.changeHeld("settle", held, used, options));
     },
     extend: (held, options) =>
       tried.after(own.extend(held, options), () => tried.changeHeld("extend", held)),

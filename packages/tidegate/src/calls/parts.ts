@@ -1,6 +1,7 @@
 // From requests to the parts that stores count, one for each policy, unit and key; and from the decisions of the parts
 // back to one decision. Every call but a plain check goes this way.
 
+import { HIGH } from "../algorithms/adaptive/arithmetic.ts";
 import { combineDecisions, type Decision } from "../decision.ts";
 import type { CheckRequest, Cost, Requests } from "../limiter.ts";
 import { didYouMean, joinWords } from "../options/options.ts";
@@ -12,6 +13,7 @@ import {
   requestError,
   validateCost,
   validateKey,
+  validatePriority,
   validateRequest,
   validateRequests,
   validateUnits,
@@ -63,6 +65,21 @@ export class PartList {
       validateRequests(list, (request) => this.#add(request, hasParts));
     } else this.#add(requests as CheckRequest, hasParts);
     if (typeof this.requests[0]!.request.cost === "object") this.#warnWithoutUnits();
+    if (this.requests.some(({ request }) => request.priority === "high"))
+      this.#warnWithoutAdaptive();
+  }
+
+  /** Reports a priority that no limit of the call uses. */
+  #warnWithoutAdaptive(): void {
+    const policies = this.requests.flatMap(({ entry, target }) => [
+      ...entry.units.values(),
+      ...target.limits.policies,
+    ]);
+    if (policies.some(({ isAdaptive }) => isAdaptive)) return;
+    const message =
+      `A request for policy ${this.requests[0]!.entry.name} has a priority, which only adaptive limits use. ` +
+      "Add one, or leave the priority out.";
+    this.#context.warn({ code: "TIDEGATE_NO_PRIORITY", message });
   }
 
   /** Reports a cost by unit that no limit of the call counts. */
@@ -83,6 +100,7 @@ export class PartList {
     const key = validateKey(request.key);
     const { cost = 1 } = request;
     validateCost(cost);
+    validatePriority(request.priority);
     refuseOtherFields(request);
     const { entries } = this.#context;
     let target = entries.target(entry, request, cost);
@@ -104,8 +122,11 @@ export class PartList {
     if (count > 0 && typeof cost === "object") refuseMisspelt(resolved, cost, "cost");
     for (let index = 0; index < count; index += 1) {
       const policy = target.limits.policies[index]!;
-      const part = this.#partOf(policy, key, entry.store);
-      part.cost += costOf(policy, cost);
+      const part = this.#partOf(policy, key, entry);
+      const units = costOf(policy, cost);
+      // An adaptive limit counts requests, by their priority.
+      part.cost +=
+        policy.isAdaptive && units > 0 ? (request.priority === "high" ? HIGH : 1) : units;
       validateUnits(part.cost);
       resolved.parts[index] = part;
     }
@@ -127,7 +148,7 @@ export class PartList {
       if (parts.some((part) => part.policy.suffix === policy.suffix)) continue;
       // A policy and its candidate know each other's units.
       if (withoutUnit(policy.name) !== entry.limits.count) continue;
-      const part = Object.assign(this.#partOf(policy, key, entry.store), { cost });
+      const part = Object.assign(this.#partOf(policy, key, entry), { cost });
       resolved.others = [...(resolved.others ?? []), part];
     }
   }
@@ -138,7 +159,7 @@ export class PartList {
     return this;
   }
 
-  #partOf(policy: Policy, key: string, store: Store): CallPart {
+  #partOf(policy: Policy, key: string, entry: LimiterPolicy): CallPart {
     // Unique, because a policy's name has no colon.
     const name = this.#byName && `${policy.name}:${key}`;
     let known = name === undefined ? undefined : this.#byName!.get(name);
@@ -146,6 +167,7 @@ export class PartList {
       for (const one of this.parts)
         if (one.key === key && one.policy.name === policy.name) known = one;
     if (known === undefined) {
+      const store = this.#context.entries.storeOf(entry, policy);
       const part = { policy, key, cost: 0, store, decision: undefined };
       this.parts.push(part);
       this.#byName?.set(name!, part);

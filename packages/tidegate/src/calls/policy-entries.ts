@@ -123,6 +123,11 @@ export class PolicyEntries {
     this.generation += 1;
   }
 
+  /** Returns the store that counts some limits of a policy. */
+  storeOf({ store }: LimiterPolicy, { isAdaptive }: Policy): Store {
+    return isAdaptive && !store.adapts ? this.#options.storeOf("local") : store;
+  }
+
   candidateOf({ name }: LimiterPolicy): LimiterPolicy | undefined {
     return this.#candidates.get(name + CANDIDATE);
   }
@@ -181,7 +186,7 @@ export class PolicyEntries {
     const name = withoutUnit(count);
     const suffix = count.slice(name.length);
     const entry = this.#entries.get(name) ?? this.#candidates.get(name);
-    if (entry?.store !== store) return undefined;
+    if (entry?.store !== store || entry.units.get(suffix)?.isAdaptive) return undefined;
     if (key === undefined) return entry.units.get(suffix);
     const { fixed, limits } = this.target(entry, { key });
     return fixed === undefined ? limits.policies.find((one) => one.suffix === suffix) : undefined;
@@ -250,7 +255,7 @@ function createEntry(
   overrides: Overrides | undefined,
   { store, choose, units, plans }: Pick<LimiterPolicy, "store" | "choose" | "units" | "plans">,
 ): LimiterPolicy {
-  for (const policy of limits.policies) store.use?.(policy);
+  for (const policy of limits.policies) if (!policy.isAdaptive) store.use?.(policy);
   const isDirect =
     overrides === undefined &&
     limits.policies.length === 1 &&

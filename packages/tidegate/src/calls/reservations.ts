@@ -1,5 +1,6 @@
 // reserve, settle and extend: for permits, and for costs that are known only later.
 
+import { isPermits } from "../algorithms/dispatch.ts";
 import { createFailOpen, isCounted } from "../decision.ts";
 import type {
   CheckRequest,
@@ -10,6 +11,7 @@ import type {
   Reservation,
   ReserveOptions,
   Settlement,
+  SettleOptions,
   Used,
 } from "../limiter.ts";
 import { costOf, unitsOf } from "../policy/limit-set.ts";
@@ -25,8 +27,9 @@ import {
   validateUnits,
 } from "../policy/request.ts";
 import { hasOnlyPermits } from "../ports/parts.ts";
-import { KEEP, type Outcome } from "../ports/store.ts";
+import { type HeldCommand, KEEP, type Outcome } from "../ports/store.ts";
 import { createSystemId } from "../runtime/system.ts";
+import { createAnswer, validateSettleOptions } from "./adapting.ts";
 import {
   abortable,
   type CallContext,
@@ -66,7 +69,8 @@ export function createReservations(context: CallContext): Reservations {
         throw error;
       });
     },
-    settle: (held, used, options) => abortable(options?.signal, () => settle(context, held, used)),
+    settle: (held, used, options) =>
+      abortable(options?.signal, () => settle(context, held, used, options)),
     extend: (held, options) => abortable(options?.signal, () => extend(context, held)),
   };
   return calls;
@@ -97,6 +101,11 @@ function reserve(
   return onceThere(taken, (outcomes) => {
     const decision = list.reported();
     const holding = decision.allowed ? parts.filter(holds) : [];
+    // The wait for a turn is no latency of the backend.
+    for (const part of decision.delayMs > 0 ? holding : []) {
+      const delayUs = 1_000 * decision.delayMs;
+      if (part.policy.isAdaptive) part.store.run({ kind: "extend", parts: [part], id, delayUs });
+    }
     const leftUs = outcomes.reduce(
       (least, { held }) => Math.min(least, held?.leftUs ?? least),
       permitTtlUs(holding),
@@ -113,18 +122,30 @@ function reserve(
   });
 }
 
-function settle(context: CallContext, held: Held, used: Used): Eventual<Settlement> {
+function settle(
+  context: CallContext,
+  held: Held,
+  used: Used,
+  options?: SettleOptions,
+): Eventual<Settlement> {
+  validateSettleOptions(options);
   const list = heldList(context, held);
   const { parts } = list;
   // A permit may be held under a unit that is no longer in force.
   if (held.ttlMs !== 0) for (const one of list.requests) list.addOtherUnits(one, KEEP);
+  const adapting = parts.some(({ policy }) => policy.isAdaptive)
+    ? createAnswer(context, held, parts, { ...options, used })
+    : undefined;
   applyUsed(list, used);
-  const send = () =>
-    onceThere(change("settle", parts, held), (outcomes) => ({
+  const send = () => {
+    const changed = change("settle", parts, held, adapting?.answer);
+    adapting?.check();
+    return onceThere(changed, (outcomes) => ({
       ...list.decision(),
       settled: outcomes.some(({ done }) => done) || isUnlimited(list),
       pending: false,
     }));
+  };
   return context.resender.settle(held, send, () => {
     for (const part of parts) part.decision = createFailOpen(part.policy, part.key, 0, 0);
     return list.decision();
@@ -153,10 +174,11 @@ function change(
   kind: "settle" | "extend",
   parts: readonly CallPart[],
   { id, ttlMs, permitTtlMs = -1 }: Held & { readonly permitTtlMs?: number },
+  answer?: HeldCommand["answer"],
 ): Eventual<Outcome[]> {
   const hasNoRecord = ttlMs === permitTtlMs;
   return inGroups(parts, (groups) =>
-    runAll(groups, (own) => ({ kind, parts: own, id, hasNoRecord })),
+    runAll(groups, (own) => ({ kind, parts: own, id, hasNoRecord, answer })),
   );
 }
 
@@ -194,7 +216,7 @@ function applyUsed({ requests, parts }: PartList, used: Used): void {
     if (isList || requests.length === 1) refuseMisspelt(resolved, cost, "used");
     for (const part of resolved.parts) {
       const units = unitsOf(part.policy, cost);
-      if (units === undefined) continue;
+      if (units === undefined || part.policy.isAdaptive) continue;
       // Several requests may share the part.
       part.cost += units - costOf(part.policy, resolved.request.cost);
       validateUnits(part.cost, "used");
@@ -214,8 +236,8 @@ function permitTtlUs(parts: readonly CallPart[]): number {
   let least = 0;
   for (const { policy, cost } of parts) {
     if (!policy.hasPermits || cost === 0) continue;
-    for (const { algorithm, windowUs } of policy.limits)
-      if (algorithm === "concurrency") least = Math.min(least || windowUs, windowUs);
+    for (const limit of policy.limits)
+      if (isPermits(limit)) least = Math.min(least || limit.windowUs, limit.windowUs);
   }
   return least;
 }

@@ -1,6 +1,8 @@
 // Waits for a turn, runs the work and settles. It uses only the public calls, so the client of the service shares it.
 
+import type { WorkOutcome } from "../algorithms/adaptive/arithmetic.ts";
 import { hasTrait } from "../algorithms/algorithms.ts";
+import { isPermits } from "../algorithms/dispatch.ts";
 import { createBlocked, type Decision } from "../decision.ts";
 import type {
   CheckRequest,
@@ -27,6 +29,7 @@ import type { Timer } from "../ports/timer.ts";
 import { onAbort, untilAborted } from "./call-context.ts";
 import { keep } from "./keep.ts";
 import { Waiter, WaitingLines } from "./lines.ts";
+import { outcomeOfError, outcomeOfValue } from "./outcomes.ts";
 import { type Reservations, readTtl } from "./reservations.ts";
 
 export interface ScheduleCalls extends Reservations, Pick<Limiter, "check" | "peek" | "describe"> {
@@ -116,15 +119,20 @@ class Turns {
     });
     if (!decision.allowed) return decision;
     const reservation = decision as Reservation;
+    let outcome: WorkOutcome = "other";
     try {
       const { signal: lost } = job.lost;
       const value = await work?.(
         reservation,
         signal === undefined ? lost : AbortSignal.any([signal, lost]),
       );
+      if (work !== undefined) outcome = outcomeOfValue(value);
       return { ...reservation, value };
+    } catch (error) {
+      outcome = outcomeOfError(error);
+      throw error;
     } finally {
-      await this.#end(reservation);
+      await this.#end(reservation, outcome);
     }
   }
 
@@ -170,7 +178,7 @@ class Turns {
       if (decision.allowed || decision.retryAfterMs === null) return decision;
       const index = indexOf(decision);
       const isPermit = this.#limitsOf(listOf(job.requests)[index]!).some(
-        ({ name, algorithm }) => name === decision.limitName && algorithm === "concurrency",
+        (limit) => limit.name === decision.limitName && isPermits(limit),
       );
       const leftMs = this.#leftMs(job);
       if (isPermit ? leftMs <= 0 : leftMs < decision.retryAfterMs) return decision;
@@ -222,7 +230,7 @@ class Turns {
       decision = reservation.delayMs === 0 ? reservation : await this.#delay(job, reservation);
       return decision;
     } finally {
-      if (decision !== reservation) await this.#end(reservation, 0);
+      if (decision !== reservation) await this.#end(reservation, "other", 0);
     }
   }
 
@@ -265,7 +273,7 @@ class Turns {
   }
 
   /** Settles a reservation, unless its work has done that. A failure must not hide the result of the work. */
-  async #end(reservation: Reservation, used?: 0): Promise<void> {
+  async #end(reservation: Reservation, outcome: WorkOutcome, used?: 0): Promise<void> {
     const kept = this.#kept.get(reservation.id)!;
     this.#kept.delete(reservation.id);
     const isOpen = !(await kept.isSettled);
@@ -273,7 +281,7 @@ class Turns {
     // Without permits, a settlement that keeps the estimate changes nothing. A candidate may have its own.
     const isHeld = reservation.ttlMs > 0 && (used === 0 || reservation.permitTtlMs > 0);
     if (isOpen && (isHeld || this.#calls.hasCandidates()))
-      await this.#calls.settle(reservation, used).catch(() => undefined);
+      await this.#calls.settle(reservation, used, { outcome }).catch(() => undefined);
   }
 
   #leftMs({ untilUs }: Job): number {
@@ -290,12 +298,14 @@ class Turns {
   }
 }
 
-/** Returns the name of each request's line. */
+/** Returns the name of each request's line. High priority has lines of its own. */
 function namesOf(requests: Requests): string[] {
   const names: string[] = [];
   const add = (request: CheckRequest) => {
     validateRequest(request);
-    names.push(`${request.policy ?? ""}:${validateKey(request.key)}`);
+    names.push(
+      `${request.policy ?? ""}${request.priority === "high" ? " high" : ""}:${validateKey(request.key)}`,
+    );
   };
   if (Array.isArray(requests)) validateRequests(listOf(requests), add);
   else add(requests as CheckRequest);

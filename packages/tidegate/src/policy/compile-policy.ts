@@ -130,7 +130,7 @@ function requireLeasable(
   coordination: CoordinationName,
   field: FieldName,
 ): void {
-  const limits = policies.find(({ leasable }) => !leasable)?.limits;
+  const limits = policies.find(({ leasable, isAdaptive }) => !leasable && !isAdaptive)?.limits;
   if (limits === undefined) return;
   const other = limits.find((limit) => limit.soft || !hasTrait([limit], "leasable"));
   const names = Object.keys(DEFINITIONS).filter((algorithm) =>

@@ -71,8 +71,10 @@ export function placesOf(
   others: readonly CompiledLimit[],
 ): number[] {
   const places = others.map(({ name }) => names.indexOf(name!));
+  // A list has one adaptive limit at most.
   for (const [index, limit] of others.entries())
-    if (limit.name === undefined) places[index] = nearest(limits, limit, places);
+    if (limit.name === undefined || (limit.algorithm === "adaptive" && places[index] === -1))
+      places[index] = nearest(limits, limit, places);
   return places;
 }
 

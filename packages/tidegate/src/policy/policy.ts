@@ -160,6 +160,8 @@ export interface Policy {
   readonly leasable: boolean;
   /** Whether it has a concurrency limit, whose permits a reservation holds. */
   readonly hasPermits: boolean;
+  /** Whether its only limit is adaptive. It is then counted in memory, whatever the coordination. */
+  readonly isAdaptive: boolean;
   /** By limit: the highest number of remaining units that counts as near the limit. */
   readonly nearRemaining: readonly number[];
   readonly shadow: boolean;
@@ -298,6 +300,7 @@ export function policyOf(
     plain,
     leasable: plain && limits.every((limit) => hasTrait([limit], "leasable")),
     hasPermits: hasTrait(limits, "holdsPermits"),
+    isAdaptive: limits[0]!.algorithm === "adaptive",
     nearRemaining: limits.map(({ limit }) => Math.floor(limit - near * limit + 1e-6)),
     shadow,
     idTtlUs,
@@ -329,7 +332,9 @@ export function shareOfPolicy(policy: Policy, nodes: number): Policy {
 }
 
 function maxCostOf(limits: readonly CompiledLimit[]): number {
-  return Math.min(...limits.filter(({ soft }) => !soft).map(({ limit }) => limit));
+  // An adaptive limit counts requests, whatever they cost.
+  const hard = limits.filter(({ soft, algorithm }) => !soft && algorithm !== "adaptive");
+  return Math.min(...hard.map(({ limit }) => limit));
 }
 
 /** Whether `cost` exceeds a hard limit, so that no wait would admit it. */
@@ -338,7 +343,9 @@ export function isNever({ maxCost }: Policy, cost: number): boolean {
 }
 
 /** Returns the properties that can differ between limits of the same rule. */
-function variantOf({ algorithm, limit, soft, windowUs }: CompiledLimit): unknown[] {
+function variantOf(own: CompiledLimit): unknown[] {
+  const { algorithm, limit, soft, windowUs } = own;
+  if (own.algorithm === "adaptive") return [limit, windowUs, own.targetUs, own.floor];
   return [algorithm, limit, soft, algorithm === "concurrency" ? windowUs : 0];
 }
 

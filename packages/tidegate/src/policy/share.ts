@@ -8,6 +8,8 @@ import { type BucketLimit, bucketOf, MAX_FILL_US } from "../algorithms/token-buc
  * parts together admit no more than the limit, or than one unit each if that is more.
  */
 export function partOfLimit(limit: CompiledLimit, weight: number, whole: number): CompiledLimit {
+  // Each node finds its own share of a backend.
+  if (limit.algorithm === "adaptive") return limit;
   const units = Math.max(Math.floor((limit.limit * weight) / whole), 1);
   if (!("periodUs" in limit)) return Object.freeze({ ...limit, limit: units });
   const bucket = partOfBucket(limit, units, weight, whole);

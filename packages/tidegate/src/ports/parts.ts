@@ -1,5 +1,6 @@
 // Small questions about parts and commands, for the stores and for their callers.
 
+import { isPermits } from "../algorithms/dispatch.ts";
 import type { Policy } from "../policy/policy.ts";
 import type { Command, Part, TakeCommand } from "./store.ts";
 
@@ -31,7 +32,7 @@ export function isPlainTake(take: Omit<TakeCommand, "kind" | "parts">): boolean 
 
 /** Whether all limits are concurrency limits. A take of such parts needs no record. */
 export function hasOnlyPermits({ hasPermits, limits }: Policy): boolean {
-  return hasPermits && limits.every(({ algorithm }) => algorithm === "concurrency");
+  return hasPermits && limits.every(isPermits);
 }
 
 /** Whether the store may have recorded an answer under this command's id. */

@@ -1,5 +1,6 @@
 // The Store interface. A store holds the counts and decides on them, in memory or on a server that nodes share.
 
+import type { Adaptation, BackendAnswer } from "../algorithms/adaptive/arithmetic.ts";
 import type { Receipt } from "../algorithms/key-state.ts";
 import type { LeaseSize } from "../algorithms/lease.ts";
 import type { Decision } from "../decision.ts";
@@ -20,6 +21,8 @@ export interface Store {
   open?(context: StoreContext): (coordination: "central" | "hybrid") => Store;
   /** Returns the telemetry of a limiter that has none. `shareStore()` adds it: process warnings about outages. */
   defaultTelemetry?(clock: SteadyClock): Telemetry;
+  /** Whether it counts adaptive limits too, although it has `open`. It must then count in this process. */
+  readonly adapts?: boolean;
   /** Prepares the store for a policy. Called before the first request for it. */
   use?(policy: Policy): void;
   /**
@@ -202,6 +205,12 @@ export interface HeldCommand {
   readonly id: string;
   /** Whether the reservation seems to have had only permits. The limits may have changed since. */
   readonly hasNoRecord?: boolean;
+  /** For "settle" in memory: moves the adaptive limits that hold the permit, and receives each of them afterwards. */
+  readonly answer?:
+    | (BackendAnswer & { report(part: Part, adaptation: Adaptation): void })
+    | undefined;
+  /** For "extend" in memory: the work under adaptive limits begins only after this many microseconds. */
+  readonly delayUs?: number;
 }
 
 /**

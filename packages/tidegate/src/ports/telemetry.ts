@@ -1,3 +1,4 @@
+import type { Adaptation } from "../algorithms/adaptive/arithmetic.ts";
 import type { Decision } from "../decision.ts";
 
 /** Receives events. All methods are optional, are called synchronously and must not throw. */
@@ -8,6 +9,8 @@ export interface Telemetry {
   alsoCharged?(policy: string, key: string, cost: number): void;
   /** The candidate of a policy decided a request. The caller got the decision of the enforced limits. */
   candidateDecided?(decision: Decision): void;
+  /** An adaptive limit received the answer of its backend. */
+  adapted?(policy: string, key: string, adaptation: Adaptation): void;
   /** The store was called: "evalsha", "eval" or "ping". */
   storeCalled?(operation: string, status: "ok" | "error"): void;
   /** The memory store evicted a key that was not being limited, to stay within `maxBytes`. */

@@ -65,15 +65,16 @@ export function waitConcurrency(limit: ConcurrencyLimit, state: State, cost: num
 
 /** Grants a permit for `cost` units. Call it only if waitConcurrency() returned 0. */
 export function takeConcurrency(
-  limit: ConcurrencyLimit,
+  limit: LimitBase,
   state: State,
   cost: number,
   id: string,
+  startsAt = 0,
 ): void {
   const { numbers, at, now } = state;
   const permits = permitsOf(state);
   const expiresAt = now + limit.windowUs;
-  permits.add(id, cost, expiresAt);
+  permits.add(id, cost, expiresAt, startsAt);
   numbers[at + 1] = numbers[at] === 0 ? expiresAt : Math.min(numbers[at + 1]!, expiresAt);
   numbers[at]! += cost;
   numbers[at + 2] = Math.max(numbers[at + 2]!, expiresAt);
@@ -92,7 +93,7 @@ export function releaseConcurrency(state: State, id: string): boolean {
 }
 
 /** Restarts the ttl of a permit. Returns false if it is not held. */
-export function extendConcurrency(limit: ConcurrencyLimit, state: State, id: string): boolean {
+export function extendConcurrency(limit: LimitBase, state: State, id: string): boolean {
   const { numbers, at, now } = state;
   const permits = permitsOf(state);
   if (!permits.extend(id, now + limit.windowUs)) return false;

@@ -3,7 +3,12 @@
 
 import { carryOver, sameLimits, sameRules } from "../../algorithms/changed-limits.ts";
 import { longestReset, peek } from "../../algorithms/decide.ts";
-import { type CompiledLimit, followDate, remainingOf } from "../../algorithms/dispatch.ts";
+import {
+  type CompiledLimit,
+  followDate,
+  isPermits,
+  remainingOf,
+} from "../../algorithms/dispatch.ts";
 import {
   advanceExtras,
   bytesOfExtras,
@@ -354,8 +359,8 @@ export class KeyTable {
     const extras = this.#extras?.[slot];
     if (extras !== undefined && isLimiting(extras, now)) return true;
     return mapLimits(this.limitsOf(slot), this.stateOf(slot, now), (limit, state) => {
-      const remaining = remainingOf(limit, state);
-      return limit.algorithm === "concurrency" ? remaining < limit.limit : remaining === 0;
+      const holdsPermits = isPermits(limit) && state.numbers[state.at]! > 0;
+      return holdsPermits || remainingOf(limit, state) === 0;
     }).includes(true);
   }
 

@@ -1,6 +1,7 @@
 // Runs all commands besides plain checks and leases, in memory. Twin of redis/lua/commands.lua: a differential test
 // keeps the two equal, so change both sides.
 
+import { type AdaptiveLimit, adapt } from "../../algorithms/adaptive/arithmetic.ts";
 import { carryReceipt } from "../../algorithms/changed-limits.ts";
 import { extrasOf } from "../../algorithms/extras.ts";
 import { extendPermit, releasePermit } from "../../algorithms/key-state.ts";
@@ -53,7 +54,7 @@ export class MemoryCommands {
     const answer = this.keys.look(parts[0]!, cost, now);
     const { decision } = outcomeOf(parts, [answer], now, "local");
     const { state } = answer;
-    return consume ? decision : withLimits(decision, policy, state, extrasOf(state).choice);
+    return consume ? decision : withLimits(decision, policy, state, extrasOf(state).choice, cost);
   }
 
   /** Keeps recorded answers and receipts valid after the date was changed by `us`. */
@@ -218,16 +219,19 @@ export class MemoryCommands {
       }
     }
     for (const part of command.parts) {
-      if (this.keys.changePermit(part, command.id, releasePermit, now)) done = true;
+      const release = part.policy.isAdaptive ? adapting(part, command) : releasePermit;
+      if (this.keys.changePermit(part, command.id, release, now)) done = true;
     }
     return done;
   }
 
   #extend(command: HeldCommand, now: number): boolean {
-    const { parts, id } = command;
+    const { parts, id, delayUs } = command;
     const held = new Set(
       parts.filter((part) => this.keys.changePermit(part, id, extendPermit, now)),
     );
+    for (const part of delayUs === undefined ? [] : held)
+      this.keys.findPermit(part, id, now)!.startsAt = now + delayUs!;
     const reserved = this.#findReserved(command, now);
     let done = true;
     for (const { record, taken, present } of reserved) {
@@ -267,6 +271,15 @@ export class MemoryCommands {
     const answers = parts.map((part) => this.keys.look(part, 0, now));
     return standingOf(parts, answers, { done, at: now, source: "local" });
   }
+}
+
+/** Returns a release that first passes the answer of the backend to an adaptive limit. */
+function adapting(part: Part, { answer }: HeldCommand): typeof releasePermit {
+  return (limits, state, id) => {
+    const adaptation = answer && adapt(limits[0] as AdaptiveLimit, state, id, answer);
+    if (adaptation !== undefined) answer!.report(part, adaptation);
+    return releasePermit(limits, state, id);
+  };
 }
 
 function isTaken({ answer }: RecordedPart): boolean {

@@ -1,0 +1,65 @@
+// The part of reserve and settle that only adaptive limits need: it passes the answer of the backend on to them.
+
+import type { WorkOutcome } from "../algorithms/adaptive/arithmetic.ts";
+import type { Held, SettleOptions, Used } from "../limiter.ts";
+import { requestError, validateCallOptions } from "../policy/request.ts";
+import { withoutUnit } from "../ports/parts.ts";
+import type { HeldCommand } from "../ports/store.ts";
+import type { CallContext } from "./call-context.ts";
+import type { CallPart } from "./parts.ts";
+
+/** All values of `outcome`. */
+export const OUTCOMES: readonly WorkOutcome[] = ["success", "overload", "other"];
+
+/** Throws if the options of `settle` are invalid. */
+export function validateSettleOptions(options: SettleOptions | undefined): void {
+  if (options === undefined) return;
+  validateCallOptions("settle", options);
+  const { outcome = "success", latencyMs = 0 } = options;
+  if (!OUTCOMES.includes(outcome))
+    throw requestError("outcome", '"success", "overload" or "other"', outcome);
+  if (!Number.isFinite(latencyMs) || latencyMs < 0)
+    throw requestError("latencyMs", "a number of milliseconds, 0 or more", latencyMs);
+}
+
+/**
+ * Creates the `answer` of a settlement, and a function to call after its first attempt, which reports a permit that this
+ * node does not hold.
+ * @param parts of the reservation, with their estimates.
+ */
+export function createAnswer(
+  { warn, adapted }: CallContext,
+  { ttlMs }: Held,
+  parts: readonly CallPart[],
+  { used, outcome, latencyMs }: SettleOptions & { readonly used: Used },
+): { answer: HeldCommand["answer"]; check(): void } {
+  const own = parts.find(({ policy, cost }) => policy.isAdaptive && !policy.shadow && cost > 0);
+  let isMissing = own !== undefined && ttlMs !== 0;
+  return {
+    answer: {
+      outcome: outcome ?? (used === 0 ? "other" : "success"),
+      latencyUs: latencyMs && 1_000 * latencyMs,
+      report({ policy, key }, adaptation) {
+        const name = withoutUnit(policy.name);
+        isMissing = false;
+        adapted?.(name, key, adaptation);
+        if (adaptation.unloadedMs === undefined) return;
+        const ms = Math.ceil(adaptation.unloadedMs);
+        const message =
+          `The backend of policy ${name} takes ${ms} ms with almost no requests from this node, more than the target ` +
+          `of its adaptive limit. For now the limit holds ${2 * ms} ms. If no other traffic overloads the backend, ` +
+          `set target to about "${3 * ms}ms".`;
+        warn({ code: "TIDEGATE_TARGET_TOO_LOW", message }, name);
+      },
+    },
+    check() {
+      if (!isMissing) return;
+      isMissing = false;
+      const message =
+        `A settlement of policy ${withoutUnit(own!.policy.name)} found no permit of its adaptive limit on this node: ` +
+        "its ttl has ended, it was settled before, or another node granted it. Send reserve, extend and settle to " +
+        "the same node, not through a load balancer.";
+      warn({ code: "TIDEGATE_PERMIT_NOT_HERE", message }, message);
+    },
+  };
+}

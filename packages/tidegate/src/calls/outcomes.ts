@@ -1,0 +1,31 @@
+// Tells overload of a backend from other ends of work. If unrelated errors counted, 4 % of them would close a limit.
+
+import type { WorkOutcome } from "../algorithms/adaptive/arithmetic.ts";
+
+/** DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED and UNAVAILABLE. */
+export const GRPC_OVERLOAD: readonly unknown[] = [4, 8, 14];
+
+/** Returns the outcome of an HTTP status: "overload" for 429, 503 and 504, "other" for other errors. */
+export function outcomeOfStatus(status: number): WorkOutcome {
+  if (status === 429 || status === 503 || status === 504) return "overload";
+  return status < 400 ? "success" : "other";
+}
+
+/** Returns "overload" if an error or one of its causes is a timeout, or has such an HTTP or gRPC status; else "other". */
+export function outcomeOfError(error: unknown): WorkOutcome {
+  for (let one = Object(error), depth = 0; depth < 4; one = Object(one.cause), depth += 1) {
+    const status = one.status ?? one.statusCode ?? one.response?.status;
+    // A DOMException has numeric codes too.
+    const isGrpc = "details" in one && GRPC_OVERLOAD.includes(one.code);
+    const names = [one.name, one.code, one.constructor?.name].join();
+    if (isGrpc || /timed?out|ECONNABORTED/i.test(names) || outcomeOfStatus(status) === "overload")
+      return "overload";
+  }
+  return "other";
+}
+
+/** Returns the outcome of work that has returned: that of its status if the value is an HTTP response. */
+export function outcomeOfValue(value: unknown): WorkOutcome {
+  const { headers, statusCode, status = statusCode } = Object(value);
+  return headers && typeof status === "number" ? outcomeOfStatus(status) : "success";
+}
