@@ -3,7 +3,7 @@
 
 import fc from "fast-check";
 import {
-  type AlgorithmName,
+  type AlgorithmName as AnyAlgorithm,
   type CalendarWindowOptions,
   calendarWindow,
   concurrency,
@@ -22,6 +22,9 @@ import {
   type PolicyOptions,
 } from "../../packages/tidegate/src/policy/policy.ts";
 import { withChoice } from "../../packages/tidegate/test/support/with-choice.ts";
+
+/** The algorithms that Redis has too. */
+export type AlgorithmName = Exclude<AnyAlgorithm, "adaptive">;
 
 /** One step of a history. */
 export interface Step {

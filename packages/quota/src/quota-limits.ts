@@ -1,7 +1,7 @@
 // Turns a policy into the one token bucket that Envoy can enforce.
 
 import type { PolicyOptions } from "tidegate";
-import { type LimitSet, readPolicy } from "tidegate/validation";
+import { hasTrait, type LimitSet, readPolicy } from "tidegate/validation";
 
 /** A token bucket. A rate of Infinity admits all requests, and a rate of 0 none. */
 export interface QuotaLimit {
@@ -38,9 +38,7 @@ export function quotaLimits(
 function bucketOf({ policies }: LimitSet): QuotaLimit {
   const rates = policies
     .flatMap(({ limits }) => limits)
-    .filter(({ algorithm, soft }) => {
-      return !soft && algorithm !== "concurrency";
-    });
+    .filter((limit) => !limit.soft && !hasTrait([limit], "holdsPermits"));
   if (rates.length === 0) return UNLIMITED;
   const capacity = Math.min(...rates.map(({ limit }) => limit));
   const perSecond = Math.min(...rates.map(({ limit, windowUs }) => (1e6 * limit) / windowUs));

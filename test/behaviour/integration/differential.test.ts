@@ -5,9 +5,9 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
-import type { AlgorithmName } from "tidegate";
 import {
   ALGORITHMS,
+  type AlgorithmName,
   BUSY_LEASES,
   CHANGING_LIMITS,
   historyArbitrary,

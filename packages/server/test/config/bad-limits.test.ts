@@ -10,7 +10,7 @@ const NAME = '1 to 64 letters, digits, ".", "_" or "-", starting with a letter o
 const RATE = 'a rate such as "10/s", "100/15m" or "1/30d" (whole units)';
 const LIMIT = "{ algorithm: token-bucket, capacity: 100, refill: 10/s }";
 const ALGORITHMS =
-  "token-bucket, fixed-window, sliding-window, sliding-log, leaky-bucket, calendar-window, concurrency or burst";
+  "token-bucket, fixed-window, sliding-window, sliding-log, leaky-bucket, calendar-window, concurrency, adaptive or burst";
 
 const OVERRIDE =
   "(to deny or to admit all requests, write an override with blocked: true or unlimited: true)";
@@ -33,8 +33,8 @@ const cases: readonly (readonly [string, string, ...string[]])[] = [
   ],
   [
     "unsupported algorithm",
-    limit("{ algorithm: adaptive, limit: 1, window: 1s }"),
-    `1:42: ${L}.algorithm must be ${ALGORITHMS}, got "adaptive"`,
+    limit("{ algorithm: gradient, limit: 1, window: 1s }"),
+    `1:42: ${L}.algorithm must be ${ALGORITHMS}, got "gradient"`,
   ],
   [
     "capacity 0",

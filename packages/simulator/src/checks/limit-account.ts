@@ -77,6 +77,7 @@ function usedOf(
     case "sliding-log":
       return logUse(limit.windowUs);
     case "concurrency":
+    case "adaptive":
       throw new Error("permits are not simulated");
   }
 }

@@ -1,6 +1,7 @@
 // Decides several limits as one, all or nothing. The caller owns the states. Most decisions in memory take this path:
 // it works on numbers only, without a clock, I/O or promises. Lua twin: check() in lua/plain-checks.lua.
 
+import { keptAdaptive } from "./adaptive/arithmetic.ts";
 import {
   advance,
   type CompiledLimit,
@@ -88,9 +89,9 @@ export function longestWait(limits: readonly CompiledLimit[], key: State, cost: 
   return longest;
 }
 
-/** Returns the microseconds until all limits are unused. */
+/** Returns the microseconds until all limits are as if never used. */
 export function longestReset(limits: readonly CompiledLimit[], key: State): number {
-  let longest = 0;
+  let longest = limits[0]!.algorithm === "adaptive" ? Math.max(keptAdaptive(key), 0) : 0;
   for (let index = 0; index < limits.length; index += 1) {
     longest = Math.max(longest, resetAfterUs(limits[index]!, stateOfLimit(limits, key, index)));
   }

@@ -6,7 +6,6 @@ import {
   followDateAdaptive,
   limitAdaptive,
   remainingAdaptive,
-  resetAfterAdaptive,
   waitAdaptive,
 } from "./adaptive/arithmetic.ts";
 import { advanceCalendarWindow, type CalendarWindowLimit } from "./calendar-window/arithmetic.ts";
@@ -255,9 +254,8 @@ export function resetAfterUs(limit: CompiledLimit, state: State): number {
     case "sliding-log":
       return resetAfterSlidingLog(limit, state);
     case "concurrency":
-      return resetAfterConcurrency(state);
     case "adaptive":
-      return resetAfterAdaptive(state);
+      return resetAfterConcurrency(state);
   }
 }
 

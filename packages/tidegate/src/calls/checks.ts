@@ -150,13 +150,20 @@ function createFind({
 
 function listFor(context: CallContext, requests: Requests): PartList {
   const list = new PartList(context, requests);
+  const isAdaptive = list.parts.some(({ policy, cost }) => cost > 0 && policy.isAdaptive);
   if (
-    list.parts.length > 0 &&
-    list.parts.every(({ policy, cost }) => cost > 0 && policy.hasPermits && hasOnlyPermits(policy))
+    isAdaptive ||
+    (list.parts.length > 0 &&
+      list.parts.every(
+        ({ policy, cost }) => cost > 0 && policy.hasPermits && hasOnlyPermits(policy),
+      ))
   ) {
+    const effect = isAdaptive
+      ? "does not move its adaptive limit: that needs permits"
+      : "limits nothing by itself: it has only concurrency limits";
     const message =
-      `A check of policy ${list.requests[0]!.entry.name} limits nothing by itself: it has only concurrency or ` +
-      "adaptive limits, and a check holds no permit. Use schedule(), or reserve() and settle().";
+      `A check of policy ${list.requests[0]!.entry.name} ${effect}, ` +
+      "and a check holds no permit. Use schedule(), or reserve() and settle().";
     context.warn({ code: "TIDEGATE_NO_PERMIT_HELD", message });
   }
   return list.joinBlocks();

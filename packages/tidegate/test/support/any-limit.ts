@@ -13,8 +13,8 @@ import {
   tokenBucket,
 } from "tidegate";
 
-/** An algorithm's name in configuration. */
-export type Algorithm = AlgorithmName;
+/** An algorithm's name in configuration. An adaptive limit has no fixed size, and tests of its own. */
+export type Algorithm = Exclude<AlgorithmName, "adaptive">;
 
 const unitsArbitrary = fc.oneof(
   { arbitrary: fc.integer({ min: 1, max: 12 }), weight: 6 },

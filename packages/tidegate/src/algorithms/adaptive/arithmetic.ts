@@ -2,7 +2,7 @@
 // in LEDBAT (RFC 6817); below one request it becomes a pause, as in Swift (Kumar et al. 2020). It is counted only in
 // memory, so it has no Lua twin. See docs/decisions/0059-a-limit-that-follows-the-backend.md.
 
-import { advanceConcurrency, permitsOf, resetAfterConcurrency } from "../concurrency/arithmetic.ts";
+import { advanceConcurrency, permitsOf } from "../concurrency/arithmetic.ts";
 import type { LimitBase } from "../limit-base.ts";
 import type { State } from "../state.ts";
 
@@ -98,9 +98,9 @@ export function waitAdaptive(limit: AdaptiveLimit, state: State, cost: number): 
   return pauseOf(state, cost) || limit.targetUs;
 }
 
-export function resetAfterAdaptive(state: State): number {
-  const { numbers, at, now } = state;
-  return Math.max(resetAfterConcurrency(state), numbers[at + KEPT_UNTIL]! - now);
+/** Returns the microseconds for which an idle key keeps its limits. */
+export function keptAdaptive({ numbers, at, now }: State): number {
+  return numbers[at + KEPT_UNTIL]! - now;
 }
 
 /** Moves the instants after the date was changed by `us`. */

@@ -69,8 +69,8 @@ export const ADAPTIVE_WORDS: AlgorithmWords<typeof ADAPTIVE> = {
     max: ["Most requests in flight of each priority on each node; default 1,000", 200],
     ttl: ["Time until a permit expires, unless it is extended", "30s"],
   },
-  describe: ({ target, max }, { floor, limit }) =>
-    `adapts to a latency of ${target}, ${floor < 1 ? "up" : floor} to ${max || limit} at once`,
+  describe: ({ target, max }, { floor }) =>
+    `${Math.ceil(floor)} to ${max || "1,000"} at once, to hold a latency of ${target}`,
 };
 
 /**
