@@ -78,6 +78,7 @@ function usedOf(
     case "sliding-log":
       return logUse(limit.windowUs);
     case "concurrency":
+    case "adaptive":
       throw new Error("permits are not simulated");
   }
 }

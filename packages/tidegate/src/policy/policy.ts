@@ -164,6 +164,8 @@ export interface Policy {
   readonly hasPermits: boolean;
   /** Its only limit, if that is a fair share. All keys then take from one bucket. */
   readonly fairShare: FairShareLimit | undefined;
+  /** Whether its only limit is adaptive. It is then counted in memory, whatever the coordination. */
+  readonly isAdaptive: boolean;
   /** By limit: the highest number of remaining units that counts as near the limit. */
   readonly nearRemaining: readonly number[];
   readonly shadow: boolean;
@@ -314,6 +316,7 @@ export function policyOf(
     leasable: plain && limits.every((limit) => hasTrait([limit], "leasable")),
     hasPermits: hasTrait(limits, "holdsPermits"),
     fairShare: limits.find((limit) => limit.algorithm === "fair-share"),
+    isAdaptive: limits[0]!.algorithm === "adaptive",
     nearRemaining: limits.map(({ limit }) => Math.floor(limit - near * limit + 1e-6)),
     shadow,
     idTtlUs,
@@ -346,7 +349,9 @@ export function shareOfPolicy(policy: Policy, nodes: number): Policy {
 }
 
 function maxCostOf(limits: readonly CompiledLimit[]): number {
-  return Math.min(...limits.filter(({ soft }) => !soft).map(({ limit }) => limit));
+  // An adaptive limit counts requests, whatever they cost.
+  const hard = limits.filter(({ soft, algorithm }) => !soft && algorithm !== "adaptive");
+  return Math.min(...hard.map(({ limit }) => limit));
 }
 
 /** Whether `cost` exceeds a hard limit, so that no wait would admit it. */
@@ -355,9 +360,11 @@ export function isNever({ maxCost }: Policy, cost: number): boolean {
 }
 
 /** Returns the properties that can differ between limits of the same rule. */
-function variantOf(compiled: CompiledLimit): unknown {
-  const { algorithm, limit, soft, windowUs } = compiled;
-  if (algorithm === "fair-share") return compiled;
+function variantOf(own: CompiledLimit): unknown[] {
+  const { algorithm, limit, soft, windowUs } = own;
+  if (own.algorithm === "adaptive") return [limit, windowUs, own.targetUs, own.floor];
+  if (own.algorithm === "fair-share")
+    return [limit, own.units, own.periodUs, own.weight, own.guaranteed];
   return [algorithm, limit, soft, algorithm === "concurrency" ? windowUs : 0];
 }
 
