@@ -42,6 +42,8 @@ export class Batches {
   readonly #inFlight = new Set<Promise<BatchReply>>();
   /** The batch that accepts further calls. */
   #open: OpenBatch | undefined;
+  /** By address: the batches that try it first. */
+  readonly #preferring = new Map<string, Batches>();
 
   constructor(endpoints: readonly Endpoint[], mirror: Mirror, timing: Timing, deadlineMs: number) {
     this.#endpoints = endpoints;
@@ -81,6 +83,16 @@ export class Batches {
     return (await batch.reply).answers[index]!;
   }
 
+  /** Returns batches that try this address before the others. */
+  preferring(url: string | undefined): Batches {
+    if (url === undefined || url === this.#endpoints[0]!.url) return this;
+    const order = this.#endpoints.toSorted((a, b) => Number(b.url === url) - Number(a.url === url));
+    const batches =
+      this.#preferring.get(url) ?? new Batches(order, this.#mirror, this.#timing, this.#deadlineMs);
+    this.#preferring.set(url, batches);
+    return batches;
+  }
+
   /** Resolves when the service has answered the batch of this turn, which may be empty. Rejects like `send`. */
   async ping(): Promise<void> {
     await (this.#open ?? this.#begin()).reply;
@@ -93,7 +105,8 @@ export class Batches {
   }
 
   async close(): Promise<void> {
-    await Promise.allSettled(this.#inFlight);
+    const all = [this, ...this.#preferring.values()];
+    await Promise.allSettled(all.flatMap((batches) => [...batches.#inFlight]));
     for (const endpoint of this.#endpoints) endpoint.close();
   }
 
@@ -127,6 +140,7 @@ export class Batches {
       try {
         const reply = await this.#post(endpoint, batch, leftMs);
         endpoint.succeeded(generation);
+        for (const answer of index > 0 ? reply.answers : []) answer.url = endpoint.url;
         if (reply.catalog !== undefined) this.#mirror.update(reply.catalog);
         return reply;
       } catch (error) {

@@ -21,6 +21,8 @@ export interface QueuedCall {
   readonly requests: readonly CheckRequest[];
   /** Whether it changes units that were taken earlier. It then does not wait behind the checks of its key. */
   readonly isChange: boolean;
+  /** The address to try first. */
+  readonly url: string | undefined;
   /** Receives an answer that arrives after the deadline, or an empty one if it is lost. */
   readonly late: ((answer: BatchAnswer) => void) | undefined;
 }
@@ -58,7 +60,8 @@ export class QueuedCalls {
   }
 
   readonly #kind: QueuedKind<QueuedCall, BatchAnswer> = {
-    send: ({ call, requests, late }) => this.#batches.send(call, requests.length, late),
+    send: ({ call, requests, url, late }) =>
+      this.#batches.preferring(url).send(call, requests.length, late),
     namesOf: ({ requests, isChange }) =>
       requests.map(({ policy, key }) => `${isChange} ${policy}:${key}`),
     late: ({ late }, answer) => late?.(answer),

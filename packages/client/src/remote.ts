@@ -3,6 +3,7 @@
 import {
   type CheckRequest,
   type Decision,
+  type Held,
   type KeyStatus,
   type LimitChoice,
   type Limiter,
@@ -46,6 +47,8 @@ export interface CallHandlers<Result> {
   readonly fallback?: (denials: RequestDenials) => Promise<Result>;
   /** Receives a result that arrives after the deadline; undefined if the call was sent, and none will arrive. */
   readonly late?: ((result: Result | undefined) => void) | undefined;
+  /** The reservation that the call changes. The node that granted it may be the only one that has its permits. */
+  readonly held?: Held;
 }
 
 const WARNINGS = {
@@ -69,6 +72,8 @@ export class Remote {
   readonly #batches: Batches;
   readonly #calls: QueuedCalls;
   readonly #clock = createSystemClock();
+  /** By result: the address that returned it, unless that is the first. */
+  readonly #origins = new WeakMap<object, string>();
   #refreshAtUs = 0;
   #closing: Promise<void> | undefined;
 
@@ -107,14 +112,21 @@ export class Remote {
   /** Like `call`, but also while the client closes. */
   async send<Result>(
     call: RemoteCall,
-    { fallback, late }: CallHandlers<Result> = {},
+    { fallback, late, held }: CallHandlers<Result> = {},
   ): Promise<Result> {
     const requests = listIn(call.body);
     const receiveLate =
       late && (({ result, problem }: BatchAnswer) => problem || late(result as Result));
     let answer: BatchAnswer;
     try {
-      answer = await this.#calls.send({ call, requests, isChange: !fallback, late: receiveLate });
+      const url = held && this.#origins.get(held);
+      answer = await this.#calls.send({
+        call,
+        requests,
+        isChange: !fallback,
+        url,
+        late: receiveLate,
+      });
       if (isRefusal(answer.problem)) throw errorOf(answer.problem!);
     } catch (error) {
       if (fallback === undefined || !isUnavailable(error)) throw error;
@@ -123,6 +135,7 @@ export class Remote {
     }
     if (answer.problem !== undefined) throw errorOf(answer.problem);
     this.mirror.remember(requests, answer);
+    if (answer.url && call.method === "reserve") this.#origins.set(answer.result!, answer.url);
     const { parts } = Object(answer.result) as { parts?: (Decision | null | undefined)[] };
     // JSON has null for undefined.
     for (const [index, part] of parts?.entries() ?? []) parts![index] = part ?? undefined;

@@ -8,6 +8,7 @@ import {
   validateCost,
   validateId,
   validateKey,
+  validatePriority,
   validateRequest,
   validateRequests,
   withoutId,
@@ -31,9 +32,10 @@ export function keyBody(request: KeyRequest): KeyRequest {
 
 export function checkBody(request: CheckRequest): CheckRequest {
   const { policy, key, plan, limits } = keyBody(request);
-  const { cost } = request;
+  const { cost, priority } = request;
   if (cost !== undefined) validateCost(cost);
-  return { policy, key, cost, plan, limits };
+  validatePriority(priority);
+  return { policy, key, cost, plan, limits, priority };
 }
 
 export function requestsBody(requests: Requests): RequestsBody {

@@ -1,12 +1,13 @@
 // reserve, settle and extend over the network.
 
-import type { Held, Reservation, Settlement, Used } from "tidegate";
+import type { Held, Reservation, Settlement, SettleOptions, Used } from "tidegate";
 import {
   abortable,
   createSystemId,
   type Reservations,
   validateCallOptions,
   validateCost,
+  validateSettleOptions,
 } from "tidegate/internal";
 import { MAX_RECORD_MS } from "tidegate/validation";
 import { failOpen, type Remote, type RequestDenials } from "./remote.ts";
@@ -35,7 +36,8 @@ export function createReservations(
         const newId = id === undefined ? createSystemId() : undefined;
         // The caller never receives the new id of a late, lost or aborted reservation, so only this call can end it.
         const end = (held: Held, used?: number) => {
-          if (id === undefined && held.ttlMs !== 0) calls.settle(held, used).catch(() => undefined);
+          if (id === undefined && held.ttlMs !== 0)
+            calls.settle(held, used, { outcome: "other", latencyMs: 0 }).catch(() => undefined);
         };
         const body = { ...withId(asked, id), ttl: durationBody(ttl), willRetry, newId };
         const late = async (granted: Reservation | undefined) => {
@@ -53,14 +55,14 @@ export function createReservations(
     settle: (held, used, options) =>
       settling(
         held,
-        abortable(options?.signal, () => settle(remote, held, used)),
+        abortable(options?.signal, () => settle(remote, held, used, options)),
       ),
     extend: (held, options) =>
       abortable(options?.signal, async () => {
         const body = heldBody(withoutFailOpen(held));
         return (
           (await remote.inFallback((local) => local.extend(body))) ??
-          remote.send({ method: "extend", body })
+          remote.send({ method: "extend", body }, { held })
         );
       }),
   };
@@ -68,13 +70,20 @@ export function createReservations(
 }
 
 /** Settles a reservation at the side that granted it. */
-async function settle(remote: Remote, reservation: Held, used: Used): Promise<Settlement> {
+async function settle(
+  remote: Remote,
+  reservation: Held,
+  used: Used,
+  options?: SettleOptions,
+): Promise<Settlement> {
+  validateSettleOptions(options);
+  const answer = { outcome: options?.outcome, latencyMs: options?.latencyMs };
   const held = heldBody(reservation);
   // JSON would turn NaN into null, which keeps the estimate.
   for (const cost of [used].flat()) if (cost !== undefined) validateCost(cost, "used");
-  const local = await remote.inFallback((limiter) => limiter.settle(held, used));
-  const body = { ...held, used };
-  const send = () => remote.send<Settlement>({ method: "settle", body });
+  const local = await remote.inFallback((limiter) => limiter.settle(held, used, answer));
+  const body = { ...held, used, ...answer };
+  const send = () => remote.send<Settlement>({ method: "settle", body }, { held: reservation });
   return local ?? remote.resender.settle(held, send, () => failOpen(listIn(held)[0]!));
 }
 

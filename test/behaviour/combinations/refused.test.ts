@@ -39,7 +39,7 @@ const REASONS: readonly (readonly [features: string[], circumstances: string[], 
     ],
     [["the call `block`"], ["`gossip`"], "It would hold on one node only. Use an override"],
     [
-      ["`leaky-bucket`", "`concurrency`", "an override with permits"],
+      ["`leaky-bucket`", "`concurrency`", "`adaptive`", "an override with permits"],
       ["a gate", "Envoy"],
       "A proxy can neither delay a request nor release a permit",
     ],

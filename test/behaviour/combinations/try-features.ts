@@ -53,6 +53,8 @@ const FEATURES: Record<string, Feature> = {
   "`sliding-log`": withLimit(LOG),
   "`leaky-bucket`": withLimit(QUEUE),
   "`concurrency`": withLimit(PERMITS),
+  "`adaptive`": withLimit({ algorithm: "adaptive", target: "1s", name: "load" }),
+  "`priority`": { request: { priority: "high" } },
   "a soft limit": withLimit({ ...WINDOW, name: "soft", soft: true }),
   units: {
     ...withLimit({ ...WINDOW, name: "tokens", unit: "tokens" }),

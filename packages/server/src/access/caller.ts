@@ -3,7 +3,7 @@
 /**
  * - `check`: check and peek.
  * - `hold`: reserve, settle, extend and refund.
- * - `choose`: `plan` and `limits` in a request, beside the right of its call.
+ * - `choose`: `plan`, `limits` and high `priority` in a request, beside the right of its call.
  * - `reset`, `block`: these calls.
  * - `admin`: the admin API.
  */

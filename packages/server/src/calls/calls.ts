@@ -65,6 +65,7 @@ export const CALLS = {
     limiter.settle(
       heldOf(input),
       Array.isArray(input.used) ? input.used.map(orUndefined) : input.used,
+      { outcome: input.outcome, latencyMs: input.latencyMs },
     ),
   ),
   extend: call("hold", heldRequest, (limiter, input) => limiter.extend(heldOf(input))),
@@ -110,7 +111,7 @@ export function runCall<Input extends CallInput, Result>(
 
 function requireRights(access: Access, caller: Caller, right: Right, request: CallInput): void {
   access.require(caller, right, request.policy);
-  if (request.plan !== undefined || request.limits !== undefined)
+  if (request.plan !== undefined || request.limits !== undefined || request.priority === "high")
     access.require(caller, "choose", request.policy);
 }
 

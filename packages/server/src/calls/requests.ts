@@ -8,6 +8,7 @@ import {
   MAX_LIST_REQUESTS,
   MAX_RECORD_MS,
   MAX_UNITS,
+  OUTCOMES,
 } from "tidegate/validation";
 import * as v from "valibot";
 import { about, flag, resource } from "../base/json-schemas.ts";
@@ -28,8 +29,8 @@ export type CallInput = {
 };
 
 /** Returns only the fields of an input's single request. */
-export function singleOf({ policy, key, cost, plan, limits }: CallInput): CheckRequest {
-  return { policy, key: key!, cost, plan, limits };
+export function singleOf({ policy, key, cost, plan, limits, priority }: CallInput): CheckRequest {
+  return { policy, key: key!, cost, plan, limits, priority };
 }
 
 /** A list of at most `maxItems`. */
@@ -103,6 +104,12 @@ export const keyRequest = resource("KeyRequest", {
 export const plainRequest = resource("PlainRequest", {
   ...keyRequest.entries,
   cost: v.optional(cost),
+  priority: v.optional(
+    about(
+      v.picklist(["normal", "high"], '"normal" or "high"'),
+      "Adaptive limits shed high priority last. It needs the right choose",
+    ),
+  ),
 });
 
 /** The fields of a request in a query string. A cost by unit is JSON. */
@@ -198,6 +205,22 @@ const used = about(
 
 export const settleRequest = resource(
   "SettleRequest",
-  { ...heldRequest.entries, used: v.optional(used) },
+  {
+    ...heldRequest.entries,
+    used: v.optional(used),
+    outcome: v.optional(
+      about(
+        v.picklist(OUTCOMES, '"success", "overload" or "other"'),
+        "For adaptive limits. overload: a timeout, 429, 503 or 504. other: another error, or the caller left. " +
+          "Default: success, or other if used is 0",
+      ),
+    ),
+    latencyMs: v.optional(
+      about(
+        v.number("a number"),
+        "For adaptive limits: replaces the time that the service measures",
+      ),
+    ),
+  },
   HELD,
 );

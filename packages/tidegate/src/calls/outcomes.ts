@@ -3,7 +3,7 @@
 import type { WorkOutcome } from "../algorithms/adaptive/arithmetic.ts";
 
 /** DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED and UNAVAILABLE. */
-export const GRPC_OVERLOAD: readonly unknown[] = [4, 8, 14];
+const GRPC_OVERLOAD: readonly unknown[] = [4, 8, 14];
 
 /** Returns the outcome of an HTTP status: "overload" for 429, 503 and 504, "other" for other errors. */
 export function outcomeOfStatus(status: number): WorkOutcome {

@@ -7,6 +7,7 @@ import {
   type ServerInterceptor,
   status,
 } from "@grpc/grpc-js";
+import { outcomeOfError } from "../calls/outcomes.ts";
 import type { Decision } from "../decision.ts";
 import { optionError } from "../options/options.ts";
 import { dateAfter } from "../runtime/system-clock.ts";
@@ -98,14 +99,23 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
         intercepted.sendStatus({ ...answer, metadata: trailers });
       }
     };
+    // The caller chooses its deadline, so a call that exceeds it counts only by its latency.
     const onCancel = () => exchange.end({ sent: false, code: status.CANCELLED });
     const intercepted = new ServerInterceptingCall(transport, {
       start: (next) => next({ onReceiveMetadata, onCancel }),
+      sendMessage(message, next) {
+        exchange.answered?.();
+        next(message);
+      },
       sendStatus(result, next) {
         const metadata = result.metadata?.clone() ?? new Metadata();
         for (const [name, value] of Object.entries(headersOf(call ?? {})))
           metadata.set(name, value);
-        exchange.end({ sent: true, code: result.code });
+        const { code, details } = result;
+        exchange.end(
+          { sent: true, code },
+          code === status.OK ? "success" : outcomeOfError({ code, details }),
+        );
         next({ ...result, metadata });
       },
     });

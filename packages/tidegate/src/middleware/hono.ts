@@ -1,6 +1,7 @@
 // "tidegate/hono": a middleware for Hono, on any runtime.
 
 import type { Context, MiddlewareHandler, Next } from "hono";
+import { outcomeOfError } from "../calls/outcomes.ts";
 import type { Decision } from "../decision.ts";
 import { type Framework, Guard, headersOf } from "./core/guard.ts";
 import type { CommonOptions, HeaderOptions, ProxyOptions } from "./core/options.ts";
@@ -75,7 +76,7 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
       const response = exchange.until(withHeaders(c.res, headersOf(c)));
       if (response !== c.res) c.res = response;
     } catch (error) {
-      exchange.end({ status: 500, sent: true });
+      exchange.end({ status: 500, sent: true }, outcomeOfError(error));
       // For the response of app.onError.
       for (const [name, value] of Object.entries(headersOf(c))) c.header(name, value);
       throw error;

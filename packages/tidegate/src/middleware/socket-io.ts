@@ -1,6 +1,7 @@
 // "tidegate/socket.io": limits the connections and the messages of a Socket.IO server.
 
 import type { Event, Socket } from "socket.io";
+import { outcomeOfError } from "../calls/outcomes.ts";
 import type { Decision } from "../decision.ts";
 import { type AdmissionOptions, createAdmission, requireJson } from "./core/admission.ts";
 import { forwardedKey } from "./core/client.ts";
@@ -139,7 +140,8 @@ const unrequested = new WeakSet<object>();
 function endOnAcknowledgement(packet: Event, exchange: ManualExchange<SocketIoOutcome>): void {
   const original = typeof packet.at(-1) === "function" ? packet.pop() : undefined;
   const acknowledge = (...answers: unknown[]) => {
-    exchange.end({ sent: true, answer: answers[0] });
+    const { error = answers[0] instanceof Error && answers[0] } = Object(answers[0]);
+    exchange.end({ sent: true, answer: answers[0] }, error ? outcomeOfError(error) : "success");
     original?.(...answers);
   };
   if (original === undefined || unrequested.has(original)) unrequested.add(acknowledge);

@@ -2,6 +2,7 @@
 
 import type { IncomingMessage } from "node:http";
 import type { RawData, VerifyClientCallbackAsync, WebSocket } from "ws";
+import { outcomeOfError } from "../calls/outcomes.ts";
 import type { Decision } from "../decision.ts";
 import {
   type AdmissionOptions,
@@ -115,7 +116,7 @@ export function limitMessages<Name extends string>(
       await handler(message);
       exchange.end({ sent: true, failed: false });
     } catch (error) {
-      exchange.end({ sent: true, failed: true });
+      exchange.end({ sent: true, failed: true }, outcomeOfError(error));
       await reportError(options, error, message);
     }
   }

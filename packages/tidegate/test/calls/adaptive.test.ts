@@ -13,6 +13,7 @@ import {
   type SettleOptions,
   type Warning,
 } from "tidegate";
+import { partsOf } from "../../src/ports/parts.ts";
 import { createManualClock } from "../support/manual-clock.ts";
 import { createSharedStore } from "../support/shared-store.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
@@ -143,7 +144,7 @@ for (const coordination of ["central", "hybrid"] as const) {
     assert.equal((await limiter.peek(normal)).limits[0]!.remaining, 1_000 - 6);
     store!.endings.push(...Array<"lost">(50).fill("lost"));
     assert.equal(await admitted(high), 8);
-    assert.ok(store!.works.every((work) => !JSON.stringify(work).includes("~adaptive")));
+    assert.ok(store!.works.flatMap(partsOf).every(({ policy }) => !policy.isAdaptive));
   });
 }
 

@@ -3,6 +3,7 @@
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import {
+  adaptive,
   type Cost,
   concurrency,
   createLimiter,
@@ -14,6 +15,7 @@ import {
   leakyBucket,
   memoryStore,
   type PolicyOptions,
+  type Priority,
   type Store,
   tokenBucket,
 } from "tidegate";
@@ -46,6 +48,7 @@ export interface GuardOptions {
   readonly cost?: Cost | ((request: SeenRequest) => Later<Cost>);
   readonly plan?: string | ((request: SeenRequest) => Later<string | undefined>);
   readonly limits?: (request: SeenRequest) => Later<Limit[] | null>;
+  readonly priority?: (request: SeenRequest) => Later<Priority | null>;
   readonly skip?: (request: SeenRequest) => boolean | Promise<boolean>;
   /** "answer": onDenied answers 418 with the limit's name; "pass": it lets the request go on; "throw": it throws. */
   readonly onDenied?: "answer" | "pass" | "throw";
@@ -108,6 +111,7 @@ const POLICIES: Record<string, PolicyOptions> = {
   },
   mail: { limits: [leakyBucket({ rate: "1/s", queue: 2 })] },
   exports: { limits: [concurrency({ limit: 2, ttl: "30s" })] },
+  load: { limits: [adaptive({ target: "1m" })] },
 };
 
 /** The options of each limiter from createSetup(), for an adapter that serves it over the network. */

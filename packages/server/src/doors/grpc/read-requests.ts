@@ -2,7 +2,7 @@
 // schema at run time takes several times as long, and loads more slowly than the rest of the service. The proto file is
 // the contract; a property test compares this decoder with it. Each decoder throws WireError for an invalid message.
 
-import type { CheckRequest, Cost, Limit } from "tidegate";
+import type { CheckRequest, Cost, Limit, Priority, WorkOutcome } from "tidegate";
 import { MAX_LIST_REQUESTS } from "tidegate/validation";
 import {
   type CallInput,
@@ -27,11 +27,14 @@ export const FIELD = {
   plan: bytesTag(7),
   limits: bytesTag(8),
   requests: bytesTag(9),
+  priority: bytesTag(10),
 } as const;
 const { policy: POLICY, key: KEY, cost: COST, id: ID } = FIELD;
 // CheckLimitsRequest, SettleRequest and ExtendRequest, and the entries of a map
 const FIRST = bytesTag(1);
 const USED = bytesTag(2);
+const OUTCOME = bytesTag(3);
+const LATENCY_US = varintTag(4);
 const AMOUNT = varintTag(2);
 
 /** All fields of all requests. An absent field is undefined, except `key`, which is empty. */
@@ -41,6 +44,7 @@ interface RequestFields {
   cost: Cost | undefined;
   plan: string | undefined;
   limits: readonly Limit[] | undefined;
+  priority: Priority | undefined;
   id: string | undefined;
   milliseconds: number | undefined;
   requests: CheckRequest[] | undefined;
@@ -81,8 +85,12 @@ export function decodeHeldRequest(bytes: Buffer) {
   const reader = new WireReader(bytes);
   let held: Partial<RequestFields> = {};
   const used: (Cost | null)[] = [];
+  let outcome = "";
+  let latencyMs: number | undefined;
   reader.readFields((field) => {
     if (field === FIRST) held = readNested(reader, []);
+    if (field === OUTCOME) outcome = reader.string("outcome", "");
+    if (field === LATENCY_US) latencyMs = reader.int64() / 1_000;
     if (field !== USED) return;
     requireRoom("used", used, MAX_LIST_REQUESTS);
     used.push(readNested(reader, ["used", used.length]).cost ?? null);
@@ -93,6 +101,8 @@ export function decodeHeldRequest(bytes: Buffer) {
     requests,
     ttlMs: milliseconds && readJson(ttlMs, milliseconds, ["ttl_ms"]),
     used: used.length > 1 ? used : (used[0] ?? undefined),
+    outcome: (outcome || undefined) as WorkOutcome | undefined,
+    latencyMs,
   };
 }
 
@@ -104,8 +114,8 @@ export function decodeBatchRequest(bytes: Buffer) {
     if (field !== FIRST) return;
     requireRoom("requests", requests, MAX_BATCH);
     const fields = readNested(reader, ["requests", requests.length], requests.at(-1)?.policy);
-    const { policy, key, cost, plan, limits, id } = fields;
-    requests.push({ policy, key, cost, plan, limits, id });
+    const { policy, key, cost, plan, limits, priority, id } = fields;
+    requests.push({ policy, key, cost, plan, limits, priority, id });
   });
   return { requests };
 }
@@ -135,6 +145,7 @@ function readFields(reader: WireReader, place = TOP, likelyPolicy = ""): Request
     cost: undefined,
     plan: undefined,
     limits: undefined,
+    priority: undefined,
     id: undefined,
     milliseconds: undefined,
     requests: undefined,
@@ -148,6 +159,8 @@ function readFields(reader: WireReader, place = TOP, likelyPolicy = ""): Request
     else if (field === ID) fields.id = reader.string(`${path}id`, "");
     else if (field === FIELD.milliseconds) fields.milliseconds = reader.int64();
     else if (field === FIELD.plan) fields.plan = reader.string(`${path}plan`, "") || undefined;
+    else if (field === FIELD.priority)
+      fields.priority = (reader.string(`${path}priority`, "") || undefined) as Priority;
     else if (field === FIELD.limits) json = reader.string(`${path}limits_json`, "");
     else if (field === FIELD.costByUnit) units = withUnit(reader, path, units);
     else if (field === FIELD.requests) fields.requests = withRequest(reader, path, fields.requests);
@@ -191,13 +204,15 @@ function parseLimits(json: string, { size }: WireReader, place: ListPlace): read
 }
 
 /** Beside a list, an empty key counts as absent. */
-function inputOf({ policy, key, cost, plan, limits, id, requests }: RequestFields): CallInput {
+function inputOf(fields: RequestFields): CallInput {
+  const { policy, key, cost, plan, limits, priority, id, requests } = fields;
   return {
     policy,
     key: requests && key === "" ? undefined : key,
     cost,
     plan,
     limits,
+    priority,
     id,
     requests,
   };

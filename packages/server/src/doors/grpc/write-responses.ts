@@ -125,7 +125,7 @@ export function encodeReservation(reservation: Reservation): Buffer {
   return writer.finish();
 }
 
-function writeRequest({ policy = "", key, cost, plan = "", limits }: CheckRequest): void {
+function writeRequest({ policy = "", key, cost, plan = "", limits, priority }: CheckRequest): void {
   const json = limits === undefined ? "" : JSON.stringify(limits);
   const start = startMessage(
     FIELD.requests,
@@ -135,6 +135,7 @@ function writeRequest({ policy = "", key, cost, plan = "", limits }: CheckReques
   writer.string(FIELD.key, key);
   writer.string(FIELD.plan, plan);
   writer.string(FIELD.limits, json);
+  writer.string(FIELD.priority, priority ?? "");
   if (typeof cost === "number") writer.presentInt64(FIELD.cost, cost);
   for (const [unit, amount] of typeof cost === "object" ? Object.entries(cost) : []) {
     const entry = startMessage(FIELD.costByUnit, unit.length);

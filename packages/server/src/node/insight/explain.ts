@@ -15,6 +15,8 @@ import type { Explanation, Outlook, OverrideEntry } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { showOverride } from "./policy-list.ts";
 
+const ADAPTIVE = " The adaptive limit is the one that this node now has for normal priority.";
+
 /** @param request names a policy that exists. */
 export async function explain(
   node: ServiceNode,
@@ -35,6 +37,7 @@ export async function explain(
     applied ?? { key: request.key },
     options.limits,
   );
+  const own = limits.filter(({ algorithm }) => algorithm === "adaptive");
   const { retryAfterMs, source } = decision;
   const misfit = policies.findMisfit(request.policy, request.key, false);
   const note = misfit === undefined ? "" : ` This is no key of ${misfit}.`;
@@ -56,7 +59,11 @@ export async function explain(
     source,
     freshness: isFixed
       ? "The override decides; no count is needed."
-      : freshnessOf(node, decision, policies.coordinationOf(options)),
+      : freshnessOf(
+          node,
+          decision,
+          own.length < limits.length ? policies.coordinationOf(options) : "local",
+        ) + (own.length > 0 ? ADAPTIVE : ""),
   };
 }
 

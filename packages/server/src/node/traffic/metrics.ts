@@ -19,6 +19,7 @@ export async function* trafficMetrics(
   const series = telemetry.series();
   yield* requestMetrics(telemetry, series);
   yield* failureMetrics(telemetry, series);
+  yield* adaptiveMetrics(series);
   const held = new Map<PolicyCounts | undefined, number>();
   for (const [policy, units] of (await lastOf(telemetry.heldUnits(), timers)) ?? []) {
     const counts = telemetry.policies.get(policy)?.counts;
@@ -165,6 +166,21 @@ function* failureMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): 
     "Requests that the store admitted after their deadline. Their units stay charged.",
     ({ lateAnswers, facts }) => ifAny(lateAnswers, isStored(facts)),
   );
+}
+
+function* adaptiveMetrics(policies: CountsByLabel): Generator<Metric> {
+  const all = Array.from(policies).flatMap(([policy, { adaptation }]) =>
+    adaptation ? [{ policy, ...adaptation }] : [],
+  );
+  yield {
+    name: "rate_limiter_adaptive_limit",
+    help: "Requests that the adaptive limit allows in flight on this node, for the key that was settled last.",
+    type: "gauge",
+    samples: all.flatMap(({ policy, normal, high }) => [
+      { labels: { policy, priority: "normal" }, value: normal },
+      { labels: { policy, priority: "high" }, value: high },
+    ]),
+  };
 }
 
 function* leaseMetrics(

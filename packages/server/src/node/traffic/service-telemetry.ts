@@ -2,6 +2,7 @@
 // metrics only in a scrape. Labels come from the configuration, and their number is bounded. Keys are never labels.
 
 import type {
+  Adaptation,
   CircuitChange,
   CoordinationName,
   Decision,
@@ -122,6 +123,8 @@ export class PolicyCounts {
   readonly leaseUnits = new Float64Array(LEASE_EVENTS.length);
   /** Checks that waited for a lease. */
   leaseWaits = 0;
+  /** The adaptive limit that received the last answer. */
+  adaptation: Adaptation | undefined;
 
   constructor(facts: PolicyFacts) {
     this.facts = facts;
@@ -268,6 +271,10 @@ export class ServiceTelemetry implements Telemetry {
     this.#countsOf(policy).candidateDenied += 1;
     outcomes.candidateDenied += 1;
     top?.mostCandidateDenied.add(key, hashOf(key), 1);
+  }
+
+  adapted(policy: string, _key: string, adaptation: Adaptation): void {
+    this.#find(policy).own.adaptation = adaptation;
   }
 
   storeCalled(operation: string, status: "ok" | "error"): void {

@@ -11,6 +11,8 @@ import type {
   Reservation,
 } from "../../limiter.ts";
 import { memoize } from "../../policy/memoize.ts";
+import type { SteadyClock } from "../../ports/clock.ts";
+import { createSystemClock } from "../../runtime/system-clock.ts";
 import type { Exchange } from "./exchange.ts";
 
 /** A request to the limiter for one policy. */
@@ -42,21 +44,48 @@ export function createQuestion(limiter: Limiter, request: Question["request"]): 
   };
 }
 
+export const isAdaptive = memoize(({ limits }: PolicyDescription) =>
+  limits.some(({ algorithm }) => algorithm === "adaptive"),
+);
+
 export function requestsOf(questions: readonly Question[]): Requests {
   return questions.length === 1 ? questions[0]!.request : questions.map(({ request }) => request);
+}
+
+/** Called when an exchange is over. */
+export interface Ending {
+  /** If it returns true, all units are given back. */
+  readonly isRefunded?: (() => boolean) | undefined;
+  /** Whether a later middleware has denied the request. Its 429 is no overload. */
+  readonly isDenied: () => boolean;
+}
+
+let clock: SteadyClock | undefined;
+
+/**
+ * Measures the time until the response begins, so that neither a long stream nor a slow reader lowers an adaptive limit.
+ * Without a response, the limiter measures.
+ */
+function watchLatency(exchange: Exchange): () => number | undefined {
+  clock ??= createSystemClock();
+  const startUs = clock.steady();
+  let latencyMs: number | undefined;
+  exchange.onceAnswered(() => {
+    latencyMs ??= (clock!.steady() - startUs) / 1_000;
+  });
+  return () => latencyMs;
 }
 
 /**
  * Resolves with a denial, or when the request may proceed: after its delay, and with its permits. It is settled when
  * the exchange is over.
- * @param isRefunded called then; if it returns true, all units are given back.
  * @returns undefined if the client has disconnected while it waited.
  */
 export function hold(
   limiter: Limiter,
   questions: readonly Question[],
   exchange: Exchange,
-  isRefunded?: () => boolean,
+  { isRefunded, isDenied }: Ending,
 ): Promise<Decision | undefined> {
   const gone = new AbortController();
   const forget = exchange.onceOver(() => exchange.abandoned() && gone.abort());
@@ -65,12 +94,18 @@ export function hold(
       resolve(reservation);
       const isKept = isRefunded !== undefined || reservation.permitTtlMs > 0;
       if (!isKept || reservation.ttlMs === 0) return undefined;
-      return new Promise((over) => {
+      const adapts = questions.some(({ description }) => isAdaptive(description));
+      const latencyOf = adapts ? watchLatency(exchange) : undefined;
+      const settle = async () => {
+        const used = isRefunded?.() ? 0 : undefined;
+        if (used === undefined && reservation.permitTtlMs === 0) return;
+        const outcome = isDenied() ? "other" : exchange.workOutcome();
         // If this fails, the units stay charged.
-        exchange.onceOver(() =>
-          over(isRefunded?.() && limiter.settle(reservation, 0).catch(() => undefined)),
-        );
-      });
+        await limiter
+          .settle(reservation, used, { outcome, latencyMs: latencyOf?.() })
+          .catch(() => undefined);
+      };
+      return new Promise((over) => exchange.onceOver(() => over(settle())));
     };
     limiter
       .schedule(requestsOf(questions), work, { retry: false, signal: gone.signal })

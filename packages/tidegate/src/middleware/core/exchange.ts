@@ -1,5 +1,7 @@
 // The lifetime of a request. Queues, permits and refunds depend on its end.
 
+import type { WorkOutcome } from "../../algorithms/adaptive/arithmetic.ts";
+
 export interface Exchange {
   /** Whether the client disconnected before the response was sent. */
   abandoned(): boolean;
@@ -8,6 +10,10 @@ export interface Exchange {
    * already. Returns a function that cancels the call.
    */
   onceOver(listener: () => void): () => void;
+  /** Calls `listener` if a response begins that may take long to send. */
+  onceAnswered(listener: () => void): void;
+  /** How the work ended, for adaptive limits. Call it when the exchange is over. */
+  workOutcome(): WorkOutcome;
 }
 
 /** How a request ended. */
@@ -21,6 +27,9 @@ export class ManualExchange<Result extends RequestOutcome = RequestOutcome> impl
   /** Undefined until the exchange is over. */
   outcome: Result | undefined;
   #listeners: Set<() => void> | undefined;
+  #work: WorkOutcome = "other";
+  /** Call it when a response begins. */
+  answered: (() => void) | undefined;
 
   /** Whether a permit, a refund or a place in a queue waits for the end. */
   get isWatched(): boolean {
@@ -38,9 +47,23 @@ export class ManualExchange<Result extends RequestOutcome = RequestOutcome> impl
     return () => this.#listeners?.delete(listener);
   }
 
+  onceAnswered(listener: () => void): void {
+    const earlier = this.answered;
+    this.answered = () => {
+      this.answered = undefined;
+      earlier?.();
+      listener();
+    };
+  }
+
+  workOutcome(): WorkOutcome {
+    return this.#work;
+  }
+
   /** Only the first call has an effect. */
-  end(outcome: Result): void {
+  end(outcome: Result, work: WorkOutcome = outcome.sent ? "success" : "other"): void {
     if (this.outcome !== undefined) return;
+    this.#work = work;
     this.outcome = outcome;
     for (const listener of this.#listeners ?? []) listener();
     this.#listeners = undefined;

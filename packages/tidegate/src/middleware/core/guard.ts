@@ -7,10 +7,10 @@ import { invalid, show } from "../../options/problem.ts";
 import { validateCost } from "../../policy/request.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import { dateAfter } from "../../runtime/system-clock.ts";
-import { createQuestion, hold, type Question, requestsOf } from "./ask-limiter.ts";
+import { createQuestion, hold, isAdaptive, type Question, requestsOf } from "./ask-limiter.ts";
 import { combineDescriptions, combineHeaders } from "./combined-headers.ts";
 import type { Exchange } from "./exchange.ts";
-import { reportCountedTwice, reportOnce, watchCreation } from "./misuse.ts";
+import { reportAdaptiveKey, reportCountedTwice, reportOnce, watchCreation } from "./misuse.ts";
 import {
   type AnyOptions,
   type KeyFunction,
@@ -21,7 +21,7 @@ import {
 } from "./options.ts";
 import { type RateLimitHeaders, rateLimitHeaders, retryHeaders } from "./rate-limit-headers.ts";
 import { wantsRefund } from "./refund-when.ts";
-import { type MiddlewareCheck, setVisit, type Visit, visitOf } from "./visit.ts";
+import { lastDecision, type MiddlewareCheck, setVisit, type Visit, visitOf } from "./visit.ts";
 
 /** Translates the objects of one framework. */
 export interface Framework<Request, Response> {
@@ -69,7 +69,7 @@ export class Guard<Request extends object, Response> {
     this.#framework = framework;
     this.#options = { ...options };
     this.#watch = watchCreation(this.#settings.warn, framework.fingerprint);
-    const { limiter, policy, key, skip, refundWhen, plan, limits } = options;
+    const { limiter, policy, key, skip, refundWhen, plan, limits, priority } = options;
     for (const name of typeof policy === "function" ? [] : policyList(policy))
       validatePolicy(options, name);
     const isSimple =
@@ -78,7 +78,8 @@ export class Guard<Request extends object, Response> {
       !skip &&
       !refundWhen &&
       !plan &&
-      !limits;
+      !limits &&
+      !priority;
     this.decide =
       isSimple && !limiter.connecting
         ? this.#createFastPath(policy, key ?? framework.clientAddress)
@@ -159,17 +160,19 @@ export class Guard<Request extends object, Response> {
     keys: readonly unknown[],
     knownCost?: Later<Cost>,
   ): Promise<GuardResult> {
-    const { plan, limits } = this.#options;
+    const { plan, limits, priority } = this.#options;
     // Both at once, so that no rejection lacks its handler.
     const [given, found] = await Promise.all([knownCost, Promise.all(keys)]);
     const valid = found.map(validateKey);
     const cost = given ?? (await this.#costOf(request));
     validateCost(cost);
+    const chosen = typeof priority === "function" ? await priority(request) : priority;
     const questions = policies.map(async (policy, index) =>
       this.#questionOf({
         policy,
         key: valid[index]!,
         cost,
+        ...(chosen && { priority: chosen }),
         plan: (typeof plan === "function" ? await plan(request, policy) : plan) ?? undefined,
         limits:
           (typeof limits === "function" ? await limits(request, policy) : limits) ?? undefined,
@@ -208,11 +211,24 @@ export class Guard<Request extends object, Response> {
     if (!mayRefund && questions.every(({ isPlain }) => isPlain))
       return limiter.check(requestsOf(questions));
     const exchange = framework.exchange(request, response);
-    if (!mayRefund) return hold(limiter, questions, exchange);
+    const isDenied = () => lastDecision(request)?.allowed === false;
+    this.#requireKeys(questions);
+    if (!mayRefund) return hold(limiter, questions, exchange, { isDenied });
     const wants = () => refundWhen(request, framework.outcome?.(response) ?? response);
     const report = (message: string) =>
       reportOnce(this.#settings.warn, "TIDEGATE_REFUND_WHEN", message);
-    return hold(limiter, questions, exchange, () => wantsRefund(wants, report));
+    return hold(limiter, questions, exchange, {
+      isDenied,
+      isRefunded: () => wantsRefund(wants, report),
+    });
+  }
+
+  /** Reports an adaptive limit that has the default key. */
+  #requireKeys(questions: readonly Question[]): void {
+    const { key = {} } = this.#options;
+    for (const { description } of typeof key === "function" ? [] : questions)
+      if (isAdaptive(description) && !Object.hasOwn(key, description.name))
+        reportAdaptiveKey(this.#settings.warn, description.name);
   }
 
   async #decideLater(

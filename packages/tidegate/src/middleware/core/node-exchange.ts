@@ -2,6 +2,7 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import { outcomeOfStatus } from "../../calls/outcomes.ts";
 import type { Exchange } from "./exchange.ts";
 import type { RateLimitHeaders } from "./rate-limit-headers.ts";
 
@@ -24,6 +25,15 @@ export function watchExchange(req: IncomingMessage, res: ServerResponse): Exchan
   const isOver = () => res.closed || socket?.destroyed === true;
   return {
     abandoned: () => isOver() && !res.writableFinished,
+    workOutcome: () => (res.writableFinished ? outcomeOfStatus(res.statusCode) : "other"),
+    onceAnswered(listener) {
+      // Node has no event for it, and calls this method for implicit headers too.
+      const writeHead = res.writeHead.bind(res);
+      res.writeHead = (...head: unknown[]) => {
+        listener();
+        return Reflect.apply(writeHead, res, head);
+      };
+    },
     onceOver(work) {
       if (isOver()) {
         work();

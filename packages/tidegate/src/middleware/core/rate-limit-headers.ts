@@ -1,6 +1,7 @@
 // Formats a decision as HTTP header fields. The standard is still an Internet-Draft, so callers can choose its
 // version. Nothing here depends on a clock or a framework.
 
+import { isPermits } from "../../algorithms/dispatch.ts";
 import type { Decision } from "../../decision.ts";
 import { TidegateError } from "../../errors.ts";
 import type { LimitDescription, PolicyDescription } from "../../limiter.ts";
@@ -84,7 +85,7 @@ function writeOlder(
   });
   if (version === "legacy") return { ...three("X-RateLimit"), ...retry };
   const bound = description.limits.find(({ name }) => name === decision.limitName);
-  const hasWindow = bound !== undefined && bound.algorithm !== "concurrency";
+  const hasWindow = bound !== undefined && !isPermits(bound);
   return {
     ...(hasWindow ? { "RateLimit-Policy": `${limit};w=${windowSeconds(bound)}` } : {}),
     ...(version === "draft-6"
@@ -166,10 +167,9 @@ const prepare = /* @__PURE__ */ memoize(
 
 function policyItem(limit: LimitDescription): string {
   const item = `${structuredString(limit.name)};q=${structuredInteger(limit.limit)}`;
-  const unit =
-    limit.algorithm === "concurrency"
-      ? ';qu="concurrent-requests"'
-      : `;w=${structuredInteger(windowSeconds(limit))}`;
+  const unit = isPermits(limit)
+    ? ';qu="concurrent-requests"'
+    : `;w=${structuredInteger(windowSeconds(limit))}`;
   // §3.1 allows private parameters. Clients ignore those that they do not support.
   return item + unit + (limit.soft ? ";tidegate-soft" : "");
 }
@@ -192,7 +192,7 @@ function secondsUntilMore(
   const { limit, remaining, resetAfterMs, retryAfterMs } = decision;
   const unused = remaining > 0 && remaining >= limit;
   if (unused || resetAfterMs <= 0 || retryAfterMs === null) return undefined;
-  if (bound?.algorithm === "concurrency") return undefined;
+  if (bound !== undefined && isPermits(bound)) return undefined;
   const waitMs = bound === undefined ? resetAfterMs : untilMoreMs(bound, decision);
   // A denied request needs at least one more unit, so its time to retry is an upper bound.
   return wholeSeconds(retryAfterMs ? Math.min(waitMs, retryAfterMs, MAX_WAIT_MS) : waitMs);

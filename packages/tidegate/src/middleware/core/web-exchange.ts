@@ -1,5 +1,6 @@
 // The standard Request and Response, for "tidegate/fetch", "tidegate/next" and "tidegate/hono".
 
+import { outcomeOfStatus } from "../../calls/outcomes.ts";
 import type { Decision } from "../../decision.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import { forwardedKey } from "./client.ts";
@@ -41,13 +42,16 @@ export class WebExchange extends ManualExchange<WebOutcome> {
     this.#context = context;
   }
 
-  override end(outcome: WebOutcome): void {
+  override end(
+    outcome: WebOutcome,
+    work = outcome.sent ? outcomeOfStatus(outcome.status) : "other",
+  ): void {
     // Without this, a Worker cancels all calls of a request with its response.
     if (this.isWatched) {
       const context = this.#context() as WorkerContext | undefined;
       context?.waitUntil?.(new Promise((resolve) => systemTimer.after(LINGER_MS, resolve)));
     }
-    super.end(outcome);
+    super.end(outcome, work);
   }
 
   /** Listens for a disconnect. Only on demand, because servers create the signal on first use. */
@@ -64,6 +68,7 @@ export class WebExchange extends ManualExchange<WebOutcome> {
     // Headers first: Bun derives Content-Type from the body only until `body` is read.
     const { status, statusText, headers, body } = response;
     this.#status = status;
+    this.answered?.();
     if (body === null || this.#request.method === "HEAD") {
       this.#finish(true);
       return response;

@@ -1,5 +1,6 @@
 // Wraps a function from Request to Response, for "tidegate/fetch" and "tidegate/next".
 
+import { outcomeOfError } from "../../calls/outcomes.ts";
 import type { Decision } from "../../decision.ts";
 import { Guard, headersOf } from "./guard.ts";
 import type { CommonOptions, HeaderOptions, ProxyOptions } from "./options.ts";
@@ -73,7 +74,7 @@ export function limitHandler<Input extends Request, Rest extends unknown[]>(
       exchange.end({ status: 101, sent: true });
       return response;
     } catch (error) {
-      exchange.end({ status: 500, sent: true });
+      exchange.end({ status: 500, sent: true }, outcomeOfError(error));
       throw error;
     } finally {
       if (outer === undefined) clients.delete(request);
