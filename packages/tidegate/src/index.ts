@@ -2,6 +2,7 @@
 
 export type { Adaptation, BackendAnswer, WorkOutcome } from "./algorithms/adaptive/arithmetic.ts";
 export { type AdaptiveOptions, adaptive } from "./algorithms/adaptive/definition.ts";
+export { outcomeOfError, outcomeOfStatus } from "./algorithms/adaptive/outcomes.ts";
 export type { AlgorithmName, Limit } from "./algorithms/algorithms.ts";
 export { type BurstOptions, burst } from "./algorithms/burst/definition.ts";
 export type { CalendarPeriod, CalendarStart } from "./algorithms/calendar-window/calendar.ts";
@@ -18,7 +19,6 @@ export type { WindowOptions } from "./algorithms/number-options.ts";
 export { slidingLog } from "./algorithms/sliding-log/definition.ts";
 export { slidingWindow } from "./algorithms/sliding-window/definition.ts";
 export { type TokenBucketOptions, tokenBucket } from "./algorithms/token-bucket/definition.ts";
-export { outcomeOfError, outcomeOfStatus } from "./calls/outcomes.ts";
 export { createLimiter, type LimiterOptions } from "./create-limiter.ts";
 export { type Decision, isCounted, type LimitStatus, type Source } from "./decision.ts";
 export { type ErrorCode, type FieldPath, type FieldProblem, TidegateError } from "./errors.ts";

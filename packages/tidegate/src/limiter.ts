@@ -125,7 +125,7 @@ export type Used = Cost | undefined | readonly (Cost | undefined)[];
 export interface SettleOptions extends CallOptions {
   /** How the work ended. Default: "success", or "other" if `used` is 0. */
   readonly outcome?: WorkOutcome | undefined;
-  /** Replaces the time from the grant, and its `delayMs`, to the settlement. For a stream: the time to its first part. */
+  /** Default: the time since the grant, without its `delayMs`. For a stream, pass the time to its first part. */
   readonly latencyMs?: number | undefined;
 }
 

@@ -1,6 +1,7 @@
 // The entry point "tidegate/validation": the checks of the library, for programs that read options from elsewhere, such
 // as a file. Errors name the path of the option, its value and the remedy.
 
+export { OUTCOMES } from "./algorithms/adaptive/outcomes.ts";
 export type { AlgorithmTraits } from "./algorithms/algorithm.ts";
 export { hasTrait } from "./algorithms/algorithms.ts";
 export { compileLimits, MAX_LIMITS, validateLimit } from "./algorithms/limits.ts";
@@ -11,7 +12,6 @@ export {
   describeLimit,
   sayNumber,
 } from "./algorithms/words.ts";
-export { OUTCOMES } from "./calls/adapting.ts";
 export { type FieldPath, type FieldProblem, formatPath, messageOf } from "./errors.ts";
 export { canonicalKey } from "./options/address-ranges.ts";
 export {

@@ -79,6 +79,7 @@ export function drawHistory(seed: number, coordination: CoordinationName): Histo
     hasQueue: !hasBlockFor && random.below(2) === 0,
     hasShadow: random.below(4) === 0,
     hasThrottle: changesRules && random.below(3) > 0,
+    hasAdaptive: random.below(3) === 0,
   };
   const drawer = new Drawer(features);
   const policies = { ...drawer.policies };
@@ -131,7 +132,11 @@ class Drawer {
 
   #ask(kind: "check" | "reserve"): Action {
     const id = oneIn(this.#features, 4) ? { id: `id-${this.#ids++}` } : {};
-    return { kind, requests: this.#requests(), obeys: oneIn(this.#features, 3), ...id };
+    const isHigh = kind === "reserve" && this.#features.hasAdaptive && oneIn(this.#features, 3);
+    const requests = this.#requests().map(
+      (one): Request => (isHigh ? { ...one, priority: "high" } : one),
+    );
+    return { kind, requests, obeys: oneIn(this.#features, 3), ...id };
   }
 
   #charge(): Action {

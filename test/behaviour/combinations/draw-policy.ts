@@ -4,6 +4,7 @@
 import type { CoordinationName, Limit, OverrideOptions, PolicyOptions } from "tidegate";
 import type { SeededRandom } from "../../support/seeded-random.ts";
 
+export const UNFILLED = 1_000;
 export const KEYS = ["ann", "bob"];
 
 /** The features of one history. Each history has only some, so that the rare meetings are reached too. */
@@ -16,6 +17,7 @@ export interface Features {
   readonly hasBlockFor: boolean;
   readonly hasShadow: boolean;
   readonly hasQueue: boolean;
+  readonly hasAdaptive: boolean;
   /** Whether many requests are calls of CL.THROTTLE. */
   readonly hasThrottle: boolean;
 }
@@ -64,11 +66,18 @@ export function drawLimits(features: Features, policy: string, isOwn = false): L
   if (!isLeased && policy !== "web" && features.hasQueue) names.push("queue");
   if (features.hasUnits) names.push("tokens", "month", "money");
   const drawn = Array.from({ length: random.between(1, 3) }, () => random.pick(names));
-  return Array.from(new Set(drawn), (name) => {
+  const limits = Array.from(new Set(drawn), (name) => {
     const create = (changesRules && oneIn(features, 3) && OTHER_RULES[name]) || LIMITS[name];
     const isSoft = !isLeased && name !== "jobs" && name !== "queue" && oneIn(features, 8);
     return { ...create(random.between(2, 6)), name, ...(isSoft && { soft: true }) } as Limit;
   });
+  if (!features.hasAdaptive || policy === "web" || oneIn(features, 3)) return limits;
+  // It cannot move, so the model knows its size. Several nodes each count their own, and never fill it.
+  const size = coordination === "local" ? random.between(1, 3) : UNFILLED;
+  return [
+    ...limits,
+    { algorithm: "adaptive", target: "1s", floor: size, max: size, ttl: "15s", name: "load" },
+  ];
 }
 
 /** Draws the limit of a call of CL.THROTTLE, which has no name. */

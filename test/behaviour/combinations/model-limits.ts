@@ -26,21 +26,33 @@ export function msOf(duration: unknown): number {
   return duration === undefined ? 0 : 1_000 * Number.parseInt(String(duration), 10);
 }
 
-function readLimit(written: Limit): ModelLimit {
-  const { limit, capacity, queue, soft, ...rule } = written as Limit & Record<string, unknown>;
+/** Stands for the unit of an adaptive limit, which counts a call once. */
+export const CALLS = "~calls";
+
+function readLimit(written: Limit, { priority }: Request): ModelLimit {
+  const {
+    limit,
+    capacity,
+    queue,
+    soft,
+    floor: _,
+    max,
+    ...rule
+  } = written as Limit & Record<string, unknown>;
   const { algorithm, name, unit = "", window, ttl, refill } = rule as Record<string, string>;
+  const isAdaptive = algorithm === "adaptive";
   return {
-    id: JSON.stringify(rule),
+    id: JSON.stringify([rule, isAdaptive && priority]),
     name,
-    unit,
-    size: Number(limit ?? capacity ?? Number(queue) + 1),
+    unit: isAdaptive ? CALLS : unit,
+    size: Number(max ?? limit ?? capacity ?? Number(queue) + 1),
     isSoft: soft === true,
-    isPermit: algorithm === "concurrency",
+    isPermit: algorithm === "concurrency" || isAdaptive,
     isLog: algorithm === "sliding-log",
     isQueue: algorithm === "leaky-bucket",
     endOf(nowMs) {
       if (algorithm === "fixed-window") return nowMs - (nowMs % msOf(window)) + msOf(window);
-      if (algorithm === "sliding-log" || algorithm === "concurrency")
+      if (algorithm === "sliding-log" || algorithm === "concurrency" || isAdaptive)
         return nowMs + msOf(window ?? ttl);
       // The fast bucket occurs only if the model is a lower bound.
       return refill === "1/s" || refill === "1/1s" ? nowMs : FAR_MS;
@@ -63,7 +75,7 @@ export function limitsOf(
   const kept = override?.only
     ? []
     : below.filter((one) => own.every(({ name }) => name !== one.name));
-  return { limits: [...kept, ...own].map(readLimit), override };
+  return { limits: [...kept, ...own].map((one) => readLimit(one, request)), override };
 }
 
 /** Returns the amount that a cost names for a unit. */
@@ -72,5 +84,5 @@ export function amountOf(cost: Cost | undefined, unit: string): number | undefin
 }
 
 export function costOf({ cost = 1 }: Request, unit: string): number {
-  return amountOf(cost, unit) ?? (unit === "" ? 1 : 0);
+  return amountOf(cost, unit) ?? (unit === "" || unit === CALLS ? 1 : 0);
 }

@@ -4,8 +4,17 @@
 import assert from "node:assert/strict";
 import type { Cost, Decision, KeyStatus, PolicyOptions } from "tidegate";
 import type { Policies, Request } from "./draw-history.ts";
+import { UNFILLED } from "./draw-policy.ts";
 import { type Charge, ModelKey } from "./model-key.ts";
-import { amountOf, costOf, FAR_MS, limitsOf, type ModelLimit, msOf } from "./model-limits.ts";
+import {
+  amountOf,
+  CALLS,
+  costOf,
+  FAR_MS,
+  limitsOf,
+  type ModelLimit,
+  msOf,
+} from "./model-limits.ts";
 
 /** The fields of an answer that a door shows. */
 export type Answer = Pick<Decision, "allowed"> &
@@ -34,7 +43,10 @@ const DAY_MS = 86_400_000;
 
 const sum = (numbers: number[]) => numbers.reduce((a, b) => a + b, 0);
 const costIn = ({ requests }: Target, unit: string) =>
-  sum(requests.map((one) => costOf(one, unit)));
+  Math.min(
+    sum(requests.map((one) => costOf(one, unit))),
+    unit === CALLS ? 1 : Number.POSITIVE_INFINITY,
+  );
 const isFixed = ({ override }: Target) => Boolean(override?.blocked || override?.unlimited);
 const choiceOf = ({ plan, limits }: Pick<Request, "plan" | "limits">) =>
   plan ?? JSON.stringify(limits?.map((one) => Object.entries(one).sort())) ?? "";
@@ -294,6 +306,7 @@ export class Model {
     const shown = limits!.find(({ name }) => name === limit.name);
     if (limit.name === undefined) return;
     assert.equal(shown?.limit, limit.size, `the size of ${limit.name}`);
+    if (limit.size === UNFILLED) return;
     const left = key.left(limit, this.#now());
     const message = `${limit.name} has ${shown.remaining} units left, and in the model ${left}`;
     assert.ok(this.isExact ? shown.remaining === left : shown.remaining <= left, message);

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import type { Cost, Held } from "tidegate";
 import { type Ask, drawHistory, type History, type Request, type Step } from "./draw-history.ts";
 import { type Answer, type Hold, Model } from "./model.ts";
+import { CALLS } from "./model-limits.ts";
 import type { Door, World, WorldKind } from "./world.ts";
 
 const RESERVE_MS = 20_000;
@@ -239,8 +240,9 @@ class Runner {
     const open = this.#open.at(-1 - step.back);
     if (open === undefined) return;
     const { ask, held, hold, tried } = open;
-    // With gossip, only the node that decided a call has its id.
-    if (this.#kind.coordination === "gossip") this.#door = open.door;
+    // With gossip, only the node that decided a call has its id. The same holds for a permit of an adaptive limit.
+    const isAdaptive = hold.taken.some(({ limits }) => limits.some(({ unit }) => unit === CALLS));
+    if (this.#kind.coordination === "gossip" || isAdaptive) this.#door = open.door;
     const call = { requests: hold.requests, id: held.id };
     if (step.kind === "settle") {
       // The units of a refund may have been those of this call, so its settlement has no certain effect.

@@ -120,7 +120,7 @@ async function tryCalls(
 ): Promise<Pick<Try, "door" | "call" | "isRefused">[]> {
   if (door.can?.([requests].flat(), given.id) === false) return [];
   const options = () => ({ ...given, id: given.id && `${given.id}-${ids++}` });
-  const { cost: _, ...key } = request;
+  const { cost: _, priority: __, ...key } = request;
   let held: Held | undefined;
   const calls = {
     check: () => door.check!(requests, options()),

@@ -110,7 +110,7 @@ test("the table has every route and every method", () => {
 
 for (const door of ["HTTP", "gRPC"]) {
   for (const [route, [, needed, requestOf]] of Object.entries(CALLS)) {
-    test(`${door}: ${route} needs "${needed}" for its policy, and "choose" for a plan`, async (context) => {
+    test(`${door}: ${route} needs "${needed}" for its policy, and "choose" for a plan or priority`, async (context) => {
       const send = await start(context, door);
       const rows = [
         ...RIGHTS.map((right) => [right, "a", right === needed ? 200 : 403] as const),
@@ -126,6 +126,9 @@ for (const door of ["HTTP", "gRPC"]) {
       }
       for (const choice of [
         { plan: "pro" },
+        ...(route === "reset" || route === "block" || route === "refund"
+          ? []
+          : [{ priority: "high" }]),
         ...(route === "status" ? [] : [{ limits: api.limits }]),
       ]) {
         const request = choosing(requestOf("a"), choice);

@@ -268,6 +268,11 @@ export function remainingOf(limit: CompiledLimit, state: State, cost = 0): numbe
   return Math.max(limit.limit - consumed(limit, state), 0);
 }
 
+/** Whether a limit has no units left, or holds permits. */
+export function isLimited(limit: CompiledLimit, state: State): boolean {
+  return remainingOf(limit, state) === 0 || (isPermits(limit) && consumed(limit, state) > 0);
+}
+
 /** Returns the microseconds until `limit` is unused. */
 export function resetAfterUs(limit: CompiledLimit, state: State): number {
   switch (limit.algorithm) {

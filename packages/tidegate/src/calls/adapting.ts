@@ -1,15 +1,12 @@
 // The part of reserve and settle that only adaptive limits need: it passes the answer of the backend on to them.
 
-import type { WorkOutcome } from "../algorithms/adaptive/arithmetic.ts";
+import { OUTCOMES } from "../algorithms/adaptive/outcomes.ts";
 import type { Held, SettleOptions, Used } from "../limiter.ts";
 import { requestError, validateCallOptions } from "../policy/request.ts";
 import { withoutUnit } from "../ports/parts.ts";
 import type { HeldCommand } from "../ports/store.ts";
 import type { CallContext } from "./call-context.ts";
 import type { CallPart } from "./parts.ts";
-
-/** All values of `outcome`. */
-export const OUTCOMES: readonly WorkOutcome[] = ["success", "overload", "other"];
 
 /** Throws if the options of `settle` are invalid. */
 export function validateSettleOptions(options: SettleOptions | undefined): void {
@@ -23,8 +20,8 @@ export function validateSettleOptions(options: SettleOptions | undefined): void 
 }
 
 /**
- * Creates the `answer` of a settlement, and a function to call after its first attempt, which reports a permit that this
- * node does not hold.
+ * Creates the `answer` of a settlement, and a function to call after its first attempt, which reports a permit that
+ * this node does not hold.
  * @param parts of the reservation, with their estimates.
  */
 export function createAnswer(
@@ -59,7 +56,7 @@ export function createAnswer(
         `A settlement of policy ${withoutUnit(own!.policy.name)} found no permit of its adaptive limit on this node: ` +
         "its ttl has ended, it was settled before, or another node granted it. Send reserve, extend and settle to " +
         "the same node, not through a load balancer.";
-      warn({ code: "TIDEGATE_PERMIT_NOT_HERE", message }, message);
+      warn({ code: "TIDEGATE_PERMIT_NOT_HERE", message }, own!.policy.name);
     },
   };
 }

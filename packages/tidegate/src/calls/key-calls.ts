@@ -107,8 +107,14 @@ async function changeKey(
 ): Promise<void> {
   const list = listOfOne(context, request, true);
   list.addOtherUnits(list.requests[0]!, 0);
-  const run = async ({ store, policy, key }: CallPart) =>
-    store.run(commandOf({ policy, key, cost: 0 }));
+  const { entry, parts } = list.requests[0]!;
+  const isShared = parts.some(({ store }) => store === entry.store);
+  const run = async ({ store, policy, key }: CallPart) => {
+    const command = commandOf({ policy, key, cost: 0 });
+    // A block in the memory of this node would outlast a reset on another node.
+    const isSpared = command.kind === "block" && isShared && store !== entry.store;
+    return isSpared ? { done: true } : store.run(command);
+  };
   if ((await Promise.all(list.parts.map(run))).every(({ done }) => done)) return;
   throw new TidegateError("STORE_UNAVAILABLE", "memory is full of limited keys; raise maxBytes");
 }

@@ -124,9 +124,9 @@ export class PartList {
       const policy = target.limits.policies[index]!;
       const part = this.#partOf(policy, key, entry);
       const units = costOf(policy, cost);
-      // An adaptive limit counts requests, by their priority.
-      part.cost +=
-        policy.isAdaptive && units > 0 ? (request.priority === "high" ? HIGH : 1) : units;
+      // An adaptive limit counts a call once, with its highest priority.
+      if (!policy.isAdaptive) part.cost += units;
+      else if (units > 0) part.cost = Math.max(part.cost, request.priority === "high" ? HIGH : 1);
       validateUnits(part.cost);
       resolved.parts[index] = part;
     }

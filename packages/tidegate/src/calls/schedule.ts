@@ -1,6 +1,7 @@
 // Waits for a turn, runs the work and settles. It uses only the public calls, so the client of the service shares it.
 
 import type { WorkOutcome } from "../algorithms/adaptive/arithmetic.ts";
+import { outcomeOfError, outcomeOfValue } from "../algorithms/adaptive/outcomes.ts";
 import { hasTrait } from "../algorithms/algorithms.ts";
 import { isPermits } from "../algorithms/dispatch.ts";
 import { createBlocked, type Decision } from "../decision.ts";
@@ -29,7 +30,6 @@ import type { Timer } from "../ports/timer.ts";
 import { onAbort, untilAborted } from "./call-context.ts";
 import { keep } from "./keep.ts";
 import { Waiter, WaitingLines } from "./lines.ts";
-import { outcomeOfError, outcomeOfValue } from "./outcomes.ts";
 import { type Reservations, readTtl } from "./reservations.ts";
 
 export interface ScheduleCalls extends Reservations, Pick<Limiter, "check" | "peek" | "describe"> {

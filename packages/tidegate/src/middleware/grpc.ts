@@ -7,7 +7,7 @@ import {
   type ServerInterceptor,
   status,
 } from "@grpc/grpc-js";
-import { outcomeOfError } from "../calls/outcomes.ts";
+import { outcomeOfError } from "../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../decision.ts";
 import { optionError } from "../options/options.ts";
 import { dateAfter } from "../runtime/system-clock.ts";

@@ -1,7 +1,7 @@
 // "tidegate/hono": a middleware for Hono, on any runtime.
 
 import type { Context, MiddlewareHandler, Next } from "hono";
-import { outcomeOfError } from "../calls/outcomes.ts";
+import { outcomeOfError } from "../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../decision.ts";
 import { type Framework, Guard, headersOf } from "./core/guard.ts";
 import type { CommonOptions, HeaderOptions, ProxyOptions } from "./core/options.ts";

@@ -1,6 +1,6 @@
 // "tidegate/next": limits route handlers and the proxy (formerly middleware) of Next.js.
 
-import { outcomeOfError } from "../calls/outcomes.ts";
+import { outcomeOfError } from "../algorithms/adaptive/outcomes.ts";
 import { TidegateError } from "../errors.ts";
 import { requireFunction } from "./core/options.ts";
 import { limitHandler, type RateLimitOptions } from "./core/web-handler.ts";

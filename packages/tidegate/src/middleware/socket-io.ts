@@ -1,7 +1,7 @@
 // "tidegate/socket.io": limits the connections and the messages of a Socket.IO server.
 
 import type { Event, Socket } from "socket.io";
-import { outcomeOfError } from "../calls/outcomes.ts";
+import { outcomeOfError } from "../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../decision.ts";
 import { type AdmissionOptions, createAdmission, requireJson } from "./core/admission.ts";
 import { forwardedKey } from "./core/client.ts";

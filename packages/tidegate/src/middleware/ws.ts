@@ -2,7 +2,7 @@
 
 import type { IncomingMessage } from "node:http";
 import type { RawData, VerifyClientCallbackAsync, WebSocket } from "ws";
-import { outcomeOfError } from "../calls/outcomes.ts";
+import { outcomeOfError } from "../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../decision.ts";
 import {
   type AdmissionOptions,

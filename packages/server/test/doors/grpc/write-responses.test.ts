@@ -132,6 +132,7 @@ const request = fc.record(
     key: text(1_100),
     policy: fc.constant("api"),
     plan: fc.constant("pro"),
+    priority: fc.constant("high" as const),
     cost: fc.oneof(count, fc.record({ tokens: count, images: count }, { noNullPrototype: true })),
     limits: fc.constant([fixedWindow({ limit: 5, window: "1s" })]),
   },
@@ -207,7 +208,14 @@ test("the buffer has room for the longest decision after any message", () => {
         id,
         ttl_ms: MOST,
         requests: [
-          { key: LARGEST.key, cost_by_unit: { [id]: MOST }, policy: "", plan: "", limits_json: "" },
+          {
+            key: LARGEST.key,
+            cost_by_unit: { [id]: MOST },
+            policy: "",
+            plan: "",
+            limits_json: "",
+            priority: "",
+          },
         ],
       },
       permit_ttl_ms: MOST,

@@ -11,7 +11,6 @@ import type {
   Reservation,
 } from "../../limiter.ts";
 import { memoize } from "../../policy/memoize.ts";
-import type { SteadyClock } from "../../ports/clock.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import type { Exchange } from "./exchange.ts";
 
@@ -60,11 +59,11 @@ export interface Ending {
   readonly isDenied: () => boolean;
 }
 
-let clock: SteadyClock | undefined;
+let clock: ReturnType<typeof createSystemClock> | undefined;
 
 /**
- * Measures the time until the response begins, so that neither a long stream nor a slow reader lowers an adaptive limit.
- * Without a response, the limiter measures.
+ * Measures the time until the response begins, so that neither a long stream nor a slow reader lowers an adaptive
+ * limit. Without a response, the limiter measures.
  */
 function watchLatency(exchange: Exchange): () => number | undefined {
   clock ??= createSystemClock();

@@ -2,7 +2,7 @@
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import { outcomeOfStatus } from "../../calls/outcomes.ts";
+import { outcomeOfStatus } from "../../algorithms/adaptive/outcomes.ts";
 import type { Exchange } from "./exchange.ts";
 import type { RateLimitHeaders } from "./rate-limit-headers.ts";
 

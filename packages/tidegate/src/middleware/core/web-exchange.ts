@@ -1,6 +1,6 @@
 // The standard Request and Response, for "tidegate/fetch", "tidegate/next" and "tidegate/hono".
 
-import { outcomeOfStatus } from "../../calls/outcomes.ts";
+import { outcomeOfStatus } from "../../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../../decision.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import { forwardedKey } from "./client.ts";

@@ -1,6 +1,6 @@
 // Wraps a function from Request to Response, for "tidegate/fetch" and "tidegate/next".
 
-import { outcomeOfError } from "../../calls/outcomes.ts";
+import { outcomeOfError } from "../../algorithms/adaptive/outcomes.ts";
 import type { Decision } from "../../decision.ts";
 import { Guard, headersOf } from "./guard.ts";
 import type { CommonOptions, HeaderOptions, ProxyOptions } from "./options.ts";

@@ -3,12 +3,7 @@
 
 import { carryOver, sameLimits, sameRules } from "../../algorithms/changed-limits.ts";
 import { longestReset, peek } from "../../algorithms/decide.ts";
-import {
-  type CompiledLimit,
-  followDate,
-  isPermits,
-  remainingOf,
-} from "../../algorithms/dispatch.ts";
+import { type CompiledLimit, followDate, isLimited } from "../../algorithms/dispatch.ts";
 import {
   advanceExtras,
   bytesOfExtras,
@@ -358,10 +353,7 @@ export class KeyTable {
     if (this.#denied[slot >> CHUNK_BITS]![slot & CHUNK_MASK] === 1) return true;
     const extras = this.#extras?.[slot];
     if (extras !== undefined && isLimiting(extras, now)) return true;
-    return mapLimits(this.limitsOf(slot), this.stateOf(slot, now), (limit, state) => {
-      const holdsPermits = isPermits(limit) && state.numbers[state.at]! > 0;
-      return holdsPermits || remainingOf(limit, state) === 0;
-    }).includes(true);
+    return mapLimits(this.limitsOf(slot), this.stateOf(slot, now), isLimited).includes(true);
   }
 
   /** Microseconds until the slot is as if never used. */

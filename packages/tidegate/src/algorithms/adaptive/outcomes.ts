@@ -1,6 +1,9 @@
 // Tells overload of a backend from other ends of work. If unrelated errors counted, 4 % of them would close a limit.
 
-import type { WorkOutcome } from "../algorithms/adaptive/arithmetic.ts";
+import type { WorkOutcome } from "./arithmetic.ts";
+
+/** All values of `outcome`. */
+export const OUTCOMES: readonly WorkOutcome[] = ["success", "overload", "other"];
 
 /** DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED and UNAVAILABLE. */
 const GRPC_OVERLOAD: readonly unknown[] = [4, 8, 14];
@@ -11,7 +14,7 @@ export function outcomeOfStatus(status: number): WorkOutcome {
   return status < 400 ? "success" : "other";
 }
 
-/** Returns "overload" if an error or one of its causes is a timeout, or has such an HTTP or gRPC status; else "other". */
+/** Returns "overload" if an error or its cause is a timeout, or has such an HTTP or gRPC status; else "other". */
 export function outcomeOfError(error: unknown): WorkOutcome {
   for (let one = Object(error), depth = 0; depth < 4; one = Object(one.cause), depth += 1) {
     const status = one.status ?? one.statusCode ?? one.response?.status;
