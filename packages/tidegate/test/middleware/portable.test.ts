@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { registerHooks } from "node:module";
 import { it } from "node:test";
 
-it("tidegate/fetch, /hono and /next import only files of the library", async (t) => {
-  const names = ["tidegate/fetch", "tidegate/hono", "tidegate/next"];
+it("tidegate/fetch, /hono, /next and /ai import only files of the library", async (t) => {
+  const names = ["tidegate/fetch", "tidegate/hono", "tidegate/next", "tidegate/ai"];
   const imported: string[] = [];
   const hooks = registerHooks({
     resolve(specifier, context, next) {

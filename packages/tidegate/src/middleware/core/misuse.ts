@@ -11,7 +11,10 @@ export type MisuseCode =
   | "TIDEGATE_UNKNOWN_PLAN"
   | "TIDEGATE_TRUST_PROXY_TRUE"
   | "TIDEGATE_FORWARDED_FOR_IGNORED"
-  | "TIDEGATE_NOT_HTTP";
+  | "TIDEGATE_NOT_HTTP"
+  | "TIDEGATE_NO_PRICE"
+  | "TIDEGATE_NO_USAGE"
+  | "TIDEGATE_NOT_COUNTED";
 
 export type Warn = (warning: Warning) => void;
 

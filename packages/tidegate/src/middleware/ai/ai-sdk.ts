@@ -1,0 +1,101 @@
+// The adapter for the Vercel AI SDK.
+
+import { anthropicTokens, type Json } from "./apis.ts";
+import { Budget, type Turn } from "./budget.ts";
+import type { Report } from "./meter.ts";
+import type { BudgetOptions } from "./options.ts";
+import { type Failure, Refusal } from "./refusal.ts";
+import { countOf } from "./tokens.ts";
+
+/** The fields of a call of the AI SDK that the middleware reads. */
+interface Wrapped {
+  readonly params: object;
+  readonly model: { readonly modelId: string };
+}
+
+/** A middleware for `wrapLanguageModel` of the AI SDK. */
+export interface LanguageModelLimit {
+  readonly specificationVersion: "v4";
+  wrapGenerate<Result>(call: Wrapped & { doGenerate(): PromiseLike<Result> }): Promise<Result>;
+  wrapStream<Result extends { stream: ReadableStream }>(
+    call: Wrapped & { doStream(): PromiseLike<Result> },
+  ): Promise<Result>;
+}
+
+/** Bytes of a part of a stream in memory, without its text. */
+const PART_BYTES = 64;
+
+/**
+ * Creates a middleware with a budget: `wrapLanguageModel({ model, middleware: limitLanguageModel(options) })`. A denial
+ * is thrown as an APICallError with status 429, which the SDK retries after its wait.
+ * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ */
+export function limitLanguageModel<Name extends string>(
+  options: BudgetOptions<Name>,
+): LanguageModelLimit {
+  const budget = new Budget("limitLanguageModel", options);
+  return {
+    specificationVersion: "v4",
+    wrapGenerate: (call) =>
+      inTurn(budget, call, async (turn) => {
+        const result = await call.doGenerate();
+        turn.note(result, readPart);
+        await turn.end(true);
+        return result;
+      }),
+    wrapStream: (call) =>
+      inTurn(budget, call, async (turn) => {
+        const result = await call.doStream();
+        const size = (part: Json) => PART_BYTES + (part.delta?.length ?? 0);
+        return {
+          ...result,
+          stream: turn.watch(result.stream, size, (part = {}) => turn.note(part, readPart)),
+        };
+      }),
+  };
+}
+
+async function inTurn<Result>(
+  budget: Budget,
+  { params, model }: Wrapped,
+  send: (turn: Turn) => Promise<Result>,
+): Promise<Result> {
+  const {
+    prompt,
+    tools,
+    responseFormat,
+    maxOutputTokens,
+    abortSignal,
+    headers = {},
+  } = params as Json;
+  const given = Object.entries<string>(headers).filter(([, value]) => value !== undefined);
+  const turn = await budget.open({
+    call: { model: model.modelId, body: params as Json, headers: new Headers(given) },
+    prompt: [prompt, tools, responseFormat],
+    bound: countOf(maxOutputTokens) || undefined,
+    answers: 1,
+    signal: abortSignal,
+  });
+  if (turn instanceof Refusal) throw turn;
+  return send(turn).catch(async (error: Failure) => {
+    await turn.end(false, error);
+    throw error;
+  });
+}
+
+/** Reads a part of a stream, or the result of a call without one. */
+function readPart({ delta, usage, finishReason }: Json): Report {
+  if (usage === undefined) return { text: delta };
+  const { inputTokens, outputTokens, raw } = usage;
+  const tokens = {
+    input: countOf(inputTokens?.total),
+    output: countOf(outputTokens?.total),
+    cacheRead: countOf(inputTokens?.cacheRead),
+    cacheWrite: countOf(inputTokens?.cacheWrite),
+  };
+  return {
+    // The SDK's numbers lack the lifetime of cache writes, and the tokens of an advisor.
+    usage: raw?.cache_creation || raw?.iterations ? anthropicTokens(raw) : tokens,
+    isFinal: !["error", "interrupted"].includes(finishReason?.unified),
+  };
+}

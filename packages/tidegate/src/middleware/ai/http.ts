@@ -1,0 +1,161 @@
+// The adapters that see HTTP: a fetch, and a middleware for Anthropic's client.
+
+import { APIS, boundOf, type Json } from "./apis.ts";
+import { Budget } from "./budget.ts";
+import type { BudgetOptions } from "./options.ts";
+import { type Failure, Refusal } from "./refusal.ts";
+import { countOf } from "./tokens.ts";
+
+/** Options of `limitFetch`. */
+export interface FetchOptions<Name extends string = string> extends BudgetOptions<Name> {
+  /** Sends the requests. Default: the global `fetch`. */
+  readonly fetch?: typeof fetch;
+}
+
+/** The fields of a request of Anthropic's client that the middleware reads. */
+export interface AnthropicRequest {
+  readonly url: string;
+  readonly method?: string | undefined;
+  readonly headers: Headers;
+  readonly body?: unknown;
+  readonly signal?: AbortSignal | null | undefined;
+}
+
+/** The longest event, or body without events, that is parsed. The usage in a longer one counts as missing. */
+const MAX_EVENT_LENGTH = 2 ** 24;
+
+/**
+ * Creates a `fetch` with a budget: `new OpenAI({ fetch: limitFetch(options) })`. It counts Chat Completions, Responses,
+ * embeddings and Anthropic's Messages, and passes other requests on. A denial is a response with status 429.
+ * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ */
+export function limitFetch<Name extends string>(options: FetchOptions<Name>): typeof fetch {
+  const budget = new Budget("limitFetch", options, ["fetch"]);
+  return async (input, init) => {
+    const send = options.fetch ?? fetch;
+    if (input instanceof Request || (init?.body && typeof init.body !== "string")) {
+      const request = new Request(input, init);
+      return exchange(
+        budget,
+        request,
+        () => request.clone().text(),
+        () => send(request),
+      );
+    }
+    const request = { ...init, url: String(input), headers: new Headers(init?.headers) };
+    return exchange(
+      budget,
+      request,
+      () => init?.body,
+      () => send(input, init),
+    );
+  };
+}
+
+/**
+ * Creates a middleware with a budget: `new Anthropic({ middleware: [limitAnthropic(options)] })`.
+ * @throws TidegateError INVALID_OPTION with the option's name, or UNKNOWN_POLICY.
+ */
+export function limitAnthropic<Name extends string>(
+  options: BudgetOptions<Name>,
+): <Sent extends AnthropicRequest>(
+  request: Sent,
+  next: (request: Sent) => Promise<Response>,
+) => Promise<Response> {
+  const budget = new Budget("limitAnthropic", options);
+  return (request, next) =>
+    exchange(
+      budget,
+      request,
+      () => request.body,
+      () => next(request),
+    );
+}
+
+async function exchange(
+  budget: Budget,
+  request: AnthropicRequest,
+  readBody: () => unknown,
+  send: () => Promise<Response>,
+): Promise<Response> {
+  if (request.method?.toUpperCase() !== "POST") return send();
+  const path = request.url.split(/[?#]/, 1)[0]!;
+  const api = APIS.find((one) => one.path.test(path));
+  if (api === undefined) {
+    const message = `No budget counts a POST to …/${path.split("/").at(-1)}, or to other APIs than those for text.`;
+    if (!path.endsWith("_tokens")) budget.warn("TIDEGATE_NOT_COUNTED", message);
+    return send();
+  }
+  const body = parse(await readBody());
+  if (body === undefined)
+    return new Refusal(400, "The body must be a JSON object.", null).toResponse();
+  const signal = request.signal ?? undefined;
+  const call = {
+    model: typeof body.model === "string" ? body.model : "",
+    body,
+    headers: request.headers,
+  };
+  const answers = Math.max(countOf(body.n) ?? 1, countOf(body.best_of) ?? 1, 1);
+  const turn = await budget.open({
+    call,
+    prompt: body,
+    bound: boundOf(api, body),
+    answers,
+    signal,
+  });
+  if (turn instanceof Refusal) return turn.toResponse();
+  try {
+    const response = await send();
+    if (!response.ok || response.body === null) {
+      await turn.end(false, {
+        statusCode: response.status,
+        responseHeaders: Object.fromEntries(response.headers),
+      });
+      return response;
+    }
+    const read = api.reader();
+    const isStream =
+      response.headers.get("content-type")?.includes("event-stream") ?? body.stream === true;
+    const see = createEventReader(isStream, (event) => turn.note(event, read));
+    const watched = turn.watch<Uint8Array>(response.body, (chunk) => chunk.length, see);
+    return Object.defineProperty(new Response(watched, response), "url", { value: response.url });
+  } catch (error) {
+    await turn.end(false, error as Failure);
+    throw error;
+  }
+}
+
+/** Returns a function for the chunks of a body; without a chunk, the body is over. Each `data:` line is one event. */
+function createEventReader(
+  isStream: boolean,
+  onEvent: (event: Json) => void,
+): (chunk?: Uint8Array) => void {
+  const decoder = new TextDecoder();
+  /** The unfinished line; undefined if it is too long. */
+  let line: string | undefined = "";
+  const finish = () => {
+    const event = parse(isStream ? line?.startsWith("data:") && line.slice(5) : line);
+    line = "";
+    if (event !== undefined) onEvent(event);
+  };
+  return (chunk) => {
+    if (chunk === undefined) return finish();
+    const text = decoder.decode(chunk, { stream: true });
+    for (const [index, piece] of (isStream ? text.split(/[\r\n]/) : [text]).entries()) {
+      if (index > 0) finish();
+      line =
+        line === undefined || line.length + piece.length > MAX_EVENT_LENGTH
+          ? undefined
+          : line + piece;
+    }
+  };
+}
+
+/** Returns the object in a JSON text; undefined for anything else. */
+function parse(text: unknown): Json {
+  try {
+    return typeof text === "string" && /^\s*\{/.test(text) ? JSON.parse(text) : undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,76 @@
+// The tokens of one call: its estimate, and its cost at the end.
+
+import type { ModelCall, Price } from "./options.ts";
+import { type Failure, isFree } from "./refusal.ts";
+import { estimateInput, mapUnits, type Tokens, type Units, unitsOf } from "./tokens.ts";
+
+/** A call with the inputs of its estimate. */
+export interface Asked {
+  readonly call: ModelCall;
+  readonly prompt: unknown;
+  /** The most output of one answer, if the request bounds it. */
+  readonly bound: number | undefined;
+  readonly answers: number;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** The facts in one event of a response. */
+export interface Report {
+  /** New output, if it is a string. */
+  readonly text?: unknown;
+  readonly usage?: Tokens | undefined;
+  /** Whether `usage` is that of the whole call. */
+  readonly isFinal?: boolean;
+}
+
+export class Meter {
+  readonly estimate: Units;
+  isFinal = false;
+  #usage: Tokens = {};
+  /** Tokens of the text that has arrived. */
+  #seen = 0;
+  readonly #most: number;
+  readonly #tokens: { input: number; output: number };
+  readonly #price: Price | undefined;
+  readonly #count: (text: string) => number;
+
+  constructor(
+    asked: Asked,
+    price: Price | undefined,
+    count: (text: string) => number,
+    output = 4_096,
+  ) {
+    const { prompt, bound, answers } = asked;
+    this.#tokens = { input: estimateInput(prompt, count), output: (bound ?? output) * answers };
+    this.#most = (bound ?? Number.POSITIVE_INFINITY) * answers;
+    this.#price = price;
+    this.#count = count;
+    this.estimate = unitsOf(this.#tokens, price);
+  }
+
+  note({ text, usage, isFinal = false }: Report): void {
+    // Each call has input. Some servers send zeros in place of null.
+    if (usage?.input) {
+      this.#usage = usage;
+      this.isFinal = isFinal && usage.output !== undefined;
+    }
+    if (typeof text === "string" && text !== "") this.#seen += this.#count(text);
+  }
+
+  /** Without the final usage, the unknown part stays as it was reserved, unless more has arrived. */
+  used(reserved: Units, failure: Failure | undefined): Units {
+    if (this.isFinal || isFree(failure)) return unitsOf(this.#usage, this.#price);
+    const known = { ...this.#tokens, ...this.#usage };
+    const output = Math.max(Math.min(this.#seen, this.#most), this.#usage.output ?? 0);
+    const least = unitsOf({ ...known, output }, this.#price);
+    const likely = unitsOf(
+      { ...known, output: Math.max(output, this.#tokens.output) },
+      this.#price,
+    );
+    return mapUnits(likely, (amount, unit) =>
+      reserved[unit]! < this.estimate[unit]!
+        ? Math.max(Math.min(amount, reserved[unit]!), least[unit]!)
+        : amount,
+    );
+  }
+}

@@ -1,0 +1,93 @@
+// The options of all three adapters.
+
+import type { KeyRequest, Limiter } from "../../limiter.ts";
+import { validateDuration } from "../../options/duration.ts";
+import {
+  MAX_UNITS,
+  optionError,
+  positiveInteger,
+  validateNumber,
+  validateOptions,
+  validatePort,
+} from "../../options/options.ts";
+import type { Warning } from "../../runtime/warnings.ts";
+import { type ByRequest, requireFunction } from "../core/options.ts";
+
+/** A call to a model, before it is sent. */
+export interface ModelCall {
+  readonly model: string;
+  /** The parsed JSON of the request, or the `params` of the AI SDK. Do not change it. */
+  readonly body: Readonly<Record<string, unknown>>;
+  readonly headers: Headers;
+}
+
+/** Dollars for a million tokens of each kind. That is also the price of one token in microdollars. */
+export interface Price {
+  readonly input: number;
+  readonly output: number;
+  /** Default: as `input`. */
+  readonly cacheRead?: number;
+  /** Default: as `input`. */
+  readonly cacheWrite?: number;
+  /** Writes to a cache that lasts an hour or more. Default: as `cacheWrite`. */
+  readonly cacheWriteLong?: number;
+}
+
+/**
+ * Options of a budget. Limits may have the units "input", "uncachedInput", "output", "tokens" and "microdollars". A
+ * limit without a unit counts calls.
+ */
+export interface BudgetOptions<Name extends string = string> {
+  /** An embedded limiter, or a client of the service. */
+  readonly limiter: Limiter<Name>;
+  /** The policies and keys that pay for a call. They are decided as one. */
+  readonly budgets?: ByRequest<
+    KeyRequest<NoInfer<Name>> | readonly KeyRequest<NoInfer<Name>>[],
+    [call: ModelCall]
+  >;
+  /** One more budget, for your account at the provider. A 429 of the provider blocks this key for its stated time. */
+  readonly provider?: ByRequest<KeyRequest<NoInfer<Name>>, [call: ModelCall]>;
+  /** Prices by the exact name of the model. If a budget counts money, a model without a price is refused. */
+  readonly prices?: Readonly<Record<string, Price>> | ((call: ModelCall) => Price | undefined);
+  /** Counts the tokens of a text, for estimates. Default: 0.25 for a character, and 0.8 for an East Asian one. */
+  readonly countTokens?: (text: string) => number;
+  /** The estimate of the output if a request sets no maximum. Default 4,096. */
+  readonly defaultOutputTokens?: number;
+  /** How long a call may wait for its turn, e.g. "30s". Default: it is denied at once. */
+  readonly maxWait?: string | number;
+  /** A response is ended if its buffer is full and nobody reads it for this long. Default "1m". */
+  readonly readTimeout?: string | number;
+  /** Receives the errors of the limiter and of your functions. Default: the console. */
+  readonly onError?: (error: unknown) => void;
+  /** Called once for each kind of call that is not counted exactly. Default: a process warning. */
+  readonly onWarning?: (warning: Warning) => void;
+}
+
+export const UP_TO_A_DAY = { leastMs: 1, mostMs: 86_400_000, range: "from 1ms to 1d" };
+
+const FUNCTIONS = ["countTokens", "onError", "onWarning"];
+const VALUES = ["limiter", "budgets", "provider", "prices", "defaultOutputTokens"];
+const KINDS = ["input", "output", "cacheRead", "cacheWrite", "cacheWriteLong"] as const;
+
+/** @param own names of further options, which are functions. */
+export function validateBudget(owner: string, options: BudgetOptions, own: string[] = []): void {
+  validateOptions(owner, options, [...VALUES, "maxWait", "readTimeout", ...FUNCTIONS, ...own]);
+  const { limiter, budgets, provider, prices = {}, defaultOutputTokens = 1, maxWait } = options;
+  validatePort("limiter", limiter ?? null, "schedule");
+  const given = [budgets ?? [], provider ?? []].flat();
+  if (given.length === 0) throw optionError("budgets", "a policy with a key, or a list", budgets);
+  for (const one of given)
+    if (typeof one !== "function") limiter.describe(one.policy!, one.key, one);
+  for (const [name, value] of Object.entries(options))
+    if (value !== undefined && [...FUNCTIONS, ...own].includes(name)) requireFunction(name, value);
+  for (const [model, price] of Object.entries(prices)) validatePrice(model, price);
+  positiveInteger("defaultOutputTokens", defaultOutputTokens, MAX_UNITS);
+  if (maxWait !== undefined && maxWait !== 0) validateDuration("maxWait", maxWait, UP_TO_A_DAY);
+}
+
+export function validatePrice(model: string, price: Price): void {
+  validateOptions(["prices", model], price, KINDS);
+  for (const kind of KINDS)
+    if (price[kind] !== undefined || kind === "input" || kind === "output")
+      validateNumber(["prices", model, kind], price[kind], { least: 0, most: 1_000_000 });
+}

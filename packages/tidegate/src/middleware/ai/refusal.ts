@@ -1,0 +1,101 @@
+// Calls that get no answer: those that the budget refuses, and those that fail at the provider.
+
+import type { Decision } from "../../decision.ts";
+import { MAX_WAIT_MS } from "../../options/duration.ts";
+import { denialProblem } from "../core/problem-details.ts";
+import { UP_TO_A_DAY } from "./options.ts";
+
+/** For a longer wait, OpenAI's client and the AI SDK retry at once, and Anthropic's sleeps for up to 24 days. */
+const RETRY_BELOW_MS = 60_000;
+const TYPES = {
+  400: "invalid_request_error",
+  429: "rate_limit_error",
+  500: "api_error",
+  503: "api_error",
+};
+
+/** The AI SDK recognises its APICallError by these marks, so this needs no import. */
+const MARKS = {
+  [Symbol.for("vercel.ai.error")]: true,
+  [Symbol.for("vercel.ai.error.AI_APICallError")]: true,
+};
+
+/** A refusal, as an APICallError of the AI SDK. Its body has the fields of both OpenAI's and Anthropic's errors. */
+export class Refusal extends Error {
+  override readonly name = "AI_APICallError";
+  readonly statusCode: number;
+  readonly isRetryable: boolean;
+  readonly responseHeaders: Record<string, string>;
+  readonly responseBody: string;
+
+  constructor(
+    status: keyof typeof TYPES,
+    message: string,
+    retryAfterMs: number | null,
+    cause?: unknown,
+  ) {
+    super(message, cause === undefined ? undefined : { cause });
+    Object.assign(this, MARKS);
+    const waitMs = Math.min(retryAfterMs ?? 0, MAX_WAIT_MS);
+    this.statusCode = status;
+    this.isRetryable = retryAfterMs !== null && waitMs < RETRY_BELOW_MS;
+    this.responseHeaders = {
+      "content-type": "application/json",
+      "x-should-retry": String(this.isRetryable),
+      ...(waitMs > 0 && {
+        "retry-after-ms": `${waitMs}`,
+        "retry-after": `${Math.ceil(waitMs / 1_000)}`,
+      }),
+    };
+    const code = status === 429 ? "rate_limit_exceeded" : null;
+    this.responseBody = JSON.stringify({
+      type: "error",
+      error: { type: TYPES[status], message, code, param: null },
+    });
+  }
+
+  toResponse(): Response {
+    return new Response(this.responseBody, {
+      status: this.statusCode,
+      headers: this.responseHeaders,
+    });
+  }
+}
+
+export function denialOf(decision: Decision): Refusal {
+  const { status, detail } = denialProblem(decision);
+  return new Refusal(status, detail, decision.retryAfterMs);
+}
+
+/** An error status of the provider, or any error that was thrown. */
+export interface Failure {
+  readonly statusCode?: number;
+  readonly responseHeaders?: Readonly<Record<string, string>>;
+  readonly code?: string;
+  readonly cause?: Failure;
+}
+
+/** After these statuses, the model may have worked. */
+const TIMEOUTS = [408, 504, 524];
+
+/** Whether the call certainly used no tokens: the provider rejected it, or was not reached. */
+export function isFree(failure: Failure | undefined): boolean {
+  const { statusCode = 0, cause } = failure ?? {};
+  if (statusCode >= 400) return !TIMEOUTS.includes(statusCode);
+  return [failure, cause, cause?.cause].some((one) =>
+    /^(?:ECONNREFUSED|ENOTFOUND|EAI_AGAIN)$/.test(`${one?.code}`),
+  );
+}
+
+/** Returns the wait that a 429 of the provider states; 0 if there is none. */
+export function pauseMsOf(failure: Failure | undefined): number {
+  // A refusal of another budget, around the same model, is not the provider's.
+  if (failure?.statusCode !== 429 || failure instanceof Refusal) return 0;
+  const {
+    "retry-after-ms": ms,
+    "retry-after": after = "",
+    date = "",
+  } = failure.responseHeaders ?? {};
+  const waitMs = Number(ms) || 1_000 * Number(after) || Date.parse(after) - Date.parse(date) || 0;
+  return Math.min(Math.ceil(waitMs), UP_TO_A_DAY.mostMs);
+}

@@ -1,0 +1,57 @@
+// Estimates of tokens, and their cost in the units of limits.
+
+import { MAX_UNITS } from "../../options/options.ts";
+import type { Price } from "./options.ts";
+
+/** `input` includes the cache, and `cacheWrite` includes `cacheWriteLong`. Undefined if it was not reported. */
+export type Tokens = { readonly [Kind in keyof Price]?: number | undefined };
+
+export type Units = Record<string, number>;
+
+/** For an image, a sound or a file. The length of its base64 has little to do with its tokens. */
+const MEDIA_TOKENS = 1_600;
+const MEDIA_TYPE = /^(?:image_url|input_(?:image|audio|file)|file|base64|url|data)$/;
+
+/** Characters ÷ 4 alone is about 70 % too low for Chinese and Japanese. */
+export function countByCharacters(text: string): number {
+  let wide = 0;
+  for (let index = 0; index < text.length; index += 1)
+    if (text.charCodeAt(index) >= 0x2e80) wide += 1;
+  return 0.25 * (text.length - wide) + 0.8 * wide;
+}
+
+/** Estimates the input from its JSON, so that tools and schemas count too. */
+export function estimateInput(prompt: unknown, count: (text: string) => number): number {
+  let media = 0;
+  const text = JSON.stringify(prompt, (_name, value) => {
+    const isMedia = typeof value?.type === "string" && MEDIA_TYPE.test(value.type);
+    if (!isMedia || value.data?.type === "text") return value;
+    media += 1;
+    return undefined;
+  });
+  return count(text) + media * MEDIA_TOKENS;
+}
+
+/** Returns a count from a request or a response; undefined if the value is none. */
+export function countOf(value: unknown): number | undefined {
+  return typeof value === "number" && value >= 0 ? Math.min(value, MAX_UNITS) : undefined;
+}
+
+export function unitsOf(tokens: Tokens, price: Price = { input: 0, output: 0 }): Units {
+  const { input = 0, output = 0, cacheRead = 0, cacheWrite = 0, cacheWriteLong = 0 } = tokens;
+  const writePrice = price.cacheWrite ?? price.input;
+  const microdollars =
+    Math.max(input - cacheRead - cacheWrite, 0) * price.input +
+    cacheRead * (price.cacheRead ?? price.input) +
+    Math.max(cacheWrite - cacheWriteLong, 0) * writePrice +
+    cacheWriteLong * (price.cacheWriteLong ?? writePrice) +
+    output * price.output;
+  const uncachedInput = input - cacheRead;
+  const units = { input, uncachedInput, output, tokens: input + output, microdollars };
+  // Rounds up, but not for the error of a product such as 30 × 0.1.
+  return mapUnits(units, (amount) => Math.min(Math.max(Math.ceil(amount - 1e-6), 0), MAX_UNITS));
+}
+
+export function mapUnits(units: Units, map: (amount: number, unit: string) => number): Units {
+  return Object.fromEntries(Object.entries(units).map(([unit, one]) => [unit, map(one, unit)]));
+}

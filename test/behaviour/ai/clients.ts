@@ -1,0 +1,132 @@
+// The real clients, each with one way to ask and one to stream. The compiler checks here that they accept the adapters.
+
+import { once } from "node:events";
+import type { Server } from "node:http";
+import type { AddressInfo } from "node:net";
+import type { TestContext } from "node:test";
+import { createAnthropic } from "@ai-sdk/anthropic";
+import { createOpenAI } from "@ai-sdk/openai";
+import Anthropic from "@anthropic-ai/sdk";
+import { generateText, streamText, wrapLanguageModel } from "ai";
+import OpenAI from "openai";
+import { type BudgetOptions, limitAnthropic, limitFetch, limitLanguageModel } from "tidegate/ai";
+
+export const MAX_TOKENS = 100;
+const apiKey = "key-of-ada";
+const model = "small";
+
+Object.assign(globalThis, { AI_SDK_LOG_WARNINGS: false });
+
+export interface Client {
+  ask(prompt: string): Promise<string | null | undefined>;
+  stream(prompt: string, signal: AbortSignal): AsyncIterable<string | null | undefined>;
+}
+
+/** Without a budget, the client is a plain one, as in front of a gateway. */
+export type Connect = (url: string, budget?: BudgetOptions, maxRetries?: number) => Client;
+
+const openAi = (url: string, budget: BudgetOptions | undefined, maxRetries = 0) =>
+  new OpenAI({
+    apiKey,
+    baseURL: `${url}/v1`,
+    maxRetries,
+    logLevel: "off",
+    fetch: budget && limitFetch(budget),
+  });
+
+const chat: Connect = (url, budget, maxRetries) => {
+  const { completions } = openAi(url, budget, maxRetries).chat;
+  const body = (content: string) => ({
+    model,
+    max_completion_tokens: MAX_TOKENS,
+    messages: [{ role: "user" as const, content }],
+  });
+  return {
+    ask: async (prompt) => (await completions.create(body(prompt))).choices[0]?.message.content,
+    async *stream(prompt, signal) {
+      const sent = {
+        ...body(prompt),
+        stream: true as const,
+        stream_options: { include_usage: true },
+      };
+      for await (const chunk of await completions.create(sent, { signal }))
+        yield chunk.choices[0]?.delta.content;
+    },
+  };
+};
+
+const responses: Connect = (url, budget, maxRetries) => {
+  const client = openAi(url, budget, maxRetries);
+  const body = (input: string) => ({ model, max_output_tokens: MAX_TOKENS, input });
+  return {
+    ask: async (prompt) => (await client.responses.create(body(prompt))).output_text,
+    async *stream(prompt, signal) {
+      for await (const event of await client.responses.create(
+        { ...body(prompt), stream: true },
+        { signal },
+      ))
+        if (event.type === "response.output_text.delta") yield event.delta;
+    },
+  };
+};
+
+const messages: Connect = (baseURL, budget, maxRetries = 0) => {
+  const client = new Anthropic({
+    apiKey,
+    baseURL,
+    maxRetries,
+    middleware: budget ? [limitAnthropic(budget)] : [],
+  });
+  const body = (content: string) => ({
+    model,
+    max_tokens: MAX_TOKENS,
+    messages: [{ role: "user" as const, content }],
+  });
+  return {
+    async ask(prompt) {
+      const [block] = (await client.messages.create(body(prompt))).content;
+      return block?.type === "text" ? block.text : undefined;
+    },
+    async *stream(prompt, signal) {
+      for await (const event of await client.messages.create(
+        { ...body(prompt), stream: true },
+        { signal },
+      ))
+        if (event.type === "content_block_delta" && event.delta.type === "text_delta")
+          yield event.delta.text;
+    },
+  };
+};
+
+type Model = Parameters<typeof wrapLanguageModel>[0]["model"];
+
+function aiSdk(modelOf: (settings: { apiKey: string; baseURL: string }) => Model): Connect {
+  return (url, budget, maxRetries = 0) => {
+    const plain = modelOf({ apiKey, baseURL: `${url}/v1` });
+    const wrapped = wrapLanguageModel({
+      model: plain,
+      middleware: budget ? limitLanguageModel(budget) : [],
+    });
+    const settings = { model: wrapped, maxOutputTokens: MAX_TOKENS, maxRetries };
+    return {
+      ask: async (prompt) => (await generateText({ ...settings, prompt })).text,
+      stream: (prompt, abortSignal) =>
+        streamText({ ...settings, prompt, abortSignal, onError() {} }).textStream,
+    };
+  };
+}
+
+export const CLIENTS = {
+  "OpenAI, chat": chat,
+  "OpenAI, responses": responses,
+  Anthropic: messages,
+  "AI SDK, chat": aiSdk((settings) => createOpenAI(settings).chat(model)),
+  "AI SDK, responses": aiSdk((settings) => createOpenAI(settings).responses(model)),
+  "AI SDK, Anthropic": aiSdk((settings) => createAnthropic(settings)(model)),
+};
+
+export async function listen(t: TestContext, server: Server): Promise<string> {
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => void server.close().closeAllConnections());
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}

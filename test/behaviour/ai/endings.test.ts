@@ -1,0 +1,167 @@
+// Each real client, with its adapter and through examples/ai-gateway, for each way in which a call can end.
+
+import assert from "node:assert/strict";
+import { describe, it, type TestContext } from "node:test";
+import Anthropic from "@anthropic-ai/sdk";
+import { APICallError } from "ai";
+import OpenAI from "openai";
+import { createLimiter, type Limiter, manualClock, type Used } from "tidegate";
+import { createGateway, policies, prices } from "../../../examples/ai-gateway/gateway.ts";
+import { createModelServer, INPUT } from "../../../examples/ai-gateway/model-server.ts";
+import { eventually } from "../../support/eventually.ts";
+import { CLIENTS, type Client, type Connect, listen, MAX_TOKENS } from "./clients.ts";
+
+const USER = { policy: "user", key: "ada" };
+const ORG = { policy: "org", key: "acme" };
+const PROVIDER = { policy: "provider", key: "main" };
+const WORDS = 12;
+const TEXT = "sea ".repeat(WORDS);
+/** 20 tokens of input at 1, 10 from the cache at 0.1, and 12 of output at 5. */
+const TRUE_COST = { tokens: INPUT.input + WORDS, money: 81 };
+
+/** Reads a stream. The loop may throw or end quietly; that is the client's choice. */
+async function read(client: Client, prompt: string, leave?: "break" | "abort"): Promise<string> {
+  const abort = new AbortController();
+  let text = "";
+  try {
+    for await (const word of client.stream(prompt, abort.signal)) {
+      text += word ?? "";
+      if (word && leave === "break") break;
+      if (word && leave === "abort") abort.abort();
+    }
+  } catch {
+    return text;
+  }
+  return text;
+}
+
+interface Ending {
+  readonly run: (client: Client, isAiSdk: boolean) => Promise<unknown>;
+  readonly charged: "the usage" | "the estimate" | "nothing";
+  /** If it differs. */
+  readonly withAiSdk?: "the usage";
+}
+
+const reads =
+  (prompt: string, pattern: RegExp, leave?: "break" | "abort") => async (client: Client) =>
+    assert.match(await read(client, prompt, leave), pattern);
+
+const ENDINGS: Record<string, Ending> = {
+  "no stream": {
+    run: async (client) => assert.equal(await client.ask("Hello"), TEXT),
+    charged: "the usage",
+  },
+  "a whole stream": { run: reads("Hello", /^(sea ){12}$/), charged: "the usage" },
+  "the body ends early": { run: reads("#cut", /^(sea ){6}$/), charged: "the estimate" },
+  "the connection breaks": { run: reads("#break", /^(sea ){0,6}$/), charged: "the estimate" },
+  "an error event": { run: reads("#error", /^(sea ){6}$/), charged: "the estimate" },
+  "the signal aborts": { run: reads("#stall", /^sea /, "abort"), charged: "the estimate" },
+  // The AI SDK stays connected, and the provider sends the whole answer.
+  "the loop breaks": {
+    run: (client, isAiSdk) => reads(isAiSdk ? "#pace=1" : "#stall", /^sea $/, "break")(client),
+    charged: "the estimate",
+    withAiSdk: "the usage",
+  },
+  "an error status": { run: reads("#down", /^$/), charged: "nothing" },
+};
+
+async function setUp(t: TestContext, connect: Connect, isGateway: boolean) {
+  const clock = manualClock();
+  const real: Limiter = createLimiter<string>({ policies, clock });
+  t.after(() => real.close());
+  const settled: Used[] = [];
+  const seen = { tries: 0, requests: 0, onDenied: () => {} };
+  const limiter: Limiter = {
+    ...real,
+    settle: (held, used, options) =>
+      real.settle(held, used, options).finally(() => settled.push(used)),
+    async schedule(requests, work, options) {
+      seen.tries += 1;
+      const result = await real.schedule(requests, work, options);
+      if (!result.allowed) seen.onDenied();
+      return result;
+    },
+  };
+  const model = await listen(
+    t,
+    createModelServer().on("request", () => (seen.requests += 1)),
+  );
+  const url = isGateway ? await listen(t, createGateway(limiter, model)) : model;
+  const budget = {
+    limiter,
+    budgets: [USER, ORG],
+    provider: PROVIDER,
+    prices,
+    onWarning() {},
+    onError: assert.ifError,
+  };
+  const inUse = async () => {
+    const looks = await Promise.all([USER, ORG].map((one) => real.peek({ ...one, cost: 0 })));
+    const limits = looks.flatMap((look) => look.limits);
+    return Object.fromEntries(
+      limits.map(({ name, limit, remaining }) => [name, limit - remaining]),
+    );
+  };
+  const client = (maxRetries = 0) => connect(url, isGateway ? undefined : budget, maxRetries);
+  return { limiter, clock, settled, seen, inUse, client };
+}
+
+function statusOf(error: unknown): number | undefined {
+  if (APICallError.isInstance(error)) return error.statusCode;
+  return error instanceof OpenAI.RateLimitError || error instanceof Anthropic.RateLimitError
+    ? 429
+    : undefined;
+}
+
+for (const [name, connect] of Object.entries(CLIENTS))
+  for (const isGateway of [false, true])
+    describe(`${name}, ${isGateway ? "through the gateway" : "with its adapter"}`, () => {
+      const isAiSdk = name.startsWith("AI SDK");
+      for (const [ending, row] of Object.entries(ENDINGS)) {
+        const charged = (isAiSdk && row.withAiSdk) || row.charged;
+        it(`${ending}: charges ${charged} once, and releases the permit`, async (t) => {
+          const { client, settled, inUse } = await setUp(t, connect, isGateway);
+          await row.run(client(), isAiSdk);
+          await eventually(() => assert.equal(settled.length, 1), undefined, 2);
+          const { calls, streams, tokens, money } = await inUse();
+          assert.deepEqual({ calls, streams }, { calls: 1, streams: 0 });
+          if (charged === "the usage") assert.deepEqual({ tokens, money }, TRUE_COST);
+          else if (charged === "nothing") assert.deepEqual([tokens, money], [0, 0]);
+          else
+            assert.ok(
+              tokens! > MAX_TOKENS && tokens! < 2 * MAX_TOKENS && money! > 5 * MAX_TOKENS,
+              `${tokens}`,
+            );
+        });
+      }
+
+      it("retries a denial after its wait", async (t) => {
+        const { client, limiter, clock, seen } = await setUp(t, connect, isGateway);
+        await limiter.block(USER, 5);
+        seen.onDenied = () => clock.advanceMs(5);
+        assert.equal(await client(2).ask("Hello"), TEXT);
+        assert.deepEqual([seen.tries, seen.requests], [2, 1]);
+      });
+
+      it("reports a denial as a 429 with its reason, and does not retry for a long wait", async (t) => {
+        const { client, limiter, seen } = await setUp(t, connect, isGateway);
+        await limiter.block(ORG, "2m");
+        // The AI SDK ignores x-should-retry.
+        const asked = client(isAiSdk && isGateway ? 0 : 2).ask("Hello");
+        const error = await asked.catch((thrown) => thrown);
+        assert.equal(statusOf(error), 429);
+        assert.match(error.message, /try again in 120 seconds/);
+        assert.deepEqual([seen.tries, seen.requests], [1, 0]);
+      });
+
+      it("pauses the provider's key after its 429, and no other", async (t) => {
+        const { client, limiter, inUse } = await setUp(t, connect, isGateway);
+        await assert.rejects(client().ask("#busy"), (error) => statusOf(error) === 429);
+        const looks = await Promise.all([PROVIDER, USER, ORG].map((one) => limiter.peek(one)));
+        assert.deepEqual(
+          looks.map(({ retryAfterMs }) => retryAfterMs),
+          [30_000, 0, 0],
+        );
+        assert.equal((await inUse()).tokens, 0);
+      });
+    });
