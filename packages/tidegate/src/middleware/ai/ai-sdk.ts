@@ -2,9 +2,9 @@
 
 import { anthropicTokens, type Json } from "./apis.ts";
 import { Budget, type Turn } from "./budget.ts";
-import type { Report } from "./meter.ts";
 import type { BudgetOptions } from "./options.ts";
-import { type Failure, Refusal } from "./refusal.ts";
+import { type Failure, RefusedCall } from "./refused-call.ts";
+import type { UsageReport } from "./token-meter.ts";
 import { countOf } from "./tokens.ts";
 
 /** The fields of a call of the AI SDK that the middleware reads. */
@@ -76,7 +76,7 @@ async function inTurn<Result>(
     answers: 1,
     signal: abortSignal,
   });
-  if (turn instanceof Refusal) throw turn;
+  if (turn instanceof RefusedCall) throw turn;
   return send(turn).catch(async (error: Failure) => {
     await turn.end(false, error);
     throw error;
@@ -84,7 +84,7 @@ async function inTurn<Result>(
 }
 
 /** Reads a part of a stream, or the result of a call without one. */
-function readPart({ delta, usage, finishReason }: Json): Report {
+function readPart({ delta, usage, finishReason }: Json): UsageReport {
   if (usage === undefined) return { text: delta };
   const { inputTokens, outputTokens, raw } = usage;
   const tokens = {

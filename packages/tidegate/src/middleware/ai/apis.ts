@@ -1,6 +1,6 @@
 // The APIs of OpenAI and Anthropic: where their requests bound the output, and their responses report the usage.
 
-import type { Report } from "./meter.ts";
+import type { UsageReport } from "./token-meter.ts";
 import { countOf, type Tokens } from "./tokens.ts";
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON from outside. Numbers pass countOf() before they are used.
@@ -11,7 +11,7 @@ export interface Api {
   /** The fields that bound one answer. Another API's field must not lower the estimate. */
   readonly bounds: readonly string[];
   /** Creates the reader of one response. It receives each event of a stream, or the whole body. */
-  readonly reader: () => (event: Json) => Report;
+  readonly reader: () => (event: Json) => UsageReport;
 }
 
 export const APIS: readonly Api[] = [
@@ -35,7 +35,7 @@ export function boundOf({ bounds }: Api, body: Json): number | undefined {
   return Math.max(...bounds.map((field) => countOf(body[field]) ?? 0)) || undefined;
 }
 
-function readChat({ usage, choices }: Json): Report {
+function readChat({ usage, choices }: Json): UsageReport {
   const list: Json[] = Array.isArray(choices) ? choices : [];
   const textOf = ({ delta, text }: Json) => [
     delta?.content ?? text,
@@ -52,7 +52,7 @@ function readChat({ usage, choices }: Json): Report {
   };
 }
 
-function readResponse(event: Json): Report {
+function readResponse(event: Json): UsageReport {
   const { usage, status } = event.response ?? event;
   return {
     text: /audio/.test(event.type) ? undefined : event.delta,
@@ -62,7 +62,7 @@ function readResponse(event: Json): Report {
   };
 }
 
-function readEmbedding({ usage }: Json): Report {
+function readEmbedding({ usage }: Json): UsageReport {
   return { usage: openAiTokens(usage?.prompt_tokens, 0), isFinal: true };
 }
 
@@ -76,7 +76,7 @@ function openAiTokens(input: unknown, output: unknown, details?: Json): Tokens {
   };
 }
 
-function createMessageReader(): (event: Json) => Report {
+function createMessageReader(): (event: Json) => UsageReport {
   const total: Json = {};
   return (event) => {
     const { delta, usage = event.message?.usage } = event;

@@ -7,7 +7,6 @@ import { show } from "../../options/problem.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
 import { reportError } from "../core/admission.ts";
 import { type MisuseCode, reportOnce } from "../core/misuse.ts";
-import { type Asked, Meter, type Report } from "./meter.ts";
 import {
   type BudgetOptions,
   type ModelCall,
@@ -16,14 +15,15 @@ import {
   validateBudget,
   validatePrice,
 } from "./options.ts";
-import { denialOf, type Failure, pauseMsOf, Refusal } from "./refusal.ts";
-import { countByCharacters, mapUnits, type Units } from "./tokens.ts";
+import { denialOf, type Failure, pauseMsOf, RefusedCall } from "./refused-call.ts";
+import { type Asked, TokenMeter, type UsageReport } from "./token-meter.ts";
+import { type CallCost, countByCharacters, mapUnits } from "./tokens.ts";
 import { watch } from "./watch.ts";
 
 /** An admitted call. */
 export interface Turn {
   /** Records an event of the response. Never throws. */
-  note<Event>(event: Event, read: (event: Event) => Report): void;
+  note<Event>(event: Event, read: (event: Event) => UsageReport): void;
   /** Settles at the first call. Never rejects. */
   end(isComplete: boolean, failure?: Failure): Promise<void>;
   /** Returns a copy of a stream, and ends the turn with it. */
@@ -34,7 +34,7 @@ export interface Turn {
   ): ReadableStream<Chunk>;
 }
 
-type Held = KeyRequest & { cost: Units };
+type Estimated = KeyRequest & { cost: CallCost };
 
 const NO_USAGE =
   "A model's response ended without its usage, so the estimate stays charged. For a stream of Chat Completions, set " +
@@ -53,13 +53,13 @@ export class Budget {
   }
 
   /** Rejects only if the call's signal aborts. */
-  async open(asked: Asked): Promise<Turn | Refusal> {
+  async open(asked: Asked): Promise<Turn | RefusedCall> {
     try {
       return await this.#open(asked);
     } catch (error) {
       asked.signal?.throwIfAborted();
       this.#report(error);
-      return new Refusal(500, "The rate limiter failed.", null, error);
+      return new RefusedCall(500, "The rate limiter failed.", null, error);
     }
   }
 
@@ -73,7 +73,7 @@ export class Budget {
     }
   }
 
-  async #open(asked: Asked): Promise<Turn | Refusal> {
+  async #open(asked: Asked): Promise<Turn | RefusedCall> {
     const { limiter, budgets = [], provider, prices, maxWait } = this.#options;
     const { call, signal } = asked;
     const account = typeof provider === "function" ? await provider(call) : provider;
@@ -90,9 +90,9 @@ export class Budget {
       );
       const message = `The model ${show(call.model)} has no price; choose another, or add it to the option prices.`;
       if (paid.length > 0 || prices !== undefined) this.warn("TIDEGATE_NO_PRICE", message);
-      if (paid.some(({ shadow }) => !shadow)) return new Refusal(400, message, null);
+      if (paid.some(({ shadow }) => !shadow)) return new RefusedCall(400, message, null);
     }
-    const meter = new Meter(asked, price, this.#count, this.#options.defaultOutputTokens);
+    const meter = new TokenMeter(asked, price, this.#count, this.#options.defaultOutputTokens);
     const requests = keys.map((one, index) => ({
       ...one,
       cost: fit(meter.estimate, policies[index]!),
@@ -124,7 +124,7 @@ export class Budget {
   }
 
   #turn(
-    meter: Meter,
+    meter: TokenMeter,
     signal: AbortSignal | undefined,
     settle: (failure?: Failure) => Promise<void>,
   ): Turn {
@@ -146,7 +146,7 @@ export class Budget {
     };
   }
 
-  async #settle(reservation: Reservation, used: Units[]): Promise<void> {
+  async #settle(reservation: Reservation, used: CallCost[]): Promise<void> {
     const { settled, pending } = await this.#options.limiter.settle(reservation, used);
     if (settled || pending || reservation.ttlMs === 0) return;
     throw new Error("The reservation of a model call was lost, so its true cost is not charged.");
@@ -156,7 +156,7 @@ export class Budget {
    * Lowers estimates that exceed the limit of a denial, and returns whether there were any. `describe` may have shown a
    * higher limit: a client receives overrides only with an answer, and a fallback has only a share.
    */
-  #lower(requests: Held[], { parts = [] }: Decision): boolean {
+  #lower(requests: Estimated[], { parts = [] }: Decision): boolean {
     const lowered = requests.filter((request, index) => {
       const { limit = 0, limitName } = parts[index] ?? {};
       const { unit = "" } =
@@ -182,7 +182,7 @@ function priceOf(prices: BudgetOptions["prices"] = {}, call: ModelCall): Price |
 }
 
 /** Lowers an estimate to the limits, so that an unused key is never refused for it. */
-function fit(estimate: Units, { limits }: PolicyDescription): Units {
+function fit(estimate: CallCost, { limits }: PolicyDescription): CallCost {
   return mapUnits(estimate, (amount, unit) =>
     Math.min(
       amount,

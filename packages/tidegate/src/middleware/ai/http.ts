@@ -3,7 +3,7 @@
 import { APIS, boundOf, type Json } from "./apis.ts";
 import { Budget } from "./budget.ts";
 import type { BudgetOptions } from "./options.ts";
-import { type Failure, Refusal } from "./refusal.ts";
+import { type Failure, RefusedCall } from "./refused-call.ts";
 import { countOf } from "./tokens.ts";
 
 /** Options of `limitFetch`. */
@@ -33,22 +33,28 @@ export function limitFetch<Name extends string>(options: FetchOptions<Name>): ty
   const budget = new Budget("limitFetch", options, ["fetch"]);
   return async (input, init) => {
     const send = options.fetch ?? fetch;
-    if (input instanceof Request || (init?.body && typeof init.body !== "string")) {
-      const request = new Request(input, init);
-      return exchange(
-        budget,
-        request,
-        () => request.clone().text(),
-        () => send(request),
-      );
-    }
-    const request = { ...init, url: String(input), headers: new Headers(init?.headers) };
-    return exchange(
-      budget,
-      request,
-      () => init?.body,
-      () => send(input, init),
-    );
+    const given = input instanceof Request ? input : undefined;
+    const {
+      method = given?.method,
+      signal = given?.signal,
+      headers = given?.headers,
+      body,
+    } = init ?? {};
+    const request = {
+      url: given?.url ?? String(input),
+      method,
+      signal,
+      headers: new Headers(headers),
+    };
+    let sent: Parameters<typeof fetch> = [input, init];
+    const readBody = () => {
+      if (typeof body === "string") return body;
+      // Other bodies can be read only once.
+      const whole = new Request(input, init);
+      sent = [whole, { ...init, body: null }];
+      return whole.clone().text();
+    };
+    return exchange(budget, request, readBody, () => send(...sent));
   };
 }
 
@@ -88,7 +94,7 @@ async function exchange(
   }
   const body = parse(await readBody());
   if (body === undefined)
-    return new Refusal(400, "The body must be a JSON object.", null).toResponse();
+    return new RefusedCall(400, "The body must be a JSON object.", null).toResponse();
   const signal = request.signal ?? undefined;
   const call = {
     model: typeof body.model === "string" ? body.model : "",
@@ -103,7 +109,7 @@ async function exchange(
     answers,
     signal,
   });
-  if (turn instanceof Refusal) return turn.toResponse();
+  if (turn instanceof RefusedCall) return turn.toResponse();
   try {
     const response = await send();
     if (!response.ok || response.body === null) {

@@ -80,6 +80,8 @@ export function validateBudget(owner: string, options: BudgetOptions, own: strin
     if (typeof one !== "function") limiter.describe(one.policy!, one.key, one);
   for (const [name, value] of Object.entries(options))
     if (value !== undefined && [...FUNCTIONS, ...own].includes(name)) requireFunction(name, value);
+  if (Object(prices) !== prices)
+    throw optionError("prices", "an object by model, or a function", prices);
   for (const [model, price] of Object.entries(prices)) validatePrice(model, price);
   positiveInteger("defaultOutputTokens", defaultOutputTokens, MAX_UNITS);
   if (maxWait !== undefined && maxWait !== 0) validateDuration("maxWait", maxWait, UP_TO_A_DAY);

@@ -6,7 +6,7 @@ import type { Price } from "./options.ts";
 /** `input` includes the cache, and `cacheWrite` includes `cacheWriteLong`. Undefined if it was not reported. */
 export type Tokens = { readonly [Kind in keyof Price]?: number | undefined };
 
-export type Units = Record<string, number>;
+export type CallCost = Record<string, number>;
 
 /** For an image, a sound or a file. The length of its base64 has little to do with its tokens. */
 const MEDIA_TOKENS = 1_600;
@@ -37,7 +37,7 @@ export function countOf(value: unknown): number | undefined {
   return typeof value === "number" && value >= 0 ? Math.min(value, MAX_UNITS) : undefined;
 }
 
-export function unitsOf(tokens: Tokens, price: Price = { input: 0, output: 0 }): Units {
+export function unitsOf(tokens: Tokens, price: Price = { input: 0, output: 0 }): CallCost {
   const { input = 0, output = 0, cacheRead = 0, cacheWrite = 0, cacheWriteLong = 0 } = tokens;
   const writePrice = price.cacheWrite ?? price.input;
   const microdollars =
@@ -52,6 +52,6 @@ export function unitsOf(tokens: Tokens, price: Price = { input: 0, output: 0 }):
   return mapUnits(units, (amount) => Math.min(Math.max(Math.ceil(amount - 1e-6), 0), MAX_UNITS));
 }
 
-export function mapUnits(units: Units, map: (amount: number, unit: string) => number): Units {
+export function mapUnits(units: CallCost, map: (amount: number, unit: string) => number): CallCost {
   return Object.fromEntries(Object.entries(units).map(([unit, one]) => [unit, map(one, unit)]));
 }

@@ -1,8 +1,8 @@
 // The tokens of one call: its estimate, and its cost at the end.
 
 import type { ModelCall, Price } from "./options.ts";
-import { type Failure, isFree } from "./refusal.ts";
-import { estimateInput, mapUnits, type Tokens, type Units, unitsOf } from "./tokens.ts";
+import { type Failure, isFree } from "./refused-call.ts";
+import { type CallCost, estimateInput, mapUnits, type Tokens, unitsOf } from "./tokens.ts";
 
 /** A call with the inputs of its estimate. */
 export interface Asked {
@@ -15,7 +15,7 @@ export interface Asked {
 }
 
 /** The facts in one event of a response. */
-export interface Report {
+export interface UsageReport {
   /** New output, if it is a string. */
   readonly text?: unknown;
   readonly usage?: Tokens | undefined;
@@ -23,8 +23,8 @@ export interface Report {
   readonly isFinal?: boolean;
 }
 
-export class Meter {
-  readonly estimate: Units;
+export class TokenMeter {
+  readonly estimate: CallCost;
   isFinal = false;
   #usage: Tokens = {};
   /** Tokens of the text that has arrived. */
@@ -48,7 +48,7 @@ export class Meter {
     this.estimate = unitsOf(this.#tokens, price);
   }
 
-  note({ text, usage, isFinal = false }: Report): void {
+  note({ text, usage, isFinal = false }: UsageReport): void {
     // Each call has input. Some servers send zeros in place of null.
     if (usage?.input) {
       this.#usage = usage;
@@ -58,7 +58,7 @@ export class Meter {
   }
 
   /** Without the final usage, the unknown part stays as it was reserved, unless more has arrived. */
-  used(reserved: Units, failure: Failure | undefined): Units {
+  used(reserved: CallCost, failure: Failure | undefined): CallCost {
     if (this.isFinal || isFree(failure)) return unitsOf(this.#usage, this.#price);
     const known = { ...this.#tokens, ...this.#usage };
     const output = Math.max(Math.min(this.#seen, this.#most), this.#usage.output ?? 0);

@@ -21,7 +21,7 @@ const MARKS = {
 };
 
 /** A refusal, as an APICallError of the AI SDK. Its body has the fields of both OpenAI's and Anthropic's errors. */
-export class Refusal extends Error {
+export class RefusedCall extends Error {
   override readonly name = "AI_APICallError";
   readonly statusCode: number;
   readonly isRetryable: boolean;
@@ -62,9 +62,9 @@ export class Refusal extends Error {
   }
 }
 
-export function denialOf(decision: Decision): Refusal {
+export function denialOf(decision: Decision): RefusedCall {
   const { status, detail } = denialProblem(decision);
-  return new Refusal(status, detail, decision.retryAfterMs);
+  return new RefusedCall(status, detail, decision.retryAfterMs);
 }
 
 /** An error status of the provider, or any error that was thrown. */
@@ -90,12 +90,8 @@ export function isFree(failure: Failure | undefined): boolean {
 /** Returns the wait that a 429 of the provider states; 0 if there is none. */
 export function pauseMsOf(failure: Failure | undefined): number {
   // A refusal of another budget, around the same model, is not the provider's.
-  if (failure?.statusCode !== 429 || failure instanceof Refusal) return 0;
-  const {
-    "retry-after-ms": ms,
-    "retry-after": after = "",
-    date = "",
-  } = failure.responseHeaders ?? {};
-  const waitMs = Number(ms) || 1_000 * Number(after) || Date.parse(after) - Date.parse(date) || 0;
+  if (failure?.statusCode !== 429 || failure instanceof RefusedCall) return 0;
+  const { "retry-after-ms": ms, "retry-after": seconds } = failure.responseHeaders ?? {};
+  const waitMs = Number(ms) || 1_000 * Number(seconds) || 0;
   return Math.min(Math.ceil(waitMs), UP_TO_A_DAY.mostMs);
 }
