@@ -67,6 +67,7 @@ function usedOf(
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
+    case "fair-share":
       return bucketUse(limit.periodUs / limit.units, startUs, holdUs);
     case "fixed-window":
       return windowUse((atUs) => Math.floor(atUs / limit.windowUs));
@@ -77,6 +78,7 @@ function usedOf(
     case "sliding-log":
       return logUse(limit.windowUs);
     case "concurrency":
+    case "adaptive":
       throw new Error("permits are not simulated");
   }
 }

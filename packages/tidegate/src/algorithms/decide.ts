@@ -1,6 +1,7 @@
 // Decides several limits as one, all or nothing. The caller owns the states. Most decisions in memory take this path:
 // it works on numbers only, without a clock, I/O or promises. Lua twin: check() in lua/plain-checks.lua.
 
+import { keptAdaptive } from "./adaptive/arithmetic.ts";
 import {
   advance,
   type CompiledLimit,
@@ -9,13 +10,14 @@ import {
   take,
   waitFor,
 } from "./dispatch.ts";
+import { keptForFairShare } from "./fair-share/arithmetic.ts";
 import { decideFixedWindow } from "./fixed-window/arithmetic.ts";
 import { type State, stateOfLimit } from "./state.ts";
 import { advanceTokenBucket, takeTokenBucket, waitTokenBucket } from "./token-bucket/arithmetic.ts";
 
-/** Whether `decide` supports a limit: it must be hard and have plain numbers as its state. */
+/** Whether `decide` supports a limit: it must be hard, and its state must be plain numbers of one key. */
 export function isPlain(limit: CompiledLimit): boolean {
-  return !limit.soft && !hasEntries(limit);
+  return !limit.soft && !hasEntries(limit) && limit.algorithm !== "fair-share";
 }
 
 /**
@@ -88,9 +90,11 @@ export function longestWait(limits: readonly CompiledLimit[], key: State, cost: 
   return longest;
 }
 
-/** Returns the microseconds until all limits are unused. */
+/** Returns the microseconds until all limits are as if never used. */
 export function longestReset(limits: readonly CompiledLimit[], key: State): number {
-  let longest = 0;
+  // The common bucket does not belong to the key.
+  if (limits[0]!.algorithm === "fair-share") return keptForFairShare(key);
+  let longest = limits[0]!.algorithm === "adaptive" ? Math.max(keptAdaptive(key), 0) : 0;
   for (let index = 0; index < limits.length; index += 1) {
     longest = Math.max(longest, resetAfterUs(limits[index]!, stateOfLimit(limits, key, index)));
   }

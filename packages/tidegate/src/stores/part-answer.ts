@@ -6,9 +6,10 @@
 // means never. Without DETAILS nothing had a wait, each limit gave the whole cost, and the marks are in the state.
 
 import { markOf } from "../algorithms/dispatch.ts";
+import { waitFairShare } from "../algorithms/fair-share/arithmetic.ts";
 import type { Receipt } from "../algorithms/key-state.ts";
 import { briefState, type State, stateOfLimit } from "../algorithms/state.ts";
-import { createDecision, type Decision, type Source } from "../decision.ts";
+import { createDecision, type Decision, EARLIEST_US, type Source } from "../decision.ts";
 import type { Policy } from "../policy/policy.ts";
 import type { Outcome, Part } from "../ports/store.ts";
 
@@ -113,6 +114,10 @@ export function outcomeOf(
       blockedUs,
       source,
     });
+    if (policy.fairShare && wait > 0) {
+      const earliestUs = waitFairShare(policy.fairShare, state, cost, 0, false);
+      EARLIEST_US.set(decisions[index]!, Math.max(earliestUs, blockedUs));
+    }
     receipts[index] = receipt;
     if (!decisions[index]!.allowed && wait > longest) [bound, longest] = [index, wait];
   }

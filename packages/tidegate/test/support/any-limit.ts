@@ -13,8 +13,8 @@ import {
   tokenBucket,
 } from "tidegate";
 
-/** An algorithm's name in configuration. */
-export type Algorithm = AlgorithmName;
+/** The algorithms with a fixed size for each key. The others have tests of their own. */
+export type Algorithm = Exclude<AlgorithmName, "adaptive" | "fair-share">;
 
 const unitsArbitrary = fc.oneof(
   { arbitrary: fc.integer({ min: 1, max: 12 }), weight: 6 },
