@@ -108,7 +108,10 @@ function messages({ model, words, input, cached }: Answer): Format {
       },
       { type: "message_stop" },
     ],
-    error: { type: "error", error: { type: "api_error", message: "The model failed." } },
+    error: {
+      type: "error",
+      error: { type: "overloaded_error", message: "The model is overloaded." },
+    },
   };
 }
 

@@ -84,8 +84,8 @@ async function inTurn<Result>(
 }
 
 /** Reads a part of a stream, or the result of a call without one. */
-function readPart({ delta, usage, finishReason }: Json): UsageReport {
-  if (usage === undefined) return { text: delta };
+function readPart({ delta, error, usage, finishReason }: Json): UsageReport {
+  if (usage === undefined) return { text: delta, error };
   const { inputTokens, outputTokens, raw } = usage;
   const tokens = {
     input: countOf(inputTokens?.total),

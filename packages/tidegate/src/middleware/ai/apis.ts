@@ -35,7 +35,7 @@ export function boundOf({ bounds }: Api, body: Json): number | undefined {
   return Math.max(...bounds.map((field) => countOf(body[field]) ?? 0)) || undefined;
 }
 
-function readChat({ usage, choices }: Json): UsageReport {
+function readChat({ usage, choices, error }: Json): UsageReport {
   const list: Json[] = Array.isArray(choices) ? choices : [];
   const textOf = ({ delta, text }: Json) => [
     delta?.content ?? text,
@@ -43,6 +43,7 @@ function readChat({ usage, choices }: Json): UsageReport {
     delta?.tool_calls?.[0]?.function?.arguments,
   ];
   return {
+    error,
     text: list.flatMap(textOf).join(""),
     usage:
       usage &&
@@ -53,8 +54,9 @@ function readChat({ usage, choices }: Json): UsageReport {
 }
 
 function readResponse(event: Json): UsageReport {
-  const { usage, status } = event.response ?? event;
+  const { usage, status, error } = event.response ?? event;
   return {
+    error: event.type === "error" ? event : error,
     text: /audio/.test(event.type) ? undefined : event.delta,
     usage:
       usage && openAiTokens(usage.input_tokens, usage.output_tokens, usage.input_tokens_details),
@@ -83,6 +85,7 @@ function createMessageReader(): (event: Json) => UsageReport {
     // The numbers of a delta are cumulative, and null if they have not changed.
     for (const [field, value] of Object.entries(usage ?? {})) total[field] = value ?? total[field];
     return {
+      error: event.error,
       text: delta?.text ?? delta?.thinking ?? delta?.partial_json,
       usage: usage && anthropicTokens(total),
       isFinal: event.type === "message" || Boolean(delta?.stop_reason),

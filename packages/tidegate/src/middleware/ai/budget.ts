@@ -36,6 +36,7 @@ export interface Turn {
 
 type Estimated = KeyRequest & { cost: CallCost };
 
+const LOST = "The reservation of a model call was lost, so its true cost is not charged.";
 const NO_USAGE =
   "A model's response ended without its usage, so the estimate stays charged. For a stream of Chat Completions, set " +
   "stream_options: { include_usage: true }.";
@@ -98,21 +99,26 @@ export class Budget {
       cost: fit(meter.estimate, policies[index]!),
     }));
     const opened = Promise.withResolvers<Turn>();
-    const ended = Promise.withResolvers<Failure | undefined>();
     const work = async (reservation: Reservation) => {
-      opened.resolve(
-        this.#turn(meter, signal, async (failure) => {
-          ended.resolve(failure);
-          await scheduled;
-        }),
-      );
-      const failure = await ended.promise;
+      const ended = Promise.withResolvers<Parameters<Turn["end"]>>();
+      const end: Turn["end"] = async (...ending) => {
+        ended.resolve(ending);
+        await scheduled;
+      };
+      meter.start();
+      opened.resolve(this.#turn(meter, signal, end));
+      const [isComplete, failure] = await ended.promise;
+      if (isComplete && !meter.isFinal) this.warn("TIDEGATE_NO_USAGE", NO_USAGE);
       // The block comes first, because the settlement wakes the next call.
       const pauseMs = pauseMsOf(failure);
       if (account !== undefined && pauseMs > 0)
         await limiter.block(account, pauseMs).catch(this.#report);
       const used = requests.map(({ cost }) => meter.used(cost, failure));
-      await this.#settle(reservation, used).catch(this.#report);
+      await limiter
+        .settle(reservation, used, meter.outcome(isComplete, failure))
+        .then(({ settled, pending }) => {
+          if (!settled && !pending && reservation.ttlMs > 0) this.#report(new Error(LOST));
+        }, this.#report);
     };
     const options = { ...(maxWait ? { maxWait } : { retry: false }), ...(signal && { signal }) };
     const schedule = async (): Promise<Decision> => {
@@ -123,15 +129,7 @@ export class Budget {
     return Promise.race([opened.promise, scheduled.then(denialOf)]);
   }
 
-  #turn(
-    meter: TokenMeter,
-    signal: AbortSignal | undefined,
-    settle: (failure?: Failure) => Promise<void>,
-  ): Turn {
-    const end: Turn["end"] = (isComplete, failure) => {
-      if (isComplete && !meter.isFinal) this.warn("TIDEGATE_NO_USAGE", NO_USAGE);
-      return settle(failure);
-    };
+  #turn(meter: TokenMeter, signal: AbortSignal | undefined, end: Turn["end"]): Turn {
     return {
       end,
       note: (event, read) => {
@@ -144,12 +142,6 @@ export class Budget {
       watch: (source, size, see) =>
         watch(source, { signal, timeoutMs: this.#readTimeoutMs, size, see, end }),
     };
-  }
-
-  async #settle(reservation: Reservation, used: CallCost[]): Promise<void> {
-    const { settled, pending } = await this.#options.limiter.settle(reservation, used);
-    if (settled || pending || reservation.ttlMs === 0) return;
-    throw new Error("The reservation of a model call was lost, so its true cost is not charged.");
   }
 
   /**

@@ -2,4 +2,4 @@
 
 export { type LanguageModelLimit, limitLanguageModel } from "./ai-sdk.ts";
 export { type AnthropicRequest, type FetchOptions, limitAnthropic, limitFetch } from "./http.ts";
-export type { BudgetOptions, ModelCall, Price } from "./options.ts";
+export type { BudgetKey, BudgetOptions, ModelCall, Price } from "./options.ts";

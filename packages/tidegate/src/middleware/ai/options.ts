@@ -1,6 +1,6 @@
 // The options of all three adapters.
 
-import type { KeyRequest, Limiter } from "../../limiter.ts";
+import type { CheckRequest, Limiter } from "../../limiter.ts";
 import { validateDuration } from "../../options/duration.ts";
 import {
   MAX_UNITS,
@@ -20,6 +20,9 @@ export interface ModelCall {
   readonly body: Readonly<Record<string, unknown>>;
   readonly headers: Headers;
 }
+
+/** A policy and a key that pay for a call, optionally with `plan`, `limits` and `priority`. */
+export type BudgetKey<Name extends string = string> = Omit<CheckRequest<Name>, "cost">;
 
 /** Dollars for a million tokens of each kind. That is also the price of one token in microdollars. */
 export interface Price {
@@ -42,11 +45,11 @@ export interface BudgetOptions<Name extends string = string> {
   readonly limiter: Limiter<Name>;
   /** The policies and keys that pay for a call. They are decided as one. */
   readonly budgets?: ByRequest<
-    KeyRequest<NoInfer<Name>> | readonly KeyRequest<NoInfer<Name>>[],
+    BudgetKey<NoInfer<Name>> | readonly BudgetKey<NoInfer<Name>>[],
     [call: ModelCall]
   >;
   /** One more budget, for your account at the provider. A 429 of the provider blocks this key for its stated time. */
-  readonly provider?: ByRequest<KeyRequest<NoInfer<Name>>, [call: ModelCall]>;
+  readonly provider?: ByRequest<BudgetKey<NoInfer<Name>>, [call: ModelCall]>;
   /** Prices by the exact name of the model. If a budget counts money, a model without a price is refused. */
   readonly prices?: Readonly<Record<string, Price>> | ((call: ModelCall) => Price | undefined);
   /** Counts the tokens of a text, for estimates. Default: 0.25 for a character, and 0.8 for an East Asian one. */

@@ -1,5 +1,8 @@
-// The tokens of one call: its estimate, and its cost at the end.
+// Measures one call: its estimate, and at the end its cost and its outcome.
 
+import { outcomeOfError } from "../../calls/outcomes.ts";
+import type { SettleOptions } from "../../limiter.ts";
+import { createSystemClock } from "../../runtime/system-clock.ts";
 import type { ModelCall, Price } from "./options.ts";
 import { type Failure, isFree } from "./refused-call.ts";
 import { type CallCost, estimateInput, mapUnits, type Tokens, unitsOf } from "./tokens.ts";
@@ -21,7 +24,11 @@ export interface UsageReport {
   readonly usage?: Tokens | undefined;
   /** Whether `usage` is that of the whole call. */
   readonly isFinal?: boolean;
+  /** The error of an error event. */
+  readonly error?: { readonly type?: unknown } | undefined;
 }
+
+const clock = /* @__PURE__ */ createSystemClock();
 
 export class TokenMeter {
   readonly estimate: CallCost;
@@ -29,6 +36,9 @@ export class TokenMeter {
   #usage: Tokens = {};
   /** Tokens of the text that has arrived. */
   #seen = 0;
+  #error: UsageReport["error"];
+  #sentUs = 0;
+  #firstTextMs: number | undefined;
   readonly #most: number;
   readonly #tokens: { input: number; output: number };
   readonly #price: Price | undefined;
@@ -48,13 +58,29 @@ export class TokenMeter {
     this.estimate = unitsOf(this.#tokens, price);
   }
 
-  note({ text, usage, isFinal = false }: UsageReport): void {
+  start(): void {
+    this.#sentUs = clock.steady();
+  }
+
+  note({ text, usage, isFinal = false, error }: UsageReport): void {
+    this.#error ??= error;
     // Each call has input. Some servers send zeros in place of null.
     if (usage?.input) {
       this.#usage = usage;
       this.isFinal = isFinal && usage.output !== undefined;
     }
-    if (typeof text === "string" && text !== "") this.#seen += this.#count(text);
+    if (typeof text !== "string" || text === "") return;
+    this.#firstTextMs ??= (clock.steady() - this.#sentUs) / 1_000;
+    this.#seen += this.#count(text);
+  }
+
+  /** For adaptive limits. The length of a stream is no sign of load, so its latency is that of its first text. */
+  outcome(isComplete: boolean, failure: Failure | undefined): SettleOptions {
+    const latencyMs = this.#firstTextMs;
+    if (failure?.statusCode === 529 || this.#error?.type === "overloaded_error")
+      return { outcome: "overload", latencyMs };
+    const isSuccess = (this.isFinal || isComplete) && !this.#error;
+    return { outcome: isSuccess ? "success" : outcomeOfError(failure), latencyMs };
   }
 
   /** Without the final usage, the unknown part stays as it was reserved, unless more has arrived. */
