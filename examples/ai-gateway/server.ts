@@ -25,7 +25,7 @@ const body = {
   model: "small",
   max_tokens: 15_000,
   stream: true,
-  messages: [{ role: "user", content: "#pace=500" }],
+  messages: [{ role: "user", content: "#words=200 #pace=100" }],
 };
 console.log(`The gateway listens on ${url}. Run this twice at once; the second call is denied:
 

@@ -111,6 +111,11 @@ export const LAYERS: readonly Layer[] = [
     may: [...DOWN, "limiter.ts", "create-limiter.ts", "runtime/"],
     packages: [],
   },
+  {
+    files: ["middleware/ai/"],
+    may: [...BELOW_MIDDLEWARE, "middleware/core/", "calls/outcomes.ts"],
+    packages: [],
+  },
   { files: ["middleware/"], may: BELOW_MIDDLEWARE, packages: [] },
   { files: ["internal.ts"], may: [...DOWN, "calls/", "stores/", "runtime/"], packages: [] },
   {

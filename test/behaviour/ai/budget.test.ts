@@ -11,9 +11,14 @@ import { sized } from "../../support/size.ts";
 
 import { CHAT, open, policies, said, setUp, sse, streamed, USER, usage } from "./support.ts";
 
+const access = {
+  callers: {},
+  anonymous: { rights: ["check", "hold", "choose", "block"] },
+} as const;
 const LIMITERS: Record<string, (t: TestContext) => Promise<Limiter>> = {
   "an embedded limiter": async () => createLimiter({ policies }),
-  "a client of the service": async (t) => connect(t, { url: (await serve(t, { policies })).url }),
+  "a client of the service": async (t) =>
+    connect(t, { url: (await serve(t, { policies, access })).url }),
 };
 
 for (const [name, create] of Object.entries(LIMITERS))
@@ -122,6 +127,15 @@ it("with maxWait, calls wait for the time that the provider's 429 states", async
   assert.equal(isSent, false);
   await timer.advanceMs(1);
   assert.equal((await waiting).status, 200);
+});
+
+it("the provider's 429 pauses other processes too", async (t) => {
+  const { url } = await serve(t, { policies, access });
+  const start = () => setUp(t, { limiter: connect(t, { url }), budgets: [], provider: USER });
+  await start().call(() => new Response("", { status: 429, headers: { "retry-after": "3600" } }));
+  const { status, headers } = await start().call(assert.fail);
+  assert.deepEqual([status, headers.get("x-should-retry")], [429, "false"]);
+  assert.ok(Number(headers.get("retry-after-ms")) > 3_000_000);
 });
 
 it("a failed or lost settlement is reported, and the call succeeds", async (t) => {
@@ -243,7 +257,8 @@ it("after any mix of endings, no permit stays, and the charge is at least the kn
 
 it("an adaptive limit falls if the provider is overloaded, and takes a priority", async (t) => {
   const limiter: Limiter = createLimiter<string>({
-    policies: { model: { limits: [adaptive({ target: "1m" })] } }, telemetry: {},
+    policies: { model: { limits: [adaptive({ target: "1m" })] } },
+    telemetry: {},
   });
   const provider = { policy: "model", key: "main", priority: "high" } as const;
   const { call, reports } = setUp(t, { limiter, budgets: [], provider });

@@ -15,7 +15,7 @@ interface Started {
 }
 
 function start(context: TestContext, name: string, ...args: readonly string[]): Started {
-  const file = fileURLToPath(new URL(`../../../examples/src/${name}.ts`, import.meta.url));
+  const file = fileURLToPath(new URL(`../../../examples/${name}.ts`, import.meta.url));
   const child = spawn(process.execPath, ["--conditions=@tidegate/source", file, ...args]);
   context.after(() => child.kill("SIGKILL"));
   const said = { stdout: "", stderr: "" };
@@ -29,7 +29,7 @@ function start(context: TestContext, name: string, ...args: readonly string[]): 
 
 /** Runs an example to its end, and returns its lines of output. */
 async function run(context: TestContext, name: string): Promise<readonly string[]> {
-  const { child, said } = start(context, name);
+  const { child, said } = start(context, `src/${name}`);
   const [code] = await once(child, "close");
   const { stdout, stderr } = said();
   assert.deepEqual([code, stderr], [0, ""]);
@@ -72,7 +72,7 @@ test("simulation: prints a line for each configuration, and no broken promise", 
 });
 
 test("express: responds with the tightest limit, and denies the fourth login", async (context) => {
-  const { said } = start(context, "express", "0");
+  const { said } = start(context, "src/express", "0");
   const url = await eventually(() => {
     const found = /curl -i (http:\/\/127\.0\.0\.1:\d+)\/\n/.exec(said().stdout);
     assert.ok(found !== null, said().stderr);
@@ -91,4 +91,26 @@ test("express: responds with the tightest limit, and denies the fourth login", a
     statuses.push(status);
   }
   assert.deepEqual(statuses, [200, 200, 200, 429]);
+});
+
+test("ai-gateway: streams the call that it prints, and denies a second one meanwhile", async (context) => {
+  const { said } = start(context, "ai-gateway/server", "0");
+  const [, url, key, body] = await eventually(() => {
+    const found = /curl -iN (\S+) -H "x-api-key: (\S+)" -d '(.+)'/.exec(said().stdout);
+    assert.ok(found !== null, said().stderr);
+    return found;
+  });
+  const call = (apiKey: string, to = url!) =>
+    fetch(to, { method: "POST", headers: { "x-api-key": apiKey }, body: body! });
+  const first = await call(key!);
+  const others = [
+    await call(key!),
+    await call("unknown"),
+    await call(key!, new URL("/v1/batches", url).href),
+  ];
+  await first.body?.cancel();
+  assert.deepEqual(
+    [first, ...others].map(({ status }) => status),
+    [200, 429, 401, 404],
+  );
 });

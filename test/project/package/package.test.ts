@@ -143,6 +143,7 @@ test("every entry point can be imported in plain Node and works", async (t) => {
   const used = [
     "tidegate",
     "tidegate/express",
+    "tidegate/ai",
     "tidegate-simulator",
     "tidegate/validation",
     "tidegate-server",

@@ -6,6 +6,7 @@ import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import express from "express";
 import { createLimiter, fixedWindow, TidegateError, tokenBucket } from "tidegate";
+import { limitFetch } from "tidegate/ai";
 import { rateLimit } from "tidegate/express";
 import { redisStore } from "tidegate/redis";
 import { validateNumber } from "tidegate/validation";
@@ -33,6 +34,14 @@ assert.deepEqual([(await fetch(url)).status, (await fetch(url)).status], [200, 4
 server.close();
 server.closeAllConnections();
 console.log("tidegate/express");
+
+const budgets = { policy: "api", key: "a" };
+const denied = await limitFetch({ limiter, budgets })(`${url}v1/responses`, {
+  method: "POST",
+  body: "{}",
+});
+assert.equal((await denied.json()).error.type, "rate_limit_error");
+console.log("tidegate/ai");
 
 const { configurations } = await simulate({
   name: "one",
