@@ -1,0 +1,269 @@
+// The rules of tidegate/ai, through its fetch and a provider that each test writes.
+
+import assert from "node:assert/strict";
+import { describe, it, type TestContext } from "node:test";
+import fc from "fast-check";
+import { adaptive, createLimiter, type Limiter } from "tidegate";
+import { limitFetch } from "tidegate/ai";
+import { connect, serve } from "../../../packages/client/test/support.ts";
+import { eventually } from "../../support/eventually.ts";
+import { sized } from "../../support/size.ts";
+
+import { CHAT, open, policies, said, setUp, sse, streamed, USER, usage } from "./support.ts";
+
+const access = {
+  callers: {},
+  anonymous: { rights: ["check", "hold", "choose", "block"] },
+} as const;
+const LIMITERS: Record<string, (t: TestContext) => Promise<Limiter>> = {
+  "an embedded limiter": async () => createLimiter({ policies }),
+  "a client of the service": async (t) =>
+    connect(t, { url: (await serve(t, { policies, access })).url }),
+};
+
+for (const [name, create] of Object.entries(LIMITERS))
+  describe(`with ${name}`, () => {
+    for (const [budgets, limit] of [
+      [{ ...USER, plan: "free" }, 50],
+      [{ ...USER, key: "small" }, 40],
+    ] as const)
+      it(`admits an unused key whose limit of ${limit} is below the estimate`, async (t) => {
+        const { call, inUse } = setUp(t, { limiter: await create(t), budgets });
+        const { answer, write, writer } = open();
+        const first = await call(answer, { max_tokens: 64_000 });
+        assert.equal((await inUse(budgets.key)).output, limit);
+        assert.equal((await call(assert.fail, { max_tokens: 1 })).status, 429);
+        await Promise.all([write(sse(usage(5, 3))), writer.close(), first.text()]);
+        assert.equal((await inUse(budgets.key)).output, 3);
+      });
+
+    it("refuses a model without a price if a budget counts money", async (t) => {
+      const { call, reports } = setUp(t, { limiter: await create(t) });
+      const response = await call(assert.fail, { model: "constructor" });
+      assert.deepEqual([response.status, reports], [400, ["TIDEGATE_NO_PRICE"]]);
+      assert.match(await response.text(), /has no price/);
+    });
+
+    it("denies nothing under a shadow policy, and warns of a missing price", async (t) => {
+      const { call, reports } = setUp(t, {
+        limiter: await create(t),
+        budgets: { policy: "trial", key: "ada" },
+      });
+      for (const model of ["m", "m", "other"])
+        assert.deepEqual(
+          await (await call(() => Response.json(usage(5, 5)), { model })).json(),
+          usage(5, 5),
+        );
+      assert.deepEqual(reports, ["TIDEGATE_NO_PRICE"]);
+    });
+  });
+
+it("missing usage puts no key in debt for its estimate", async (t) => {
+  const { call, limiter, reports } = setUp(t, { budgets: { ...USER, key: "small" } });
+  await (await call(() => streamed(""), { max_tokens: 64_000 })).text();
+  assert.equal(
+    (await limiter.peek({ ...USER, key: "small", cost: { output: 1 } })).retryAfterMs,
+    3_600_000,
+  );
+  assert.deepEqual(reports, ["TIDEGATE_NO_USAGE"]);
+});
+
+it("a long stream keeps its permit, and is settled", async (t) => {
+  const { call, inUse, timer, reports } = setUp(t);
+  const { answer, write, writer } = open();
+  const response = await call(answer);
+  await timer.advanceMs(600_000);
+  assert.equal((await inUse()).streams, 1);
+  await Promise.all([write(sse(usage(5, 3))), writer.close(), response.text()]);
+  const { streams, output = 0 } = await inUse();
+  assert.deepEqual([streams, output <= 4, reports], [0, true, []]);
+});
+
+it("an unread response is read ahead only so far, and then ended", async (t) => {
+  const { call, inUse } = setUp(t, { readTimeout: "5ms" });
+  let bytes = 0;
+  const cancelled = Promise.withResolvers();
+  const pull = (output: ReadableStreamDefaultController) => {
+    bytes += 65_536;
+    output.enqueue(Buffer.alloc(65_536, "\n"));
+  };
+  const response = await call(() =>
+    streamed(new ReadableStream({ pull, cancel: cancelled.resolve })),
+  );
+  await cancelled.promise;
+  assert.ok(bytes <= 2 ** 20 + 2 * 65_536, `${bytes}`);
+  await eventually(async () => assert.equal((await inUse()).streams, 0));
+  await assert.rejects(response.text(), /readTimeout/);
+});
+
+it("the chunks before a broken connection reach a late reader", async (t) => {
+  const { call, timer } = setUp(t);
+  const { answer, write, writer } = open();
+  const reader = (await call(answer)).body!.getReader();
+  await write("a");
+  await writer.abort(new Error("broken"));
+  await timer.advanceMs(0);
+  assert.equal(String((await reader.read()).value), "a");
+  await assert.rejects(reader.read(), /broken/);
+});
+
+it("with maxWait, calls wait for the time that the provider's 429 states", async (t) => {
+  const { call, timer } = setUp(t, { budgets: [], provider: USER, maxWait: "1m" });
+  await call(
+    () =>
+      new Response("", { status: 429, headers: { "retry-after-ms": "3000", "retry-after": "9" } }),
+  );
+  let isSent = false;
+  const abort = new AbortController();
+  const waiting = call(() => {
+    isSent = true;
+    return new Response(null);
+  });
+  const leaving = call(assert.fail, {}, CHAT, abort.signal);
+  await timer.untilWaiting(1);
+  await timer.advanceMs(2_999);
+  abort.abort();
+  await assert.rejects(leaving, { name: "AbortError" });
+  assert.equal(isSent, false);
+  await timer.advanceMs(1);
+  assert.equal((await waiting).status, 200);
+});
+
+it("the provider's 429 pauses other processes too", async (t) => {
+  const { url } = await serve(t, { policies, access });
+  const start = () => setUp(t, { limiter: connect(t, { url }), budgets: [], provider: USER });
+  await start().call(() => new Response("", { status: 429, headers: { "retry-after": "3600" } }));
+  const { status, headers } = await start().call(assert.fail);
+  assert.deepEqual([status, headers.get("x-should-retry")], [429, "false"]);
+  assert.ok(Number(headers.get("retry-after-ms")) > 3_000_000);
+});
+
+it("a failed or lost settlement is reported, and the call succeeds", async (t) => {
+  const { call, limiter, reports } = setUp(t);
+  const { settle } = limiter;
+  for (const broken of [
+    () => Promise.reject(new Error("closed")),
+    (held: never) => settle(held).then(() => settle({ ...(held as object), id: "lost" } as never)),
+  ]) {
+    limiter.settle = broken;
+    assert.deepEqual(await (await call(() => Response.json(usage(5, 5)))).json(), usage(5, 5));
+  }
+  assert.match(reports.join(), /^Error: closed,.*was lost/);
+});
+
+it("in an outage, onStoreFailure decides", async (t) => {
+  for (const [onServiceFailure, status] of [
+    ["allow", 200],
+    ["deny", 503],
+    ["local", 200],
+  ] as const) {
+    const options = {
+      url: "http://127.0.0.1:1",
+      initialPolicies: policies,
+      onServiceFailure,
+      expectedClients: 10,
+    };
+    const { call, reports } = setUp(t, {
+      limiter: connect(t, options),
+      budgets: { ...USER, plan: "free" },
+    });
+    const response = await call(() => Response.json(usage(5, 5)));
+    await response.text();
+    assert.deepEqual([response.status, reports], [status, []], onServiceFailure);
+  }
+});
+
+it("an error in a function is reported, and refuses the call without a retry", async (t) => {
+  const { call, reports } = setUp(t, { budgets: () => assert.fail(new Error("secret")) });
+  const response = await call(assert.fail);
+  assert.deepEqual(
+    [response.status, response.headers.get("x-should-retry"), reports],
+    [500, "false", ["Error: secret"]],
+  );
+  assert.doesNotMatch(await response.text(), /secret/);
+});
+
+it("a Request is counted and sent unchanged; other URLs pass", async (t) => {
+  const { budget, inUse, reports } = setUp(t, {
+    budgets: ({ headers }) => ({ ...USER, key: headers.get("user")! }),
+  });
+  const sent: string[] = [];
+  const send = limitFetch({
+    ...budget,
+    async fetch(input, init) {
+      sent.push(await new Request(input, init).text());
+      return Response.json(usage(5, 3));
+    },
+  });
+  const init = { method: "POST", headers: { user: "bob" }, body: '{ "model": "m" }' };
+  await (await send(new Request(`http://model.test${CHAT}`, init))).text();
+  await (await send(`http://model.test${CHAT}`, { ...init, body: Buffer.from(init.body) })).text();
+  await send("http://model.test/v1/models");
+  await send("http://model.test/v1/messages/count_tokens", init);
+  assert.deepEqual(reports, []);
+  await send("http://model.test/v1/images/generations", init);
+  assert.equal((await send(`http://model.test${CHAT}`, { ...init, body: "[]" })).status, 400);
+  assert.deepEqual(sent, [init.body, init.body, "", init.body, init.body]);
+  assert.deepEqual([(await inUse("bob")).output, reports], [6, ["TIDEGATE_NOT_COUNTED"]]);
+});
+
+it("wrong options throw at once", (t) => {
+  const { budget } = setUp(t);
+  const wrong: [object, RegExp][] = [
+    [{ budgets: [] }, /^budgets must be/],
+    [{ budgets: { policy: "usr", key: "a" } }, /did you mean "user"/],
+    [{ prices: { m: { input: 1 } } }, /^prices.m.output must be/],
+    [{ prices: 3 }, /^prices must be/],
+    [{ maxwait: "1s" }, /did you mean "maxWait"/],
+    [{ maxWait: "soon" }, /^maxWait must be/],
+    [{ countTokens: 4 }, /^countTokens must be a function/],
+    [{ limiter: undefined }, /^limiter must be/],
+  ];
+  for (const [options, message] of wrong)
+    assert.throws(() => limitFetch({ ...budget, ...options }), { message });
+});
+
+it("after any mix of endings, no permit stays, and the charge is at least the known usage", async (t) => {
+  const one = fc.record({
+    most: fc.option(fc.integer({ min: 70, max: 500 }), { nil: undefined }),
+    words: fc.nat(10),
+    hasUsage: fc.boolean(),
+    ending: fc.constantFrom("close", "break", "cancel", "abort", "unread"),
+  });
+  const property = fc.asyncProperty(fc.array(one, { maxLength: 5 }), async (calls) => {
+    const { call, inUse, reports, timer } = setUp(t, { defaultOutputTokens: 20, onWarning() {} });
+    const run = async ({ most, words, hasUsage, ending }: (typeof calls)[number]) => {
+      const { answer, write, writer } = open();
+      const abort = new AbortController();
+      const response = await call(answer, { max_tokens: most }, CHAT, abort.signal);
+      await write(sse(...Array(words).fill(said("a")), hasUsage ? usage(5, 7 * words) : {}));
+      await timer.advanceMs(0);
+      if (ending === "cancel") return response.body!.cancel().then(() => abort.abort());
+      if (ending === "abort") abort.abort();
+      else await (ending === "break" ? writer.abort() : writer.close());
+      if (ending !== "unread") await response.text().catch(() => undefined);
+    };
+    await Promise.all(calls.map(run));
+    await timer.advanceMs(0);
+    const output = calls.reduce(
+      (sum, { most = 20, words, hasUsage }) => sum + Math.max(7 * words, hasUsage ? 0 : most),
+      0,
+    );
+    const used = await inUse();
+    assert.deepEqual([used.streams, used.output, reports], [0, output, []]);
+  });
+  await fc.assert(property, { numRuns: sized(1_000, 50) });
+});
+
+it("an adaptive limit falls if the provider is overloaded, and takes a priority", async (t) => {
+  const limiter: Limiter = createLimiter<string>({
+    policies: { model: { limits: [adaptive({ target: "1m" })] } },
+    telemetry: {},
+  });
+  const provider = { policy: "model", key: "main", priority: "high" } as const;
+  const { call, reports } = setUp(t, { limiter, budgets: [], provider });
+  const before = (await limiter.peek(provider)).limit;
+  for (let turn = 0; turn < 100; turn += 1) await call(() => new Response("", { status: 529 }));
+  assert.ok((await limiter.peek(provider)).limit < before);
+  assert.deepEqual(reports, []);
+});
