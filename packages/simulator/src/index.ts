@@ -4,6 +4,7 @@ export { type ReadScenario, readScenario } from "./files/read-scenario.ts";
 export type { LoadLog } from "./files/replayed-logs.ts";
 export { listScenarios, loadShippedScenario } from "./files/shipped-scenarios.ts";
 export type {
+  BackendReport,
   CheckResult,
   ConfigurationReport,
   FaultReport,
@@ -17,6 +18,7 @@ export type {
 export { writeCsv } from "./reports/report-csv.ts";
 export { writePage } from "./reports/report-page.ts";
 export { type PaintText, sayReport } from "./reports/report-text.ts";
+export type { BackendOptions } from "./scenario/backend.ts";
 export type { ConfigurationOptions, EnvoysOptions } from "./scenario/configurations.ts";
 export type { FaultDetails, FaultOptions } from "./scenario/faults.ts";
 export type { LinkOptions, NetworkOptions } from "./scenario/network.ts";

@@ -14,6 +14,7 @@ import type { Scenario } from "./scenario/scenario.ts";
 import { type CheckedScenario, validateScenario } from "./scenario/scenario.ts";
 import { planFaults } from "./world/fault-plan.ts";
 import { createSeededRandom } from "./world/seeded-random.ts";
+import { SimulatedBackend } from "./world/simulated-backend.ts";
 import { SimulatedNetwork } from "./world/simulated-network.ts";
 import { SimulatedNode } from "./world/simulated-node.ts";
 import { SimulatedStore } from "./world/simulated-store.ts";
@@ -96,8 +97,9 @@ class Run {
   /** One store per region if the limits are split by region, else a single store under "". */
   readonly #stores = new Map<string, SimulatedStore>();
   readonly #nodes: readonly SimulatedNode[];
-  /** By key, units that nodes admitted from leases and that the store had not debited when the node ended. */
+  /** By part, units that nodes admitted from leases and that the store had not debited when the node ended. */
   readonly #undebited = new Map<string, number>();
+  readonly #backend: SimulatedBackend | undefined;
   readonly #meter: Meter;
   readonly #checkers: Checkers;
 
@@ -111,6 +113,7 @@ class Run {
     this.#network = new SimulatedNetwork({ ...network, time: this.#time, seed, regions });
     this.#network.sent = (bytes) => this.#meter.sent(bytes);
     this.#checkers = new Checkers(subject, this.#time, () => this.#meter.units());
+    this.#backend = scenario.backend && new SimulatedBackend(scenario.backend, this.#time, seed);
     const skew = createSeededRandom(seed, 4);
     this.#nodes = regions.map((_, index) => this.#createNode(index, skew));
     const stores = [...this.#stores.values()];
@@ -132,15 +135,16 @@ class Run {
       sharing: isRegional ? regions.filter((one) => one === region).length : nodes,
       configuration: this.#configuration,
       store,
+      backend: this.#backend,
       random: createSeededRandom(seed, 1_000 + index),
       skewUs: Math.round((2 * skew.next() - 1) * clockSkewMs * 1_000),
       witness: {
         answered: (answer) => {
-          this.#meter.answered(answer.request, answer.decision);
+          this.#meter.answered(answer.request, answer.decision, answer.served);
           this.#checkers.answered(answer);
         },
         lost: (request) => this.#meter.lost(request),
-        undebited: (key, units) => addTo(this.#undebited, key, units),
+        undebited: (part, units) => addTo(this.#undebited, part, units),
       },
     });
   }
@@ -186,19 +190,19 @@ class Run {
       storeCalls,
       keyUpdates,
       messages: messagesInTraffic,
-      verdicts: this.#checkers.verdicts(this.#nodes, totals, (key) => {
-        return stores[0]!.remaining(this.#configuration.policy, key);
+      verdicts: this.#checkers.verdicts(this.#nodes, totals, (policy, key) => {
+        return stores[0]!.remaining(policy, key);
       }),
     };
   }
 
   async #sendTraffic(progress: (done: number) => void): Promise<void> {
-    const { traffic, nodes, seed, durationUs } = this.#scenario;
+    const { nodes, seed, durationUs, backend } = this.#scenario;
     const time = this.#time;
     const stepUs = Math.max(durationUs / 100, 1);
     let nextStep = 0;
     let isUnsettled = true;
-    for (const request of createRequests(traffic, nodes, seed)) {
+    for (const request of createRequests(this.#configuration.traffic, nodes, seed)) {
       const nowUs = START_US + request.atUs;
       // Most decisions in memory need no turn of the real event loop. Those turns would take most of the run time.
       if (isUnsettled || time.nextUs <= nowUs) await time.runUntil(nowUs);
@@ -207,7 +211,7 @@ class Run {
         progress(request.atUs / durationUs);
         nextStep = Math.floor(request.atUs / stepUs) + 1;
       }
-      isUnsettled = this.#send(request);
+      isUnsettled = this.#send(request) || backend !== undefined;
     }
     await time.runUntil(START_US + durationUs);
   }

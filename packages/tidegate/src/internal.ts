@@ -10,6 +10,7 @@ export { createUnlimited, withDegraded } from "./decision.ts";
 export { isUnavailable, OVERLOADED } from "./errors.ts";
 export { positiveInteger, validateOptions, validatePort } from "./options/options.ts";
 export { IS_NODE } from "./platform/node-module.ts";
+export { costOf, unitsOf } from "./policy/limit-set.ts";
 export {
   fieldsOf,
   listOf,
@@ -23,6 +24,7 @@ export {
   validateRequests,
   withoutId,
 } from "./policy/request.ts";
+export { nameOfPart } from "./ports/parts.ts";
 export { createSystemId, systemRandom, systemScheduler, systemTimer } from "./runtime/system.ts";
 export { createSystemClock } from "./runtime/system-clock.ts";
 export { createWarningTelemetry, emitWarning } from "./runtime/warnings.ts";

@@ -1,6 +1,8 @@
 // The "bound" check: no key may exceed its limits by more than docs/coordination/bounds.md allows.
 // Requests that the failure policy admits during an outage of the store have no bound and are not counted.
 
+import type { Policy } from "tidegate";
+import { type CompiledLimit, nameOfPart } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
 import { sayUnits } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
@@ -15,9 +17,12 @@ import { keepsUnits, leaseUs, leastRemaining, overshoot } from "./lease-allowanc
 export interface Totals {
   readonly admittedUnits: number;
   readonly idealUnits: number;
-  /** By key, units whose debit is missing in the store because of a failover, or because a node ended before it. */
+  /** By part, units whose debit is missing in the store because of a failover, or because a node ended before it. */
   readonly lostUnits: ReadonlyMap<string, number>;
 }
+
+/** Returns the units of a key that remain in the store. */
+export type Remaining = (policy: Policy, key: string) => number;
 
 /** Records admissions during a run, and checks them against the limits at its end. */
 export class BoundCheck {
@@ -26,7 +31,7 @@ export class BoundCheck {
   /** The times at which the store comes back empty. */
   readonly #emptiedUs: readonly number[];
   readonly #admitted: Admitted[] = [];
-  /** Time of the first request of each key. */
+  /** Time of the first request of each part. */
   readonly #sinceUs = new Map<string, number>();
   #degradedUnits = 0;
 
@@ -39,13 +44,13 @@ export class BoundCheck {
       .map(({ untilUs }) => startUs + untilUs);
   }
 
-  answered({ request, decision, node, decidedUs }: DecidedRequest): void {
-    const { key, cost } = request;
+  answered({ request, decision, node, parts, served, decidedUs }: DecidedRequest): void {
     const { coordination } = this.#subject.configuration;
     const askedUs = this.#subject.startUs + request.atUs;
-    this.#sinceUs.set(key, Math.min(askedUs, this.#sinceUs.get(key) ?? askedUs));
+    for (const name of parts.map(nameOfPart))
+      this.#sinceUs.set(name, Math.min(askedUs, this.#sinceUs.get(name) ?? askedUs));
     if (!decision.allowed) return;
-    const admitted = { key, cost, group: "", atUs: decidedUs, trueUs: decidedUs };
+    const admitted = { group: "", atUs: decidedUs, trueUs: decidedUs, endUs: served?.endUs };
     if (coordination === "local") {
       // A node starts anew after a restart, and a clock step can start a new window early.
       admitted.group = `${node.index}:${node.life}:${node.steps}`;
@@ -55,8 +60,8 @@ export class BoundCheck {
       admitted.group = String(this.#emptiedUs.filter((atUs) => atUs <= decidedUs).length);
     }
     const isDegraded = decision.source === "fail-open" || decision.source === "fallback";
-    if (isDegraded) this.#degradedUnits += cost;
-    else this.#admitted.push(admitted);
+    if (isDegraded) this.#degradedUnits += request.units;
+    else for (const part of parts) this.#admitted.push({ ...part, ...admitted });
   }
 
   verdict(totals: Totals): CheckResult {
@@ -73,16 +78,17 @@ export class BoundCheck {
     }
   }
 
-  /**
-   * Returns the units that the store is missing although no node holds a lease. Call it after `verdict`.
-   * @param remaining returns the units of a key that remain in the store.
-   */
-  missingUnits(remaining: (key: string) => number, nowUs: number): number {
+  /** Returns the units that the store is missing although no node holds a lease. Call it after `verdict`. */
+  missingUnits(remaining: Remaining, nowUs: number): number {
     const subject = this.#subject;
     if (subject.configuration.coordination !== "hybrid" || !keepsUnits(subject)) return 0;
     let missing = 0;
-    for (const [key, admissions] of Map.groupBy(this.#admitted, ({ key }) => key)) {
-      missing = Math.max(missing, leastRemaining(subject, admissions, nowUs) - remaining(key));
+    for (const admissions of Map.groupBy(this.#admitted, nameOfPart).values()) {
+      const { policy, key } = admissions[0]!;
+      missing = Math.max(
+        missing,
+        leastRemaining(subject, policy, admissions, nowUs) - remaining(policy, key),
+      );
     }
     return missing;
   }
@@ -123,11 +129,11 @@ export class BoundCheck {
     const { policy } = this.#subject.configuration;
     return judge(this.#subject, {
       histories: [this.#admitted],
-      allowanceOf: (limit, key) => {
+      allowanceOf: (limit, part) => {
         // If the store lost a debit, the units can be spent from the lease and once more from the store.
-        const lost = 2 * this.#emptiedUs.length * limit.limit + (lostUnits.get(key) ?? 0);
+        const lost = 2 * this.#emptiedUs.length * limit.limit + (lostUnits.get(part) ?? 0);
         const beyond = overshoot(policy, limit) + roundedUp(this.#subject, limit) + lost;
-        return { beyond, holdUs: leaseUs(policy), sinceUs: this.#sinceUs.get(key)! };
+        return { beyond, holdUs: leaseUs(policy), sinceUs: this.#sinceUs.get(part)! };
       },
       scope: `on all nodes together, plus units in unexpired leases${this.#sayExceptions(sum(lostUnits.values()))}`,
     });
@@ -136,14 +142,16 @@ export class BoundCheck {
   /** All nodes together stay within the limits, plus the admissions that have not reached all nodes yet. */
   #gossip(): CheckResult {
     const subject = this.#subject;
-    const { limits } = subject.configuration.policy;
-    const beyond = limits.map(
-      (limit) => gossipAllowance(subject, limit) + roundedUp(subject, limit),
+    const beyond = (limit: CompiledLimit) =>
+      gossipAllowance(subject, limit) + roundedUp(subject, limit);
+    const most = subject.configuration.limits.reduce(
+      (units, limit) => Math.max(units, beyond(limit)),
+      0,
     );
     return judge(subject, {
       histories: [this.#admitted],
-      allowanceOf: (limit) => ({ beyond: beyond[limits.indexOf(limit)]! }),
-      scope: `on all nodes together, plus ${sayUnits(Math.floor(Math.max(...beyond)))} for messages in flight`,
+      allowanceOf: (limit) => ({ beyond: beyond(limit) }),
+      scope: `on all nodes together, plus ${sayUnits(Math.floor(most))} for messages in flight`,
     });
   }
 

@@ -8,7 +8,7 @@ import type { CheckResult } from "../reports/report.ts";
 import type { CheckedFault } from "../scenario/faults.ts";
 import type { DecidedRequest, SimulatedNode } from "../world/simulated-node.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
-import { BoundCheck, type Totals } from "./bound-check.ts";
+import { BoundCheck, type Remaining, type Totals } from "./bound-check.ts";
 import { ConvergenceCheck } from "./convergence-check.ts";
 import { FairnessCheck } from "./fairness-check.ts";
 import { leaseUs } from "./lease-allowance.ts";
@@ -54,13 +54,8 @@ export class Checkers {
 
   /**
    * Returns the verdicts. Call it `idleUs` after the end of the traffic.
-   * @param remaining returns the units of a key that remain in the store.
    */
-  verdicts(
-    nodes: readonly SimulatedNode[],
-    totals: Totals,
-    remaining: (key: string) => number,
-  ): CheckResult[] {
+  verdicts(nodes: readonly SimulatedNode[], totals: Totals, remaining: Remaining): CheckResult[] {
     const up = nodes.filter((node) => this.#isUp(node));
     const verdicts = [
       this.#bound.verdict(totals),
@@ -73,10 +68,7 @@ export class Checkers {
   }
 
   /** Checks that idle nodes hold no leases and no keys, and that leased units are back in the store. */
-  #memory(
-    up: readonly SimulatedNode[],
-    remaining: (key: string) => number,
-  ): CheckResult | undefined {
+  #memory(up: readonly SimulatedNode[], remaining: Remaining): CheckResult | undefined {
     if (this.idleUs === 0) return undefined;
     const units = up.reduce((sum, node) => sum + node.unitsHeld(), 0);
     const keys = up.reduce((sum, node) => sum + (node.gossip()?.keys ?? 0), 0);
@@ -96,7 +88,7 @@ export class Checkers {
   #forgettingUs(): number {
     const { scenario, configuration } = this.#subject;
     const intervalUs = 1_000 * configuration.gossip!.intervalMs;
-    const fillUs = Math.max(...configuration.policy.limits.map(({ windowUs }) => windowUs));
+    const fillUs = Math.max(...configuration.limits.map(({ windowUs }) => windowUs));
     const keys = scenario.traffic.reduce((sum, { keys: { names }, replay }) => {
       return sum + (replay?.names ?? names).length;
     }, 0);

@@ -65,17 +65,17 @@ export class ConvergenceCheck {
 
 /** Returns the times after partitions that have no other faults. */
 function spansOf({ scenario, configuration }: Subject): RecoverySpan[] {
-  const { gossip, policy } = configuration;
+  const { gossip, limits } = configuration;
   if (gossip === undefined) return [];
   const { faults, durationUs, regions } = scenario;
   const hasRegions = new Set(regions).size > 1;
   const roundUs = 1_000 * (hasRegions ? gossip.regionIntervalMs : gossip.intervalMs);
-  const isPromised = policy.limits.every(({ algorithm, limit, windowUs }) => {
+  const isPromised = limits.every(({ algorithm, limit, windowUs }) => {
     const isShared = limit >= LEAST_UNITS_OF_NODE * regions.length;
     return algorithm === "token-bucket" && isShared && windowUs >= roundUs;
   });
   if (!isPromised) return [];
-  const repaidUs = Math.max(...policy.limits.map(({ windowUs }) => windowUs));
+  const repaidUs = Math.max(...limits.map(({ windowUs }) => windowUs));
   return faults.flatMap((fault): RecoverySpan[] => {
     if (fault.sides === undefined || fault.untilUs >= durationUs) return [];
     const fromUs = fault.untilUs + ROUNDS * roundUs + repaidUs;

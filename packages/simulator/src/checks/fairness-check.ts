@@ -29,8 +29,8 @@ export class FairnessCheck {
   }
 
   answered({ request, decision, node }: DecidedRequest): void {
-    this.#asked[node.index]! += request.cost;
-    if (decision.allowed) this.#admitted[node.index]! += request.cost;
+    this.#asked[node.index]! += request.units;
+    if (decision.allowed) this.#admitted[node.index]! += request.units;
   }
 
   /** Returns undefined if the nodes do not have equal traffic, or if the limits hardly deny anything. */
@@ -53,7 +53,7 @@ export class FairnessCheck {
   /** Whether all nodes are in one region and get the same share of every key, without faults. */
   #areAlike(): boolean {
     const { nodes, faults, regions, traffic, clockSkewMs, durationUs } = this.#subject.scenario;
-    const { limits } = this.#subject.configuration.policy;
+    const { limits } = this.#subject.configuration;
     // If clocks differ, a window starts earlier on some nodes, and these take most of its units.
     const isSteady = limits.every(({ algorithm }) => algorithm === "token-bucket");
     if (clockSkewMs > 0 && !isSteady) return false;

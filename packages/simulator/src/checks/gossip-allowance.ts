@@ -104,5 +104,6 @@ function isBucket({ algorithm }: CompiledLimit): boolean {
 }
 
 function costOf({ cost, replay }: Subject["scenario"]["traffic"][number]): number {
-  return replay === undefined ? cost : replay.costs.reduce((most, one) => Math.max(most, one), 1);
+  const costs = replay?.costs ?? (typeof cost === "number" ? [cost] : Object.values(cost));
+  return costs.values().reduce((most, one) => Math.max(most, one), 1);
 }

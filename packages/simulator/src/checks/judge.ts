@@ -1,14 +1,16 @@
 // Compares the admissions of a run with the limits, for the "bound" check.
 
-import type { CompiledLimit } from "tidegate/internal";
+import type { Policy } from "tidegate";
+import { type CompiledLimit, nameOfPart } from "tidegate/internal";
 import type { Subject } from "../measure/subject.ts";
 import { sayCount, sayUnits } from "../reports/counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import { sum } from "../world/sums.ts";
 import { type AdmittedRequest, type Allowance, excessOf } from "./limit-account.ts";
 
-/** An admitted request. */
+/** A part of an admitted request. */
 export interface Admitted extends AdmittedRequest {
+  readonly policy: Policy;
   readonly key: string;
   /** Each group has the whole limit of a key to itself. For example, with coordination "local" every node is one. */
   readonly group: string;
@@ -18,7 +20,7 @@ export interface Admitted extends AdmittedRequest {
 export interface Bound {
   /** Admissions in order of time. With failovers there is one history for each server that was the store. */
   readonly histories: readonly (readonly Admitted[])[];
-  readonly allowanceOf: (limit: CompiledLimit, key: string) => Allowance;
+  readonly allowanceOf: (limit: CompiledLimit, part: string) => Allowance;
   /** The end of the sentence in the verdict, such as "on each node". */
   readonly scope: string;
 }
@@ -34,23 +36,39 @@ export function roundedUp({ configuration }: Subject, { limit }: CompiledLimit):
   return Math.max(sum(parts) - limit, 0);
 }
 
+function isCommon({ limits }: Policy): boolean {
+  return limits[0]!.algorithm === "fair-share";
+}
+
+/** The admissions of a key under the same limits are counted together, and those of all keys of a fair share. */
+function accountOf({ group, policy, key }: Admitted): string {
+  return isCommon(policy) ? `${group} ${policy.name}` : `${group} ${policy.identity} ${key}`;
+}
+
 /** Checks that all admissions are within the limits plus the allowances. Reports the largest breach. */
-export function judge({ configuration, startUs }: Subject, bound: Bound): CheckResult {
-  const { limits, limitNames } = configuration.policy;
+export function judge({ startUs }: Subject, bound: Bound): CheckResult {
   const accounts = bound.histories.flatMap((history) => [
-    ...Map.groupBy(history, ({ group, key }) => `${group} ${key}`),
+    ...Map.groupBy(history, accountOf).values(),
   ]);
-  const keys = sayCount(new Map(accounts).size, "key");
+  const keys = sayCount(
+    new Set(bound.histories.flat().map(({ group, key }) => `${group} ${key}`)).size,
+    "key",
+  );
   let verdict: CheckResult = { check: "bound", held: true, detail: `${keys} within the limits` };
   let worstUnits = 0;
-  for (const [, admissions] of accounts) {
-    const { key } = admissions[0]!;
+  for (const admissions of accounts) {
+    const { key, policy } = admissions[0]!;
+    const { limits, limitNames } = policy;
     for (const [index, limit] of limits.entries()) {
       if (limit.soft) continue;
-      const { units, trueUs } = excessOf(limit, admissions, bound.allowanceOf(limit, key));
+      const { units, trueUs } = excessOf(
+        limit,
+        admissions,
+        bound.allowanceOf(limit, nameOfPart(admissions[0]!)),
+      );
       if (units <= worstUnits) continue;
       worstUnits = units;
-      const detail = `${JSON.stringify(key)} was admitted ${sayUnits(units)} beyond limit ${limitNames[index]}`;
+      const detail = `${isCommon(policy) ? "all keys together were" : `${JSON.stringify(key)} was`} admitted ${sayUnits(units)} beyond limit ${limitNames[index]}`;
       verdict = { check: "bound", held: false, detail, atMs: (trueUs - startUs) / 1_000 };
     }
   }

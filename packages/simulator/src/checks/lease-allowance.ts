@@ -19,7 +19,8 @@ export function overshoot({ maxOvershoot }: Policy, { limit }: CompiledLimit): n
 
 /** Returns the units of a key that must remain in the store when no node holds a lease. */
 export function leastRemaining(
-  { scenario, configuration: { policy } }: Subject,
+  { scenario }: Subject,
+  policy: Policy,
   admissions: readonly AdmittedRequest[],
   nowUs: number,
 ): number {
@@ -33,13 +34,17 @@ export function leastRemaining(
   return Math.floor(Math.min(...remaining));
 }
 
-/** Whether no unit can get lost: all answers arrive well within the deadline, and `maxOvershoot` is 0. */
+/**
+ * Whether no unit can get lost: all answers arrive well within the deadline, `maxOvershoot` is 0, nothing is settled,
+ * and no key changes its limits.
+ */
 export function keepsUnits({ scenario, configuration }: Subject): boolean {
   const { network, faults, regions } = scenario;
-  const { policy } = configuration;
+  const { policy, options } = configuration;
   const isCalm = faults.every(({ fault }) => fault === "restart" || fault === "reload");
   const slowestMs = network.latencyMs + 10 * network.jitterMs;
   const isOneRegion = new Set(regions).size === 1;
   const isInTime = network.loss === 0 && 8 * slowestMs <= policy.deadlineMs;
-  return isCalm && isInTime && isOneRegion && policy.maxOvershoot === 0;
+  const isPlain = !scenario.backend && !options.plans && !options.overrides;
+  return isPlain && isCalm && isInTime && isOneRegion && policy.maxOvershoot === 0;
 }

@@ -9,6 +9,8 @@ export interface AdmittedRequest {
   readonly cost: number;
   /** The same moment in virtual time. */
   readonly trueUs: number;
+  /** The end of its work, in virtual time. Only with a backend. */
+  readonly endUs?: number | undefined;
 }
 
 /** The units by which admissions may exceed a limit. */
@@ -77,7 +79,12 @@ function usedOf(
     case "sliding-log":
       return logUse(limit.windowUs);
     case "concurrency":
-      throw new Error("permits are not simulated");
+      return permitUse(limit.windowUs);
+    case "adaptive":
+      // It promises no number.
+      return () => 0;
+    case "fair-share":
+      return bucketUse(limit.windowUs / limit.limit, startUs, 0);
   }
 }
 
@@ -123,6 +130,16 @@ function slidingUse(windowUs: number) {
     count += cost;
     const overlap = (now + 1) * windowUs - atUs;
     return count + Math.ceil((before * overlap) / windowUs - 1e-9);
+  };
+}
+
+function permitUse(ttlUs: number) {
+  let held: AdmittedRequest[] = [];
+  return (admission: AdmittedRequest) => {
+    const isHeld = ({ atUs, endUs = 0 }: AdmittedRequest) =>
+      endUs > admission.trueUs && atUs + ttlUs > admission.atUs;
+    held = [...held.filter(isHeld), admission];
+    return held.reduce((units, { cost }) => units + cost, 0);
   };
 }
 

@@ -67,8 +67,8 @@ export class EnvoyRun {
 
   async report(tell: (done: number) => void): Promise<ConfigurationReport> {
     const { scenario, configuration, startUs } = this.#subject;
-    const { seed, traffic, durationUs, nodes } = scenario;
-    const { name, coordination, envoys } = configuration;
+    const { seed, durationUs, nodes } = scenario;
+    const { name, coordination, envoys, traffic } = configuration;
     const time = this.#time;
     const meter = new Meter(this.#subject, time);
     const draw = createWeighted(envoys!.weights, createSeededRandom(seed, 6));

@@ -1,5 +1,7 @@
 // A histogram of latencies with logarithmic buckets: percentiles within 1 %, in little memory for any number of values.
 
+import type { LatencyReport } from "../reports/report.ts";
+
 const STEP = Math.log(1.01);
 
 export class LatencyHistogram {
@@ -16,7 +18,7 @@ export class LatencyHistogram {
   }
 
   /** Returns a percentile in milliseconds, such as the p99 for 0.99; 0 if the histogram is empty. */
-  quantileMs(share: number): number {
+  #quantileMs(share: number): number {
     const rank = Math.ceil(share * this.#total);
     let seen = 0;
     for (const [index, count] of this.#counts.entries()) {
@@ -29,7 +31,12 @@ export class LatencyHistogram {
     return 0;
   }
 
-  get maxMs(): number {
-    return this.#maxUs / 1_000;
+  report(): LatencyReport {
+    const [p50, p99, p999] = [0.5, 0.99, 0.999].map((share) => this.#quantileMs(share)) as [
+      number,
+      number,
+      number,
+    ];
+    return { p50, p99, p999, max: this.#maxUs / 1_000 };
   }
 }

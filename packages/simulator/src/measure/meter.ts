@@ -1,18 +1,19 @@
-// Measures a configuration and compares it with the ideal: a single limiter with the same limits that sees every
-// request without delay.
+// Measures a configuration and compares it with the ideal.
 
 import type { Decision, Source } from "tidegate";
-import { memoryStore } from "tidegate";
+import { sayLimits } from "../reports/counts.ts";
 import type {
   ConfigurationReport,
   StreamReport,
   Timeline,
   WorstSecond,
 } from "../reports/report.ts";
-import { createSeededRandom } from "../world/seeded-random.ts";
+import type { Served } from "../world/simulated-backend.ts";
 import { addTo, sum } from "../world/sums.ts";
 import type { SimulatedRequest } from "../world/traffic.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
+import { FairShares } from "./fair-shares.ts";
+import { createIdeal } from "./ideal.ts";
 import { LatencyHistogram } from "./latency-histogram.ts";
 import type { Subject } from "./subject.ts";
 
@@ -36,7 +37,7 @@ export type Measured = Omit<
 >;
 
 /** Units requested, admitted, and admitted by the ideal. */
-export type Units = Omit<StreamReport, "name">;
+export type Units = Omit<StreamReport, "name" | "fairUnits">;
 
 /** Interval lengths for the timeline. The shortest that gives at most `MAX_INTERVALS` intervals is used. */
 const INTERVALS_MS = [100, 200, 500, 1_000, 2_000, 5_000, 10_000, 20_000, 60_000];
@@ -49,19 +50,23 @@ export class Meter {
   readonly #ideal;
   readonly #keys = new Map<string, KeyUnits>();
   readonly #latency = new LatencyHistogram();
+  readonly #backendLatency = new LatencyHistogram();
+  readonly #shares: FairShares;
   readonly #sources = new Map<Source, number>();
   readonly #traffic: { name: string; units: number; admittedUnits: number; idealUnits: number }[];
   readonly #intervals: Series;
   readonly #seconds: Series;
   #requests = 0;
   #lost = 0;
+  #served = 0;
+  #timeouts = 0;
 
   constructor(subject: Subject, time: VirtualTime) {
-    const { durationUs, seed, traffic } = subject.scenario;
+    const { durationUs, traffic } = subject.scenario;
     this.#subject = subject;
     this.#time = time;
-    const random = createSeededRandom(seed, 2);
-    this.#ideal = memoryStore({ clock: { now: () => time.nowUs }, random });
+    this.#ideal = createIdeal(subject, time, (request) => this.#admittedByIdeal(request));
+    this.#shares = new FairShares(subject);
     this.#traffic = traffic.map(({ name }) => ({
       name,
       units: 0,
@@ -75,46 +80,57 @@ export class Meter {
   }
 
   /** Counts a new request, and decides it in the ideal limiter. */
-  arrived({ atUs, key, cost, stream }: SimulatedRequest): void {
-    const count = this.#countOf(key);
-    const traffic = this.#traffic[stream]!;
-    const { allowed } = this.#ideal.decide(this.#subject.configuration.policy, key, cost, true);
+  arrived(request: SimulatedRequest): void {
+    const { atUs, key, units, stream } = request;
     this.#requests += 1;
-    count.waiting += cost;
-    traffic.units += cost;
-    this.#intervals.add("units", atUs, cost);
-    if (!allowed) return;
-    count.ideal += cost;
-    traffic.idealUnits += cost;
-    this.#intervals.add("idealUnits", atUs, cost);
-    this.#seconds.add("idealUnits", atUs, cost);
+    this.#countOf(key).waiting += units;
+    this.#traffic[stream]!.units += units;
+    this.#intervals.add("units", atUs, units);
+    this.#shares.arrived(request);
+    this.#ideal(request);
+  }
+
+  #admittedByIdeal({ atUs, key, units, stream }: SimulatedRequest): void {
+    this.#countOf(key).ideal += units;
+    this.#traffic[stream]!.idealUnits += units;
+    this.#intervals.add("idealUnits", atUs, units);
+    this.#seconds.add("idealUnits", atUs, units);
   }
 
   /** Counts the decision on a request. */
   answered(
-    { atUs, key, cost, stream }: SimulatedRequest,
+    { atUs, key, units, stream }: SimulatedRequest,
     { allowed, source }: Pick<Decision, "allowed" | "source">,
+    served?: Served,
   ): void {
     const nowUs = this.#time.nowUs - this.#subject.startUs;
     const count = this.#countOf(key);
-    count.waiting -= cost;
+    count.waiting -= units;
     this.#latency.add(nowUs - atUs);
     addTo(this.#sources, source, 1);
+    if (served !== undefined) this.#countServed(served);
     if (allowed) {
-      count.admitted += cost;
-      this.#traffic[stream]!.admittedUnits += cost;
-      this.#intervals.add("admittedUnits", nowUs, cost);
-      this.#seconds.add("admittedUnits", nowUs, cost);
+      count.admitted += units;
+      this.#traffic[stream]!.admittedUnits += units;
+      this.#intervals.add("admittedUnits", nowUs, units);
+      this.#seconds.add("admittedUnits", nowUs, units);
       return;
     }
     // Requests without an answer may still be admitted, so they do not add to the deficit.
     count.missed = Math.max(count.missed, count.ideal - count.admitted - count.waiting);
   }
 
+  #countServed({ latencyUs, isTimedOut, endUs }: Served): void {
+    const { startUs, scenario } = this.#subject;
+    this.#backendLatency.add(latencyUs);
+    if (isTimedOut) this.#timeouts += 1;
+    else if (endUs <= startUs + scenario.durationUs) this.#served += 1;
+  }
+
   /** Counts a request that will never be answered. */
-  lost({ key, cost }: SimulatedRequest): void {
+  lost({ key, units }: SimulatedRequest): void {
     this.#lost += 1;
-    this.#countOf(key).waiting -= cost;
+    this.#countOf(key).waiting -= units;
   }
 
   /** Counts a message between nodes, if it was sent during the traffic. */
@@ -137,6 +153,7 @@ export class Meter {
   measured(): Measured {
     const { units, admittedUnits, idealUnits } = this.units();
     return {
+      limits: sayLimits(this.#subject.configuration.options),
       requests: this.#requests,
       units,
       admittedUnits,
@@ -145,17 +162,29 @@ export class Meter {
       worstSecond: worstSecond(this.#seconds.timeline),
       deniedEarlyUnits: sum(Array.from(this.#keys.values(), ({ missed }) => missed)),
       lostRequests: this.#lost,
-      latencyMs: {
-        p50: this.#latency.quantileMs(0.5),
-        p99: this.#latency.quantileMs(0.99),
-        p999: this.#latency.quantileMs(0.999),
-        max: this.#latency.maxMs,
-      },
+      latencyMs: this.#latency.report(),
+      ...this.#backend(),
       sources: Object.fromEntries(
         [...this.#sources].sort(([one], [other]) => (one < other ? -1 : 1)),
       ),
-      traffic: this.#traffic,
+      traffic: this.#shares.addTo(this.#traffic),
       timeline: this.#intervals.timeline,
+    };
+  }
+
+  #backend(): Pick<Measured, "backend"> {
+    const { backend, durationUs } = this.#subject.scenario;
+    if (backend === undefined) return {};
+    const { workers, latencyUs } = backend;
+    const goodput =
+      workers === undefined ? null : (this.#served * latencyUs) / (workers * durationUs);
+    return {
+      backend: {
+        served: this.#served,
+        timeouts: this.#timeouts,
+        goodput,
+        latencyMs: this.#backendLatency.report(),
+      },
     };
   }
 

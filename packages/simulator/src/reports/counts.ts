@@ -1,4 +1,7 @@
-// Formats counts, for reports and for the messages of checks.
+// Formats counts and limits, for reports and for the messages of checks.
+
+import type { Limit, PolicyOptions } from "tidegate";
+import { describeLimit } from "tidegate/validation";
 
 /** Formats a count: "0 keys", "1 key", "12,727 keys". */
 export function sayCount(count: number, noun: string): string {
@@ -8,4 +11,14 @@ export function sayCount(count: number, noun: string): string {
 /** Formats units: "1 unit", "2.5 units". */
 export function sayUnits(units: number): string {
   return sayCount(Number(units.toFixed(2)), "unit");
+}
+
+/** See ConfigurationReport.limits. */
+export function sayLimits({ limits, plans = {}, overrides = [] }: PolicyOptions): string[] {
+  const say = (own: readonly Limit[]) => own.map(describeLimit).join("; ");
+  return [
+    `Limits: ${say(limits)}`,
+    ...Object.entries(plans).map(([plan, own]) => `Plan ${plan}: ${say(own)}`),
+    ...(overrides.length === 0 ? [] : [sayCount(overrides.length, "override")]),
+  ];
 }

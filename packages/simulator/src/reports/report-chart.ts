@@ -4,12 +4,10 @@ import { escapeHtml } from "./escape-html.ts";
 import { linesOf, markFault, NAMES_HEIGHT, type Plot, placeNames, round } from "./fault-marks.ts";
 import type { ConfigurationReport, Report } from "./report.ts";
 
-const WIDTH = 960;
 const LEFT = 62;
 const RIGHT = 12;
 const TOP = 26;
 const BOTTOM = 28;
-const PLOT_WIDTH = WIDTH - LEFT - RIGHT;
 const PLOT_HEIGHT = 196;
 
 /** If the highest requested rate is more than this many times the other rates, the chart cuts it off. */
@@ -23,37 +21,45 @@ export function highestRate({ configurations, durationMs }: Report): number {
   return asked <= answered * ASKED_SHOWN ? Math.max(asked, answered) : answered;
 }
 
-/** Returns the chart as SVG. `most` is the result of `highestRate`. */
+export interface ChartOptions {
+  /** Unique in the page. */
+  readonly id: string;
+  /** In pixels, at the full size of its text. */
+  readonly width: number;
+  /** The result of `highestRate`. */
+  readonly most: number;
+}
+
+/** Returns the chart as SVG. */
 export function drawChart(
   report: Report,
   configuration: ConfigurationReport,
-  index: number,
-  most: number,
+  { id, width, most }: ChartOptions,
 ): string {
+  const right = width - RIGHT;
   const { durationMs, faults } = report;
   const { timeline, name } = configuration;
-  const x = (ms: number) => round(LEFT + (PLOT_WIDTH * ms) / durationMs);
-  const names = placeNames(faults, { left: LEFT, right: WIDTH - RIGHT, x });
+  const x = (ms: number) => round(LEFT + ((right - LEFT) * ms) / durationMs);
+  const names = placeNames(faults, { left: LEFT, right, x });
   const top = TOP + NAMES_HEIGHT * Math.max(linesOf(names) - 1, 0);
   const height = top + PLOT_HEIGHT + BOTTOM;
   const highest = most * 1.05;
   const y = (rate: number) => round(top + PLOT_HEIGHT * (1 - rate / highest));
-  const clip = `plot-${index}`;
   const label = `${name}: admitted and allowed units per second over ${durationMs / 1_000} seconds`;
-  const room = `x="${LEFT}" y="${top}" width="${PLOT_WIDTH}" height="${PLOT_HEIGHT}"`;
+  const room = `x="${LEFT}" y="${top}" width="${right - LEFT}" height="${PLOT_HEIGHT}"`;
   const lines = linesOfTime(timeline, durationMs);
-  const plot = { left: LEFT, right: WIDTH - RIGHT, top, height: PLOT_HEIGHT, x };
+  const plot = { left: LEFT, right, top, height: PLOT_HEIGHT, x };
   return [
-    `<svg viewBox="0 0 ${WIDTH} ${height}" role="img" aria-label="${escapeHtml(label)}">`,
-    `<clipPath id="${clip}"><rect ${room}/></clipPath>`,
+    `<svg viewBox="0 0 ${width} ${height}" role="img" aria-label="${escapeHtml(label)}">`,
+    `<clipPath id="${id}"><rect ${room}/></clipPath>`,
     ...names.map((named) => markFault(named, plot)),
     `<text x="${LEFT - 8}" y="${top - 8}" text-anchor="end">units/s</text>`,
-    ...createTicks(most, 4).map((rate) => drawLevel(rate, y(rate))),
-    ...createTicks(durationMs / 1_000, 10).map((seconds) => {
+    ...createTicks(most, 4).map((rate) => drawLevel(rate, y(rate), right)),
+    ...createTicks(durationMs / 1_000, Math.min(width / 70, 10)).map((seconds) => {
       const at = `x="${x(seconds * 1_000)}" y="${height - 8}"`;
       return `<text ${at} text-anchor="middle">${seconds} s</text>`;
     }),
-    `<g clip-path="url(#${clip})">`,
+    `<g clip-path="url(#${id})">`,
     ...drawLines(lines, x, y),
     drawBeyond(lines, highest, plot),
     ...drawFigures(lines, plot),
@@ -148,8 +154,8 @@ function drawFigures({ asked, admitted, ideal, beginMs }: ChartLines, { top, x }
   });
 }
 
-function drawLevel(rate: number, y: number): string {
-  const line = `<path class="grid" d="M${LEFT} ${y}H${WIDTH - RIGHT}"/>`;
+function drawLevel(rate: number, y: number, right: number): string {
+  const line = `<path class="grid" d="M${LEFT} ${y}H${right}"/>`;
   return `${line}<text x="${LEFT - 8}" y="${y + 4}" text-anchor="end">${sayRate(rate)}</text>`;
 }
 

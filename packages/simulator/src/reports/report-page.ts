@@ -30,10 +30,10 @@ th, td { padding: 5px 10px; border-bottom: 1px solid var(--rule); text-align: ri
 th:first-child { position: sticky; left: 0; background: var(--paper); text-align: left; padding-left: 0;
   font-weight: 400; }
 thead th { font-weight: 600; vertical-align: bottom; white-space: normal; }
-figure { margin: 0; background: var(--panel); border: 1px solid var(--rule); border-radius: 8px; padding: 12px;
-  overflow-x: auto; }
+figure { margin: 0; background: var(--panel); border: 1px solid var(--rule); border-radius: 8px; padding: 12px; }
 svg { display: block; width: 100%; height: auto; }
-figure svg { min-width: 720px; }
+figure svg + svg { display: none; }
+@media (max-width: 760px) { figure svg { display: none; } figure svg + svg { display: block; } }
 @media (max-width: 640px) { body { padding: 24px 16px 48px; } th:first-child { min-width: 140px;
   white-space: normal; } }
 svg text { fill: var(--soft); font-size: 12px; }
@@ -56,6 +56,9 @@ svg .beyond { paint-order: stroke; stroke: var(--panel); stroke-width: 4px; }
 .key { display: flex; flex-wrap: wrap; gap: 4px 20px; margin: 24px 0 0; padding: 0; list-style: none; }
 .key svg { display: inline-block; width: 26px; height: 12px; vertical-align: -1px; margin-right: 6px; }
 `;
+
+/** Each chart is drawn for a wide and for a narrow window, because text in a scaled chart would be too small. */
+const WIDTHS = [960, 380];
 
 const LINE = (name: string) => `<path class="${name}" d="M0 6H26"/>`;
 const AREA = (name: string) => `<rect class="${name}" width="26" height="12"/>`;
@@ -97,9 +100,12 @@ ${shownFaults.length === 0 ? "No faults." : `Faults: ${shownFaults.join("; ")}.`
 <ul class="key">${key.join("")}</ul>
 ${configurations
   .map((configuration, index) => {
-    const chart = drawChart(report, configuration, index, most);
+    const chart = WIDTHS.map((width) =>
+      drawChart(report, configuration, { id: `plot-${index}-${width}`, width, most }),
+    ).join("");
+    const limits = `<p>${configuration.limits.map(escapeHtml).join("<br>")}</p>`;
     const summary = `<p class="soft">${summarizeConfiguration(configuration)}</p>`;
-    return `<h2>${escapeHtml(configuration.name)}</h2>\n${summary}\n<figure>${chart}</figure>`;
+    return `<h2>${escapeHtml(configuration.name)}</h2>\n${limits}\n${summary}\n<figure>${chart}</figure>`;
   })
   .join("\n")}
 <h2>Numbers</h2>

@@ -1,7 +1,7 @@
 // The rows of a report's table, for the terminal and the HTML page.
 
 import { sayNumber } from "tidegate/validation";
-import type { CheckResult, ConfigurationReport, Report } from "./report.ts";
+import type { CheckResult, ConfigurationReport, Report, StreamReport } from "./report.ts";
 
 /** A row of the table, with one value for each configuration. */
 export interface ReportRow {
@@ -72,6 +72,54 @@ const LATENCIES: readonly Figure[] = [
   ["Decision, longest", "time of the slowest decision", ({ latencyMs }) => sayMs(latencyMs.max)],
 ];
 
+const BACKEND: readonly Figure[] = [
+  [
+    "Backend, goodput",
+    "answers before their timeout, divided by the capacity of the workers",
+    ({ backend }) => backend?.goodput?.toFixed(3) ?? "–",
+  ],
+  [
+    "Backend, p50",
+    "half of the answers were at least as fast",
+    ({ backend }) => (backend ? sayMs(backend.latencyMs.p50) : "–"),
+  ],
+  [
+    "Backend, p99",
+    "99 of 100 answers were at least as fast",
+    ({ backend }) => (backend ? sayMs(backend.latencyMs.p99) : "–"),
+  ],
+  [
+    "Backend, timeouts",
+    "admitted requests whose caller gave up",
+    ({ backend }) => (backend ? sayNumber(backend.timeouts) : "–"),
+  ],
+];
+
+/** Returns the figures of each stream of requests, by kind. */
+function streamFigures({ traffic }: ConfigurationReport): Figure[] {
+  const each = (label: string, meaning: string, say: (stream: StreamReport) => string) =>
+    traffic.map(
+      ({ name }, index): Figure => [
+        `${label}, ${name}`,
+        meaning,
+        (one) => say(one.traffic[index]!),
+      ],
+    );
+  return [
+    ...each("Admitted", "share of the stream's units", (one) =>
+      sayShare(one.admittedUnits, one.units),
+    ),
+    ...each("Admitted ÷ ideal", "the same ratio for one stream of requests", (one) =>
+      sayRatio(one.admittedUnits, one.idealUnits),
+    ),
+    ...each(
+      "Admitted ÷ fair share",
+      "admitted units divided by the exact weighted max-min share",
+      (one) => sayRatio(one.admittedUnits, one.fairUnits ?? 0),
+    ),
+  ];
+}
+
 /** Returns the rows of a report. Rows that do not apply to it are left out. */
 export function createRows({ configurations, nodes, durationMs }: Report): ReportRow[] {
   const row = ([label, meaning, say]: Figure): ReportRow => {
@@ -103,13 +151,6 @@ export function createRows({ configurations, nodes, durationMs }: Report): Repor
       },
     ];
   });
-  const streams = configurations[0]!.traffic.map(({ name }, index): Figure => {
-    return [
-      `Admitted ÷ ideal, ${name}`,
-      "the same ratio for one stream of requests",
-      ({ traffic }) => sayRatio(traffic[index]!.admittedUnits, traffic[index]!.idealUnits),
-    ];
-  });
   const rare: Figure[] = [
     ENVOY_MESSAGES,
     [
@@ -124,13 +165,16 @@ export function createRows({ configurations, nodes, durationMs }: Report): Repor
     ],
   ];
   const shownRare = rare.map(row).filter(({ values }) => values.some((value) => value !== "0"));
-  const shownStreams = streams.length > 1 ? streams.map(row) : [];
+  const streams = configurations[0]!.traffic.length > 1 ? streamFigures(configurations[0]!) : [];
+  const withValues = (figures: readonly Figure[]) =>
+    figures.map(row).filter(({ values }) => values.some((value) => value !== "–"));
   return [
     ...FIGURES.map(row),
+    ...withValues(BACKEND),
     ...shownMessages,
     ...LATENCIES.map(row),
     ...bySource.map(row),
-    ...shownStreams,
+    ...withValues(streams),
     ...shownRare,
     ...verdictFigures(configurations).map(row),
   ];

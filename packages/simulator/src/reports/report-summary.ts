@@ -1,5 +1,6 @@
 // The sentences that open the HTML page of a report, and each of its charts.
 
+import { sayNumber } from "tidegate/validation";
 import { sayCount } from "./counts.ts";
 import type { ConfigurationReport, Report } from "./report.ts";
 
@@ -15,13 +16,20 @@ export function summarizeConfiguration(configuration: ConfigurationReport): stri
   const { storeCalls, requests } = configuration;
   const per100 = Number(((100 * storeCalls) / Math.max(requests, 1)).toPrecision(2));
   const cost = `${counted(per100, "store call")}${per100 === 0 ? "" : " per 100 requests"}`;
-  return `Compared with an ideal limiter, it admitted ${difference(configuration)}, with ${cost}.`;
+  const admitted = `Compared with an ideal limiter, it admitted ${difference(configuration)}, with ${cost}.`;
+  return configuration.backend?.goodput == null
+    ? admitted
+    : `${admitted} The backend served ${service(configuration)}.`;
 }
 
 function conclude(configurations: readonly ConfigurationReport[]): string {
   for (const { name, verdicts } of configurations) {
     const failed = verdicts.find(({ held }) => !held);
     if (failed !== undefined) return `“${name}” failed the check “${failed.check}”`;
+  }
+  if (configurations[0]!.backend?.goodput != null) {
+    const each = configurations.map((one) => `${service(one)} behind “${one.name}”`);
+    return `the backend served ${each.join("; ")}`;
   }
   const ranked = configurations.toSorted((a, b) => distance(a) - distance(b));
   const [best, worst] = [ranked[0]!, ranked.at(-1)!];
@@ -35,6 +43,11 @@ function conclude(configurations: readonly ConfigurationReport[]): string {
   const [cheapest, next] = configurations.toSorted((a, b) => a.storeCalls - b.storeCalls);
   if (cheapest!.storeCalls === next!.storeCalls) return alike;
   return `${alike}, and “${cheapest!.name}” needed the fewest store calls`;
+}
+
+function service({ backend }: ConfigurationReport): string {
+  const { goodput, latencyMs } = backend!;
+  return `${Math.round(100 * goodput!)} % of its capacity with a p99 of ${sayNumber(Number(latencyMs.p99.toPrecision(2)))} ms`;
 }
 
 /** Relative distance from the total of the ideal, in either direction. */

@@ -29,6 +29,8 @@ export interface FaultReport extends FaultDetails {
 export interface ConfigurationReport {
   readonly name: string;
   readonly coordination: CoordinationName;
+  /** Its limits in words: a line for those of the policy, for each plan, and for the number of overrides. */
+  readonly limits: readonly string[];
   readonly requests: number;
   /** Units requested. */
   readonly units: number;
@@ -57,12 +59,25 @@ export interface ConfigurationReport {
   /** With `envoys`: reports and answers of one Envoy in a second, on average. */
   readonly messagesPerEnvoySecond?: number;
   readonly latencyMs: LatencyReport;
+  /** Only if the scenario has a backend. */
+  readonly backend?: BackendReport;
   /** Number of decisions by source. */
   readonly sources: Readonly<Partial<Record<Source, number>>>;
   readonly traffic: readonly StreamReport[];
   readonly timeline: Timeline;
   /** Results of the checks on the coordination's guarantees. */
   readonly verdicts: readonly CheckResult[];
+}
+
+/** The work of the backend on the requests that a configuration admitted. */
+export interface BackendReport {
+  /** Requests that it answered before their timeout, and before the end of the traffic. */
+  readonly served: number;
+  readonly timeouts: number;
+  /** `served` as a share of the requests that its workers can serve; null without `workers`. */
+  readonly goodput: number | null;
+  /** Its time for a request, with the wait for a worker. A timeout counts with its length. */
+  readonly latencyMs: LatencyReport;
 }
 
 /** The result of one check. */
@@ -109,6 +124,8 @@ export interface StreamReport {
   readonly units: number;
   readonly admittedUnits: number;
   readonly idealUnits: number;
+  /** Only if the policy's one limit is a fair share: the stream's units by exact weighted max-min fairness. */
+  readonly fairUnits?: number;
 }
 
 /**

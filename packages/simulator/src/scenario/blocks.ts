@@ -29,6 +29,7 @@ export interface ScenarioFrame extends Findings {
   readonly durationUs: number;
   /** The region of each node; undefined if the nodes are invalid. */
   readonly regions: readonly string[] | undefined;
+  readonly hasBackend: boolean;
 }
 
 export const DAY_MS = 86_400_000;

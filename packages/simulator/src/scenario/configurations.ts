@@ -1,8 +1,9 @@
 // The configurations that a scenario compares. The library checks their policies and their gossip.
 
-import type { Policy, PolicyOptions } from "tidegate";
+import { createLimiter, type PolicyOptions } from "tidegate";
 import type { GossipOptions } from "tidegate/gossip";
-import { validateGossip } from "tidegate/internal";
+import { type CompiledLimit, validateGossip } from "tidegate/internal";
+import { hasTrait, type LimitSet } from "tidegate/validation";
 import {
   attempt,
   below,
@@ -49,7 +50,7 @@ const ownEntries = {
   envoys: optional<Schema<EnvoysOptions>>(section(envoysEntries, "{ count: 5 }")),
 };
 
-const { plans, overrides, shadow, blockFor, candidate, ...simulated } = policyEntries;
+const { shadow, blockFor, candidate, ...simulated } = policyEntries;
 
 /** The policy to simulate. `coordination` defaults to "central". @interface */
 export type ConfigurationOptions = Pick<PolicyOptions, keyof typeof simulated> &
@@ -84,26 +85,58 @@ export function completeConfiguration(
     checkPolicy(POLICY, own, { coordination, region }, (problem) =>
       report({ ...problem, path: problem.path.slice(["policies", POLICY].length) }),
     );
-  const [policy] = compile(undivided, "")?.limits.policies ?? [];
-  if (policy === undefined) return undefined;
-  if (options.limits.some(({ unit }) => unit !== undefined))
-    report({ path: ["limits"], wrong: "must have no unit: a simulated request has one cost" });
+  const compiled = compile(undivided, "");
+  if (compiled === undefined) return undefined;
+  const { limits: own, plans, overrides } = compiled;
+  const sets = [
+    own,
+    ...Array.from(plans.values(), ({ chosen }) => chosen),
+    ...(overrides?.sets.values() ?? []),
+  ];
+  const limits = sets.flatMap(({ limits }) => limits);
+  const traffic = frame.traffic.map((stream, index) => {
+    const fitted = fitStream(stream, { plans, limits });
+    const tried = () => tryRequest(undivided, fitted);
+    attempt(tried, (problem) =>
+      frame.report(
+        below(["traffic", index], {
+          ...problem,
+          remedy: problem.remedy ?? `see the configuration ${name}`,
+        }),
+      ),
+    );
+    return fitted;
+  });
+  if (coordination === "gossip" && traffic.some(({ plan }) => plan !== undefined)) {
+    const remedy = "give keys their plan with overrides, not in the traffic";
+    report({ path: ["plans"], wrong: "cannot be chosen by requests with gossip", remedy });
+  }
   const divided = regions && { limits: options.limits, coordination, regions };
   for (const region of new Set(frame.regions))
     if (divided && compile(divided, region) === undefined) break;
-  if (policy.hasPermits)
-    report({
-      path: ["limits"],
-      wrong: "must have no concurrency limit: permits are not simulated",
-    });
-  if (envoys !== undefined) checkEnvoys(given, { policy, traffic: frame.traffic }, report);
+  if (hasTrait(limits, "holdsPermits") && !frame.hasBackend) {
+    const wrong = "need a backend in the scenario, for the time that a permit is held";
+    report({ path: ["limits"], wrong, remedy: "add backend: { latency: 20ms }" });
+  }
+  if (envoys !== undefined) checkEnvoys(given, own, frame, report);
   return {
     name,
     coordination,
     /** Policy options for `createLimiter`. */
     options: options as PolicyOptions,
-    /** The policy with the limits for all regions together. */
-    policy,
+    /** The first count of the policy, for its settings. */
+    policy: own.policies[0]!,
+    /** The limits of the policy, its plans and its overrides, for all regions together. */
+    limits,
+    /** The streams of the scenario, without the fields that this policy has no use for. */
+    traffic,
+    /** Returns the limits of a request; undefined if an override decides it. */
+    limitsOf(key: string, plan: string | undefined, nowUs: number): LimitSet | undefined {
+      const chosen = plan === undefined ? own : plans.get(plan)!.chosen;
+      const found = overrides?.find(key, nowUs);
+      if (found === undefined) return chosen;
+      return found.kind === "limits" ? overrides!.limitsOf(found, chosen) : undefined;
+    },
     gossip: coordination === "gossip" ? completeGossip(gossip ?? {}, report) : undefined,
     envoys: envoys && {
       /** Weight of each Envoy in the traffic. */
@@ -115,6 +148,31 @@ export function completeConfiguration(
   };
 }
 
+/** Configurations with and without plans, units or priorities can be compared on the same traffic. */
+function fitStream(
+  stream: CheckedTraffic,
+  {
+    plans,
+    limits,
+  }: { readonly plans: ReadonlyMap<string, unknown>; readonly limits: readonly CompiledLimit[] },
+): CheckedTraffic {
+  const hasPriorities = limits.some(({ algorithm }) => algorithm === "adaptive");
+  return {
+    ...stream,
+    plan: plans.size > 0 ? stream.plan : undefined,
+    priority: hasPriorities ? stream.priority : undefined,
+  };
+}
+
+/** @throws TidegateError if a limiter rejects the requests of a stream, for example for an unknown plan. */
+function tryRequest({ limits, plans = {} }: PolicyOptions, { cost, plan }: CheckedTraffic): void {
+  const limiter = createLimiter({
+    policies: { [POLICY]: { limits, plans } },
+    telemetry: { warned() {} },
+  });
+  limiter.checkNow({ policy: POLICY, key: "key", cost, plan });
+}
+
 function completeGossip(options: SectionOf<typeof gossipEntries>, report: ReportProblem) {
   const transport = { address: "simulated", open() {}, send() {}, members: () => [], close() {} };
   const checked = attempt(() => validateGossip({ ...options, transport }), report);
@@ -123,15 +181,19 @@ function completeGossip(options: SectionOf<typeof gossipEntries>, report: Report
 
 function checkEnvoys(
   { envoys, limits, ...others }: ConfigurationOptions,
-  { policy, traffic }: { readonly policy: Policy; readonly traffic: readonly CheckedTraffic[] },
+  own: LimitSet,
+  { traffic, hasBackend }: ScenarioFrame & { readonly traffic: readonly CheckedTraffic[] },
   report: ReportProblem,
 ): void {
   for (const name of Object.keys(others))
     report({ path: [name], expected: "left out with envoys" });
   if (
-    policy.limits.some(({ algorithm, soft }, at) => at > 0 || soft || algorithm !== "token-bucket")
+    own.limits.some(
+      ({ algorithm, soft, unit }, at) => at > 0 || soft || unit || algorithm !== "token-bucket",
+    )
   )
-    report({ path: ["limits"], expected: "one token bucket with envoys, and not soft" });
+    report({ path: ["limits"], expected: "one token bucket with envoys, without soft or unit" });
+  if (hasBackend) report({ path: ["envoys"], expected: "left out if the scenario has a backend" });
   if (traffic.some(({ cost, replay }) => cost !== 1 || replay?.costs.some((one) => one !== 1))) {
     const wrong = "needs traffic with a cost of 1: Envoy's quota filter counts requests";
     report({ path: ["envoys"], wrong });

@@ -19,6 +19,7 @@ import {
   whole,
   withUnit,
 } from "tidegate-schema";
+import { backend, completeBackend } from "./backend.ts";
 import { type Findings, nameOf, orElse, toUs } from "./blocks.ts";
 import {
   type CheckedConfiguration,
@@ -63,6 +64,8 @@ export const scenarioEntries = {
   nodes: orElse(nodes, {}),
   /** Latency and loss between the nodes and the store. */
   network: optional(network),
+  /** The {@link BackendOptions | backend} that serves admitted requests. Default: none, and requests are only checked. */
+  backend: optional(backend),
   /** 1 to 16 {@link TrafficOptions | streams of requests}. Every configuration receives the same requests. */
   traffic: trafficOf(section(streamEntries, STREAM_EXAMPLE)),
   /** 1 to 8 configurations to compare, by name. */
@@ -87,7 +90,8 @@ export interface CheckedScenario extends Readonly<ReturnType<typeof completeScen
 export function completeScenario(scenario: Scenario, findings: Findings) {
   const durationUs = toUs(findings.isWrong(["duration"]) ? DURATION.mostMs : scenario.duration);
   const regions = assignRegions(scenario.nodes, findings);
-  const frame = { ...findings, durationUs, regions };
+  const hasBackend = scenario.backend !== undefined || findings.isWrong(["backend"]);
+  const frame = { ...findings, durationUs, regions, hasBackend };
   const traffic = scenario.traffic.map<CheckedTraffic>((stream, index) =>
     completeStream(stream, index, frame),
   );
@@ -110,6 +114,9 @@ export function completeScenario(scenario: Scenario, findings: Findings) {
     regions: regions ?? [],
     clockSkewMs: scenario.nodes.clockSkewMs ?? 0,
     network: completeNetwork(DEFAULT_NETWORK, scenario.network),
+    backend: findings.isWrong(["backend", "latency"])
+      ? undefined
+      : scenario.backend && completeBackend(scenario.backend),
     traffic,
     configurations: configurations.flatMap<CheckedConfiguration>(
       ([name, options]) => completeConfiguration(name, options, { ...frame, traffic }) ?? [],

@@ -1,11 +1,13 @@
 // The streams of requests in the traffic of a scenario.
 
+import type { Cost } from "tidegate";
 import { optionError, show } from "tidegate/validation";
 import {
   below,
   checked,
   decimal,
   list,
+  named,
   optional,
   refine,
   type Schema,
@@ -55,6 +57,12 @@ function validateRequests(field: string, value: unknown): Iterable<ReplayedReque
   throw optionError(field, REQUESTS_EXPECTED, value);
 }
 
+function costFrom(least: number): Schema<Cost> {
+  const units = whole(least, 1_000 * MILLION);
+  const byUnit = named(nameOf(64), units, "{ tokens: 500 }");
+  return either((input) => typeof input === "object", byUnit, units);
+}
+
 export const streamEntries = {
   /** Name in the report. Default "traffic 1", "traffic 2" and so on. */
   name: optional(nameOf(60)),
@@ -72,8 +80,14 @@ export const streamEntries = {
   spread: optional(word(["random", "round-robin", "by-key"])),
   /** Share of the traffic for each node, such as [8, 1, 1]. Only with spread "random". Default: equal shares. */
   weights: optional(list(anyNumber, "a list of numbers, one for each node")),
-  /** Units that each request takes. Default 1. */
-  cost: optional(whole(1, MILLION)),
+  /** Units that each request takes: a number, or one for each unit. The report counts the first. Default 1. */
+  cost: optional(costFrom(1)),
+  /** The true cost, which replaces `cost` when the backend has answered. The report counts it. Default: `cost`. */
+  used: optional(costFrom(0)),
+  /** The plan that the requests choose, in each configuration that has plans. */
+  plan: optional(nameOf(64)),
+  /** An adaptive limit denies requests with "high" last. Default "normal". */
+  priority: optional(word(["normal", "high"])),
   /** Start of the stream, from the start of the scenario. Default 0. */
   from: optional(instant),
   /** End of the stream, from the start of the scenario. Default: the end of the scenario. */
@@ -95,7 +109,7 @@ export interface CheckedTraffic extends Readonly<ReturnType<typeof completeStrea
 
 /** Checks the stream with this index against the rest of the scenario, and fills in its defaults. */
 export function completeStream(options: TrafficOptions, index: number, frame: ScenarioFrame) {
-  const { burst, requests, speed = 1 } = options;
+  const { burst, requests, speed = 1, cost = 1, used, plan, priority } = options;
   const fromUs = toUs(options.from ?? 0);
   const untilUs = options.until === undefined ? frame.durationUs : toUs(options.until);
   const path = ["traffic", index];
@@ -115,7 +129,12 @@ export function completeStream(options: TrafficOptions, index: number, frame: Sc
     spread: options.spread ?? "random",
     /** Weight of each node. */
     weights: options.weights ?? frame.regions?.map(() => 1) ?? [],
-    cost: options.cost ?? 1,
+    cost,
+    used,
+    /** The units of a request in the report. */
+    units: unitsOf(cost, used),
+    plan,
+    priority,
     replay:
       requests &&
       prepareReplay(requests, { speed, fromUs, untilUs }, (problem) =>
@@ -126,16 +145,23 @@ export function completeStream(options: TrafficOptions, index: number, frame: Sc
   };
 }
 
+/** Returns the true cost in the first unit of the estimate. */
+function unitsOf(cost: Cost, used: Cost | undefined): number {
+  if (typeof cost === "number") return typeof used === "number" ? used : cost;
+  const [unit, units] = Object.entries(cost)[0] ?? ["", 1];
+  return (typeof used === "object" ? used[unit] : undefined) ?? units;
+}
+
 function checkCombination(
   options: TrafficOptions,
   path: readonly (string | number)[],
-  { regions, report, isWrong }: ScenarioFrame,
+  { regions, report, isWrong, hasBackend }: ScenarioFrame,
 ): void {
   const has = (name: keyof TrafficOptions) => name in options || isWrong([...path, name]);
   const refuse = (name: keyof TrafficOptions, expected: string) =>
     report({ path: [...path, name], expected, got: show(options[name]) });
   if (has("requests")) {
-    for (const name of ["rate", "arrivals", "burst", "keys", "cost"] as const)
+    for (const name of ["rate", "arrivals", "burst", "keys", "cost", "used"] as const)
       if (has(name)) refuse(name, "left out if the stream replays requests");
   } else {
     if (!has("rate") && !has("burst"))
@@ -143,6 +169,15 @@ function checkCombination(
     if (!has("keys")) refuse("keys", `a map such as ${KEYS_EXAMPLE}`);
     if (has("speed")) refuse("speed", "left out unless the stream replays requests");
   }
+  if (has("used") && !hasBackend) refuse("used", "left out unless the scenario has a backend");
+  const { cost = 1, used = cost } = options;
+  if (JSON.stringify(cost) === "{}") refuse("cost", "a number, or a map with a unit");
+  const isKnown = (unit: string) => Object.hasOwn(Object(cost), unit);
+  if (
+    !isWrong([...path, "cost"]) &&
+    (typeof used !== typeof cost || !Object.keys(used).every(isKnown))
+  )
+    refuse("used", "in the units of cost");
   const { weights, spread = "random" } = options;
   if (weights === undefined) return;
   if (spread !== "random") refuse("weights", `left out unless spread is random, not ${spread}`);

@@ -1,13 +1,15 @@
 // One node of a simulation: a real limiter with its own clock. A crash or a restart replaces the limiter.
 
-import type { Decision, GossipStatus, Limiter, Random } from "tidegate";
+import type { Decision, GossipStatus, Limiter, Part, Random, Reservation } from "tidegate";
 import { createLimiter } from "tidegate";
 import { gossip } from "tidegate/gossip";
+import { costOf, nameOfPart, unitsOf } from "tidegate/internal";
 import { type CheckedConfiguration, POLICY } from "../scenario/configurations.ts";
+import type { Served, SimulatedBackend } from "./simulated-backend.ts";
 import { type ConnectedStore, connect, type SimulatedStore } from "./simulated-store.ts";
 import { SimulatedTransport } from "./simulated-transport.ts";
 import { addTo, sum } from "./sums.ts";
-import type { SimulatedRequest } from "./traffic.ts";
+import { requestOf, type SimulatedRequest } from "./traffic.ts";
 import { createLoop } from "./virtual-time.ts";
 
 /** A request with its decision. */
@@ -15,6 +17,10 @@ export interface DecidedRequest {
   readonly request: SimulatedRequest;
   readonly decision: Decision;
   readonly node: SimulatedNode;
+  /** The units that the request takes from each count, and keeps after its settlement. */
+  readonly parts: readonly Part[];
+  /** Only for an admitted request in a scenario with a backend. */
+  readonly served: Served | undefined;
   /** Time of the decision. If the store decided, this is the time at the store, before the answer travelled back. */
   readonly decidedUs: number;
 }
@@ -24,7 +30,7 @@ export interface Witness {
   answered(answer: DecidedRequest): void;
   lost(request: SimulatedRequest): void;
   /** A limiter ended that had admitted units from leases before the store debited them. */
-  undebited(key: string, units: number): void;
+  undebited(part: string, units: number): void;
 }
 
 export interface NodeOptions {
@@ -36,6 +42,7 @@ export interface NodeOptions {
   readonly region: string;
   readonly configuration: CheckedConfiguration;
   readonly store: SimulatedStore;
+  readonly backend: SimulatedBackend | undefined;
   readonly random: Random;
   /** Offset of the node's clock at the start. */
   readonly skewUs: number;
@@ -174,40 +181,51 @@ export class SimulatedNode {
   }
 
   #check(life: number, request: SimulatedRequest): void {
-    const { cost, key } = request;
+    const { store, backend, witness } = this.#options;
     const connection = this.#connection;
+    const asked = requestOf(request);
+    const parts = this.#partsOf(request);
+    const answered = (decision: Decision, decidedUs: number, served?: Served) => {
+      this.#pending.delete(request);
+      if (connection !== undefined && decision.allowed && decision.source === "lease")
+        for (const part of parts) addTo(connection.undebited, nameOfPart(part), part.cost);
+      witness.answered({ request, decision, node: this, parts, served, decidedUs });
+    };
     this.#answer = undefined;
-    const checked = this.#limiter.check({ policy: POLICY, key, cost });
+    const answer = backend
+      ? this.#limiter.reserve(asked, { ttl: backend.ttlMs })
+      : this.#limiter.check(asked);
     // A decision in memory is reported before `check` returns, so it needs no turn of the real event loop.
-    if (this.#answer !== undefined) {
-      this.#answered(request, this.#answer, this.#options.store.time.nowUs, connection);
+    if (this.#answer !== undefined && backend === undefined) {
+      answered(this.#answer, store.time.nowUs);
       return;
     }
     this.isUnsettled = true;
-    void checked.then((decision) => {
+    void answer.then((decision) => {
       if (life <= this.#crashedLife) return;
-      const decidedUs = connection?.executedUs() ?? this.#options.store.time.nowUs;
-      this.#answered(request, decision, decidedUs, connection);
+      const withLimiter = (use: (limiter: Limiter) => void) =>
+        this.#run(life, () => use(this.#limiter));
+      const served = decision.allowed
+        ? backend?.serve(decision as Reservation, request.traffic, withLimiter)
+        : undefined;
+      answered(decision, connection?.executedUs() ?? store.time.nowUs, served);
     });
   }
 
-  #answered(
-    request: SimulatedRequest,
-    decision: Decision,
-    decidedUs: number,
-    connection: ConnectedStore | undefined,
-  ): void {
-    this.#pending.delete(request);
-    if (connection !== undefined && decision.allowed && decision.source === "lease") {
-      addTo(connection.undebited, request.key, request.cost);
-    }
-    this.#options.witness.answered({ request, decision, node: this, decidedUs });
+  #partsOf(request: SimulatedRequest): Part[] {
+    const { key, plan, cost } = requestOf(request);
+    const { used = cost } = request.traffic;
+    const { policies = [] } = this.#options.configuration.limitsOf(key, plan, this.clockUs) ?? {};
+    return policies.map((policy) => {
+      const estimate = costOf(policy, cost);
+      return { policy, key, cost: Math.min(estimate, unitsOf(policy, used) ?? estimate) };
+    });
   }
 
   #end(connection: ConnectedStore | undefined): void {
     if (connection === undefined || !this.#connections.delete(connection)) return;
-    for (const [key, units] of connection.undebited) {
-      if (units > 0) this.#options.witness.undebited(key, units);
+    for (const [part, units] of connection.undebited) {
+      if (units > 0) this.#options.witness.undebited(part, units);
     }
   }
 

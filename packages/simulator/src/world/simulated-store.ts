@@ -3,7 +3,7 @@
 
 import type { Command, Decision, Outcome, Part, Policy, Store } from "tidegate";
 import { TidegateError } from "tidegate";
-import { shareStore } from "tidegate/internal";
+import { nameOfPart, shareStore } from "tidegate/internal";
 import type { SimulatedNetwork } from "./simulated-network.ts";
 import { SimulatedStoreState } from "./simulated-store-state.ts";
 import { addTo } from "./sums.ts";
@@ -31,21 +31,13 @@ export interface SimulatedStoreOptions {
   readonly failovers: readonly { readonly keptUs: number }[];
 }
 
-/** Units that the store debited from a key. */
-interface Taken {
-  readonly key: string;
-  readonly units: number;
-}
-
 /** The server that a planned failover promotes. */
 interface StoreStandby {
   readonly keptUs: number;
   readonly state: SimulatedStoreState;
-  /** By key, units that the server before it debited after `keptUs`. */
+  /** By part, units that the server before it debited after `keptUs`. */
   readonly lostUnits: Map<string, number>;
 }
-
-const NOTHING: Taken = { key: "", units: 0 };
 
 /** The store, with counts of its calls. */
 export class SimulatedStore {
@@ -53,7 +45,7 @@ export class SimulatedStore {
   calls = 0;
   /** Number of operations in those calls. */
   keyUpdates = 0;
-  /** By key, units that the store had debited and that failovers lost. */
+  /** By part, units that the store had debited and that failovers lost. */
   readonly lostUnits = new Map<string, number>();
   /** Whether the store has the Lua scripts cached and accepts calls by hash. False once its server was replaced. */
   hasScripts = true;
@@ -102,13 +94,12 @@ export class SimulatedStore {
    */
   do<T>(
     operation: (state: SimulatedStoreState) => T,
-    takenBy: (value: T) => Taken = () => NOTHING,
+    takenBy: (value: T) => readonly Part[] = () => [],
   ): T {
     const value = operation(this.#state);
     for (const { keptUs, state, lostUnits } of this.#replicas) {
       if (this.time.nowUs > keptUs) {
-        const { key, units } = takenBy(value);
-        if (units > 0) addTo(lostUnits, key, units);
+        for (const part of takenBy(value)) addTo(lostUnits, nameOfPart(part), part.cost);
         break;
       }
       operation(state);
@@ -149,7 +140,7 @@ interface StoreBatch {
 export interface ConnectedStore extends Store {
   /** Time at which the store executed the call that it answered last. */
   executedUs(): number;
-  /** By key, units that the node admitted from leases, minus those that the store has debited for its leases. */
+  /** By part, units that the node admitted from leases, minus those that the store has debited for its leases. */
   readonly undebited: Map<string, number>;
 }
 
@@ -171,7 +162,7 @@ export function connect(
     undebited,
     decide: (policy, key, cost, consume) => {
       const decide = ({ memory }: SimulatedStoreState) => memory.decide(policy, key, cost, consume);
-      const taken = ({ allowed }: Decision) => ({ key, units: allowed && consume ? cost : 0 });
+      const taken = ({ allowed }: Decision) => (allowed && consume ? [{ policy, key, cost }] : []);
       return connection.callScript(() => fromStore(store.do(decide, taken)));
     },
     run: (command) => {
@@ -179,9 +170,8 @@ export function connect(
         const run = ({ memory }: SimulatedStoreState) => memory.run(command);
         const outcome = store.do(run, (value) => takenBy(command, value));
         if (command.kind === "lease") {
-          const { key, units } = takenBy(command, outcome);
           const back = command.ask.backs.reduce((sum, one) => sum + one.units, 0);
-          addTo(undebited, key, back - units);
+          addTo(undebited, nameOfPart(command.part), back - takenBy(command, outcome)[0]!.cost);
         }
         const decisions = outcome.decisions.map((one) => fromStore(one!));
         return { ...outcome, decision: fromStore(outcome.decision), decisions };
@@ -196,13 +186,9 @@ export function connect(
 }
 
 /** Returns the units that an operation debited: the cost of a request, or a new lease plus the repaid debt. */
-function takenBy(command: Command, { done, lease }: Outcome): Taken {
-  if (command.kind === "lease") {
-    return { key: command.part.key, units: lease!.units + command.ask.owed };
-  }
-  if (command.kind !== "take" || !done) return NOTHING;
-  const [{ key, cost }] = command.parts as [Part];
-  return { key, units: cost };
+function takenBy(command: Command, { done, lease }: Outcome): readonly Part[] {
+  if (command.kind === "lease") return [{ ...command.part, cost: lease!.units + command.ask.owed }];
+  return command.kind === "take" && done ? command.parts : [];
 }
 
 /** Batches a node's operations into messages, and delivers the answers. */

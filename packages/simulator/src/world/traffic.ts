@@ -1,7 +1,8 @@
 // Generates the requests of a scenario in order of time. They depend only on the scenario and its seed, so that every
 // configuration gets the same requests.
 
-import type { Random } from "tidegate";
+import type { CheckRequest, Cost, Random } from "tidegate";
+import { POLICY } from "../scenario/configurations.ts";
 import type { CheckedTraffic } from "../scenario/streams.ts";
 import { createSeededRandom, createWeighted, exponential } from "./seeded-random.ts";
 
@@ -11,10 +12,22 @@ export interface SimulatedRequest {
   readonly atUs: number;
   /** Index of the stream in the scenario. */
   readonly stream: number;
+  readonly traffic: CheckedTraffic;
   readonly key: string;
-  readonly cost: number;
+  /** The units that the report counts. */
+  readonly units: number;
   /** Index of the preferred node. If it is down, the next one gets the request. */
   readonly node: number;
+}
+
+/** Returns a request as a limiter takes it. */
+export function requestOf({
+  key,
+  units,
+  traffic,
+}: SimulatedRequest): CheckRequest & { cost: Cost } {
+  const { cost, replay, plan, priority } = traffic;
+  return { policy: POLICY, key, cost: replay === undefined ? cost : units, plan, priority };
 }
 
 /** Merges the requests of all streams. */
@@ -46,11 +59,12 @@ export function* createRequests(
 }
 
 function createDraw(
-  { keys, weights, spread, cost, replay }: CheckedTraffic,
+  traffic: CheckedTraffic,
   stream: number,
   nodes: number,
   random: Random,
 ): (atUs: number) => SimulatedRequest {
+  const { keys, weights, spread, units, replay } = traffic;
   const keyOf = createWeighted(keys.weights, random);
   const randomNode = createWeighted(weights, random);
   let turn = -1;
@@ -65,13 +79,19 @@ function createDraw(
     return (atUs) => {
       next += 1;
       const key = replay.keys[next]!;
-      const units = replay.costs[next]!;
-      return { atUs, stream, key: replay.names[key]!, cost: units, node: nodeOf(key) };
+      return {
+        atUs,
+        stream,
+        traffic,
+        key: replay.names[key]!,
+        units: replay.costs[next]!,
+        node: nodeOf(key),
+      };
     };
   }
   return (atUs) => {
     const key = keyOf();
-    return { atUs, stream, key: keys.names[key]!, cost, node: nodeOf(key) };
+    return { atUs, stream, traffic, key: keys.names[key]!, units, node: nodeOf(key) };
   };
 }
 

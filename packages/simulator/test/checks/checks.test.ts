@@ -205,12 +205,20 @@ function judge(
     return { ...plain, ...silent, ...nodeOptions } as unknown as SimulatedNode;
   });
   for (const [index, source, cost] of answers) {
-    const request = { atUs: 5_000, stream: 0, key: "a", cost, node: index };
     const decision = { allowed: cost > 0, source, retryAfterMs } as Decision;
     // Denials are of one unit.
-    const asked = { ...request, cost: Math.max(cost, 1) };
+    const units = Math.max(cost, 1);
     checkers.answered({
-      request: asked,
+      request: {
+        atUs: 5_000,
+        stream: 0,
+        traffic: checked.traffic[0]!,
+        key: "a",
+        units,
+        node: index,
+      },
+      parts: [{ policy: configuration.policy, key: "a", cost: units }],
+      served: undefined,
       decision,
       node: nodes[index]!,
       decidedUs: START_US + 5_000,

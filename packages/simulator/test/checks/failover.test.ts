@@ -44,7 +44,7 @@ const bucket = createPolicy("bucket", {
 function take({ time, store }: Fixture, atMs: number, key = "a"): void {
   time.nowUs = START_US + 1_000 * atMs;
   const work = ({ memory }: SimulatedStoreState) => memory.decide(bucket, key, 1, true);
-  store.do(work, () => ({ key, units: 1 }));
+  store.do(work, () => [{ policy: bucket, key, cost: 1 }]);
 }
 
 /** Returns the state of a key. */
@@ -73,8 +73,8 @@ test("the promoted replica has all writes up to an instant, and none after it", 
   assert.deepEqual(
     [...failing.store.lostUnits],
     [
-      ["b", 25],
-      ["a", 25],
+      ["bucket:b", 25],
+      ["bucket:a", 25],
     ],
   );
 });
@@ -200,7 +200,8 @@ function judge(
   for (const [atMs, cost] of admitted) {
     const source = coordination === "central" ? "store" : "lease";
     checkers.answered({
-      request: { atUs: 1_000 * atMs, stream: 0, key: "a", cost, node: 0 },
+      request: { atUs: 1_000 * atMs, stream: 0, key: "a", units: cost, node: 0 },
+      parts: [{ policy: subject.configuration.policy, key: "a", cost }],
       decision: { allowed: true, source },
       node: { index: 0 },
       decidedUs: START_US + 1_000 * atMs,
@@ -230,7 +231,7 @@ test("hybrid: the allowance is the lost units of the same key, and of no other",
     [4_500, 100],
     [7_000, 30],
   ] as const;
-  assert.ok(judge("hybrid", asked, new Map([["a", 30]])).held);
-  assert.ok(!judge("hybrid", asked, new Map([["a", 29]])).held);
-  assert.ok(!judge("hybrid", asked, new Map([["b", 30]])).held);
+  assert.ok(judge("hybrid", asked, new Map([["simulated:a", 30]])).held);
+  assert.ok(!judge("hybrid", asked, new Map([["simulated:a", 29]])).held);
+  assert.ok(!judge("hybrid", asked, new Map([["simulated:b", 30]])).held);
 });

@@ -45,10 +45,13 @@ async function run(
 test("every scenario of the package is valid and has a description", () => {
   const names = listScenarios();
   assert.deepEqual(names, [
+    "adaptive",
     "attacker",
     "envoy-quota",
     "failover",
+    "fair-shares",
     "gossip-partition",
+    "model-budgets",
     "notifications",
     "redis-killed",
     "regions",

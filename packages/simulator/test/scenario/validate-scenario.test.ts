@@ -179,12 +179,7 @@ const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
   [
     { configurations: { a: { limits: [concurrency({ limit: 5, ttl: "1m" })] } } },
     "configurations.a.limits",
-    /no concurrency limit/,
-  ],
-  [
-    { configurations: { a: { limits: [leakyBucket({ rate: "5/s", queue: 3, unit: "tokens" })] } } },
-    "configurations.a.limits",
-    /must have no unit/,
+    /need a backend in the scenario/,
   ],
   [
     {

@@ -101,12 +101,14 @@ test("weights are respected, and a weight of 0 is never drawn", () => {
 
 test("quantiles are correct within 1 %, and never exceed the maximum", () => {
   const histogram = new LatencyHistogram();
-  assert.deepEqual([histogram.quantileMs(0.5), histogram.maxMs], [0, 0]);
+  assert.deepEqual(histogram.report(), { p50: 0, p99: 0, p999: 0, max: 0 });
   for (let latencyUs = 0; latencyUs < 10_000; latencyUs += 1) histogram.add(latencyUs);
-  for (const share of [0.5, 0.9, 0.99, 0.999, 1]) {
-    const right = share * 10;
-    assert.ok(Math.abs(histogram.quantileMs(share) - right) <= 0.01 * right, `${share}`);
-  }
-  assert.equal(histogram.maxMs, 9.999);
-  assert.ok(histogram.quantileMs(1) <= histogram.maxMs);
+  const { p50, p99, p999, max } = histogram.report();
+  for (const [found, right] of [
+    [p50, 5],
+    [p99, 9.9],
+    [p999, 9.99],
+  ] as const)
+    assert.ok(Math.abs(found - right) <= 0.01 * right && found <= max, `${found} for ${right}`);
+  assert.equal(max, 9.999);
 });

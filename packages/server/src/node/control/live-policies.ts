@@ -23,8 +23,7 @@ import {
   optionsOf,
   overriddenKeys,
   overridesFrom,
-  REFUSED,
-  sayRefused,
+  refuse,
 } from "./policy-build.ts";
 import { findMisfit, type KeyForm, type PolicyRules } from "./policy-rules.ts";
 import type { Problems } from "./problems.ts";
@@ -146,7 +145,7 @@ export class LivePolicies {
     const nowMs = this.#nowMs();
     for (const change of this.byName.has(name) ? this.#options.log.latestIn(name) : []) {
       // A refused override must not prevent the new definition.
-      const isRefused = problems?.get(canonicalKey(change.key ?? ""))?.includes(REFUSED);
+      const isRefused = problems?.get(canonicalKey(change.key ?? ""))?.isRefused;
       if (isAboutOverride(change) && endOf(change) > nowMs && !isRefused)
         policy.check(optionsOf(change));
       yield;
@@ -199,7 +198,10 @@ export class LivePolicies {
       const result = await inSlices(steps, timers);
       this.revision = revision;
       const all = [...this.#builds.values()].flatMap((build) => [...build.problems.values()]);
-      problems.set("changes", all.slice(0, MAX_PROBLEMS));
+      problems.set(
+        "changes",
+        all.slice(0, MAX_PROBLEMS).map(({ text }) => text),
+      );
       return result;
     });
   }
@@ -313,7 +315,7 @@ export class LivePolicies {
         ).addFile(file);
       note(build, "", change?.isSet ? findHidden(change, file) : undefined);
     } catch (error) {
-      note(build, "", sayRefused(change!, error));
+      refuse(build, change!, error);
     }
     if (file !== undefined) build.policy ??= written ?? (yield* ofFile());
     build.policy?.useChecks(checks);

@@ -18,16 +18,37 @@ export interface Build {
   /** Undefined if neither the file nor a change defines the policy. */
   policy: LivePolicy | undefined;
   /** Some of the problems with its changes: by canonical key, and under "" for the policy itself. */
-  readonly problems: Map<string, string>;
+  readonly problems: Map<string, ChangeProblem>;
+}
+
+interface ChangeProblem {
+  readonly text: string;
+  /** Whether the change is not in force. */
+  readonly isRefused: boolean;
 }
 
 /** For each policy. Further ones are found when it is built again. */
 const MAX_NOTED = 1_000;
 
 /** Sets or clears the problem of a key. */
-export function note({ problems }: Build, key: string, problem: string | undefined): void {
-  if (problem === undefined) problems.delete(key);
-  else if (problems.size < MAX_NOTED) problems.set(key, problem);
+export function note(
+  { problems }: Build,
+  key: string,
+  text: string | undefined,
+  isRefused = false,
+): void {
+  if (text === undefined) problems.delete(key);
+  else if (problems.size < MAX_NOTED) problems.set(key, { text, isRefused });
+}
+
+/** Notes that a change is not in force. */
+export function refuse(build: Build, { id, key = "" }: Change, error: unknown): void {
+  note(
+    build,
+    canonicalKey(key),
+    `change ${id} is not in force; undo it: ${messageOf(error)}`,
+    true,
+  );
 }
 
 /**
@@ -83,7 +104,7 @@ function overrideWith(
     if (plan && written?.limits) build.policy!.check(joined!);
     return joined;
   } catch (error) {
-    note(build, canonicalKey(written!.key), sayRefused(changes[0]!, error));
+    refuse(build, changes[0]!, error);
     return layered(written, undefined, other);
   }
 }
@@ -109,7 +130,7 @@ function overrideOf(build: Build, change: Change): OverrideOptions | undefined {
   try {
     build.policy!.check(override);
   } catch (error) {
-    note(build, canonicalKey(key), sayRefused(change, error));
+    refuse(build, change, error);
     return undefined;
   }
   const misfit = findMisfit(build.rules.keyForms.get(build.name), key, true);
@@ -121,12 +142,6 @@ function overrideOf(build: Build, change: Change): OverrideOptions | undefined {
 
 export function* overriddenKeys(changes: Iterable<ChangeTarget>): Generator<string> {
   for (const one of changes) if (isAboutOverride(one)) yield one.key!;
-}
-
-export const REFUSED = "is not in force; undo it";
-
-export function sayRefused({ id }: Change, error: unknown): string {
-  return `change ${id} ${REFUSED}: ${messageOf(error)}`;
 }
 
 /** Reports an edit of the file that has no effect, because an older change replaces it. */

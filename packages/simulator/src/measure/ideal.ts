@@ -1,0 +1,40 @@
+// The ideal: a single limiter with the same limits that sees every request without delay. It has a backend of its own.
+
+import { createLimiter, memoryStore } from "tidegate";
+import { POLICY } from "../scenario/configurations.ts";
+import { createSeededRandom } from "../world/seeded-random.ts";
+import { SimulatedBackend } from "../world/simulated-backend.ts";
+import { requestOf, type SimulatedRequest } from "../world/traffic.ts";
+import { createLoop, type VirtualTime } from "../world/virtual-time.ts";
+import type { Subject } from "./subject.ts";
+
+/** Creates a function that decides a request. Without a backend, it calls `admitted` before it returns. */
+export function createIdeal(
+  { scenario, configuration }: Subject,
+  time: VirtualTime,
+  admitted: (request: SimulatedRequest) => void,
+): (request: SimulatedRequest) => void {
+  const { limits, plans = {}, overrides } = configuration.options;
+  const clock = { now: () => time.nowUs };
+  const random = createSeededRandom(scenario.seed, 2);
+  const loop = createLoop(time, (callback) => callback());
+  const limiter = createLimiter({
+    policies: { [POLICY]: { limits, plans, ...(overrides && { overrides }) } },
+    store: memoryStore({ clock, random }),
+    clock,
+    timer: loop,
+    scheduler: loop,
+  });
+  const backend = scenario.backend && new SimulatedBackend(scenario.backend, time, scenario.seed);
+  return (request) => {
+    if (backend === undefined) {
+      if (limiter.checkNow(requestOf(request))!.allowed) admitted(request);
+      return;
+    }
+    void limiter.reserve(requestOf(request), { ttl: backend.ttlMs }).then((reservation) => {
+      if (!reservation.allowed) return;
+      admitted(request);
+      backend.serve(reservation, request.traffic, (use) => use(limiter));
+    });
+  };
+}

@@ -1,0 +1,212 @@
+// Scenarios with plans, overrides, units, permits and a backend.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { adaptive, concurrency, fairShare, fixedWindow, tokenBucket } from "tidegate";
+import {
+  type ConfigurationOptions,
+  type ConfigurationReport,
+  type Scenario,
+  sayReport,
+  simulate,
+  validateScenario,
+} from "tidegate-simulator";
+import { sized } from "../../../test/support/size.ts";
+import { createPolicy } from "../../tidegate/src/policy/policy.ts";
+import { judge } from "../src/checks/judge.ts";
+import type { Subject } from "../src/measure/subject.ts";
+
+type Setting = Omit<Scenario, "name" | "configurations" | "nodes"> & { readonly count?: number };
+
+function scenarioOf({ count = 3, ...setting }: Setting, policy: ConfigurationOptions): Scenario {
+  return { name: "test", nodes: { count }, ...setting, configurations: { policy } };
+}
+
+async function run(setting: Setting, policy: ConfigurationOptions): Promise<ConfigurationReport> {
+  const [report] = (await simulate(scenarioOf(setting, policy))).configurations;
+  for (const { held, detail } of report!.verdicts) assert.ok(held, detail);
+  return report!;
+}
+
+const perHour = (limit: number, unit?: string) => fixedWindow({ limit, window: "1h", unit });
+const admitted = ({ traffic }: ConfigurationReport) => traffic.map((one) => one.admittedUnits);
+
+for (const coordination of ["central", "hybrid"] as const) {
+  test(`${coordination}: streams choose plans, and overrides change, free and block keys`, async () => {
+    const stream = (key: string) => ({ rate: 50, arrivals: "constant", keys: [key] }) as const;
+    const traffic = [
+      stream("a"),
+      { ...stream("b"), plan: "pro" },
+      ...["raised", "free", "blocked"].map(stream),
+    ];
+    const overrides = [
+      { key: "raised", limits: [perHour(30)] },
+      { key: "free", unlimited: true },
+      { key: "blocked", blocked: true },
+    ];
+    const policy = {
+      limits: [perHour(10)],
+      plans: { pro: [perHour(20)] },
+      overrides,
+      coordination,
+    };
+    const report = await run({ duration: "5s", traffic }, policy);
+    assert.deepEqual(admitted(report), [10, 20, 30, 249, 0]);
+    assert.equal(report.admittedOverIdeal, 1);
+  });
+
+  test(`${coordination}: the scarcest unit decides, and a settlement gives back the rest of an estimate`, async () => {
+    const cost = { tokens: 100, cents: 2 };
+    const stream = { rate: 10, arrivals: "constant", keys: ["a"], cost } as const;
+    const backend = { latency: "20ms", distribution: "constant" } as const;
+    const limits = [perHour(500, "tokens"), perHour(40, "cents")];
+    const estimated = await run(
+      { duration: "5s", backend, traffic: [stream] },
+      { limits, coordination },
+    );
+    assert.deepEqual(admitted(estimated), [5 * 100]);
+    const traffic = [{ ...stream, used: { tokens: 10 } }];
+    assert.deepEqual(
+      admitted(await run({ duration: "5s", backend, traffic }, { limits, coordination })),
+      [20 * 10],
+    );
+  });
+}
+
+test("permits are held while the backend works, and those of a crashed node expire", async () => {
+  const setting = {
+    duration: "10s",
+    backend: { latency: "100ms", distribution: "constant" },
+    traffic: [{ rate: 300, keys: ["a"] }],
+  } as const;
+  const policy = { limits: [concurrency({ limit: 5, ttl: "2s" })] };
+  const calm = await run(setting, policy);
+  assert.ok(calm.admittedUnits > 450 && calm.admittedUnits <= 505, `${calm.admittedUnits}`);
+  const crashed = await run(
+    { ...setting, faults: [{ fault: "crash", at: "3s", for: "1ms" }] },
+    policy,
+  );
+  const missing = calm.admittedUnits - crashed.admittedUnits;
+  assert.ok(missing > 70 && missing < 110, `${missing}`);
+});
+
+test("the bound counts permits while they are held, and all keys of a fair share together", () => {
+  const holds = (
+    limit: Parameters<typeof createPolicy>[1]["limits"][0],
+    keys: string[],
+    endUs: number,
+  ) => {
+    const policy = createPolicy("p", { limits: [limit] });
+    const history = keys.map((key, at) => ({
+      policy,
+      key,
+      group: "",
+      cost: 1,
+      atUs: at,
+      trueUs: at,
+      endUs,
+    }));
+    const bound = { histories: [history], allowanceOf: () => ({ beyond: 0 }), scope: "" };
+    return judge({ startUs: 0 } as Subject, bound).held;
+  };
+  const two = concurrency({ limit: 2, ttl: "1s" });
+  assert.deepEqual([holds(two, ["a", "a", "a"], 2), holds(two, ["a", "a", "a"], 3)], [true, false]);
+  const shared = fairShare({ capacity: 2, refill: "1/s" });
+  assert.deepEqual(
+    [holds(shared, ["a", "b"], 0), holds(shared, ["a", "b", "c"], 0)],
+    [true, false],
+  );
+});
+
+const SHARED = { capacity: 100, refill: "100/s" };
+
+test("fair share: a lone key gets the whole rate", async () => {
+  const report = await run(
+    { duration: "30s", count: 4, traffic: [{ rate: 300, keys: ["a"] }] },
+    { limits: [fairShare(SHARED)] },
+  );
+  assert.ok(report.admittedUnits >= 0.99 * 3_000, `${report.admittedUnits}`);
+});
+
+test("fair share: shares are within 5 % of exact while a key floods, and a newcomer is admitted at once", async () => {
+  const traffic = [
+    { rate: sized(10_000, 500), keys: ["flood"] },
+    { rate: 100, keys: ["pro"], plan: "pro" },
+    { rate: 100, keys: ["contract"] },
+    { burst: { every: "1m", requests: 1 }, keys: ["new"], from: "30s" },
+  ];
+  const policy = {
+    limits: [fairShare(SHARED)],
+    plans: { pro: [fairShare({ ...SHARED, weight: 5 })] },
+    overrides: [{ key: "contract", limits: [fairShare({ ...SHARED, guaranteed: "30/s" })] }],
+  };
+  const report = await run({ duration: "60s", count: 4, traffic }, policy);
+  assert.deepEqual(
+    report.traffic.map(({ fairUnits }) => Math.round(fairUnits! / 60)),
+    [10, 50, 40, 0],
+  );
+  for (const { name, admittedUnits, fairUnits } of report.traffic)
+    assert.ok(
+      Math.abs(admittedUnits / fairUnits! - 1) <= 0.05,
+      `${name}: ${admittedUnits} of ${fairUnits}`,
+    );
+});
+
+/** A backend for 100 requests per second. */
+function loaded(times: number, count: number): Setting {
+  const traffic = [
+    { name: "high", rate: 10, keys: ["backend"], priority: "high" },
+    { name: "normal", rate: 100 * times - 10, keys: ["backend"] },
+  ] as const;
+  return {
+    duration: "30s",
+    count,
+    backend: { workers: 10, latency: "100ms", timeout: "2s" },
+    traffic,
+  };
+}
+
+for (const count of [1, 5]) {
+  test(`adaptive: ${count} nodes keep a backend fast and busy, and admit high priority`, async () => {
+    const policy = { limits: [adaptive({ target: "300ms" })], coordination: "local" } as const;
+    const idle = await run(loaded(0.5, count), policy);
+    assert.ok(idle.admittedUnits >= 0.995 * idle.units, `${idle.admittedUnits} of ${idle.units}`);
+    const { backend, traffic } = await run(loaded(sized(10, 3), count), policy);
+    assert.ok(backend!.goodput! >= 0.9, `${backend!.goodput}`);
+    assert.ok(
+      backend!.latencyMs.p99 <= 3 * idle.backend!.latencyMs.p99,
+      `${backend!.latencyMs.p99}`,
+    );
+    assert.ok(traffic[0]!.admittedUnits >= 0.99 * traffic[0]!.units);
+  });
+}
+
+test("under a limit above its capacity, a backend works for callers who have left", async () => {
+  const limits = [tokenBucket({ capacity: 200, refill: "200/s" })];
+  const report = await simulate(scenarioOf(loaded(3, 1), { limits, coordination: "local" }));
+  const { backend, admittedOverIdeal } = report.configurations[0]!;
+  assert.equal(admittedOverIdeal, 1);
+  assert.ok(backend!.goodput! < 0.1 && backend!.timeouts > 5_000, JSON.stringify(backend));
+  assert.match(sayReport(report), /Backend, p99 +2000 ms\n.*Backend, timeouts +5,\d{3}\n/);
+});
+
+const PLANS = { limits: [perHour(1, "tokens")], plans: { pro: [perHour(2, "tokens")] } };
+const WRONG = [
+  [{ plan: "por" }, PLANS, /^traffic\[0\].plan must be pro, got "por"/],
+  [{ cost: { token: 5 } }, PLANS, /^traffic\[0\].cost must be given in tokens/],
+  [{ cost: {} }, PLANS, /^traffic\[0\].cost must be a number, or a map with a unit/],
+  [{ used: 5 }, PLANS, /^traffic\[0\].used must be left out unless the scenario has a backend/],
+  [
+    { plan: "pro" },
+    { ...PLANS, coordination: "gossip" },
+    /plans cannot be chosen by requests with gossip/,
+  ],
+] as const;
+
+for (const [fields, policy, message] of WRONG) {
+  test(`a stream with ${JSON.stringify(fields)} is refused: ${message.source}`, () => {
+    const traffic = [{ rate: 1, keys: ["a"], ...fields }];
+    const result = validateScenario(scenarioOf({ duration: "1s", traffic }, policy));
+    assert.match("problems" in result ? result.problems[0]!.message : "valid", message);
+  });
+}
