@@ -105,5 +105,5 @@ function isBucket({ algorithm }: CompiledLimit): boolean {
 
 function costOf({ cost, replay }: Subject["scenario"]["traffic"][number]): number {
   const costs = replay?.costs ?? (typeof cost === "number" ? [cost] : Object.values(cost));
-  return costs.values().reduce((most, one) => Math.max(most, one), 1);
+  return Array.from(costs).reduce((most, one) => Math.max(most, one), 1);
 }

@@ -36,13 +36,9 @@ export function roundedUp({ configuration }: Subject, { limit }: CompiledLimit):
   return Math.max(sum(parts) - limit, 0);
 }
 
-function isCommon({ limits }: Policy): boolean {
-  return limits[0]!.algorithm === "fair-share";
-}
-
 /** The admissions of a key under the same limits are counted together, and those of all keys of a fair share. */
 function accountOf({ group, policy, key }: Admitted): string {
-  return isCommon(policy) ? `${group} ${policy.name}` : `${group} ${policy.identity} ${key}`;
+  return policy.fairShare ? `${group} ${policy.name}` : `${group} ${policy.identity} ${key}`;
 }
 
 /** Checks that all admissions are within the limits plus the allowances. Reports the largest breach. */
@@ -68,7 +64,7 @@ export function judge({ startUs }: Subject, bound: Bound): CheckResult {
       );
       if (units <= worstUnits) continue;
       worstUnits = units;
-      const detail = `${isCommon(policy) ? "all keys together were" : `${JSON.stringify(key)} was`} admitted ${sayUnits(units)} beyond limit ${limitNames[index]}`;
+      const detail = `${policy.fairShare ? "all keys together were" : `${JSON.stringify(key)} was`} admitted ${sayUnits(units)} beyond limit ${limitNames[index]}`;
       verdict = { check: "bound", held: false, detail, atMs: (trueUs - startUs) / 1_000 };
     }
   }

@@ -69,6 +69,7 @@ function usedOf(
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket":
+    case "fair-share":
       return bucketUse(limit.periodUs / limit.units, startUs, holdUs);
     case "fixed-window":
       return windowUse((atUs) => Math.floor(atUs / limit.windowUs));
@@ -83,8 +84,6 @@ function usedOf(
     case "adaptive":
       // It promises no number.
       return () => 0;
-    case "fair-share":
-      return bucketUse(limit.windowUs / limit.limit, startUs, 0);
   }
 }
 

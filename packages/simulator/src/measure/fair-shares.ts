@@ -43,7 +43,8 @@ export class FairShares {
     const { configuration, startUs } = this.#subject;
     const limit = configuration.limitsOf(key, traffic.plan, startUs + atUs)?.limits[0];
     if (limit?.algorithm !== "fair-share") return;
-    const guaranteed = (limit.guaranteedPerUs ?? 0) * (span.untilUs - span.fromUs);
+    const guaranteed =
+      ((span.untilUs - span.fromUs) * limit.guaranteed.units) / limit.guaranteed.periodUs;
     const tenant = span.tenants.get(key) ?? {
       weight: limit.weight,
       guaranteed,

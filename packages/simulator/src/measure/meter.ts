@@ -56,6 +56,8 @@ export class Meter {
   readonly #traffic: { name: string; units: number; admittedUnits: number; idealUnits: number }[];
   readonly #intervals: Series;
   readonly #seconds: Series;
+  /** By second. */
+  readonly #arrivals = new Map<number, number>();
   #requests = 0;
   #lost = 0;
   #served = 0;
@@ -83,6 +85,7 @@ export class Meter {
   arrived(request: SimulatedRequest): void {
     const { atUs, key, units, stream } = request;
     this.#requests += 1;
+    addTo(this.#arrivals, Math.floor(atUs / 1e6), 1);
     this.#countOf(key).waiting += units;
     this.#traffic[stream]!.units += units;
     this.#intervals.add("units", atUs, units);
@@ -173,11 +176,13 @@ export class Meter {
   }
 
   #backend(): Pick<Measured, "backend"> {
-    const { backend, durationUs } = this.#subject.scenario;
+    const { backend } = this.#subject.scenario;
     if (backend === undefined) return {};
-    const { workers, latencyUs } = backend;
-    const goodput =
-      workers === undefined ? null : (this.#served * latencyUs) / (workers * durationUs);
+    const perSecond = (1e6 * (backend.workers ?? 0)) / backend.latencyUs;
+    const possible = sum(
+      Array.from(this.#arrivals.values(), (count) => Math.min(count, perSecond)),
+    );
+    const goodput = possible === 0 ? null : this.#served / possible;
     return {
       backend: {
         served: this.#served,

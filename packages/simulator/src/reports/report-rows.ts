@@ -75,7 +75,7 @@ const LATENCIES: readonly Figure[] = [
 const BACKEND: readonly Figure[] = [
   [
     "Backend, goodput",
-    "answers before their timeout, divided by the capacity of the workers",
+    "answers before their timeout, divided by the requests that the workers could have served",
     ({ backend }) => backend?.goodput?.toFixed(3) ?? "–",
   ],
   [

@@ -47,7 +47,7 @@ function conclude(configurations: readonly ConfigurationReport[]): string {
 
 function service({ backend }: ConfigurationReport): string {
   const { goodput, latencyMs } = backend!;
-  return `${Math.round(100 * goodput!)} % of its capacity with a p99 of ${sayNumber(Number(latencyMs.p99.toPrecision(2)))} ms`;
+  return `${Math.round(100 * goodput!)} % of the possible requests with a p99 of ${sayNumber(Number(latencyMs.p99.toPrecision(2)))} ms`;
 }
 
 /** Relative distance from the total of the ideal, in either direction. */

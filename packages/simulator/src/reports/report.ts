@@ -74,7 +74,7 @@ export interface BackendReport {
   /** Requests that it answered before their timeout, and before the end of the traffic. */
   readonly served: number;
   readonly timeouts: number;
-  /** `served` as a share of the requests that its workers can serve; null without `workers`. */
+  /** `served` divided by the capacity, or by the requests in seconds with fewer; null without `workers`. */
   readonly goodput: number | null;
   /** Its time for a request, with the wait for a worker. A timeout counts with its length. */
   readonly latencyMs: LatencyReport;

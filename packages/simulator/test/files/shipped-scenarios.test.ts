@@ -163,3 +163,17 @@ test("a limit in a scenario equals the same limit of the library", () => {
   const limits = load("attacker").configurations.central!.limits;
   assert.deepEqual(limits, [tokenBucket({ capacity: 20, refill: "10/s" })]);
 });
+
+test("fair-shares: each stream is within 5 % of its exact share", { skip: onlyLong }, async () => {
+  const { traffic } = (await run("fair-shares", { whole: true }))["fair share"]!;
+  for (const { name, admittedUnits, fairUnits } of traffic)
+    assert.ok(Math.abs(admittedUnits / fairUnits! - 1) <= 0.05, name);
+});
+
+test("model-budgets: users keep their tokens, and the agent gets its budget", {
+  skip: onlyLong,
+}, async () => {
+  const [users, agent] = (await run("model-budgets", { whole: true })).tokens!.traffic;
+  assert.equal(users!.admittedUnits, users!.units);
+  assert.ok(agent!.admittedUnits >= 180_000 && agent!.admittedUnits < 0.1 * agent!.units);
+});

@@ -1,5 +1,6 @@
 // The list of all algorithms. The library, the service, the client and the dashboard have no other.
 
+import { ADAPTIVE, ADAPTIVE_WORDS, type AdaptiveOptions } from "./adaptive/definition.ts";
 import type { AlgorithmTraits } from "./algorithm.ts";
 import { BURST, BURST_WORDS, type BurstOptions } from "./burst/definition.ts";
 import {
@@ -12,6 +13,7 @@ import {
   CONCURRENCY_WORDS,
   type ConcurrencyOptions,
 } from "./concurrency/definition.ts";
+import { FAIR_SHARE, FAIR_SHARE_WORDS, type FairShareOptions } from "./fair-share/definition.ts";
 import { FIXED_WINDOW, FIXED_WINDOW_WORDS } from "./fixed-window/definition.ts";
 import {
   LEAKY_BUCKET,
@@ -38,7 +40,9 @@ export type Limit =
   | ({ readonly algorithm: "sliding-log" } & WindowOptions)
   | ({ readonly algorithm: "leaky-bucket" } & LeakyBucketOptions)
   | ({ readonly algorithm: "calendar-window" } & CalendarWindowOptions)
+  | ({ readonly algorithm: "fair-share" } & FairShareOptions)
   | ({ readonly algorithm: "concurrency" } & ConcurrencyOptions)
+  | ({ readonly algorithm: "adaptive"; readonly unit?: undefined } & AdaptiveOptions)
   | ({ readonly algorithm: "burst" } & BurstOptions);
 
 /** Algorithms, by their names in configuration and on the wire. A burst is two token buckets. */
@@ -51,7 +55,9 @@ export const DEFINITIONS = {
   "sliding-log": SLIDING_LOG,
   "leaky-bucket": LEAKY_BUCKET,
   "calendar-window": CALENDAR_WINDOW,
+  "fair-share": FAIR_SHARE,
   concurrency: CONCURRENCY,
+  adaptive: ADAPTIVE,
   burst: BURST,
 } satisfies Record<Limit["algorithm"], unknown>;
 
@@ -62,7 +68,9 @@ export const WORDS = {
   "sliding-log": SLIDING_LOG_WORDS,
   "leaky-bucket": LEAKY_BUCKET_WORDS,
   "calendar-window": CALENDAR_WINDOW_WORDS,
+  "fair-share": FAIR_SHARE_WORDS,
   concurrency: CONCURRENCY_WORDS,
+  adaptive: ADAPTIVE_WORDS,
   burst: BURST_WORDS,
 } satisfies Record<Limit["algorithm"], unknown>;
 

@@ -1,5 +1,13 @@
 // Operations on one limit of any algorithm. They work on numbers only, without a clock or I/O.
 
+import {
+  type AdaptiveLimit,
+  advanceAdaptive,
+  followDateAdaptive,
+  limitAdaptive,
+  remainingAdaptive,
+  waitAdaptive,
+} from "./adaptive/arithmetic.ts";
 import { advanceCalendarWindow, type CalendarWindowLimit } from "./calendar-window/arithmetic.ts";
 import {
   advanceConcurrency,
@@ -10,6 +18,17 @@ import {
   waitConcurrency,
 } from "./concurrency/arithmetic.ts";
 import { EntryLog } from "./entry-log.ts";
+import {
+  advanceFairShare,
+  chargeFairShare,
+  type FairShareLimit,
+  followDateFairShare,
+  giveFairShare,
+  remainingFairShare,
+  resetAfterFairShare,
+  takeFairShare,
+  waitFairShare,
+} from "./fair-share/arithmetic.ts";
 import { advanceFixedWindow, type FixedWindowLimit } from "./fixed-window/arithmetic.ts";
 import type { LeakyBucketLimit } from "./leaky-bucket/arithmetic.ts";
 import { Permits } from "./permits.ts";
@@ -54,17 +73,24 @@ export type CompiledLimit =
   | SlidingLogLimit
   | LeakyBucketLimit
   | CalendarWindowLimit
+  | FairShareLimit
+  | AdaptiveLimit
   | ConcurrencyLimit;
 
+/** Whether the units of a limit are permits. */
+export function isPermits({ algorithm }: { readonly algorithm: string }): boolean {
+  return algorithm === "concurrency" || algorithm === "adaptive";
+}
+
 /** Whether the state has entries beside its numbers: a log, or permits. */
-export function hasEntries({ algorithm }: CompiledLimit): boolean {
-  return algorithm === "sliding-log" || algorithm === "concurrency";
+export function hasEntries(limit: CompiledLimit): boolean {
+  return limit.algorithm === "sliding-log" || isPermits(limit);
 }
 
 /** Creates the entries of a new key; undefined if the algorithm has none. */
 export function createEntries(limit: CompiledLimit): EntryLog | Permits | undefined {
   if (limit.algorithm === "sliding-log") return new EntryLog();
-  return limit.algorithm === "concurrency" ? new Permits() : undefined;
+  return isPermits(limit) ? new Permits() : undefined;
 }
 
 /** Brings the state to `now`. */
@@ -83,11 +109,17 @@ export function advance(limit: CompiledLimit, state: State): void {
     case "calendar-window":
       advanceCalendarWindow(limit, state);
       break;
+    case "fair-share":
+      advanceFairShare(limit, state);
+      break;
     case "sliding-log":
       advanceSlidingLog(limit, state);
       break;
     case "concurrency":
       advanceConcurrency(state);
+      break;
+    case "adaptive":
+      advanceAdaptive(state);
       break;
   }
 }
@@ -103,10 +135,14 @@ export function waitFor(limit: CompiledLimit, state: State, cost: number): numbe
       return waitCount(limit, state, cost, windowEnd(limit, state));
     case "sliding-window":
       return waitSlidingWindow(limit, state, cost);
+    case "fair-share":
+      return waitFairShare(limit, state, cost);
     case "sliding-log":
       return waitSlidingLog(limit, state, cost);
     case "concurrency":
       return waitConcurrency(limit, state, cost);
+    case "adaptive":
+      return waitAdaptive(limit, state, cost);
   }
 }
 
@@ -125,11 +161,17 @@ export function take(limit: CompiledLimit, state: State, cost: number, permit = 
     case "calendar-window":
       takeCount(state, cost);
       break;
+    case "fair-share":
+      takeFairShare(limit, state, cost);
+      break;
     case "sliding-log":
       takeSlidingLog(state, cost);
       break;
     case "concurrency":
       if (permit !== "") takeConcurrency(limit, state, cost, permit);
+      break;
+    case "adaptive":
+      if (permit !== "") takeConcurrency(limit, state, cost, permit, state.now);
       break;
   }
 }
@@ -147,6 +189,9 @@ export function charge(limit: CompiledLimit, state: State, units: number): void 
     case "calendar-window":
     case "sliding-window":
       takeCount(state, Math.max(Math.min(units, 2 * limit.limit - consumed(limit, state)), 0));
+      break;
+    case "fair-share":
+      chargeFairShare(limit, state, units);
       break;
     case "sliding-log":
       chargeSlidingLog(limit, state, units);
@@ -179,6 +224,9 @@ export function give(limit: CompiledLimit, state: State, units: number, mark: nu
     case "sliding-window":
       giveSlidingWindow(limit, state, units, mark);
       break;
+    case "fair-share":
+      giveFairShare(limit, state, units, mark);
+      break;
     case "sliding-log":
       giveSlidingLog(state, units, mark);
       break;
@@ -195,6 +243,8 @@ export function consumed(limit: CompiledLimit, state: State): number {
     case "token-bucket":
     case "leaky-bucket":
       return consumedTokenBucket(limit, state);
+    case "fair-share":
+      return limit.limit - remainingFairShare(limit, state);
     case "sliding-window":
       return consumedSlidingWindow(limit, state);
     case "fixed-window":
@@ -202,12 +252,19 @@ export function consumed(limit: CompiledLimit, state: State): number {
       return countOf(state);
     case "sliding-log":
     case "concurrency":
+    case "adaptive":
       return state.numbers[state.at]!;
   }
 }
 
+/** Returns the size of a limit at `now`. That of an adaptive limit depends on the priority, which is in the cost. */
+export function sizeOf(limit: CompiledLimit, state: State, cost: number): number {
+  return limit.algorithm === "adaptive" ? limitAdaptive(limit, state, cost) : limit.limit;
+}
+
 /** Returns the units available at `now`. */
-export function remainingOf(limit: CompiledLimit, state: State): number {
+export function remainingOf(limit: CompiledLimit, state: State, cost = 0): number {
+  if (limit.algorithm === "adaptive") return remainingAdaptive(limit, state, cost);
   return Math.max(limit.limit - consumed(limit, state), 0);
 }
 
@@ -222,9 +279,12 @@ export function resetAfterUs(limit: CompiledLimit, state: State): number {
       return countOf(state) > 0 ? windowEnd(limit, state) - state.now : 0;
     case "sliding-window":
       return resetAfterSlidingWindow(limit, state);
+    case "fair-share":
+      return resetAfterFairShare(limit, state);
     case "sliding-log":
       return resetAfterSlidingLog(limit, state);
     case "concurrency":
+    case "adaptive":
       return resetAfterConcurrency(state);
   }
 }
@@ -236,6 +296,7 @@ export function resetAfterUs(limit: CompiledLimit, state: State): number {
 export function lasting(limit: CompiledLimit, state: State): number {
   switch (limit.algorithm) {
     case "concurrency":
+    case "adaptive":
       return 0;
     case "calendar-window":
       return state.now < windowEnd(limit, state) ? countOf(state) : 0;
@@ -261,6 +322,13 @@ export function followDate(limit: CompiledLimit, state: State, us: number): void
     case "concurrency":
       followDateConcurrency(state, us);
       break;
+    case "fair-share":
+      followDateFairShare(state, us);
+      break;
+    case "adaptive":
+      followDateConcurrency(state, us);
+      followDateAdaptive(state, us);
+      break;
     case "sliding-log":
       followDateSlidingLog(state, us);
       break;
@@ -269,7 +337,7 @@ export function followDate(limit: CompiledLimit, state: State, us: number): void
 
 /** Takes units until at least `used` are in use, even beyond the limit. A concurrency limit takes none. */
 export function raise(limit: CompiledLimit, state: State, used: number): void {
-  if (used === 0 || limit.algorithm === "concurrency") return;
+  if (used === 0 || isPermits(limit)) return;
   advance(limit, state);
   const missing = used - consumed(limit, state);
   if (missing <= 0) return;
