@@ -130,7 +130,8 @@ test("fair share: a lone key gets the whole rate", async () => {
 
 test("fair share: shares are within 5 % of exact while a key floods, and a newcomer is admitted at once", async () => {
   const traffic = [
-    { rate: sized(10_000, 500), keys: ["flood"] },
+    // It starts later, because the burst of the full bucket belongs to no share.
+    { rate: sized(10_000, 500), keys: ["flood"], from: "2s" },
     { rate: 100, keys: ["pro"], plan: "pro" },
     { rate: 100, keys: ["contract"] },
     { burst: { every: "1m", requests: 1 }, keys: ["new"], from: "30s" },

@@ -64,7 +64,8 @@ export function judge({ startUs }: Subject, bound: Bound): CheckResult {
       );
       if (units <= worstUnits) continue;
       worstUnits = units;
-      const detail = `${policy.fairShare ? "all keys together were" : `${JSON.stringify(key)} was`} admitted ${sayUnits(units)} beyond limit ${limitNames[index]}`;
+      const who = policy.fairShare ? "all keys together were" : `${JSON.stringify(key)} was`;
+      const detail = `${who} admitted ${sayUnits(units)} beyond limit ${limitNames[index]}`;
       verdict = { check: "bound", held: false, detail, atMs: (trueUs - startUs) / 1_000 };
     }
   }

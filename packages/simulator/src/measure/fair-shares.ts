@@ -8,7 +8,7 @@ import type { SimulatedRequest } from "../world/traffic.ts";
 import type { Subject } from "./subject.ts";
 
 /** A key in a time in which no stream starts or ends. */
-interface Tenant {
+interface KeyDemand {
   readonly weight: number;
   /** Units in that time. */
   readonly guaranteed: number;
@@ -20,7 +20,7 @@ interface Tenant {
 export class FairShares {
   readonly #subject: Subject;
   /** Empty if the policy has other limits, which take a part of the demand away. */
-  readonly #spans: readonly { fromUs: number; untilUs: number; tenants: Map<string, Tenant> }[];
+  readonly #spans: readonly { fromUs: number; untilUs: number; tenants: Map<string, KeyDemand> }[];
 
   constructor(subject: Subject) {
     const { limits, traffic } = subject.configuration;
@@ -74,12 +74,12 @@ export class FairShares {
   }
 }
 
-function shareOf({ demand, guaranteed, weight }: Tenant, level: number): number {
+function shareOf({ demand, guaranteed, weight }: KeyDemand, level: number): number {
   return Math.min(demand, guaranteed + weight * level);
 }
 
 /** Finds the level at which the shares add up to `units`, by bisection. */
-function levelOf(tenants: readonly Tenant[], units: number): number {
+function levelOf(tenants: readonly KeyDemand[], units: number): number {
   let [low, high] = [0, units];
   for (let step = 0; step < 50; step += 1) {
     const middle = (low + high) / 2;

@@ -47,7 +47,8 @@ function conclude(configurations: readonly ConfigurationReport[]): string {
 
 function service({ backend }: ConfigurationReport): string {
   const { goodput, latencyMs } = backend!;
-  return `${Math.round(100 * goodput!)} % of the possible requests with a p99 of ${sayNumber(Number(latencyMs.p99.toPrecision(2)))} ms`;
+  const p99 = sayNumber(Number(latencyMs.p99.toPrecision(2)));
+  return `${Math.round(100 * goodput!)} % of the possible requests with a p99 of ${p99} ms`;
 }
 
 /** Relative distance from the total of the ideal, in either direction. */

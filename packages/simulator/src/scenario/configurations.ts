@@ -3,7 +3,7 @@
 import { createLimiter, type PolicyOptions } from "tidegate";
 import type { GossipOptions } from "tidegate/gossip";
 import { type CompiledLimit, validateGossip } from "tidegate/internal";
-import { hasTrait, type LimitSet } from "tidegate/validation";
+import { type CompiledPolicy, hasTrait, type LimitSet } from "tidegate/validation";
 import {
   attempt,
   below,
@@ -94,19 +94,14 @@ export function completeConfiguration(
     ...(overrides?.sets.values() ?? []),
   ];
   const limits = sets.flatMap(({ limits }) => limits);
-  const traffic = frame.traffic.map((stream, index) => {
-    const fitted = fitStream(stream, { plans, limits });
-    const tried = () => tryRequest(undivided, fitted);
-    attempt(tried, (problem) =>
-      frame.report(
-        below(["traffic", index], {
-          ...problem,
-          remedy: problem.remedy ?? `see the configuration ${name}`,
-        }),
-      ),
-    );
-    return fitted;
-  });
+  const traffic = frame.traffic.map((stream) => fitStream(stream, { plans, limits }));
+  for (const [index, stream] of traffic.entries()) {
+    const reportStream: ReportProblem = ({
+      remedy = `see the configuration ${name}`,
+      ...problem
+    }) => frame.report(below(["traffic", index], { ...problem, remedy }));
+    attempt(() => tryRequest(undivided, stream), reportStream);
+  }
   if (coordination === "gossip" && traffic.some(({ plan }) => plan !== undefined)) {
     const remedy = "give keys their plan with overrides, not in the traffic";
     report({ path: ["plans"], wrong: "cannot be chosen by requests with gossip", remedy });
@@ -130,13 +125,7 @@ export function completeConfiguration(
     limits,
     /** The streams of the scenario, without the fields that this policy has no use for. */
     traffic,
-    /** Returns the limits of a request; undefined if an override decides it. */
-    limitsOf(key: string, plan: string | undefined, nowUs: number): LimitSet | undefined {
-      const chosen = plan === undefined ? own : plans.get(plan)!.chosen;
-      const found = overrides?.find(key, nowUs);
-      if (found === undefined) return chosen;
-      return found.kind === "limits" ? overrides!.limitsOf(found, chosen) : undefined;
-    },
+    limitsOf: createLimitsOf(compiled),
     gossip: coordination === "gossip" ? completeGossip(gossip ?? {}, report) : undefined,
     envoys: envoys && {
       /** Weight of each Envoy in the traffic. */
@@ -145,6 +134,16 @@ export function completeConfiguration(
       ),
       stopsUs: envoys.stops === undefined ? undefined : toUs(envoys.stops),
     },
+  };
+}
+
+/** Creates a function that returns the limits of a request; undefined if an override decides it. */
+function createLimitsOf({ limits, plans, overrides }: CompiledPolicy) {
+  return (key: string, plan: string | undefined, nowUs: number): LimitSet | undefined => {
+    const chosen = plan === undefined ? limits : plans.get(plan)!.chosen;
+    const found = overrides?.find(key, nowUs);
+    if (found === undefined) return chosen;
+    return found.kind === "limits" ? overrides!.limitsOf(found, chosen) : undefined;
   };
 }
 
