@@ -1,5 +1,6 @@
 // The list of all benchmarks.
 
+import { adaptiveBenchmark } from "./adaptive/benchmark.ts";
 import { algorithmsBenchmark, callsBenchmark } from "./algorithms/benchmark.ts";
 import { sizeBenchmark } from "./algorithms/size.ts";
 import type { Benchmark } from "./benchmark.ts";
@@ -38,6 +39,7 @@ export const WHOLE_RUN: readonly Benchmark[] = [
 
 /** These run only by name, and write to pages in docs/measurements. */
 export const LONG_SCENARIOS: readonly Benchmark[] = [
+  adaptiveBenchmark,
   rareKeysBenchmark,
   gossipBenchmark,
   quotaBenchmark,

@@ -113,7 +113,7 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     files: ["middleware/ai/"],
-    may: [...BELOW_MIDDLEWARE, "middleware/core/", "calls/outcomes.ts"],
+    may: [...BELOW_MIDDLEWARE, "middleware/core/"],
     packages: [],
   },
   { files: ["middleware/"], may: BELOW_MIDDLEWARE, packages: [] },

@@ -15,7 +15,7 @@ const normal = { policy: "load", key: "backend" };
 const high = { ...normal, priority: "high" } as const;
 
 test("sends the priority, the outcome and the latency, and the metrics show the limits", async (t) => {
-  const { url, service } = await serve(t, { policies, access: ALL_RIGHTS });
+  const { url, service } = await serve(t, { policies, ...ALL_RIGHTS });
   const client = connect(t, { url });
   await client.schedule(high, () => new Response(null, { status: 503 }));
   await client.settle(await client.reserve(normal), 1, { latencyMs: 120_000 });

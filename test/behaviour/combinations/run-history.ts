@@ -265,7 +265,10 @@ class Runner {
       const isHeld = await this.#call("extend", call, (extend) => extend(held));
       if (this.#hasCandidate(tried)) this.#candidates.extend(tried);
       const expected = this.#model.extend(hold);
-      if (this.isExact && expected !== undefined) assert.equal(isHeld, expected, "extend");
+      // A reset on another node leaves that permit.
+      const isOpen = isAdaptive && this.#kind.coordination !== "local" && expected === false;
+      if (this.isExact && expected !== undefined && !isOpen)
+        assert.equal(isHeld, expected, "extend");
     } else if (ask.kind === "check" && this.#isRecorded(open)) {
       assert.ok((await this.#decide(ask)).allowed, "a repetition got another decision");
     }

@@ -32,6 +32,15 @@ export function unitsOption(
   };
 }
 
+/** Makes an option optional. */
+export function optional<Value>(rule: OptionRule<Value>): OptionRule<Value | undefined> {
+  return {
+    ...rule,
+    required: false,
+    read: (field, value) => (value === undefined ? undefined : rule.read(field, value)),
+  };
+}
+
 /** A required duration. Its value is in microseconds. */
 export const DURATION: OptionRule<number> = {
   kind: "duration",

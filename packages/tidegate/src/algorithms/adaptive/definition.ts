@@ -10,7 +10,7 @@ import {
   type NamedOptions,
   type OptionRule,
 } from "../algorithm.ts";
-import { DURATION, MAX_ENTRIES, unitsOption } from "../number-options.ts";
+import { DURATION, MAX_ENTRIES, optional, unitsOption } from "../number-options.ts";
 import { ADAPTIVE_WIDTH, type AdaptiveLimit } from "./arithmetic.ts";
 
 /** A limit of requests in flight that holds the mean latency of a backend at `target`. The key names the backend. */
@@ -23,14 +23,6 @@ export interface AdaptiveOptions extends Omit<NamedOptions, "unit"> {
   readonly max?: number | undefined;
   /** Time until a permit expires unless it is extended. Default: 20 times the target, and at least "10s". */
   readonly ttl?: string | number | undefined;
-}
-
-function optional(rule: OptionRule<number>): OptionRule<number | undefined> {
-  return {
-    ...rule,
-    required: false,
-    read: (field, value) => (value === undefined ? undefined : rule.read(field, value)),
-  };
 }
 
 const REQUESTS = optional(unitsOption({ most: MAX_ENTRIES, reason: "each permit needs memory" }));

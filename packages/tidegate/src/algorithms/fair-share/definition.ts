@@ -8,9 +8,8 @@ import {
   defineAlgorithm,
   NAME,
   type NamedOptions,
-  type OptionRule,
 } from "../algorithm.ts";
-import { RATE, unitsOption } from "../number-options.ts";
+import { optional, RATE, unitsOption } from "../number-options.ts";
 import { MAX_FILL_US } from "../token-bucket/arithmetic.ts";
 import type { FairShareLimit } from "./arithmetic.ts";
 
@@ -24,14 +23,6 @@ export interface FairShareOptions extends NamedOptions {
   readonly weight?: number | undefined;
   /** A rate that the key gets before the rest is shared by weight, such as "100/s". */
   readonly guaranteed?: string | undefined;
-}
-
-function optional<Value>(rule: OptionRule<Value>): OptionRule<Value | undefined> {
-  return {
-    ...rule,
-    required: false,
-    read: (field, value) => (value === undefined ? undefined : rule.read(field, value)),
-  };
 }
 
 const NO_RATE = { units: 0, periodUs: 1 };

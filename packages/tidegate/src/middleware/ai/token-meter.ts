@@ -1,6 +1,6 @@
 // Measures one call: its estimate, and at the end its cost and its outcome.
 
-import { outcomeOfError } from "../../calls/outcomes.ts";
+import { outcomeOfError } from "../../algorithms/adaptive/outcomes.ts";
 import type { SettleOptions } from "../../limiter.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
 import type { ModelCall, Price } from "./options.ts";
