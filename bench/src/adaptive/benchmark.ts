@@ -15,7 +15,6 @@ import { CAPACITY, MEAN_MS, WORKERS } from "./backend.ts";
 const LOADS = [0.5, 3, 10];
 const HIGH_LOAD = 0.3;
 const TIMEOUT_MS = 2_000;
-const WARM_UP_SECONDS = 3;
 const [GOODPUT, RATIO, HIGH, DENIED] = [
   "goodput ÷ capacity",
   "p99 ÷ unloaded",
@@ -110,7 +109,9 @@ interface Sample {
 async function offer(servers: readonly Server[], load: number, seconds: number): Promise<Sample[]> {
   const agent = new Agent({ keepAlive: true });
   const samples: Sample[] = [];
-  await sendAtRandom(load * CAPACITY, WARM_UP_SECONDS + seconds, async (second) => {
+  // In the first phase, each Envoy measures the unloaded latency, and denies requests meanwhile.
+  const warmUpSeconds = load === LOADS[0] ? 8 : 3;
+  await sendAtRandom(load * CAPACITY, warmUpSeconds + seconds, async (second) => {
     const { port } = servers[Math.floor(Math.random() * servers.length)]!;
     const isHigh = Math.random() * load < HIGH_LOAD;
     const startMs = performance.now();
@@ -127,8 +128,7 @@ async function offer(servers: readonly Server[], load: number, seconds: number):
     });
     const result =
       status === 200 ? "served" : status === 429 || status === 503 ? "denied" : "failed";
-    if (second >= WARM_UP_SECONDS)
-      samples.push({ isHigh, result, ms: performance.now() - startMs });
+    if (second >= warmUpSeconds) samples.push({ isHigh, result, ms: performance.now() - startMs });
   });
   agent.destroy();
   return samples;
