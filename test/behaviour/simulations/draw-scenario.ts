@@ -25,15 +25,17 @@ import {
   type SeededRandom,
 } from "../../support/seeded-random.ts";
 import { drawFault, drawNetwork } from "./draw-fault.ts";
+import { withFeatures } from "./draw-features.ts";
 import { drawLeases } from "./draw-leases.ts";
 
 const MAX_RATE = 800;
 
-/** Draws a scenario. Two of five are for `hybrid` alone. */
+/** Draws a scenario. Two of five are for `hybrid` alone, and one has the features of requests. */
 export function drawScenario(seed: number): Scenario {
   const random = createSeededRandom(seed);
   if (seed % 5 < 2) return drawLeases(seed, random);
-  return chance(random) < 0.1 ? drawSteady(seed, random) : drawAny(seed, random);
+  if (chance(random) < 0.1) return drawSteady(seed, random);
+  return seed % 5 === 4 ? withFeatures(drawAny(seed, random), random) : drawAny(seed, random);
 }
 
 /** A few users above their limit on all nodes alike, and at most one partition, with time to heal. */

@@ -1,6 +1,7 @@
 // A backend with workers and one queue, and the way of a request through it: reserve, work, settle.
 
 import type { Limiter, Random, Reservation } from "tidegate";
+import { isUnavailable } from "tidegate/internal";
 import type { CheckedBackend } from "../scenario/backend.ts";
 import type { CheckedTraffic } from "../scenario/streams.ts";
 import { createSeededRandom } from "./seeded-random.ts";
@@ -15,6 +16,11 @@ export interface Served {
   readonly latencyUs: number;
   readonly isTimedOut: boolean;
   readonly endUs: number;
+}
+
+/** In a long outage, a node has no room for more settlements. Their estimates stay charged. */
+function ignoreLoss(error: unknown): void {
+  if (!isUnavailable(error)) throw error;
 }
 
 export class SimulatedBackend {
@@ -51,7 +57,7 @@ export class SimulatedBackend {
     const latencyUs = Math.min(tookUs, this.#options.timeoutUs);
     const outcome = isTimedOut ? "overload" : "success";
     this.#time.at(startUs + latencyUs, () => {
-      withLimiter((limiter) => void limiter.settle(reservation, used, { outcome }));
+      withLimiter((limiter) => limiter.settle(reservation, used, { outcome }).catch(ignoreLoss));
     });
     return { latencyUs, isTimedOut, endUs: startUs + latencyUs };
   }

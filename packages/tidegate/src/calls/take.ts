@@ -35,7 +35,7 @@ export function take(parts: CallPart[], options: TakeOptions): Eventual<Outcome[
   const receiptUs = record?.ttlUs ?? 0;
   const run = (groups: readonly Group[]) =>
     groups.length > 1
-      ? takeGroups(parts, groups, options)
+      ? (shed(parts, options) ?? takeGroups(parts, groups, options))
       : runOne(groups[0]!, {
           kind: "take",
           parts: groups[0]!,
@@ -98,6 +98,19 @@ function inOrder(a: Part, b: Part): number {
   return a.key < b.key ? -1 : 1;
 }
 
+/** Returns the denial of an adaptive limit, so that shed load costs no other store a take and its return. */
+function shed(parts: Group, { record, chargeDenied }: TakeOptions): Outcome[] | undefined {
+  // A repeated call must get its recorded answer.
+  if (chargeDenied || record?.fresh === false) return undefined;
+  for (const part of parts) {
+    if (!part.policy.isAdaptive) continue;
+    // It is counted in memory. Without a permit, it takes nothing.
+    const outcome = part.store.run({ kind: "take", parts: [part] }) as Outcome;
+    if (!outcome.decision.allowed) return [noteDecisions([part], outcome)];
+  }
+  return undefined;
+}
+
 async function takeGroups(
   whole: Group,
   groups: readonly Group[],
@@ -128,7 +141,9 @@ async function takeGroups(
       giveBack(parts, outcomes[index], options, deniedUs),
     );
     // If this fails, the units stay taken, so no limit is exceeded.
-    await Promise.allSettled(returns.flat());
+    const returned = Promise.allSettled(returns.flat());
+    // The wait could take a second deadline. Only a repetition under the caller's id needs it, to find the denial.
+    if (record?.fresh === false) await returned;
   }
   if (failed !== undefined) throw failed.reason;
   if (isDenied && !chargeDenied) dropUndone(groups, outcomes as Outcome[]);

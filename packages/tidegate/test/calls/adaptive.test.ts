@@ -154,6 +154,12 @@ test("a denial by another limit holds no place and moves nothing", async () => {
   assert.deepEqual([(await limiter.peek(normal)).limits[1]!.remaining, steps], [7, []]);
 });
 
+test("shed load does not reach the store", async () => {
+  const { admitted, store } = create({ coordination: "central", limits: [HOURLY, LIMIT] });
+  assert.equal(await admitted(normal, 20), 8);
+  assert.equal(store!.works.length, 8);
+});
+
 test("the wait for a turn is no latency", async () => {
   const { limiter, timer, steps } = create({
     limits: [leakyBucket({ rate: "1/s", queue: 5 }), LIMIT],

@@ -13,7 +13,7 @@ export interface SharedStore extends Store {
    * Results of the next calls, in order: "ok"; "lost", which has no effect and fails; "late", which takes effect and
    * fails, like a lost response. When the list is empty, calls succeed.
    */
-  readonly endings: ("ok" | "lost" | "late")[];
+  readonly endings: ("ok" | "lost" | "late" | "hung")[];
 }
 
 const storeFailure = (): Error => {
@@ -27,7 +27,7 @@ export function createSharedStore(
 ): SharedStore {
   const memory = memoryStore({ clock });
   const works: Command[] = [];
-  const endings: ("ok" | "lost" | "late")[] = [];
+  const endings: ("ok" | "lost" | "late" | "hung")[] = [];
   const told = (decision: Decision): Decision => ({ ...decision, source: "store" });
   return shareStore({
     works,
@@ -39,6 +39,7 @@ export function createSharedStore(
       works.push(work);
       const ending = endings.shift() ?? "ok";
       if (ending === "lost") throw fail();
+      if (ending === "hung") await new Promise(() => {});
       const outcome = memory.run(work);
       if (ending === "late") throw fail();
       return {

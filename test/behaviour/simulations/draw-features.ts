@@ -1,0 +1,54 @@
+// Adds the features of a request to a scenario: units, plans, overrides, fair shares, permits and settlements.
+
+import { adaptive, concurrency, fairShare, type Limit, tokenBucket } from "tidegate";
+import { type ConfigurationOptions, type Scenario, validateScenario } from "tidegate-simulator";
+import { chance, type SeededRandom } from "../../support/seeded-random.ts";
+
+/** Leaves out the configurations whose coordination refuses a feature. */
+export function withFeatures(scenario: Scenario, random: SeededRandom): Scenario {
+  const hasBackend = chance(random) < 0.7;
+  const some = <Value>(share: number, value: Value) => (chance(random) < share ? [value] : []);
+  const bucket = () => ({
+    capacity: random.between(10, 900),
+    refill: `${random.between(10, 900)}/s`,
+  });
+  const shares = some(0.5, fairShare({ ...bucket(), unit: random.pick([undefined, "tokens"]) }));
+  const added: Limit[] = [
+    ...shares,
+    ...some(0.5, tokenBucket({ ...bucket(), unit: "tokens" })),
+    ...some(
+      hasBackend ? 0.4 : 0,
+      concurrency({ limit: random.between(1, 20), ttl: random.pick([50, 2_000]) }),
+    ),
+    ...some(hasBackend ? 0.4 : 0, adaptive({ target: random.pick([20, 200]) })),
+  ];
+  const [pro, raised] = [{ weight: 4 }, { guaranteed: "5/s" }].map((own) => [
+    tokenBucket(bucket()),
+    ...shares.map(({ unit }) => fairShare({ ...own, unit })),
+  ]) as [Limit[], Limit[]];
+  const traffic = scenario.traffic.map((stream) => ({
+    ...stream,
+    cost: { tokens: random.between(1, 20) },
+    ...(hasBackend && { used: { tokens: random.between(0, 30) } }),
+    ...(chance(random) < 0.3 && { plan: "pro" }),
+    priority: random.pick(["normal", "high"] as const),
+  }));
+  const overrides = some(0.5, { key: "user:2", limits: raised });
+  const backend = { latency: random.pick([5, 100]), workers: random.pick([2, 50]) };
+  const next = {
+    ...scenario,
+    name: `${scenario.name}, with features`,
+    traffic,
+    ...(hasBackend && { backend }),
+  };
+  const configurations = Object.entries(scenario.configurations).flatMap(([name, given]) => {
+    const one: ConfigurationOptions = {
+      ...given,
+      limits: [...given.limits, ...added],
+      plans: { pro },
+      overrides,
+    };
+    return "checked" in validateScenario({ ...next, configurations: { one } }) ? [[name, one]] : [];
+  });
+  return { ...next, configurations: Object.fromEntries(configurations) };
+}
