@@ -11,7 +11,7 @@ export interface SharedStore extends Store {
   readonly works: Command[];
   /**
    * Results of the next calls, in order: "ok"; "lost", which has no effect and fails; "late", which takes effect and
-   * fails, like a lost response. When the list is empty, calls succeed.
+   * fails, like a lost response; "hung", which never ends. When the list is empty, calls succeed.
    */
   readonly endings: ("ok" | "lost" | "late" | "hung")[];
 }
