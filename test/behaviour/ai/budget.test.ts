@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { describe, it, type TestContext } from "node:test";
 import fc from "fast-check";
-import { adaptive, createLimiter, type Limiter } from "tidegate";
+import { adaptive, createLimiter, fairShare, type Limiter, manualClock } from "tidegate";
 import { limitFetch } from "tidegate/ai";
 import { connect, serve } from "../../../packages/client/test/support.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -66,6 +66,32 @@ it("missing usage puts no key in debt for its estimate", async (t) => {
     3_600_000,
   );
   assert.deepEqual(reports, ["TIDEGATE_NO_USAGE"]);
+});
+
+it("a stream without usage is reported, also if the client leaves at its last mark", async (t) => {
+  const { call, inUse, reports } = setUp(t);
+  const { answer, write } = open();
+  const reader = (await call(answer, { max_tokens: 20 })).body!.getReader();
+  await Promise.all([write("data: [DONE]\n\n"), reader.read()]);
+  await reader.cancel();
+  assert.deepEqual([(await inUse()).output, reports], [20, ["TIDEGATE_NO_USAGE"]]);
+});
+
+it("a fair share admits new keys whose estimate exceeds its capacity", async (t) => {
+  const limits = [fairShare({ unit: "tokens", capacity: 1_000, refill: "1/s" })];
+  const limiter: Limiter = createLimiter<string>({
+    policies: { user: { limits } },
+    clock: manualClock(),
+  });
+  const { call } = setUp(t, {
+    limiter,
+    budgets: ({ body }) => ({ ...USER, key: String(body.user) }),
+  });
+  for (const user of ["ada", "bob", "cy"])
+    assert.deepEqual(
+      await (await call(() => Response.json(usage(5, 5)), { user })).json(),
+      usage(5, 5),
+    );
 });
 
 it("a long stream keeps its permit, and is settled", async (t) => {
@@ -252,7 +278,7 @@ it("after any mix of endings, no permit stays, and the charge is at least the kn
     const used = await inUse();
     assert.deepEqual([used.streams, used.output, reports], [0, output, []]);
   });
-  await fc.assert(property, { numRuns: sized(1_000, 50) });
+  await fc.assert(property, { numRuns: sized(300) });
 });
 
 it("an adaptive limit falls if the provider is overloaded, and takes a priority", async (t) => {

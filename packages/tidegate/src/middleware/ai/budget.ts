@@ -17,7 +17,7 @@ import {
 } from "./options.ts";
 import { denialOf, type Failure, pauseMsOf, RefusedCall } from "./refused-call.ts";
 import { type Asked, TokenMeter, type UsageReport } from "./token-meter.ts";
-import { type CallCost, countByCharacters, mapUnits } from "./tokens.ts";
+import { type CallCost, countByCharacters } from "./tokens.ts";
 import { watch } from "./watch.ts";
 
 /** An admitted call. */
@@ -175,10 +175,11 @@ function priceOf(prices: BudgetOptions["prices"] = {}, call: ModelCall): Price |
 
 /** Lowers an estimate to the limits, so that an unused key is never refused for it. */
 function fit(estimate: CallCost, { limits }: PolicyDescription): CallCost {
-  return mapUnits(estimate, (amount, unit) =>
-    Math.min(
-      amount,
-      ...limits.filter((one) => one.unit === unit && !one.soft).map(({ limit }) => limit),
-    ),
-  );
+  const cost = { ...estimate };
+  for (const { unit = "", limit, soft, algorithm } of limits) {
+    // A fair share gives a new key only a part of its bucket, if other keys are active.
+    const most = algorithm === "fair-share" ? Math.ceil(limit / 4) : limit;
+    if (!soft && Object.hasOwn(cost, unit)) cost[unit] = Math.min(cost[unit]!, most);
+  }
+  return cost;
 }

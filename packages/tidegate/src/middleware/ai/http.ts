@@ -23,6 +23,7 @@ export interface AnthropicRequest {
 
 /** The longest event, or body without events, that is parsed. The usage in a longer one counts as missing. */
 const MAX_EVENT_LENGTH = 2 ** 24;
+const DONE = "[DONE]";
 
 /**
  * Creates a `fetch` with a budget: `new OpenAI({ fetch: limitFetch(options) })`. It counts Chat Completions, Responses,
@@ -122,7 +123,10 @@ async function exchange(
     const read = api.reader();
     const isStream =
       response.headers.get("content-type")?.includes("event-stream") ?? body.stream === true;
-    const see = createEventReader(isStream, (event) => turn.note(event, read));
+    const see = createEventReader(isStream, (event) =>
+      // OpenAI's client cancels the stream at this mark, which must not look like an abort.
+      event === DONE ? turn.end(true) : turn.note(event, read),
+    );
     const watched = turn.watch<Uint8Array>(response.body, (chunk) => chunk.length, see);
     return Object.defineProperty(new Response(watched, response), "url", { value: response.url });
   } catch (error) {
@@ -140,7 +144,8 @@ function createEventReader(
   /** The unfinished line; undefined if it is too long. */
   let line: string | undefined = "";
   const finish = () => {
-    const event = parse(isStream ? line?.startsWith("data:") && line.slice(5) : line);
+    const data = isStream ? line?.startsWith("data:") && line.slice(5).trim() : line;
+    const event = data === DONE ? DONE : parse(data);
     line = "";
     if (event !== undefined) onEvent(event);
   };
