@@ -8,7 +8,7 @@ import type { UsageReport } from "./token-meter.ts";
 import { countOf } from "./tokens.ts";
 
 /** The fields of a call of the AI SDK that the middleware reads. */
-interface Wrapped {
+export interface AiSdkCall {
   readonly params: object;
   readonly model: { readonly modelId: string };
 }
@@ -16,9 +16,9 @@ interface Wrapped {
 /** A middleware for `wrapLanguageModel` of the AI SDK. */
 export interface LanguageModelLimit {
   readonly specificationVersion: "v4";
-  wrapGenerate<Result>(call: Wrapped & { doGenerate(): PromiseLike<Result> }): Promise<Result>;
+  wrapGenerate<Result>(call: AiSdkCall & { doGenerate(): PromiseLike<Result> }): Promise<Result>;
   wrapStream<Result extends { stream: ReadableStream }>(
-    call: Wrapped & { doStream(): PromiseLike<Result> },
+    call: AiSdkCall & { doStream(): PromiseLike<Result> },
   ): Promise<Result>;
 }
 
@@ -57,7 +57,7 @@ export function limitLanguageModel<Name extends string>(
 
 async function inTurn<Result>(
   budget: Budget,
-  { params, model }: Wrapped,
+  { params, model }: AiSdkCall,
   send: (turn: Turn) => Promise<Result>,
 ): Promise<Result> {
   const {
