@@ -6,6 +6,7 @@ import type { Benchmark } from "./benchmark.ts";
 import { centralBenchmark } from "./central/benchmark.ts";
 import { changesBenchmark } from "./changes/benchmark.ts";
 import { exactnessBenchmark } from "./exactness/benchmark.ts";
+import { fairShareBenchmark } from "./fair-share/benchmark.ts";
 import { gossipBenchmark } from "./gossip/benchmark.ts";
 import { partitionBenchmark } from "./gossip/simulated.ts";
 import { hybridBenchmark } from "./hybrid/benchmark.ts";
@@ -39,6 +40,7 @@ export const WHOLE_RUN: readonly Benchmark[] = [
 /** These run only by name, and write to pages in docs/measurements. */
 export const LONG_SCENARIOS: readonly Benchmark[] = [
   rareKeysBenchmark,
+  fairShareBenchmark,
   gossipBenchmark,
   quotaBenchmark,
   quotaRestartBenchmark,

@@ -39,8 +39,10 @@ function MAKE.fs()
   end
 
   local function write(limit, s, used, lead, spent)
-    local keepUs = max(timeFor(limit, lead * SCALE), timeFor(limit.guaranteed, spent))
-    s[2], s[3], s[6], s[8], s[9], s[10] = s[1] - used, now, s[4] + lead, spent, now, now + min(keepUs, DAY_US)
+    local keepUs = timeFor(limit, lead * SCALE)
+    if spent > 0 then keepUs = max(keepUs, timeFor(limit.guaranteed, spent)) end
+    if keepUs > DAY_US then keepUs = DAY_US end
+    s[2], s[3], s[6], s[8], s[9], s[10] = s[1] - used, now, s[4] + lead, spent, now, now + keepUs
     if keepUs == 0 then s[6], s[7], s[9], s[10] = 0, 0, 0, 0 end
   end
 
@@ -79,7 +81,9 @@ function MAKE.fs()
       local isCovered = limit.guaranteed and untilCovered(limit, spent, amount) == 0
       add(limit, s, used, lead, spent, amount, isCovered)
       if isCovered then return end
-      s[4], s[7] = s[4] + max(floor(lead - slope * (capacity / 2 + size)), 0), max(amount, size - amount / 16)
+      local beyond, faded = lead - slope * (capacity / 2 + size), size - amount / 16
+      if beyond > 0 then s[4] = s[4] + floor(beyond) end
+      s[7] = amount > faded and amount or faded
     end,
     charge = function(limit, s, _, units)
       local used, lead, spent = read(limit, s)

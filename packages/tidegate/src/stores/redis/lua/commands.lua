@@ -386,7 +386,8 @@ end
 for position = 1, keyCount do
   local state = states[position]
   -- A key does not store its copy of the common numbers, so a denial writes nothing.
-  for n = 1, state and state.policy.common and 5 or 0 do state.s[n] = 0 end
+  local s = state and state.policy.common and state.s
+  if s then s[1], s[2], s[3], s[4], s[5] = 0, 0, 0, 0, 0 end
   if state then writeAll(state) end
 end
 if commons then writeCommons() end

@@ -1,0 +1,65 @@
+// One of the nodes: sends its part of each tenant's requests at a steady rate. Arguments: its index, and Redis' URL.
+
+import { setTimeout } from "node:timers/promises";
+import { createLimiter } from "tidegate";
+import { redisStore } from "tidegate/redis";
+import { patient } from "../../../test/support/patient.ts";
+import { answerMeasurements } from "../process/answer.ts";
+import { NODES, POLICIES, type Tenant } from "./tenants.ts";
+
+export type Orders = {
+  readonly policy: keyof typeof POLICIES;
+  readonly tenants: readonly Tenant[];
+  /** Answers from `fromMs` to `untilMs` are measured. All three are times since the epoch. */
+  readonly startMs: number;
+  readonly fromMs: number;
+  readonly untilMs: number;
+};
+
+const node = Number(process.argv[2]);
+const store = redisStore({ url: process.argv[3]! });
+const limiter = createLimiter({ store, policies: patient(POLICIES), telemetry: {} });
+await limiter.ping();
+
+/** Returns, by key, the measured admissions and denials; as "all" every admission; and the answers by source. */
+async function run({ policy, tenants, startMs, fromMs, untilMs }: Orders) {
+  const counts: Record<string, number> = {};
+  const add = (name: string) => {
+    counts[name] = (counts[name] ?? 0) + 1;
+  };
+  const ask = async ({ key, isNew }: Tenant, number: number) => {
+    const own = isNew ? `${key}-${node}-${number}` : key;
+    const { allowed, source } = await limiter.check({
+      policy,
+      key: policy === "fair" ? own : "all",
+    });
+    if (allowed) add("all");
+    if (Date.now() >= fromMs && Date.now() < untilMs) add(allowed ? key : `${key} denied`);
+    add(`from ${source}`);
+  };
+  const sent = tenants.map(() => 0);
+  const inFlight = new Set<Promise<unknown>>();
+  while (Date.now() < untilMs) {
+    const due = tenants.flatMap((tenant, index) => {
+      const dueMs = () => startMs + (1_000 * (sent[index]! * NODES + node)) / tenant.asks;
+      const requests = [];
+      for (; dueMs() <= Math.min(Date.now(), untilMs - 1); sent[index]! += 1)
+        requests.push({
+          tenant,
+          number: sent[index]!,
+          order: dueMs() + Math.random(),
+        });
+      return requests;
+    });
+    // In the order of their times, and by chance within a millisecond.
+    due.sort((a, b) => a.order - b.order);
+    const all = Promise.all(due.map(({ tenant, number }) => ask(tenant, number)));
+    inFlight.add(all);
+    void all.then(() => inFlight.delete(all));
+    await setTimeout(1);
+  }
+  await Promise.all(inFlight);
+  return counts;
+}
+
+answerMeasurements((orders) => run(orders as Orders));
