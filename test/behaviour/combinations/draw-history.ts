@@ -62,18 +62,23 @@ export type Step = Action & { readonly door: number };
 export interface History {
   readonly policies: Policies;
   readonly steps: readonly Step[];
-  readonly changesRules: boolean;
+  /** Whether the model can tell every count. */
+  readonly isExact: boolean;
 }
 
 export function drawHistory(seed: number, coordination: CoordinationName): History {
   const random = createSeededRandom(seed);
   const changesRules = random.below(4) === 0;
   const hasBlockFor = random.below(4) === 0 && ["local", "central"].includes(coordination);
+  const hasUnits = random.below(3) > 0;
+  const hasShare = seed % 5 === 2 && coordination !== "gossip";
+  const unit = hasUnits && seed % 2 === 0 && { unit: "tokens" };
   const features: Features = {
     random,
     coordination,
     changesRules,
-    hasUnits: random.below(3) > 0,
+    hasUnits,
+    share: hasShare ? { algorithm: "fair-share", name: "share", refill: "1/d", ...unit } : undefined,
     hasBlockFor,
     // The model cannot tell if `schedule` has started a block before it met a queue.
     hasQueue: !hasBlockFor && random.below(2) === 0,
@@ -86,7 +91,7 @@ export function drawHistory(seed: number, coordination: CoordinationName): Histo
   // The last looks find wrong counts that no decision has shown.
   for (const policy of Object.keys(policies))
     for (const key of KEYS) steps.push({ kind: "peek", request: { policy, key }, door: 0 });
-  return { policies, steps, changesRules };
+  return { policies, steps, isExact: !changesRules && !hasShare };
 }
 
 class Drawer {

@@ -18,6 +18,8 @@ export interface Features {
   readonly hasQueue: boolean;
   /** Whether many requests are calls of CL.THROTTLE. */
   readonly hasThrottle: boolean;
+  /** The bucket of a fair share that all policies have. The model then knows only the least use. */
+  readonly share: Limit | undefined;
 }
 
 /** No unit of "daily", "queue", "month" or "money" returns during a history. */
@@ -64,11 +66,25 @@ export function drawLimits(features: Features, policy: string, isOwn = false): L
   if (!isLeased && policy !== "web" && features.hasQueue) names.push("queue");
   if (features.hasUnits) names.push("tokens", "month", "money");
   const drawn = Array.from({ length: random.between(1, 3) }, () => random.pick(names));
-  return Array.from(new Set(drawn), (name) => {
+  const limits = Array.from(new Set(drawn), (name) => {
     const create = (changesRules && oneIn(features, 3) && OTHER_RULES[name]) || LIMITS[name];
     const isSoft = !isLeased && name !== "jobs" && name !== "queue" && oneIn(features, 8);
     return { ...create(random.between(2, 6)), name, ...(isSoft && { soft: true }) } as Limit;
   });
+  return features.share === undefined ? limits : withShare(features, limits, isOwn);
+}
+
+/** Adds a fair share to most lists. Only the policy's own has the bucket, which a reload may resize. */
+function withShare(features: Features, limits: Limit[], isOwn: boolean): Limit[] {
+  const { random, share } = features;
+  const others = oneIn(features, 3) ? [] : limits;
+  if (isOwn) {
+    const capacity = random.between(2, 6) * (share!.unit === undefined ? 8 : 50);
+    return [...others, { ...share, capacity } as Limit];
+  }
+  if (oneIn(features, 4)) return limits;
+  const guaranteed = oneIn(features, 3) && { guaranteed: "1/2d" };
+  return [...others, { algorithm: "fair-share", name: "share", weight: random.pick([1, 4]), ...guaranteed }];
 }
 
 /** Draws the limit of a call of CL.THROTTLE, which has no name. */
@@ -107,7 +123,7 @@ export function drawPolicy(features: Features, name: string, nowMs: number): Pol
   // A block does not reach a unit that is added later, so every candidate has a limit without one.
   const drawCandidate = () => {
     const limits = drawLimits(features, name, true);
-    return limits.every(({ unit }) => unit)
+    return limits.every(({ unit, algorithm }) => unit || algorithm === "fair-share")
       ? [...limits, { ...LIMITS.daily(9), name: "daily" }]
       : limits;
   };

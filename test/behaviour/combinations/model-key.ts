@@ -15,8 +15,17 @@ export class ModelKey {
   readonly choices = new Map<string, string[]>();
   refunds = 0;
 
-  #live({ id }: ModelLimit, nowMs: number): Charge[] {
-    return this.charges.filter(({ limit, endMs }) => limit.id === id && endMs > nowMs);
+  /** All keys of its policy. */
+  readonly #all: readonly ModelKey[];
+
+  constructor(all: ModelKey[]) {
+    this.#all = all;
+    all.push(this);
+  }
+
+  #live({ id, isCommon }: ModelLimit, nowMs: number): Charge[] {
+    const charges = isCommon ? this.#all.flatMap((key) => key.charges) : this.charges;
+    return charges.filter(({ limit, endMs }) => limit.id === id && endMs > nowMs);
   }
 
   used(limit: ModelLimit, nowMs: number): number {
@@ -53,6 +62,7 @@ export class ModelKey {
     this.refunds += 1;
     let left = limit.isPermit || limit.isQueue ? 0 : cost;
     for (const charge of this.#live(limit, nowMs).reverse()) {
+      if (!this.charges.includes(charge)) continue;
       const units = Math.min(left, charge.units);
       charge.units -= units;
       left -= units;
@@ -60,7 +70,7 @@ export class ModelKey {
   }
 
   reset(): void {
-    for (const charge of this.charges) charge.endMs = 0;
+    for (const charge of this.charges) if (!charge.limit.isCommon) charge.endMs = 0;
     this.blockedUntilMs = 0;
     this.choices.clear();
   }

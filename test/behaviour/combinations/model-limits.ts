@@ -15,6 +15,8 @@ export interface ModelLimit {
   readonly isLog: boolean;
   /** Each unit in it delays a request by a day. */
   readonly isQueue: boolean;
+  /** Whether all keys of the policy share its count. */
+  readonly isCommon: boolean;
   /** Returns when a unit that is taken now returns. */
   endOf(nowMs: number): number;
 }
@@ -26,7 +28,10 @@ export function msOf(duration: unknown): number {
   return duration === undefined ? 0 : 1_000 * Number.parseInt(String(duration), 10);
 }
 
-function readLimit(written: Limit): ModelLimit {
+function readLimit(own: Limit, { limits }: PolicyOptions): ModelLimit {
+  // Only the policy's own fair share has the bucket. The model does not follow weights.
+  const isCommon = own.algorithm === "fair-share";
+  const written = isCommon ? limits.find(({ algorithm }) => algorithm === "fair-share") : own;
   const { limit, capacity, queue, soft, ...rule } = written as Limit & Record<string, unknown>;
   const { algorithm, name, unit = "", window, ttl, refill } = rule as Record<string, string>;
   return {
@@ -38,6 +43,7 @@ function readLimit(written: Limit): ModelLimit {
     isPermit: algorithm === "concurrency",
     isLog: algorithm === "sliding-log",
     isQueue: algorithm === "leaky-bucket",
+    isCommon,
     endOf(nowMs) {
       if (algorithm === "fixed-window") return nowMs - (nowMs % msOf(window)) + msOf(window);
       if (algorithm === "sliding-log" || algorithm === "concurrency")
@@ -63,7 +69,7 @@ export function limitsOf(
   const kept = override?.only
     ? []
     : below.filter((one) => own.every(({ name }) => name !== one.name));
-  return { limits: [...kept, ...own].map(readLimit), override };
+  return { limits: [...kept, ...own].map((one) => readLimit(one, policy)), override };
 }
 
 /** Returns the amount that a cost names for a unit. */

@@ -45,6 +45,7 @@ export class Model {
   readonly isExact: boolean;
   readonly #now: () => number;
   readonly #keys = new Map<string, ModelKey>();
+  readonly #keysOfPolicy: Record<string, ModelKey[]> = { api: [], web: [] };
 
   constructor(policies: Policies, isExact: boolean, now: () => number) {
     this.policies = { ...policies };
@@ -56,7 +57,7 @@ export class Model {
     return Array.from(Map.groupBy(all, ({ policy, key }) => `${policy} ${key}`)).map(
       ([name, requests]) => {
         const policy = this.policies[requests[0]!.policy]!;
-        const key = this.#keys.get(name) ?? new ModelKey();
+        const key = this.#keys.get(name) ?? new ModelKey(this.#keysOfPolicy[requests[0]!.policy]!);
         this.#keys.set(name, key);
         return { requests, policy, key, ...limitsOf(policy, requests[0]!, this.#now()) };
       },
@@ -135,6 +136,10 @@ export class Model {
       // Across slots, a list that is denied may have been charged and given back.
       if (isTaken || targets.length > 1) this.#choose(target, isTaken, holdsPermits);
       if (!isTaken) return [];
+      for (const limit of target.limits.filter(({ isCommon }) => isCommon)) {
+        const wait = target.key.wait(limit, costIn(target, limit.unit), this.#now());
+        assert.equal(wait, 0, "the keys of a list exceed their fair share together");
+      }
       const charges = target.limits
         .filter(({ isPermit, isSoft }) => (isPermit ? holdsPermits : this.isExact || !isSoft))
         .map((limit) => target.key.charge(limit, costIn(target, limit.unit), this.#now()));

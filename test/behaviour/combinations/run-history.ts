@@ -74,7 +74,7 @@ class Runner {
     this.#world = world;
     this.#kind = kind;
     this.#lines = lines;
-    this.isExact = !history.changesRules && ["local", "central"].includes(kind.coordination);
+    this.isExact = history.isExact && ["local", "central"].includes(kind.coordination);
     this.#model = new Model(history.policies, this.isExact, world.nowMs);
     this.#candidates = new Model({}, true, world.nowMs);
     this.#setCandidate();
