@@ -7,7 +7,7 @@ export { abortable } from "./calls/call-context.ts";
 export { Resender } from "./calls/resender.ts";
 export type { Reservations } from "./calls/reservations.ts";
 export { createSchedule } from "./calls/schedule.ts";
-export { createUnlimited, withDegraded } from "./decision.ts";
+export { createUnlimited, EARLIEST_US, withDegraded } from "./decision.ts";
 export { isUnavailable, OVERLOADED } from "./errors.ts";
 export { positiveInteger, validateOptions, validatePort } from "./options/options.ts";
 export { IS_NODE } from "./platform/node-module.ts";

@@ -78,7 +78,9 @@ export function drawHistory(seed: number, coordination: CoordinationName): Histo
     coordination,
     changesRules,
     hasUnits,
-    share: hasShare ? { algorithm: "fair-share", name: "share", refill: "1/d", ...unit } : undefined,
+    share: hasShare
+      ? { algorithm: "fair-share", name: "share", refill: "1/d", ...unit }
+      : undefined,
     hasBlockFor,
     // The model cannot tell if `schedule` has started a block before it met a queue.
     hasQueue: !hasBlockFor && random.below(2) === 0,

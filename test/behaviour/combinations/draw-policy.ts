@@ -84,7 +84,10 @@ function withShare(features: Features, limits: Limit[], isOwn: boolean): Limit[]
   }
   if (oneIn(features, 4)) return limits;
   const guaranteed = oneIn(features, 3) && { guaranteed: "1/2d" };
-  return [...others, { algorithm: "fair-share", name: "share", weight: random.pick([1, 4]), ...guaranteed }];
+  return [
+    ...others,
+    { algorithm: "fair-share", name: "share", weight: random.pick([1, 4]), ...guaranteed },
+  ];
 }
 
 /** Draws the limit of a call of CL.THROTTLE, which has no name. */

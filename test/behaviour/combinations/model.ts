@@ -218,7 +218,9 @@ export class Model {
       }
       for (const limit of isAlive ? limits : []) {
         // A unit that was added since is not charged. Under `blockFor`, it was taken with a cost of 0.
-        const wasTaken = before.limits.some(({ unit }) => unit === limit.unit);
+        const wasTaken = before.limits.some(
+          ({ unit, isCommon }) => unit === limit.unit && isCommon === limit.isCommon,
+        );
         if (!wasTaken && !before.policy.blockFor) continue;
         const excess = amountIn(limit.unit) - (wasTaken ? costIn(before, limit.unit) : 0);
         const isCounted = !limit.isPermit && (this.isExact || !limit.isSoft);

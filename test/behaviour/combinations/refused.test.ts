@@ -18,6 +18,11 @@ const REASONS: readonly (readonly [features: string[], circumstances: string[], 
       "The time or the order of their units matters, so nodes cannot divide them",
     ],
     [
+      ["`fair-share`"],
+      ["`gossip`"],
+      "Each decision depends on all keys. With `hybrid`, Redis decides it",
+    ],
+    [
       ["a soft limit"],
       ["`hybrid`", "`gossip`"],
       "Only one count can tell which request exceeds it",

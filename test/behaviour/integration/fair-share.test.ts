@@ -101,6 +101,18 @@ inEveryWorld("a fair share", (world) => {
     assert.equal(await used(limiter), 600);
   });
 
+  it("a refund under an id reaches the fair share and the other limits, once", async () => {
+    const limiter = open({ limits: [SHARE, fixedWindow({ limit: 50, window: "1d" })] });
+    await limiter.check(of("ann", 30));
+    for (const _ of [1, 2]) await limiter.refund(of("ann", 10), { id: "one" });
+    const [share, own] = (await limiter.peek(of("ann"))).limits;
+    assert.deepEqual([share!.resetAfterMs, own!.remaining], [2_000, 30]);
+  });
+
+  it("a decision has the name of the policy", async () => {
+    assert.equal((await open().check(of("ann"))).policy, "api");
+  });
+
   it("a changed capacity, rate or name keeps the units in use", async () => {
     const limiter = open();
     await limiter.check(of("ann", 600));

@@ -8,12 +8,12 @@ import { redisStore } from "tidegate/redis";
 import { eventually } from "../../support/eventually.ts";
 import { extendDeadlines, patient } from "../../support/patient.ts";
 import type { Answer, Ask, WorkerCalls } from "../../support/worker-calls.ts";
-import { BUDGETS, policies } from "./policies.ts";
+import { BUDGETS, policies, SHARED } from "./policies.ts";
 
 extendDeadlines();
 const limiter = createLimiter({
   store: redisStore({ url: process.argv[2]! }),
-  policies: patient({ ...policies, ...BUDGETS }),
+  policies: patient({ ...policies, ...BUDGETS, shared: SHARED }),
 });
 /** Functions that end the running work, by its name. */
 const endings = new Map<string, () => void>();

@@ -214,7 +214,13 @@ const outlook = resource(
     limitName,
     retryAfterMs,
     limits: listOf(
-      resource("LimitState", { ...limitStatus.entries, summary: text() }),
+      resource("LimitState", {
+        ...limitStatus.entries,
+        summary: text(),
+        fairShare: v.optional(
+          flag("True if all keys share the limit. Then remaining is an estimate for this key"),
+        ),
+      }),
       "Empty if the key is blocked or unlimited by an override, or if the store does not answer",
     ),
   },

@@ -3,7 +3,7 @@
 
 import type { Command, Decision, Outcome, Part, Policy, Store } from "tidegate";
 import { TidegateError } from "tidegate";
-import { shareStore } from "tidegate/internal";
+import { EARLIEST_US, shareStore } from "tidegate/internal";
 import type { SimulatedNetwork } from "./simulated-network.ts";
 import { SimulatedStoreState } from "./simulated-store-state.ts";
 import { addTo } from "./sums.ts";
@@ -317,7 +317,9 @@ class SimulatedConnection {
 }
 
 function fromStore(decision: Decision): Decision {
-  return { ...decision, source: "store" };
+  const copy = { ...decision, source: "store" } as const;
+  if (EARLIEST_US.has(decision)) EARLIEST_US.set(copy, EARLIEST_US.get(decision)!);
+  return copy;
 }
 
 function runAll(callbacks: readonly (() => void)[]): void {

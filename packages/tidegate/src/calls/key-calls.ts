@@ -21,12 +21,9 @@ export function createKeyCalls(
         const id = options?.id;
         validateId(id);
         const give = async (part: CallPart) => {
-          const { unit, idTtlUs } = part.policy;
+          const { suffix, idTtlUs } = part.policy;
           // The units of a policy share their records.
-          const record =
-            id === undefined
-              ? undefined
-              : { id: unit === undefined ? id : `${id}/${unit}`, ttlUs: idTtlUs };
+          const record = id === undefined ? undefined : { id: id + suffix, ttlUs: idTtlUs };
           const command = {
             kind: "give",
             part,

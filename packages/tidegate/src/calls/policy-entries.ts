@@ -32,7 +32,7 @@ import type { Store } from "../ports/store.ts";
 /** A policy with its overrides and its store. It is also the target of requests that have its own limits. */
 export interface LimiterPolicy extends Target {
   readonly name: string;
-  /** The limits of every request that chooses none, if they have no unit and no permits, and there is no override. */
+  /** The limits of every request that chooses none, if they have no suffix or permits, and there is no override. */
   readonly direct: Policy | undefined;
   readonly overrides: Overrides | undefined;
   readonly store: Store;
@@ -260,7 +260,7 @@ function createEntry(
     overrides === undefined &&
     limits.policies.length === 1 &&
     limits.policies.every(
-      (one) => one.unit === undefined && !one.hasPermits && (one.blockUs === 0 || units.size === 1),
+      (one) => one.suffix === "" && !one.hasPermits && (one.blockUs === 0 || units.size === 1),
     );
   const direct = isDirect ? limits.policies[0] : undefined;
   const { name } = limits.base;

@@ -172,7 +172,7 @@ test("full memory keeps the common bucket, and idle keys are swept", async () =>
   assert.equal(store.size, 1);
 });
 
-test("with hybrid, the store decides the fair share beside leased limits", async () => {
+test("with hybrid, the store decides the requests of a fair share", async () => {
   const clock = createManualClock();
   const policies = { api: { limits: [SHARE, tokenBucket({ capacity: 500, refill: "1/s" })] } };
   const options = { clock, store: createSharedStore(clock), coordination: "hybrid" } as const;

@@ -52,7 +52,11 @@ export function createSharedStore(
     },
     split(parts) {
       if (!slots) return [parts];
-      return [...Map.groupBy(parts, ({ policy, key }) => (policy.fairShare ? policy.name : key[0])).values()];
+      return [
+        ...Map.groupBy(parts, ({ policy, key }) =>
+          policy.fairShare ? policy.name : key[0],
+        ).values(),
+      ];
     },
     async ping() {},
     attach: (telemetry) => memory.attach(telemetry),

@@ -110,9 +110,10 @@ function sayOrigin(origin: Origin | undefined): string {
 }
 
 function sayLimits({ limits }: Outlook): string[] {
-  return limits.map(({ name, remaining, limit, resetAfterMs, summary }) => {
+  return limits.map(({ name, remaining, limit, resetAfterMs, summary, fairShare }) => {
     const full = resetAfterMs === 0 ? "" : `, all back in ${sayDuration(resetAfterMs)}`;
-    return `${name}: ${sayNumber(remaining)} of ${sayNumber(limit)} left${full} (${summary})`;
+    const left = fairShare ? "left for this key" : `of ${sayNumber(limit)} left`;
+    return `${name}: ${sayNumber(remaining)} ${left}${full} (${summary})`;
   });
 }
 

@@ -38,11 +38,13 @@ export async function explain(
   const { retryAfterMs, source } = decision;
   const misfit = policies.findMisfit(request.policy, request.key, false);
   const note = misfit === undefined ? "" : ` This is no key of ${misfit}.`;
+  const outlook = outlookOf(decision, isFixed ? [] : limits);
+  const isShare = outlook.limits.some((one) => one.fairShare && one.name === decision.limitName);
   return {
     ...request,
     plan,
-    summary: summarize(decision, request.cost, override) + note,
-    ...outlookOf(decision, isFixed ? [] : limits),
+    summary: summarize(decision, reasonOf(decision, request.cost, override, isShare)) + note,
+    ...outlook,
     admittedAt: retryAfterMs === null ? null : toIso(toMs(node.timers.timestamp()) + retryAfterMs),
     definitions: limits,
     override,
@@ -68,13 +70,16 @@ function outlookOf(decision: KeyStatus, limits: readonly Limit[]): Outlook {
     allowed,
     limitName,
     retryAfterMs,
-    limits: states.map((one, index) => ({ ...one, summary: describeLimit(limits[index]!) })),
+    limits: states.map((one, index) => ({
+      ...one,
+      summary: describeLimit(limits[index]!),
+      ...(limits[index]!.algorithm === "fair-share" && { fairShare: true }),
+    })),
   };
 }
 
-function summarize(decision: Decision, cost: Cost, override: OverrideEntry | undefined): string {
+function summarize(decision: Decision, reason: string): string {
   const { allowed, shadow, retryAfterMs } = decision;
-  const reason = reasonOf(decision, cost, override);
   if (allowed) return `Admitted${shadow ? " only because of shadow mode" : ""}: ${reason}.`;
   if (!isCounted(decision)) return `Denied: ${reason}.`;
   const wait =
@@ -84,7 +89,12 @@ function summarize(decision: Decision, cost: Cost, override: OverrideEntry | und
   return `Denied: ${reason}. ${wait}.`;
 }
 
-function reasonOf(decision: Decision, cost: Cost, override: OverrideEntry | undefined): string {
+function reasonOf(
+  decision: Decision,
+  cost: Cost,
+  override: OverrideEntry | undefined,
+  isShare: boolean,
+): string {
   const { limitName, limit, remaining, soft } = decision;
   if (override?.blocked) return "an override blocks the key";
   if (override?.unlimited) return "an override makes the key unlimited";
@@ -92,7 +102,9 @@ function reasonOf(decision: Decision, cost: Cost, override: OverrideEntry | unde
   if (!isCounted(decision)) return "the store does not answer, so onStoreFailure decides";
   if (limit === 0)
     return "the key is blocked, by a call of block or by an earlier denial (blockFor)";
-  const left = `the ${soft ? "soft " : ""}limit "${limitName}" has ${sayNumber(remaining)} of ${sayNumber(limit)} left`;
+  const left = isShare
+    ? `the fair share "${limitName}" has ${remaining === 0 ? "nothing" : `about ${sayNumber(remaining)}`} left for this key`
+    : `the ${soft ? "soft " : ""}limit "${limitName}" has ${sayNumber(remaining)} of ${sayNumber(limit)} left`;
   return cost === 1 ? left : `${left}, and the request costs ${sayCost(cost)}`;
 }
 

@@ -3,7 +3,7 @@
 
 import { ownCopy } from "../../policy/counted-key.ts";
 import type { Policy } from "../../policy/policy.ts";
-import { withoutUnit } from "../../ports/parts.ts";
+import { ownerOf } from "../../ports/parts.ts";
 import type { Part } from "../../ports/store.ts";
 import { next, type PartAnswer, readPart, writePart } from "../part-answer.ts";
 import { recordName } from "./records.ts";
@@ -31,7 +31,7 @@ const CHOICE_BYTES = 20;
 
 /** Returns the name of the record under an id. All units of a policy share it. */
 export function nameOfRecord({ policy, key }: Part, id: string): string {
-  return recordName(withoutUnit(policy.name), key, id);
+  return recordName(ownerOf(policy), key, id);
 }
 
 /**
@@ -91,11 +91,11 @@ export class Recorded {
 
   /** Whether a record with a short name belongs to this policy, key and id. */
   isOf({ policy, key }: Part, id: string): boolean {
-    const { name } = "asked" in this.#request ? this.#request.parts[0]!.policy : this.#request;
+    const own = "asked" in this.#request ? this.#request.parts[0]!.policy : this.#request;
     return (
       id === this.#id &&
       key === this.#key &&
-      (name === policy.name || withoutUnit(name) === withoutUnit(policy.name))
+      (own.name === policy.name || ownerOf(own) === ownerOf(policy))
     );
   }
 

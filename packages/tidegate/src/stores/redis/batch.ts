@@ -8,7 +8,7 @@ import { createState } from "../../algorithms/state.ts";
 import { createDecision, type Decision, withLimits } from "../../decision.ts";
 import { memoize } from "../../policy/memoize.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
-import { partsOf, withoutUnit } from "../../ports/parts.ts";
+import { ownerOf, partsOf } from "../../ports/parts.ts";
 import { type Outcome, type Part, SPLIT_AGAIN } from "../../ports/store.ts";
 import type { NumberReader } from "../part-answer.ts";
 import { reusedId } from "../request-identity.ts";
@@ -182,7 +182,7 @@ export class ScriptBatch {
 
   /** Returns the Redis key to which the records of a part belong. */
   #ownerOf({ policy, key }: Part): string {
-    const shared = this.#nameOf(withoutUnit(policy.name), key);
+    const shared = this.#nameOf(ownerOf(policy), key);
     if (this.groupOf === undefined) return shared;
     // Behind a proxy that ignores hash tags, each unit is a group with a record of its own.
     const own = this.#nameOf(policy.name, key);

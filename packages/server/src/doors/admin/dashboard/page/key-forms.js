@@ -85,7 +85,7 @@ function OverrideFields({ draft }) {
     ${others && warning}
     ${!existing && html`<${Replaced} policy=${draft.policy} value=${key} />`}
     ${!isBlock && html`<div class="choices" role="radiogroup" aria-label="Effect">${effects}</div>`}
-    ${effect === "limits" && html`<${LimitFields} initial=${draft.limits} exceeded=${draft.exceeded} />`}
+    ${effect === "limits" && html`<${LimitFields} initial=${draft.limits} exceeded=${draft.exceeded} isOverride />`}
     ${
       (effect === "limits" || effect === "plan") &&
       html`<${OtherLimits} key=${effect} plans=${plans} existing=${existing} hasLimits=${effect === "limits"} />`

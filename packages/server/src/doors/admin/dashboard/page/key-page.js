@@ -66,15 +66,19 @@ function Answer({ explanation: { policy, key, allowed, summary, admittedAt } }) 
 /** @param {{ outlook: Outlook }} props */
 function Usage({ outlook: { limits, allowed, limitName } }) {
   if (limits.length === 0) return html`<p class="empty">No counts are available for this key.</p>`;
-  const rows = limits.map(({ name, summary, limit, remaining, resetAfterMs }) => {
+  const rows = limits.map(({ name, summary, limit, remaining, resetAfterMs, fairShare }) => {
     const denies = !allowed && name === limitName;
+    // The units in use of a fair share are those of all keys.
+    const amount = fairShare
+      ? `${exact(remaining)} left for this key`
+      : `${exact(limit - remaining)} of ${exact(limit)} used`;
     return html`<li key=${name}>
       <div class="line">
         <strong>${name}</strong>
         ${denies && html`<span class="badge bad">exceeded</span>`}
-        <span class="number">${exact(limit - remaining)} of ${exact(limit)} used</span>
+        <span class="number">${amount}</span>
       </div>
-      <${Bar} share=${1 - remaining / limit} tone=${denies ? "bad" : "accent"} />
+      ${!fairShare && html`<${Bar} share=${1 - remaining / limit} tone=${denies ? "bad" : "accent"} />`}
       <p class="muted">${summary}${resetAfterMs > 0 && ` · all units back in ${duration(resetAfterMs)}`}</p>
     </li>`;
   });

@@ -20,8 +20,8 @@ function labelOf(option) {
   return words.charAt(0).toUpperCase() + words.slice(1);
 }
 
-/** @param {{ initial: readonly Partial<Limit>[], exceeded?: number }} props */
-export function LimitFields({ initial, exceeded }) {
+/** @param {{ initial: readonly Partial<Limit>[], exceeded?: number, isOverride?: boolean }} props */
+export function LimitFields({ initial, exceeded, isOverride = false }) {
   const [rows, setRows] = useState(initial.map((limit, id) => ({ limit, id })));
   const addButton = useRef(/** @type {HTMLElement | null} */ (null));
   const isFull = rows.length >= MAX_LIMITS;
@@ -38,7 +38,7 @@ export function LimitFields({ initial, exceeded }) {
     const button = html`<button type="button" onClick=${() => remove(id)}>Remove</button>`;
     return html`<fieldset class="limit" key=${id}>
       <legend>Limit ${index + 1} ${limit === initial[exceeded ?? -1] && EXCEEDED}</legend>
-      <${OneLimit} limit=${limit} index=${index} />
+      <${OneLimit} limit=${limit} index=${index} isOverride=${isOverride} />
       ${rows.length > 1 && button}
     </fieldset>`;
   });
@@ -46,10 +46,13 @@ export function LimitFields({ initial, exceeded }) {
     <div><button type="button" ref=${addButton} aria-disabled=${isFull} onClick=${add}>Add a limit</button></div>`;
 }
 
-/** @param {{ limit: Record<string, unknown>, index: number }} props */
-function OneLimit({ limit, index }) {
+/** @param {{ limit: Record<string, unknown>, index: number, isOverride: boolean }} props */
+function OneLimit({ limit, index, isOverride }) {
   const [algorithm, setAlgorithm] = useState(String(limit.algorithm));
-  const fields = optionsOf(algorithm).map(([option, { kind, required, description, example }]) => {
+  // The bucket of a fair share belongs to the policy.
+  const hidden = isOverride && algorithm === "fair-share" ? ["capacity", "refill"] : [];
+  const shown = optionsOf(algorithm).filter(([option]) => !hidden.includes(option));
+  const fields = shown.map(([option, { kind, required, description, example }]) => {
     const name = `${index}.${option}`;
     if (kind === "flag") {
       return html`<label class="choice" key=${option}>
