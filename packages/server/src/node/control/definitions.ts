@@ -81,6 +81,14 @@ function sayEffect(
   // The limits that stay depend on the plan of each request.
   if (policy?.plans !== undefined) return `${own} (the other limits stay)`;
   const below = policy?.limits.flatMap(validateLimit) ?? [];
-  const kept = writtenLimits(name, below, override).filter((limit) => below.includes(limit));
+  // A fair share may leave out the unit of the one that it replaces.
+  const shares = below.filter(({ algorithm }) => algorithm === "fair-share");
+  const replaced =
+    shares.length === 1 && limits.some(({ algorithm }) => algorithm === "fair-share")
+      ? shares[0]
+      : undefined;
+  const kept = writtenLimits(name, below, override).filter(
+    (limit) => below.includes(limit) && limit !== replaced,
+  );
   return kept.length === 0 ? own : `${own} (still in force: ${summarizeLimits(kept)})`;
 }
