@@ -27,7 +27,7 @@ export const fairShareBenchmark: Benchmark = {
     try {
       for (let node = 0; node < NODES; node += 1)
         nodes.push(await startContender(`node ${node}`, FILE, [`${node}`, redis.url]));
-      const seconds = effort.quick ? 4 : 15;
+      const seconds = effort.quick ? 4 : 30;
       const send = (policy: Orders["policy"], tenants: readonly Tenant[]) =>
         sendTraffic(redis, nodes, { policy, tenants, seconds });
       const crowd = await send("fair", CROWD);

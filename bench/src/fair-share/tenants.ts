@@ -2,8 +2,8 @@
 
 import { fairShare, type PolicyOptions, tokenBucket } from "tidegate";
 
-export const RATE = 200;
-export const BUCKET = { capacity: 400, refill: `${RATE}/s` };
+export const RATE = 100;
+export const BUCKET = { capacity: 200, refill: `${RATE}/s` };
 export const NODES = 4;
 
 export interface Tenant {
@@ -18,15 +18,15 @@ export interface Tenant {
 
 export const LONE: readonly Tenant[] = [{ key: "alone", asks: 1_000, weight: 1 }];
 
-/** The first tenant's share is 17/s. */
+/** The first tenant's share is 8/s. */
 export const CROWD: readonly Tenant[] = [
-  { key: "flooder", asks: 17_000, weight: 1 },
-  { key: "free", asks: 200, weight: 1 },
-  { key: "team", asks: 200, weight: 2 },
-  { key: "business", asks: 200, weight: 4 },
-  { key: "contract", asks: 200, weight: 1, guaranteed: 35 },
-  { key: "quiet", asks: 8, weight: 1 },
-  { key: "newcomers", asks: 4, weight: 1, isNew: true },
+  { key: "flooder", asks: 8_000, weight: 1 },
+  { key: "free", asks: 100, weight: 1 },
+  { key: "team", asks: 100, weight: 2 },
+  { key: "business", asks: 100, weight: 4 },
+  { key: "contract", asks: 100, weight: 1, guaranteed: 20 },
+  { key: "quiet", asks: 6, weight: 1 },
+  { key: "newcomers", asks: 2, weight: 1, isNew: true },
 ];
 
 export const POLICIES = {

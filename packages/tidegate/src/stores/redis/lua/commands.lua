@@ -5,7 +5,7 @@ local now, reply, filled, ceil, max, min, sub, call, list, listAt, keyCount, ind
   noteDemand, grantOf, historyEnd, NEVER, KINDS, drop, NO_EXTRAS, absentOf, blockedFor, block, noteOf, releaseAbsent,
   layoutOf, carryReceipt, placeTaken, historyOf, writeAll, policyOf, states, stateOf, lookAt, answerNote, runChecks,
   TAKEN, HOLDS, isBucket, peek, takeFrom, charge, giveBack, keepRefunds, findPermit, changePermit, append, loadRecords,
-  commons, publish, writeCommons, readRecord, partText, writeRecord, changeRecord, readPart, repeatNumbers,
+  commons, publish, readRecord, partText, writeRecord, changeRecord, readPart, repeatNumbers,
   receiptOf = ...
 
 -- Longest life of a record: one day, in microseconds.
@@ -390,4 +390,3 @@ for position = 1, keyCount do
   if s then s[1], s[2], s[3], s[4], s[5] = 0, 0, 0, 0, 0 end
   if state then writeAll(state) end
 end
-if commons then writeCommons() end

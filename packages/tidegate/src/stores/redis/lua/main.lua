@@ -72,6 +72,10 @@ local function runGeneral()
   local isInCalendar = link('plain-checks')
   if not isInCalendar then return { now } end
   if not (policy or list[listAt]) then return reply end
+  local commons, publish, writeCommons = link('common-buckets')
+  if commons and not policy then
+    link('short-shares')
+  end
 
   local function runCommands()
     link('history')
@@ -82,12 +86,12 @@ local function runGeneral()
     link('changed-limits')
     link('refunds')
     link('any-state')
-    link('common-buckets')
     link('key-state')
     link('records')
     link('commands')
   end
-  runCommands()
+  if policy or list[listAt] then runCommands() end
+  if commons then writeCommons() end
   return reply
 end
 
