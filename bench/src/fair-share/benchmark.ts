@@ -128,7 +128,7 @@ function chartOf(shares: Section): Chart {
         tone: column ? "other" : "ours",
       } as const;
     };
-    return [bar(`${nameOf(tenant)}, asks for ${count(tenant.asks)}/s`), bar("", COMMON)];
+    return [bar(`${nameOf(tenant)}: demand ${count(tenant.asks)}/s`), bar("", COMMON)];
   });
   return {
     title: `${RATE}/s for all tenants`,

@@ -1,4 +1,4 @@
-// One of the nodes: sends its part of each tenant's requests at a steady rate. Arguments: its index, and Redis' URL.
+// One of the nodes: sends its part of each tenant's requests. Arguments: its index, and Redis' URL.
 
 import { setTimeout } from "node:timers/promises";
 import { createLimiter } from "tidegate";
@@ -37,22 +37,20 @@ async function run({ policy, tenants, startMs, fromMs, untilMs }: Orders) {
     if (Date.now() >= fromMs && Date.now() < untilMs) add(allowed ? key : `${key} denied`);
     add(`from ${source}`);
   };
-  const sent = tenants.map(() => 0);
+  // Each request has a random time within its interval. Even times would keep in step with the refill.
+  const timeOf = ({ asks }: Tenant, number: number) =>
+    startMs + (1_000 * NODES * (number + Math.random())) / asks;
+  const coming = tenants.map((tenant) => ({ tenant, number: 0, atMs: timeOf(tenant, 0) }));
   const inFlight = new Set<Promise<unknown>>();
   while (Date.now() < untilMs) {
-    const due = tenants.flatMap((tenant, index) => {
-      const dueMs = () => startMs + (1_000 * (sent[index]! * NODES + node)) / tenant.asks;
-      const requests = [];
-      for (; dueMs() <= Math.min(Date.now(), untilMs - 1); sent[index]! += 1)
-        requests.push({
-          tenant,
-          number: sent[index]!,
-          order: dueMs() + Math.random(),
-        });
-      return requests;
-    });
-    // In the order of their times, and by chance within a millisecond.
-    due.sort((a, b) => a.order - b.order);
+    const due = [];
+    for (const next of coming) {
+      for (; next.atMs <= Date.now(); next.atMs = timeOf(next.tenant, next.number)) {
+        due.push({ ...next });
+        next.number += 1;
+      }
+    }
+    due.sort((a, b) => a.atMs - b.atMs);
     const all = Promise.all(due.map(({ tenant, number }) => ask(tenant, number)));
     inFlight.add(all);
     void all.then(() => inFlight.delete(all));

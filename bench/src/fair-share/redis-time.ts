@@ -18,18 +18,19 @@ const POLICIES = {
 const FEW = 10;
 const MANY = 10_000;
 
+/** Keys, and checks in a call. A call has different keys, so ten keys fill no larger one. */
+const SHAPES = [
+  [MANY, 1],
+  [FEW, FEW],
+  [MANY, FEW],
+  [MANY, 100],
+] as const;
+
 const nameOf = (limit: string, keys: number, batch: number) =>
   `${limit}, ${count(keys)} keys, ${batch} in a call`;
 
 export async function measureRedisTime(redis: RedisServer, effort: Effort): Promise<Section> {
-  // A call has different keys, so ten keys fill no larger one.
-  const shapes = [
-    [MANY, 1],
-    [FEW, FEW],
-    [MANY, FEW],
-    [MANY, 100],
-  ] as const;
-  const rows = shapes.flatMap(([keys, batch]) =>
+  const rows = SHAPES.flatMap(([keys, batch]) =>
     Object.entries(POLICIES).map(([name, limit]) => {
       const store = redisStore({
         url: redis.url,
@@ -77,7 +78,7 @@ export async function measureRedisTime(redis: RedisServer, effort: Effort): Prom
     how: "For each admitted check. The checks of one turn of the event loop share a script call.",
     measurements: rows.map(({ contender, values }) => ({ contender, unit: "µs", values })),
     goals: [
-      ...shapes.map(([keys, batch]) => ({
+      ...SHAPES.map(([keys, batch]) => ({
         title: `${nameOf("fair share ÷ token bucket", keys, batch)}`,
         contender: nameOf("fair share", keys, batch),
         against: nameOf("token bucket", keys, batch),

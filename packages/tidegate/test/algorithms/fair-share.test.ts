@@ -146,7 +146,7 @@ test("a key over its share backs off, but its denial is cached only until the ea
   const memory = memoryStore({ clock });
   const store = createSharedStore(clock);
   // As Redis does, it passes on the decision itself.
-  store.decide = async (...args) => memory.decide(...args);
+  store.run = async (command) => memory.run(command);
   const { limiter } = createTestLimiter({ api: { limits } }, { clock, store });
   while ((await limiter.check(of("ann"))).allowed);
   clock.advanceMs(2_000);
@@ -200,7 +200,7 @@ test("during an outage, the keys of a node share its part of the bucket", async 
     { api: { limits: [SHARE], onStoreFailure: "local" } },
     { clock, store, expectedNodes: 4 },
   );
-  store.decide = () => Promise.reject(new TidegateError("STORE_UNAVAILABLE", "Redis is down"));
+  store.run = () => Promise.reject(new TidegateError("STORE_UNAVAILABLE", "Redis is down"));
   const { source, limit } = await limiter.check(of("ann", 45));
   assert.deepEqual([source, limit], ["fallback", 50]);
   assert.equal((await limiter.check(of("bob", 6))).retryAfterMs, 40);

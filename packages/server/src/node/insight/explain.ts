@@ -102,8 +102,9 @@ function reasonOf(
   if (!isCounted(decision)) return "the store does not answer, so onStoreFailure decides";
   if (limit === 0)
     return "the key is blocked, by a call of block or by an earlier denial (blockFor)";
+  const about = remaining === 0 ? "nothing" : `about ${sayNumber(remaining)}`;
   const left = isShare
-    ? `the fair share "${limitName}" has ${remaining === 0 ? "nothing" : `about ${sayNumber(remaining)}`} left for this key`
+    ? `the fair share "${limitName}" has ${about} left for this key`
     : `the ${soft ? "soft " : ""}limit "${limitName}" has ${sayNumber(remaining)} of ${sayNumber(limit)} left`;
   return cost === 1 ? left : `${left}, and the request costs ${sayCost(cost)}`;
 }
