@@ -13,6 +13,7 @@ import { root } from "../scripts/setup/packages.mjs";
 const OPAQUE = {
   tidegate: [
     "CompiledLimit",
+    "FairShareLimit",
     "ByRequest",
     "Plans",
     "PolicyBase",

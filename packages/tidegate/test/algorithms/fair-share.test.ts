@@ -14,6 +14,7 @@ import {
 import { describeLimit } from "tidegate/validation";
 import { sized } from "../../../../test/support/size.ts";
 import { createManualClock } from "../support/manual-clock.ts";
+import { settled } from "../support/manual-timer.ts";
 import { createSharedStore } from "../support/shared-store.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
 
@@ -146,10 +147,11 @@ test("a key over its share backs off, but its denial is cached only until the ea
   const memory = memoryStore({ clock });
   const store = createSharedStore(clock);
   // As Redis does, it passes on the decision itself.
-  store.run = async (command) => memory.run(command);
+  store.decide = async (...args) => memory.decide(...args);
   const { limiter } = createTestLimiter({ api: { limits } }, { clock, store });
   while ((await limiter.check(of("ann"))).allowed);
   clock.advanceMs(2_000);
+  await settled();
   await limiter.check(of("bob", 20));
   const { retryAfterMs } = await limiter.check(of("ann"));
   assert.equal(retryAfterMs, 500);
@@ -200,7 +202,7 @@ test("during an outage, the keys of a node share its part of the bucket", async 
     { api: { limits: [SHARE], onStoreFailure: "local" } },
     { clock, store, expectedNodes: 4 },
   );
-  store.run = () => Promise.reject(new TidegateError("STORE_UNAVAILABLE", "Redis is down"));
+  store.decide = () => Promise.reject(new TidegateError("STORE_UNAVAILABLE", "Redis is down"));
   const { source, limit } = await limiter.check(of("ann", 45));
   assert.deepEqual([source, limit], ["fallback", 50]);
   assert.equal((await limiter.check(of("bob", 6))).retryAfterMs, 40);
