@@ -4,6 +4,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { pipeline } from "node:stream/promises";
 import { calendarWindow, concurrency, type Limiter, tokenBucket } from "tidegate";
 import { limitFetch } from "tidegate/ai";
+import { MAXIMUMS, problemOf } from "./requests.ts";
 
 export const policies = {
   user: {
@@ -36,8 +37,6 @@ const CALLERS = new Map([
   ["key-of-ada", { user: "ada", org: "acme" }],
   ["key-of-bob", { user: "bob", org: "acme" }],
 ]);
-/** Only APIs that the budget counts. Any other would be free. */
-const PATHS = ["/v1/chat/completions", "/v1/responses", "/v1/messages"];
 const MAX_BODY_BYTES = 8_000_000;
 const PASSED_BACK = ["content-type", "retry-after", "retry-after-ms", "x-should-retry"];
 
@@ -48,10 +47,13 @@ export function createGateway(limiter: Limiter, upstream: string): Server {
     const caller = CALLERS.get(String(key));
     const path = request.url!.split("?")[0]!;
     if (caller === undefined) return refuse(response, 401, "The API key is unknown.");
-    if (request.method !== "POST" || !PATHS.includes(path))
+    if (request.method !== "POST" || !MAXIMUMS.has(path))
       return refuse(response, 404, "There is no such API.");
-    const body = await readBody(request);
-    if (body === undefined) return refuse(response, 413, "The request is too large.");
+    const text = await readBody(request);
+    if (text === undefined) return refuse(response, 413, "The request is too large.");
+    const body = await new Response(text).json().catch(() => undefined);
+    const problem = problemOf(path, body);
+    if (problem !== undefined) return refuse(response, 400, problem);
 
     const limitedFetch = limitFetch({
       limiter,
@@ -69,7 +71,8 @@ export function createGateway(limiter: Limiter, upstream: string): Server {
     const answer = await limitedFetch(upstream + path, {
       method: "POST",
       headers,
-      body,
+      // Written anew, so that the provider reads the same value of a field that was sent twice.
+      body: JSON.stringify(body),
       signal: left.signal,
     });
     response.writeHead(

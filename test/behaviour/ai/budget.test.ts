@@ -44,6 +44,28 @@ for (const [name, create] of Object.entries(LIMITERS))
       assert.match(await response.text(), /has no price/);
     });
 
+    it("refuses a model without a price if only an override counts money", async (t) => {
+      const budgets = { policy: "org", key: "paying" };
+      const { call, limiter } = setUp(t, { limiter: await create(t), budgets });
+      assert.equal((await call(assert.fail, { model: "other" })).status, 400);
+      assert.equal((await limiter.peek({ ...budgets, cost: 0 })).remaining, 500_000);
+    });
+
+    for (const [name, body] of [
+      ["output", { max_tokens: 128_000, n: 16 }],
+      ["input", { max_tokens: 1, input: "a".repeat(1_000_000) }],
+    ] as const)
+      it(`an aborted call with a huge ${name} takes no more from others than from its user`, async (t) => {
+        const org = { policy: "org", key: "acme" };
+        const { call, limiter } = setUp(t, {
+          limiter: await create(t),
+          budgets: [{ policy: "org", key: "small" }, org],
+          countTokens: ({ length }) => length,
+        });
+        await (await call(open().answer, body)).body!.cancel();
+        assert.equal((await limiter.peek({ ...org, cost: 0 })).remaining, 500_000 - 40);
+      });
+
     it("denies nothing under a shadow policy, and warns of a missing price", async (t) => {
       const { call, reports } = setUp(t, {
         limiter: await create(t),
@@ -66,6 +88,18 @@ it("missing usage puts no key in debt for its estimate", async (t) => {
     3_600_000,
   );
   assert.deepEqual(reports, ["TIDEGATE_NO_USAGE"]);
+});
+
+it("a huge estimate of the input does not hide the output from its limit", async (t) => {
+  const { call, limiter } = setUp(t, { countTokens: () => 1e9 });
+  await limiter.check({ ...USER, cost: { output: 500_000 } });
+  assert.equal((await call(assert.fail, { max_tokens: 1 })).status, 429);
+});
+
+it("a shadow policy does not lower the estimate of others", async (t) => {
+  const { call, inUse } = setUp(t, { budgets: [{ policy: "trial", key: "ada" }, USER] });
+  await (await call(() => streamed(""))).text();
+  assert.equal((await inUse()).output, 4_096);
 });
 
 it("a stream without usage is reported, also if the client leaves at its last mark", async (t) => {

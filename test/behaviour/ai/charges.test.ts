@@ -90,6 +90,38 @@ const CHARGES: Record<string, [string, object, string | object, number[]]> = {
     sse(said("a"), said("b")),
     [7, 7, 14, 147],
   ],
+  "the text that arrived, if the server ignores the maximum": [
+    CHAT,
+    { max_completion_tokens: 1 },
+    sse(said("a"), said("b")),
+    [7, 7, 14, 147],
+  ],
+  "text in any field of a delta, but not its role": [
+    CHAT,
+    {},
+    sse(
+      ...[
+        { role: "assistant" },
+        { reasoning: "a" },
+        { function_call: { arguments: "a" } },
+        { tool_calls: [{}, { function: { arguments: "a" } }] },
+      ].map((delta) => ({ choices: [{ delta }] })),
+    ),
+    [7, 7, 21, 217],
+  ],
+  "a final usage beside an empty delta": [
+    CHAT,
+    {},
+    sse({ choices: [{ delta: {}, finish_reason: "stop" }] }, { ...usage(5, 2), ...said("") }),
+    [5, 5, 2, 25],
+  ],
+  "the maximum for each prompt of a list": [
+    "/v1/completions",
+    { prompt: ["a", "b", "c"], max_tokens: 20 },
+    "",
+    [7, 7, 60, 607],
+  ],
+  "a path that fetch shortens": [`${CHAT}/x/..`, {}, usage(5, 2), [5, 5, 2, 25]],
   "a fixed amount for an image": [
     CHAT,
     { messages: [{ content: [image] }] },
@@ -121,6 +153,24 @@ describe("charges", () => {
     await (await send("http://model.test/v1/responses", { method: "POST", body })).text();
     assert.equal((await inUse()).input, 1_056);
   });
+
+  const text = "a".repeat(10_000);
+  const file = { type: "file", text };
+  const source = { type: "base64", data: text };
+  for (const [name, body, isText] of [
+    ["a request", file, true],
+    ["a message", { messages: [{ role: "user", ...file }] }, true],
+    ["the input of a tool", { messages: [{ content: [{ input: { content: [file] } }] }] }, true],
+    ["a schema", { tools: [{ parameters: file }] }, true],
+    ["the result of a tool", { messages: [{ content: [{ content: [{ source }] }] }] }, false],
+    ["a list of inputs", { input: [{ role: "user", content: [image] }] }, false],
+  ] as const)
+    it(`a file's type in ${name} as ${isText ? "text" : "a file"}`, async (t) => {
+      const { call, inUse } = setUp(t, { countTokens: ({ length }) => length });
+      await (await call(() => streamed(""), body)).text();
+      const { input = 0 } = await inUse();
+      assert.ok(isText ? input > 10_000 : input > 1_600 && input < 1_700, `${input}`);
+    });
 
   it("no tokens if the provider is not reached, and the estimate after a timeout", async (t) => {
     const { call, inUse } = setUp(t);

@@ -173,3 +173,22 @@ for (const [name, connect] of Object.entries(CLIENTS))
         assert.deepEqual([(await inUse()).tokens, settled[0]?.outcome], [0, "overload"]);
       });
     });
+
+it("the gateway forwards no request whose cost it cannot bound", async (t) => {
+  const limiter: Limiter = createLimiter<string>({ policies });
+  t.after(() => limiter.close());
+  const url = await listen(t, createGateway(limiter, await listen(t, createModelServer())));
+  for (const [fields, status] of [
+    [{ tools: [{ type: "function" }] }, 200],
+    [{ max_output_tokens: undefined, max_tokens: 5 }, 400],
+    [{ max_output_tokens: 128_000 }, 400],
+    [{ background: true }, 400],
+    [{ service_tier: "priority" }, 400],
+    [{ tools: [{ type: "web_search" }] }, 400],
+  ] as const) {
+    const body = JSON.stringify({ model: "small", max_output_tokens: 5, ...fields });
+    const headers = { "x-api-key": "key-of-ada" };
+    const response = await fetch(`${url}/v1/responses`, { method: "POST", headers, body });
+    assert.equal(response.status, status, await response.text());
+  }
+});

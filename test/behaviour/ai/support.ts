@@ -16,6 +16,13 @@ export const policies: Record<string, PolicyOptions> = {
     plans: { free: [bucket("output", 50)] },
     overrides: [{ key: "small", limits: [bucket("output", 40)] }],
   },
+  org: {
+    limits: [bucket("tokens")],
+    overrides: [
+      { key: "small", limits: [bucket("tokens", 40)] },
+      { key: "paying", limits: [bucket("microdollars")] },
+    ],
+  },
   trial: { limits: [bucket("microdollars", 1)], shadow: true },
 };
 export const USER = { policy: "user", key: "ada" };

@@ -47,10 +47,8 @@ export function limitLanguageModel<Name extends string>(
       inTurn(budget, call, async (turn) => {
         const result = await call.doStream();
         const size = (part: Json) => PART_BYTES + (part.delta?.length ?? 0);
-        return {
-          ...result,
-          stream: turn.watch(result.stream, size, (part = {}) => turn.note(part, readPart)),
-        };
+        const stream = turn.watch(result.stream, size, (part = {}) => turn.note(part, readPart));
+        return { ...result, stream };
       }),
   };
 }
@@ -60,15 +58,8 @@ async function inTurn<Result>(
   { params, model }: AiSdkCall,
   send: (turn: Turn) => Promise<Result>,
 ): Promise<Result> {
-  const {
-    prompt,
-    tools,
-    responseFormat,
-    maxOutputTokens,
-    abortSignal,
-    headers = {},
-  } = params as Json;
-  const given = Object.entries<string>(headers).filter(([, value]) => value !== undefined);
+  const { prompt, tools, responseFormat, maxOutputTokens, abortSignal, headers } = params as Json;
+  const given = Object.entries<string>(headers ?? {}).filter(([, value]) => value !== undefined);
   const turn = await budget.open({
     call: { model: model.modelId, body: params as Json, headers: new Headers(given) },
     prompt: [prompt, tools, responseFormat],

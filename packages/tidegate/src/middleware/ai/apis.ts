@@ -1,12 +1,12 @@
 // The APIs of OpenAI and Anthropic: where their requests bound the output, and their responses report the usage.
 
-import type { UsageReport } from "./token-meter.ts";
+import type { Asked, UsageReport } from "./token-meter.ts";
 import { countOf, type Tokens } from "./tokens.ts";
 
 // biome-ignore lint/suspicious/noExplicitAny: JSON from outside. Numbers pass countOf() before they are used.
 export type Json = any;
 
-export interface Api {
+interface Api {
   readonly path: RegExp;
   /** The fields that bound one answer. Another API's field must not lower the estimate. */
   readonly bounds: readonly string[];
@@ -16,41 +16,50 @@ export interface Api {
 
 export const APIS: readonly Api[] = [
   {
-    path: /\/completions\/?$/,
+    path: /\/completions$/,
     bounds: ["max_completion_tokens", "max_tokens"],
-    reader: () => readChat,
+    reader: createChatReader,
   },
-  {
-    path: /\/responses(?:\/compact)?\/?$/,
-    bounds: ["max_output_tokens"],
-    reader: () => readResponse,
-  },
-  { path: /\/v1\/messages\/?$/, bounds: ["max_tokens"], reader: createMessageReader },
-  { path: /\/embeddings\/?$/, bounds: [], reader: () => readEmbedding },
+  { path: /\/responses(?:\/compact)?$/, bounds: ["max_output_tokens"], reader: () => readResponse },
+  { path: /\/v1\/messages$/, bounds: ["max_tokens"], reader: createMessageReader },
+  { path: /\/embeddings$/, bounds: [], reader: () => readEmbedding },
 ];
 
-/** Returns the most output that a request allows; undefined if it sets no bound. */
-export function boundOf({ bounds }: Api, body: Json): number | undefined {
-  if (bounds.length === 0) return 0;
-  return Math.max(...bounds.map((field) => countOf(body[field]) ?? 0)) || undefined;
+const NO_TEXT = /^(?:role|id|type|audio|images|reasoning_details|\w*signature)$/;
+
+/** Returns the most output of one answer, if the request bounds it, and the number of answers. */
+export function outputOf({ bounds }: Api, body: Json): Pick<Asked, "bound" | "answers"> {
+  const most = (fields: readonly string[]) =>
+    Math.max(...fields.map((one) => countOf(body[one]) ?? 0));
+  // The old Completions API answers each prompt of a list. A list of numbers is one prompt.
+  const prompts =
+    Array.isArray(body.prompt) && typeof body.prompt[0] !== "number" ? body.prompt.length : 1;
+  return {
+    bound: bounds.length === 0 ? 0 : most(bounds) || undefined,
+    answers: Math.max(most(["n", "best_of"]), 1) * prompts,
+  };
 }
 
-function readChat({ usage, choices, error }: Json): UsageReport {
-  const list: Json[] = Array.isArray(choices) ? choices : [];
-  const textOf = ({ delta, text }: Json) => [
-    delta?.content ?? text,
-    delta?.reasoning_content,
-    delta?.tool_calls?.[0]?.function?.arguments,
-  ];
-  return {
-    error,
-    text: list.flatMap(textOf).join(""),
-    usage:
-      usage &&
-      openAiTokens(usage.prompt_tokens, usage.completion_tokens, usage.prompt_tokens_details),
-    // Some servers send the usage so far with each chunk.
-    isFinal: list.every((choice) => !choice.delta || choice.finish_reason),
+function createChatReader(): (event: Json) => UsageReport {
+  let hasFinished = false;
+  return ({ usage, choices, error }) => {
+    const list: Json[] = Array.isArray(choices) ? choices : [];
+    hasFinished ||= list.some((choice) => choice.finish_reason);
+    return {
+      error,
+      text: list.map(({ delta, text }) => textOf(delta ?? text)).join(""),
+      usage: openAiTokens(usage),
+      // Some servers send the usage so far with each chunk. Others send the final one beside an empty delta.
+      isFinal: hasFinished || list.every((choice) => !choice.delta),
+    };
   };
+}
+
+/** Returns all output in a delta, whatever the server calls it: content, reasoning, a refusal, calls of tools. */
+function textOf(delta: Json): string {
+  if (typeof delta === "string") return delta;
+  const fields = Object.keys(delta ?? {}).filter((name) => !NO_TEXT.test(name));
+  return fields.map((name) => textOf(delta[name])).join("");
 }
 
 function readResponse(event: Json): UsageReport {
@@ -58,24 +67,24 @@ function readResponse(event: Json): UsageReport {
   return {
     error: event.type === "error" ? event : error,
     text: /audio/.test(event.type) ? undefined : event.delta,
-    usage:
-      usage && openAiTokens(usage.input_tokens, usage.output_tokens, usage.input_tokens_details),
+    usage: openAiTokens(usage),
     isFinal: status !== "queued" && status !== "in_progress",
   };
 }
 
-function readEmbedding({ usage }: Json): UsageReport {
-  return { usage: openAiTokens(usage?.prompt_tokens, 0), isFinal: true };
-}
-
-function openAiTokens(input: unknown, output: unknown, details?: Json): Tokens {
+function openAiTokens(usage: Json): Tokens {
+  const details = usage?.prompt_tokens_details ?? usage?.input_tokens_details;
   return {
-    input: countOf(input),
-    output: countOf(output),
+    input: countOf(usage?.prompt_tokens ?? usage?.input_tokens),
+    output: countOf(usage?.completion_tokens ?? usage?.output_tokens),
     cacheRead: countOf(details?.cached_tokens),
     cacheWrite: countOf(details?.cache_write_tokens),
     cacheWriteLong: countOf(details?.cache_write_tokens_details?.ttl_12h_tokens),
   };
+}
+
+function readEmbedding({ usage }: Json): UsageReport {
+  return { usage: { ...openAiTokens(usage), output: 0 }, isFinal: true };
 }
 
 function createMessageReader(): (event: Json) => UsageReport {

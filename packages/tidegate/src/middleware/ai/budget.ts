@@ -1,7 +1,7 @@
 // The core of all adapters: estimates a call, holds its reservation through schedule(), and settles it once.
 
 import type { Decision } from "../../decision.ts";
-import type { KeyRequest, PolicyDescription, Reservation } from "../../limiter.ts";
+import type { LimitDescription, PolicyDescription, Reservation } from "../../limiter.ts";
 import { validateDuration } from "../../options/duration.ts";
 import { show } from "../../options/problem.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
@@ -17,7 +17,7 @@ import {
 } from "./options.ts";
 import { denialOf, type Failure, pauseMsOf, RefusedCall } from "./refused-call.ts";
 import { type Asked, TokenMeter, type UsageReport } from "./token-meter.ts";
-import { type CallCost, countByCharacters } from "./tokens.ts";
+import { type CallCost, mapUnits } from "./tokens.ts";
 import { watch } from "./watch.ts";
 
 /** An admitted call. */
@@ -34,8 +34,6 @@ export interface Turn {
   ): ReadableStream<Chunk>;
 }
 
-type Estimated = KeyRequest & { cost: CallCost };
-
 const LOST = "The reservation of a model call was lost, so its true cost is not charged.";
 const NO_USAGE =
   "A model's response ended without its usage, so the estimate stays charged. For a stream of Chat Completions, set " +
@@ -44,12 +42,10 @@ const NO_USAGE =
 export class Budget {
   readonly #readTimeoutMs: number;
   readonly #options: BudgetOptions;
-  readonly #count: (text: string) => number;
 
   constructor(owner: string, options: BudgetOptions, own?: string[]) {
     validateBudget(owner, options, own);
     this.#options = options;
-    this.#count = options.countTokens ?? countByCharacters;
     this.#readTimeoutMs = validateDuration("readTimeout", options.readTimeout ?? "1m", UP_TO_A_DAY);
   }
 
@@ -67,8 +63,12 @@ export class Budget {
   readonly #report = (error: unknown): void => void reportError(this.#options, error, undefined);
 
   warn(code: MisuseCode, message: string): void {
+    this.#guard(() => reportOnce(this.#options.onWarning ?? emitWarning, code, message));
+  }
+
+  #guard(run: () => void): void {
     try {
-      reportOnce(this.#options.onWarning ?? emitWarning, code, message);
+      run();
     } catch (error) {
       this.#report(error);
     }
@@ -78,90 +78,68 @@ export class Budget {
     const { limiter, budgets = [], provider, prices, maxWait } = this.#options;
     const { call, signal } = asked;
     const account = typeof provider === "function" ? await provider(call) : provider;
-    const keys = [
-      typeof budgets === "function" ? await budgets(call) : budgets,
-      account ?? [],
-    ].flat();
+    const own = typeof budgets === "function" ? await budgets(call) : budgets;
+    const keys = [own, account ?? []].flat();
     await limiter.connecting?.();
-    const policies = keys.map((one) => this.#describe(one));
+    const describe = () => keys.map((one) => limiter.describe(one.policy!, one.key, one));
     const price = priceOf(prices, call);
-    if (price === undefined) {
-      const paid = policies.filter(({ limits }) =>
-        limits.some(({ unit }) => unit === "microdollars"),
-      );
-      const message = `The model ${show(call.model)} has no price; choose another, or add it to the option prices.`;
-      if (paid.length > 0 || prices !== undefined) this.warn("TIDEGATE_NO_PRICE", message);
-      if (paid.some(({ shadow }) => !shadow)) return new RefusedCall(400, message, null);
-    }
-    const meter = new TokenMeter(asked, price, this.#count, this.#options.defaultOutputTokens);
-    const requests = keys.map((one, index) => ({
-      ...one,
-      cost: fit(meter.estimate, policies[index]!),
-    }));
-    const opened = Promise.withResolvers<Turn>();
-    const work = async (reservation: Reservation) => {
+    const refuse = () => (price ? undefined : this.#refuseUnpriced(call, describe()));
+    const refusal = refuse();
+    if (refusal !== undefined) return refusal;
+    const meter = new TokenMeter(asked, price, this.#options);
+    const opened = Promise.withResolvers<Turn | RefusedCall>();
+    const work = async (reservation: Reservation, costs: CallCost[]) => {
+      // A client of the service has the key's override only now.
+      const refusal = refuse();
+      if (refusal !== undefined)
+        return limiter.settle(reservation, 0).finally(() => opened.resolve(refusal));
       const ended = Promise.withResolvers<Parameters<Turn["end"]>>();
       const end: Turn["end"] = async (...ending) => {
         ended.resolve(ending);
         await scheduled;
       };
       meter.start();
-      opened.resolve(this.#turn(meter, signal, end));
+      opened.resolve({
+        end,
+        note: (event, read) => this.#guard(() => meter.note(read(event))),
+        watch: (source, size, see) =>
+          watch(source, { signal, timeoutMs: this.#readTimeoutMs, size, see, end }),
+      });
       const [isComplete, failure] = await ended.promise;
       if (isComplete && !meter.isFinal) this.warn("TIDEGATE_NO_USAGE", NO_USAGE);
       // The block comes first, because the settlement wakes the next call.
       const pauseMs = pauseMsOf(failure);
       if (account !== undefined && pauseMs > 0)
         await limiter.block(account, pauseMs).catch(this.#report);
-      const used = requests.map(({ cost }) => meter.used(cost, failure));
-      await limiter
+      const used = costs.map((cost) => meter.used(cost, failure));
+      return limiter
         .settle(reservation, used, meter.outcome(isComplete, failure))
         .then(({ settled, pending }) => {
           if (!settled && !pending && reservation.ttlMs > 0) this.#report(new Error(LOST));
         }, this.#report);
     };
     const options = { ...(maxWait ? { maxWait } : { retry: false }), ...(signal && { signal }) };
-    const schedule = async (): Promise<Decision> => {
-      const decision = await limiter.schedule(requests, work, options);
-      return !decision.allowed && this.#lower(requests, decision) ? schedule() : decision;
+    const schedule = async (estimate: CallCost): Promise<Decision> => {
+      const costs = fit(estimate, describe());
+      const requests = keys.map((one, index) => ({ ...one, cost: costs[index]! }));
+      const decision = await limiter.schedule(requests, (held) => work(held, costs), options);
+      if (decision.allowed) return decision;
+      // `describe` may have shown a higher limit: an override was unknown, or a fallback has only a share.
+      const lowered = deniedLimits(decision, describe()).reduce(lower, estimate);
+      const isChanged = JSON.stringify(fit(lowered, describe())) !== JSON.stringify(costs);
+      return isChanged ? schedule(lowered) : decision;
     };
-    const scheduled = schedule();
+    const scheduled = schedule(meter.estimate);
     return Promise.race([opened.promise, scheduled.then(denialOf)]);
   }
 
-  #turn(meter: TokenMeter, signal: AbortSignal | undefined, end: Turn["end"]): Turn {
-    return {
-      end,
-      note: (event, read) => {
-        try {
-          meter.note(read(event));
-        } catch (error) {
-          this.#report(error);
-        }
-      },
-      watch: (source, size, see) =>
-        watch(source, { signal, timeoutMs: this.#readTimeoutMs, size, see, end }),
-    };
-  }
-
-  /**
-   * Lowers estimates that exceed the limit of a denial, and returns whether there were any. `describe` may have shown a
-   * higher limit: a client receives overrides only with an answer, and a fallback has only a share.
-   */
-  #lower(requests: Estimated[], { parts = [] }: Decision): boolean {
-    const lowered = requests.filter((request, index) => {
-      const { limit = 0, limitName } = parts[index] ?? {};
-      const { unit = "" } =
-        this.#describe(request).limits.find(({ name }) => name === limitName) ?? {};
-      if (limit === 0 || parts[index]!.allowed || (request.cost[unit] ?? 0) <= limit) return false;
-      request.cost = { ...request.cost, [unit]: limit };
-      return true;
-    });
-    return lowered.length > 0;
-  }
-
-  #describe(request: KeyRequest): PolicyDescription {
-    return this.#options.limiter.describe(request.policy!, request.key, request);
+  #refuseUnpriced({ model }: ModelCall, policies: PolicyDescription[]): RefusedCall | undefined {
+    const paid = policies.filter(({ limits }) =>
+      limits.some(({ unit }) => unit === "microdollars"),
+    );
+    const message = `The model ${show(model)} has no price; choose another, or add it to the option prices.`;
+    if (paid.length > 0 || this.#options.prices) this.warn("TIDEGATE_NO_PRICE", message);
+    return paid.some(({ shadow }) => !shadow) ? new RefusedCall(400, message, null) : undefined;
   }
 }
 
@@ -173,13 +151,34 @@ function priceOf(prices: BudgetOptions["prices"] = {}, call: ModelCall): Price |
   return price;
 }
 
-/** Lowers an estimate to the limits, so that an unused key is never refused for it. */
-function fit(estimate: CallCost, { limits }: PolicyDescription): CallCost {
-  const cost = { ...estimate };
-  for (const { unit = "", limit, soft, algorithm } of limits) {
-    // A fair share gives a new key only a part of its bucket, if other keys are active.
-    const most = algorithm === "fair-share" ? Math.ceil(limit / 4) : limit;
-    if (!soft && Object.hasOwn(cost, unit)) cost[unit] = Math.min(cost[unit]!, most);
-  }
-  return cost;
+function deniedLimits({ parts = [] }: Decision, policies: PolicyDescription[]): LimitDescription[] {
+  return parts.flatMap((part, index) => {
+    const described = policies[index]!.limits.find(({ name }) => name === part?.limitName);
+    return described && !part!.allowed ? { ...described, limit: part!.limit } : [];
+  });
+}
+
+/**
+ * Returns each policy's cost. An estimate is lowered to the limits, so that an unused key is never refused for it. The
+ * smallest limit lowers it for all: otherwise one user could take an organisation's whole budget, and abort.
+ */
+function fit(estimate: CallCost, policies: PolicyDescription[]): CallCost[] {
+  const common = policies
+    .flatMap(({ limits, shadow }) => (shadow ? [] : limits))
+    .reduce(lower, estimate);
+  return policies.map(({ limits }) => {
+    const cost = { ...common };
+    for (const { unit = "", limit, soft, algorithm } of limits) {
+      // A fair share gives a new key only a part of its bucket, if other keys are active.
+      const most = algorithm === "fair-share" ? Math.ceil(limit / 4) : limit;
+      if (!soft && cost[unit]! > most) cost[unit] = most;
+    }
+    return cost;
+  });
+}
+
+/** Lowers all units in proportion until they fit a limit. None falls to 0, which a used-up limit would admit. */
+function lower(cost: CallCost, { unit = "", limit, soft }: LimitDescription): CallCost {
+  const part = !soft && limit > 0 && cost[unit]! > limit ? limit / cost[unit]! : 1;
+  return mapUnits(cost, (amount) => amount && Math.max(Math.round(amount * part), 1));
 }

@@ -1,10 +1,9 @@
 // The adapters that see HTTP: a fetch, and a middleware for Anthropic's client.
 
-import { APIS, boundOf, type Json } from "./apis.ts";
+import { APIS, type Json, outputOf } from "./apis.ts";
 import { Budget } from "./budget.ts";
 import type { BudgetOptions } from "./options.ts";
 import { type Failure, RefusedCall } from "./refused-call.ts";
-import { countOf } from "./tokens.ts";
 
 /** Options of `limitFetch`. */
 export interface FetchOptions<Name extends string = string> extends BudgetOptions<Name> {
@@ -35,18 +34,9 @@ export function limitFetch<Name extends string>(options: FetchOptions<Name>): ty
   return async (input, init) => {
     const send = options.fetch ?? fetch;
     const given = input instanceof Request ? input : undefined;
-    const {
-      method = given?.method,
-      signal = given?.signal,
-      headers = given?.headers,
-      body,
-    } = init ?? {};
-    const request = {
-      url: given?.url ?? String(input),
-      method,
-      signal,
-      headers: new Headers(headers),
-    };
+    const { method = given?.method, signal = given?.signal, body } = init ?? {};
+    const headers = new Headers(init?.headers ?? given?.headers);
+    const request = { url: given?.url ?? String(input), method, signal, headers };
     let sent: Parameters<typeof fetch> = [input, init];
     const readBody = () => {
       if (typeof body === "string") return body;
@@ -86,7 +76,7 @@ async function exchange(
   send: () => Promise<Response>,
 ): Promise<Response> {
   if (request.method?.toUpperCase() !== "POST") return send();
-  const path = request.url.split(/[?#]/, 1)[0]!;
+  const path = new URL(request.url, "http://localhost").pathname.replace(/\/$/, "");
   const api = APIS.find((one) => one.path.test(path));
   if (api === undefined) {
     const message = `No budget counts a POST to …/${path.split("/").at(-1)}, or to other APIs than those for text.`;
@@ -97,27 +87,15 @@ async function exchange(
   if (body === undefined)
     return new RefusedCall(400, "The body must be a JSON object.", null).toResponse();
   const signal = request.signal ?? undefined;
-  const call = {
-    model: typeof body.model === "string" ? body.model : "",
-    body,
-    headers: request.headers,
-  };
-  const answers = Math.max(countOf(body.n) ?? 1, countOf(body.best_of) ?? 1, 1);
-  const turn = await budget.open({
-    call,
-    prompt: body,
-    bound: boundOf(api, body),
-    answers,
-    signal,
-  });
+  const model = typeof body.model === "string" ? body.model : "";
+  const call = { model, body, headers: request.headers };
+  const turn = await budget.open({ call, prompt: body, ...outputOf(api, body), signal });
   if (turn instanceof RefusedCall) return turn.toResponse();
   try {
     const response = await send();
     if (!response.ok || response.body === null) {
-      await turn.end(false, {
-        statusCode: response.status,
-        responseHeaders: Object.fromEntries(response.headers),
-      });
+      const responseHeaders = Object.fromEntries(response.headers);
+      await turn.end(false, { statusCode: response.status, responseHeaders });
       return response;
     }
     const read = api.reader();

@@ -3,9 +3,16 @@
 import { outcomeOfError } from "../../calls/outcomes.ts";
 import type { SettleOptions } from "../../limiter.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
-import type { ModelCall, Price } from "./options.ts";
+import type { BudgetOptions, ModelCall, Price } from "./options.ts";
 import { type Failure, isFree } from "./refused-call.ts";
-import { type CallCost, estimateInput, mapUnits, type Tokens, unitsOf } from "./tokens.ts";
+import {
+  type CallCost,
+  countByCharacters,
+  estimateInput,
+  mapUnits,
+  type Tokens,
+  unitsOf,
+} from "./tokens.ts";
 
 /** A call with the inputs of its estimate. */
 export interface Asked {
@@ -39,22 +46,15 @@ export class TokenMeter {
   #error: UsageReport["error"];
   #sentUs = 0;
   #firstTextMs: number | undefined;
-  readonly #most: number;
   readonly #tokens: { input: number; output: number };
   readonly #price: Price | undefined;
   readonly #count: (text: string) => number;
 
-  constructor(
-    asked: Asked,
-    price: Price | undefined,
-    count: (text: string) => number,
-    output = 4_096,
-  ) {
-    const { prompt, bound, answers } = asked;
-    this.#tokens = { input: estimateInput(prompt, count), output: (bound ?? output) * answers };
-    this.#most = (bound ?? Number.POSITIVE_INFINITY) * answers;
+  constructor({ prompt, bound, answers }: Asked, price: Price | undefined, options: BudgetOptions) {
+    this.#count = options.countTokens ?? countByCharacters;
+    const output = (bound ?? options.defaultOutputTokens ?? 4_096) * answers;
+    this.#tokens = { input: estimateInput(prompt, this.#count), output };
     this.#price = price;
-    this.#count = count;
     this.estimate = unitsOf(this.#tokens, price);
   }
 
@@ -86,13 +86,12 @@ export class TokenMeter {
   /** Without the final usage, the unknown part stays as it was reserved, unless more has arrived. */
   used(reserved: CallCost, failure: Failure | undefined): CallCost {
     if (this.isFinal || isFree(failure)) return unitsOf(this.#usage, this.#price);
-    const known = { ...this.#tokens, ...this.#usage };
-    const output = Math.max(Math.min(this.#seen, this.#most), this.#usage.output ?? 0);
-    const least = unitsOf({ ...known, output }, this.#price);
-    const likely = unitsOf(
-      { ...known, output: Math.max(output, this.#tokens.output) },
-      this.#price,
-    );
+    const seen = Math.max(this.#seen, this.#usage.output ?? 0);
+    // Before the first text, the provider may still reject the input.
+    const input = this.#usage.input ?? (seen > 0 ? this.#tokens.input : 0);
+    const least = unitsOf({ ...this.#usage, input, output: seen }, this.#price);
+    const output = Math.max(seen, this.#tokens.output);
+    const likely = unitsOf({ ...this.#tokens, ...this.#usage, output }, this.#price);
     return mapUnits(likely, (amount, unit) =>
       reserved[unit]! < this.estimate[unit]!
         ? Math.max(Math.min(amount, reserved[unit]!), least[unit]!)

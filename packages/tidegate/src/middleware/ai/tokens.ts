@@ -1,6 +1,7 @@
 // Estimates of tokens, and their cost in the units of limits.
 
 import { MAX_UNITS } from "../../options/options.ts";
+import type { Json } from "./apis.ts";
 import type { Price } from "./options.ts";
 
 /** `input` includes the cache, and `cacheWrite` includes `cacheWriteLong`. Undefined if it was not reported. */
@@ -11,6 +12,8 @@ export type CallCost = Record<string, number>;
 /** For an image, a sound or a file. The length of its base64 has little to do with its tokens. */
 const MEDIA_TOKENS = 1_600;
 const MEDIA_TYPE = /^(?:image_url|input_(?:image|audio|file)|file|base64|url|data)$/;
+/** Other fields, such as the input of a tool, are free JSON. Any text could pose as a file there. */
+const WITH_MEDIA = ["content", "source", "output", "value"];
 
 /** Characters ÷ 4 alone is about 70 % too low for Chinese and Japanese. */
 export function countByCharacters(text: string): number {
@@ -23,13 +26,20 @@ export function countByCharacters(text: string): number {
 /** Estimates the input from its JSON, so that tools and schemas count too. */
 export function estimateInput(prompt: unknown, count: (text: string) => number): number {
   let media = 0;
-  const text = JSON.stringify(prompt, (_name, value) => {
-    const isMedia = typeof value?.type === "string" && MEDIA_TYPE.test(value.type);
-    if (!isMedia || value.data?.type === "text") return value;
-    media += 1;
-    return undefined;
-  });
-  return count(text) + media * MEDIA_TOKENS;
+  const dropMedia = (value: Json): unknown => {
+    if (Array.isArray(value)) return value.map(dropMedia);
+    if (typeof value !== "object" || value === null) return value;
+    const isPart = value !== prompt && !value.role && typeof value.type === "string";
+    if (isPart && MEDIA_TYPE.test(value.type) && value.data?.type !== "text") {
+      media += 1;
+      return undefined;
+    }
+    const copy = { ...value };
+    for (const name of value === prompt ? ["messages", "input"] : WITH_MEDIA)
+      if (name in value) copy[name] = dropMedia(value[name]);
+    return copy;
+  };
+  return count(JSON.stringify(dropMedia(prompt))) + media * MEDIA_TOKENS;
 }
 
 /** Returns a count from a request or a response; undefined if the value is none. */
