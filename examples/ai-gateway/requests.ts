@@ -10,9 +10,24 @@ export const MAXIMUMS = new Map([
 /** Below a user's budget, so that no answer costs much more than was reserved. */
 const MAX_OUTPUT = 16_000;
 const FIELDS = [
-  ...["model", "messages", "input", "system", "instructions", "stream", "stream_options"],
-  ...["temperature", "top_p", "stop", "stop_sequences", "response_format", "text"],
-  ...["tools", "tool_choice", "reasoning", "reasoning_effort", "thinking"],
+  "model",
+  "messages",
+  "input",
+  "system",
+  "instructions",
+  "stream",
+  "stream_options",
+  "temperature",
+  "top_p",
+  "stop",
+  "stop_sequences",
+  "response_format",
+  "text",
+  "tools",
+  "tool_choice",
+  "reasoning",
+  "reasoning_effort",
+  "thinking",
 ];
 /** The caller runs these tools. The provider's own, such as a web search, have fees. */
 const TOOL_TYPES = [undefined, "function", "custom"];

@@ -1,11 +1,11 @@
 // The adapter for the Vercel AI SDK.
 
-import { anthropicTokens, type Json } from "./apis.ts";
+import { anthropicTokens } from "./apis.ts";
 import { Budget, type Turn } from "./budget.ts";
 import type { BudgetOptions } from "./options.ts";
 import { type Failure, RefusedCall } from "./refused-call.ts";
 import type { UsageReport } from "./token-meter.ts";
-import { countOf } from "./tokens.ts";
+import { countOf, type Json } from "./tokens.ts";
 
 /** The fields of a call of the AI SDK that the middleware reads. */
 export interface AiSdkCall {

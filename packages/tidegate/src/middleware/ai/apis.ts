@@ -1,10 +1,7 @@
 // The APIs of OpenAI and Anthropic: where their requests bound the output, and their responses report the usage.
 
 import type { Asked, UsageReport } from "./token-meter.ts";
-import { countOf, type Tokens } from "./tokens.ts";
-
-// biome-ignore lint/suspicious/noExplicitAny: JSON from outside. Numbers pass countOf() before they are used.
-export type Json = any;
+import { countOf, type Json, type Tokens } from "./tokens.ts";
 
 interface Api {
   readonly path: RegExp;

@@ -1,9 +1,10 @@
 // The adapters that see HTTP: a fetch, and a middleware for Anthropic's client.
 
-import { APIS, type Json, outputOf } from "./apis.ts";
+import { APIS, outputOf } from "./apis.ts";
 import { Budget } from "./budget.ts";
 import type { BudgetOptions } from "./options.ts";
 import { type Failure, RefusedCall } from "./refused-call.ts";
+import type { Json } from "./tokens.ts";
 
 /** Options of `limitFetch`. */
 export interface FetchOptions<Name extends string = string> extends BudgetOptions<Name> {

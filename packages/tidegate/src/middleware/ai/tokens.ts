@@ -1,8 +1,10 @@
 // Estimates of tokens, and their cost in the units of limits.
 
 import { MAX_UNITS } from "../../options/options.ts";
-import type { Json } from "./apis.ts";
 import type { Price } from "./options.ts";
+
+// biome-ignore lint/suspicious/noExplicitAny: JSON from outside. Numbers pass countOf() before they are used.
+export type Json = any;
 
 /** `input` includes the cache, and `cacheWrite` includes `cacheWriteLong`. Undefined if it was not reported. */
 export type Tokens = { readonly [Kind in keyof Price]?: number | undefined };
