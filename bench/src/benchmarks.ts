@@ -7,6 +7,7 @@ import type { Benchmark } from "./benchmark.ts";
 import { centralBenchmark } from "./central/benchmark.ts";
 import { changesBenchmark } from "./changes/benchmark.ts";
 import { exactnessBenchmark } from "./exactness/benchmark.ts";
+import { fairShareBenchmark } from "./fair-share/benchmark.ts";
 import { gossipBenchmark } from "./gossip/benchmark.ts";
 import { partitionBenchmark } from "./gossip/simulated.ts";
 import { hybridBenchmark } from "./hybrid/benchmark.ts";
@@ -41,6 +42,7 @@ export const WHOLE_RUN: readonly Benchmark[] = [
 export const LONG_SCENARIOS: readonly Benchmark[] = [
   adaptiveBenchmark,
   rareKeysBenchmark,
+  fairShareBenchmark,
   gossipBenchmark,
   quotaBenchmark,
   quotaRestartBenchmark,

@@ -15,6 +15,8 @@ export interface ModelLimit {
   readonly isLog: boolean;
   /** Each unit in it delays a request by a day. */
   readonly isQueue: boolean;
+  /** Whether all keys of the policy share its count. */
+  readonly isCommon: boolean;
   /** Returns when a unit that is taken now returns. */
   endOf(nowMs: number): number;
 }
@@ -29,7 +31,10 @@ export function msOf(duration: unknown): number {
 /** Stands for the unit of an adaptive limit, which counts a call once. */
 export const CALLS = "~calls";
 
-function readLimit(written: Limit, { priority }: Request): ModelLimit {
+function readLimit(own: Limit, { limits }: PolicyOptions, { priority }: Request): ModelLimit {
+  // Only the policy's own fair share has the bucket. The model does not follow weights.
+  const isCommon = own.algorithm === "fair-share";
+  const written = isCommon ? limits.find(({ algorithm }) => algorithm === "fair-share") : own;
   const {
     limit,
     capacity,
@@ -50,6 +55,7 @@ function readLimit(written: Limit, { priority }: Request): ModelLimit {
     isPermit: algorithm === "concurrency" || isAdaptive,
     isLog: algorithm === "sliding-log",
     isQueue: algorithm === "leaky-bucket",
+    isCommon,
     endOf(nowMs) {
       if (algorithm === "fixed-window") return nowMs - (nowMs % msOf(window)) + msOf(window);
       if (algorithm === "sliding-log" || algorithm === "concurrency" || isAdaptive)
@@ -75,7 +81,7 @@ export function limitsOf(
   const kept = override?.only
     ? []
     : below.filter((one) => own.every(({ name }) => name !== one.name));
-  return { limits: [...kept, ...own].map((one) => readLimit(one, request)), override };
+  return { limits: [...kept, ...own].map((one) => readLimit(one, policy, request)), override };
 }
 
 /** Returns the amount that a cost names for a unit. */

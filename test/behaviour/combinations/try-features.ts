@@ -55,6 +55,12 @@ const FEATURES: Record<string, Feature> = {
   "`concurrency`": withLimit(PERMITS),
   "`adaptive`": withLimit({ algorithm: "adaptive", target: "1s", name: "load" }),
   "`priority`": { request: { priority: "high" } },
+  "`fair-share`": withLimit({
+    algorithm: "fair-share",
+    capacity: 1_000,
+    refill: "1000/s",
+    name: "share",
+  }),
   "a soft limit": withLimit({ ...WINDOW, name: "soft", soft: true }),
   units: {
     ...withLimit({ ...WINDOW, name: "tokens", unit: "tokens" }),

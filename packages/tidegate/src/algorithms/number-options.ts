@@ -32,7 +32,7 @@ export function unitsOption(
   };
 }
 
-/** Makes an option optional. */
+/** Returns the same rule for an option that may be left out. */
 export function optional<Value>(rule: OptionRule<Value>): OptionRule<Value | undefined> {
   return {
     ...rule,

@@ -5,7 +5,7 @@ local now, reply, filled, ceil, max, min, sub, call, list, listAt, keyCount, ind
   noteDemand, grantOf, historyEnd, NEVER, KINDS, drop, NO_EXTRAS, absentOf, blockedFor, block, noteOf, releaseAbsent,
   layoutOf, carryReceipt, placeTaken, historyOf, writeAll, policyOf, states, stateOf, lookAt, answerNote, runChecks,
   TAKEN, HOLDS, isBucket, peek, takeFrom, charge, giveBack, keepRefunds, findPermit, changePermit, append, loadRecords,
-  commons, publish, writeCommons, readRecord, partText, writeRecord, changeRecord, readPart, repeatNumbers,
+  commons, publish, readRecord, partText, writeRecord, changeRecord, readPart, repeatNumbers,
   receiptOf = ...
 
 -- Longest life of a record: one day, in microseconds.
@@ -386,7 +386,7 @@ end
 for position = 1, keyCount do
   local state = states[position]
   -- A key does not store its copy of the common numbers, so a denial writes nothing.
-  for n = 1, state and state.policy.common and 5 or 0 do state.s[n] = 0 end
+  local s = state and state.policy.common and state.s
+  if s then s[1], s[2], s[3], s[4], s[5] = 0, 0, 0, 0, 0 end
   if state then writeAll(state) end
 end
-if commons then writeCommons() end
