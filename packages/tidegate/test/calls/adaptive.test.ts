@@ -161,6 +161,19 @@ test("shed load does not reach the store", async () => {
   assert.equal(store!.works.length, 8);
 });
 
+test("a reset on another node ends a block", async () => {
+  const { limiter, store, clock, timer } = create({
+    coordination: "central",
+    limits: [HOURLY, LIMIT],
+  });
+  const other = createTestLimiter({ api: { limits: [HOURLY, LIMIT] } }, { clock, store });
+  await limiter.block(normal, "1h");
+  assert.equal((await limiter.reserve(normal)).allowed, false);
+  await other.limiter.reset(normal);
+  await timer.advanceMs(2_000);
+  assert.equal((await limiter.reserve(normal)).allowed, true);
+});
+
 test("the wait for a turn is no latency", async () => {
   const { limiter, timer, steps } = create({
     limits: [leakyBucket({ rate: "1/s", queue: 5 }), LIMIT],

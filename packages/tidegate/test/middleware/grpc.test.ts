@@ -43,7 +43,7 @@ async function start(
 ) {
   const server = new Server({ interceptors: options.map(rateLimit) });
   const unary: handleUnaryCall<string, string> = (_call, reply) =>
-    handle().then(() => reply(null, "ok"));
+    handle().then(() => reply(null, "ok"), reply);
   const stream: handleServerStreamingCall<string, string> = (call) =>
     call.write(decisionOf(call)!.policy);
   for (const path of ["/Shop/Get", "/Shop/Health"])
@@ -101,6 +101,23 @@ testCalls("gRPC", async (t, options, handle) => {
 });
 
 describe("rateLimit on gRPC", () => {
+  for (const [name, limit] of [
+    ["DEADLINE_EXCEEDED", 6],
+    ["RESOURCE_EXHAUSTED", 6],
+    ["UNAVAILABLE", 6],
+    ["NOT_FOUND", 8],
+  ] as const) {
+    it(`moves an adaptive limit to ${limit} after ${name}`, async (t) => {
+      const { limiter, store } = createSetup();
+      const { call } = await start(t, [{ limiter, policy: "load", key: () => "k" }], () =>
+        Promise.reject({ code: status[name], details: "" }),
+      );
+      await call("/Shop/Get").ended;
+      await store.untilAsked("settle", 1);
+      assert.equal((await limiter.peek({ policy: "load", key: "k" })).limit, limit);
+    });
+  }
+
   it("sends the headers of all interceptors as trailers, and exempts a method", async (t) => {
     const common = { limiter: createSetup().limiter, methods: { "/Shop/Health": false as const } };
     const { call } = await start(t, [
