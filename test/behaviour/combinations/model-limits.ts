@@ -81,7 +81,11 @@ export function limitsOf(
   const kept = override?.only
     ? []
     : below.filter((one) => own.every(({ name }) => name !== one.name));
-  return { limits: [...kept, ...own].map((one) => readLimit(one, policy, request)), override };
+  // A fair share stays in force.
+  const isShare = ({ algorithm }: Limit) => algorithm === "fair-share";
+  const shares = [...kept, ...own].some(isShare) ? [] : policy.limits.filter(isShare);
+  const all = [...kept, ...shares, ...own];
+  return { limits: all.map((one) => readLimit(one, policy, request)), override };
 }
 
 /** Returns the amount that a cost names for a unit. */

@@ -51,6 +51,60 @@ inEveryWorld("a fair share", (world) => {
     assert.equal(limits[0]!.resetAfterMs, 1_000);
   });
 
+  it("no plan, request or override leaves the bucket", async () => {
+    const own = [fixedWindow({ name: "own", limit: 500, window: "1d" })];
+    const limiter = open({
+      limits: [{ ...SHARE, name: "all" }],
+      plans: { own },
+      overrides: [
+        { key: "cy", limits: own, only: true },
+        { key: "dee", limits: [{ ...own[0]!, name: "all" }] },
+      ],
+    });
+    await limiter.check({ ...of("ann", 1), plan: "own" });
+    await limiter.check({ ...of("bob", 2), limits: own });
+    await limiter.check(of("cy", 4));
+    await limiter.check(of("dee", 8));
+    assert.equal(await used(limiter), 15);
+  });
+
+  it("an override replaces a plan's fair share of any name, and else keeps it", async () => {
+    const limiter = open({
+      limits: [{ ...SHARE, name: "all" }],
+      plans: { gold: [fairShare({ name: "gold", weight: 4 })] },
+      overrides: [
+        { key: "ann", limits: [fairShare({})] },
+        { key: "bob", limits: [fixedWindow({ limit: 500, window: "1d" })] },
+      ],
+    });
+    const left = async (key: string) =>
+      (await limiter.peek({ ...of(key), plan: "gold" })).limits[0]!.remaining;
+    await limiter.check(of("cy", 800));
+    assert.equal(await left("ann"), (await limiter.peek(of("dee"))).remaining);
+    assert.equal(await left("bob"), await left("dee"));
+    assert.ok((await left("bob")) > (await left("ann")));
+  });
+
+  it("a request without the guarantee does not renew it", async () => {
+    const limiter = open({ plans: { vip: [fairShare({ guaranteed: "1/s" })] } });
+    const vip = { ...of("ann", 25), plan: "vip" };
+    await limiter.check(vip);
+    await limiter.check(of("ann"));
+    await limiter.check(of("bob", 724));
+    assert.equal((await limiter.check(vip)).allowed, false);
+  });
+
+  it("a key pays for all of a cost that exceeds the bucket's largest debt", async () => {
+    const limiter = open();
+    const ann = await limiter.reserve(of("ann"));
+    await limiter.settle(await limiter.reserve(of("bob")), 5_000);
+    await limiter.settle(ann, 5_000);
+    assert.equal(await used(limiter), 2_000);
+    await world.pass(150_000);
+    assert.equal((await limiter.check(of("ann"))).allowed, false);
+    assert.equal((await limiter.check(of("cy"))).allowed, true);
+  });
+
   it("a reset ends the debt of a key, and refills nothing", async () => {
     const limiter = open();
     const units = await flood(limiter, "ann");

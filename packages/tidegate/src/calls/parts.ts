@@ -94,6 +94,20 @@ export class PartList {
     this.#context.warn({ code: "TIDEGATE_NO_UNIT", message });
   }
 
+  /** Reports a guarantee whose reserve is nearly used up. That does not last if the guarantees fit the refill. */
+  #warnIfOversold(): void {
+    for (const { policy, decision } of this.parts) {
+      const share = policy.fairShare;
+      if (!share?.guaranteed.units || decision?.allowed !== false) continue;
+      if (decision.limit === 0 || 1_000 * decision.resetAfterMs < 0.9 * share.windowUs) continue;
+      const message =
+        `The fair share of policy ${decision.policy} is nearly empty, and has denied a key with a guarantee. ` +
+        "If this repeats, the guarantees in use exceed refill, or costs exceed their estimates, and other keys " +
+        "get nothing. Lower the guarantees, or raise refill.";
+      this.#context.warn({ code: "TIDEGATE_OVERSOLD", message }, policy.name);
+    }
+  }
+
   #add(request: CheckRequest, hasParts: boolean): void {
     validateRequest(request);
     const entry = this.#context.entryOf(request.policy);
@@ -204,6 +218,7 @@ export class PartList {
   /** Like decision(), and reports it with the cost of its own key, and the units that other keys were charged. */
   reported(): Decision {
     const decision = this.decision();
+    if (!decision.allowed) this.#warnIfOversold();
     const { decided, alsoCharged } = this.#context;
     if (decided === undefined && alsoCharged === undefined) return decision;
     let ownCost = 0;

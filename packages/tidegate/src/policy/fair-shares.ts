@@ -1,5 +1,5 @@
 // A fair share has one bucket for all keys, so only the policy's own limits say how large it is. Plans, overrides and
-// requests get its options from there, and can neither split nor enlarge it.
+// requests get its options from there, and can neither split, enlarge nor leave it.
 
 import type { Limit } from "../algorithms/algorithms.ts";
 import { optionError } from "../options/options.ts";
@@ -14,16 +14,18 @@ function isShare(limit: Limit): limit is FairShare {
 /**
  * Returns limits whose fair shares have the options of their bucket.
  * @param own the policy's own limits.
+ * @param isWhole whether no other limits stay in force. The fair shares that the list leaves out are then added.
  * @throws TidegateError INVALID_OPTION with a path that starts with `field`.
  */
 export function completeShares(
   field: FieldName,
   limits: readonly Limit[],
   own: readonly Limit[],
+  isWhole = true,
 ): readonly Limit[] {
-  if (!Array.isArray(limits) || !limits.some(isShare)) return limits;
+  if (!Array.isArray(limits) || limits.length === 0) return limits;
   const shares = own.filter(isShare);
-  return limits.map((limit: Limit, index) => {
+  const named = limits.map((limit: Limit, index) => {
     if (!isShare(limit)) return limit;
     const common =
       shares.find(({ unit }) => unit === limit.unit) ??
@@ -43,4 +45,6 @@ export function completeShares(
     const { capacity, refill, unit, name } = common;
     return { ...limit, capacity, refill, unit, name: limit.name ?? name };
   });
+  const isLeftOut = ({ unit }: Limit) => !named.some((one) => isShare(one) && one.unit === unit);
+  return isWhole ? [...named, ...shares.filter(isLeftOut)] : named;
 }

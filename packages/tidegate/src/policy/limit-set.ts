@@ -79,10 +79,14 @@ export function placesOf(
   { limits, names }: NamedLimits,
   others: readonly CompiledLimit[],
 ): number[] {
-  const places = others.map(({ name }) => names.indexOf(name!));
-  // A list has one adaptive limit at most.
+  // A fair share is replaced only by that of its unit, whatever their names are.
+  const places = others.map(({ name, algorithm }) => {
+    const place = names.indexOf(name!);
+    return [algorithm, limits[place]?.algorithm].includes("fair-share") ? -1 : place;
+  });
+  // A list has one limit at most that is counted apart under a suffix.
   for (const [index, limit] of others.entries())
-    if (limit.name === undefined || (limit.algorithm === "adaptive" && places[index] === -1))
+    if (limit.name === undefined || (limit.apart !== undefined && places[index] === -1))
       places[index] = nearest(limits, limit, places);
   return places;
 }

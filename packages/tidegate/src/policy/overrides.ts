@@ -121,10 +121,10 @@ export function writtenLimits(
   { limits = [], only }: OverrideOptions,
   standard?: readonly Limit[],
 ): Limit[] {
-  const read = (list: readonly Limit[]) =>
-    (standard ? completeShares("limits", list, standard) : list).flatMap(validateLimit);
-  const own = read(limits);
-  const all = only ? [] : read(below);
+  const read = (list: readonly Limit[], isWhole: boolean) =>
+    (standard ? completeShares("limits", list, standard, isWhole) : list).flatMap(validateLimit);
+  const own = read(limits, only === true);
+  const all = only ? [] : read(below, true);
   if (all.length === 0 || own.length === 0) return [...all, ...own];
   for (const [index, place] of placesOf(
     readLimits(policy, "limits", below, standard),
@@ -180,7 +180,7 @@ function readChange(
     plan === undefined ? standard : findPlan(plans, pathOf(field, "plan"), plan).assigned;
   if (written === undefined) return { limits: below };
   const path = pathOf(field, "limits");
-  const own = readLimits(standard.base.name, path, written, standard.base.settings.limits);
+  const own = readLimits(standard.base.name, path, written, standard.base.settings.limits, !!only);
   if (only) return { limits: createLimitSet(standard, own) };
   const over = (set: LimitSet) => {
     const merged = replaceLimits(set, own.limits);

@@ -250,17 +250,15 @@ export function createPolicy(name: string, options: PolicyOptions, region = ""):
 /** End of the name under which a candidate is counted. No name of a policy has this character. */
 export const CANDIDATE = "~candidate";
 
-/**
- * Checks the limits of the policy `name`; `field` is their place in the options, for error messages.
- * @param own the policy's own limits, which have the buckets of fair shares. Undefined if the policy is unknown.
- */
+/** Checks limits of the policy `name`. The rest is as for completeShares(); an unknown policy has no `own`. */
 export function readLimits(
   name: string,
   field: FieldName,
   written: readonly Limit[],
   own: readonly Limit[] | undefined,
+  isWhole?: boolean,
 ): NamedLimits {
-  const limits = compileLimits(own ? completeShares(field, written, own) : written, field);
+  const limits = compileLimits(own ? completeShares(field, written, own, isWhole) : written, field);
   const names = limits.map((limit, index) => {
     return limit.name ?? (limits.length === 1 ? name : `${name}-${index + 1}`);
   });

@@ -31,20 +31,21 @@ interface Tenants {
   readonly guaranteed?: string;
 }
 
-/** Asserts the units per second of each group within `error`, over 10 s after a start of 5 s. */
-function assertShares(groups: readonly Tenants[], expected: readonly number[], error = 0.05): void {
+/** Returns the units per second of each group, over 10 s after a start of 5 s, and the codes of warnings. */
+function measureShares(groups: readonly Tenants[], pauseMs = 1) {
+  const warnings = new Set<string>();
   const plans = groups.map(({ weight, guaranteed }, at) => [
     `p${at}`,
     [fairShare({ weight, guaranteed })],
   ]);
   const { limiter, clock } = createTestLimiter(
     { api: { limits: [SHARE], plans: Object.fromEntries(plans) } },
-    { telemetry: {} },
+    { telemetry: { warned: ({ code }) => void warnings.add(code) } },
   );
   const sent = groups.map(() => 0);
   const rates = groups.map(() => 0);
   let total = 0;
-  for (let ms = 0; ms < 15_000; ms += 1, clock.advanceMs(1)) {
+  for (let ms = 0; ms < 15_000; ms += pauseMs, clock.advanceMs(pauseMs)) {
     for (const [at, { asks, keys = 1, cost = 1 }] of groups.entries()) {
       for (; sent[at]! <= (ms * asks) / 1_000; sent[at]! += 1) {
         if (
@@ -57,12 +58,19 @@ function assertShares(groups: readonly Tenants[], expected: readonly number[], e
     }
     assert.ok(total <= 200 + ms / 10, `${total} units after ${ms} ms`);
   }
+  return { rates, warnings: [...warnings] };
+}
+
+/** Asserts the rates within `error`. Returns the warnings. */
+function assertShares(groups: readonly Tenants[], expected: readonly number[], error = 0.05) {
+  const { rates, warnings } = measureShares(groups);
   const isNear = (rate: number, at: number) =>
     Math.abs(rate - expected[at]!) <= error * expected[at]! + 1e-9;
   assert.ok(rates.every(isNear), `${rates.map((rate) => rate.toFixed(1))}, not ${expected}`);
+  return warnings;
 }
 
-test("a lone key gets the whole rate", () => assertShares([{ asks: 300 }], [100], 0.01));
+test("a lone key gets the whole rate", () => void assertShares([{ asks: 300 }], [100], 0.01));
 
 test("keys share by weight while one floods at 1,000 times its share", () => {
   const others = [
@@ -90,13 +98,14 @@ test("every newcomer is admitted at once beside twenty flooders", () => {
 });
 
 test("a guarantee comes before the shares", () => {
-  assertShares(
+  const warnings = assertShares(
     [
       { asks: 200, guaranteed: "40/s" },
       { asks: 500, keys: 5 },
     ],
     [50, 50],
   );
+  assert.deepEqual(warnings, []);
 });
 
 test("guarantees hold if they fit the rate, even if new keys flood", () => {
@@ -108,8 +117,22 @@ test("guarantees hold if they fit the rate, even if new keys flood", () => {
   );
 });
 
-test("oversold guarantees take the whole rate, and no more", () => {
-  assertShares([{ asks: 100 }, { asks: 400, keys: 4, guaranteed: "50/s" }], [0, 100], 0.01);
+test("oversold guarantees take the whole rate, and no more, with a warning", () => {
+  const groups = [{ asks: 100 }, { asks: 400, keys: 4, guaranteed: "50/s" }];
+  assert.deepEqual(assertShares(groups, [0, 100], 0.01), ["TIDEGATE_OVERSOLD"]);
+});
+
+test("weights hold through short pauses of all callers, but not through long ones", () => {
+  const groups = [
+    { asks: 2_000 },
+    { asks: 100 },
+    { asks: 100, weight: 2 },
+    { asks: 100, weight: 4 },
+  ];
+  const { rates } = measureShares(groups, 100);
+  for (const [at, exact] of [12.5, 12.5, 25, 50].entries())
+    assert.ok(Math.abs(rates[at]! / exact - 1) <= 0.05, `${rates}`);
+  assert.ok(measureShares(groups, 500).rates[3]! < 40);
 });
 
 test("a key is admitted if it has units remaining, or has waited as told", async () => {

@@ -42,7 +42,9 @@ function MAKE.fs()
     local keepUs = timeFor(limit, lead * SCALE)
     if spent > 0 then keepUs = max(keepUs, timeFor(limit.guaranteed, spent)) end
     if keepUs > DAY_US then keepUs = DAY_US end
-    s[2], s[3], s[6], s[8], s[9], s[10] = s[1] - used, now, s[4] + lead, spent, now, now + keepUs
+    s[2], s[3], s[6] = s[1] - used, now, s[4] + lead
+    if s[8] > 0 and not limit.guaranteed then s[10] = max(s[10], now + keepUs) return end
+    s[8], s[9], s[10] = spent, now, now + keepUs
     if keepUs == 0 then s[6], s[7], s[9], s[10] = 0, 0, 0, 0 end
   end
 
@@ -52,7 +54,7 @@ function MAKE.fs()
     if isAnew or used == 0 then s[4] = s[1] - lead end
     s[1] = s[1] + amount
     if isCovered then spent = spent + amount else lead = lead + ceil(amount / limit.weight) end
-    write(limit, s, used + amount, lead, spent)
+    write(limit, s, min(used + amount, max(used, 2 * limit.capacity * SCALE)), lead, spent)
   end
 
   return {
@@ -69,7 +71,8 @@ function MAKE.fs()
       local amount, used, needed = cost * SCALE, own + ahead * SCALE, ceil(lead / slope)
       local wait = timeFor(limit, used + (amount > needed and amount or needed) - capacity)
       if wait == 0 then return 0 end
-      if needed > 0 and used + needed > capacity then wait = max(wait, floor((now - s[9]) / 4)) end
+      local idleUs = s[8] > 0 and not limit.guaranteed and 0 or now - s[9]
+      if needed > 0 and used + needed > capacity then wait = max(wait, floor(idleUs / 4)) end
       wait = min(wait, timeFor(limit, own))
       if not limit.guaranteed then return wait end
       return min(wait, max(untilCovered(limit, spent, amount), timeFor(limit, used + amount - limit.capacity * SCALE)))
@@ -87,7 +90,7 @@ function MAKE.fs()
     end,
     charge = function(limit, s, _, units)
       local used, lead, spent = read(limit, s)
-      local amount = min(units * SCALE, 2 * limit.capacity * SCALE - used)
+      local amount = min(units * SCALE, 2 ^ 50 - lead)
       if amount > 0 then add(limit, s, used, lead, spent, amount, limit.guaranteed and spent <= burstOf(limit)) end
     end,
     give = function(limit, s, _, units, mark)

@@ -51,6 +51,11 @@ function timeFor({ units, periodUs }: Rate, amount: number): number {
   return amount > 0 ? Math.ceil((amount * periodUs) / (units * SCALE)) : 0;
 }
 
+/** Whether a guarantee is in use, but this request has none. Its use then stays, or a change of plan would renew it. */
+function keepsSpent({ guaranteed }: FairShareLimit, spent: number): boolean {
+  return spent > 0 && guaranteed.units === 0;
+}
+
 /** Returns the amounts of the rule, at `now`. */
 function read(limit: FairShareLimit, { numbers, at, now }: State, leastSize = 0) {
   const { guaranteed } = limit;
@@ -60,7 +65,7 @@ function read(limit: FairShareLimit, { numbers, at, now }: State, leastSize = 0)
   const used = leftAfter(limit, taken - numbers[at + RETURNED]!, now - numbers[at + FILLED_AT]!);
   const capacity = now < numbers[at + RESERVED_UNTIL]! ? whole * 0.75 : whole;
   const size = Math.max(numbers[at + SIZE]!, leastSize);
-  const idleUs = now - numbers[at + CHANGED_AT]!;
+  const idleUs = keepsSpent(limit, numbers[at + SPENT]!) ? 0 : now - numbers[at + CHANGED_AT]!;
   return {
     whole,
     used,
@@ -137,10 +142,10 @@ export function takeFairShare(limit: FairShareLimit, state: State, cost: number)
   numbers[at + SIZE] = Math.max(amount, size - amount / 16);
 }
 
-/** Takes `units` even if they are not available, down to a debt of the capacity. */
+/** Takes `units` even if they are not available. The bucket's debt ends at the capacity, but the key pays for all. */
 export function chargeFairShare(limit: FairShareLimit, state: State, units: number): void {
   const amounts = read(limit, state);
-  const amount = Math.min(units * SCALE, 2 * amounts.whole - amounts.used);
+  const amount = Math.min(units * SCALE, 2 ** 50 - amounts.lead);
   // The guarantee pays until it is in debt. Otherwise it would go on admitting small estimates of large costs.
   const isCovered = limit.guaranteed.units > 0 && amounts.spent <= amounts.burst;
   if (amount > 0) add(limit, state, amounts, amount, isCovered);
@@ -150,7 +155,7 @@ export function chargeFairShare(limit: FairShareLimit, state: State, units: numb
 function add(
   limit: FairShareLimit,
   state: State,
-  { used, lead, spent }: Amounts,
+  { whole, used, lead, spent }: Amounts,
   amount: number,
   isCovered: boolean,
 ): void {
@@ -161,7 +166,8 @@ function add(
   if (isAnew || used === 0) numbers[at + CLOCK] = numbers[at + TAKEN]! - lead;
   numbers[at + TAKEN]! += amount;
   const after = isCovered ? lead : lead + Math.ceil(amount / limit.weight);
-  write(limit, state, used + amount, after, isCovered ? spent + amount : spent);
+  const inUse = Math.min(used + amount, Math.max(used, 2 * whole));
+  write(limit, state, inUse, after, isCovered ? spent + amount : spent);
 }
 
 /**
@@ -183,11 +189,17 @@ function write(limit: FairShareLimit, state: State, used: number, lead: number, 
   const { numbers, at, now } = state;
   numbers[at + RETURNED] = numbers[at + TAKEN]! - used;
   numbers[at + TAG] = numbers[at + CLOCK]! + lead;
-  numbers[at + SPENT] = spent;
-  numbers[at + FILLED_AT] = numbers[at + CHANGED_AT] = now;
+  numbers[at + FILLED_AT] = now;
   // Expiry forgives the lead. The clock reaches the tag before that, unless the weights of all busy keys exceed SCALE.
   const keepUs = Math.max(timeFor(limit, lead * SCALE), timeFor(limit.guaranteed, spent));
-  numbers[at + EXPIRES_AT] = now + Math.min(keepUs, DAY_US);
+  const expiresAt = now + Math.min(keepUs, DAY_US);
+  if (keepsSpent(limit, numbers[at + SPENT]!)) {
+    numbers[at + EXPIRES_AT] = Math.max(numbers[at + EXPIRES_AT]!, expiresAt);
+    return;
+  }
+  numbers[at + SPENT] = spent;
+  numbers[at + CHANGED_AT] = now;
+  numbers[at + EXPIRES_AT] = expiresAt;
   if (keepUs === 0) numbers.fill(0, at + TAG, at + limit.width);
 }
 
