@@ -3,7 +3,14 @@
 import assert from "node:assert/strict";
 import { describe, it, type TestContext } from "node:test";
 import fc from "fast-check";
-import { adaptive, createLimiter, fairShare, type Limiter, manualClock } from "tidegate";
+import {
+  adaptive,
+  createLimiter,
+  fairShare,
+  type Limiter,
+  manualClock,
+  tokenBucket,
+} from "tidegate";
 import { limitFetch } from "tidegate/ai";
 import { connect, serve } from "../../../packages/client/test/support.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -281,6 +288,21 @@ it("wrong options throw at once", (t) => {
   ];
   for (const [options, message] of wrong)
     assert.throws(() => limitFetch({ ...budget, ...options }), { message });
+});
+
+it("names a limit whose unit no model call has, at the start or at the first call", async (t) => {
+  const limits = [tokenBucket({ name: "minute", unit: "token", capacity: 9, refill: "1/s" })];
+  const limiter = createLimiter({ policies: { user: { limits } } });
+  const budgets = { policy: "user", key: "ada" } as const;
+  const message =
+    /or microdollars for the limit "minute" of the budget "user", got "token".*mean tokens/;
+  assert.throws(() => limitFetch({ limiter, budgets }), { message });
+
+  const errors: unknown[] = [];
+  const onError = (error: unknown) => errors.push(error);
+  const { call } = setUp(t, { limiter, budgets: () => budgets, onError });
+  assert.equal((await call(assert.fail, {})).status, 500);
+  assert.match(String(errors), message);
 });
 
 it("after any mix of endings, no permit stays, and the charge is at least the known usage", async (t) => {

@@ -9,6 +9,7 @@ import { reportError } from "../core/admission.ts";
 import { type MisuseCode, reportOnce } from "../core/misuse.ts";
 import {
   type BudgetOptions,
+  describeBudget,
   type ModelCall,
   type Price,
   UP_TO_A_DAY,
@@ -81,7 +82,7 @@ export class Budget {
     const own = typeof budgets === "function" ? await budgets(call) : budgets;
     const keys = [own, account ?? []].flat();
     await limiter.connecting?.();
-    const describe = () => keys.map((one) => limiter.describe(one.policy!, one.key, one));
+    const describe = () => keys.map((one) => describeBudget(limiter, one));
     const price = priceOf(prices, call);
     const refuse = () => (price ? undefined : this.#refuseUnpriced(call, describe()));
     const refusal = refuse();

@@ -1,8 +1,10 @@
 // The options of all three adapters.
 
-import type { CheckRequest, Limiter } from "../../limiter.ts";
+import type { CheckRequest, Limiter, PolicyDescription } from "../../limiter.ts";
 import { validateDuration } from "../../options/duration.ts";
 import {
+  didYouMean,
+  joinWords,
   MAX_UNITS,
   optionError,
   positiveInteger,
@@ -10,6 +12,7 @@ import {
   validateOptions,
   validatePort,
 } from "../../options/options.ts";
+import { show } from "../../options/problem.ts";
 import type { Warning } from "../../runtime/warnings.ts";
 import { type ByRequest, requireFunction } from "../core/options.ts";
 
@@ -70,6 +73,7 @@ export const UP_TO_A_DAY = { leastMs: 1, mostMs: 86_400_000, range: "from 1ms to
 
 const FUNCTIONS = ["countTokens", "onError", "onWarning"];
 const VALUES = ["limiter", "budgets", "provider", "prices", "defaultOutputTokens"];
+const UNITS = ["input", "uncachedInput", "output", "tokens", "microdollars"];
 const KINDS = ["input", "output", "cacheRead", "cacheWrite", "cacheWriteLong"] as const;
 
 /** @param own names of further options, which are functions. */
@@ -79,8 +83,7 @@ export function validateBudget(owner: string, options: BudgetOptions, own: strin
   validatePort("limiter", limiter ?? null, "schedule");
   const given = [budgets ?? [], provider ?? []].flat();
   if (given.length === 0) throw optionError("budgets", "a policy with a key, or a list", budgets);
-  for (const one of given)
-    if (typeof one !== "function") limiter.describe(one.policy!, one.key, one);
+  for (const one of given) if (typeof one !== "function") describeBudget(limiter, one);
   for (const [name, value] of Object.entries(options))
     if (value !== undefined && [...FUNCTIONS, ...own].includes(name)) requireFunction(name, value);
   if (Object(prices) !== prices)
@@ -88,6 +91,17 @@ export function validateBudget(owner: string, options: BudgetOptions, own: strin
   for (const [model, price] of Object.entries(prices)) validatePrice(model, price);
   positiveInteger("defaultOutputTokens", defaultOutputTokens, MAX_UNITS);
   if (maxWait !== undefined && maxWait !== 0) validateDuration("maxWait", maxWait, UP_TO_A_DAY);
+}
+
+/** Describes the limits of a budget. Throws if one has a unit that model calls do not have. */
+export function describeBudget(limiter: Limiter, budget: BudgetKey): PolicyDescription {
+  const described = limiter.describe(budget.policy!, budget.key, budget);
+  for (const { name, unit } of described.limits)
+    if (unit !== undefined && !UNITS.includes(unit)) {
+      const expected = `${joinWords(UNITS)} for the limit ${show(name)} of the budget ${show(budget.policy)}`;
+      throw optionError("unit", expected, unit, didYouMean(unit, UNITS));
+    }
+  return described;
 }
 
 export function validatePrice(model: string, price: Price): void {
