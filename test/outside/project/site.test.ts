@@ -73,7 +73,7 @@ async function search(page: Page, words: string): Promise<void> {
 
 test("the search finds a recipe", async (t) => {
   const page = await open(t, "");
-  await search(page, "millionths");
+  await search(page, "uncachedInput");
   await page.locator(".rp-suggest-item a[href*=llm-tokens]").first().click();
   await page.getByRole("heading", { name: "Limit LLM tokens" }).waitFor();
 });

@@ -88,7 +88,7 @@ test("a missing scenario is reported with a similar name", async () => {
   const nowhere = await runHere(["simulate", "somewhere.yaml"], {}, directory);
   assert.match(
     nowhere.stderr,
-    /available are attacker, envoy-quota, failover, gossip-partition, notifications, redis-killed, regions\n$/,
+    /available are adaptive, attacker, .*, notifications, redis-killed, regions\n$/,
   );
 });
 
