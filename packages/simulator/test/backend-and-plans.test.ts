@@ -15,6 +15,7 @@ import { sized } from "../../../test/support/size.ts";
 import { createPolicy } from "../../tidegate/src/policy/policy.ts";
 import { judge } from "../src/checks/judge.ts";
 import type { Subject } from "../src/measure/subject.ts";
+import { sum } from "../src/world/sums.ts";
 
 type Setting = Omit<Scenario, "name" | "configurations" | "nodes"> & { readonly count?: number };
 
@@ -53,6 +54,10 @@ for (const coordination of ["central", "hybrid"] as const) {
     const report = await run({ duration: "5s", traffic }, policy);
     assert.deepEqual(admitted(report), [10, 20, 30, 249, 0]);
     assert.equal(report.admittedOverIdeal, 1);
+    assert.deepEqual(
+      report.timeline.streams.map((units) => sum(units)),
+      admitted(report),
+    );
   });
 
   test(`${coordination}: the scarcest unit decides, and a settlement gives back the rest of an estimate`, async () => {
@@ -172,6 +177,7 @@ for (const count of [1, 5]) {
     const policy = { limits: [adaptive({ target: "300ms" })], coordination: "local" } as const;
     const idle = await run(loaded(0.5, count), policy);
     assert.ok(idle.admittedUnits >= 0.995 * idle.units, `${idle.admittedUnits} of ${idle.units}`);
+    assert.ok(idle.verdicts.every(({ check }) => check !== "bound"));
     const { backend, traffic } = await run(loaded(sized(10, 3), count), policy);
     assert.ok(backend!.goodput! >= 0.9, `${backend!.goodput}`);
     assert.ok(

@@ -242,7 +242,13 @@ test("bursts arrive at once and repeat, and streams start and end", async () => 
     },
   );
   const [bursts, late] = report.traffic;
-  assert.deepEqual(bursts, { name: "bursts", units: 120, admittedUnits: 90, idealUnits: 90 });
+  assert.deepEqual(bursts, {
+    name: "bursts",
+    priority: "normal",
+    units: 120,
+    admittedUnits: 90,
+    idealUnits: 90,
+  });
   assert.deepEqual([late!.units, late!.admittedUnits], [9, 9]);
   assert.equal(between(report, "units", [1, 2]), 0);
 });

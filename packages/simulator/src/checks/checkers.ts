@@ -57,8 +57,11 @@ export class Checkers {
    */
   verdicts(nodes: readonly SimulatedNode[], totals: Totals, remaining: Remaining): CheckResult[] {
     const up = nodes.filter((node) => this.#isUp(node));
+    const hasBound = this.#subject.configuration.limits.some(
+      ({ algorithm }) => algorithm !== "adaptive",
+    );
     const verdicts = [
-      this.#bound.verdict(totals),
+      hasBound ? this.#bound.verdict(totals) : undefined,
       this.#convergence.verdict(),
       this.#fairness.verdict(),
       this.#memory(up, remaining),

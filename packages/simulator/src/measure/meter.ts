@@ -37,7 +37,7 @@ export type Measured = Omit<
 >;
 
 /** Units requested, admitted, and admitted by the ideal. */
-export type Units = Omit<StreamReport, "name" | "fairUnits">;
+export type Units = Pick<StreamReport, "units" | "admittedUnits" | "idealUnits">;
 
 /** Interval lengths for the timeline. The shortest that gives at most `MAX_INTERVALS` intervals is used. */
 const INTERVALS_MS = [100, 200, 500, 1_000, 2_000, 5_000, 10_000, 20_000, 60_000];
@@ -53,7 +53,7 @@ export class Meter {
   readonly #backendLatency = new LatencyHistogram();
   readonly #shares: FairShares;
   readonly #sources = new Map<Source, number>();
-  readonly #traffic: { name: string; units: number; admittedUnits: number; idealUnits: number }[];
+  readonly #traffic;
   readonly #intervals: Series;
   readonly #seconds: Series;
   /** By second. */
@@ -69,15 +69,16 @@ export class Meter {
     this.#time = time;
     this.#ideal = createIdeal(subject, time, (request) => this.#admittedByIdeal(request));
     this.#shares = new FairShares(subject);
-    this.#traffic = traffic.map(({ name }) => ({
+    this.#traffic = traffic.map(({ name, priority = "normal" }) => ({
       name,
+      priority,
       units: 0,
       admittedUnits: 0,
       idealUnits: 0,
     }));
     const intervalMs =
       INTERVALS_MS.find((length) => durationUs / 1_000 / length <= MAX_INTERVALS) ?? 60_000;
-    this.#intervals = new Series(intervalMs, durationUs);
+    this.#intervals = new Series(intervalMs, durationUs, traffic.length);
     this.#seconds = new Series(1_000, durationUs);
   }
 
@@ -116,6 +117,7 @@ export class Meter {
       count.admitted += units;
       this.#traffic[stream]!.admittedUnits += units;
       this.#intervals.add("admittedUnits", nowUs, units);
+      this.#intervals.add(stream, nowUs, units);
       this.#seconds.add("admittedUnits", nowUs, units);
       return;
     }
@@ -207,20 +209,27 @@ export class Meter {
 class Series {
   readonly timeline;
 
-  constructor(intervalMs: number, durationUs: number) {
+  constructor(intervalMs: number, durationUs: number, streams = 0) {
     const zeros = () => new Array<number>(Math.ceil(durationUs / 1_000 / intervalMs)).fill(0);
     this.timeline = {
       intervalMs,
       units: zeros(),
       admittedUnits: zeros(),
       idealUnits: zeros(),
+      streams: Array.from({ length: streams }, zeros),
       messages: zeros(),
       messageBytes: zeros(),
     };
   }
 
-  add(name: Exclude<keyof Timeline, "intervalMs">, atUs: number, count: number): void {
-    const { intervalMs, [name]: counts } = this.timeline;
+  /** @param name of a count, or the index of a stream. */
+  add(
+    name: Exclude<keyof Timeline, "intervalMs" | "streams"> | number,
+    atUs: number,
+    count: number,
+  ): void {
+    const { intervalMs, streams } = this.timeline;
+    const counts = typeof name === "number" ? streams[name]! : this.timeline[name];
     counts[Math.min(Math.floor(atUs / 1_000 / intervalMs), counts.length - 1)]! += count;
   }
 }

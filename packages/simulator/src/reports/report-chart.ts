@@ -67,23 +67,31 @@ export function drawChart(
   ].join("\n");
 }
 
+/** The style of the page has six colours for streams. */
+export function classOfStream(index: number): string {
+  return `stream s${index % 6}`;
+}
+
 /** Rates for each interval, in units per second. */
 interface ChartLines {
   readonly asked: readonly number[];
   readonly admitted: readonly number[];
   readonly ideal: readonly number[];
+  /** Empty if there is only one stream. */
+  readonly streams: readonly (readonly number[])[];
   /** Returns the start of an interval, in milliseconds since the start of the simulation. */
   readonly beginMs: (at: number) => number;
 }
 
 function linesOfTime(
-  { intervalMs, units, admittedUnits, idealUnits }: ConfigurationReport["timeline"],
+  { intervalMs, units, admittedUnits, idealUnits, streams }: ConfigurationReport["timeline"],
   durationMs: number,
 ): ChartLines {
   return {
     asked: ratesOf(units, intervalMs, durationMs),
     admitted: ratesOf(admittedUnits, intervalMs, durationMs),
     ideal: ratesOf(idealUnits, intervalMs, durationMs),
+    streams: streams.length < 2 ? [] : streams.map((one) => ratesOf(one, intervalMs, durationMs)),
     beginMs: (at) => Math.min(at * intervalMs, durationMs),
   };
 }
@@ -96,7 +104,7 @@ function ratesOf(counts: readonly number[], intervalMs: number, durationMs: numb
 }
 
 function drawLines(
-  { asked, admitted, ideal, beginMs }: ChartLines,
+  { asked, admitted, ideal, streams, beginMs }: ChartLines,
   x: (ms: number) => number,
   y: (rate: number) => number,
 ): string[] {
@@ -119,6 +127,7 @@ function drawLines(
     line("asked", steps(asked)),
     line("over", over),
     line("under", under),
+    ...streams.map((rates, index) => line(classOfStream(index), steps(rates))),
     line("ideal", steps(ideal)),
     line("admitted", steps(admitted)),
   ];

@@ -3,7 +3,7 @@
 import { escapeHtml } from "./escape-html.ts";
 import { sayFault, sayWhen } from "./fault-marks.ts";
 import type { Report } from "./report.ts";
-import { drawChart, highestRate } from "./report-chart.ts";
+import { classOfStream, drawChart, highestRate } from "./report-chart.ts";
 import { createRows } from "./report-rows.ts";
 import { summarize, summarizeConfiguration } from "./report-summary.ts";
 
@@ -41,6 +41,9 @@ svg text { fill: var(--soft); font-size: 12px; }
 .asked { stroke: var(--asked); fill: none; }
 .ideal { stroke: var(--ideal); fill: none; stroke-width: 1.5; stroke-dasharray: 5 3; }
 .admitted { stroke: var(--admitted); fill: none; stroke-width: 2; }
+.stream { fill: none; stroke-width: 1.5; }
+.s0 { stroke: #1b9e77; } .s1 { stroke: #d95f02; } .s2 { stroke: #9467bd; }
+.s3 { stroke: #17becf; } .s4 { stroke: #a6761d; } .s5 { stroke: #e377c2; }
 .over { fill: var(--over); opacity: 0.28; }
 .under { fill: var(--under); opacity: 0.35; }
 .fault { fill: var(--fault); opacity: 0.13; }
@@ -77,11 +80,15 @@ export function writePage(report: Report): string {
   const most = highestRate(report);
   const title = escapeHtml(scenario);
   const shownFaults = faults.map((fault) => `${escapeHtml(sayFault(fault))} (${sayWhen(fault)})`);
-  const key = KEY.filter(([, words]) => words !== "a fault" || faults.length > 0).map(
-    ([sample, words]) => {
-      return `<li><svg viewBox="0 0 26 12" aria-hidden="true">${sample}</svg>${words}</li>`;
-    },
-  );
+  const { traffic } = configurations[0]!;
+  const streams = traffic.map(({ name }, index) => [
+    LINE(classOfStream(index)),
+    `admitted: ${escapeHtml(name)}`,
+  ]);
+  const samples = KEY.filter(([, words]) => words !== "a fault" || faults.length > 0);
+  const key = [...samples, ...(streams.length > 1 ? streams : [])].map(([sample, words]) => {
+    return `<li><svg viewBox="0 0 26 12" aria-hidden="true">${sample}</svg>${words}</li>`;
+  });
   const policy = "default-src 'none'; style-src 'unsafe-inline'";
   return `<!doctype html>
 <html lang="en">

@@ -1,6 +1,7 @@
 // The sentences that open the HTML page of a report, and each of its charts.
 
 import { sayNumber } from "tidegate/validation";
+import { sum } from "../world/sums.ts";
 import { sayCount } from "./counts.ts";
 import type { ConfigurationReport, Report } from "./report.ts";
 
@@ -45,10 +46,16 @@ function conclude(configurations: readonly ConfigurationReport[]): string {
   return `${alike}, and “${cheapest!.name}” needed the fewest store calls`;
 }
 
-function service({ backend }: ConfigurationReport): string {
+function service({ backend, traffic }: ConfigurationReport): string {
   const { goodput, latencyMs } = backend!;
   const p99 = sayNumber(Number(latencyMs.p99.toPrecision(2)));
-  return `${Math.round(100 * goodput!)} % of the possible requests with a p99 of ${p99} ms`;
+  const high = traffic.filter(({ priority }) => priority === "high");
+  const share =
+    sum(high.map(({ admittedUnits }) => admittedUnits)) / sum(high.map(({ units }) => units));
+  const ofHigh = Number.isNaN(share)
+    ? ""
+    : ` (${Math.floor(100 * share)} % of high priority admitted)`;
+  return `${Math.round(100 * goodput!)} % of the possible requests with a p99 of ${p99} ms${ofHigh}`;
 }
 
 /** Relative distance from the total of the ideal, in either direction. */

@@ -121,6 +121,7 @@ export interface LatencyReport {
 /** The results of one stream of requests. */
 export interface StreamReport {
   readonly name: string;
+  readonly priority: "normal" | "high";
   readonly units: number;
   readonly admittedUnits: number;
   readonly idealUnits: number;
@@ -137,6 +138,8 @@ export interface Timeline {
   readonly units: readonly number[];
   readonly admittedUnits: readonly number[];
   readonly idealUnits: readonly number[];
+  /** `admittedUnits` of each stream. */
+  readonly streams: readonly (readonly number[])[];
   /** Messages sent between nodes. */
   readonly messages: readonly number[];
   readonly messageBytes: readonly number[];
