@@ -90,7 +90,8 @@ function MAKE.fs()
     end,
     charge = function(limit, s, _, units)
       local used, lead, spent = read(limit, s)
-      local amount = min(units * SCALE, 2 ^ 50 - lead)
+      local whole = limit.capacity * SCALE
+      local amount = min(units * SCALE, max(16 * whole - lead, 2 * whole - used))
       if amount > 0 then add(limit, s, used, lead, spent, amount, limit.guaranteed and spent <= burstOf(limit)) end
     end,
     give = function(limit, s, _, units, mark)

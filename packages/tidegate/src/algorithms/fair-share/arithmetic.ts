@@ -142,10 +142,11 @@ export function takeFairShare(limit: FairShareLimit, state: State, cost: number)
   numbers[at + SIZE] = Math.max(amount, size - amount / 16);
 }
 
-/** Takes `units` even if they are not available. The bucket's debt ends at the capacity, but the key pays for all. */
+/** Takes `units` even if they are not available. The bucket's debt ends at the capacity, the key's at 16 times it. */
 export function chargeFairShare(limit: FairShareLimit, state: State, units: number): void {
   const amounts = read(limit, state);
-  const amount = Math.min(units * SCALE, 2 ** 50 - amounts.lead);
+  const { whole, used, lead } = amounts;
+  const amount = Math.min(units * SCALE, Math.max(16 * whole - lead, 2 * whole - used));
   // The guarantee pays until it is in debt. Otherwise it would go on admitting small estimates of large costs.
   const isCovered = limit.guaranteed.units > 0 && amounts.spent <= amounts.burst;
   if (amount > 0) add(limit, state, amounts, amount, isCovered);
