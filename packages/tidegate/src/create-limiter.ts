@@ -156,7 +156,7 @@ export function createLimiter<Name extends string>(options: LimiterOptions<Name>
 function warnOnce(telemetry: Telemetry | undefined, clock: SteadyClock): CallContext["warn"] {
   const quietUntil = new Map<string, number>();
   return (warning, topic) => {
-    const name = topic ?? warning.message;
+    const name = warning.code + (topic ?? warning.message);
     if (clock.steady() < quietUntil.get(name)!) return;
     quietUntil.set(name, clock.steady() + (topic ? TOPIC_QUIET_US : Number.POSITIVE_INFINITY));
     if (telemetry?.warned === undefined) emitWarning(warning);

@@ -172,7 +172,7 @@ describe("with a Prometheus", () => {
   });
 });
 
-/** The limits of Compose, one policy that gossips and a quota, so that every panel has data. */
+/** The limits of Compose, one policy that gossips, an adaptive one and a quota, so that every panel has data. */
 function limits(redisUrl: string, peersPort: number, peers: readonly number[]): string {
   const settings = parse(read("deploy/compose/tidegate.yaml"));
   settings.store = redisUrl;
@@ -190,6 +190,7 @@ function limits(redisUrl: string, peersPort: number, peers: readonly number[]): 
   };
   settings.policies.mail = { ...settings.policies.search, coordination: "gossip" };
   delete settings.policies.mail.onStoreFailure;
+  settings.policies.load = { limits: [{ algorithm: "adaptive", target: "1s" }] };
   settings.envoy = { ...settings.envoy, quotas: [{ domain: "edge", policy: "api" }] };
   return stringify(settings);
 }
@@ -222,16 +223,20 @@ async function startPrometheus(directory: string, services: readonly TidegatePro
   return { prometheus, api: `http://127.0.0.1:${port}/api/v1` };
 }
 
-/** Sends each service a check of each policy. */
+/** Sends each service a check of each policy, and a settlement for the adaptive one. */
 async function sendChecks(services: readonly TidegateProcess[]): Promise<void> {
   const policies = ["api", "login", "search", "mail"];
   for (const { httpPort } of services) {
-    const body = JSON.stringify({
-      requests: policies.map((policy) => ({ policy, key: "user:1" })),
-    });
-    const headers = { "content-type": "application/json" };
-    const url = `http://127.0.0.1:${httpPort}/v1/check-all`;
-    const response = await fetch(url, { method: "POST", headers, body });
-    assert.equal(response.status, 200, await response.text());
+    const post = async (call: string, body: object) => {
+      const response = await fetch(`http://127.0.0.1:${httpPort}/v1/${call}`, {
+        method: "POST",
+        headers: { "content-type": "application/json" },
+        body: JSON.stringify(body),
+      });
+      assert.equal(response.status, 200, await response.text());
+    };
+    await post("check-all", { requests: policies.map((policy) => ({ policy, key: "user:1" })) });
+    for (const call of ["reserve", "settle"])
+      await post(call, { policy: "load", key: "backend", id: "work" });
   }
 }

@@ -120,6 +120,7 @@ function addCheck(program: Command, context: Context, done: (code: number) => vo
       parseCost,
     )
     .option("--plan <plan>", "a plan of the policy; needs the right choose")
+    .option("--priority <priority>", "normal or high, for an adaptive limit; high needs choose")
     .option("--id <id>", "id of the request; a retry with the same id is charged once");
   for (const kind of kinds) {
     const others = kinds.filter((other) => other !== kind);

@@ -24,6 +24,11 @@ const QUESTIONS: readonly (readonly [
     ["peek", { policy: "api", key: "é&=?#%", cost: 2 }],
     `would be allowed, ${LEFT}`,
   ],
+  [
+    [...NAMED, "--peek", "--priority", "normal"],
+    ["peek", { ...A, priority: "normal" }],
+    `would be allowed, ${LEFT}`,
+  ],
   [["", "a", "--peek"], ["peek", { key: "a" }], `would be allowed, ${LEFT}`],
   [
     ["--every", "api=user:42", "--every", "=a=b", "--cost", "2", "--id", "all"],

@@ -2,6 +2,7 @@
 
 import { OUTCOMES } from "../algorithms/adaptive/outcomes.ts";
 import type { Held, SettleOptions, Used } from "../limiter.ts";
+import { MAX_RECORD_MS } from "../policy/policy.ts";
 import { requestError, validateCallOptions } from "../policy/request.ts";
 import { withoutUnit } from "../ports/parts.ts";
 import type { HeldCommand } from "../ports/store.ts";
@@ -35,11 +36,17 @@ export function createAnswer(
   return {
     answer: {
       outcome: outcome ?? (used === 0 ? "other" : "success"),
-      latencyUs: latencyMs && 1_000 * latencyMs,
+      latencyUs: latencyMs && 1_000 * Math.min(latencyMs, MAX_RECORD_MS),
       report({ policy, key }, adaptation) {
         const name = withoutUnit(policy.name);
         isMissing = false;
         adapted?.(name, key, adaptation);
+        if (adaptation.isStarved) {
+          const message =
+            `This node admits almost no normal priority under policy ${name}, because the backend stays slower than ` +
+            `${Math.ceil(adaptation.targetMs)} ms. Unless other traffic fills the backend, raise the target.`;
+          warn({ code: "TIDEGATE_STARVED", message }, name);
+        }
         if (adaptation.unloadedMs === undefined) return;
         const ms = Math.ceil(adaptation.unloadedMs);
         const message =

@@ -78,11 +78,21 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
       HEADER_OPTIONS,
     ),
   );
-  return ({ path }, transport) => {
+  return ({ path, requestStream, responseStream }, transport) => {
     const admit = admissionOf(path);
     if (admit === undefined) return new ServerInterceptingCall(transport);
     const exchange = new ManualExchange<CallOutcome>();
     let call: GrpcCall | undefined;
+    let received: (() => void) | undefined;
+    // The handler reads the messages, so they arrive after the decision. A stream in both directions may never end.
+    exchange.onceReceived = (listener) => {
+      received = listener;
+      return !(requestStream && responseStream);
+    };
+    const onReceiveHalfClose = (next: () => void) => {
+      received?.();
+      next();
+    };
     const onReceiveMetadata = async (metadata: Metadata, next: (metadata: Metadata) => void) => {
       call = calls.get(metadata) ?? { path, metadata, peer: transport.getPeer() };
       calls.set(metadata, call);
@@ -102,7 +112,7 @@ export function rateLimit<Name extends string>(options: RateLimitOptions<Name>):
     // The caller chooses its deadline, so a call that exceeds it counts only by its latency.
     const onCancel = () => exchange.end({ sent: false, code: status.CANCELLED });
     const intercepted = new ServerInterceptingCall(transport, {
-      start: (next) => next({ onReceiveMetadata, onCancel }),
+      start: (next) => next({ onReceiveMetadata, onReceiveHalfClose, onCancel }),
       sendMessage(message, next) {
         exchange.answered?.();
         next(message);

@@ -110,7 +110,11 @@ for (const nodes of isLong ? [1, 5, 50] : [5]) {
       seconds: Math.max(seconds, 20),
     });
     assert.ok(p99 <= 3, String(p99));
-    assert.deepEqual(warnings, []);
+    // High priority does starve normal priority here.
+    assert.deepEqual(
+      warnings.filter(({ code }) => code !== "TIDEGATE_STARVED"),
+      [],
+    );
   });
 
   for (const meanMs of [90, 200]) {
@@ -124,3 +128,43 @@ for (const nodes of isLong ? [1, 5, 50] : [5]) {
     });
   }
 }
+
+for (const [meanMs, high] of [
+  [64, 0],
+  [110, 0.3],
+] as const) {
+  test(`nodes warn if ${meanMs} ms without load starve normal priority, beside ${high} of high`, async () => {
+    const { warnings } = await run({ nodes: 5, load: 2, high, meanMs, seconds: 120 });
+    assert.ok(warnings.some(({ code }) => code === "TIDEGATE_STARVED"));
+  });
+}
+
+test("an absurd latency leaves the target a number", async () => {
+  const targets: number[] = [];
+  const limiter = createLimiter({
+    policies: { api: { limits: [adaptive({ target: TARGET_MS, floor: 8 })] } },
+    telemetry: { adapted: (_policy, _key, { targetMs }) => targets.push(targetMs), warned() {} },
+  });
+  for (let count = 0; count < 5; count += 1) {
+    const held = await limiter.reserve({ policy: "api", key: "backend" });
+    await limiter.settle(held, undefined, { latencyMs: Number.MAX_VALUE });
+  }
+  assert.deepEqual(targets.map(Number.isFinite), Array(5).fill(true));
+});
+
+test("a warning of starvation does not hide that of a target that is too low", async () => {
+  const { warnings } = await run({ nodes: 1, load: 2, high: 0.3, meanMs: 110, seconds: 200 });
+  assert.deepEqual(
+    warnings.map(({ code }) => code),
+    ["TIDEGATE_STARVED", "TIDEGATE_TARGET_TOO_LOW"],
+  );
+});
+
+test("schedule passes on an error whose fields are no text", async () => {
+  const limiter = createLimiter({ policies: { api: { limits: [adaptive({ target: 60 })] } } });
+  const error = { code: Symbol(), name: Object.create(null), status: Symbol() };
+  await assert.rejects(
+    limiter.schedule({ policy: "api", key: "backend" }, () => Promise.reject(error)),
+    (thrown) => thrown === error,
+  );
+});

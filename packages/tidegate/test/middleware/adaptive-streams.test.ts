@@ -1,7 +1,7 @@
 // The latency of a streamed response ends when it begins. The limiter's own clock shows how long the stream lasts.
 
 import assert from "node:assert/strict";
-import type { ServerResponse } from "node:http";
+import { request, type ServerResponse } from "node:http";
 import { test } from "node:test";
 import express from "express";
 import { rateLimit } from "tidegate/express";
@@ -46,3 +46,29 @@ test("a long stream of a Response is a fast success", async () => {
   const text = (await handler(new Request("http://localhost/"))).text();
   await endLate(setup, () => Promise.all([writable.close(), text]));
 });
+
+for (const [ending, expected] of [
+  ["ends", 9],
+  ["is abandoned", 8],
+] as const) {
+  test(`a slow upload that ${ending} is no latency of the backend`, async (t) => {
+    const { limiter, clock, store } = createSetup();
+    const begun = Promise.withResolvers<void>();
+    const app = express().use(rateLimit({ limiter, ...options }), (req, res) => {
+      req.resume().on("end", () => res.end());
+      begun.resolve();
+    });
+    const server = await listen(app);
+    t.after(server.close);
+    const upload = request(server.url, { method: "POST" }, (res) => res.resume());
+    upload.on("error", () => {}).write("first");
+    await begun.promise;
+    clock.advanceMs(300_000);
+    const now = performance.now.bind(performance);
+    t.mock.method(performance, "now", () => now() + 300_000);
+    if (ending === "ends") upload.end();
+    else upload.destroy();
+    await store.untilAsked("settle", 1);
+    assert.equal((await limiter.peek({ policy: "load", key: "backend" })).limit, expected);
+  });
+}

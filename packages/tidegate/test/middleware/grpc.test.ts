@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, it, type TestContext } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { promisify } from "node:util";
 import {
   type CallOptions,
@@ -113,6 +114,26 @@ describe("rateLimit on gRPC", () => {
         Promise.reject({ code: status[name], details: "" }),
       );
       await call("/Shop/Get").ended;
+      await store.untilAsked("settle", 1);
+      assert.equal((await limiter.peek({ policy: "load", key: "k" })).limit, limit);
+    });
+  }
+
+  for (const [ending, limit] of [
+    ["end", 9],
+    ["cancel", 8],
+  ] as const) {
+    it(`does not take a slow sender for a slow backend, at its ${ending}`, async (t) => {
+      const { limiter, clock, store } = createSetup();
+      const { client } = await start(t, [{ limiter, policy: "load", key: () => "k" }]);
+      const upload = client.makeClientStreamRequest("/Shop/Get", encode, String, () => {});
+      upload.write("hello");
+      await store.untilAsked("take", 1);
+      await setImmediate();
+      clock.advanceMs(300_000);
+      const now = performance.now.bind(performance);
+      t.mock.method(performance, "now", () => now() + 300_000);
+      upload[ending]();
       await store.untilAsked("settle", 1);
       assert.equal((await limiter.peek({ policy: "load", key: "k" })).limit, limit);
     });

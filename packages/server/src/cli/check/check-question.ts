@@ -9,6 +9,7 @@ export interface CheckArguments {
   readonly key?: string;
   readonly cost?: Cost;
   readonly plan?: string;
+  readonly priority?: string;
   readonly id?: string;
   readonly url: string;
   readonly json?: boolean;
@@ -29,13 +30,13 @@ export interface CheckQuestion {
 export function questionOf(options: CheckArguments): CheckQuestion {
   const wrong = wrongIn(options);
   if (wrong !== undefined) throw new UsageError(wrong);
-  const { policy, key, cost, plan, id, peek, every } = options;
+  const { policy, key, cost, plan, priority, id, peek, every } = options;
   if (every !== undefined) {
-    const requests = every.map((part) => ({ ...requestOf(part), cost, plan }));
+    const requests = every.map((part) => ({ ...requestOf(part), cost, plan, priority }));
     return { kind: "every", path: "/v1/check", fields: { requests, id } };
   }
   // `tidegate check "" KEY` uses the default policy.
-  const fields = { policy: policy || undefined, key, cost, plan, id };
+  const fields = { policy: policy || undefined, key, cost, plan, priority, id };
   return peek
     ? { kind: "peek", path: "/v1/peek", fields }
     : { kind: "check", path: "/v1/check", fields };

@@ -34,6 +34,8 @@ export interface Adaptation {
   readonly targetMs: number;
   /** Only if this answer has raised the target: the latency without load. */
   readonly unloadedMs: number | undefined;
+  /** Whether slow answers have kept the limit for normal priority near zero for long. */
+  readonly isStarved: boolean;
 }
 
 /** The cost of a request with high priority; others cost 1. So the units held are two counts in one number. */
@@ -45,12 +47,14 @@ const HIGH_LIMIT = 5;
 /** Evidence that the backend is slow without load, and its latency then. */
 const EVIDENCE = 6;
 const UNLOADED = 7;
+/** Counts the successes at a limit near zero. Other successes lower it slowly. */
+const STARVED = 8;
 /** Instants: the ends of the pause, of the raised target, of recent high priority, and of the whole state. */
-const PAUSED_UNTIL = 8;
-const RAISED_UNTIL = 9;
-const HIGH_UNTIL = 10;
-const KEPT_UNTIL = 11;
-export const ADAPTIVE_WIDTH = 12;
+const PAUSED_UNTIL = 9;
+const RAISED_UNTIL = 10;
+const HIGH_UNTIL = 11;
+const KEPT_UNTIL = 12;
+export const ADAPTIVE_WIDTH = 13;
 
 const FIRST_LIMIT = 8;
 /** Normal priority yields to high priority, because its target is lower. */
@@ -135,12 +139,17 @@ export function adapt(
     const pauseUs = Math.round(limit.targetUs * (1 / learned(limit, state, units) - 1));
     if (units < HIGH) numbers[at + PAUSED_UNTIL] = pauseUs > 0 ? now + pauseUs : 0;
   }
+  if (units < HIGH && outcome === "success")
+    numbers[at + STARVED] = Math.max(numbers[at + STARVED]! + (before <= 0.1 ? 1 : -1 / 32), 0);
+  const isStarved = numbers[at + STARVED]! >= 50;
+  if (isStarved || isRaised) numbers[at + STARVED] = 0;
   numbers[at + KEPT_UNTIL] = now + PERIOD * limit.targetUs;
   return {
     normal: learned(limit, state, 1),
     high: learned(limit, state, HIGH),
     targetMs: targetUs / 1_000,
     unloadedMs: isRaised ? numbers[at + UNLOADED]! / 1_000 : undefined,
+    isStarved,
   };
 }
 

@@ -5,12 +5,13 @@ import type { WorkOutcome } from "./arithmetic.ts";
 /** All values of `outcome`. */
 export const OUTCOMES: readonly WorkOutcome[] = ["success", "overload", "other"];
 
+const HTTP_OVERLOAD: readonly unknown[] = [429, 503, 504];
 /** DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED and UNAVAILABLE. */
 const GRPC_OVERLOAD: readonly unknown[] = [4, 8, 14];
 
 /** Returns the outcome of an HTTP status: "overload" for 429, 503 and 504, "other" for other errors. */
 export function outcomeOfStatus(status: number): WorkOutcome {
-  if (status === 429 || status === 503 || status === 504) return "overload";
+  if (HTTP_OVERLOAD.includes(status)) return "overload";
   return status < 400 ? "success" : "other";
 }
 
@@ -20,8 +21,8 @@ export function outcomeOfError(error: unknown): WorkOutcome {
     const status = one.status ?? one.statusCode ?? one.response?.status;
     // A DOMException has numeric codes too.
     const isGrpc = "details" in one && GRPC_OVERLOAD.includes(one.code);
-    const names = [one.name, one.code, one.constructor?.name].join();
-    if (isGrpc || /timed?out|ECONNABORTED/i.test(names) || outcomeOfStatus(status) === "overload")
+    const names = [one.name, one.code, one.constructor?.name].filter((n) => typeof n === "string");
+    if (isGrpc || /timed?out|ECONNABORTED/i.test(names.join()) || HTTP_OVERLOAD.includes(status))
       return "overload";
   }
   return "other";

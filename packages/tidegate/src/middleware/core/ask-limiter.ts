@@ -9,6 +9,7 @@ import type {
   PolicyDescription,
   Requests,
   Reservation,
+  SettleOptions,
 } from "../../limiter.ts";
 import { memoize } from "../../policy/memoize.ts";
 import { createSystemClock } from "../../runtime/system-clock.ts";
@@ -62,17 +63,25 @@ export interface Ending {
 let clock: ReturnType<typeof createSystemClock> | undefined;
 
 /**
- * Measures the time until the response begins, so that neither a long stream nor a slow reader lowers an adaptive
- * limit. Without a response, the limiter measures.
+ * Measures from the end of the request to the beginning of the response, so that a slow sender or reader, or a long
+ * stream, does not move an adaptive limit. A request that never ends says nothing about the backend.
  */
-function watchLatency(exchange: Exchange): () => number | undefined {
+function watchWork(exchange: Exchange, isDenied: () => boolean): () => SettleOptions {
   clock ??= createSystemClock();
-  const startUs = clock.steady();
-  let latencyMs: number | undefined;
+  const { steady } = clock;
+  let startUs: number | undefined;
+  let endUs: number | undefined;
+  const start = () => {
+    startUs = steady();
+  };
+  if (!exchange.onceReceived?.(start)) start();
   exchange.onceAnswered(() => {
-    latencyMs ??= (clock!.steady() - startUs) / 1_000;
+    endUs ??= steady();
   });
-  return () => latencyMs;
+  return () => ({
+    outcome: startUs === undefined || isDenied() ? "other" : exchange.workOutcome(),
+    latencyMs: startUs === undefined ? 0 : Math.max((endUs ?? steady()) - startUs, 0) / 1_000,
+  });
 }
 
 /**
@@ -94,15 +103,13 @@ export function hold(
       const isKept = isRefunded !== undefined || reservation.permitTtlMs > 0;
       if (!isKept || reservation.ttlMs === 0) return undefined;
       const adapts = questions.some(({ description }) => isAdaptive(description));
-      const latencyOf = adapts ? watchLatency(exchange) : undefined;
+      const answerOf = adapts ? watchWork(exchange, isDenied) : undefined;
       const settle = async () => {
         const used = isRefunded?.() ? 0 : undefined;
         if (used === undefined && reservation.permitTtlMs === 0) return;
-        const outcome = isDenied() ? "other" : exchange.workOutcome();
+        const answer = answerOf?.() ?? { outcome: isDenied() ? "other" : exchange.workOutcome() };
         // If this fails, the units stay charged.
-        await limiter
-          .settle(reservation, used, { outcome, latencyMs: latencyOf?.() })
-          .catch(() => undefined);
+        await limiter.settle(reservation, used, answer).catch(() => undefined);
       };
       return new Promise((over) => exchange.onceOver(() => over(settle())));
     };

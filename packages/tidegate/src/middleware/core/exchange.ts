@@ -10,6 +10,8 @@ export interface Exchange {
    * already. Returns a function that cancels the call.
    */
   onceOver(listener: () => void): () => void;
+  /** Returns true if the client is still sending its request, and then calls `listener` when that is complete. */
+  onceReceived?: ((listener: () => void) => boolean) | undefined;
   /** Calls `listener` if a response begins that may take long to send. */
   onceAnswered(listener: () => void): void;
   /** How the work ended, for adaptive limits. Call it when the exchange is over. */
@@ -30,6 +32,7 @@ export class ManualExchange<Result extends RequestOutcome = RequestOutcome> impl
   #work: WorkOutcome = "other";
   /** Call it when a response begins. */
   answered: (() => void) | undefined;
+  onceReceived: Exchange["onceReceived"];
 
   /** Whether a permit, a refund or a place in a queue waits for the end. */
   get isWatched(): boolean {
