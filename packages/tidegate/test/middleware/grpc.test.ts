@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { describe, it, type TestContext } from "node:test";
-import { setImmediate } from "node:timers/promises";
 import { promisify } from "node:util";
 import {
   type CallOptions,
@@ -125,11 +124,13 @@ describe("rateLimit on gRPC", () => {
   ] as const) {
     it(`does not take a slow sender for a slow backend, at its ${ending}`, async (t) => {
       const { limiter, clock, store } = createSetup();
-      const { client } = await start(t, [{ limiter, policy: "load", key: () => "k" }]);
+      const { client, call } = await start(t, [
+        { limiter, policy: "load", key: () => "k", methods: { "/Shop/Health": false } },
+      ]);
       const upload = client.makeClientStreamRequest("/Shop/Get", encode, String, () => {});
       upload.write("hello");
-      await store.untilAsked("take", 1);
-      await setImmediate();
+      // The same connection, so the upload has been admitted by then.
+      await call("/Shop/Health").ended;
       clock.advanceMs(300_000);
       const now = performance.now.bind(performance);
       t.mock.method(performance, "now", () => now() + 300_000);

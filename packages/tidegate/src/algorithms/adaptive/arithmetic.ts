@@ -142,7 +142,7 @@ export function adapt(
   if (units < HIGH && outcome === "success")
     numbers[at + STARVED] = Math.max(numbers[at + STARVED]! + (before <= 0.1 ? 1 : -1 / 32), 0);
   const isStarved = numbers[at + STARVED]! >= 50;
-  if (isStarved || isRaised) numbers[at + STARVED] = 0;
+  if (isStarved || raisedUs > 0) numbers[at + STARVED] = 0;
   numbers[at + KEPT_UNTIL] = now + PERIOD * limit.targetUs;
   return {
     normal: learned(limit, state, 1),
