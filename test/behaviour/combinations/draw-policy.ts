@@ -74,7 +74,8 @@ export function drawLimits(features: Features, policy: string, isOwn = false): L
     return { ...create(random.between(2, 6)), name, ...(isSoft && { soft: true }) } as Limit;
   });
   const shared = features.share === undefined ? limits : withShare(features, limits, isOwn);
-  if (!features.hasAdaptive || policy === "web" || oneIn(features, 3)) return shared;
+  if (!features.hasAdaptive || features.hasBlockFor || policy === "web" || oneIn(features, 3))
+    return shared;
   // It cannot move, so the model knows its size. Several nodes each count their own, and never fill it.
   const size = coordination === "local" ? random.between(1, 3) : UNFILLED;
   return [

@@ -48,6 +48,7 @@ const REASONS: readonly (readonly [features: string[], circumstances: string[], 
       ["a gate", "Envoy"],
       "A proxy can neither delay a request nor release a permit",
     ],
+    [["`blockFor`"], ["`adaptive`"], "One denial would block the backend for all callers"],
     [["a request's `limits`"], ["a request's `plan`"], "Each is a whole list of limits"],
     [
       ["`chargeDenied`"],
