@@ -1,0 +1,80 @@
+// The JSON of GET /admin/v1/history, for the service, the commands and the dashboard.
+
+import * as v from "valibot";
+import { about, count, flag, listOf, resource, text, time } from "../base/json-schemas.ts";
+
+const totals = {
+  allowed: count("Admitted requests"),
+  denied: count("Denied requests"),
+  degraded: count("Answered by onStoreFailure; they also count as allowed or denied"),
+  deniedBy: about(
+    v.record(text(), v.number()),
+    'Denied requests by the name of the limit. Without a limit, the reason: "(fail-closed)"',
+  ),
+  distinctKeys: count("An estimate"),
+};
+
+const keyTotals = {
+  units: about(v.number(), "Units that the key took"),
+  allowed: count("Admitted requests"),
+  denied: count("Denied requests"),
+};
+
+const keyHistory = resource(
+  "KeyHistory",
+  {
+    key: text("With history.keys: hashed, a hash, except for the key of the request"),
+    ...keyTotals,
+    limitName: v.optional(text("The limit that denied most, as in deniedBy. Absent if none did")),
+    cost: v.optional(about(v.number(), "The cost of the last denied request")),
+    since: v.optional(time("The first denial in the range")),
+  },
+  "A key, while it was among the top ones. Its counts may be too low, never too high",
+);
+
+const policyHistory = resource("PolicyHistory", {
+  policy: text(),
+  ...totals,
+  mostDenied: listOf(keyHistory, "Up to 20 keys, by denied requests"),
+  mostUsed: listOf(keyHistory, "By units taken"),
+  points: listOf(
+    resource("HistoryPoint", { at: time("The start of the step"), ...totals }),
+    "One for each step, oldest first. These are counts, not rates",
+  ),
+});
+
+const historyEvent = resource("HistoryEvent", {
+  at: time(),
+  until: v.optional(time("The end of an outage; absent while it lasts")),
+  kind: v.picklist(["outage", "change", "reload", "node"]),
+  node: v.optional(text()),
+  policy: v.optional(text()),
+  text: text("One sentence"),
+});
+
+export const history = resource("History", {
+  from: time("The start of the first step"),
+  to: time("The end of the last step, which may not have come yet"),
+  stepMs: count("The length of a step: a minute, or more for long and for old ranges"),
+  keptFrom: time("Nothing is kept from before this time"),
+  keys: about(v.picklist(["plain", "hashed", "off"]), "The setting history.keys"),
+  isOn: flag("False if history is switched off; all lists are then empty"),
+  policies: listOf(policyHistory, "The policies with requests in the range"),
+  key: v.optional(
+    about(
+      v.strictObject({
+        ...keyHistory.entries,
+        points: listOf(v.strictObject({ at: time(), ...keyTotals }), "One for each step"),
+      }),
+      "The key of the request. Absent if it was never among the top ones in the range",
+    ),
+  ),
+  events: listOf(historyEvent, "Oldest first"),
+  gaps: listOf(text(), "Sentences about missing parts, for example while Redis is down"),
+});
+
+export type KeyHistory = v.InferOutput<typeof keyHistory>;
+export type PolicyHistory = v.InferOutput<typeof policyHistory>;
+export type HistoryPoint = PolicyHistory["points"][number];
+export type HistoryEvent = v.InferOutput<typeof historyEvent>;
+export type History = v.InferOutput<typeof history>;
