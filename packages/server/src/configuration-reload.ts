@@ -11,7 +11,7 @@ import { valueAt } from "./config/settings.ts";
 import { SETTLE_MS } from "./config/watch-files.ts";
 import { type Configuration, configurationSchema, SETTINGS } from "./configuration.ts";
 import { NAMED_DOORS, policyRulesOf } from "./doors/doors.ts";
-import type { Control } from "./node/control/control.ts";
+import type { ServiceNode } from "./node/service-node.ts";
 import type { Surroundings } from "./telemetry/surroundings.ts";
 
 /** The configuration file after a change: valid, or with its problems. */
@@ -37,7 +37,7 @@ const RELOADED = Object.entries(configurationSchema.entries).flatMap(([key, sche
 export function createReload(
   running: Configuration,
   open: ReadonlyMap<string, unknown>,
-  { policies, problems }: Control,
+  { control: { policies, problems }, recorder }: Pick<ServiceNode, "control" | "recorder">,
   { logger, timers }: Surroundings,
 ): (loaded: Reloaded) => Promise<Configuration | undefined> {
   let applied = running;
@@ -80,8 +80,10 @@ export function createReload(
     } catch (error) {
       return refuse([messageOf(error)]);
     }
-    if (policies.fileHash !== fileHash || !isSame)
+    if (policies.fileHash !== fileHash || !isSame) {
       for (const warning of warnings) logger.warn({ warning }, "check the configuration");
+      recorder?.reloaded();
+    }
     [applied, accepted] = [next, next];
     const restarts = fixed
       .filter((name) => !isDeepStrictEqual(valueAt(running, name), valueAt(next, name)))

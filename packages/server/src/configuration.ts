@@ -21,6 +21,7 @@ import { settingsOf, valueAt } from "./config/settings.ts";
 import { DOOR_FEATURES, doorSchema } from "./doors/doors.ts";
 import { listenSchema } from "./net/listen-settings.ts";
 import { changesSchema } from "./node/control/changes-settings.ts";
+import { historyFeature } from "./node/history/history-settings.ts";
 import { peersFeature } from "./node/peers/peers-settings.ts";
 import { policyFeature } from "./node/policy-settings.ts";
 import { storeFeature } from "./node/store/store-settings.ts";
@@ -47,6 +48,7 @@ export const configurationSchema = section(
     ...telemetrySchema,
     drain: optional(section({ timeout }, "{ timeout: 10s }"), { default: {} }),
     ...changesSchema,
+    ...historyFeature.schema,
   },
   `{ policies: { api: { limits: [${LIMIT_EXAMPLE}] } } }`,
 );
@@ -89,6 +91,7 @@ const FEATURES: readonly Feature<Configuration>[] = [
   peersFeature,
   accessFeature,
   tlsFeature,
+  historyFeature,
   portsDiffer,
 ];
 

@@ -116,11 +116,7 @@ export async function startService(
     await close();
     logger.info({ clean }, "stopped");
   }
-  const reload = createReloads(
-    createReload(configuration, doors, node.control, around),
-    access,
-    doors,
-  );
+  const reload = createReloads(createReload(configuration, doors, node, around), access, doors);
   let drained: Promise<void> | undefined;
   return {
     addresses,

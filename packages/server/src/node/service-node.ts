@@ -12,6 +12,9 @@ import { type Control, openControl } from "./control/control.ts";
 import type { NodeSettings } from "./control/live-policies.ts";
 import type { PolicyRules } from "./control/policy-rules.ts";
 import { writeDenialId } from "./denial-ids.ts";
+import type { HistorySettings } from "./history/history-settings.ts";
+import { openHistory } from "./history/open-history.ts";
+import type { Recorder } from "./history/recorder.ts";
 import { type NodeSurroundings, openLimiter, type WatchedLimiter } from "./open-limiter.ts";
 import type { NodeStatus } from "./resources.ts";
 import type { TrafficReport } from "./traffic/traffic.ts";
@@ -26,7 +29,7 @@ export interface NodeReport {
 
 export interface ServiceNode extends WatchedLimiter {
   /** The configuration that the node has started with. */
-  readonly configuration: NodeSettings;
+  readonly configuration: NodeSettings & HistorySettings;
   readonly control: Control;
   readonly timers: Timers;
   readonly name: string;
@@ -34,6 +37,9 @@ export interface ServiceNode extends WatchedLimiter {
   join(httpPort: number): Promise<void>;
   report(): Promise<NodeReport>;
   readonly otherReports: Cluster["reports"];
+  /** Undefined if the history is off, and before `join`. */
+  readonly recorder: Recorder | undefined;
+  readonly peerSteps: NonNullable<Cluster["peerSteps"]>;
   /** The log of claims on quotas. Its calls wait for `join`. */
   readonly claims: ClaimLog;
   /** Returns the id by which `explain` finds a denial. */
@@ -46,7 +52,7 @@ type NodeParts = WatchedLimiter & Pick<ServiceNode, "configuration" | "control" 
 
 /** @throws TidegateError INVALID_OPTION if the configuration is wrong, or the file of changes cannot be read. */
 export async function openNode(
-  configuration: NodeSettings,
+  configuration: ServiceNode["configuration"],
   rules: PolicyRules,
   around: NodeSurroundings,
 ): Promise<ServiceNode> {
@@ -65,6 +71,7 @@ function createNode(options: NodeParts): ServiceNode {
   const startedAt = timers.timestamp();
   let name = hostname();
   let cluster: Cluster | undefined;
+  let recorder: Recorder | undefined;
   const joined = Promise.withResolvers<Cluster>();
   // A node gets no requests before it has the blocks and overrides of the others.
   const opened = Promise.all([joined.promise, options.joined]).then(async () => {
@@ -77,6 +84,9 @@ function createNode(options: NodeParts): ServiceNode {
     get name() {
       return name;
     },
+    get recorder() {
+      return recorder;
+    },
     async join(httpPort) {
       name = gossip?.transport.address ?? `${name}:${httpPort}`;
       const asText = async () => JSON.stringify(await report());
@@ -85,13 +95,18 @@ function createNode(options: NodeParts): ServiceNode {
         replica: control.changes,
         claims: ownClaims(timers),
         report: asText,
+        steps: (page) => recorder?.readPacked(page),
       });
+      const peerPort = options.configuration.peers?.port;
+      if (options.configuration.history.enabled)
+        recorder = openHistory({ ...options, node: name, shared: cluster.steps, peerPort });
       control.changes.follow(cluster);
       joined.resolve(cluster);
     },
     report,
     claims: async (text, after) => (await joined.promise).claims(text, after),
     otherReports: async () => cluster?.reports() ?? new Map(),
+    peerSteps: async (page, skipped) => cluster?.peerSteps?.(page, skipped) ?? new Map(),
     denialId(decision, { cost = 1, plan }) {
       const { revision } = control.policies;
       const denial = {
@@ -111,6 +126,7 @@ function createNode(options: NodeParts): ServiceNode {
       return readiness.check().ready;
     },
     async close() {
+      await recorder?.close();
       await Promise.all([control.stop(), cluster?.close()]);
       await options.close();
     },

@@ -17,6 +17,7 @@ import {
   undoOf,
 } from "../../node/control/edits.ts";
 import { readDenialId } from "../../node/denial-ids.ts";
+import { history } from "../../node/history-resources.ts";
 import { explain } from "../../node/insight/explain.ts";
 import { overridesAt, pageOfChanges, pageOfOverrides } from "../../node/insight/pages.ts";
 import { showOverride, showPolicy } from "../../node/insight/policy-list.ts";
@@ -39,6 +40,7 @@ import {
 import { type AdminCall, findPolicy, nowOf, policyNames, requireRight } from "./admin-call.ts";
 import { editsOf } from "./batch-edits.ts";
 import { exportCsv, exportYaml } from "./export.ts";
+import { getHistory, historyQuery } from "./history-route.ts";
 import {
   batchRequest,
   changeRequest,
@@ -79,6 +81,15 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
       summary: "Nodes, traffic and the keys that are limited now",
       response: serviceStatus,
       answer: getStatus,
+    },
+  },
+  "/history": {
+    GET: {
+      name: "getHistory",
+      summary: "The traffic, the top keys and the events of a time range",
+      query: historyQuery,
+      response: history,
+      answer: getHistory,
     },
   },
   "/explain": {

@@ -1,5 +1,5 @@
-// The nodes of one service exchange three things besides their counts: the log of changes, reports for the dashboard,
-// and claims on quotas. They do so through their Redis, or else directly as peers. No check ever waits for this.
+// The nodes of one service exchange four things besides their counts: the log of changes, reports for the dashboard,
+// the history, and claims on quotas. They do so through their Redis, or else as peers. No check ever waits for this.
 
 import type { ClaimLog } from "tidegate-quota";
 
@@ -42,6 +42,25 @@ export interface LogReplica {
   write(write: LogWrite): Promise<boolean>;
 }
 
+/** The text of a step of the history starts with a version of this length. */
+export const VERSION_LENGTH = 12;
+
+/** Keeps the steps of the history by their names. A missing step is null. */
+export interface StepStore {
+  get(names: readonly string[]): Promise<readonly (string | null)[]>;
+  /** Compare and swap: returns false if the step is no longer `before`. */
+  swap(
+    name: string,
+    change: { before: string | null; after: string; ttlMs: number },
+  ): Promise<boolean>;
+}
+
+/** Steps of one length, by their starts. */
+export interface StepPage {
+  readonly stepMs: number;
+  readonly starts: readonly number[];
+}
+
 /** This node, as the others use it. */
 export interface OwnNode {
   readonly name: string;
@@ -50,7 +69,11 @@ export interface OwnNode {
   readonly claims: ClaimLog;
   /** Returns the report of this node, as JSON. */
   report(): Promise<string>;
+  /** Returns steps of its history. Absent or undefined if it records none. */
+  steps?(page: StepPage): Promise<readonly string[]> | undefined;
 }
+
+export type PeerAnswers<Value> = ReadonlyMap<string, Value | undefined>;
 
 export interface Cluster {
   /** Returns the copy that all nodes write to. Only the two sides of a partition have different ones. */
@@ -58,9 +81,13 @@ export interface Cluster {
   /** Returns another copy in each call, for anti-entropy; undefined if there is only the primary. */
   next(): LogReplica | undefined;
   /** Returns the reports of the other nodes by name; undefined for a node that does not answer. */
-  reports(): Promise<ReadonlyMap<string, string | undefined>>;
+  reports(): Promise<PeerAnswers<string>>;
   /** The log of claims that all nodes write to. */
   readonly claims: ClaimLog;
+  /** The history that all nodes write to; only with Redis. */
+  readonly steps?: StepStore;
+  /** Returns the steps of each peer, except those in `skipped`; undefined for a peer that does not answer. */
+  peerSteps?(page: StepPage, skipped: ReadonlySet<string>): Promise<PeerAnswers<readonly string[]>>;
   close(): Promise<void>;
 }
 

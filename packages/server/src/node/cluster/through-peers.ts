@@ -8,7 +8,7 @@ import { messageOf } from "tidegate/validation";
 import type { ClaimLog, ClaimPage } from "tidegate-quota";
 import { drawBytes } from "../../base/random.ts";
 import type { Timers } from "../../base/timers.ts";
-import type { Cluster, LogReplica, LogWrite, OwnNode } from "./cluster.ts";
+import type { Cluster, LogReplica, LogWrite, OwnNode, PeerAnswers, StepPage } from "./cluster.ts";
 
 export interface ThroughPeersOptions {
   readonly transport: Pick<HttpTransport, "address" | "request" | "serve">;
@@ -22,6 +22,7 @@ type Request =
   | { readonly kind: "read"; readonly known: number; readonly after: number }
   | { readonly kind: "write"; readonly write: LogWrite }
   | { readonly kind: "claims"; readonly text: string; readonly after: number }
+  | { readonly kind: "steps"; readonly page: StepPage }
   | { readonly kind: "report" };
 
 /** After a failed request, a peer is not the primary for this long. */
@@ -82,18 +83,25 @@ export function throughPeers(node: OwnNode, options: ThroughPeersOptions): Clust
       turn += 1;
       return all.length === 0 ? undefined : replicaOf(all[turn % all.length]!);
     },
-    async reports() {
-      const asked = addressesOf("reachable").map(async (address) => {
-        return [
-          address,
-          await ask<string>(address, { kind: "report" }).catch(() => undefined),
-        ] as const;
-      });
-      const away = addressesOf("away").map((address) => [address, undefined] as const);
-      return new Map([...away, ...(await Promise.all(asked))]);
+    reports: () => askAll(peers(), (address) => ask(address, { kind: "report" })),
+    peerSteps(page, skipped) {
+      const asked = peers().filter(({ address }) => !skipped.has(address));
+      return askAll(asked, (address) => ask(address, { kind: "steps", page }));
     },
     close: async () => undefined,
   };
+}
+
+async function askAll<Value>(
+  peers: ReturnType<ThroughPeersOptions["peers"]>,
+  ask: (address: string) => Promise<Value>,
+): Promise<PeerAnswers<Value>> {
+  const expected = peers.filter(({ state }) => state !== "left");
+  const answers = expected.map(async ({ address, state }) => {
+    const value = state === "reachable" ? await ask(address).catch(() => undefined) : undefined;
+    return [address, value] as const;
+  });
+  return new Map(await Promise.all(answers));
 }
 
 function primaryClaims(
@@ -118,6 +126,7 @@ function answer(node: OwnNode, request: Request): Promise<unknown> {
   if (request.kind === "read") return node.replica.read(request.known, request.after);
   if (request.kind === "write") return node.replica.write(request.write);
   if (request.kind === "claims") return node.claims(request.text, request.after);
+  if (request.kind === "steps") return node.steps?.(request.page) ?? Promise.resolve([]);
   return node.report();
 }
 

@@ -14,6 +14,8 @@ import {
   type OwnNode,
   PAGE_BYTES,
   POLL_MS,
+  type StepStore,
+  VERSION_LENGTH,
 } from "./cluster.ts";
 
 /** The longest wait for a connection. */
@@ -95,6 +97,12 @@ for i = 1, #found, 2 do
   page[#page + 1] = { position, math.max(0, now - position) / 1000, found[i] }
 end
 return page`;
+
+/** Arguments: the expected version or "", the new text, and its time to live. */
+const SWAP = `
+if string.sub(redis.call('MGET', KEYS[1])[1] or '', 1, ${VERSION_LENGTH}) ~= ARGV[1] then return 0 end
+redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3])
+return 1`;
 
 type Texts = (string | null)[];
 
@@ -187,6 +195,14 @@ export class ThroughRedis implements Cluster, LogReplica {
   claims(text: string, after: number): Promise<ClaimPage> {
     return this.#send("EVAL", CLAIMS, 1, this.#key("claims"), text, after);
   }
+
+  readonly steps: StepStore = {
+    get: (names) => this.#get(...names.map((name) => `history:${name}`)),
+    swap: async (name, { before, after, ttlMs }) => {
+      const [key, version] = [this.#key(`history:${name}`), before?.slice(0, VERSION_LENGTH) ?? ""];
+      return (await this.#send("EVAL", SWAP, 1, key, version, after, ttlMs)) === 1;
+    },
+  };
 
   async close(): Promise<void> {
     this.#heartbeatAtMs = Number.POSITIVE_INFINITY;

@@ -4,7 +4,7 @@
 const INDEX_BITS = 12;
 const REGISTERS = 1 << INDEX_BITS;
 const RANK_BITS = 32 - INDEX_BITS;
-const ALPHA = 0.7213 / (1 + 1.079 / REGISTERS);
+const FOLDED_BITS = 5;
 export const GENERATIONS = 7;
 /** Interval between calls of `rotate`. The estimate then covers the last 60 to 70 seconds. */
 export const ROTATE_EVERY_MS = 10_000;
@@ -52,18 +52,34 @@ export class DistinctKeys {
 
   /** Returns the estimate as a whole number. */
   estimate(): number {
-    let sum = 0;
-    let zeros = 0;
-    for (const rank of this.sketch()) {
-      if (rank === 0) zeros += 1;
-      sum += 2 ** -rank;
-    }
-    const raw = (ALPHA * REGISTERS * REGISTERS) / sum;
-    if (raw <= 2.5 * REGISTERS && zeros > 0) {
-      return Math.round(REGISTERS * Math.log(REGISTERS / zeros));
-    }
-    return Math.round(raw);
+    return estimateOf(this.sketch());
   }
+
+  /** Returns the current ten seconds in 128 registers, with an error of 9 %. Each is a character, from "0" upwards. */
+  smallSketch(): string {
+    const small = Buffer.alloc(REGISTERS >> FOLDED_BITS, "0");
+    for (let index = 0; index < REGISTERS; index += 1) {
+      const rank = this.#registers[index]!;
+      if (rank === 0) continue;
+      // The last bits of the index become the first bits of the rank.
+      const bits = index << (32 - FOLDED_BITS);
+      const code = 48 + (bits === 0 ? FOLDED_BITS + rank : Math.clz32(bits) + 1);
+      if (code > small[index >> FOLDED_BITS]!) small[index >> FOLDED_BITS] = code;
+    }
+    return small.toString("latin1");
+  }
+}
+
+export function estimateOf(registers: Uint8Array): number {
+  const { length } = registers;
+  let sum = 0;
+  let zeros = 0;
+  for (const rank of registers) {
+    if (rank === 0) zeros += 1;
+    sum += 1 / (1 << rank);
+  }
+  const raw = ((0.7213 / (1 + 1.079 / length)) * length * length) / sum;
+  return Math.round(raw <= 2.5 * length && zeros > 0 ? length * Math.log(length / zeros) : raw);
 }
 
 function raise(registers: Uint8Array, others: Uint8Array): void {

@@ -17,6 +17,7 @@ import type {
   Warning,
 } from "tidegate";
 import { isCounted } from "tidegate";
+import { mapSteps, type Steps } from "../../base/timers.ts";
 import type { Overload } from "../../calls/overload.ts";
 import { SOURCE_INDEX, SOURCES } from "../../calls/results.ts";
 import type { Logger } from "../../telemetry/logger.ts";
@@ -26,6 +27,7 @@ import { allLimitsOf } from "../policy-settings.ts";
 import { StoreCircuits } from "../store/store-circuits.ts";
 import { BusiestPolicies, OTHER_POLICIES } from "./busiest-policies.ts";
 import { DistinctKeys, hashOf } from "./distinct-keys.ts";
+import type { Tally } from "./tally.ts";
 import { Traffic } from "./traffic.ts";
 
 /** The sources of degraded decisions (an index in SOURCES), each with the `onStoreFailure` that leads to it. */
@@ -36,6 +38,11 @@ export const DEGRADED_MODES: readonly (readonly [source: number, mode: OnStoreFa
 ];
 
 const IS_DEGRADED = SOURCES.map((_, index) => DEGRADED_MODES.some(([source]) => source === index));
+
+/** By source: the reason of a denial that no limit has decided. */
+const REASONS = SOURCES.map((source) =>
+  source === "fail-closed" || source === "overload" ? `(${source})` : undefined,
+);
 
 /** Histogram bounds for the units that remain after a check. */
 export const REMAINING_BOUNDS: readonly number[] = [
@@ -163,6 +170,8 @@ export class ServiceTelemetry implements Telemetry {
   #rotations = 0;
   /** Adds up the units of all leases, by policy. Yields the sums so far; the last ones are the total. */
   heldUnits: () => Iterable<ReadonlyMap<string, number>> = () => [];
+  /** Receives the traffic of each ten seconds, if the history is on. */
+  rotated: ((tallies: readonly Tally[]) => void) | undefined;
   #lastName = "";
   #last = this.#unknown;
 
@@ -198,7 +207,10 @@ export class ServiceTelemetry implements Telemetry {
   /** Call this every ten seconds. */
   rotate(): void {
     this.keys.rotate();
-    for (const { traffic } of this.policies.values()) traffic?.rotate();
+    const tallies = [...this.policies].flatMap(
+      ([name, { traffic }]) => traffic?.rotate(this.rotated && name) ?? [],
+    );
+    this.rotated?.(tallies);
     this.#rotations += 1;
     if (this.#rotations % ROTATIONS_PER_ROUND !== 0) return;
     this.#busiest.advance(this.policies);
@@ -206,6 +218,12 @@ export class ServiceTelemetry implements Telemetry {
       policy.requests = 0;
       this.#route(name, policy);
     }
+  }
+
+  /** Returns the traffic since the last rotation. */
+  *tallies(): Steps<Tally[]> {
+    const all = yield* mapSteps([...this.policies], ([name, { traffic }]) => traffic?.tally(name));
+    return all.filter((one) => one !== undefined);
   }
 
   #route(name: string, policy: WatchedPolicy): void {
@@ -236,7 +254,8 @@ export class ServiceTelemetry implements Telemetry {
     counts.remaining.observe(decision.remaining);
     const { key } = decision;
     const hash = hashOf(key);
-    const { keys, outcomes, top } = trafficOf(policy);
+    const traffic = trafficOf(policy);
+    const { keys, outcomes, top } = traffic;
     this.keys.addHash(hash);
     keys?.addHash(hash);
     if (IS_DEGRADED[index]) outcomes.degraded += 1;
@@ -244,8 +263,7 @@ export class ServiceTelemetry implements Telemetry {
       outcomes.allowed += 1;
       top?.mostUsed.add(key, hash, cost);
     } else {
-      outcomes.denied += 1;
-      top?.mostDenied.add(key, hash, 1);
+      traffic.deny(key, hash, REASONS[index] ?? decision.limitName, cost);
     }
   }
 

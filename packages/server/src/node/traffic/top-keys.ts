@@ -7,6 +7,13 @@ import type { KeyCount } from "../resources.ts";
 const SETS = 64;
 const WAYS = 8;
 
+/** The denials of a key. The limit is chosen by the majority vote of Boyer and Moore; `lead` is its lead. */
+export interface Denials {
+  readonly limitName: string;
+  readonly lead: number;
+  readonly cost: number;
+}
+
 /** Keeps each key that has more than an eighth of the counts of its set: about 0.2 % of all counts. */
 export class TopKeys {
   readonly #keys = new Array<string>(SETS * WAYS).fill("");
@@ -14,15 +21,21 @@ export class TopKeys {
   /** The count of each place, and the part of it that earlier keys have left. */
   readonly #counts = new Float64Array(SETS * WAYS);
   readonly #inherited = new Float64Array(SETS * WAYS);
+  /** Calls of `add` for the key that has the place now. */
+  readonly #requests = new Uint32Array(SETS * WAYS);
+  /** By place; only `deny` writes them. */
+  readonly #denials: { -readonly [Name in keyof Denials]: Denials[Name] }[] = [];
 
-  add(key: string, hash: number, count: number): void {
+  /** Returns the place of the key. */
+  add(key: string, hash: number, count: number): number {
     const counts = this.#counts;
     const first = (hash & (SETS - 1)) * WAYS;
     let least = first;
     for (let place = first; place < first + WAYS; place += 1) {
       if (this.#hashes[place] === hash && this.#keys[place] === key) {
         counts[place]! += count;
-        return;
+        this.#requests[place]! += 1;
+        return place;
       }
       if (counts[place]! < counts[least]!) least = place;
     }
@@ -30,6 +43,33 @@ export class TopKeys {
     this.#hashes[least] = hash;
     this.#inherited[least] = counts[least]!;
     counts[least]! += count;
+    this.#requests[least] = 1;
+    return least;
+  }
+
+  /** Like add(), for a denied request. */
+  deny(key: string, hash: number, limitName: string, cost: number): void {
+    const place = this.add(key, hash, 1);
+    this.#denials[place] ??= { limitName, lead: 0, cost };
+    const denials = this.#denials[place];
+    if (this.#requests[place] === 1) denials.lead = 0;
+    if (denials.lead === 0) denials.limitName = limitName;
+    denials.lead += denials.limitName === limitName ? 1 : -1;
+    denials.cost = cost;
+  }
+
+  /** Returns the counts that are certainly those of a key. */
+  find(
+    key: string,
+    hash: number,
+  ): { count: number; requests: number; denials?: Denials | undefined } {
+    const first = (hash & (SETS - 1)) * WAYS;
+    for (let place = first; place < first + WAYS; place += 1) {
+      if (this.#keys[place] !== key) continue;
+      const count = this.#counts[place]! - this.#inherited[place]!;
+      return { count, requests: this.#requests[place]!, denials: this.#denials[place] };
+    }
+    return { count: 0, requests: 0 };
   }
 
   /** Returns the keys with the counts that are certainly theirs. */
@@ -46,6 +86,7 @@ export class TopKeys {
     this.#keys.fill("");
     this.#counts.fill(0);
     this.#inherited.fill(0);
+    this.#requests.fill(0);
   }
 }
 

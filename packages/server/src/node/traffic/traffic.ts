@@ -1,8 +1,10 @@
 // The recent traffic of one policy: on this node, in intervals of ten seconds, and added up over all nodes.
 
+import { countedKey } from "tidegate/validation";
 import type { Timers } from "../../base/timers.ts";
 import type { KeyCount, Outcomes, PolicyTraffic, TrafficPoint } from "../resources.ts";
 import { DistinctKeys, GENERATIONS, hashOf, ROTATE_EVERY_MS } from "./distinct-keys.ts";
+import { MAX_LIMIT_NAMES, OTHER_LIMITS, TALLY_KEYS, type Tally } from "./tally.ts";
 import { highestCounts, TopKeys } from "./top-keys.ts";
 
 const RANKINGS = ["mostDenied", "mostUsed", "mostCandidateDenied"] as const;
@@ -33,6 +35,7 @@ export class Traffic {
   outcomes = { allowed: 0, denied: 0, degraded: 0, candidateDenied: 0 };
   keys: DistinctKeys | undefined;
   top: Rankings<TopKeys> | undefined;
+  readonly #deniedBy = new Map<string, number>();
   #intervals: readonly Interval[] = [];
   #rankings: readonly Rankings<readonly KeyCount[]>[] = [];
 
@@ -47,19 +50,54 @@ export class Traffic {
     if (!isDetailed) this.#rankings = [];
   }
 
-  /** Ends the current interval. */
-  rotate(): void {
+  deny(key: string, hash: number, limitName: string, cost: number): void {
+    const deniedBy = this.#deniedBy;
+    const name =
+      deniedBy.size < MAX_LIMIT_NAMES || deniedBy.has(limitName) ? limitName : OTHER_LIMITS;
+    deniedBy.set(name, (deniedBy.get(name) ?? 0) + 1);
+    this.outcomes.denied += 1;
+    this.top?.mostDenied.deny(key, hash, limitName, cost);
+  }
+
+  /** Returns the current interval for the history; undefined if it has no requests. */
+  tally(policy: string, rankings?: Rankings<readonly KeyCount[]>): Tally | undefined {
+    const { allowed, denied, degraded } = this.outcomes;
+    if (allowed + denied === 0) return undefined;
+    const { mostDenied, mostUsed } = rankings ?? this.#current().rankings;
+    const top = [...mostDenied.slice(0, TALLY_KEYS.denied), ...mostUsed.slice(0, TALLY_KEYS.used)];
+    const keys = Array.from(new Set(top.map(({ key }) => key)), (key) => {
+      const { count: units, requests } = this.top!.mostUsed.find(key, hashOf(key));
+      const { count, denials } = this.top!.mostDenied.find(key, hashOf(key));
+      return {
+        key: countedKey(key),
+        units,
+        allowed: requests,
+        denied: count,
+        useScore: units,
+        denialScore: count,
+        denials: denials && { ...denials, sinceMs: 0 },
+      };
+    });
+    const sketch = this.keys?.smallSketch() ?? "";
+    return { policy, allowed, denied, degraded, deniedBy: [...this.#deniedBy], sketch, keys };
+  }
+
+  /** Ends the current interval, and returns its tally if it is given the name of its policy. */
+  rotate(policy?: string): Tally | undefined {
     const { keys, top } = this;
     const { interval, rankings } = this.#current();
+    const tally = policy === undefined ? undefined : this.tally(policy, rankings);
+    this.#deniedBy.clear();
     this.#intervals = [interval, ...this.#intervals].slice(
       0,
       top ? MAX_INTERVALS : GENERATIONS - 1,
     );
     this.outcomes = { allowed: 0, denied: 0, degraded: 0, candidateDenied: 0 };
-    if (top === undefined) return;
+    if (top === undefined) return tally;
     this.#rankings = [rankings, ...this.#rankings].slice(0, GENERATIONS - 1);
     keys!.rotate();
     for (const name of RANKINGS) top[name].clear();
+    return tally;
   }
 
   report(): TrafficReport {

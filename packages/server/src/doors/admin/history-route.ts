@@ -1,0 +1,41 @@
+// GET /admin/v1/history.
+
+import { requestError } from "tidegate/validation";
+import * as v from "valibot";
+import { toMs } from "../../base/dates.ts";
+import { about } from "../../base/json-schemas.ts";
+import { readQuery } from "../../net/http/read-json.ts";
+import type { History } from "../../node/history-resources.ts";
+import { type AdminCall, nowOf, requireRight } from "./admin-call.ts";
+
+const HOUR_MS = 3_600_000;
+const ISO_TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/;
+
+const parameter = (description: string) => v.optional(about(v.string(), description));
+
+export const historyQuery = v.strictObject({
+  policy: parameter("Default: all policies that the caller may see"),
+  key: parameter("Adds the history of this key. Needs `policy`"),
+  from: parameter("A time such as 2027-01-31T03:00:00Z. Default: an hour before `to`"),
+  to: parameter("Default: now"),
+});
+
+export async function getHistory(call: AdminCall): Promise<History> {
+  const { policy, key, from, to } = readQuery(historyQuery, call.query);
+  if (key !== undefined && policy === undefined)
+    throw requestError("policy", "the name of the key's policy", policy);
+  // A policy that was removed still has its history.
+  if (policy !== undefined) requireRight(call, policy);
+  const endMs = to === undefined ? nowOf(call) + 1 : readTime("to", to);
+  const fromMs = from === undefined ? endMs - HOUR_MS : readTime("from", from);
+  if (fromMs >= endMs) throw requestError("from", `a time before ${to ?? "now"}`, from);
+  const isShown = (name: string) => (policy ? name === policy : call.caller.may("admin", name));
+  // Loaded on demand, so that the service starts sooner.
+  const { readHistory } = await import("../../node/insight/history.ts");
+  return readHistory(call.node, { fromMs, toMs: endMs, key, isShown });
+}
+
+function readTime(field: string, time: string): number {
+  if (ISO_TIME.test(time) && toMs(time) >= 0) return toMs(time);
+  throw requestError(field, "a time with its zone, such as 2027-01-31T03:00:00Z", time);
+}

@@ -1,0 +1,61 @@
+// The events of a range, from the spans of the nodes and the log of changes.
+
+import { toIso } from "../../base/dates.ts";
+import type { Steps } from "../../base/timers.ts";
+import type { ChangeLog } from "../control/change-log.ts";
+import type { HistoryEvent } from "../history-resources.ts";
+import { MINUTE_MS, type Span } from "./step.ts";
+
+/** A node writes at least once a minute. */
+const SILENT_MS = 3 * MINUTE_MS;
+export const MAX_CHANGES = 200;
+
+/** @param knownMs up to this time, `spans` has the latest state of each span. */
+export function eventsOf(spans: readonly Span[], knownMs: number): HistoryEvent[] {
+  const events: HistoryEvent[] = [];
+  let outage: HistoryEvent | undefined;
+  for (const span of spans.toSorted((a, b) => a.atMs - b.atMs)) {
+    const { kind, node, reason, isOver, seenMs } = span;
+    const at = toIso(span.atMs);
+    const until = isOver || seenMs < knownMs - SILENT_MS ? toIso(seenMs) : undefined;
+    if (kind === "reload") {
+      events.push({ at, kind, node, text: `Node ${node} applied a changed file.` });
+    } else if (kind === "node") {
+      events.push({ at, kind, node, text: `Node ${node} started.` });
+      const end = isOver ? "stopped" : "went silent: it crashed, or cannot write its history";
+      if (until) events.push({ at: until, kind, node, text: `Node ${node} ${end}.` });
+    } else if (outage !== undefined && at <= (outage.until ?? at)) {
+      // Several nodes see the same outage.
+      outage.node = undefined;
+      outage.until = until && outage.until && (until > outage.until ? until : outage.until);
+    } else {
+      outage = {
+        at,
+        until,
+        kind,
+        node,
+        text: `Redis did not answer${reason ? `: ${reason}` : ""}.`,
+      };
+      events.push(outage);
+    }
+  }
+  return events;
+}
+
+/** Returns the changes that arrived last, at most MAX_CHANGES. */
+export function* changesIn(
+  { changes }: ChangeLog,
+  { from, to }: { readonly from: string; readonly to: string },
+  isShown: (policy: string) => boolean,
+): Steps<HistoryEvent[]> {
+  const events: HistoryEvent[] = [];
+  for (let index = changes.length - 1; index >= 0 && events.length < MAX_CHANGES; index -= 1) {
+    const { at, policy, key, summary, author } = changes[index]!;
+    if (at >= from && at < to && isShown(policy)) {
+      const text = `${author} changed ${key === undefined ? "" : `${key} in `}${policy}: ${summary}.`;
+      events.push({ at, kind: "change", policy, text });
+    }
+    yield;
+  }
+  return events.reverse();
+}

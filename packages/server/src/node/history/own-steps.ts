@@ -1,0 +1,41 @@
+// Where a node without Redis keeps its steps: one file for each, or its memory if it has no file of changes either.
+
+import { mkdir, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import type { StepStore } from "../cluster/cluster.ts";
+
+type IsExpired = (name: string) => boolean;
+
+export function stepsInMemory(isExpired: IsExpired): StepStore {
+  const texts = new Map<string, string>();
+  return {
+    get: async (names) => names.map((name) => texts.get(name) ?? null),
+    async swap(name, { before, after }) {
+      if (before === null) for (const old of texts.keys()) if (isExpired(old)) texts.delete(old);
+      texts.set(name, after);
+      return true;
+    },
+  };
+}
+
+/** Only one node writes to the directory. */
+export function stepsInFiles(directory: string, isExpired: IsExpired): StepStore {
+  const ignoring = (code: string) => (error: NodeJS.ErrnoException) => {
+    if (error.code !== code) throw error;
+    return null;
+  };
+  const read = (name: string) => readFile(join(directory, name), "utf8").catch(ignoring("ENOENT"));
+  return {
+    get: (names) => Promise.all(names.map(read)),
+    async swap(name, { before, after }) {
+      if (before === null) await mkdir(directory, 0o700).catch(ignoring("EEXIST"));
+      await writeFile(join(directory, "next"), after, { mode: 0o600 });
+      await rename(join(directory, "next"), join(directory, name));
+      // With each new step of ten minutes.
+      if (before === null && name.startsWith("10-"))
+        for (const old of await readdir(directory))
+          if (isExpired(old)) await rm(join(directory, old));
+      return true;
+    },
+  };
+}

@@ -1,0 +1,250 @@
+// Records the history of this node. Every ten seconds, its traffic and events become a part, which is added to the
+// stored steps. Parts wait in memory while that fails. No check waits for any of this.
+
+import { createHmac } from "node:crypto";
+import { messageOf } from "tidegate/validation";
+import { toMs } from "../../base/dates.ts";
+import { drawBytes } from "../../base/random.ts";
+import { inSlices, mapSteps, type Timers, within } from "../../base/timers.ts";
+import { withoutOverlap } from "../../base/without-overlap.ts";
+import type { StepPage, StepStore } from "../cluster/cluster.ts";
+import type { Readiness } from "../readiness.ts";
+import type { ServiceTelemetry } from "../traffic/service-telemetry.ts";
+import type { Tally } from "../traffic/tally.ts";
+import type { HistorySettings } from "./history-settings.ts";
+import {
+  addSteps,
+  EMPTY,
+  expiryOf,
+  MINUTE_MS,
+  nameOf,
+  pack,
+  type Span,
+  type Step,
+  startOf,
+  TIERS,
+  unpack,
+} from "./step.ts";
+
+/** A day, as waiting parts of the same minute are joined. */
+const MAX_PARTS = 1_440;
+/** After so many conflicts with other nodes, a part waits for the next ten seconds. */
+const MAX_TRIES = 8;
+const WATCH_MS = 1_000;
+const CLOSE_MS = 2_000;
+const MAX_REASON = 200;
+
+interface Part {
+  readonly number: number;
+  readonly minuteMs: number;
+  /** The packed tallies. */
+  readonly text: Promise<string>;
+  /** Not packed, so that an outage gets its end while the part waits. */
+  readonly spans: readonly Span[];
+  /** The store may have the part, so it must not change. */
+  isSent?: true;
+}
+
+export interface RecorderOptions {
+  readonly node: string;
+  readonly settings: HistorySettings["history"];
+  readonly store: StepStore;
+  readonly telemetry: Pick<ServiceTelemetry, "tallies" | "rotated">;
+  readonly readiness: Pick<Readiness, "check">;
+  readonly timers: Timers;
+}
+
+export class Recorder {
+  /** Why the last write failed; undefined if it did not. */
+  failure: string | undefined;
+  readonly #options: RecorderOptions;
+  readonly #writer = drawBytes(6).toString("base64");
+  readonly #stopWatching: () => void;
+  readonly #parts: Part[] = [];
+  #number = 0;
+  #lastMinuteMs = 0;
+  /** The start of the current ten seconds. */
+  #sinceMs: number;
+  /** The spans that last, or have ended since `#sinceMs`. */
+  #spans: Span[] = [];
+
+  constructor(options: RecorderOptions) {
+    this.#options = options;
+    this.#sinceMs = this.#now();
+    this.#begin("node");
+    this.#stopWatching = options.timers.every(WATCH_MS, () => this.#watch());
+    options.telemetry.rotated = (tallies) => {
+      this.#record(tallies);
+      this.flush();
+    };
+  }
+
+  reloaded(): void {
+    this.#begin("reload").isOver = true;
+  }
+
+  /** Returns a key as the history keeps it. */
+  keyOf(key: string): string {
+    const { keys, secret } = this.#options.settings;
+    if (keys !== "hashed") return key;
+    return `hash:${createHmac("sha256", secret!).update(key).digest("hex").slice(0, 16)}`;
+  }
+
+  /** Returns steps with all that this node has not written yet. If the store fails, they have only that. */
+  async read({ stepMs, starts }: StepPage, asksStore = true) {
+    const { store, telemetry, timers } = this.#options;
+    const isAsked = (ms: number) => starts.includes(startOf(ms, stepMs));
+    const sinceMs = this.#sinceMs;
+    const tallies = isAsked(sinceMs) && (await inSlices(telemetry.tallies(), timers));
+    const parts = this.#parts.filter(({ minuteMs }) => isAsked(minuteMs));
+    // After a rotation, these tallies are in a part already.
+    if (tallies && sinceMs === this.#sinceMs) parts.push(this.#partOf(tallies));
+    let failure: string | undefined;
+    const names = starts.map((atMs) => nameOf(stepMs, atMs));
+    const texts = await (asksStore ? store.get(names) : Promise.resolve([])).catch((error) => {
+      failure = messageOf(error);
+      return [];
+    });
+    const steps: Step[] = [];
+    for (const [index, atMs] of starts.entries()) {
+      const stored = await unpack(texts[index] ?? null);
+      const all = [stored];
+      for (const part of parts) {
+        if (startOf(part.minuteMs, stepMs) === atMs && !this.#isIn(stored, part))
+          all.push(await this.#stepOf(part));
+      }
+      steps.push(all.length === 1 ? stored : await inSlices(addSteps(all), timers));
+    }
+    return { steps, failure };
+  }
+
+  /** Like read(), for a peer. */
+  async readPacked(page: StepPage): Promise<string[]> {
+    const { steps, failure } = await this.read(page);
+    if (failure !== undefined) throw new Error(failure);
+    const texts: string[] = [];
+    for (const step of steps) texts.push(await pack(step, this.#options.timers));
+    return texts;
+  }
+
+  /** Writes the waiting parts. Never rejects. */
+  readonly flush = withoutOverlap(async () => {
+    try {
+      for (let part = this.#parts[0]; part !== undefined; part = this.#parts[0]) {
+        part.isSent = true;
+        const step = await this.#stepOf(part);
+        for (const { stepMs } of TIERS)
+          await this.#write(nameOf(stepMs, startOf(part.minuteMs, stepMs)), part, step);
+        if (this.#parts[0] === part) this.#parts.shift();
+      }
+      this.failure = undefined;
+    } catch (error) {
+      this.failure = messageOf(error);
+    }
+  });
+
+  async close(): Promise<void> {
+    const { telemetry, timers } = this.#options;
+    this.#stopWatching();
+    const sinceMs = this.#sinceMs;
+    const tallies = await inSlices(telemetry.tallies(), timers);
+    telemetry.rotated = undefined;
+    const isDown = this.#outage() !== undefined;
+    for (const span of this.#spans)
+      if (!span.isOver) Object.assign(span, { seenMs: this.#now(), isOver: true });
+    this.#record(sinceMs === this.#sinceMs ? tallies : []);
+    // A store that is down must not delay the end of the process. A flush in flight may miss the last part.
+    await within(isDown ? CLOSE_MS / 10 : CLOSE_MS, timers, this.flush().then(this.flush));
+  }
+
+  #record(tallies: readonly Tally[]): void {
+    const part = this.#partOf(tallies);
+    const hasEnded = this.#spans.some((span) => span.isOver);
+    this.#spans = this.#spans.filter((span) => !span.isOver);
+    this.#sinceMs = this.#now();
+    // An idle node writes once a minute, which shows that it is alive.
+    if (tallies.length === 0 && !hasEnded && part.minuteMs === this.#lastMinuteMs) return;
+    this.#lastMinuteMs = part.minuteMs;
+    this.#number = part.number;
+    const last = this.#parts.at(-1);
+    const isJoined = last?.minuteMs === part.minuteMs && !last.isSent;
+    this.#parts.push(isJoined ? this.#join(this.#parts.pop()!, part) : part);
+    if (this.#parts.length > MAX_PARTS) this.#parts.shift();
+  }
+
+  #partOf(tallies: readonly Tally[]): Part {
+    const { settings, timers } = this.#options;
+    const sinceMs = this.#sinceMs;
+    for (const span of this.#spans) if (!span.isOver) span.seenMs = this.#now();
+    const steps = mapSteps(tallies, (tally) => ({
+      ...tally,
+      keys: (settings.keys === "off" ? [] : tally.keys).map((one) => ({
+        ...one,
+        key: this.keyOf(one.key),
+        denials: one.denials && { ...one.denials, sinceMs },
+      })),
+    }));
+    return {
+      number: this.#number + 1,
+      minuteMs: startOf(sinceMs, MINUTE_MS),
+      text: inSlices(steps, timers).then((kept) => pack({ ...EMPTY, tallies: kept }, timers)),
+      spans: [...this.#spans],
+    };
+  }
+
+  #join(first: Part, second: Part): Part {
+    const steps = Promise.all([first.text.then(unpack), second.text.then(unpack)]);
+    const spans = [...new Set([...first.spans, ...second.spans])];
+    return { ...second, spans, text: steps.then((both) => this.#packSum(both)) };
+  }
+
+  async #packSum(steps: readonly Step[]): Promise<string> {
+    const { timers } = this.#options;
+    return pack(await inSlices(addSteps(steps), timers), timers);
+  }
+
+  async #stepOf({ text, spans, number }: Part): Promise<Step> {
+    return { ...(await unpack(await text)), spans, writers: [[this.#writer, number]] };
+  }
+
+  #isIn({ writers }: Step, { number }: Part): boolean {
+    return writers.some(([writer, last]) => writer === this.#writer && last >= number);
+  }
+
+  async #write(name: string, part: Part, step: Step): Promise<void> {
+    const { store, settings } = this.#options;
+    const ttlMs = expiryOf(name, settings.keep) - this.#now();
+    if (ttlMs <= 0) return;
+    for (let tries = 0; tries < MAX_TRIES; tries += 1) {
+      const [before = null] = await store.get([name]);
+      const stored = await unpack(before);
+      if (this.#isIn(stored, part)) return;
+      const after = await this.#packSum([stored, step]);
+      if (await store.swap(name, { before, after, ttlMs })) return;
+    }
+    throw new Error("other nodes were writing at the same time");
+  }
+
+  #watch(): void {
+    const { store, circuits, reason } = this.#options.readiness.check();
+    const isDown = store === "unavailable" || circuits.some(({ state }) => state !== "closed");
+    const outage = this.#outage();
+    if (outage !== undefined) Object.assign(outage, { seenMs: this.#now(), isOver: !isDown });
+    else if (isDown) this.#begin("outage", reason?.slice(0, MAX_REASON));
+  }
+
+  #outage(): Span | undefined {
+    return this.#spans.find(({ kind, isOver }) => kind === "outage" && !isOver);
+  }
+
+  #begin(kind: Span["kind"], reason?: string): Span {
+    const atMs = this.#now();
+    const span = { kind, node: this.#options.node, atMs, reason, seenMs: atMs, isOver: false };
+    this.#spans.push(span);
+    return span;
+  }
+
+  #now(): number {
+    return toMs(this.#options.timers.timestamp());
+  }
+}

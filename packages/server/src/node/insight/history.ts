@@ -1,0 +1,166 @@
+// Answers a question about the past, from the steps of this node, of Redis and of the peers.
+
+import { countedKey } from "tidegate/validation";
+import { toIso, toMs } from "../../base/dates.ts";
+import { inSlices, mapSteps } from "../../base/timers.ts";
+import { changesIn, eventsOf, MAX_CHANGES } from "../history/events.ts";
+import { addSpans, addSteps, type Step, startOf, TIERS, unpack } from "../history/step.ts";
+import type { History, KeyHistory, PolicyHistory } from "../history-resources.ts";
+import type { ServiceNode } from "../service-node.ts";
+import {
+  addKeys,
+  addTallies,
+  distinctKeysOf,
+  type KeyTally,
+  type Tally,
+} from "../traffic/tally.ts";
+
+const MAX_STEPS = 180;
+/** Steps in one call to Redis or to a peer. */
+const PAGE_STEPS = 24;
+const SHOWN_KEYS = 20;
+const NO_TRAFFIC = { allowed: 0, denied: 0, degraded: 0, deniedBy: [], sketch: "" };
+
+export interface HistoryQuestion {
+  readonly fromMs: number;
+  readonly toMs: number;
+  /** With a key, `isShown` is true for one policy. */
+  readonly key: string | undefined;
+  readonly isShown: (policy: string) => boolean;
+}
+
+export async function readHistory(node: ServiceNode, asked: HistoryQuestion): Promise<History> {
+  const { timers, recorder } = node;
+  const { keep, keys } = node.configuration.history;
+  const nowMs = toMs(timers.timestamp());
+  const { stepMs, firstMs, starts } = rangeOf(asked, nowMs, keep);
+  const endMs = firstMs + starts.length * stepMs;
+  const range = { from: toIso(firstMs), to: toIso(endMs) };
+  const head = { ...range, stepMs, keptFrom: toIso(nowMs - keep), keys, isOn: !!recorder };
+  if (recorder === undefined || starts.length === 0)
+    return { ...head, policies: [], events: [], gaps: [] };
+  const gaps = new Set<string>();
+  // An event of the first ten seconds may be in the step before.
+  const all = await collect(
+    node,
+    { ...asked, stepMs, starts: [firstMs - stepMs, ...starts] },
+    gaps,
+  );
+  const steps = all.slice(1);
+  const isCut = steps.some((step) => step.isCut);
+  if (isCut) gaps.add("Some steps were too large or damaged, and lack policies or events.");
+  const changes = await inSlices(changesIn(node.control.changes.log, range, asked.isShown), timers);
+  if (changes.length === MAX_CHANGES) gaps.add(`Only the last ${MAX_CHANGES} changes are shown.`);
+  const spans = addSpans(all.flatMap((step) => step.spans));
+  const events = [...eventsOf(spans, isCut ? 0 : Math.min(endMs, nowMs)), ...changes]
+    .filter(({ at, until, kind }) => {
+      const last = kind === "outage" ? (until ?? range.to) : at;
+      return at < range.to && last >= range.from;
+    })
+    .sort((a, b) => toMs(a.at) - toMs(b.at));
+  const byStep = steps.map(({ tallies }) => new Map(tallies.map((one) => [one.policy, one])));
+  const names = [...new Set(byStep.flatMap((tallies) => [...tallies.keys()]))].sort();
+  const times = starts.map(toIso);
+  const seriesOf = (policy: string) => byStep.map((tallies) => tallies.get(policy));
+  const policies = await inSlices(
+    mapSteps(names, (policy) => showPolicy(seriesOf(policy), times)),
+    timers,
+  );
+  const key =
+    asked.key === undefined || names.length === 0
+      ? undefined
+      : findKey(seriesOf(names[0]!), times, recorder.keyOf(countedKey(asked.key)));
+  return { ...head, policies, key: key && { ...key, key: asked.key! }, events, gaps: [...gaps] };
+}
+
+/** Chooses the shortest steps that are still kept, and not too many. */
+function rangeOf(asked: HistoryQuestion, nowMs: number, keepMs: number) {
+  const fromMs = Math.max(asked.fromMs, nowMs - keepMs);
+  const endMs = Math.min(asked.toMs, nowMs + 1);
+  const { stepMs } = TIERS.find(
+    (tier) => fromMs >= nowMs - tier.keepMs && endMs - fromMs <= MAX_STEPS * tier.stepMs + 1,
+  )!;
+  const firstMs = startOf(fromMs, stepMs);
+  const length = fromMs < endMs ? Math.ceil((endMs - firstMs) / stepMs) : 0;
+  return {
+    stepMs,
+    firstMs,
+    starts: Array.from({ length }, (_, index) => firstMs + index * stepMs),
+  };
+}
+
+async function collect(
+  { recorder, peerSteps, timers }: ServiceNode,
+  { stepMs, starts, isShown }: HistoryQuestion & { stepMs: number; starts: readonly number[] },
+  gaps: Set<string>,
+): Promise<Step[]> {
+  const steps: Step[] = [];
+  let isStored = true;
+  const silent = new Set<string>();
+  for (let first = 0; first < starts.length; first += PAGE_STEPS) {
+    const page = { stepMs, starts: starts.slice(first, first + PAGE_STEPS) };
+    const [own, peers] = await Promise.all([
+      recorder!.read(page, isStored),
+      peerSteps(page, silent),
+    ]);
+    if (own.failure !== undefined) {
+      isStored = false;
+      gaps.add(`Only the unwritten minutes of this node are shown, because ${own.failure}.`);
+    }
+    for (const [name, texts] of peers) if (texts === undefined) silent.add(name);
+    for (const [index, step] of own.steps.entries()) {
+      const all = [step];
+      for (const texts of peers.values()) all.push(await unpack(texts?.[index] ?? null));
+      const shown = all.map((one) => ({
+        ...one,
+        tallies: one.tallies.filter(({ policy }) => isShown(policy)),
+      }));
+      steps.push(await inSlices(addSteps(shown), timers));
+    }
+  }
+  for (const name of silent) gaps.add(`Node ${name} does not answer; its history is missing here.`);
+  if (isStored && recorder!.failure !== undefined)
+    gaps.add(`This node could not write its last minutes, because ${recorder!.failure}.`);
+  return steps;
+}
+
+function totalsOf(tally: Omit<Tally, "policy" | "keys"> = NO_TRAFFIC) {
+  const { allowed, denied, degraded } = tally;
+  const deniedBy = Object.fromEntries(tally.deniedBy);
+  return { allowed, denied, degraded, deniedBy, distinctKeys: distinctKeysOf(tally) };
+}
+
+type Series = readonly (Tally | undefined)[];
+
+function showPolicy(series: Series, times: readonly string[]): PolicyHistory {
+  const total = addTallies(series.filter((one) => one !== undefined));
+  const highest = (count: "denied" | "units") =>
+    total.keys
+      .filter((one) => one[count] > 0)
+      .sort((a, b) => b[count] - a[count] || (a.key < b.key ? -1 : 1))
+      .slice(0, SHOWN_KEYS)
+      .map(showKey);
+  return {
+    policy: total.policy,
+    ...totalsOf(total),
+    mostDenied: highest("denied"),
+    mostUsed: highest("units"),
+    points: times.map((at, index) => ({ at, ...totalsOf(series[index]) })),
+  };
+}
+
+function showKey({ key, units, allowed, denied, denials }: KeyTally): KeyHistory {
+  const since = denials && toIso(denials.sinceMs);
+  return { key, units, allowed, denied, limitName: denials?.limitName, cost: denials?.cost, since };
+}
+
+function findKey(series: Series, times: readonly string[], key: string): History["key"] {
+  const own = series.map((tally) => tally?.keys.find((one) => one.key === key));
+  const found = own.filter((one) => one !== undefined);
+  if (found.length === 0) return undefined;
+  const points = times.map((at, index) => {
+    const { units = 0, allowed = 0, denied = 0 } = own[index] ?? {};
+    return { at, units, allowed, denied };
+  });
+  return { ...showKey(found.reduce(addKeys)), points };
+}

@@ -1,0 +1,41 @@
+// Nodes on a clock that jumps. Only the rotation of their traffic follows it; pings and deadlines stay in real time.
+
+import type { TestContext } from "node:test";
+import { systemTimers, type Timers } from "../../../src/base/timers.ts";
+import type { Configuration } from "../../../src/configuration.ts";
+import type { History } from "../../../src/node/history-resources.ts";
+import { ROTATE_EVERY_MS } from "../../../src/node/traffic/distinct-keys.ts";
+import { startNode } from "../../doors/admin/support.ts";
+
+export const at = (time: string, day = 2) => `2027-02-0${day}T${time}:00.000Z`;
+
+export function createClock(start: string) {
+  let nowMs = Date.parse(start);
+  const rotations = new Set<() => void>();
+  const timers: Timers = {
+    ...systemTimers,
+    timestamp: (agoMs = 0) => new Date(nowMs - agoMs).toISOString(),
+    every(ms, work) {
+      if (ms !== ROTATE_EVERY_MS) return systemTimers.every(Math.min(ms, 100), work);
+      rotations.add(work);
+      return () => rotations.delete(work);
+    },
+  };
+  /** Goes to a time, and ends the current interval of all nodes. */
+  function jump(time: string | number): void {
+    nowMs = typeof time === "number" ? nowMs + time : Date.parse(time);
+    for (const rotate of rotations) rotate();
+  }
+  return { timers, jump };
+}
+
+export async function startRecording(
+  context: TestContext,
+  settings: Partial<Configuration>,
+  timers: Timers,
+) {
+  const node = await startNode(context, settings, { timers });
+  const history = (query: Record<string, string> = {}) =>
+    node.call<History>("GET", `/history?${new URLSearchParams(query)}`);
+  return { ...node, history };
+}
