@@ -25,7 +25,7 @@ export const ADMIN_TOKEN_VARIABLE = "TIDEGATE_ADMIN_TOKEN";
 /** The rights of anonymous callers if the file has no `access`. The others could lift a limit or lock a key out. */
 export const OPEN_GRANT: Grant = { rights: ["check", "hold"] };
 
-const ANONYMOUS_RIGHTS = RIGHTS.filter((right) => right !== "admin");
+const ANONYMOUS_RIGHTS = RIGHTS.filter((right) => right !== "read" && right !== "admin");
 const MIN_TOKEN = 16;
 const CALLER = "{ tokenVariable: SHOP_TOKEN, rights: [check] }";
 

@@ -12,7 +12,7 @@ import { by } from "../telemetry/exposition.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import type { Surroundings } from "../telemetry/surroundings.ts";
 import { type AccessSettings, OPEN_GRANT } from "./access-settings.ts";
-import { ANONYMOUS, type Caller, createCaller, LOCAL, RIGHTS, type Right } from "./caller.ts";
+import { ANONYMOUS, type Caller, createCaller, includesRight, LOCAL, RIGHTS, type Right } from "./caller.ts";
 import { certificateNames } from "./certificate-names.ts";
 import { isCrossOrigin, isLoopback, whyNotLocal } from "./request-origin.ts";
 import type { TlsSettings } from "./tls-settings.ts";
@@ -131,17 +131,17 @@ export class Access {
     }
   }
 
-  /** Returns the caller if it has the right `admin` for at least one policy. */
+  /** Returns the caller if it has the right `read` or `admin` for at least one policy. */
   admin(request: IncomingMessage): Caller {
-    const { isOpen, admins } = this.#callers;
+    const { isOpen, readers } = this.#callers;
     const { authorization = "" } = request.headers;
     const caller = this.identify(request.socket, request.headers);
     // A page of another origin does not have the token, but the browser lends it its address and its certificate.
     if ((isOpen || tokenIn(authorization) === undefined) && isCrossOrigin(request)) {
       throw this.#reject("forbidden", "A page of another origin may not call the admin API.");
     }
-    if (admins.has(caller)) return caller;
-    if (!isOpen) throw this.#lacks(caller, '"admin"');
+    if (readers.has(caller)) return caller;
+    if (!isOpen) throw this.#lacks(caller, request.method === "GET" ? '"read" or "admin"' : '"admin"');
     const reason = whyNotLocal(request);
     if (reason === undefined) return LOCAL_ADMIN;
     throw this.#reject(
@@ -221,7 +221,7 @@ function indexCallers(access = OPEN) {
     isOpen: access === OPEN,
     allowsAnonymous: common.length > 0,
     anonymous: createCaller(ANONYMOUS, common),
-    admins: new Set(all.flatMap(({ rights, caller }) => (rights.includes("admin") ? caller : []))),
+    readers: new Set(all.flatMap(({ rights, caller }) => (includesRight(rights, "read") ? caller : []))),
     tokens: all.flatMap(({ tokenHash = [], caller }) => {
       return tokenHash.map((hash) => ({ hash, caller }));
     }),

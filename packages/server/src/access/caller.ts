@@ -1,13 +1,14 @@
-// A caller and its rights. No right includes another.
+// A caller and its rights. No right includes another, except that `admin` includes `read`.
 
 /**
  * - `check`: check and peek.
  * - `hold`: reserve, settle, extend and refund.
  * - `choose`: `plan`, `limits` and high `priority` in a request, beside the right of its call.
  * - `reset`, `block`: these calls.
- * - `admin`: the admin API.
+ * - `read`: the GET routes of the admin API.
+ * - `admin`: the whole admin API.
  */
-export const RIGHTS = ["check", "hold", "choose", "reset", "block", "admin"] as const;
+export const RIGHTS = ["check", "hold", "choose", "reset", "block", "read", "admin"] as const;
 
 export type Right = (typeof RIGHTS)[number];
 
@@ -29,11 +30,15 @@ export const ANONYMOUS = "anonymous";
 /** The name of an admin on the loopback, if access is not configured. */
 export const LOCAL = "local";
 
+export function includesRight(rights: readonly Right[], right: Right): boolean {
+  return rights.includes(right) || (right === "read" && rights.includes("admin"));
+}
+
 /** Creates a caller with the rights of all grants together. */
 export function createCaller(name: string, grants: readonly Grant[]): Caller {
   const scopeOf = (right: Right) => {
     const patterns = grants.flatMap(({ rights, policies = ["*"] }) => {
-      return rights.includes(right) ? policies : [];
+      return includesRight(rights, right) ? policies : [];
     });
     const prefixes = patterns.filter((one) => one.endsWith("*")).map((one) => one.slice(0, -1));
     return { isAll: patterns.includes("*"), names: new Set(patterns), prefixes };

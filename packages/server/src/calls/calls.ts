@@ -158,9 +158,9 @@ function orUndefined<Value>(value: Value | null): Value | undefined {
   return value ?? undefined;
 }
 
-/** The pattern of an override may name other customers, so only admins see it, and the candidate. */
+/** The pattern of an override may name other customers, so it needs the right `read`, as the candidate does. */
 function visibleTo(caller: Caller, status: KeyStatus): KeyStatus {
-  if (caller.may("admin", status.policy)) return status;
+  if (caller.may("read", status.policy)) return status;
   const { override, candidate, ...visible } = status;
   return visible;
 }

@@ -106,10 +106,10 @@ export const status = resource(
     ownLimits: v.optional(
       about(limits, "The `limits` of the request, or of the key's last charge"),
     ),
-    override: v.optional(text("Only for admins: the key or pattern of the override that applies")),
+    override: v.optional(text("Only with the right `read`: the key or pattern of the override that applies")),
     candidate: v.optional(keyStatus),
   },
-  "Only admins receive `candidate`, the status under the candidate of the policy.",
+  "Only callers with the right `read` receive `candidate`, the status under the candidate of the policy.",
 );
 
 export const reservation = resource(

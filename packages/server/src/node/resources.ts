@@ -58,8 +58,8 @@ const overrideDefinition = resource("OverrideDefinition", effectEntries);
 const origin = resource(
   "Origin",
   {
-    id: text(),
-    revision: count(),
+    id: text("Tells two changes apart if both sides of a partition have used the same number"),
+    revision: count("The number of the change: 4 for #4"),
     at: time(),
     author: text(),
     caller: text("Name of the token or certificate. Unlike `author`, the caller cannot choose it"),
@@ -90,6 +90,7 @@ export const change = resource("Change", {
   after: v.nullable(definition),
   summary: text('The change in words: "blocked until 2027-01-31T12:00:00.000Z"'),
   undoes: v.optional(text("Id of the change that this one undoes")),
+  undoesRevision: v.optional(count("Its number, while it is in the list")),
   canUndo: flag(),
   conflict: flag("Whether a change from the other side of a partition has replaced it"),
 });
@@ -200,6 +201,8 @@ const nodeStatus = resource("Node", {
 export const serviceStatus = resource("Status", {
   node: text("Name of the node that answered"),
   caller: text("Name of the caller's token or certificate"),
+  mayChange: listOf(text(), "The policies in force that the caller may change"),
+  mayChangeAll: flag("Whether the caller may change every policy, and add new ones"),
   degraded: listOf(text(), "Reasons why answers, or these figures, are not as usual"),
   nodes: listOf(nodeStatus),
   traffic: listOf(policyTraffic, "One for each policy"),
@@ -284,6 +287,8 @@ export type KeyCount = v.InferOutput<typeof keyCount>;
 export type PolicyTraffic = v.InferOutput<typeof policyTraffic>;
 export type NodeStatus = v.InferOutput<typeof nodeStatus>;
 export type ServiceStatus = v.InferOutput<typeof serviceStatus>;
+/** The part of the status that is the same for all callers. */
+export type ClusterStatus = Omit<ServiceStatus, "caller" | "mayChange" | "mayChangeAll">;
 export type Outlook = v.InferOutput<typeof outlook>;
 export type Denial = v.InferOutput<typeof denial>;
 export type Explanation = v.InferOutput<typeof explanation>;

@@ -14,7 +14,7 @@ test("each admin command does its work, or exits with 2 and the remedy", async (
   );
   const url = ["--url", `http://127.0.0.1:${node.service.addresses.admin.port}`];
   const { instance } = (await node.check("a\u009b", 101)).problem;
-  const { id } = await node.override({ key: "z", blocked: true });
+  await node.override({ key: "z", blocked: true });
   const steps: [line: string, output: RegExp, code?: number][] = [
     [`explain ${instance}`, /"a\\u\{9b\}" in api.*api had 100 of 100 left/s],
     [
@@ -23,10 +23,11 @@ test("each admin command does its work, or exits with 2 and the remedy", async (
     ],
     ["explain api a", /^Admitted: .* 500 of 500 left.*by ada \(as local\)/s],
     ["block api a --reason r", /with revision 2 \(--revision/, 2],
-    ["block api a --reason r --revision 2", /^Revision 3: override of "a" in api: blocked/],
+    ["block api a --reason r --revision 2", /^Change #3: override of "a" in api: blocked.*undo 3 /s],
     ["override list api", /"a": blocked/],
     ["override remove api a --reason r", /removed/],
-    [`undo ${id} --reason r`, /"z" in api: removed/],
+    ["undo 44 --reason r", /the number "44".*tidegate changes --search/, 2],
+    ["undo 1 --reason r", /"z" in api: removed \(undoes #1\)/],
     ["override list", /^No overrides/],
     ["reset api a --reason r --json", /"kind":"reset"/],
     [
@@ -38,7 +39,7 @@ test("each admin command does its work, or exits with 2 and the remedy", async (
     ["policy list", /new +3 per 1m \(local\)/],
     ["policy export", /- \{ algorithm: fixed-window, limit: 3, window: 1m \}/],
     ["policy revert api --reason r", /as in the file/],
-    ["changes", /revision 10,.*revision 1,/s],
+    ["changes", /^ *#10 .*\n *#1 /s],
     ["block api a", /--reason/, 2],
     ["override set api a --limit 500 --reason r", /such as "token-bucket capacity/, 2],
     ["explain api", /pass a policy and a key/, 2],

@@ -178,12 +178,12 @@ test("a change cannot remove a plan that an override, a gate or a rule uses", as
 
 test("a reload that removes the plan of an override made at run time reports it", async (context) => {
   const { admin, service, configuration } = await serve(context);
-  const { id } = await admin.override({ key: "a", plan: "pro" });
+  const { revision } = await admin.override({ key: "a", plan: "pro" });
   const api = { limits: configuration.policies.api!.limits };
   await service.reload({ configuration: { ...configuration, policies: { api } } });
   assert.match(
     (await admin.status()).nodes[0]!.problems.join(),
-    RegExp(`change ${id} is not in force.*plan`),
+    RegExp(`change #${revision} is not in force.*plan`),
   );
 });
 

@@ -82,7 +82,7 @@ export function writeChanges({ changes, total }: ChangeList): string {
     const conflict = change.conflict
       ? ["conflict: replaced by a change from the other side of a partition"]
       : [];
-    return [change.id, [sayChange(change), sayOrigin(change), ...conflict]] as const;
+    return [`#${change.revision}`, [sayChange(change), sayAuthor(change), ...conflict]] as const;
   });
   return rows.length === 0
     ? "No changes.\n"
@@ -94,19 +94,22 @@ function sayRest(count: number): string[] {
 }
 
 export function writeChange(change: ChangeEntry): string {
-  const undo = change.canUndo ? `To undo it: tidegate undo ${change.id} --reason "..."\n` : "";
-  return `Revision ${change.revision}: ${sayChange(change)}\n${undo}`;
+  const undo = change.canUndo ? `To undo it: tidegate undo ${change.revision} --reason "..."\n` : "";
+  return `Change #${change.revision}: ${sayChange(change)}\n${undo}`;
 }
 
-function sayChange({ kind, policy, key, summary, undoes }: ChangeEntry): string {
+function sayChange({ kind, policy, key, summary, undoesRevision }: ChangeEntry): string {
   const target = key === undefined ? policy : `of ${quote(key)} in ${policy}`;
-  return `${kind} ${target}: ${summary}${undoes === undefined ? "" : ` (undoes ${undoes})`}`;
+  return `${kind} ${target}: ${summary}${undoesRevision === undefined ? "" : ` (undoes #${undoesRevision})`}`;
 }
 
 function sayOrigin(origin: Origin | undefined): string {
   if (origin === undefined) return "from the configuration file";
-  const { revision, at, author, caller, reason } = origin;
-  return `revision ${revision}, by ${author}${author === caller ? "" : ` (as ${caller})`} at ${at}: ${reason}`;
+  return `change #${origin.revision}, ${sayAuthor(origin)}`;
+}
+
+function sayAuthor({ at, author, caller, reason }: Origin): string {
+  return `by ${author}${author === caller ? "" : ` (as ${caller})`} at ${at}: ${reason}`;
 }
 
 function sayLimits({ limits }: Outlook): string[] {

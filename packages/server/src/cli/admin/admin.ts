@@ -175,8 +175,8 @@ export class AdminActions {
     );
   }
 
-  undo(id: string): Promise<string> {
-    return this.#change("POST", `/changes/${encodeURIComponent(id)}/undo`, {});
+  undo(number: string): Promise<string> {
+    return this.#change("POST", `/changes/${encodeURIComponent(number)}/undo`, {});
   }
 
   #override(policy: string, fields: object): Promise<string> {

@@ -19,6 +19,8 @@ access:
       tokenHash: ${hashToken(token)}
       rights: [check, hold] # of ${RIGHTS.join(", ")}
       policies: ["*"] # names, or prefixes such as "shop-*"
+
+For support staff, write rights: [read]. They can then use the dashboard and \`tidegate explain\`, but change nothing.
 `);
   return EXIT.ok;
 }

@@ -37,6 +37,7 @@ export function createAdminApi({ node, access }: DoorContext): HttpHandler {
     const result = await handler.answer({
       node,
       caller,
+      right: request.method === "GET" ? "read" : "admin",
       query,
       body,
       status,

@@ -4,23 +4,25 @@ import { unknownName } from "tidegate/validation";
 import type { Caller } from "../../access/caller.ts";
 import { toMs } from "../../base/dates.ts";
 import { ProblemError } from "../../base/problem.ts";
-import type { ServiceStatus } from "../../node/resources.ts";
+import type { ClusterStatus } from "../../node/resources.ts";
 import type { ServiceNode } from "../../node/service-node.ts";
 
 export interface AdminCall {
   readonly node: ServiceNode;
   readonly caller: Caller;
-  /** The variable part of the path: a policy, or the id of a change. */
+  /** The right that the call needs for its policy. */
+  readonly right: "read" | "admin";
+  /** The variable part of the path: a policy, or the number or id of a change. */
   readonly name: string;
   readonly query: string;
   readonly body: unknown;
   /** Collects the status of all nodes. */
-  readonly status: () => Promise<Omit<ServiceStatus, "caller">>;
+  readonly status: () => Promise<ClusterStatus>;
 }
 
-export function requireRight({ caller }: AdminCall, policy: string): string {
-  if (caller.may("admin", policy)) return policy;
-  throw new ProblemError("forbidden", `${caller.name} lacks the right "admin" for this policy.`);
+export function requireRight({ caller, right }: AdminCall, policy: string): string {
+  if (caller.may(right, policy)) return policy;
+  throw new ProblemError("forbidden", `${caller.name} lacks the right "${right}" for this policy.`);
 }
 
 export function findPolicy(call: AdminCall, name: string) {
@@ -34,7 +36,7 @@ export function findPolicy(call: AdminCall, name: string) {
 }
 
 export function policyNames({ node, caller }: AdminCall): string[] {
-  return [...node.control.policies.byName.keys()].filter((name) => caller.may("admin", name));
+  return [...node.control.policies.byName.keys()].filter((name) => caller.may("read", name));
 }
 
 export const nowOf = ({ node }: AdminCall) => toMs(node.timers.timestamp());

@@ -1,6 +1,6 @@
-// The routes under /admin/v1. A caller sees and changes only the policies that its right `admin` is for.
+// The routes under /admin/v1. A caller sees the policies of its right `read`, and changes those of `admin`.
 
-import { countedKey, requestError, show, validateName } from "tidegate/validation";
+import { countedKey, requestError, validateName } from "tidegate/validation";
 import type { OutputOf, Schema } from "tidegate-schema";
 import type { GenericSchema } from "valibot";
 import { ProblemError } from "../../base/problem.ts";
@@ -13,6 +13,7 @@ import {
   type Authorship,
   changesOf,
   type Edit,
+  findChange,
   showChange,
   undoOf,
 } from "../../node/control/edits.ts";
@@ -137,7 +138,7 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
       answer: getChanges,
     },
   },
-  "/changes/{id}/undo": { POST: edit("Undo a change", changeRequest, undo) },
+  "/changes/{id}/undo": { POST: edit("Undo a change, by its number or its id", changeRequest, undo) },
 };
 
 type ChangeFields = OutputOf<typeof changeRequest>;
@@ -166,21 +167,25 @@ function edit<S extends Schema<ChangeFields>>(
   };
 }
 
-async function getStatus({ caller, status }: AdminCall): Promise<ServiceStatus> {
-  const all = { ...(await status()), caller: caller.name };
-  if (caller.may("admin")) return all;
+async function getStatus(call: AdminCall): Promise<ServiceStatus> {
+  const { caller, status } = call;
+  const mayChange = policyNames(call).filter((name) => caller.may("admin", name));
+  const mayChangeAll = caller.may("admin");
+  const all = { ...(await status()), caller: caller.name, mayChange, mayChangeAll };
+  if (mayChangeAll) return all;
+  // A problem can quote any part of the file.
   const hidden = "the configuration has a problem; an admin of all policies can read it";
   const nodes = all.nodes.map((node) => ({
     ...node,
     leases: Object.fromEntries(
-      Object.entries(node.leases).filter(([name]) => caller.may("admin", name)),
+      Object.entries(node.leases).filter(([name]) => caller.may("read", name)),
     ),
     problems: node.problems.length === 0 ? [] : [hidden],
   }));
   return {
     ...all,
     nodes,
-    traffic: all.traffic.filter(({ policy }) => caller.may("admin", policy)),
+    traffic: all.traffic.filter(({ policy }) => caller.may("read", policy)),
   };
 }
 
@@ -258,7 +263,7 @@ async function getChanges({
   const after = id === undefined ? undefined : log.find(id);
   if (id !== undefined && after === undefined)
     throw requestError("after", "the id of a change", id);
-  const steps = pageOfChanges(log, (policy) => caller.may("admin", policy), {
+  const steps = pageOfChanges(log, (policy) => caller.may("read", policy), {
     search,
     after,
     limit,
@@ -362,13 +367,7 @@ async function reset(call: EditCall, { key }: FieldsOf<typeof keyRequest>) {
 function undo(call: EditCall) {
   const { by } = call;
   return record(call, (log) => {
-    const found = log.find(call.name);
-    if (found === undefined) {
-      throw new ProblemError(
-        "not-found",
-        `No change has the id ${show(call.name)}; \`tidegate changes\` lists them.`,
-      );
-    }
+    const found = findChange(log, call.name, (policy) => call.caller.may("read", policy));
     requireRight(call, found.policy);
     const reverse = undoOf(log, found);
     return { ...reverse, ...by, revision: by.revision ?? reverse.revision };

@@ -9,7 +9,7 @@ import { DIGEST_RANGE, type LogEntry, type LogPage, PAGE_BYTES } from "../cluste
 import type { ChangeEntry, OverrideDefinition } from "../resources.ts";
 import { untilOf } from "./definitions.ts";
 
-export interface Change extends Omit<ChangeEntry, "canUndo" | "conflict"> {
+export interface Change extends Omit<ChangeEntry, "undoesRevision" | "canUndo" | "conflict"> {
   /** Whether `before` and `after` were set at run time. Otherwise they are from the file. */
   readonly wasSet: boolean;
   readonly isSet: boolean;

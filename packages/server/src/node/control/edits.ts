@@ -103,6 +103,32 @@ function draftOf(
   };
 }
 
+/**
+ * Finds a change by its number, such as "4" or "#4", or by its id.
+ * @throws ProblemError if there is none, or if both sides of a partition have used the number.
+ */
+export function findChange(
+  log: ChangeLog,
+  name: string,
+  mayRead: (policy: string) => boolean,
+): Change {
+  const exact = log.find(name);
+  if (exact !== undefined) return exact;
+  const number = Number(/^(?:#|%23)?(\d+)$/.exec(name)?.[1]);
+  const found = log.changes.filter((one) => one.revision === number && mayRead(one.policy));
+  if (found.length === 1) return found[0]!;
+  if (found.length > 1) {
+    const each = found.map((one) => `${one.id} (${subjectOf(one)}: ${one.summary}, by ${one.author})`);
+    const detail = `After a partition, ${found.length} changes have the number ${number}. Pass the id of one: ${each.join(" or ")}.`;
+    throw new ProblemError("conflict", detail);
+  }
+  const dropped = log.compactedAt && ` Changes that ended before ${log.compactedAt} are deleted.`;
+  const detail =
+    `No change that you may see has the number ${show(name)}.${dropped} ` +
+    "`tidegate changes --search TEXT` lists the numbers, by policy, key, author or reason.";
+  throw new ProblemError("not-found", detail);
+}
+
 /** Returns the edit that undoes a change. */
 export function undoOf(log: ChangeLog, change: Change): Edit {
   const { id, kind, policy, key, wasSet, before } = change;
@@ -112,7 +138,7 @@ export function undoOf(log: ChangeLog, change: Change): Edit {
     throw new ProblemError("conflict", detail);
   }
   const last = log.latest(change)!;
-  if (!canUndo(change, last)) throw conflict(last, `Undo that change first: ${last.id}.`);
+  if (!canUndo(change, last)) throw conflict(last, "Undo that change first.");
   const value = wasSet ? (before as Change["after"]) : null;
   return {
     kind,
@@ -129,7 +155,8 @@ export function showChange(log: ChangeLog, change: Change): ChangeEntry {
   const { wasSet, isSet, replaces, fileDigest, ...shown } = change;
   const last = log.latest(change) ?? change;
   const conflict = change.kind !== "reset" && change !== last && !log.isReplaced(change);
-  return { ...shown, canUndo: canUndo(change, last), conflict };
+  const undoesRevision = log.find(change.undoes ?? "")?.revision;
+  return { ...shown, undoesRevision, canUndo: canUndo(change, last), conflict };
 }
 
 /** A change can be undone while its result is in force, also after later changes were undone. */
@@ -162,7 +189,7 @@ function refuseConflict(
 
 function conflict(last: Change, remedy: string): ProblemError {
   const { author, at, summary, reason } = last;
-  const detail = `${subjectOf(last)} was changed by ${author} at ${at}: ${summary} (${reason}). ${remedy}`;
+  const detail = `${subjectOf(last)} was changed by ${author} at ${at}, in #${last.revision}: ${summary} (${reason}). ${remedy}`;
   return new ProblemError("conflict", detail);
 }
 

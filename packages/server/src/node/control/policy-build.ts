@@ -42,11 +42,11 @@ export function note(
 }
 
 /** Notes that a change is not in force. */
-export function refuse(build: Build, { id, key = "" }: Change, error: unknown): void {
+export function refuse(build: Build, { revision, key = "" }: Change, error: unknown): void {
   note(
     build,
     canonicalKey(key),
-    `change ${id} is not in force; undo it: ${messageOf(error)}`,
+    `change #${revision} is not in force; undo it: ${messageOf(error)}`,
     true,
   );
 }
@@ -135,7 +135,7 @@ function overrideOf(build: Build, change: Change): OverrideOptions | undefined {
   }
   const misfit = findMisfit(build.rules.keyForms.get(build.name), key, true);
   const problem =
-    findHidden(change, build.file) ?? (misfit && `change ${change.id} has no effect on ${misfit}`);
+    findHidden(change, build.file) ?? (misfit && `change #${change.revision} has no effect on ${misfit}`);
   if (problem !== undefined) note(build, canonicalKey(key), problem);
   return override;
 }

@@ -2,11 +2,11 @@
 
 import { messageOf } from "tidegate/validation";
 import { inSlices, mapSteps, nextTurn } from "../../base/timers.ts";
-import type { NodeStatus, ServiceStatus } from "../resources.ts";
+import type { ClusterStatus, NodeStatus } from "../resources.ts";
 import type { NodeReport, ServiceNode } from "../service-node.ts";
 import { addTraffic } from "../traffic/traffic.ts";
 
-export async function collectStatus(node: ServiceNode): Promise<Omit<ServiceStatus, "caller">> {
+export async function collectStatus(node: ServiceNode): Promise<ClusterStatus> {
   const degraded: string[] = [];
   const reports: NodeReport[] = [];
   try {

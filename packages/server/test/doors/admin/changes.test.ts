@@ -5,6 +5,8 @@ import { test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { hashToken } from "../../../src/access/token.ts";
 import { ADMIN_ROUTES } from "../../../src/doors/admin/admin-routes.ts";
+import { ChangeLog } from "../../../src/node/control/change-log.ts";
+import { findChange } from "../../../src/node/control/edits.ts";
 import { accepted, load } from "../../config/support.ts";
 import { POLICIES } from "../../service-support.ts";
 import { adminOf, assertValid, bucket, OPENAPI, startNode, temporaryDirectory } from "./support.ts";
@@ -27,7 +29,7 @@ test("an override keeps the count, is recorded, and is undone step by step", asy
   assert.equal((await node.check("a")).limitName, "blocked");
   assert.deepEqual([raised.author, raised.caller, raised.reason], ["ada", "local", "a test"]);
   assert.deepEqual([blocked.before, blocked.after], [{ limits: bucket(150) }, { blocked: true }]);
-  await assert.rejects(node.undo(raised), /409 .* Undo that change first/);
+  await assert.rejects(node.undo(raised), /409 .* in #2: .* Undo that change first/);
   await node.undo(blocked);
   assert.equal((await node.check("a")).remaining, 48);
   await node.undo(raised);
@@ -183,12 +185,28 @@ test("a change that cannot be saved is refused", async (context) => {
   assert.equal((await node.check("a")).allowed, true);
 });
 
-test("trap 20: each admin call needs the right admin for its policy", async (context) => {
+test("a number that both sides of a partition have used names no change, and the ids do", async (context) => {
+  const [node, other] = [await startNode(context), await startNode(context)];
+  const own = await node.override({ key: "a", blocked: true });
+  const theirs = await other.override({ key: "b", blocked: true });
+  const merged = new ChangeLog("");
+  for (const one of [own, theirs]) merged.add({ ...one, wasSet: false, isSet: true });
+  const find = (name: string) => findChange(merged, name, () => true);
+  assert.throws(() => find("1"), RegExp(`${own.id} .*"a".* or ${theirs.id} .*"b"`));
+  assert.equal(find(theirs.id).key, "b");
+  assert.partialDeepStrictEqual(await other.undo({ id: "%231" }), { key: "b", undoesRevision: 1 });
+  merged.compactedAt = own.at;
+  assert.throws(() => find("2"), /Changes that ended before .* are deleted/);
+});
+
+test("trap 20: each admin call needs the right read or admin for its policy", async (context) => {
   const grants = {
     check: ["check", "api"],
     hold: ["hold", "api"],
     other: ["admin", "login"],
     own: ["admin", "api"],
+    reader: ["read", "api"],
+    otherReader: ["read", "login"],
   } as const;
   const callers = Object.entries(grants).map(([name, [right, policy]]) => {
     return [name, { rights: [right], policies: [policy], tokenHash: [hashToken(name)] }];
@@ -215,12 +233,21 @@ test("trap 20: each admin call needs the right admin for its policy", async (con
       await assert.rejects(as(token).call(method, path, body), /401/);
     for (const token of ["check", "hold"])
       await assert.rejects(as(token).call(method, path, body), /403/);
-    const ofOther = as("other").call(method, path, body);
-    if (path === template) assert.doesNotMatch(JSON.stringify(await ofOther), /"api"|secret/);
-    else await assert.rejects(ofOther, /403/);
+    for (const token of ["other", "otherReader"]) {
+      const ofOther = as(token).call(method, path, body);
+      if (path === template) assert.doesNotMatch(JSON.stringify(await ofOther), /"api"|secret/);
+      else await assert.rejects(ofOther, /403/);
+    }
+    const ofReader = as("reader").call(method, path, body);
+    if (method === "GET") await ofReader;
+    else await assert.rejects(ofReader, /403 reader lacks the right "admin"/);
     await as("own").call(method, path, body);
   }
   assert.doesNotMatch(await as("other").call<string>("GET", "/policies?format=yaml"), /api/);
+  const [reader, own] = [await as("reader").status(), await as("own").status()];
+  assert.deepEqual([reader.mayChange, own.mayChange, own.mayChangeAll], [[], ["api"], false]);
+  assert.deepEqual(reader.traffic.map(({ policy }) => policy), ["api"]);
+  await assert.rejects(as("other").undo({ id: "1" }), /404 No change that you may see/);
 });
 
 test("the overrides of the file are not searched again for each change in force", async (context) => {

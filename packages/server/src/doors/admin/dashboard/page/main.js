@@ -121,7 +121,7 @@ function warning(title, all, tone = "warn") {
 /** @param {{ change: ChangeEntry, open: (form: Form) => void, dismiss: () => void }} props */
 function Saved({ change, open, dismiss }) {
   return html`<div class="notice good entry">
-    <p><strong>Saved:</strong> ${withLocalTimes(change.summary)}</p>
+    <p><strong>Saved as #${change.revision}:</strong> ${withLocalTimes(change.summary)}</p>
     <div class="actions">
       ${change.canUndo && html`<button onClick=${() => open(undoForm(change, change.revision))}>Undo</button>`}
       <button onClick=${dismiss}>Dismiss</button>
