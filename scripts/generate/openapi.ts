@@ -244,6 +244,7 @@ export function adminDocument(): Json {
       const operation = {
         operationId: name,
         summary,
+        security: method === "GET" ? securityOf("read") : undefined,
         parameters,
         requestBody: body && { required: true, content: json(components.of(body)) },
         responses: {

@@ -12,7 +12,15 @@ import { by } from "../telemetry/exposition.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import type { Surroundings } from "../telemetry/surroundings.ts";
 import { type AccessSettings, OPEN_GRANT } from "./access-settings.ts";
-import { ANONYMOUS, type Caller, createCaller, includesRight, LOCAL, RIGHTS, type Right } from "./caller.ts";
+import {
+  ANONYMOUS,
+  type Caller,
+  createCaller,
+  includesRight,
+  LOCAL,
+  RIGHTS,
+  type Right,
+} from "./caller.ts";
 import { certificateNames } from "./certificate-names.ts";
 import { isCrossOrigin, isLoopback, whyNotLocal } from "./request-origin.ts";
 import type { TlsSettings } from "./tls-settings.ts";
@@ -141,7 +149,8 @@ export class Access {
       throw this.#reject("forbidden", "A page of another origin may not call the admin API.");
     }
     if (readers.has(caller)) return caller;
-    if (!isOpen) throw this.#lacks(caller, request.method === "GET" ? '"read" or "admin"' : '"admin"');
+    if (!isOpen)
+      throw this.#lacks(caller, request.method === "GET" ? '"read" or "admin"' : '"admin"');
     const reason = whyNotLocal(request);
     if (reason === undefined) return LOCAL_ADMIN;
     throw this.#reject(
@@ -221,7 +230,9 @@ function indexCallers(access = OPEN) {
     isOpen: access === OPEN,
     allowsAnonymous: common.length > 0,
     anonymous: createCaller(ANONYMOUS, common),
-    readers: new Set(all.flatMap(({ rights, caller }) => (includesRight(rights, "read") ? caller : []))),
+    readers: new Set(
+      all.flatMap(({ rights, caller }) => (includesRight(rights, "read") ? caller : [])),
+    ),
     tokens: all.flatMap(({ tokenHash = [], caller }) => {
       return tokenHash.map((hash) => ({ hash, caller }));
     }),

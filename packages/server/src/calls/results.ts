@@ -106,7 +106,9 @@ export const status = resource(
     ownLimits: v.optional(
       about(limits, "The `limits` of the request, or of the key's last charge"),
     ),
-    override: v.optional(text("Only with the right `read`: the key or pattern of the override that applies")),
+    override: v.optional(
+      text("Only with the right `read`: the key or pattern of the override that applies"),
+    ),
     candidate: v.optional(keyStatus),
   },
   "Only callers with the right `read` receive `candidate`, the status under the candidate of the policy.",

@@ -23,7 +23,10 @@ test("each admin command does its work, or exits with 2 and the remedy", async (
     ],
     ["explain api a", /^Admitted: .* 500 of 500 left.*by ada \(as local\)/s],
     ["block api a --reason r", /with revision 2 \(--revision/, 2],
-    ["block api a --reason r --revision 2", /^Change #3: override of "a" in api: blocked.*undo 3 /s],
+    [
+      "block api a --reason r --revision 2",
+      /^Change #3: override of "a" in api: blocked.*undo 3 /s,
+    ],
     ["override list api", /"a": blocked/],
     ["override remove api a --reason r", /removed/],
     ["undo 44 --reason r", /the number "44".*tidegate changes --search/, 2],

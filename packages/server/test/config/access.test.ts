@@ -28,7 +28,10 @@ test("a caller may have several tokens, and the configuration keeps only their h
 test("TIDEGATE_ADMIN_TOKEN leaves checks open, unless the file has `access`", async () => {
   const environment = { TIDEGATE_ADMIN_TOKEN: TOKEN };
   const callers = {
-    admin: { tokenHash: [HASH], rights: ["check", "hold", "choose", "reset", "block", "admin"] },
+    admin: {
+      tokenHash: [HASH],
+      rights: ["check", "hold", "choose", "reset", "block", "read", "admin"],
+    },
   };
   const anonymous = { rights: ["check", "hold"] };
   assert.deepEqual(accepted(await load(undefined, environment)).access, { anonymous, callers });

@@ -75,7 +75,10 @@ test("a block, a reset and an explanation tell that a gate has no such key", asy
   const key = "203.0.113.9";
   const block = await admin.override({ key, blocked: true });
   assert.match(block.summary, /^blocked, but it has no effect on gates.web, .*"ADDRESS\|\*"/);
-  assert.match(await problems(), new RegExp(`^change #${block.revision} has no effect on gates.web`));
+  assert.match(
+    await problems(),
+    new RegExp(`^change #${block.revision} has no effect on gates.web`),
+  );
   assert.match((await admin.explain({ policy: "api", key })).summary, /no key of gates.web/);
   for (const one of [key, `${key}|*`]) {
     const { summary } = await admin.call("POST", "/policies/api/reset", { key: one });

@@ -42,7 +42,9 @@ export function addAdminCommands(
     add(program, "changes", "listChanges"),
     "policy, key, author, reason or summary",
   ).description("List the changes made while the service runs, newest first.");
-  withReason(add(program, "undo <number>", "undo")).description("Undo a change: 4 for #4 in `tidegate changes`.");
+  withReason(add(program, "undo <number>", "undo")).description(
+    "Undo a change: 4 for #4 in `tidegate changes`.",
+  );
 }
 
 function addPolicy(program: Command, add: Add): void {
@@ -103,7 +105,8 @@ function withReason(command: Command): Command {
 }
 
 function withRevision(command: Command): Command {
-  const description = "the number of the last change that you have seen; needed to replace an earlier change";
+  const description =
+    "the number of the last change that you have seen; needed to replace an earlier change";
   return withReason(command).option("--revision <number>", description, wholeNumber(0, MAX_UNITS));
 }
 

@@ -94,7 +94,9 @@ function sayRest(count: number): string[] {
 }
 
 export function writeChange(change: ChangeEntry): string {
-  const undo = change.canUndo ? `To undo it: tidegate undo ${change.revision} --reason "..."\n` : "";
+  const undo = change.canUndo
+    ? `To undo it: tidegate undo ${change.revision} --reason "..."\n`
+    : "";
   return `Change #${change.revision}: ${sayChange(change)}\n${undo}`;
 }
 

@@ -19,8 +19,7 @@ access:
       tokenHash: ${hashToken(token)}
       rights: [check, hold] # of ${RIGHTS.join(", ")}
       policies: ["*"] # names, or prefixes such as "shop-*"
-
-For support staff, write rights: [read]. They can then use the dashboard and \`tidegate explain\`, but change nothing.
+      # For support staff, write rights: [read]. They can see keys, limits and changes, but change nothing.
 `);
   return EXIT.ok;
 }

@@ -138,7 +138,9 @@ export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, Admin
       answer: getChanges,
     },
   },
-  "/changes/{id}/undo": { POST: edit("Undo a change, by its number or its id", changeRequest, undo) },
+  "/changes/{id}/undo": {
+    POST: edit("Undo a change, by its number or its id", changeRequest, undo),
+  },
 };
 
 type ChangeFields = OutputOf<typeof changeRequest>;

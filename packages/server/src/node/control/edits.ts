@@ -118,8 +118,12 @@ export function findChange(
   const found = log.changes.filter((one) => one.revision === number && mayRead(one.policy));
   if (found.length === 1) return found[0]!;
   if (found.length > 1) {
-    const each = found.map((one) => `${one.id} (${subjectOf(one)}: ${one.summary}, by ${one.author})`);
-    const detail = `After a partition, ${found.length} changes have the number ${number}. Pass the id of one: ${each.join(" or ")}.`;
+    const each = found.map(
+      (one) => `${one.id} (${subjectOf(one)}: ${one.summary}, by ${one.author})`,
+    );
+    const detail =
+      `After a partition, ${found.length} changes have the number ${number}. ` +
+      `Pass the id of one: ${each.join(" or ")}.`;
     throw new ProblemError("conflict", detail);
   }
   const dropped = log.compactedAt && ` Changes that ended before ${log.compactedAt} are deleted.`;
@@ -188,9 +192,9 @@ function refuseConflict(
 }
 
 function conflict(last: Change, remedy: string): ProblemError {
-  const { author, at, summary, reason } = last;
-  const detail = `${subjectOf(last)} was changed by ${author} at ${at}, in #${last.revision}: ${summary} (${reason}). ${remedy}`;
-  return new ProblemError("conflict", detail);
+  const { author, at, revision, summary, reason } = last;
+  const detail = `${subjectOf(last)} was changed by ${author} at ${at}, in #${revision}: ${summary} (${reason}).`;
+  return new ProblemError("conflict", `${detail} ${remedy}`);
 }
 
 function* refuseTooMany(log: ChangeLog, changes: readonly Change[], nowMs: number): Steps {

@@ -135,7 +135,8 @@ function overrideOf(build: Build, change: Change): OverrideOptions | undefined {
   }
   const misfit = findMisfit(build.rules.keyForms.get(build.name), key, true);
   const problem =
-    findHidden(change, build.file) ?? (misfit && `change #${change.revision} has no effect on ${misfit}`);
+    findHidden(change, build.file) ??
+    (misfit && `change #${change.revision} has no effect on ${misfit}`);
   if (problem !== undefined) note(build, canonicalKey(key), problem);
   return override;
 }

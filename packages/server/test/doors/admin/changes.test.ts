@@ -246,7 +246,10 @@ test("trap 20: each admin call needs the right read or admin for its policy", as
   assert.doesNotMatch(await as("other").call<string>("GET", "/policies?format=yaml"), /api/);
   const [reader, own] = [await as("reader").status(), await as("own").status()];
   assert.deepEqual([reader.mayChange, own.mayChange, own.mayChangeAll], [[], ["api"], false]);
-  assert.deepEqual(reader.traffic.map(({ policy }) => policy), ["api"]);
+  assert.deepEqual(
+    reader.traffic.map(({ policy }) => policy),
+    ["api"],
+  );
   await assert.rejects(as("other").undo({ id: "1" }), /404 No change that you may see/);
 });
 

@@ -33,7 +33,7 @@ export function ChangesPage() {
         <span class="badge">${change.kind}</span>
         <${PolicyLink} name=${change.policy} />
         ${change.key && html`<span class="muted">›</span><${KeyLink} policy=${change.policy} value=${change.key} />`}
-        ${change.undoes && html`<span class="badge accent">${change.undoesRevision ? `undoes #${change.undoesRevision}` : "undo"}</span>`}
+        ${change.undoes && html`<span class="badge accent">${sayUndo(change)}</span>`}
         ${undone.has(change.id) && html`<span class="badge">undone</span>`}
         ${change.conflict && html`<span class="badge warn">replaced after a partition</span>`}
       </div>
@@ -69,6 +69,9 @@ export function undoForm(change, revision) {
     revision,
   };
 }
+
+/** @param {ChangeEntry} change */
+const sayUndo = ({ undoesRevision }) => (undoesRevision ? `undoes #${undoesRevision}` : "undo");
 
 /** @param {ChangeEntry["before"]} value */
 const definition = (value) =>
