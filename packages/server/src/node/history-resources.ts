@@ -21,7 +21,7 @@ const keyTotals = {
 };
 
 const keyHistory = resource(
-  "KeyHistory",
+  "HistoryKey",
   {
     key: text("With history.keys: hashed, a hash, except for the key of the request"),
     ...keyTotals,
@@ -73,7 +73,7 @@ export const history = resource("History", {
   gaps: listOf(text(), "Sentences about missing parts, for example while Redis is down"),
 });
 
-export type KeyHistory = v.InferOutput<typeof keyHistory>;
+export type HistoryKey = v.InferOutput<typeof keyHistory>;
 export type PolicyHistory = v.InferOutput<typeof policyHistory>;
 export type HistoryPoint = PolicyHistory["points"][number];
 export type HistoryEvent = v.InferOutput<typeof historyEvent>;

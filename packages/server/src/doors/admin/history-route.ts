@@ -29,7 +29,7 @@ export async function getHistory(call: AdminCall): Promise<History> {
   const endMs = to === undefined ? nowOf(call) + 1 : readTime("to", to);
   const fromMs = from === undefined ? endMs - HOUR_MS : readTime("from", from);
   if (fromMs >= endMs) throw requestError("from", `a time before ${to ?? "now"}`, from);
-  const isShown = (name: string) => (policy ? name === policy : call.caller.may("admin", name));
+  const isShown = (name: string) => (policy ? name === policy : call.caller.may("read", name));
   // Loaded on demand, so that the service starts sooner.
   const { readHistory } = await import("../../node/insight/history.ts");
   return readHistory(call.node, { fromMs, toMs: endMs, key, isShown });

@@ -10,7 +10,7 @@ import { withoutOverlap } from "../../base/without-overlap.ts";
 import type { StepPage, StepStore } from "../cluster/cluster.ts";
 import type { Readiness } from "../readiness.ts";
 import type { ServiceTelemetry } from "../traffic/service-telemetry.ts";
-import type { Tally } from "../traffic/tally.ts";
+import type { PolicyTally } from "../traffic/tally.ts";
 import type { HistorySettings } from "./history-settings.ts";
 import {
   addSteps,
@@ -34,7 +34,7 @@ const WATCH_MS = 1_000;
 const CLOSE_MS = 2_000;
 const MAX_REASON = 200;
 
-interface Part {
+interface WaitingPart {
   readonly number: number;
   readonly minuteMs: number;
   /** The packed tallies. */
@@ -60,7 +60,7 @@ export class Recorder {
   readonly #options: RecorderOptions;
   readonly #writer = drawBytes(6).toString("base64");
   readonly #stopWatching: () => void;
-  readonly #parts: Part[] = [];
+  readonly #parts: WaitingPart[] = [];
   #number = 0;
   #lastMinuteMs = 0;
   /** The start of the current ten seconds. */
@@ -157,7 +157,7 @@ export class Recorder {
     await within(isDown ? CLOSE_MS / 10 : CLOSE_MS, timers, this.flush().then(this.flush));
   }
 
-  #record(tallies: readonly Tally[]): void {
+  #record(tallies: readonly PolicyTally[]): void {
     const part = this.#partOf(tallies);
     const hasEnded = this.#spans.some((span) => span.isOver);
     this.#spans = this.#spans.filter((span) => !span.isOver);
@@ -172,7 +172,7 @@ export class Recorder {
     if (this.#parts.length > MAX_PARTS) this.#parts.shift();
   }
 
-  #partOf(tallies: readonly Tally[]): Part {
+  #partOf(tallies: readonly PolicyTally[]): WaitingPart {
     const { settings, timers } = this.#options;
     const sinceMs = this.#sinceMs;
     for (const span of this.#spans) if (!span.isOver) span.seenMs = this.#now();
@@ -192,7 +192,7 @@ export class Recorder {
     };
   }
 
-  #join(first: Part, second: Part): Part {
+  #join(first: WaitingPart, second: WaitingPart): WaitingPart {
     const steps = Promise.all([first.text.then(unpack), second.text.then(unpack)]);
     const spans = [...new Set([...first.spans, ...second.spans])];
     return { ...second, spans, text: steps.then((both) => this.#packSum(both)) };
@@ -203,15 +203,15 @@ export class Recorder {
     return pack(await inSlices(addSteps(steps), timers), timers);
   }
 
-  async #stepOf({ text, spans, number }: Part): Promise<Step> {
+  async #stepOf({ text, spans, number }: WaitingPart): Promise<Step> {
     return { ...(await unpack(await text)), spans, writers: [[this.#writer, number]] };
   }
 
-  #isIn({ writers }: Step, { number }: Part): boolean {
+  #isIn({ writers }: Step, { number }: WaitingPart): boolean {
     return writers.some(([writer, last]) => writer === this.#writer && last >= number);
   }
 
-  async #write(name: string, part: Part, step: Step): Promise<void> {
+  async #write(name: string, part: WaitingPart, step: Step): Promise<void> {
     const { store, settings } = this.#options;
     const ttlMs = expiryOf(name, settings.keep) - this.#now();
     if (ttlMs <= 0) return;

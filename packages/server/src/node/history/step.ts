@@ -6,7 +6,7 @@ import { brotliCompress, brotliDecompress, constants } from "node:zlib";
 import { drawBytes } from "../../base/random.ts";
 import { inSlices, mapSteps, type Steps, type Timers } from "../../base/timers.ts";
 import { VERSION_LENGTH } from "../cluster/cluster.ts";
-import { addTallies, groupBy, TALLY_KEYS, type Tally, trimKeys } from "../traffic/tally.ts";
+import { addTallies, groupBy, type PolicyTally, TALLY_KEYS, trimKeys } from "../traffic/tally.ts";
 
 export const MINUTE_MS = 60_000;
 const DAY_MS = 1_440 * MINUTE_MS;
@@ -48,7 +48,7 @@ export interface Span {
 }
 
 export interface Step {
-  readonly tallies: readonly Tally[];
+  readonly tallies: readonly PolicyTally[];
   readonly spans: readonly Span[];
   /** The last part of each process that this step contains, so that a repeated write adds nothing. */
   readonly writers: readonly (readonly [writer: string, part: number])[];

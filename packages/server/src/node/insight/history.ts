@@ -5,14 +5,14 @@ import { toIso, toMs } from "../../base/dates.ts";
 import { inSlices, mapSteps } from "../../base/timers.ts";
 import { changesIn, eventsOf, MAX_CHANGES } from "../history/events.ts";
 import { addSpans, addSteps, type Step, startOf, TIERS, unpack } from "../history/step.ts";
-import type { History, KeyHistory, PolicyHistory } from "../history-resources.ts";
+import type { History, HistoryKey, PolicyHistory } from "../history-resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import {
   addKeys,
   addTallies,
   distinctKeysOf,
   type KeyTally,
-  type Tally,
+  type PolicyTally,
 } from "../traffic/tally.ts";
 
 const MAX_STEPS = 180;
@@ -124,15 +124,15 @@ async function collect(
   return steps;
 }
 
-function totalsOf(tally: Omit<Tally, "policy" | "keys"> = NO_TRAFFIC) {
+function totalsOf(tally: Omit<PolicyTally, "policy" | "keys"> = NO_TRAFFIC) {
   const { allowed, denied, degraded } = tally;
   const deniedBy = Object.fromEntries(tally.deniedBy);
   return { allowed, denied, degraded, deniedBy, distinctKeys: distinctKeysOf(tally) };
 }
 
-type Series = readonly (Tally | undefined)[];
+type TallyByStep = readonly (PolicyTally | undefined)[];
 
-function showPolicy(series: Series, times: readonly string[]): PolicyHistory {
+function showPolicy(series: TallyByStep, times: readonly string[]): PolicyHistory {
   const total = addTallies(series.filter((one) => one !== undefined));
   const highest = (count: "denied" | "units") =>
     total.keys
@@ -149,12 +149,12 @@ function showPolicy(series: Series, times: readonly string[]): PolicyHistory {
   };
 }
 
-function showKey({ key, units, allowed, denied, denials }: KeyTally): KeyHistory {
+function showKey({ key, units, allowed, denied, denials }: KeyTally): HistoryKey {
   const since = denials && toIso(denials.sinceMs);
   return { key, units, allowed, denied, limitName: denials?.limitName, cost: denials?.cost, since };
 }
 
-function findKey(series: Series, times: readonly string[], key: string): History["key"] {
+function findKey(series: TallyByStep, times: readonly string[], key: string): History["key"] {
   const own = series.map((tally) => tally?.keys.find((one) => one.key === key));
   const found = own.filter((one) => one !== undefined);
   if (found.length === 0) return undefined;

@@ -27,7 +27,7 @@ import { allLimitsOf } from "../policy-settings.ts";
 import { StoreCircuits } from "../store/store-circuits.ts";
 import { BusiestPolicies, OTHER_POLICIES } from "./busiest-policies.ts";
 import { DistinctKeys, hashOf } from "./distinct-keys.ts";
-import type { Tally } from "./tally.ts";
+import type { PolicyTally } from "./tally.ts";
 import { Traffic } from "./traffic.ts";
 
 /** The sources of degraded decisions (an index in SOURCES), each with the `onStoreFailure` that leads to it. */
@@ -171,7 +171,7 @@ export class ServiceTelemetry implements Telemetry {
   /** Adds up the units of all leases, by policy. Yields the sums so far; the last ones are the total. */
   heldUnits: () => Iterable<ReadonlyMap<string, number>> = () => [];
   /** Receives the traffic of each ten seconds, if the history is on. */
-  rotated: ((tallies: readonly Tally[]) => void) | undefined;
+  rotated: ((tallies: readonly PolicyTally[]) => void) | undefined;
   #lastName = "";
   #last = this.#unknown;
 
@@ -221,7 +221,7 @@ export class ServiceTelemetry implements Telemetry {
   }
 
   /** Returns the traffic since the last rotation. */
-  *tallies(): Steps<Tally[]> {
+  *tallies(): Steps<PolicyTally[]> {
     const all = yield* mapSteps([...this.policies], ([name, { traffic }]) => traffic?.tally(name));
     return all.filter((one) => one !== undefined);
   }

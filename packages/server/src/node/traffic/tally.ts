@@ -1,7 +1,7 @@
 // The traffic of a policy in some period, as the history keeps it. Tallies can be added in any order.
 
 import { estimateOf } from "./distinct-keys.ts";
-import type { Denials } from "./top-keys.ts";
+import type { KeyDenials } from "./top-keys.ts";
 
 /** The most keys of a tally, by denials and by units. */
 export const TALLY_KEYS = { denied: 20, used: 10 };
@@ -18,10 +18,10 @@ export interface KeyTally {
   readonly useScore: number;
   readonly denialScore: number;
   /** The recorder sets `sinceMs`. */
-  readonly denials?: (Denials & { readonly sinceMs: number }) | undefined;
+  readonly denials?: (KeyDenials & { readonly sinceMs: number }) | undefined;
 }
 
-export interface Tally {
+export interface PolicyTally {
   readonly policy: string;
   readonly allowed: number;
   readonly denied: number;
@@ -41,7 +41,7 @@ function sumOf<Item>(items: readonly Item[], count: (item: Item) => number): num
 }
 
 /** Adds up tallies of one policy, oldest first. */
-export function addTallies(all: readonly Tally[]): Tally {
+export function addTallies(all: readonly PolicyTally[]): PolicyTally {
   if (all.length === 1) return all[0]!;
   const deniedBy = new Map<string, number>();
   for (const [own, count] of all.flatMap((one) => one.deniedBy)) {
@@ -89,7 +89,7 @@ export function addKeys(a: KeyTally, b: KeyTally): KeyTally {
  * Keeps the keys with the highest scores, and subtracts the next score from them. Otherwise ten seconds of a new key
  * could never displace an hour of an old one. Source: Agarwal et al., "Mergeable summaries", 2012.
  */
-export function trimKeys(tally: Tally, most: typeof TALLY_KEYS): Tally {
+export function trimKeys(tally: PolicyTally, most: typeof TALLY_KEYS): PolicyTally {
   const denied = tally.keys
     .filter((one) => one.denied > 0)
     .sort((a, b) => b.denialScore - a.denialScore || b.denied - a.denied);
@@ -103,6 +103,6 @@ export function trimKeys(tally: Tally, most: typeof TALLY_KEYS): Tally {
   return { ...tally, keys };
 }
 
-export function distinctKeysOf({ sketch }: Pick<Tally, "sketch">): number {
+export function distinctKeysOf({ sketch }: Pick<PolicyTally, "sketch">): number {
   return sketch === "" ? 0 : estimateOf(Buffer.from(sketch, "latin1").map((code) => code - 48));
 }

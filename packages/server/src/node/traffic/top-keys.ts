@@ -8,7 +8,7 @@ const SETS = 64;
 const WAYS = 8;
 
 /** The denials of a key. The limit is chosen by the majority vote of Boyer and Moore; `lead` is its lead. */
-export interface Denials {
+export interface KeyDenials {
   readonly limitName: string;
   readonly lead: number;
   readonly cost: number;
@@ -24,7 +24,7 @@ export class TopKeys {
   /** Calls of `add` for the key that has the place now. */
   readonly #requests = new Uint32Array(SETS * WAYS);
   /** By place; only `deny` writes them. */
-  readonly #denials: { -readonly [Name in keyof Denials]: Denials[Name] }[] = [];
+  readonly #denials: { -readonly [Name in keyof KeyDenials]: KeyDenials[Name] }[] = [];
 
   /** Returns the place of the key. */
   add(key: string, hash: number, count: number): number {
@@ -62,7 +62,7 @@ export class TopKeys {
   find(
     key: string,
     hash: number,
-  ): { count: number; requests: number; denials?: Denials | undefined } {
+  ): { count: number; requests: number; denials?: KeyDenials | undefined } {
     const first = (hash & (SETS - 1)) * WAYS;
     for (let place = first; place < first + WAYS; place += 1) {
       if (this.#keys[place] !== key) continue;

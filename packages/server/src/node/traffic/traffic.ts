@@ -4,7 +4,7 @@ import { countedKey } from "tidegate/validation";
 import type { Timers } from "../../base/timers.ts";
 import type { KeyCount, Outcomes, PolicyTraffic, TrafficPoint } from "../resources.ts";
 import { DistinctKeys, GENERATIONS, hashOf, ROTATE_EVERY_MS } from "./distinct-keys.ts";
-import { MAX_LIMIT_NAMES, OTHER_LIMITS, TALLY_KEYS, type Tally } from "./tally.ts";
+import { MAX_LIMIT_NAMES, OTHER_LIMITS, type PolicyTally, TALLY_KEYS } from "./tally.ts";
 import { highestCounts, TopKeys } from "./top-keys.ts";
 
 const RANKINGS = ["mostDenied", "mostUsed", "mostCandidateDenied"] as const;
@@ -60,7 +60,7 @@ export class Traffic {
   }
 
   /** Returns the current interval for the history; undefined if it has no requests. */
-  tally(policy: string, rankings?: Rankings<readonly KeyCount[]>): Tally | undefined {
+  tally(policy: string, rankings?: Rankings<readonly KeyCount[]>): PolicyTally | undefined {
     const { allowed, denied, degraded } = this.outcomes;
     if (allowed + denied === 0) return undefined;
     const { mostDenied, mostUsed } = rankings ?? this.#current().rankings;
@@ -83,7 +83,7 @@ export class Traffic {
   }
 
   /** Ends the current interval, and returns its tally if it is given the name of its policy. */
-  rotate(policy?: string): Tally | undefined {
+  rotate(policy?: string): PolicyTally | undefined {
     const { keys, top } = this;
     const { interval, rankings } = this.#current();
     const tally = policy === undefined ? undefined : this.tally(policy, rankings);

@@ -38,14 +38,24 @@ const ANN = { policy: "login", key: "ann@example.com" };
 test("the files keep the unfinished minute over a restart, and get coarser with age", async (context) => {
   const { node, start, jump, stored } = await withFile(context);
   assert.equal((await node.history(ANN)).key?.denied, 1);
-  await node.service.reload({ configuration: { ...TEST_CONFIGURATION, policies: { api: POLICIES.api! } } });
-  assert.deepEqual((await node.history()).events.map((one) => one.kind), ["node", "reload"]);
+  await node.service.reload({
+    configuration: { ...TEST_CONFIGURATION, policies: { api: POLICIES.api! } },
+  });
+  assert.deepEqual(
+    (await node.history()).events.map((one) => one.kind),
+    ["node", "reload"],
+  );
   await node.check("bob");
   await node.service.drain();
   assert.match(await stored(), /"bob"/);
   const next = await start();
   const ask = async () => {
-    const { stepMs, key } = await next.history({ policy: "api", key: "bob", from: at("03:00"), to: at("03:05") });
+    const { stepMs, key } = await next.history({
+      policy: "api",
+      key: "bob",
+      from: at("03:00"),
+      to: at("03:05"),
+    });
     return [stepMs, key?.allowed];
   };
   jump(at("02:00", 4));
@@ -60,7 +70,10 @@ test("the files keep the unfinished minute over a restart, and get coarser with 
 });
 
 test("hashed keys are not stored, and can be looked up", async (context) => {
-  const { node, stored } = await withFile(context, { keys: "hashed", secret: "sixteen characters" });
+  const { node, stored } = await withFile(context, {
+    keys: "hashed",
+    secret: "sixteen characters",
+  });
   const { key, policies } = await node.history(ANN);
   assert.deepEqual([key?.key, key?.denied], [ANN.key, 1]);
   assert.match(policies[0]!.mostDenied[0]!.key, /^hash:[0-9a-f]{16}$/);
@@ -88,17 +101,23 @@ test("a wrong question names its field", async (context) => {
   const { history } = await startRecording(context, {}, systemTimers);
   await assert.rejects(history({ key: "a" }), /400 policy must be/);
   await assert.rejects(history({ from: "03:00" }), /400 from must be a time with its zone/);
-  await assert.rejects(history({ from: at("04:00"), to: at("03:00") }), /400 from must be a time before/);
+  await assert.rejects(
+    history({ from: at("04:00"), to: at("03:00") }),
+    /400 from must be a time before/,
+  );
 });
 
 function record(store: StepStore) {
   const { timers, jump } = createClock(at("03:00"));
   const telemetry = new ServiceTelemetry({ api: facts });
-  const readiness = { check: () => ({ ready: true, draining: false, store: "reachable" as const, circuits: [] }) };
+  const readiness = {
+    check: () => ({ ready: true, draining: false, store: "reachable" as const, circuits: [] }),
+  };
   const settings = TEST_CONFIGURATION.history;
   const recorder = new Recorder({ node: "a", settings, store, telemetry, readiness, timers });
   const deny = (key: string, times = 1, limitName = "api") => {
-    for (let count = 0; count < times; count += 1) telemetry.decided(decisionWith({ key, allowed: false, limitName }));
+    for (let count = 0; count < times; count += 1)
+      telemetry.decided(decisionWith({ key, allowed: false, limitName }));
   };
   const rotate = async () => {
     jump(10_000);
@@ -157,7 +176,10 @@ test("distinct keys are estimated, and names of limits are bounded", async () =>
   const [tally] = (await read()).tallies;
   assert.ok(Math.abs(distinctKeysOf(tally!) / 20_000 - 1) < 0.2);
   assert.equal(tally!.deniedBy.length, 17);
-  assert.equal(tally!.deniedBy.reduce((sum, [, count]) => sum + count, 0), 30_000);
+  assert.equal(
+    tally!.deniedBy.reduce((sum, [, count]) => sum + count, 0),
+    30_000,
+  );
 });
 
 test("a step keeps its size with many policies and long random keys", async () => {
@@ -167,7 +189,15 @@ test("a step keeps its size with many policies and long random keys", async () =
   };
   const tallies = Array.from({ length: 1_200 }, (_, denied) => {
     const keys = [keyOf(), keyOf()];
-    return { policy: `p${denied}`, allowed: 1, denied, degraded: 0, deniedBy: [], sketch: "", keys };
+    return {
+      policy: `p${denied}`,
+      allowed: 1,
+      denied,
+      degraded: 0,
+      deniedBy: [],
+      sketch: "",
+      keys,
+    };
   });
   const text = await pack({ ...EMPTY, tallies }, systemTimers);
   assert.ok(text.length <= MAX_STEP_BYTES);

@@ -6,8 +6,13 @@ import { test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
 import { startFaultProxy } from "../../../../../test/support/fault-proxy.ts";
 import { extendDeadlines } from "../../../../../test/support/patient.ts";
-import { startRedis, startRedisCluster, withoutRedis } from "../../../../../test/support/redis-server.ts";
+import {
+  startRedis,
+  startRedisCluster,
+  withoutRedis,
+} from "../../../../../test/support/redis-server.ts";
 import { onlyLong } from "../../../../../test/support/size.ts";
+import type { History } from "../../../src/node/history-resources.ts";
 import { temporaryDirectory } from "../../doors/admin/support.ts";
 import { PATIENT_POLICIES, POLICIES } from "../../service-support.ts";
 import { gossipWith } from "../peers/support.ts";
@@ -15,16 +20,22 @@ import { at, createClock, startRecording } from "./support.ts";
 
 extendDeadlines();
 
-test("a night in Redis outlasts an outage and all nodes", { skip: withoutRedis }, async (context) => {
+test("a night in Redis outlasts an outage and all nodes", {
+  skip: withoutRedis,
+}, async (context) => {
   const redis = await startRedis();
-  const proxy = await startFaultProxy({ port: redis.port });
+  const proxy = await startFaultProxy({ target: redis.port });
   context.after(() => proxy.stop().then(redis.stop));
   const { timers, jump } = createClock(at("22:00", 1));
   const login = { ...PATIENT_POLICIES.login!, onStoreFailure: "deny" as const };
-  const settings = { store: proxy.url, policies: { ...PATIENT_POLICIES, login } };
+  const settings = {
+    store: `redis://127.0.0.1:${proxy.port}`,
+    policies: { ...PATIENT_POLICIES, login },
+  };
   const start = () => startRecording(context, settings, timers);
   const nodes = [await start(), await start(), await start()];
-  const onAll = (work: (node: (typeof nodes)[0]) => Promise<unknown>) => Promise.all(nodes.map(work));
+  const onAll = (work: (node: (typeof nodes)[0]) => Promise<unknown>) =>
+    Promise.all(nodes.map(work));
   for (const time of [at("23:00", 1), at("01:00"), at("03:00")]) {
     await onAll((node) => node.check("calm"));
     jump(time);
@@ -32,7 +43,7 @@ test("a night in Redis outlasts an outage and all nodes", { skip: withoutRedis }
   for (let round = 0; round < 10; round += 1) await onAll((node) => node.check("greedy", 5));
   await nodes[0]!.override({ key: "other", blocked: true });
   jump(at("04:00"));
-  await proxy.turn("refuse");
+  await proxy.turn({ kind: "refuse" });
   const outageOf = async (node: (typeof nodes)[0]) =>
     (await node.history()).events.filter(({ kind }) => kind === "outage");
   await eventually(() => onAll(async (node) => assert.equal((await outageOf(node)).length, 1)));
@@ -43,7 +54,7 @@ test("a night in Redis outlasts an outage and all nodes", { skip: withoutRedis }
   const during = await nodes[0]!.history({ policy: "login" });
   assert.equal(during.policies[0]!.denied, 60);
   assert.match(during.gaps.join(), /^Only the unwritten minutes of this node are shown, because/);
-  await proxy.turn("clear");
+  await proxy.turn({ kind: "pass" });
   await eventually(() =>
     onAll(async (node) => {
       await node.check("calm", 0, "login");
@@ -55,6 +66,12 @@ test("a night in Redis outlasts an outage and all nodes", { skip: withoutRedis }
 
   jump(at("09:05"));
   const { history } = await start();
+  await assertNight(history);
+  for (const key of await redis.client.keys("*history*"))
+    assert.ok((await redis.client.pttl(key)) > 0);
+});
+
+async function assertNight(history: (query: Record<string, string>) => Promise<History>) {
   const day = await history({ from: at("12:00", 1) });
   assert.deepEqual([day.stepMs, day.gaps], [600_000, []]);
   const { allowed, denied, deniedBy, distinctKeys, mostDenied } = day.policies[0]!;
@@ -73,25 +90,42 @@ test("a night in Redis outlasts an outage and all nodes", { skip: withoutRedis }
   );
   const inside = await history({ policy: "login", key: "ann", from: at("04:03"), to: at("04:05") });
   assert.deepEqual(inside.policies[0]!.deniedBy, { "(fail-closed)": 36 });
-  assert.deepEqual(inside.policies[0]!.points.map((one) => one.degraded), [18, 18]);
-  assert.deepEqual(inside.key!.points.map((one) => one.denied), [18, 18]);
-  assert.deepEqual(inside.events.map((one) => [one.at, one.until]), [[at("04:00"), at("04:10")]]);
+  assert.deepEqual(
+    inside.policies[0]!.points.map((one) => one.degraded),
+    [18, 18],
+  );
+  assert.deepEqual(
+    inside.key!.points.map((one) => one.denied),
+    [18, 18],
+  );
+  assert.deepEqual(
+    inside.events.map((one) => [one.at, one.until]),
+    [[at("04:00"), at("04:10")]],
+  );
   assert.equal((await history({ policy: "api", key: "nobody", from: at("00:00") })).key, undefined);
-  for (const key of await redis.client.keys("*history*")) assert.ok((await redis.client.pttl(key)) > 0);
-});
+}
 
 for (const kind of ["files of peers", "Redis Cluster"]) {
   const skip = kind === "Redis Cluster" && (onlyLong || withoutRedis);
-  test(`${kind}: the history of all nodes is added up, and outlasts them`, { skip }, async (context) => {
+  test(`${kind}: the history of all nodes is added up, and outlasts them`, {
+    skip,
+  }, async (context) => {
     const directory = temporaryDirectory(context);
     const redis = kind === "Redis Cluster" ? await startRedisCluster() : undefined;
     context.after(() => redis?.stop());
     const { timers, jump } = createClock(at("03:00"));
-    const policies = { login: { ...POLICIES.login!, coordination: "local" as const }, api: POLICIES.api! };
+    const policies = {
+      login: { ...POLICIES.login!, coordination: "local" as const },
+      api: POLICIES.api!,
+    };
     const start = (name: string, members: string[]) => {
       const changes = { file: join(directory, `${name}.jsonl`) };
       const asPeer = { coordination: "gossip" as const, ...gossipWith({ members }), changes };
-      return startRecording(context, { policies, ...(redis ? { store: redis.url } : asPeer) }, timers);
+      return startRecording(
+        context,
+        { policies, ...(redis ? { store: redis.url } : asPeer) },
+        timers,
+      );
     };
     for (const denied of [2, 4]) {
       const first = await start("a", []);
@@ -100,7 +134,10 @@ for (const kind of ["files of peers", "Redis Cluster"]) {
       if (redis) jump(10_000);
       await eventually(async () => {
         const { key, gaps } = await first.history({ policy: "login", key: "ann" });
-        assert.deepEqual([key?.denied, key?.limitName, key?.since, gaps], [denied, "short", at("03:00"), []]);
+        assert.deepEqual(
+          [key?.denied, key?.limitName, key?.since, gaps],
+          [denied, "short", at("03:00"), []],
+        );
       });
       await Promise.all(nodes.map(({ service }) => service.drain()));
       jump(600_000);
