@@ -34,7 +34,7 @@ const WATCH_MS = 1_000;
 const CLOSE_MS = 2_000;
 const MAX_REASON = 200;
 
-interface WaitingPart {
+interface HistoryPart {
   readonly number: number;
   readonly minuteMs: number;
   /** The packed tallies. */
@@ -60,7 +60,7 @@ export class Recorder {
   readonly #options: RecorderOptions;
   readonly #writer = drawBytes(6).toString("base64");
   readonly #stopWatching: () => void;
-  readonly #parts: WaitingPart[] = [];
+  readonly #parts: HistoryPart[] = [];
   #number = 0;
   #lastMinuteMs = 0;
   /** The start of the current ten seconds. */
@@ -172,7 +172,7 @@ export class Recorder {
     if (this.#parts.length > MAX_PARTS) this.#parts.shift();
   }
 
-  #partOf(tallies: readonly PolicyTally[]): WaitingPart {
+  #partOf(tallies: readonly PolicyTally[]): HistoryPart {
     const { settings, timers } = this.#options;
     const sinceMs = this.#sinceMs;
     for (const span of this.#spans) if (!span.isOver) span.seenMs = this.#now();
@@ -192,7 +192,7 @@ export class Recorder {
     };
   }
 
-  #join(first: WaitingPart, second: WaitingPart): WaitingPart {
+  #join(first: HistoryPart, second: HistoryPart): HistoryPart {
     const steps = Promise.all([first.text.then(unpack), second.text.then(unpack)]);
     const spans = [...new Set([...first.spans, ...second.spans])];
     return { ...second, spans, text: steps.then((both) => this.#packSum(both)) };
@@ -203,15 +203,15 @@ export class Recorder {
     return pack(await inSlices(addSteps(steps), timers), timers);
   }
 
-  async #stepOf({ text, spans, number }: WaitingPart): Promise<Step> {
+  async #stepOf({ text, spans, number }: HistoryPart): Promise<Step> {
     return { ...(await unpack(await text)), spans, writers: [[this.#writer, number]] };
   }
 
-  #isIn({ writers }: Step, { number }: WaitingPart): boolean {
+  #isIn({ writers }: Step, { number }: HistoryPart): boolean {
     return writers.some(([writer, last]) => writer === this.#writer && last >= number);
   }
 
-  async #write(name: string, part: WaitingPart, step: Step): Promise<void> {
+  async #write(name: string, part: HistoryPart, step: Step): Promise<void> {
     const { store, settings } = this.#options;
     const ttlMs = expiryOf(name, settings.keep) - this.#now();
     if (ttlMs <= 0) return;

@@ -58,6 +58,7 @@ test("a night in Redis outlasts an outage and all nodes", {
   await eventually(() =>
     onAll(async (node) => {
       await node.check("calm", 0, "login");
+      jump(0);
       assert.equal((await outageOf(node))[0]?.until, at("04:10"));
     }),
   );

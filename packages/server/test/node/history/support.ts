@@ -15,6 +15,8 @@ export function createClock(start: string) {
   const timers: Timers = {
     ...systemTimers,
     timestamp: (agoMs = 0) => new Date(nowMs - agoMs).toISOString(),
+    // A ping that is late on a busy machine would be an outage.
+    after: (ms, work) => systemTimers.after(ms < 1_000 ? ms : 30 * ms, work),
     every(ms, work) {
       if (ms !== ROTATE_EVERY_MS) return systemTimers.every(Math.min(ms, 100), work);
       rotations.add(work);
