@@ -7,6 +7,7 @@ const totals = {
   allowed: count("Admitted requests"),
   denied: count("Denied requests"),
   degraded: count("Answered by onStoreFailure; they also count as allowed or denied"),
+  candidateDenied: count("Requests that the candidate would have denied"),
   deniedBy: about(
     v.record(text(), v.number()),
     'Denied requests by the name of the limit. Without a limit, the reason: "(fail-closed)"',

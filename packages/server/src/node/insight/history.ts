@@ -19,7 +19,14 @@ const MAX_STEPS = 180;
 /** Steps in one call to Redis or to a peer. */
 const PAGE_STEPS = 24;
 const SHOWN_KEYS = 20;
-const NO_TRAFFIC = { allowed: 0, denied: 0, degraded: 0, deniedBy: [], sketch: "" };
+const NO_TRAFFIC = {
+  allowed: 0,
+  denied: 0,
+  degraded: 0,
+  candidateDenied: 0,
+  deniedBy: [],
+  sketch: "",
+};
 
 export interface HistoryQuestion {
   readonly fromMs: number;
@@ -125,9 +132,16 @@ async function collect(
 }
 
 function totalsOf(tally: Omit<PolicyTally, "policy" | "keys"> = NO_TRAFFIC) {
-  const { allowed, denied, degraded } = tally;
+  const { allowed, denied, degraded, candidateDenied } = tally;
   const deniedBy = Object.fromEntries(tally.deniedBy);
-  return { allowed, denied, degraded, deniedBy, distinctKeys: distinctKeysOf(tally) };
+  return {
+    allowed,
+    denied,
+    degraded,
+    candidateDenied,
+    deniedBy,
+    distinctKeys: distinctKeysOf(tally),
+  };
 }
 
 type TallyByStep = readonly (PolicyTally | undefined)[];

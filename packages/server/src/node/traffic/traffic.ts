@@ -61,8 +61,8 @@ export class Traffic {
 
   /** Returns the current interval for the history; undefined if it has no requests. */
   tally(policy: string, rankings?: Rankings<readonly KeyCount[]>): PolicyTally | undefined {
-    const { allowed, denied, degraded } = this.outcomes;
-    if (allowed + denied === 0) return undefined;
+    const { outcomes } = this;
+    if (outcomes.allowed + outcomes.denied + outcomes.candidateDenied === 0) return undefined;
     const { mostDenied, mostUsed } = rankings ?? this.#current().rankings;
     const top = [...mostDenied.slice(0, TALLY_KEYS.denied), ...mostUsed.slice(0, TALLY_KEYS.used)];
     const keys = Array.from(new Set(top.map(({ key }) => key)), (key) => {
@@ -79,7 +79,7 @@ export class Traffic {
       };
     });
     const sketch = this.keys?.smallSketch() ?? "";
-    return { policy, allowed, denied, degraded, deniedBy: [...this.#deniedBy], sketch, keys };
+    return { policy, ...outcomes, deniedBy: [...this.#deniedBy], sketch, keys };
   }
 
   /** Ends the current interval, and returns its tally if it is given the name of its policy. */

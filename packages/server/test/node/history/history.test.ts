@@ -4,6 +4,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { eventually } from "../../../../../test/support/eventually.ts";
+import { hashToken } from "../../../src/access/token.ts";
 import { systemTimers } from "../../../src/base/timers.ts";
 import { createConfiguration } from "../../../src/configuration.ts";
 import type { StepStore } from "../../../src/node/cluster/cluster.ts";
@@ -11,9 +12,10 @@ import { eventsOf } from "../../../src/node/history/events.ts";
 import { stepsInMemory } from "../../../src/node/history/own-steps.ts";
 import { Recorder } from "../../../src/node/history/recorder.ts";
 import { EMPTY, MAX_STEP_BYTES, pack, TIERS, unpack } from "../../../src/node/history/step.ts";
+import type { History } from "../../../src/node/history-resources.ts";
 import { factsOf, ServiceTelemetry } from "../../../src/node/traffic/service-telemetry.ts";
 import { distinctKeysOf } from "../../../src/node/traffic/tally.ts";
-import { temporaryDirectory } from "../../doors/admin/support.ts";
+import { adminOf, bucket, temporaryDirectory } from "../../doors/admin/support.ts";
 import { decisionWith, POLICIES, TEST_CONFIGURATION } from "../../service-support.ts";
 import { at, createClock, startRecording } from "./support.ts";
 
@@ -95,6 +97,34 @@ test("the history can be without keys, shorter, or off", async (context) => {
   assert.equal((await off.node.history()).isOn, false);
   await off.node.service.drain();
   assert.deepEqual(readdirSync(off.parent), []);
+});
+
+test("a reader sees only its policies, with the denials of their candidates", async (context) => {
+  const { policies, access } = await createConfiguration({
+    policies: { ...POLICIES, api: { ...POLICIES.api, candidate: { limits: bucket(1) } } },
+    access: {
+      callers: {
+        all: { rights: ["check", "admin"], tokenHash: hashToken("all") },
+        api: { rights: ["read"], policies: ["api"], tokenHash: hashToken("api") },
+      },
+    },
+  });
+  const { service, http } = await startRecording(context, { policies, access }, systemTimers);
+  const headers = { authorization: "Bearer all" };
+  for (const policy of ["api", "api", "login"])
+    await http("POST", "/v1/check", { policy, key: "a" }, { headers });
+  await adminOf(service.addresses.admin.port, "all").override({ key: "a", blocked: true }, "login");
+  const { call } = adminOf(service.addresses.admin.port, "api");
+  const seen = await call<History>("GET", "/history");
+  assert.deepEqual(
+    seen.policies.map((one) => [one.policy, one.candidateDenied]),
+    [["api", 1]],
+  );
+  assert.deepEqual(
+    seen.events.map((one) => one.kind),
+    ["node"],
+  );
+  await assert.rejects(call("GET", "/history?policy=login&key=a"), /403/);
 });
 
 test("a wrong question names its field", async (context) => {
@@ -194,6 +224,7 @@ test("a step keeps its size with many policies and long random keys", async () =
       allowed: 1,
       denied,
       degraded: 0,
+      candidateDenied: 0,
       deniedBy: [],
       sketch: "",
       keys,
