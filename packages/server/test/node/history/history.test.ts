@@ -101,7 +101,7 @@ test("the history can be without keys, shorter, or off", async (context) => {
 
 test("a reader sees only its policies, with the denials of their candidates", async (context) => {
   const { policies, access } = await createConfiguration({
-    policies: { ...POLICIES, api: { ...POLICIES.api, candidate: { limits: bucket(1) } } },
+    policies: { ...POLICIES, api: { ...POLICIES.api, candidate: bucket(1) } },
     access: {
       callers: {
         all: { rights: ["check", "admin"], tokenHash: hashToken("all") },
@@ -109,7 +109,11 @@ test("a reader sees only its policies, with the denials of their candidates", as
       },
     },
   });
-  const { service, http } = await startRecording(context, { policies, access }, systemTimers);
+  const { service, http } = await startRecording(
+    context,
+    { policies, access: access! },
+    systemTimers,
+  );
   const headers = { authorization: "Bearer all" };
   for (const policy of ["api", "api", "login"])
     await http("POST", "/v1/check", { policy, key: "a" }, { headers });
