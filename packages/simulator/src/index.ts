@@ -1,8 +1,9 @@
 // The entry point "tidegate-simulator".
 
 export { type ReadScenario, readScenario } from "./files/read-scenario.ts";
-export type { LoadLog } from "./files/replayed-logs.ts";
+export { type LoadLog, loadLog, remarksOn } from "./files/replayed-logs.ts";
 export { listScenarios, loadShippedScenario } from "./files/shipped-scenarios.ts";
+export type { Log, LogFields } from "./logs/read-log.ts";
 export type {
   BackendReport,
   CheckResult,

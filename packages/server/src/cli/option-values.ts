@@ -18,6 +18,11 @@ export function wholeNumber(least: number, most: number): (text: string) => numb
   };
 }
 
+export function parsePercent(text: string): number {
+  if (/^\d+(\.\d+)?$/.test(text) && Number(text) <= 100) return Number(text);
+  throw new InvalidArgumentError("It must be a number from 0 to 100, such as 0.5.");
+}
+
 /** Reads "5", or "tokens=1200,images=1". */
 export function parseCost(text: string): number | Record<string, number> {
   const amount = wholeNumber(0, MAX_UNITS);

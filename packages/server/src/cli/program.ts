@@ -5,7 +5,7 @@ import { Argument, Command, Option } from "commander";
 import { readVersion } from "../base/version.ts";
 import { addAdminCommands } from "./admin/admin-commands.ts";
 import { type Context, HELP_HINT, UsageError } from "./context.ts";
-import { collect, MAX_UNITS, parseCost, wholeNumber } from "./option-values.ts";
+import { collect, MAX_UNITS, parseCost, parsePercent, wholeNumber } from "./option-values.ts";
 
 const EXAMPLES = `
 Examples:
@@ -23,6 +23,7 @@ Examples:
   tidegate token new                              make a token for a caller
   tidegate demo                                   watch three nodes share one limit, and then lose their Redis
   tidegate load api --rate 3000                   send 3,000 checks per second for 10 s, and show latencies
+  tidegate recommend access.log                   show whom each of several limits would refuse
   tidegate simulate --list                        list the scenarios of this package
   tidegate simulate redis-killed --html page.html compare configurations while Redis is down
 
@@ -82,6 +83,7 @@ export function createProgram(context: Context, done: (code: number) => void): C
   addDemo(program, context, done);
   addLoad(program, context, done);
   addSimulate(program, context, done);
+  addRecommend(program, context, done);
   addCompletion(program, context);
   return program;
 }
@@ -262,6 +264,33 @@ function addSimulate(program: Command, context: Context, done: (code: number) =>
       }
       const { simulate } = await import("./simulate/simulate.ts");
       done(await simulate({ ...options, scenario }, context));
+    });
+}
+
+function addRecommend(program: Command, context: Context, done: (code: number) => void): void {
+  const algorithm = new Option("--algorithm <algorithm>", "the algorithm of the limits")
+    .choices(["token-bucket", "fixed-window", "sliding-window", "sliding-log"])
+    .default("token-bucket");
+  program
+    .command("recommend")
+    .description("Replay an access log, and show whom each of several limits would refuse.")
+    .argument("<file>", "the log of a web server, JSON lines or CSV; plain or gzip")
+    .option("--window <duration>", "the limits are units per this time", "1m")
+    .addOption(algorithm)
+    .option(
+      "--ladder <units>",
+      "such as 10,50,100 (default: from the peaks of the callers)",
+      (text) => text.split(",").map(wholeNumber(1, MAX_UNITS)),
+    )
+    .option("--refuse <percent>", "most callers that the result may refuse", parsePercent, 1)
+    .option("--key <field>", "field with the caller (default: key, or else the client's address)")
+    .option("--cost <field>", "field with the units of a request (default: each costs 1)")
+    .option("--time <field>", "field with the time, if it has an unusual name")
+    .option("--policy <policy>", "the policy in the printed command", "api")
+    .option("--json", "print the result as JSON")
+    .action(async (file: string, options) => {
+      const { recommend } = await import("./recommend/recommend.ts");
+      done(await recommend(file, options, context));
     });
 }
 

@@ -19,6 +19,7 @@ const rows: readonly (readonly [string, readonly string[]])[] = [
   ["serve --config a.yaml ", [NO_FILES]],
   ["config check ", [FILES]],
   ["config import a b ", [FILES]],
+  ["recommend ", [FILES]],
   ["simulate ", [FILES]],
   ["simulate --json ", [FILES]],
   ["check --json ", [NO_FILES]],

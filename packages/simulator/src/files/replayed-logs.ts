@@ -61,7 +61,11 @@ export function streamWithLog(load: LoadLog, note: (text: string) => void): Sche
   );
 }
 
-function loadLog(load: () => Uint8Array, fields: LogFields | undefined) {
+/** Loads and reads a log, plain or packed with gzip. If that fails, `wrong` is the reason. */
+export function loadLog(
+  load: () => Uint8Array,
+  fields?: LogFields,
+): Log | { readonly wrong: string } {
   let bytes: Uint8Array;
   try {
     bytes = load();
@@ -71,7 +75,8 @@ function loadLog(load: () => Uint8Array, fields: LogFields | undefined) {
   return readLog(bytes, fields);
 }
 
-function* remarksOn(log: Log, name: string): Generator<string> {
+/** Yields a warning if lines were skipped, or if all requests seem to come from proxies. */
+export function* remarksOn(log: Log, name: string): Generator<string> {
   if (log.unreadable > 0) {
     const left = `${log.unreadable} of ${log.lines} lines of ${name} are skipped`;
     yield `${left} because they cannot be read; ${log.firstUnreadable}`;

@@ -23,7 +23,10 @@ export interface LogFields {
   readonly cost?: string;
 }
 
+/** The requests of a log, in the order of time. */
 export interface Log {
+  /** Time of the first request, in milliseconds since the epoch. */
+  readonly startMs: number;
   readonly requests: readonly ReplayedRequest[];
   readonly lines: number;
   /** Number of skipped lines, and below it the problem of the first one. */
@@ -73,7 +76,8 @@ export function readLog(
         : `has ${unreadable} of ${lines} lines that cannot be read, more than 1 %; ${firstUnreadable}`;
     return { wrong: said };
   }
-  return { requests: relative(entries), lines, unreadable, firstUnreadable };
+  const requests = relative(entries);
+  return { startMs: entries[0]!.atMs, requests, lines, unreadable, firstUnreadable };
 }
 
 function unpack(bytes: Uint8Array): Uint8Array | undefined {

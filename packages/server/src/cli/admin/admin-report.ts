@@ -135,7 +135,7 @@ function sayDenial({ at, node, revision, limitName, remaining, limit, source }: 
 }
 
 /** Keys come from strangers, so control characters must not reach the terminal. */
-function quote(key: string): string {
+export function quote(key: string): string {
   return JSON.stringify(key).replace(
     /[\p{Cc}\p{Cf}]/gu,
     (one) => `\\u{${one.codePointAt(0)!.toString(16)}}`,

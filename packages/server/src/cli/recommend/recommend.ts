@@ -1,0 +1,102 @@
+// `tidegate recommend LOG`: shows whom each of several limits would refuse, and the command to try one.
+
+import { readFileSync } from "node:fs";
+import { resolve } from "node:path";
+import type { Limit } from "tidegate";
+import { messageOf, parseDuration, show, validateName } from "tidegate/validation";
+import { type LogFields, loadLog, remarksOn } from "tidegate-simulator";
+import { sayDuration, sayNumber, sayPercent } from "../../base/words.ts";
+import { quote } from "../admin/admin-report.ts";
+import { CommandError, type Context, EXIT } from "../context.ts";
+import { callersOf, type Rung, replayLadder, stepsOf } from "./ladder.ts";
+
+interface RecommendFlags extends LogFields {
+  readonly window: string;
+  readonly algorithm: string;
+  readonly ladder?: readonly number[];
+  /** Percentage of the callers. */
+  readonly refuse: number;
+  readonly policy: string;
+  readonly json?: boolean;
+}
+
+type Recommendation = Awaited<ReturnType<typeof evaluate>>;
+
+/** @throws CommandError if the log or an option is wrong. */
+export async function recommend(file: string, flags: RecommendFlags, context: Context) {
+  const result = await evaluate(file, flags, context).catch((error: unknown) => {
+    throw new CommandError(messageOf(error));
+  });
+  context.stdout.write(flags.json ? `${JSON.stringify(result)}\n` : writeLadder(result, flags));
+  return EXIT.ok;
+}
+
+async function evaluate(file: string, flags: RecommendFlags, { directory, stderr }: Context) {
+  const { algorithm, window, policy } = flags;
+  const windowMs = parseDuration("--window", window);
+  validateName("--policy", policy);
+  const log = loadLog(() => readFileSync(resolve(directory, file)), flags);
+  if ("wrong" in log) throw new Error(`the log ${show(file)} ${log.wrong}`);
+  const durationMs = log.requests.at(-1)!.atMs;
+  for (const remark of remarksOn(log, show(file))) stderr.write(`warning: ${remark}\n`);
+  if (durationMs < windowMs)
+    stderr.write(
+      `warning: the log is shorter than --window ${window}, so the limits are too low\n`,
+    );
+  if (flags.cost !== undefined && log.requests.every(({ cost }) => cost === 1))
+    stderr.write(`warning: no request of ${show(file)} has a cost but 1 in ${show(flags.cost)}\n`);
+  const callers = callersOf(log, windowMs);
+  const ladder = await replayLadder(log, callers, flags.ladder ?? stepsOf(callers), (units) => {
+    const options =
+      algorithm === "token-bucket"
+        ? { capacity: units, refill: `${units}/${window}` }
+        : { limit: units, window };
+    return { algorithm, ...options } as Limit;
+  });
+  const chosen = ladder.findLast((one) => 100 * one.refusedCallers <= flags.refuse * callers.size);
+  return {
+    requests: log.requests.length,
+    callers: callers.size,
+    durationMs,
+    ladder,
+    recommended: chosen?.units ?? null,
+    command: chosen ? commandOf(policy, chosen) : null,
+  };
+}
+
+function commandOf(policy: string, { limit: { algorithm, ...options } }: Rung): string {
+  const limit = [algorithm, ...Object.entries(options).map((pair) => pair.join("="))].join(" ");
+  return `tidegate policy set ${policy} --candidate "${limit}" --reason "recommended from a log"`;
+}
+
+function writeLadder(
+  result: Recommendation,
+  { algorithm, window, refuse }: RecommendFlags,
+): string {
+  const { requests, callers, durationMs, ladder, recommended, command } = result;
+  const share = (part: number, all: number) => `${sayPercent(part / all)} (${sayNumber(part)})`;
+  const rows = [
+    [`  per ${window}`, "callers refused", "requests refused", "hit first at this limit"],
+    ...ladder.flatMap(({ units, refusedCallers, refusedRequests, hitFirst }) => {
+      const [first = "", ...others] = hitFirst.slice(0, 3).map((one) => {
+        return `${quote(one.key)}: ${sayNumber(one.refused)} of ${sayNumber(one.requests)}`;
+      });
+      const label = `${units === recommended ? ">" : " "} ${sayNumber(units)}`;
+      return [
+        [label, share(refusedCallers, callers), share(refusedRequests, requests), first],
+        ...others.map((other) => ["", "", "", other]),
+      ];
+    }),
+  ];
+  const widths = [0, 1, 2].map((column) => Math.max(...rows.map((row) => row[column]!.length)));
+  const lines = rows.map((row) => row.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join("   "));
+  const bound = `at most ${refuse} % of the callers`;
+  const advice =
+    recommended === null
+      ? `None of these limits refuses ${bound}. Pass higher ones in --ladder, or raise --refuse.`
+      : `${sayNumber(recommended)} per ${window} is the lowest of these limits that refuses ${bound}.\n` +
+        `To count live traffic against it, and refuse nobody yet:\n\n  ${command}`;
+  const head = `${sayNumber(requests)} requests of ${sayNumber(callers)} callers in ${sayDuration(durationMs)}`;
+  const table = lines.map((line) => line.trimEnd()).join("\n");
+  return `${head}, against a ${algorithm} for each caller:\n\n${table}\n\n${advice}\n`;
+}
