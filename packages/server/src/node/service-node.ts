@@ -2,7 +2,6 @@
 
 import { hostname } from "node:os";
 import type { CheckRequest, Decision } from "tidegate";
-import { countedKey } from "tidegate/validation";
 import type { ClaimLog } from "tidegate-quota";
 import { inSlices, lastOf, mapSteps, type Timers } from "../base/timers.ts";
 import { readVersion } from "../base/version.ts";
@@ -11,7 +10,7 @@ import { type Cluster, type OwnNode, singleNode } from "./cluster/cluster.ts";
 import { type Control, openControl } from "./control/control.ts";
 import type { NodeSettings } from "./control/live-policies.ts";
 import type { PolicyRules } from "./control/policy-rules.ts";
-import { writeDenialId } from "./denial-ids.ts";
+import { openDenials } from "./denials.ts";
 import { type NodeSurroundings, openLimiter, type WatchedLimiter } from "./open-limiter.ts";
 import type { NodeStatus } from "./resources.ts";
 import type { TrafficReport } from "./traffic/traffic.ts";
@@ -71,6 +70,7 @@ function createNode(options: NodeParts): ServiceNode {
     await control.changes.catchUp();
     readiness.opened();
   });
+  const denials = openDenials(options, () => name);
   const report = withoutOverlap(() => writeReport(options, { name, startedAt }));
   return {
     ...options,
@@ -92,26 +92,14 @@ function createNode(options: NodeParts): ServiceNode {
     report,
     claims: async (text, after) => (await joined.promise).claims(text, after),
     otherReports: async () => cluster?.reports() ?? new Map(),
-    denialId(decision, { cost = 1, plan }) {
-      const { revision } = control.policies;
-      const denial = {
-        ...decision,
-        key: countedKey(decision.key),
-        cost,
-        plan,
-        at: timers.timestamp(),
-        node: name,
-        revision,
-      };
-      return writeDenialId(control.changes.log.secret, denial);
-    },
+    denialId: denials.idOf,
     async ready() {
       if (storeWatch.state === "unknown") await storeWatch.check();
       await opened;
       return readiness.check().ready;
     },
     async close() {
-      await Promise.all([control.stop(), cluster?.close()]);
+      await Promise.all([denials.close(), control.stop(), cluster?.close()]);
       await options.close();
     },
   };

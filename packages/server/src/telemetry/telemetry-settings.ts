@@ -1,7 +1,16 @@
 // The settings of the log and of tracing.
 
 import { optionError } from "tidegate/validation";
-import { checked, optional, type SectionOf, section, word } from "tidegate-schema";
+import {
+  checked,
+  described,
+  optional,
+  type SectionOf,
+  section,
+  whole,
+  word,
+} from "tidegate-schema";
+import { fileName } from "../config/file-name.ts";
 
 const level = optional(word(["debug", "info", "warn", "error", "silent"]), {
   default: "info",
@@ -13,9 +22,23 @@ const url = optional(checked(validateCollector, { type: "string" }), {
     "the OTLP/HTTP collector for [traces](api.md#traces), such as `http://collector:4318`",
 });
 
+const denials = section(
+  {
+    file: described(
+      fileName("the name of a file, or stdout"),
+      "a file or `stdout`: switches on the [log of denials](api.md#the-log-of-denials)",
+    ),
+    perSecond: optional(whole(1, 10_000), {
+      description: "the most denials that a node logs in a second, 1 to 10,000",
+      default: 100,
+    }),
+  },
+  "{ file: denials.jsonl }",
+);
+
 export const telemetrySchema = {
   tracing: optional(section({ url }, "{ url: http://collector:4318 }")),
-  log: optional(section({ level }, "{ level: info }"), { default: {} }),
+  log: optional(section({ level, denials: optional(denials) }, "{ level: info }"), { default: {} }),
 };
 
 export type TelemetrySettings = SectionOf<typeof telemetrySchema>;

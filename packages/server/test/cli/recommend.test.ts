@@ -6,9 +6,7 @@ import { startNode, temporaryDirectory } from "../doors/admin/support.ts";
 import { runHere } from "./support.ts";
 
 const lines = (count: number, key: string, second: number) =>
-  `{"time":"2026-01-31T12:0${Math.floor(second / 60)}:${`${second % 60}`.padStart(2, "0")}.5Z","key":"${key}","n":2}\n`.repeat(
-    count,
-  );
+  `{"time":${Date.UTC(2026, 0, 31) + 1_000 * second + 500},"key":"${key}","n":2}\n`.repeat(count);
 
 /** 98 callers with two requests, one with 10 on each side of a full minute, and one with 100 at once. */
 function prepare(context: TestContext) {
@@ -31,8 +29,10 @@ test("the ladder comes from the log, and its command sets a candidate", async (c
   assert.equal(stderr, "");
   assert.match(stdout, /^316 requests of 100 callers/);
   assert.match(stdout, /^ {2}100 +0 % \(0\) +0 % \(0\)$/m);
-  assert.match(stdout, /^> 20 +1 % \(1\) +25.3 % \(80\) +"bot\\u\{9b\}": 80 of 100$/m);
-  assert.match(stdout, /^ {2}2 +2 % \(2\) +36.7 % \(116\) +"busy": 18 of 20\n\n/m);
+  assert.match(stdout, /^> 20 +1 % \(1\) +25.3 % \(80\)$/m);
+  assert.match(stdout, /^ {2}70 .* "bot\\u\{9b\}": 30 of 100$/m);
+  assert.match(stdout, /^ {2}7 +2 % \(2\) +33.5 % \(106\) +"busy": 13 of 20$/m);
+  assert.match(stdout, /^ {2}2 +2 % \(2\) +36.7 % \(116\)\n\n/m);
   const node = await startNode(context);
   const words = /tidegate (policy .*)/.exec(stdout)![1]!.match(/"[^"]*"|\S+/g)!;
   const url = `http://127.0.0.1:${node.service.addresses.admin.port}`;

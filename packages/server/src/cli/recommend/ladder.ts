@@ -15,6 +15,7 @@ export interface Rung {
 }
 
 interface LoggedCaller {
+  readonly key: string;
   requests: number;
   units: number;
   /** Its units in the last window, and the most that it had in any window. */
@@ -27,27 +28,32 @@ const QUANTILES = [0.5, 0.75, 0.9, 0.95, 0.99, 0.999, 1];
 const ROUND_NUMBERS = [1, 1.5, 2, 3, 5, 7, 10];
 const MOST_LISTED = 10;
 
-export function callersOf({ requests }: Log, windowMs: number): Map<string, LoggedCaller> {
-  const callers = new Map<string, LoggedCaller>();
+/** Returns the caller of each request. A lookup by key in each replay would take as long as the algorithms. */
+export function callersOf({ requests }: Log, windowMs: number): LoggedCaller[] {
+  const byKey = new Map<string, LoggedCaller>();
+  const callers: LoggedCaller[] = [];
   let oldest = 0;
   for (const { atMs, key, cost = 1 } of requests) {
     for (; requests[oldest]!.atMs <= atMs - windowMs; oldest += 1)
-      callers.get(requests[oldest]!.key)!.inWindow -= requests[oldest]!.cost ?? 1;
-    const caller = callers.get(key) ?? { requests: 0, units: 0, inWindow: 0, peak: 0 };
-    if (caller.requests === 0) callers.set(key, caller);
+      callers[oldest]!.inWindow -= requests[oldest]!.cost ?? 1;
+    const caller = byKey.get(key) ?? { key, requests: 0, units: 0, inWindow: 0, peak: 0 };
+    if (caller.requests === 0) byKey.set(key, caller);
     caller.requests += 1;
     caller.units += cost;
     caller.inWindow += cost;
     caller.peak = Math.max(caller.peak, caller.inWindow);
+    callers.push(caller);
   }
   return callers;
 }
 
 /** Returns round numbers of units per window, from the peak of the median caller to that of the busiest. */
-export function stepsOf(callers: ReadonlyMap<string, LoggedCaller>): number[] {
-  const peaks = Float64Array.from(callers.values(), ({ peak }) => peak).sort();
-  return QUANTILES.map((share) => {
-    const peak = Math.max(1, peaks[Math.ceil(share * peaks.length) - 1]!);
+export function stepsOf(callers: ReadonlySet<LoggedCaller>): number[] {
+  const peaks = Float64Array.from(callers, ({ peak }) => peak).sort();
+  const steps = QUANTILES.map((share) => Math.max(1, peaks[Math.ceil(share * peaks.length) - 1]!));
+  // The busiest caller is often far above the others, so further rungs fill the gaps.
+  for (let units = steps[0]!; units < peaks.at(-1)!; units *= 3) steps.push(units);
+  return steps.map((peak) => {
     const scale = 10 ** Math.floor(Math.log10(peak));
     return scale * ROUND_NUMBERS.find((round) => round * scale >= peak)!;
   });
@@ -56,33 +62,35 @@ export function stepsOf(callers: ReadonlyMap<string, LoggedCaller>): number[] {
 /** Returns the rungs, highest first. */
 export async function replayLadder(
   log: Log,
-  callers: ReadonlyMap<string, LoggedCaller>,
+  callers: readonly LoggedCaller[],
   steps: readonly number[],
   limitOf: (units: number) => Limit,
 ): Promise<Rung[]> {
   const rungs: Rung[] = [];
-  const hit = new Set<string>();
+  const hit = new Set<LoggedCaller>();
   for (const units of [...new Set(steps)].sort((a, b) => b - a)) {
     const limit = limitOf(units);
     const clock = manualClock(Math.round(log.startMs * 1_000));
     const limiter = createLimiter({ policies: { log: { limits: [limit] } }, clock });
-    const refusals = new Map<string, number>();
+    const refusals = new Map<LoggedCaller, number>();
     let refusedRequests = 0;
-    for (const { atMs, key, cost = 1 } of log.requests) {
+    for (let index = 0; index < callers.length; index += 1) {
+      const caller = callers[index]!;
       // No algorithm refuses a caller whose whole traffic fits. That is most callers, so they need no memory.
-      if (callers.get(key)!.units <= units) continue;
+      if (caller.units <= units) continue;
+      const { atMs, cost = 1 } = log.requests[index]!;
       clock.setUs(Math.round((log.startMs + atMs) * 1_000));
-      if (limiter.checkNow({ policy: "log", key, cost })!.allowed) continue;
-      refusals.set(key, (refusals.get(key) ?? 0) + 1);
+      if (limiter.checkNow({ policy: "log", key: caller.key, cost })!.allowed) continue;
+      refusals.set(caller, (refusals.get(caller) ?? 0) + 1);
       refusedRequests += 1;
     }
     await limiter.close();
     const hitFirst = [...refusals]
-      .filter(([key]) => !hit.has(key))
+      .filter(([caller]) => !hit.has(caller))
       .sort((a, b) => b[1] - a[1])
       .slice(0, MOST_LISTED)
-      .map(([key, refused]) => ({ key, requests: callers.get(key)!.requests, refused }));
-    for (const key of refusals.keys()) hit.add(key);
+      .map(([{ key, requests }, refused]) => ({ key, requests, refused }));
+    for (const caller of refusals.keys()) hit.add(caller);
     rungs.push({ units, limit, refusedCallers: refusals.size, refusedRequests, hitFirst });
   }
   return rungs;

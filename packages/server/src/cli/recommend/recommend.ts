@@ -45,8 +45,9 @@ async function evaluate(file: string, flags: RecommendFlags, { directory, stderr
     );
   if (flags.cost !== undefined && log.requests.every(({ cost }) => cost === 1))
     stderr.write(`warning: no request of ${show(file)} has a cost but 1 in ${show(flags.cost)}\n`);
-  const callers = callersOf(log, windowMs);
-  const ladder = await replayLadder(log, callers, flags.ladder ?? stepsOf(callers), (units) => {
+  const byRequest = callersOf(log, windowMs);
+  const callers = new Set(byRequest);
+  const ladder = await replayLadder(log, byRequest, flags.ladder ?? stepsOf(callers), (units) => {
     const options =
       algorithm === "token-bucket"
         ? { capacity: units, refill: `${units}/${window}` }
@@ -95,6 +96,7 @@ function writeLadder(
     recommended === null
       ? `None of these limits refuses ${bound}. Pass higher ones in --ladder, or raise --refuse.`
       : `${sayNumber(recommended)} per ${window} is the lowest of these limits that refuses ${bound}.\n` +
+        `Look at its share of requests: busy callers may be your best customers.\n` +
         `To count live traffic against it, and refuse nobody yet:\n\n  ${command}`;
   const head = `${sayNumber(requests)} requests of ${sayNumber(callers)} callers in ${sayDuration(durationMs)}`;
   const table = lines.map((line) => line.trimEnd()).join("\n");

@@ -6,6 +6,7 @@ import { canonicalKey, compilePolicy, optionError } from "tidegate/validation";
 import { toMs } from "../../base/dates.ts";
 import { createQueue } from "../../base/queue.ts";
 import { inSlices, type Steps, type Timers } from "../../base/timers.ts";
+import type { TelemetrySettings } from "../../telemetry/telemetry-settings.ts";
 import type { PeersSettings } from "../peers/peers-settings.ts";
 import type { LimiterSettings } from "../policy-settings.ts";
 import type { OverrideDefinition, PolicyDefinition } from "../resources.ts";
@@ -29,7 +30,7 @@ import { findMisfit, type KeyForm, type PolicyRules } from "./policy-rules.ts";
 import type { Problems } from "./problems.ts";
 
 /** The settings that a node uses. */
-export type NodeSettings = LimiterSettings & PeersSettings & ChangesSettings;
+export type NodeSettings = LimiterSettings & PeersSettings & ChangesSettings & TelemetrySettings;
 
 export interface LivePoliciesOptions {
   /** The configuration that the service has started with. */

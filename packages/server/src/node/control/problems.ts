@@ -14,6 +14,7 @@ export const TOPICS = [
   "lost",
   "save",
   "quota",
+  "denials",
 ] as const;
 type Topic = (typeof TOPICS)[number];
 

@@ -21,6 +21,7 @@ import type { Overload } from "../../calls/overload.ts";
 import { SOURCE_INDEX, SOURCES } from "../../calls/results.ts";
 import type { Logger } from "../../telemetry/logger.ts";
 import { PlainHistogram } from "../../telemetry/plain-histogram.ts";
+import type { DenialLog } from "../denial-log.ts";
 import type { ServiceGossip } from "../peers/service-gossip.ts";
 import { allLimitsOf } from "../policy-settings.ts";
 import { StoreCircuits } from "../store/store-circuits.ts";
@@ -163,6 +164,8 @@ export class ServiceTelemetry implements Telemetry {
   #rotations = 0;
   /** Adds up the units of all leases, by policy. Yields the sums so far; the last ones are the total. */
   heldUnits: () => Iterable<ReadonlyMap<string, number>> = () => [];
+  /** Undefined unless `log.denials` is set. */
+  denialLog: DenialLog | undefined;
   #lastName = "";
   #last = this.#unknown;
 
@@ -245,6 +248,7 @@ export class ServiceTelemetry implements Telemetry {
       top?.mostUsed.add(key, hash, cost);
     } else {
       outcomes.denied += 1;
+      this.denialLog?.add(decision, cost);
       top?.mostDenied.add(key, hash, 1);
     }
   }

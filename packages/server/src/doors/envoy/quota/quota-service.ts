@@ -1,6 +1,6 @@
 // envoy.service.rate_limit_quota.v3.RateLimitQuotaService: Envoy reports its usage, and receives its share of a limit.
 
-import { messageOf, show } from "tidegate/validation";
+import { countedKey, messageOf, show } from "tidegate/validation";
 import { type ClaimLog, QuotaNode } from "tidegate-quota";
 import { drawBytes } from "../../../base/random.ts";
 import { within } from "../../../base/timers.ts";
@@ -125,6 +125,8 @@ export class QuotaService implements GrpcService {
       } else {
         access.require(caller, CALLS.check.right, match.policy);
         node.telemetry.quotaReported(match.policy, counts);
+        if (counts.denied > 0)
+          node.telemetry.denialLog?.addQuota(match.policy, countedKey(match.key), counts.denied);
       }
       yield { ...counts, bucket: nameOf(id), key: match && this.#keyOf(match.policy, match.key) };
     }

@@ -1,6 +1,7 @@
 // The quota service, with a gRPC client in the place of Envoy.
 
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { Client, credentials, Metadata, status } from "@grpc/grpc-js";
@@ -18,6 +19,7 @@ import { runHere } from "../../../cli/support.ts";
 import { accepted, inDirectory, load, problemsOf } from "../../../config/support.ts";
 import { gossipWith } from "../../../node/peers/support.ts";
 import { createHttpClient, protobuf, startTestService } from "../../../service-support.ts";
+import { temporaryDirectory } from "../../admin/support.ts";
 
 const PROTO = new URL("../../../../proto/envoy/service/quota/v3/rlqs.proto", import.meta.url);
 const PATH = "/envoy.service.rate_limit_quota.v3.RateLimitQuotaService/StreamRateLimitQuotas";
@@ -116,6 +118,19 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
     await envoys[1]!.gets("bob", "100, 100/s");
   });
 }
+
+test("the log of denials has the counts that Envoy reports", async (context) => {
+  const denials = { file: `${temporaryDirectory(context)}/denials.jsonl`, perSecond: 9 };
+  const log = { level: "info", denials } as const;
+  const { service } = await startTestService(context, await configure(undefined, { log }));
+  const usage = { bucketId: { bucket: { name: "api", user: "ann" } }, numRequestsDenied: 7 };
+  const report = Reports.encode({ domain: "edge", bucketQuotaUsages: [usage] }).finish();
+  connect(context, service).stream.write(report);
+  await eventually(() => {
+    const line = JSON.parse(readFileSync(denials.file, "utf8"));
+    assert.partialDeepStrictEqual(line, { policy: "api", key: "ann", source: "quota", count: 7 });
+  });
+});
 
 test("each bucket of a large report gets its answer", async (context) => {
   const { service } = await startTestService(context, await configure());

@@ -1,0 +1,103 @@
+import assert from "node:assert/strict";
+import { mkdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import type { Decision } from "tidegate";
+import { eventually } from "../../../../test/support/eventually.ts";
+import { nextTurn } from "../../src/base/timers.ts";
+import type { DeniedRequest } from "../../src/node/denial-ids.ts";
+import { DenialLog } from "../../src/node/denial-log.ts";
+import { startNode, temporaryDirectory } from "../doors/admin/support.ts";
+import { createManualTimers } from "../service-support.ts";
+
+const parse = (text: string) => text.split("\n").flatMap((line) => (line ? JSON.parse(line) : []));
+
+function createLog(perSecond: number) {
+  const timers = createManualTimers();
+  const disk = { writes: [] as string[], outcome: async (): Promise<void> => undefined };
+  const log = new DenialLog({
+    file: "",
+    perSecond,
+    timers,
+    report: () => undefined,
+    describe: (decision) => decision as unknown as DeniedRequest,
+    idOf: () => "id",
+    append(text) {
+      if (text !== "") disk.writes.push(text);
+      return disk.outcome();
+    },
+  });
+  return {
+    log,
+    disk,
+    deny(keys: string) {
+      for (const key of keys) log.add({ policy: "api", key } as Decision, 1);
+    },
+    /** Returns the keys that the next second writes, and the number of skipped denials. */
+    async second() {
+      timers.advance(1_000);
+      await nextTurn(timers);
+      return parse(disk.writes.splice(0).join(""))
+        .map(({ key, skipped }) => key ?? skipped)
+        .join("");
+    },
+  };
+}
+
+test("a flood from one key hides no other key, and the rest is counted", async () => {
+  const { log, deny, second } = createLog(4);
+  deny("aaaaaaabaac");
+  assert.equal(await second(), "aabc7");
+  deny("abcdef");
+  assert.equal(await second(), "abcd2");
+  assert.equal(await second(), "");
+  for (let report = 0; report < 5; report += 1) log.addQuota("api", "q", 10);
+  deny("a");
+  assert.equal(await second(), "qqqa20");
+});
+
+test("a disk that hangs gets one write, and every lost denial is counted afterwards", async () => {
+  const { disk, deny, second } = createLog(2);
+  const hanging = Promise.withResolvers<void>();
+  disk.outcome = () => hanging.promise;
+  deny("a");
+  assert.equal(await second(), "a");
+  for (const keys of ["bbb", "ccc"]) {
+    deny(keys);
+    assert.equal(await second(), "");
+  }
+  disk.outcome = async () => undefined;
+  hanging.reject(Object.assign(new Error("full"), { syscall: "write" }));
+  await nextTurn(createManualTimers());
+  assert.equal(await second(), "bc5");
+});
+
+test("each line has the id that its client got, or one that explain accepts", async (context) => {
+  const directory = join(temporaryDirectory(context), "later");
+  const file = join(directory, "denials.jsonl");
+  const node = await startNode(context, {
+    log: { level: "info", denials: { file, perSecond: 9 } },
+  });
+  await eventually(async () => {
+    assert.match((await node.status()).nodes[0]!.problems.join(), /log.denials.file: ENOENT/);
+  });
+  mkdirSync(directory);
+  await node.check("admitted");
+  const checks = await Promise.all([101, 102].map((cost) => node.check("a", cost)));
+  await node.grpc.call("CheckLimit", { policy: "api", key: "b", cost: 103 });
+  const lines = await eventually(() => {
+    const written = parse(readFileSync(file, "utf8")).sort((a, b) => a.cost - b.cost);
+    assert.equal(written.length, 3);
+    return written;
+  });
+  const denial = { policy: "api", key: "a", limitName: "api", limit: 100, source: "local" };
+  assert.partialDeepStrictEqual(lines, [
+    { ...denial, cost: 101, id: checks[0]!.problem.instance },
+    { ...denial, cost: 102, id: checks[1]!.problem.instance },
+    { ...denial, cost: 103, key: "b" },
+  ]);
+  assert.partialDeepStrictEqual(await node.explain({ id: lines[2].id }), { key: "b", cost: 103 });
+  await node.check("last", 101);
+  await node.service.drain();
+  assert.equal(parse(readFileSync(file, "utf8")).at(-1).key, "last");
+});
