@@ -112,6 +112,10 @@ async function assertShared(context: TestContext, url: string): Promise<void> {
     const page = { ...head, digest: 7, position: 1, isLast: true };
     assert.deepEqual(await redis.read(0, 0), { ...page, texts: ["change"] });
     assert.deepEqual(await redis.read(7, 0), { ...page, texts: [] });
+    const step = { before: null, after: "a step of the history", ttlMs: 600_000 };
+    const swap = () => redis.steps.swap("1-1", step);
+    assert.deepEqual([await swap(), await swap()], [true, false]);
+    assert.deepEqual(await redis.steps.get(["1-0", "1-1"]), [null, step.after]);
     assert.equal((await redis.claims("claim", 0))[0]![2], "claim");
     await redis.close();
   }
