@@ -227,6 +227,8 @@ const outlook = resource(
   "The decision that a request would get now",
 );
 
+const limitData = limit as unknown as v.GenericSchema<unknown, Limit>;
+
 const denial = resource(
   "Denial",
   {
@@ -242,18 +244,33 @@ const denial = resource(
   "The denial that an id stands for",
 );
 
+const recentDenials = resource(
+  "RecentDenials",
+  {
+    denied: count("Denied requests"),
+    allowed: count("Admitted requests"),
+    limitName: text("The limit that denied most"),
+    cost: about(v.number(), "The cost of the last denied request"),
+    since: time("The first denial in the range"),
+    summary: text("These facts in one sentence, without the time"),
+    remedy: text("The change that would admit such requests, in one sentence"),
+    raised: v.optional(
+      about(limitData, "That change as the limit of an override, if a limit can do it"),
+    ),
+  },
+  "The denials of the key in the range, by the history. Absent if it has none",
+);
+
 export const explanation = resource("Explanation", {
   policy: text(),
   key: text(),
   cost,
   plan: v.optional(text("The plan of these limits")),
-  summary: text("The answer in one sentence"),
+  recent: v.optional(recentDenials),
+  summary: text("The decision that a request would get now, in one sentence"),
   ...outlook.entries,
   admittedAt: v.nullable(time("When the request is admitted; null if no wait helps")),
-  definitions: listOf(
-    limit as unknown as v.GenericSchema<unknown, Limit>,
-    "The limits of this key, as a start for an override",
-  ),
+  definitions: listOf(limitData, "The limits of this key, as a start for an override"),
   override: v.optional(overrideEntry),
   candidate: v.optional(outlook),
   revision: count(),
@@ -278,6 +295,7 @@ export type OverridePage = v.InferOutput<typeof overrideList>;
 export type BatchResult = v.InferOutput<typeof batchResult>;
 export type PolicyEntry = v.InferOutput<typeof policyEntry>;
 export type PolicyList = v.InferOutput<typeof policyList>;
+export type RecentDenials = v.InferOutput<typeof recentDenials>;
 export type Outcomes = v.InferOutput<typeof outcomes>;
 export type TrafficPoint = v.InferOutput<typeof trafficPoint>;
 export type KeyCount = v.InferOutput<typeof keyCount>;

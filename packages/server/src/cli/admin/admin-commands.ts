@@ -4,6 +4,7 @@ import { type Command, Option } from "commander";
 import type { Context } from "../context.ts";
 import { collect, MAX_UNITS, parseCost, wholeNumber } from "../option-values.ts";
 import type { AdminActions } from "./admin.ts";
+import { withRange } from "./time-range.ts";
 
 const LIMIT = 'such as "token-bucket capacity=100 refill=10/s"; repeat it for more';
 
@@ -24,12 +25,23 @@ export function addAdminCommands(
       done(await runAdmin(action, command.args, command.opts(), context));
     });
   };
-  add(program, "explain <policy-or-id> [key]", "explain")
+  withRange(
+    add(program, "explain <policy-or-id> [key]", "explain"),
+    "the denials of the last 15 minutes",
+  )
     .description(
       "Show why a key is denied or admitted, or look up the id of a denial. Takes nothing.",
     )
-    .option("--cost <units>", "such as 5 or tokens=1200,images=1 (default: 1)", parseCost)
+    .option(
+      "--cost <units>",
+      "such as 5 or tokens=1200,images=1 (default: that of its denials, or 1)",
+      parseCost,
+    )
     .option("--plan <plan>", "plan of the request (default: that of the key's last charge)");
+  withRange(add(program, "top [policy]", "top"), "the last two minutes, live in a terminal")
+    .description("List the keys with the most denials and the most use, over all nodes.")
+    .option("--first <number>", "keys in each list (default: 5)", wholeNumber(1, 20));
+  add(program, "nodes", "listNodes").description("List the nodes, with their stores and problems.");
   addPolicy(program, add);
   addOverride(program, add);
   withEnd(add(program, "block <policy> <key>", "block")).description(

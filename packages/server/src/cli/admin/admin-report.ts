@@ -10,29 +10,47 @@ import type {
   Outlook,
   OverridePage,
   PolicyList,
+  RecentDenials,
 } from "../../node/resources.ts";
 import { writeTable } from "../summary.ts";
 
 export function writeExplanation(explanation: Explanation): string {
   const { summary, policy, key, plan, override, candidate, denial, node, revision, fileHash } =
     explanation;
-  return `${summary}\n\n${writeTable([
-    ["Key", [`${quote(key)} in ${policy}`]],
-    ["Plan", plan === undefined ? [] : [plan]],
-    ["Limits", sayLimits(explanation)],
+  return `${explanation.recent ? sayRecent(explanation, explanation.recent) : summary}\n\n${writeTable(
     [
-      "Override",
-      override ? [`${quote(override.key)}: ${override.summary}`, sayOrigin(override.origin)] : [],
+      ["Key", [`${quote(key)} in ${policy}`]],
+      ["Plan", plan === undefined ? [] : [plan]],
+      ["Limits", sayLimits(explanation)],
+      [
+        "Override",
+        override ? [`${quote(override.key)}: ${override.summary}`, sayOrigin(override.origin)] : [],
+      ],
+      [
+        "Candidate",
+        candidate
+          ? [`would ${candidate.allowed ? "admit" : "deny"} it`, ...sayLimits(candidate)]
+          : [],
+      ],
+      ["Denial", denial ? sayDenial(denial) : []],
+      ["Node", [`${node}, revision ${revision}, file ${fileHash}`, explanation.freshness]],
     ],
-    [
-      "Candidate",
-      candidate
-        ? [`would ${candidate.allowed ? "admit" : "deny"} it`, ...sayLimits(candidate)]
-        : [],
-    ],
-    ["Denial", denial ? sayDenial(denial) : []],
-    ["Node", [`${node}, revision ${revision}, file ${fileHash}`, explanation.freshness]],
-  ])}`;
+  )}`;
+}
+
+function sayRecent({ policy, key, summary }: Explanation, recent: RecentDenials): string {
+  const { algorithm, ...options } = recent.raised ?? {};
+  const limit = [algorithm, ...Object.entries(options).map((pair) => pair.join("="))].join(" ");
+  // A key comes from a stranger. In a command it could run code, or be a pattern.
+  const safe = /^\w[\w.:@-]*$/.test(key) ? key : "KEY";
+  const command = `  tidegate override set ${policy} ${safe} --limit "${limit}" --for 2h --reason "..."`;
+  return [
+    `Since ${sayTime(recent.since)}, ${recent.summary}`,
+    recent.remedy,
+    ...(recent.raised ? [command] : []),
+    "",
+    `The next request: ${summary}`,
+  ].join("\n");
 }
 
 export function writePolicies({ revision, policies }: PolicyList): string {
@@ -129,8 +147,13 @@ function sayDenial({ at, node, revision, limitName, remaining, limit, source }: 
   ];
 }
 
+/** Drops the milliseconds. */
+export function sayTime(time: string): string {
+  return time.replace(/\.\d+Z$/, "Z");
+}
+
 /** Keys come from strangers, so control characters must not reach the terminal. */
-function quote(key: string): string {
+export function quote(key: string): string {
   return JSON.stringify(key).replace(
     /[\p{Cc}\p{Cf}]/gu,
     (one) => `\\u{${one.codePointAt(0)!.toString(16)}}`,

@@ -5,12 +5,15 @@ import { resolve } from "node:path";
 import type { Cost, Limit } from "tidegate";
 import { messageOf, optionError, unknownName } from "tidegate/validation";
 import { parse } from "yaml";
+import { systemTimers } from "../../base/timers.ts";
+import type { History } from "../../node/history-resources.ts";
 import type {
   ChangeEntry,
   ChangeList,
   Explanation,
   OverridePage,
   PolicyList,
+  ServiceStatus,
 } from "../../node/resources.ts";
 import {
   askService,
@@ -20,12 +23,17 @@ import {
 } from "../ask-service.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import {
+  sayTime,
   writeChange,
   writeChanges,
   writeExplanation,
   writeOverrides,
   writePolicies,
 } from "./admin-report.ts";
+import { lastMinute, writeNodes, writeTop } from "./top-report.ts";
+
+const REFRESH_MS = 2_000;
+const CLEAR_SCREEN = "\x1b[H\x1b[2J";
 
 interface AdminOptions {
   readonly url: string;
@@ -43,6 +51,8 @@ interface AdminOptions {
   readonly unlimited?: boolean;
   readonly for?: string;
   readonly until?: string;
+  readonly from?: string;
+  readonly to?: string;
   readonly search?: string;
   readonly first?: number;
   readonly directory?: string;
@@ -76,11 +86,42 @@ export class AdminActions {
   async explain(policy: string, key?: string): Promise<string> {
     if (key === undefined && !policy.includes("tgd_"))
       throw new Error("pass a policy and a key, or the id of a denial");
-    const query = new URLSearchParams(key === undefined ? { id: policy } : { policy, key });
+    const query = this.#withRange(key === undefined ? { id: policy } : { policy, key });
     const { cost, plan } = this.#options;
     if (cost !== undefined) query.set("cost", JSON.stringify(cost));
     if (plan !== undefined) query.set("plan", plan);
     return this.#show(await this.#get<Explanation>(`/explain?${query}`), writeExplanation);
+  }
+
+  /** In a terminal and without a range, it repeats until Ctrl-C. */
+  async top(policy?: string): Promise<string> {
+    const { from, to, json, first = 5 } = this.#options;
+    const { stdout } = this.#context;
+    const isRecent = (from ?? to) === undefined;
+    const read = async () => {
+      const query = this.#withRange(policy === undefined ? {} : { policy });
+      if (isRecent) query.set("from", systemTimers.timestamp(60_000));
+      const history = await this.#get<History>(`/history?${query}`);
+      if (!history.isOn && !isRecent)
+        throw new Error("the history is switched off; leave out --from and --to");
+      const title = `From ${sayTime(history.from)} to ${to === undefined ? "now" : sayTime(history.to)}`;
+      const traffic = history.isOn
+        ? { ...history, title }
+        : lastMinute(await this.#get("/status"), policy);
+      return this.#show(traffic, (one) => writeTop(one, first));
+    };
+    let text = await read();
+    while (isRecent && stdout.isTTY && !json) {
+      stdout.write(CLEAR_SCREEN + text);
+      await new Promise<void>((resolve) => systemTimers.after(REFRESH_MS, resolve));
+      text = await read().catch((error) => `${messageOf(error)}\n`);
+    }
+    return text;
+  }
+
+  async listNodes(): Promise<string> {
+    const { traffic: _, ...status } = await this.#get<ServiceStatus>("/status");
+    return this.#show(status, writeNodes);
   }
 
   async listPolicies(): Promise<string> {
@@ -177,6 +218,11 @@ export class AdminActions {
 
   undo(id: string): Promise<string> {
     return this.#change("POST", `/changes/${encodeURIComponent(id)}/undo`, {});
+  }
+
+  #withRange(parameters: Record<string, string>): URLSearchParams {
+    const { from, to } = this.#options;
+    return new URLSearchParams({ ...parameters, ...(from && { from }), ...(to && { to }) });
   }
 
   #override(policy: string, fields: object): Promise<string> {

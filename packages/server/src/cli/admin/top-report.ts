@@ -1,0 +1,101 @@
+// Formats the traffic and the nodes of a service for a terminal.
+
+import { sayDuration, sayNumber, sayPercent } from "../../base/words.ts";
+import type { History, KeyHistory, PolicyHistory } from "../../node/history-resources.ts";
+import type { NodeStatus, ServiceStatus } from "../../node/resources.ts";
+import { writeTable } from "../summary.ts";
+import { quote, sayTime } from "./admin-report.ts";
+
+/** The parts of a history that `top` shows. */
+export interface TopTraffic extends Pick<History, "events" | "gaps"> {
+  readonly title: string;
+  readonly policies: readonly Omit<PolicyHistory, "points">[];
+}
+
+/** Returns the last minute, for a service without history. */
+export function lastMinute(
+  { traffic, degraded }: ServiceStatus,
+  policy: string | undefined,
+): TopTraffic {
+  const none = { units: 0, allowed: 0, denied: 0 };
+  const policies = traffic
+    .filter((one) => one.policy === (policy ?? one.policy) && one.allowed + one.denied > 0)
+    .map((one) => ({
+      ...one,
+      deniedBy: {},
+      mostDenied: one.mostDenied.map(({ key, count }) => ({ ...none, key, denied: count })),
+      mostUsed: one.mostUsed.map(({ key, count }) => ({ ...none, key, units: count })),
+    }));
+  return { title: "The last minute", policies, events: [], gaps: degraded };
+}
+
+/** @param first the number of keys in each list. */
+export function writeTop({ title, policies, events, gaps }: TopTraffic, first: number): string {
+  const sorted = policies.toSorted((a, b) => b.denied - a.denied || b.allowed - a.allowed);
+  const lines = events.map(
+    ({ at, until, text }) =>
+      [sayTime(at), [until ? `${text} (until ${sayTime(until)})` : text]] as const,
+  );
+  return [
+    [title, ...gaps, ...(policies.length === 0 ? ["No requests."] : []), ""].join("\n"),
+    ...sorted.map((one) => writePolicy(one, first)),
+    ...(lines.length === 0 ? [] : [`Events\n${writeTable(lines.slice(-2 * first))}`]),
+  ].join("\n");
+}
+
+function writePolicy(traffic: TopTraffic["policies"][number], first: number): string {
+  const { policy, allowed, denied, degraded, deniedBy, distinctKeys, mostDenied, mostUsed } =
+    traffic;
+  const figures = [
+    `${sayNumber(allowed)} admitted`,
+    `${sayNumber(denied)} denied (${sayPercent(denied / (allowed + denied || 1))})`,
+    ...(degraded > 0 ? [`${sayNumber(degraded)} answered without the store`] : []),
+    `about ${sayNumber(distinctKeys)} keys`,
+  ];
+  const limits = Object.entries(deniedBy).sort(([, a], [, b]) => b - a);
+  return `${policy}: ${figures.join(", ")}\n${writeTable([
+    ["Denied by", align(limits.map(([name, count]) => [count, name]))],
+    ["Most denied", align(mostDenied.slice(0, first).map((one) => [one.denied, sayDenied(one)]))],
+    ["Most units", align(mostUsed.slice(0, first).map(({ units, key }) => [units, quote(key)]))],
+  ])}`;
+}
+
+function sayDenied({ key, limitName, cost = 1, since }: KeyHistory): string {
+  const costs = cost === 1 ? "" : `, at a cost of ${sayNumber(cost)}`;
+  return limitName && since
+    ? `${quote(key)} by ${limitName}${costs}, since ${sayTime(since)}`
+    : quote(key);
+}
+
+function align(rows: readonly (readonly [count: number, text: string])[]): string[] {
+  const width = Math.max(...rows.map(([count]) => sayNumber(count).length));
+  return rows.map(([count, text]) => `${sayNumber(count).padStart(width)}  ${text}`);
+}
+
+export function writeNodes({ nodes, degraded }: Omit<ServiceStatus, "traffic">): string {
+  const warnings = degraded.map((line) => `${line}\n`).join("");
+  return `${warnings}${warnings && "\n"}${writeTable(nodes.map((node) => [node.name, sayNode(node)]))}`;
+}
+
+function sayNode({
+  version,
+  startedAt,
+  store,
+  readiness,
+  revision,
+  fileHash,
+  problems,
+}: NodeStatus): string[] {
+  const { ready, draining, gossip, reason } = readiness;
+  const state = draining ? "stopping" : ready ? "ready" : "not ready";
+  return [
+    `${state}, version ${version}, started at ${sayTime(startedAt)}, revision ${revision}, file ${fileHash}`,
+    `store ${store}: ${readiness.store}${reason ? ` (${reason})` : ""}`,
+    ...(gossip
+      ? [
+          `gossip: ${gossip.reachable} of ${gossip.nodes} nodes, ${sayDuration(gossip.lagMs)} behind at most`,
+        ]
+      : []),
+    ...problems.map((problem) => `problem: ${problem}`),
+  ];
+}

@@ -1,0 +1,103 @@
+// The denials that a key has really had, and the change that would admit such requests.
+
+import type { Limit, LimitStatus } from "tidegate";
+import { describeLimit } from "tidegate/validation";
+import { toMs } from "../../base/dates.ts";
+import { sayNumber } from "../../base/words.ts";
+import type { History } from "../history-resources.ts";
+import type { RecentDenials } from "../resources.ts";
+
+type KeyPoints = NonNullable<History["key"]>;
+
+/** A limit of the key as it is now. */
+export interface PresentLimit {
+  readonly name: LimitStatus["name"];
+  readonly windowMs: number;
+  readonly definition: Limit;
+}
+
+/** A raised limit leaves this much room above the requests. */
+const HEADROOM = 1.1;
+const MAX_WEIGHT = 1_000;
+
+/** By the name that stands for a denial without a limit. */
+const REASONS: Readonly<Record<string, readonly [reason: string, remedy: string]>> = {
+  blocked: ["the key was blocked", "If it still is, remove its override, or reset the key."],
+  "(fail-closed)": [
+    "the store did not answer",
+    'With onStoreFailure "local" or "allow", the policy admits requests during an outage.',
+  ],
+  "(overload)": ["a node was overloaded", "No limit would have admitted them: add nodes."],
+};
+
+/** Returns undefined if the history has no denial of the key. */
+export function recentDenials(
+  { key, stepMs }: History,
+  limits: readonly PresentLimit[],
+  nowMs: number,
+): RecentDenials | undefined {
+  if (key?.limitName === undefined || key.denied === 0) return undefined;
+  const { denied, allowed, limitName, cost = 1, since = key.points[0]!.at } = key;
+  const known = Object.hasOwn(REASONS, limitName) ? REASONS[limitName] : undefined;
+  const limit = limits.find(({ name }) => name === limitName);
+  const reason = known ? `because ${known[0]}` : `by the limit "${limitName}"`;
+  const costs = cost === 1 ? "" : `, at a cost of ${sayNumber(cost)}`;
+  const share = `${sayNumber(denied)} of ${sayNumber(denied + allowed)}`;
+  const summary = `${share} requests were denied ${reason}${costs}.`;
+  const facts = { denied, allowed, limitName, cost, since, summary };
+  if (known !== undefined) return { ...facts, remedy: known[1] };
+  if (limit === undefined) return { ...facts, remedy: "This limit no longer applies to the key." };
+  if (limit.definition.algorithm === "adaptive")
+    return { ...facts, remedy: "The backend was slower than the target: it needs more capacity." };
+  const raised = raise(limit, factorOf(limit, { ...key, cost, since }, { stepMs, nowMs }));
+  const remedy = `If they come evenly, this limit would admit them: ${describeLimit(raised)}.`;
+  return { ...facts, remedy, raised };
+}
+
+/** Returns by how much a limit was too small, in the step with the most denials. */
+function factorOf(
+  { definition, windowMs }: PresentLimit,
+  { points, denied, cost, since }: KeyPoints & { readonly cost: number; readonly since: string },
+  { stepMs, nowMs }: { readonly stepMs: number; readonly nowMs: number },
+): number {
+  const { algorithm, unit } = definition as Limit & { readonly unit?: string };
+  // The history has neither the cost in other units, nor the time that permits are held, nor the rate of a share.
+  if (unit !== undefined || algorithm === "concurrency" || algorithm === "fair-share")
+    return 1 + Math.max(...points.map((one) => one.denied / Math.max(one.allowed, 1)));
+  const rates = points.map((point) => {
+    const startMs = toMs(point.at);
+    const spanMs = Math.min(startMs + stepMs, nowMs) - Math.max(startMs, toMs(since));
+    return point.denied / Math.max(spanMs, 1_000);
+  });
+  const inWindow = Math.min(Math.max(Math.max(...rates) * windowMs, 1), denied);
+  return 1 + (cost * inWindow) / Math.max(sizeOf(definition), 1);
+}
+
+function sizeOf(limit: Limit): number {
+  const { capacity, limit: count, queue } = limit as Record<string, unknown>;
+  return Number(capacity ?? count ?? queue);
+}
+
+/** Multiplies the amounts and rates of a limit; of a fair share, only the weight. */
+function raise({ name, definition }: PresentLimit, factor: number): Limit {
+  const times = (amount: number) => roundUp(Math.max(amount, 1) * factor * HEADROOM);
+  if (definition.algorithm === "fair-share") {
+    const { capacity: _, refill: __, weight = 1, ...own } = definition;
+    return { ...own, name, weight: Math.min(times(weight), MAX_WEIGHT) };
+  }
+  const options = Object.entries(definition).map(([option, value]) => {
+    if (["capacity", "limit", "queue"].includes(option)) return [option, times(value)];
+    if (option !== "refill" && option !== "rate") return [option, value];
+    return [
+      option,
+      value.replace(/\d[\d,_]*/, (units: string) => times(Number(units.replace(/\D/g, "")))),
+    ];
+  });
+  return { ...Object.fromEntries(options), name };
+}
+
+/** Rounds up to a whole number with two significant digits. */
+function roundUp(amount: number): number {
+  const step = 10 ** Math.max(Math.floor(Math.log10(amount)) - 1, 0);
+  return Math.ceil(amount / step - 1e-9) * step;
+}
