@@ -216,8 +216,8 @@ export class AdminActions {
     );
   }
 
-  undo(id: string): Promise<string> {
-    return this.#change("POST", `/changes/${encodeURIComponent(id)}/undo`, {});
+  undo(number: string): Promise<string> {
+    return this.#change("POST", `/changes/${encodeURIComponent(number)}/undo`, {});
   }
 
   #withRange(parameters: Record<string, string>): URLSearchParams {
