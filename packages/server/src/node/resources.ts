@@ -261,7 +261,7 @@ const recentDenials = resource(
       about(limitData, "That change as the limit of an override, if a limit can do it"),
     ),
   },
-  "The denials of the key in the range, by the history. Absent if it has none",
+  "The denials of the key in the range, or around the denial of an id. Absent without any",
 );
 
 export const explanation = resource("Explanation", {

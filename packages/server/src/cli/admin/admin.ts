@@ -32,6 +32,7 @@ import {
 } from "./admin-report.ts";
 import { lastMinute, writeNodes, writeTop } from "./top-report.ts";
 
+const RECENT_MS = 900_000;
 const REFRESH_MS = 2_000;
 const CLEAR_SCREEN = "\x1b[H\x1b[2J";
 
@@ -87,7 +88,9 @@ export class AdminActions {
     if (key === undefined && !policy.includes("tgd_"))
       throw new Error("pass a policy and a key, or the id of a denial");
     const query = this.#withRange(key === undefined ? { id: policy } : { policy, key });
-    const { cost, plan } = this.#options;
+    const { cost, plan, from, to } = this.#options;
+    if (key !== undefined && (from ?? to) === undefined)
+      query.set("from", systemTimers.timestamp(RECENT_MS));
     if (cost !== undefined) query.set("cost", JSON.stringify(cost));
     if (plan !== undefined) query.set("plan", plan);
     return this.#show(await this.#get<Explanation>(`/explain?${query}`), writeExplanation);
@@ -104,6 +107,8 @@ export class AdminActions {
       const history = await this.#get<History>(`/history?${query}`);
       if (!history.isOn && !isRecent)
         throw new Error("the history is switched off; leave out --from and --to");
+      // A policy that was removed still has its history.
+      if (policy !== undefined && history.policies.length === 0) await this.#findPolicies(policy);
       const title = `From ${sayTime(history.from)} to ${to === undefined ? "now" : sayTime(history.to)}`;
       const traffic = history.isOn
         ? { ...history, title }
@@ -172,12 +177,7 @@ export class AdminActions {
   }
 
   async listOverrides(policy?: string): Promise<string> {
-    const { revision, policies: all } = await this.#get<PolicyList>("/policies");
-    const policies = all.filter(({ name }) => name === (policy ?? name));
-    if (policy !== undefined && policies.length === 0) {
-      const names = all.map(({ name }) => name);
-      throw new Error(unknownName("policy", policy, "this service", names));
-    }
+    const { revision, policies } = await this.#findPolicies(policy);
     const pages = [];
     for (const { name } of policies.filter(({ overrideCount }) => overrideCount > 0))
       pages.push({
@@ -218,6 +218,15 @@ export class AdminActions {
 
   undo(number: string): Promise<string> {
     return this.#change("POST", `/changes/${encodeURIComponent(number)}/undo`, {});
+  }
+
+  /** Returns one policy, or all. */
+  async #findPolicies(policy: string | undefined): Promise<PolicyList> {
+    const { revision, policies: all } = await this.#get<PolicyList>("/policies");
+    const policies = all.filter(({ name }) => name === (policy ?? name));
+    if (policy === undefined || policies.length > 0) return { revision, policies };
+    const names = all.map(({ name }) => name);
+    throw new Error(unknownName("policy", policy, "this service", names));
   }
 
   #withRange(parameters: Record<string, string>): URLSearchParams {

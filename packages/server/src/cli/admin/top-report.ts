@@ -1,7 +1,7 @@
 // Formats the traffic and the nodes of a service for a terminal.
 
 import { sayDuration, sayNumber, sayPercent } from "../../base/words.ts";
-import type { History, KeyHistory, PolicyHistory } from "../../node/history-resources.ts";
+import type { History, HistoryKey, PolicyHistory } from "../../node/history-resources.ts";
 import type { NodeStatus, ServiceStatus } from "../../node/resources.ts";
 import { writeTable } from "../summary.ts";
 import { quote, sayTime } from "./admin-report.ts";
@@ -60,7 +60,7 @@ function writePolicy(traffic: TopTraffic["policies"][number], first: number): st
   ])}`;
 }
 
-function sayDenied({ key, limitName, cost = 1, since }: KeyHistory): string {
+function sayDenied({ key, limitName, cost = 1, since }: HistoryKey): string {
   const costs = cost === 1 ? "" : `, at a cost of ${sayNumber(cost)}`;
   return limitName && since
     ? `${quote(key)} by ${limitName}${costs}, since ${sayTime(since)}`

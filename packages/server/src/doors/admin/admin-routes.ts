@@ -3,9 +3,9 @@
 import { countedKey, requestError, validateName } from "tidegate/validation";
 import type { OutputOf, Schema } from "tidegate-schema";
 import type { GenericSchema } from "valibot";
+import { toMs } from "../../base/dates.ts";
 import { ProblemError } from "../../base/problem.ts";
 import { inSlices, mapSteps } from "../../base/timers.ts";
-import { requestQuery } from "../../calls/requests.ts";
 import { readQuery } from "../../net/http/read-json.ts";
 import type { ChangeLog } from "../../node/control/change-log.ts";
 import { defineOverride, definePolicy, isPlanOnly } from "../../node/control/definitions.ts";
@@ -41,12 +41,13 @@ import {
 import { type AdminCall, findPolicy, nowOf, policyNames, requireRight } from "./admin-call.ts";
 import { editsOf } from "./batch-edits.ts";
 import { exportCsv, exportYaml } from "./export.ts";
-import { getHistory, historyQuery } from "./history-route.ts";
+import { getHistory, historyQuery, readRange } from "./history-route.ts";
 import {
   batchRequest,
   changeRequest,
   changesQuery,
   explainQuery,
+  keyQuery,
   keyRequest,
   overrideRequest,
   overridesQuery,
@@ -73,6 +74,7 @@ export interface AdminRoute {
 }
 
 const PAGE = 100;
+const RECENT_MS = 900_000;
 
 /** By path and method. */
 export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, AdminRoute>>>> = {
@@ -210,12 +212,15 @@ async function getExplanation(call: AdminCall): Promise<Explanation> {
     const {
       policy = node.configuration.defaultPolicy,
       key,
-      cost = 1,
+      cost,
       plan,
-    } = readQuery(requestQuery, query);
+      ...times
+    } = readQuery(keyQuery, query);
     if (policy === undefined) throw requestError("policy", "the name of a policy", policy);
     findPolicy(call, policy);
-    return explain(node, { policy, key, cost, plan });
+    const range =
+      (times.from ?? times.to) === undefined ? undefined : readRange(call, times, RECENT_MS);
+    return explain(node, { policy, key, cost, plan }, range);
   }
   if (parameters.size > 1) throw requestError("id", "the only parameter", [...parameters.keys()]);
   const denied = readDenialId(node.control.changes.log.secret, id);
@@ -229,7 +234,11 @@ async function getExplanation(call: AdminCall): Promise<Explanation> {
   const plan = Object.keys(findPolicy(call, policy).definition.plans ?? {}).find(
     (name) => name === chosen,
   );
-  return { ...(await explain(node, { policy, key, cost, plan })), denial };
+  const range = {
+    fromMs: toMs(denial.at) - RECENT_MS,
+    toMs: Math.min(toMs(denial.at) + RECENT_MS, nowOf(call) + 1),
+  };
+  return { ...(await explain(node, { policy, key, cost, plan }, range)), denial };
 }
 
 async function listPolicies(call: AdminCall): Promise<PolicyList | Buffer> {

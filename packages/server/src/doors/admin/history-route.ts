@@ -26,13 +26,23 @@ export async function getHistory(call: AdminCall): Promise<History> {
     throw requestError("policy", "the name of the key's policy", policy);
   // A policy that was removed still has its history.
   if (policy !== undefined) requireRight(call, policy);
-  const endMs = to === undefined ? nowOf(call) + 1 : readTime("to", to);
-  const fromMs = from === undefined ? endMs - HOUR_MS : readTime("from", from);
-  if (fromMs >= endMs) throw requestError("from", `a time before ${to ?? "now"}`, from);
+  const range = readRange(call, { from, to }, HOUR_MS);
   const isShown = (name: string) => (policy ? name === policy : call.caller.may("read", name));
   // Loaded on demand, so that the service starts sooner.
   const { readHistory } = await import("../../node/insight/history.ts");
-  return readHistory(call.node, { fromMs, toMs: endMs, key, isShown });
+  return readHistory(call.node, { ...range, key, isShown });
+}
+
+/** @param spanMs the length of a range without `from`. */
+export function readRange(
+  call: AdminCall,
+  { from, to }: Partial<Record<"from" | "to", string | undefined>>,
+  spanMs: number,
+) {
+  const endMs = to === undefined ? nowOf(call) + 1 : readTime("to", to);
+  const fromMs = from === undefined ? endMs - spanMs : readTime("from", from);
+  if (fromMs >= endMs) throw requestError("from", `a time before ${to ?? "now"}`, from);
+  return { fromMs, toMs: endMs };
 }
 
 function readTime(field: string, time: string): number {

@@ -140,8 +140,14 @@ export const overridesQuery = v.strictObject({
   ),
 });
 
+export const keyQuery = v.strictObject({
+  ...requestQuery.entries,
+  from: v.optional(about(v.string(), "Adds `recent`, from a time such as 2027-01-31T03:00:00Z")),
+  to: v.optional(about(v.string(), "The end of that range; without `from`, it has 15 minutes")),
+});
+
 export const explainQuery = v.strictObject({
-  ...v.partial(requestQuery).entries,
+  ...v.partial(keyQuery).entries,
   id: v.optional(about(v.string(), "The `instance` of a denial, instead of the other parameters")),
 });
 

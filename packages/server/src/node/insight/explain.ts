@@ -14,14 +14,26 @@ import { sayCost, sayDuration, sayNumber } from "../../base/words.ts";
 import type { Explanation, Outlook, OverrideEntry } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { showOverride } from "./policy-list.ts";
+import { recentDenials } from "./recent-denials.ts";
 
 const ADAPTIVE = " The adaptive limit is the one that this node now has for normal priority.";
 
-/** @param request names a policy that exists. */
+/**
+ * @param asked names a policy that exists. Its default cost is that of the key's denials.
+ * @param range of the denials. Without it, the history is not read.
+ */
 export async function explain(
   node: ServiceNode,
-  request: Pick<Explanation, "policy" | "key" | "cost" | "plan">,
+  asked: Pick<Explanation, "policy" | "key" | "plan"> & { readonly cost?: Cost | undefined },
+  range?: { readonly fromMs: number; readonly toMs: number },
 ): Promise<Explanation> {
+  // Loaded on demand, so that the service starts sooner.
+  const history =
+    range &&
+    (await (
+      await import("./history.ts")
+    ).readHistory(node, { ...range, key: asked.key, isShown: (name) => name === asked.policy }));
+  const request = { ...asked, cost: asked.cost ?? history?.key?.cost ?? 1 };
   const { policies } = node.control;
   const { revision, fileHash } = policies;
   const { options, overrides } = policies.byName.get(request.policy)!;
@@ -38,6 +50,12 @@ export async function explain(
     options.limits,
   );
   const own = limits.filter(({ algorithm }) => algorithm === "adaptive");
+  const present = node.limiter
+    .describe(request.policy, request.key, { plan, limits: ownLimits })
+    .limits.map((one, index) => ({ ...one, definition: limits[index]! }));
+  const freshness = isFixed
+    ? "The override decides; no count is needed."
+    : freshnessOf(node, decision, policies.coordinationOf(options));
   const { retryAfterMs, source } = decision;
   const misfit = policies.findMisfit(request.policy, request.key, false);
   const note = misfit === undefined ? "" : ` This is no key of ${misfit}.`;
@@ -46,6 +64,7 @@ export async function explain(
   return {
     ...request,
     plan,
+    recent: history && recentDenials(history, present, toMs(node.timers.timestamp())),
     summary: summarize(decision, reasonOf(decision, request.cost, override, isShare)) + note,
     ...outlook,
     admittedAt: retryAfterMs === null ? null : toIso(toMs(node.timers.timestamp()) + retryAfterMs),

@@ -27,6 +27,7 @@ const REASONS: Readonly<Record<string, readonly [reason: string, remedy: string]
     "the store did not answer",
     'With onStoreFailure "local" or "allow", the policy admits requests during an outage.',
   ],
+  "(other)": ["one of many limits was exceeded", "The history does not name that limit."],
   "(overload)": ["a node was overloaded", "No limit would have admitted them: add nodes."],
 };
 
@@ -74,7 +75,11 @@ function factorOf(
 }
 
 function sizeOf(limit: Limit): number {
-  const { capacity, limit: count, queue } = limit as Record<string, unknown>;
+  const {
+    capacity,
+    limit: count,
+    queue,
+  } = limit as { capacity?: number; limit?: number; queue?: number };
   return Number(capacity ?? count ?? queue);
 }
 

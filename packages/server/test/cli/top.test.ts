@@ -1,0 +1,157 @@
+// `tidegate explain`, `top` and `nodes` answer who was denied, and why.
+
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import type { Limit } from "tidegate";
+import { parseTime } from "../../src/cli/admin/time-range.ts";
+import type { Configuration } from "../../src/configuration.ts";
+import type { Explanation } from "../../src/node/resources.ts";
+import { at, createClock, startRecording } from "../node/history/support.ts";
+import { runHere } from "./support.ts";
+
+const NIGHT = `--from ${at("02:55")} --to ${at("03:10")}`;
+
+async function start(context: TestContext, limit: Limit, settings: Partial<Configuration> = {}) {
+  const clock = createClock(at("03:00"));
+  const policies = { api: { limits: [limit] } };
+  const node = await startRecording(context, { policies, ...settings }, clock.timers);
+  const url = `http://127.0.0.1:${node.service.addresses.admin.port}`;
+  const run = async (line: string) => {
+    const { stdout, stderr } = await runHere([...line.split(" "), "--url", url]);
+    return stdout + stderr;
+  };
+  const send = async (key: string, count: number, cost = 1) => {
+    let denied = 0;
+    for (let sent = 0; sent < count; sent += 1)
+      if (!(await node.check(key, cost)).allowed) denied += 1;
+    return denied;
+  };
+  const explain = (key: string) =>
+    node.call<Explanation>(
+      "GET",
+      `/explain?${new URLSearchParams({ policy: "api", key, from: at("02:55") })}`,
+    );
+  return { ...node, ...clock, run, send, explain };
+}
+
+const YEARLY: Limit = { algorithm: "calendar-window", limit: 12, per: "year", name: "yearly" };
+
+test("explain leads with the real denials, although a request of cost 1 would pass", async (context) => {
+  const { run, send, jump } = await start(context, YEARLY);
+  await send("a", 6, 5);
+  jump(at("09:00"));
+  const [facts, remedy, command, , next] = (await run(`explain api a ${NIGHT}`)).split("\n");
+  assert.equal(
+    facts,
+    'Since 2027-02-02T03:00:00Z, 4 of 6 requests were denied by the limit "yearly", at a cost of 5.',
+  );
+  assert.match(remedy!, /would admit them: 36 per year/);
+  assert.match(
+    command!,
+    /override set api a --limit "calendar-window limit=36 per=year name=yearly"/,
+  );
+  assert.match(next!, /^The next request: Denied: .* 2 of 12 left, and the request costs 5/);
+  assert.match(await run(`explain api a ${NIGHT} --cost 1`), /The next request: Admitted/);
+  assert.match(await run(`explain api a --from ${at("08:00")}`), /^Admitted/);
+});
+
+const LIMITS: Limit[] = [
+  YEARLY,
+  { algorithm: "token-bucket", capacity: 12, refill: "1,000/36500d" },
+  { algorithm: "sliding-log", limit: 3, window: "1d" },
+  { algorithm: "leaky-bucket", rate: "1/d", queue: 7 },
+];
+
+for (const limit of LIMITS) {
+  test(`${limit.algorithm}: the proposed limit admits the same requests`, async (context) => {
+    const { send, explain, override } = await start(context, limit);
+    assert.ok((await send("a", 6, 5)) > 0);
+    await override({ key: "b", limits: [(await explain("a")).recent!.raised!] });
+    assert.equal(await send("b", 6, 5), 0);
+  });
+}
+
+test("a short limit is raised by the rate of the denials, not by their number", async (context) => {
+  const { send, explain, jump } = await start(context, {
+    algorithm: "sliding-log",
+    limit: 4,
+    window: "10s",
+  });
+  await send("a", 24, 5);
+  jump(at("03:05"));
+  // 24 denials of 5 units in a minute are 20 units in ten seconds.
+  assert.deepEqual((await explain("a")).recent!.raised, {
+    algorithm: "sliding-log",
+    limit: 27,
+    window: "10s",
+    name: "api",
+  });
+});
+
+test("a block gets no raised limit, and a stranger's key no place in a command", async (context) => {
+  const { run, send, override } = await start(context, YEARLY);
+  await override({ key: "bad", blocked: true });
+  await Promise.all([send("bad", 2), send("$(x)*", 3, 5)]);
+  assert.match(
+    await run(`explain api bad ${NIGHT}`),
+    /2 of 2 requests were denied because the key was blocked.\n.*reset the key.\n\n/,
+  );
+  assert.match(await run(`explain api $(x)* ${NIGHT}`), /override set api KEY /);
+});
+
+test("top lists the keys and events of a past range", async (context) => {
+  const { run, send, jump, override } = await start(context, YEARLY);
+  await Promise.all([send("a\u009b", 6, 5), send("b", 3)]);
+  await override({ key: "c", blocked: true });
+  jump(at("09:00"));
+  const text = await run(`top ${NIGHT}`);
+  assert.match(
+    text,
+    /^From 2027-02-02T02:55:00Z to 2027-02-02T03:10:00Z\n\napi: 5 admitted, 4 denied \(44.4 %\), about 2 keys/,
+  );
+  assert.match(
+    text,
+    /Most denied +4 {2}"a\\u\{9b\}" by yearly, at a cost of 5, since 2027-02-02T03:00:00Z/,
+  );
+  assert.match(text, /Most units +10 {2}"a\\u\{9b\}"\n +3 {2}"b"\n\nEvents\n.*blocked/s);
+  assert.match(await run(`top api --from ${at("08:00")}`), /to now\nNo requests/);
+  assert.match(await run(`top apo ${NIGHT}`), /did you mean "api"/);
+  assert.match(await run("top --from yesterday"), /must be a time such as 03:00/);
+});
+
+test("without a history, top shows the last minute", async (context) => {
+  const history = { enabled: false, keep: 86_400_000, keys: "plain" } as Configuration["history"];
+  const { run, send } = await start(context, YEARLY, { history });
+  await send("a", 6, 5);
+  assert.match(
+    await run("top"),
+    /^The last minute\n\napi: 2 admitted, 4 denied.*Most denied +4 {2}"a"\n/s,
+  );
+  assert.match(await run(`top ${NIGHT}`), /the history is switched off/);
+});
+
+test("nodes lists each node with its store", async (context) => {
+  const { run } = await start(context, YEARLY);
+  assert.match(
+    await run("nodes"),
+    /:\d+ +ready, version .*, revision 0, .*\n +store memory: reachable\n$/,
+  );
+});
+
+test("a time is a time of day that has passed, a duration ago, or in ISO 8601", () => {
+  const nowMs = new Date(2027, 1, 2, 9, 30).getTime();
+  const parsed = ["3:00", "23:15", "2h", "2027-01-31T03:00+01:00"].map((text) =>
+    parseTime(text, nowMs),
+  );
+  const expected = [
+    new Date(2027, 1, 2, 3),
+    new Date(2027, 1, 1, 23, 15),
+    new Date(2027, 1, 2, 7, 30),
+  ];
+  assert.deepEqual(parsed, [
+    ...expected.map((date) => date.toISOString()),
+    "2027-01-31T02:00:00.000Z",
+  ]);
+  for (const text of ["25:00", "2027-13-45", "soon"])
+    assert.throws(() => parseTime(text, nowMs), /must be a time/);
+});
