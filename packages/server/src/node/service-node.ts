@@ -2,7 +2,6 @@
 
 import { hostname } from "node:os";
 import type { CheckRequest, Decision } from "tidegate";
-import { countedKey } from "tidegate/validation";
 import type { ClaimLog } from "tidegate-quota";
 import { inSlices, lastOf, mapSteps, type Timers } from "../base/timers.ts";
 import { readVersion } from "../base/version.ts";
@@ -11,7 +10,7 @@ import { type Cluster, type OwnNode, singleNode } from "./cluster/cluster.ts";
 import { type Control, openControl } from "./control/control.ts";
 import type { NodeSettings } from "./control/live-policies.ts";
 import type { PolicyRules } from "./control/policy-rules.ts";
-import { writeDenialId } from "./denial-ids.ts";
+import { openDenials } from "./denials.ts";
 import type { HistorySettings } from "./history/history-settings.ts";
 import { openHistory } from "./history/open-history.ts";
 import type { Recorder } from "./history/recorder.ts";
@@ -78,6 +77,7 @@ function createNode(options: NodeParts): ServiceNode {
     await control.changes.catchUp();
     readiness.opened();
   });
+  const denials = openDenials(options, () => name);
   const report = withoutOverlap(() => writeReport(options, { name, startedAt }));
   return {
     ...options,
@@ -107,19 +107,7 @@ function createNode(options: NodeParts): ServiceNode {
     claims: async (text, after) => (await joined.promise).claims(text, after),
     otherReports: async () => cluster?.reports() ?? new Map(),
     peerSteps: async (page, skipped) => cluster?.peerSteps?.(page, skipped) ?? new Map(),
-    denialId(decision, { cost = 1, plan }) {
-      const { revision } = control.policies;
-      const denial = {
-        ...decision,
-        key: countedKey(decision.key),
-        cost,
-        plan,
-        at: timers.timestamp(),
-        node: name,
-        revision,
-      };
-      return writeDenialId(control.changes.log.secret, denial);
-    },
+    denialId: denials.idOf,
     async ready() {
       if (storeWatch.state === "unknown") await storeWatch.check();
       await opened;
@@ -127,7 +115,7 @@ function createNode(options: NodeParts): ServiceNode {
     },
     async close() {
       await recorder?.close();
-      await Promise.all([control.stop(), cluster?.close()]);
+      await Promise.all([denials.close(), control.stop(), cluster?.close()]);
       await options.close();
     },
   };
