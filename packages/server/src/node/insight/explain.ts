@@ -53,9 +53,10 @@ export async function explain(
   const present = node.limiter
     .describe(request.policy, request.key, { plan, limits: ownLimits })
     .limits.map((one, index) => ({ ...one, definition: limits[index]! }));
+  const coordination = own.length < limits.length ? policies.coordinationOf(options) : "local";
   const freshness = isFixed
     ? "The override decides; no count is needed."
-    : freshnessOf(node, decision, policies.coordinationOf(options));
+    : freshnessOf(node, decision, coordination) + (own.length > 0 ? ADAPTIVE : "");
   const { retryAfterMs, source } = decision;
   const misfit = policies.findMisfit(request.policy, request.key, false);
   const note = misfit === undefined ? "" : ` This is no key of ${misfit}.`;
@@ -78,13 +79,7 @@ export async function explain(
     fileHash,
     node: node.name,
     source,
-    freshness: isFixed
-      ? "The override decides; no count is needed."
-      : freshnessOf(
-          node,
-          decision,
-          own.length < limits.length ? policies.coordinationOf(options) : "local",
-        ) + (own.length > 0 ? ADAPTIVE : ""),
+    freshness: [freshness, ...(history?.gaps ?? [])].join(" "),
   };
 }
 
