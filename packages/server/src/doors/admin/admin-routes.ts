@@ -3,7 +3,6 @@
 import { countedKey, requestError, validateName } from "tidegate/validation";
 import type { OutputOf, Schema } from "tidegate-schema";
 import type { GenericSchema } from "valibot";
-import { toMs } from "../../base/dates.ts";
 import { ProblemError } from "../../base/problem.ts";
 import { inSlices, mapSteps } from "../../base/timers.ts";
 import { readQuery } from "../../net/http/read-json.ts";
@@ -17,7 +16,6 @@ import {
   showChange,
   undoOf,
 } from "../../node/control/edits.ts";
-import { readDenialId } from "../../node/denial-ids.ts";
 import { history } from "../../node/history-resources.ts";
 import { explain } from "../../node/insight/explain.ts";
 import { overridesAt, pageOfChanges, pageOfOverrides } from "../../node/insight/pages.ts";
@@ -29,7 +27,6 @@ import {
   type ChangeList,
   change,
   changeList,
-  type Explanation,
   explanation,
   type OverridePage,
   overrideList,
@@ -40,14 +37,14 @@ import {
 } from "../../node/resources.ts";
 import { type AdminCall, findPolicy, nowOf, policyNames, requireRight } from "./admin-call.ts";
 import { editsOf } from "./batch-edits.ts";
+import { getExplanation } from "./explain-route.ts";
 import { exportCsv, exportYaml } from "./export.ts";
-import { getHistory, historyQuery, readRange } from "./history-route.ts";
+import { getHistory, historyQuery } from "./history-route.ts";
 import {
   batchRequest,
   changeRequest,
   changesQuery,
   explainQuery,
-  keyQuery,
   keyRequest,
   overrideRequest,
   overridesQuery,
@@ -74,7 +71,6 @@ export interface AdminRoute {
 }
 
 const PAGE = 100;
-const RECENT_MS = 900_000;
 
 /** By path and method. */
 export const ADMIN_ROUTES: Readonly<Record<string, Readonly<Record<string, AdminRoute>>>> = {
@@ -202,43 +198,6 @@ async function getStatus(call: AdminCall): Promise<ServiceStatus> {
     nodes,
     traffic: all.traffic.filter(({ policy }) => caller.may("read", policy)),
   };
-}
-
-async function getExplanation(call: AdminCall): Promise<Explanation> {
-  const { node, query } = call;
-  const parameters = new URLSearchParams(query);
-  const id = parameters.get("id");
-  if (id === null) {
-    const {
-      policy = node.configuration.defaultPolicy,
-      key,
-      cost,
-      plan,
-      ...times
-    } = readQuery(keyQuery, query);
-    if (policy === undefined) throw requestError("policy", "the name of a policy", policy);
-    findPolicy(call, policy);
-    const range =
-      (times.from ?? times.to) === undefined ? undefined : readRange(call, times, RECENT_MS);
-    return explain(node, { policy, key, cost, plan }, range);
-  }
-  if (parameters.size > 1) throw requestError("id", "the only parameter", [...parameters.keys()]);
-  const denied = readDenialId(node.control.changes.log.secret, id);
-  if (denied === undefined) {
-    const detail =
-      "This id is incomplete, or from another service. Search by policy and key instead.";
-    throw new ProblemError("not-found", detail, "id");
-  }
-  const { policy, key, cost, plan: chosen, ...denial } = denied;
-  // The plan may have been removed since.
-  const plan = Object.keys(findPolicy(call, policy).definition.plans ?? {}).find(
-    (name) => name === chosen,
-  );
-  const range = {
-    fromMs: toMs(denial.at) - RECENT_MS,
-    toMs: Math.min(toMs(denial.at) + RECENT_MS, nowOf(call) + 1),
-  };
-  return { ...(await explain(node, { policy, key, cost, plan }, range)), denial };
 }
 
 async function listPolicies(call: AdminCall): Promise<PolicyList | Buffer> {
