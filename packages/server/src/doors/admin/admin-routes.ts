@@ -5,7 +5,6 @@ import type { OutputOf, Schema } from "tidegate-schema";
 import type { GenericSchema } from "valibot";
 import { ProblemError } from "../../base/problem.ts";
 import { inSlices, mapSteps } from "../../base/timers.ts";
-import { requestQuery } from "../../calls/requests.ts";
 import { readQuery } from "../../net/http/read-json.ts";
 import type { ChangeLog } from "../../node/control/change-log.ts";
 import { defineOverride, definePolicy, isPlanOnly } from "../../node/control/definitions.ts";
@@ -17,7 +16,6 @@ import {
   showChange,
   undoOf,
 } from "../../node/control/edits.ts";
-import { readDenialId } from "../../node/denial-ids.ts";
 import { history } from "../../node/history-resources.ts";
 import { explain } from "../../node/insight/explain.ts";
 import { overridesAt, pageOfChanges, pageOfOverrides } from "../../node/insight/pages.ts";
@@ -29,7 +27,6 @@ import {
   type ChangeList,
   change,
   changeList,
-  type Explanation,
   explanation,
   type OverridePage,
   overrideList,
@@ -40,6 +37,7 @@ import {
 } from "../../node/resources.ts";
 import { type AdminCall, findPolicy, nowOf, policyNames, requireRight } from "./admin-call.ts";
 import { editsOf } from "./batch-edits.ts";
+import { getExplanation } from "./explain-route.ts";
 import { exportCsv, exportYaml } from "./export.ts";
 import { getHistory, historyQuery } from "./history-route.ts";
 import {
@@ -200,36 +198,6 @@ async function getStatus(call: AdminCall): Promise<ServiceStatus> {
     nodes,
     traffic: all.traffic.filter(({ policy }) => caller.may("read", policy)),
   };
-}
-
-async function getExplanation(call: AdminCall): Promise<Explanation> {
-  const { node, query } = call;
-  const parameters = new URLSearchParams(query);
-  const id = parameters.get("id");
-  if (id === null) {
-    const {
-      policy = node.configuration.defaultPolicy,
-      key,
-      cost = 1,
-      plan,
-    } = readQuery(requestQuery, query);
-    if (policy === undefined) throw requestError("policy", "the name of a policy", policy);
-    findPolicy(call, policy);
-    return explain(node, { policy, key, cost, plan });
-  }
-  if (parameters.size > 1) throw requestError("id", "the only parameter", [...parameters.keys()]);
-  const denied = readDenialId(node.control.changes.log.secret, id);
-  if (denied === undefined) {
-    const detail =
-      "This id is incomplete, or from another service. Search by policy and key instead.";
-    throw new ProblemError("not-found", detail, "id");
-  }
-  const { policy, key, cost, plan: chosen, ...denial } = denied;
-  // The plan may have been removed since.
-  const plan = Object.keys(findPolicy(call, policy).definition.plans ?? {}).find(
-    (name) => name === chosen,
-  );
-  return { ...(await explain(node, { policy, key, cost, plan })), denial };
 }
 
 async function listPolicies(call: AdminCall): Promise<PolicyList | Buffer> {
