@@ -1,6 +1,8 @@
 // Nodes on a clock that jumps. Only the rotation of their traffic follows it; pings and deadlines stay in real time.
 
+import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
+import { eventually } from "../../../../../test/support/eventually.ts";
 import { systemTimers, type Timers } from "../../../src/base/timers.ts";
 import type { Configuration } from "../../../src/configuration.ts";
 import type { History } from "../../../src/node/history-resources.ts";
@@ -39,5 +41,16 @@ export async function startRecording(
   const node = await startNode(context, settings, { timers });
   const history = (query: Record<string, string> = {}) =>
     node.call<History>("GET", `/history?${new URLSearchParams(query)}`);
+  // On a busy machine, the first connection may be too slow. That is an outage, which must end before the test goes on.
+  if (settings.store !== undefined) {
+    await eventually(async () => {
+      assert.ok(await node.service.storeAnswers());
+      const { events, gaps } = await history();
+      assert.deepEqual(
+        [gaps, events.filter((one) => one.kind === "outage" && !one.until)],
+        [[], []],
+      );
+    });
+  }
   return { ...node, history };
 }
