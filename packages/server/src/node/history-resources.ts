@@ -46,7 +46,11 @@ const policyHistory = resource("PolicyHistory", {
 
 const historyEvent = resource("HistoryEvent", {
   at: time(),
-  until: v.optional(time("The end of an outage; absent while it lasts")),
+  until: v.optional(
+    time(
+      "The end of an outage; absent while it lasts. If the end is after the range, this may be too early",
+    ),
+  ),
   kind: v.picklist(["outage", "change", "reload", "node"]),
   node: v.optional(text()),
   policy: v.optional(text()),

@@ -10,14 +10,19 @@ import { MINUTE_MS, type Span } from "./step.ts";
 const SILENT_MS = 3 * MINUTE_MS;
 export const MAX_CHANGES = 200;
 
-/** @param knownMs up to this time, `spans` has the latest state of each span. */
-export function eventsOf(spans: readonly Span[], knownMs: number): HistoryEvent[] {
+/** Up to `knownMs`, `spans` has the latest state of each span. */
+export function eventsOf(
+  spans: readonly Span[],
+  { knownMs, nowMs }: Record<"knownMs" | "nowMs", number>,
+): HistoryEvent[] {
   const events: HistoryEvent[] = [];
   let outage: HistoryEvent | undefined;
   for (const span of spans.toSorted((a, b) => a.atMs - b.atMs)) {
     const { kind, node, reason, isOver, seenMs } = span;
     const at = toIso(span.atMs);
-    const until = isOver || seenMs < knownMs - SILENT_MS ? toIso(seenMs) : undefined;
+    // The end of an outage may be in a step after the range.
+    const isPast = seenMs < (kind === "outage" ? nowMs : knownMs) - SILENT_MS;
+    const until = isOver || isPast ? toIso(seenMs) : undefined;
     if (kind === "reload") {
       events.push({ at, kind, node, text: `Node ${node} applied a changed file.` });
     } else if (kind === "node") {

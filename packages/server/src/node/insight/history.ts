@@ -59,7 +59,8 @@ export async function readHistory(node: ServiceNode, asked: HistoryQuestion): Pr
   const changes = await inSlices(changesIn(node.control.changes.log, range, asked.isShown), timers);
   if (changes.length === MAX_CHANGES) gaps.add(`Only the last ${MAX_CHANGES} changes are shown.`);
   const spans = addSpans(all.flatMap((step) => step.spans));
-  const events = [...eventsOf(spans, isCut ? 0 : Math.min(endMs, nowMs)), ...changes]
+  const knownMs = isCut ? 0 : Math.min(endMs, nowMs);
+  const events = [...eventsOf(spans, { knownMs, nowMs }), ...changes]
     .filter(({ at, until, kind }) => {
       const last = kind === "outage" ? (until ?? range.to) : at;
       return at < range.to && last >= range.from;

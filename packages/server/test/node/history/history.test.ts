@@ -241,8 +241,17 @@ test("a step keeps its size with many policies and long random keys", async () =
   assert.equal((await unpack(text.slice(0, 500))).isCut, true);
 });
 
+test("an old outage does not last, even if the range lacks its end", () => {
+  const outage = { kind: "outage" as const, node: "a", atMs: 0, seenMs: 60_000, isOver: false };
+  const untilAt = (nowMs: number) => eventsOf([outage], { knownMs: 60_000, nowMs })[0]!.until;
+  assert.deepEqual([untilAt(70_000), untilAt(900_000)], [undefined, "1970-01-01T00:01:00.000Z"]);
+});
+
 test("a node that stops writing went silent", () => {
   const life = { kind: "node" as const, node: "a", atMs: 0, seenMs: 60_000, isOver: false };
-  assert.equal(eventsOf([life], 120_000).length, 1);
-  assert.match(eventsOf([life], 300_000)[1]!.text, /^Node a went silent: it crashed/);
+  assert.equal(eventsOf([life], { knownMs: 120_000, nowMs: 900_000 }).length, 1);
+  assert.match(
+    eventsOf([life], { knownMs: 300_000, nowMs: 900_000 })[1]!.text,
+    /^Node a went silent: it crashed/,
+  );
 });
