@@ -255,7 +255,7 @@ const recentDenials = resource(
     limitName: text("The limit that denied most"),
     cost: about(v.number(), "The cost of the last denied request"),
     since: time("The first denial in the range"),
-    summary: text("These facts in one sentence, without the time"),
+    summary: text("These facts in words, without the time, and any gaps of the history"),
     remedy: text("The change that would admit such requests, in one sentence"),
     raised: v.optional(
       about(limitData, "That change as the limit of an override, if a limit can do it"),

@@ -45,10 +45,10 @@ test("explain leads with the real denials, although a request of cost 1 would pa
     facts,
     'Since 2027-02-02T03:00:00Z, 4 of 6 requests were denied by the limit "yearly", at a cost of 5.',
   );
-  assert.match(remedy!, /would admit them: 36 per year/);
+  assert.match(remedy!, /would admit them: 40 per year/);
   assert.match(
     command!,
-    /override set api a --limit "calendar-window limit=36 per=year name=yearly"/,
+    /override set api a --limit "calendar-window limit=40 per=year name=yearly"/,
   );
   assert.match(next!, /^The next request: Denied: .* 2 of 12 left, and the request costs 5/);
   assert.match(await run(`explain api a ${NIGHT} --cost 1`), /The next request: Admitted/);
@@ -82,7 +82,7 @@ test("a short limit is raised by the rate of the denials, not by their number", 
   // 24 denials of 5 units in a minute are 20 units in ten seconds.
   assert.deepEqual((await explain("a")).recent!.raised, {
     algorithm: "sliding-log",
-    limit: 27,
+    limit: 30,
     window: "10s",
     name: "api",
   });

@@ -50,7 +50,7 @@ function writePolicy(traffic: TopTraffic["policies"][number], first: number): st
     `${sayNumber(allowed)} admitted`,
     `${sayNumber(denied)} denied (${sayPercent(denied / (allowed + denied || 1))})`,
     ...(degraded > 0 ? [`${sayNumber(degraded)} answered without the store`] : []),
-    `about ${sayNumber(distinctKeys)} keys`,
+    distinctKeys === 1 ? "one key" : `about ${sayNumber(distinctKeys)} keys`,
   ];
   const limits = Object.entries(deniedBy).sort(([, a], [, b]) => b - a);
   return `${policy}: ${figures.join(", ")}\n${writeTable([

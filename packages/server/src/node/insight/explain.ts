@@ -54,6 +54,7 @@ export async function explain(
     .describe(request.policy, request.key, { plan, limits: ownLimits })
     .limits.map((one, index) => ({ ...one, definition: limits[index]! }));
   const coordination = own.length < limits.length ? policies.coordinationOf(options) : "local";
+  const recent = history && recentDenials(history, present, toMs(node.timers.timestamp()));
   const freshness = isFixed
     ? "The override decides; no count is needed."
     : freshnessOf(node, decision, coordination) + (own.length > 0 ? ADAPTIVE : "");
@@ -65,7 +66,7 @@ export async function explain(
   return {
     ...request,
     plan,
-    recent: history && recentDenials(history, present, toMs(node.timers.timestamp())),
+    recent,
     summary: summarize(decision, reasonOf(decision, request.cost, override, isShare)) + note,
     ...outlook,
     admittedAt: retryAfterMs === null ? null : toIso(toMs(node.timers.timestamp()) + retryAfterMs),
@@ -79,7 +80,7 @@ export async function explain(
     fileHash,
     node: node.name,
     source,
-    freshness: [freshness, ...(history?.gaps ?? [])].join(" "),
+    freshness: [freshness, ...((!recent && history?.gaps) || [])].join(" "),
   };
 }
 

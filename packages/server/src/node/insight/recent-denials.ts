@@ -17,7 +17,7 @@ export interface PresentLimit {
 }
 
 /** A raised limit leaves this much room above the requests. */
-const HEADROOM = 1.1;
+const HEADROOM = 1.25;
 const MAX_WEIGHT = 1_000;
 
 /** By the name that stands for a denial without a limit. */
@@ -33,7 +33,7 @@ const REASONS: Readonly<Record<string, readonly [reason: string, remedy: string]
 
 /** Returns undefined if the history has no denial of the key. */
 export function recentDenials(
-  { key, stepMs }: History,
+  { key, stepMs, gaps }: History,
   limits: readonly PresentLimit[],
   nowMs: number,
 ): RecentDenials | undefined {
@@ -44,7 +44,7 @@ export function recentDenials(
   const reason = known ? `because ${known[0]}` : `by the limit "${limitName}"`;
   const costs = cost === 1 ? "" : `, at a cost of ${sayNumber(cost)}`;
   const share = `${sayNumber(denied)} of ${sayNumber(denied + allowed)}`;
-  const summary = `${share} requests were denied ${reason}${costs}.`;
+  const summary = [`${share} requests were denied ${reason}${costs}.`, ...gaps].join(" ");
   const facts = { denied, allowed, limitName, cost, since, summary };
   if (known !== undefined) return { ...facts, remedy: known[1] };
   if (limit === undefined) return { ...facts, remedy: "This limit no longer applies to the key." };
