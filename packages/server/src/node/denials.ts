@@ -36,7 +36,11 @@ export function openDenials(
   const idOf = (denial: DeniedRequest) => writeDenialId(control.changes.log.secret, denial);
   const report = (problems: readonly string[]) => control.problems.set("denials", problems);
   const { denials } = configuration.log;
-  const log = denials && new DenialLog({ ...denials, timers, report, describe, idOf });
+  const file = denials?.file;
+  if (denials && !file) report(["log.denials has no effect: set its file to a name or to stdout"]);
+  const log = file
+    ? new DenialLog({ ...denials, file, timers, report, describe, idOf })
+    : undefined;
   telemetry.denialLog = log;
   return {
     idOf(decision: Decision, { cost = 1, plan }: CheckRequest): string {

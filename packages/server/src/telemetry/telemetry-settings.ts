@@ -1,15 +1,7 @@
 // The settings of the log and of tracing.
 
 import { optionError } from "tidegate/validation";
-import {
-  checked,
-  described,
-  optional,
-  type SectionOf,
-  section,
-  whole,
-  word,
-} from "tidegate-schema";
+import { checked, optional, type SectionOf, section, whole, word } from "tidegate-schema";
 import { fileName } from "../config/file-name.ts";
 
 const level = optional(word(["debug", "info", "warn", "error", "silent"]), {
@@ -24,10 +16,10 @@ const url = optional(checked(validateCollector, { type: "string" }), {
 
 const denials = section(
   {
-    file: described(
-      fileName("the name of a file, or stdout"),
-      "a file or `stdout`: switches on the [log of denials](api.md#the-log-of-denials)",
-    ),
+    file: optional(fileName("the name of a file, or stdout"), {
+      description: "a file or `stdout`, for the [log of denials](api.md#the-log-of-denials)",
+      otherwise: "no such log",
+    }),
     perSecond: optional(whole(1, 10_000), {
       description: "the most denials that a node logs in a second, 1 to 10,000",
       default: 100,

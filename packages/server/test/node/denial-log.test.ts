@@ -7,6 +7,7 @@ import { eventually } from "../../../../test/support/eventually.ts";
 import { nextTurn } from "../../src/base/timers.ts";
 import type { DeniedRequest } from "../../src/node/denial-ids.ts";
 import { DenialLog } from "../../src/node/denial-log.ts";
+import { accepted, load } from "../config/support.ts";
 import { startNode, temporaryDirectory } from "../doors/admin/support.ts";
 import { createManualTimers } from "../service-support.ts";
 
@@ -70,6 +71,11 @@ test("a disk that hangs gets one write, and every lost denial is counted afterwa
   hanging.reject(Object.assign(new Error("full"), { syscall: "write" }));
   await nextTurn(createManualTimers());
   assert.equal(await second(), "bc5");
+});
+
+test("a variable alone switches the log on", async () => {
+  const { log } = accepted(await load(undefined, { TIDEGATE_LOG_DENIALS_FILE: "stdout" }));
+  assert.deepEqual(log.denials, { file: "stdout", perSecond: 100 });
 });
 
 test("each line has the id that its client got, or one that explain accepts", async (context) => {
